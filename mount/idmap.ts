@@ -65,8 +65,8 @@ class Mapped implements Operations {
     return this.#to.setxattr(ino, name, this.#acl(name, value), flags, killSgid, this.#caller(caller))
   }
 
-  write(ino: number, fh: number, offset: number, data: Buffer, killFor: Caller | undefined, cached: boolean, appends?: boolean): Reply<0> {
-    return this.#to.write(ino, fh, offset, data, killFor && this.#caller(killFor), cached, appends)
+  write(...[ino, fh, offset, data, killFor, ...rest]: Parameters<Operations['write']>): Reply<0> {
+    return this.#to.write(ino, fh, offset, data, killFor && this.#caller(killFor), ...rest)
   }
 
   // --- ids out ------------------------------------------------------------
