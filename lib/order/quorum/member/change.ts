@@ -13,6 +13,8 @@ import type { QuorumAnswer, QuorumRequest } from './request.js'
 
 /** A member that takes the whole history over a slow link. */
 const CATCH_UP_MS = 600_000
+/** A cluster refuses or drops changes while it elects a leader. */
+const ELECTION_MS = 15_000
 const POLL_MS = 200
 
 export interface ChangeParts {
@@ -43,7 +45,7 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
     ...lost.map((id) => ({ what: `${p.nameOf(id)} begins anew`, run: () => remove(p, members.get(id)!, voting) })),
     ...dead.map((id) => ({ what: `${p.nameOf(id)} goes`, run: () => remove(p, members.get(id)!, voting) })),
     ...added.map((id) => ({ what: `${p.nameOf(id)} learns what was decided`, run: async (tell: () => void) => {
-      await add(p, id, lost.includes(id) ? undefined : members.get(id), tell)
+      await add(p, id, lost.includes(id) ? members.get(id) : undefined, tell)
       voting.add(id)
     } })),
     ...removed.slice(dead.length).map((id) => ({ what: `${p.nameOf(id)} goes`, run: () => remove(p, members.get(id)!, voting) })),
@@ -76,28 +78,37 @@ async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Prom
   return lost
 }
 
-async function add(p: ChangeParts, id: string, there: Member | undefined, tell: () => void): Promise<void> {
+/**
+ * A step whose answer was lost may be done all the same, so each attempt reads the members first. `removed`: the device's
+ * former member, which a slow follower may still list.
+ */
+async function add(p: ChangeParts, id: string, removed: Member | undefined, tell: () => void): Promise<void> {
   const name = p.nameOf(id)
-  let member = there
+  const own = (members: Member[]) => members.find((m) => idOf(m) === id && m.id !== removed?.id)
+  const persist = async <T>(limitMs: number, failure: string, step: (admin: MemberAdmin) => Promise<T>): Promise<T> => {
+    for (const untilMs = p.timers.nowMs() + limitMs; ;) {
+      try {
+        return await using(p, undefined, step)
+      } catch (e) {
+        if (p.timers.nowMs() > untilMs || !p.isConnected(id)) throw fail('EIO', `${name} ${failure}: ${explain(e as Error)}`, e)
+      }
+      await new Promise<void>((go) => { p.timers.after(POLL_MS, go) })
+      tell()
+    }
+  }
+  const members = await persist(ELECTION_MS, 'cannot be added', async (admin) => {
+    const known = await admin.members()
+    return own(known) ? known : (await admin.addLearner(peerUrl(id))).members
+  })
+  const member = own(members)!
   // A member without a name has never started.
-  if (!member?.name) {
-    const { own, members } = await using(p, undefined, async (admin) => {
-      const { member: made, members: all } = member ? { member, members: await admin.members() } : await admin.addLearner(peerUrl(id))
-      return { own: made, members: all }
-    })
-    member = own
-    const ids = members.map(idOf).filter((one) => one !== id)
-    const { refused } = await p.request(id, { ask: 'vote', ids })
+  if (!member.name) {
+    const { refused } = await p.request(id, { ask: 'vote', ids: members.map(idOf).filter((one) => one !== id) })
     if (refused !== undefined) throw fail('EIO', `${name} cannot vote: ${refused}`)
   }
-  const untilMs = p.timers.nowMs() + CATCH_UP_MS
-  for (;;) {
-    const problem = await using(p, undefined, (admin) => admin.promote(member.id)).then(() => undefined, (e: Error) => e)
-    if (!problem) return
-    if (p.timers.nowMs() > untilMs || !p.isConnected(id)) throw fail('EIO', `${name} does not catch up: ${explain(problem)}`, problem)
-    await new Promise<void>((go) => { p.timers.after(POLL_MS, go) })
-    tell()
-  }
+  await persist(CATCH_UP_MS, 'does not catch up', async (admin) => {
+    if (own(await admin.members())?.isLearner !== false) await admin.promote(member.id)
+  })
 }
 
 /** `voting`: who can be asked for it. */
