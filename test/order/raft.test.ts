@@ -1,6 +1,6 @@
 /** Drives whose quorum dfs runs by itself: real daemons with their etcd members. */
 import test from 'brittle'
-import { mkdirSync, readdirSync, statSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { QuorumStatus } from '../../lib/api.js'
 import { joinDrive, TestDevice, until } from '../helpers/devices.js'
@@ -45,7 +45,12 @@ test('three voters: one is lost, and changes go on; two are lost, and only readi
   t.alike(voters.map((v) => v.name).sort(), ['anna', 'bert', 'carl'])
   t.is(mayLose, 1)
 
-  const leader = devices.find((d) => d.name === voters.find((v) => v.isLeader)!.name)!
+  // State 03: connected.
+  const forwarded = new RegExp(` 03 +\\d+ .*/client\\.(${voters.map((v) => v.device).join('|')}):1$`, 'm')
+  await until('each voter asks its own member', () => !forwarded.test(readFileSync('/proc/net/unix', 'utf8')))
+
+  const { name } = await until('one leads', async () => (await a.status()).quorum?.voters.find((v) => v.isLeader))
+  const leader = devices.find((d) => d.name === name)!
   const [left, last] = devices.filter((d) => d !== leader)
   await leader.crash()
   await until('another leads', () => { mkdirSync(left.path('after the first')); return true })
@@ -53,6 +58,8 @@ test('three voters: one is lost, and changes go on; two are lost, and only readi
   await until('the member of the dead one has gone', () => membersOf(leader.store).length === 0)
 
   await left.crash()
+  // A change that is sent before the link's end is noticed has an unknown outcome, and fails with EIO.
+  await until('the loss is noticed', async () => (await last.status()).quorum?.voters.filter((v) => v.isConnected).length === 1)
   const code = await until('a change is refused', () => {
     try { mkdirSync(last.path(`late ${performance.now()}`)) } catch (e) { return (e as NodeJS.ErrnoException).code }
   })

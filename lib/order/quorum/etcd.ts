@@ -11,7 +11,7 @@
  * not. From there on it watches.
  *
  * One member at a time is asked. After a failure it is the one that was not asked for the longest time, and everything
- * begins anew from the last call that is here.
+ * begins anew from the last call that is here. A device that votes returns to its own member when that answers well.
  */
 import { readFileSync } from 'node:fs'
 import sodium from 'sodium-native'
@@ -35,6 +35,9 @@ const PUT_AGAIN_MS = 250
 const SLOW_LINK_BYTES = 128
 /** It is asked so often whether there is a majority. */
 const PROBE_MS = 1000
+/** A voter that asks another device's member tries its own at most so often, and accepts it if it is this much slower. */
+const TRY_OWN_MS = 10_000
+const OWN_SLOWER_MS = 50
 /** A member that failed is not asked again at once. */
 const PAUSE_MS = 200
 /** A command that only reads has ended by then. To load what speaks to etcd takes it longer than all else. */
@@ -42,8 +45,8 @@ const BEGIN_MS = 100
 /** Changes of one transaction; etcd takes 128, unless it is told otherwise. */
 const TXN_OPS = 100
 
-/** `target`: as GrpcClient takes it. `name`: for people. */
-export interface EtcdMember { target: string; name: string }
+/** `target`: as GrpcClient takes it. `name`: for people. `isOwn`: it runs on this device. */
+export interface EtcdMember { target: string; name: string; isOwn?: boolean }
 
 export interface EtcdParts {
   readonly address: EtcdAddress
@@ -66,7 +69,10 @@ export class EtcdSequencer implements Sequencer {
   #state: QuorumState = { isUp: false, why: 'the etcd cluster has not answered yet' }
   #follower: Follower | null = null
   #client: Promise<GrpcClient> | undefined
-  #asked = ''
+  #asked: EtcdMember | undefined
+  /** The member to ask from the next round on. */
+  #preferred: EtcdMember | undefined
+  #triedOwnMs = -Infinity
   /** In which round each member was asked last. */
   readonly #askedIn = new Map<string, number>()
   #token: string | undefined
@@ -176,13 +182,14 @@ export class EtcdSequencer implements Sequencer {
       // Else its probe would go on, and say that all is well.
       this.#rounds++
       this.#disconnect()
-      await this.#pause(PAUSE_MS)
+      if (!this.#preferred) await this.#pause(PAUSE_MS)
     }
   }
 
   /** Ends, mostly by throwing, when the member answers no more. */
   async #followOnce(): Promise<void> {
     const follower = this.#follower!
+    const doubts = this.#doubts
     await this.#check()
     let [revision, from] = [0, follower.place + 1]
     for (let isMore = true; isMore;) {
@@ -193,7 +200,8 @@ export class EtcdSequencer implements Sequencer {
       from = (calls.at(-1)?.place ?? revision) + 1
       await this.#give(calls, isMore ? from - 1 : revision)
     }
-    this.#set({ isUp: true })
+    // The majority may be gone since it answered: then the next probe decides.
+    if (doubts === this.#doubts) this.#set({ isUp: true })
     await Promise.race([this.#watchFrom(revision + 1), this.#probe(this.#rounds)])
   }
 
@@ -290,11 +298,11 @@ export class EtcdSequencer implements Sequencer {
     })
   }
 
-  /** Rejects when there is no majority. */
+  /** Rejects when there is no majority. Resolves when another member is to be asked. */
   async #probe(round: number): Promise<void> {
     for (;;) {
       await this.#pause(PROBE_MS)
-      if (this.#isClosed || round !== this.#rounds) return
+      if (this.#isClosed || round !== this.#rounds || this.#preferred) return
       const doubts = this.#doubts
       const askedMs = this.#p.timers.nowMs()
       const ask = () => this.#ask('Range', { key: this.#key('drive'), countOnly: true })
@@ -305,8 +313,26 @@ export class EtcdSequencer implements Sequencer {
       })
       // It may have been answered before.
       if (doubts !== this.#doubts) continue
-      this.#p.onProbe?.(this.#p.timers.nowMs() - askedMs)
+      const tookMs = this.#p.timers.nowMs() - askedMs
+      this.#p.onProbe?.(tookMs)
+      this.#tryOwn(tookMs + OWN_SLOWER_MS).catch(() => { /* it is tried again later */ })
       this.#set(this.#refusal === undefined ? { isUp: true } : { isUp: false, why: this.#refusal })
+    }
+  }
+
+  /** Prefers this device's own member if it answers within `limitMs`: through another, each call crosses a link twice more. */
+  async #tryOwn(limitMs: number): Promise<void> {
+    const { reachable, timers } = this.#p
+    if (this.#asked?.isOwn || timers.nowMs() - this.#triedOwnMs < TRY_OWN_MS) return
+    const own = reachable?.().find((member) => member.isOwn)
+    if (!own) return
+    this.#triedOwnMs = timers.nowMs()
+    const client = await GrpcClient.at(own.target)
+    try {
+      await client.ask('KV/Range', { key: this.#key('drive'), countOnly: true }, limitMs)
+      this.#preferred = own
+    } finally {
+      client.close()
     }
   }
 
@@ -390,11 +416,13 @@ export class EtcdSequencer implements Sequencer {
   async #meet(): Promise<GrpcClient> {
     const { address, reachable } = this.#p
     const members = reachable?.() ?? address.endpoints.map((name) => ({ target: name, name }))
+    const preferred = this.#preferred
+    this.#preferred = undefined
     if (members.length === 0) throw new Error('no device that votes is connected')
     const roundOf = (member: EtcdMember) => this.#askedIn.get(member.target) ?? -1
-    const { target, name } = members.reduce((best, one) => (roundOf(one) < roundOf(best) ? one : best))
+    this.#asked = preferred ?? members.reduce((best, one) => (roundOf(one) < roundOf(best) ? one : best))
+    const { target } = this.#asked
     this.#askedIn.set(target, this.#rounds)
-    this.#asked = name
     return GrpcClient.at(target, certificatesOf(address))
   }
 
@@ -404,7 +432,7 @@ export class EtcdSequencer implements Sequencer {
     this.#token = undefined
   }
 
-  #explain(e: GrpcError): string { return `${this.#asked}: ${e.details}` }
+  #explain(e: GrpcError): string { return `${this.#asked?.name}: ${e.details}` }
 }
 
 /** Undefined: without TLS. */

@@ -125,6 +125,8 @@ export class RaftQuorum implements StreamHost {
       own: this.#id, wanted, nameOf, timers: this.#p.timers, isConnected: (id) => this.isConnected(id),
       admin: (id) => this.#admin(id), request: (id, request) => this.#request(id, request), onProgress: onProgress ?? (() => {}),
     })
+    // A look that is under way may have begun before the change.
+    await this.#looking
     await this.look()
   }
 
@@ -274,7 +276,7 @@ export class RaftQuorum implements StreamHost {
     const linked = [...this.#links.values()].sort((a, b) => a.rttMs - b.rttMs)
     const voting = linked.filter((link) => ids.includes(link.id))
     return [
-      ...(this.#own.isOn && ids.includes(this.#id) ? [{ target: this.#target(this.#id), name: 'the member of this device' }] : []),
+      ...(this.#own.isOn && ids.includes(this.#id) ? [{ target: this.#target(this.#id), name: 'the member of this device', isOwn: true }] : []),
       ...(ids.length > 0 ? voting : linked).map(({ id, name }) => ({ target: this.#target(id), name })),
     ]
   }
