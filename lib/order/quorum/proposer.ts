@@ -32,9 +32,13 @@ const MAX_CALL_OPS = 4096
  * that unpacks files makes the next one soon, and would have to wait for a call of its own content.
  */
 const REST_MS = 10
-/** Of programs that were just answered the next one comes within this, and all of them within the longest time. */
-const GATHER_MS = 1
-const GATHER_LONGEST_MS = 4
+/**
+ * Programs that were just answered are awaited for as long as their call took, within these bounds: one that misses the
+ * next call loses as much. The wait ends sooner when none has come for a share of that time.
+ */
+const GATHER_SHORTEST_MS = 4
+const GATHER_LONGEST_MS = 20
+const GATHER_GAP_SHARE = 0.25
 /** Calls that have their place and have not come back. */
 const MAX_SENT = 8
 
@@ -53,6 +57,7 @@ interface Wanted {
 interface Sent {
   readonly number: number
   readonly wanted: Wanted[]
+  readonly sinceMs: number
   hasPlace: boolean
 }
 
@@ -87,6 +92,7 @@ export class Proposer {
   /** Set while they are waited for, and until when. */
   #gathering: (() => void) | null = null
   #gatherUntilMs = 0
+  #gatherGapMs = 0
   #isClosed = false
   #isHurried = false
   /** Of all that waits. */
@@ -171,7 +177,7 @@ export class Proposer {
           w.settle?.(own)
           w.settle = null
         }
-        if (this.#company > 0) this.#beginGathering()
+        if (this.#company > 0) this.#beginGathering(sent)
         if (this.#resting) this.#rest()
         this.#stopLookingIfDone()
       },
@@ -239,7 +245,7 @@ export class Proposer {
       // It may be this session that ends: then what follows is of the next.
       if (next.ops[0]?.type === 'end') break
     }
-    const sent = { number: ++this.#number, wanted, hasPlace: false }
+    const sent = { number: ++this.#number, wanted, sinceMs: this.#p.timers.nowMs(), hasPlace: false }
     this.#sent.push(sent)
     void this.#put(
       sent, this.#session.name(sent.number),
@@ -267,7 +273,7 @@ export class Proposer {
       }
     }
     sent.hasPlace = true
-    if (this.#sent.includes(sent) && this.#gathers(sent)) this.#beginGathering()
+    if (this.#sent.includes(sent) && this.#gathers(sent)) this.#beginGathering(sent)
     else this.#send()
   }
 
@@ -278,15 +284,18 @@ export class Proposer {
     return this.#company > 0
   }
 
-  #beginGathering(): void {
-    this.#gatherUntilMs = this.#p.timers.nowMs() + GATHER_LONGEST_MS
+  #beginGathering({ sinceMs }: Sent): void {
+    const nowMs = this.#p.timers.nowMs()
+    const waitMs = Math.min(GATHER_LONGEST_MS, Math.max(GATHER_SHORTEST_MS, nowMs - sinceMs))
+    this.#gatherUntilMs = nowMs + waitMs
+    this.#gatherGapMs = Math.ceil(waitMs * GATHER_GAP_SHARE)
     this.#gather()
   }
 
   /** Ends when nobody has come for a moment. */
   #gather(): void {
     this.#gathering?.()
-    this.#gathering = this.#p.timers.after(GATHER_MS, () => this.#gathered())
+    this.#gathering = this.#p.timers.after(this.#gatherGapMs, () => this.#gathered())
   }
 
   /** While something waits it is looked for how long. */
