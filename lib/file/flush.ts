@@ -416,6 +416,7 @@ export class FlushEngine implements Flusher {
     const arena = runs[0]!.slab.memory
     const { chunks: table, pool, store } = this.#host
     const cuts = await pool.cut({ arena, runs: runs.map((r) => ({ start: r.pos, length: r.len })), average: runs[0]!.cut })
+    table.expect(cuts)
     const done: LocalChunk[] = []
     const fresh: CutChunk[] = []
     let settle = () => {}

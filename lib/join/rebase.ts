@@ -127,7 +127,6 @@ class Rebase {
     this.#gather()
     const inos = new Set(this.#touched.keys())
     this.#names = namesOf(this.#tree, this.#db, inos)
-    this.#m.tree.rows.flush()
     const now = new Map<number, number>()
     for (const ino of inos) {
       const inode = this.#now(ino)
@@ -501,6 +500,7 @@ class Rebase {
 /** All names of some inodes, in one pass. */
 function namesOf(tree: Tree, db: Pick<Database, 'sql'>, inos: ReadonlySet<number>): Map<number, Name[]> {
   const names = new Map<number, Name[]>()
+  tree.rows.flush()
   for (const [parent, key, name, ino, op] of db.sql.prepare('SELECT parent, key, name, ino, op FROM dentry').raw(true).iterate() as Iterable<[number, Buffer, Buffer, number, number]>) {
     if (!inos.has(ino)) continue
     const list = names.get(ino)

@@ -51,6 +51,7 @@ export async function pathsOfInodes({ db, tree }: NamedParts, inos: { has(ino: n
   const folders = new Map<number, string>()
   const dentries = db.sql.prepare('SELECT parent, key, name, ino FROM dentry WHERE (parent, key) > (?, ?) ORDER BY parent, key LIMIT ?').raw(true)
   for (let at: [number, Buffer] = [-1, Buffer.alloc(0)]; ;) {
+    tree.rows.flush()
     const rows = dentries.all(...at, SLICE_ROWS) as [number, Buffer, Buffer, number][]
     for (const [parent, key, name, ino] of rows) {
       if (!inos.has(ino)) continue

@@ -121,7 +121,7 @@ export class Collector {
     chunks.onUse = (segment, bytes, isUsed) => garbage.note(segment, bytes, isUsed)
     space.reclaimable = () => {
       // What was removed a moment ago counts.
-      if (!journal.stopped) chunks.flush()
+      if (!journal.stopped) host.tree.rows.flushReferences()
       return garbage.reclaimable
     }
   }

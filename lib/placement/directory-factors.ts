@@ -230,6 +230,7 @@ export class TreeFactors implements Follower {
     for (let dir = dirs.pop(); dir !== undefined; dir = dirs.pop()) {
       for (let from: Buffer = Buffer.alloc(0); ;) {
         this.#check()
+        tree.rows.flush()
         const rows = list.all(tree.rows.resolve(dir), from, SLICE_ROWS) as [Buffer, number, number][]
         for (const [, ino, mode] of rows) {
           const kind = mode & 0o170000

@@ -43,6 +43,11 @@ export interface NewChunk {
  */
 const INDEX_EARLY_CHUNKS = 50_000
 
+/** Hashes of which it is remembered that no chunk has them: those of all flushes under way. */
+const MAX_ABSENT = 16_384
+/** The numbers in a JSON array. */
+const LISTED = '(SELECT value FROM json_each(?))'
+
 export class ChunkTable {
   /** Chunks that were found damaged: not to be deduplicated against, nor said to be here. */
   readonly bad: DamagedChunks
@@ -54,6 +59,8 @@ export class ChunkTable {
   #mark: Statement | undefined
   #next: number
   readonly #deltas = new Map<number, number>()
+  /** No row has one of these as its h48. */
+  readonly #absent = new Set<number>()
   readonly #watches = new Set<Set<number>>()
   readonly #byH: Statement
   readonly #byNum: Statement
@@ -62,6 +69,8 @@ export class ChunkTable {
   readonly #inline: Statement
   readonly #idOf: Statement
   readonly #addRefs: Statement
+  readonly #turned: Statement
+  readonly #knownOf: Statement
   readonly #remove: Statement
   readonly #removeInline: Statement
   readonly #move: Statement
@@ -81,7 +90,10 @@ export class ChunkTable {
     this.#insertInline = sql.prepare('INSERT INTO chunk_inline VALUES (?,?)')
     this.#inline = sql.prepare('SELECT data FROM chunk_inline WHERE num = ?').raw(true) as Statement
     this.#idOf = sql.prepare('SELECT id, h, len, refs FROM chunk WHERE num = ?').raw(true) as Statement
-    this.#addRefs = sql.prepare('UPDATE chunk SET refs = refs + ? WHERE num = ? RETURNING refs, seg, len').raw(true) as Statement
+    this.#addRefs = sql.prepare(`UPDATE chunk SET refs = refs + ? WHERE num IN ${LISTED}`)
+    this.#turned = sql.prepare(`SELECT json_group_array(json_array(refs, seg, len)) FROM chunk
+      WHERE num IN ${LISTED} AND seg > 0 AND +refs IN (0, ?)`).pluck()
+    this.#knownOf = sql.prepare('SELECT value FROM json_each(?) WHERE EXISTS (SELECT 1 FROM chunk WHERE h48 = value)').pluck()
     this.#remove = sql.prepare('DELETE FROM chunk WHERE num = ?')
     this.#removeInline = sql.prepare('DELETE FROM chunk_inline WHERE num = ?')
     this.#move = sql.prepare('UPDATE chunk SET seg = ?, off = ? WHERE num = ?')
@@ -89,8 +101,24 @@ export class ChunkTable {
 
   /** Number of the chunk whose plaintext has the keyed hash `h`; 0 if there is none. */
   findByHash(h: Buffer): number {
-    for (const row of this.#byH.all(h.readUIntBE(0, 6)) as [number, Buffer][]) if (row[1].equals(h)) return row[0]
+    const h48 = h.readUIntBE(0, 6)
+    if (this.#absent.has(h48)) return 0
+    const rows = this.#byH.all(h48) as [number, Buffer][]
+    for (const row of rows) if (row[1].equals(h)) return row[0]
+    if (rows.length === 0) this.#noteAbsent(h48)
     return 0
+  }
+
+  /** `findByHash` is about to be asked for these: one statement finds all that are new. */
+  expect(chunks: readonly { h: Buffer }[]): void {
+    const asked = chunks.map(({ h }) => h.readUIntBE(0, 6))
+    const known = new Set(this.#knownOf.all(JSON.stringify(asked)))
+    for (const h48 of asked) if (!known.has(h48)) this.#noteAbsent(h48)
+  }
+
+  #noteAbsent(h48: number): void {
+    if (this.#absent.size >= MAX_ABSENT) this.#absent.clear()
+    this.#absent.add(h48)
   }
 
   /** Makes chunks findable by their id, and those that are elsewhere countable: what a drive of several devices needs. */
@@ -187,7 +215,9 @@ export class ChunkTable {
   /** Adds a chunk; its refs follow from the extents. */
   add(chunk: NewChunk): number {
     const num = this.#next++
-    this.#insert.run(num, chunk.h.readUIntBE(0, 6), chunk.len, chunk.seg, chunk.off, chunk.id, chunk.h)
+    const h48 = chunk.h.readUIntBE(0, 6)
+    this.#absent.delete(h48)
+    this.#insert.run(num, h48, chunk.len, chunk.seg, chunk.off, chunk.id, chunk.h)
     if (chunk.data) this.#insertInline.run(num, chunk.data)
     else if (chunk.seg > 0) this.onHere(num)
     else if (chunk.seg === ELSEWHERE) this.ownShare?.named(num, chunk.id)
@@ -216,11 +246,18 @@ export class ChunkTable {
   flush(): void {
     for (const num of this.bad.flush()) this.#follow(num)
     if (this.#deltas.size === 0) return
-    for (const [num, delta] of this.#deltas) {
-      if (delta === 0) continue
-      const row = this.#addRefs.get(delta, num) as [refs: number, seg: number, len: number] | undefined
-      // It had references before or has some now, and not both.
-      if (row && row[1] > 0 && (row[0] === 0 || row[0] === delta)) this.onUse(row[1], row[2], row[0] > 0)
+    const byDelta = new Map<number, number[]>()
+    this.#deltas.forEach((delta, num) => {
+      const nums = byDelta.get(delta)
+      if (nums) nums.push(num)
+      else if (delta !== 0) byDelta.set(delta, [num])
+    })
+    for (const [delta, nums] of byDelta) {
+      const list = JSON.stringify(nums)
+      this.#addRefs.run(delta, list)
+      // These had references before or have some now, and not both.
+      const turned = JSON.parse(this.#turned.get(list, delta) as string) as [refs: number, seg: number, len: number][]
+      for (const [refs, seg, len] of turned) this.onUse(seg, len, refs > 0)
     }
     this.#deltas.clear()
   }

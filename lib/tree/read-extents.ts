@@ -1,5 +1,6 @@
 /** Where the content of files lies, for who reads it. What was asked for lately is remembered. */
 import type { Database, Statement } from '../store/index/database.js'
+import { RecentMap } from '../util/recent-map.js'
 
 export interface Extent { off: number; len: number; chunk: number; coff: number }
 /** An extent with what reading needs of its chunk. */
@@ -11,6 +12,13 @@ const SINGLE_BYTES = 64 << 10
 const WINDOW_EXTENTS = 256
 const WINDOWS = 64
 const SINGLES = 4096
+/**
+ * Files that were made together have neighbouring numbers, and are mostly read together. When so many of one group were
+ * read from their start, the first extents of all are fetched: that takes about as long as these did.
+ */
+const GROUP_INODES = 32
+const GROUP_MISSES = 3
+const HASH_BYTES = 32
 
 /** Of the extents `e` of an inode (given twice), those that may overlap a range: from (twice), to. The first may end before it. */
 export const OVERLAPPING = 'e.ino=? AND e.off>=ifnull((SELECT max(off) FROM extent WHERE ino=? AND off<=?),?) AND e.off<?'
@@ -21,13 +29,24 @@ export class ReadExtents {
   readonly #windows = new Map<number, { from: number; to: number; list: ReadExtent[] }>()
   /** Of files read lately, the extent that had all of a small read. */
   readonly #singles = new Map<number, ReadExtent>()
+  /** By group. */
+  readonly #misses = new RecentMap<number, number>(SINGLES / GROUP_INODES)
+  readonly #isReaped: (ino: number) => boolean
+  readonly #firsts: Statement
   readonly #range: Statement
   readonly #one: Statement
 
-  constructor(db: Database) {
+  /** `isReaped`: the file is gone, whatever rows it still has. */
+  constructor(db: Database, isReaped: (ino: number) => boolean) {
+    this.#isReaped = isReaped
     const q = (text: string): Statement => db.sql.prepare(text).raw(true)
-    this.#range = q(`SELECT ${COLUMNS} WHERE ${OVERLAPPING} ORDER BY e.off LIMIT ?`)
+    // With a bare parameter as its limit, SQLite compiles a statement anew for each run.
+    this.#range = q(`SELECT ${COLUMNS} WHERE ${OVERLAPPING} ORDER BY e.off LIMIT ?+0`)
     this.#one = q(`SELECT ${COLUMNS} WHERE e.ino=? AND e.off<=? ORDER BY e.off DESC LIMIT 1`)
+    // One large number in a row would make V8 keep all of its numbers as floats.
+    this.#firsts = q(`SELECT json_group_array(json_array(e.ino%${GROUP_INODES},e.len,e.chunk,e.coff,c.len,c.seg,c.off)), unhex(group_concat(hex(c.h),''))
+      FROM inode i CROSS JOIN extent e ON e.ino=i.ino AND e.off=0 CROSS JOIN chunk c ON c.num=e.chunk
+      WHERE i.ino>=? AND i.ino<? AND length(c.h)=${HASH_BYTES}`)
   }
 
   /** Forgets where the content of this file lies (0: of any). */
@@ -43,6 +62,7 @@ export class ReadExtents {
 
   /** Extents that overlap [from, to), with their chunks; at most `limit`. */
   within(ino: number, from: number, to: number, limit = 4096): ReadExtent[] {
+    if (this.#isReaped(ino)) return []
     const window = this.#windows.get(ino)
     if (window && window.from <= from && to <= window.to) return slice(window.list, from, to, limit)
     // Most small reads lie within one extent.
@@ -53,6 +73,7 @@ export class ReadExtents {
       if (r && r[0] + r[1] >= to) {
         const found = readExtent(r)
         if (this.#singles.size >= SINGLES) this.#singles.clear()
+        if (from === 0) this.#missed(Math.floor(ino / GROUP_INODES))
         this.#singles.set(ino, found)
         return [found]
       }
@@ -70,6 +91,19 @@ export class ReadExtents {
       this.#windows.set(ino, { from, to, list })
     }
     return list.slice()
+  }
+
+  #missed(group: number): void {
+    const misses = (this.#misses.get(group) ?? 0) + 1
+    this.#misses.set(group, misses % GROUP_MISSES)
+    if (misses < GROUP_MISSES) return
+    const [rows, hashes] = this.#firsts.get(group * GROUP_INODES, (group + 1) * GROUP_INODES) as [string, Buffer]
+    ;(JSON.parse(rows) as number[][]).forEach((r, i) => {
+      const ino = group * GROUP_INODES + r[0]
+      if (this.#isReaped(ino)) return
+      const h = hashes.subarray(i * HASH_BYTES, (i + 1) * HASH_BYTES)
+      this.#singles.set(ino, { off: 0, len: r[1], chunk: r[2], coff: r[3], clen: r[4], seg: r[5], soff: r[6], h })
+    })
   }
 
   /** Fewer than `limit`: those are all. */

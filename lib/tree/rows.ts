@@ -1,11 +1,12 @@
 /**
- * The tree's rows: inodes (through a cache, written behind), names, extents,
+ * The tree's rows: inodes and names (through caches, written behind), extents,
  * xattrs, symlinks, orphans. The only code that reads or writes these tables.
  *
  * Invariants:
  * - at most one Inode object per number exists while anybody holds it;
  * - an inode object with `dirty` differs from its row; `flush` (before every
- *   commit, and before any query that scans rows) writes them all;
+ *   commit, and before any query that scans rows) writes them all, and with them
+ *   changed names and the removal of reaped inodes;
  * - with a recorder set, every change first hands over its before-image, so
  *   that undoing the images in reverse gives back exactly the old rows.
  */
@@ -15,16 +16,17 @@ import { HAS_XATTRS, Inode, ROOT_INO } from './inode.js'
 import { Appended } from './appended.js'
 import type { ChangeSet } from './changes.js'
 import { bound, OVERLAPPING, ReadExtents, type Extent, type ReadExtent } from './read-extents.js'
-import { RecentNames } from './recent-names.js'
+import { Dentries, type Place } from './dentries.js'
+import { ReapedInodes } from './reaped.js'
 import type { Conflict, Grave, Named, Stamp, UndoRecorder } from './undo-record.js'
 import { compact } from '../util/compact.js'
 
-export type { Extent, ReadExtent }
-/** A name and where it stands. */
-export interface Place { parent: number; key: Buffer; name: Buffer; op: number }
+export type { Extent, Place, ReadExtent }
 
 /** Inodes in memory besides those that are pinned or dirty: about 300 bytes each. */
 const CACHE_INODES = 32768
+/** A power of two. */
+const FRONT_INODES = 1024
 
 /** Orphans remembered besides those whose rows are not written yet. */
 const CACHE_ORPHANS = 65536
@@ -56,6 +58,8 @@ export class Rows {
   readonly appended: Appended
   #young = new Map<number, Inode>()
   #old = new Map<number, Inode>()
+  /** Some of `#young`, by the low bits of their numbers: V8 looks up keys above 2^31 slowly. */
+  readonly #front = new Array<Inode | undefined>(FRONT_INODES).fill(undefined)
   #rotateAt = CACHE_INODES / 2
   readonly #dirty = new Set<Inode>()
   readonly #reads: ReadExtents
@@ -67,7 +71,8 @@ export class Rows {
   readonly #aliases = new Map<number, number>()
   readonly #conflicts = new Map<number, Conflict>()
   readonly #conflictsOf = new Map<number, Set<number>>()
-  readonly #names = new RecentNames()
+  readonly #dentries: Dentries
+  readonly #reaped: ReapedInodes
   /** Objects of inodes that were undone while somebody held them: an op that makes the inode again goes on with the same. */
   readonly #limbo = new Map<number, Inode>()
 
@@ -75,11 +80,6 @@ export class Rows {
   readonly #getInode: Statement
   readonly #putInode: Statement
   readonly #delInode: Statement
-  readonly #getDentry: Statement
-  readonly #putDentry: Statement
-  readonly #delDentry: Statement
-  readonly #anyDentry: Statement
-  readonly #listDentries: Statement
   readonly #overlap: Statement
   readonly #putExtent: Statement
   readonly #delExtent: Statement
@@ -93,17 +93,16 @@ export class Rows {
   readonly #putOrphan: Statement
   readonly #delOrphan: Statement
   readonly #getOrphan: Statement
-  readonly #getDentryRow: Statement
   readonly #putAlias: Statement
   readonly #delAlias: Statement
   readonly #putConflict: Statement
   readonly #delConflict: Statement
-  readonly #findName: Statement
-  readonly #findAnyName: Statement
 
   constructor(db: Database, chunks: ChunkTable) {
     this.#db = db
     this.chunks = chunks
+    this.#dentries = new Dentries(db)
+    this.#reaped = new ReapedInodes(db, chunks)
     this.appended = new Appended(db, () => this.recorder)
     chunks.onMove = () => this.contentChanges(0)
     const p = (text: string) => db.sql.prepare(text) as unknown as Statement
@@ -111,13 +110,8 @@ export class Rows {
     this.#getInode = q('SELECT mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes FROM inode WHERE ino=?')
     this.#putInode = p('INSERT OR REPLACE INTO inode(ino,mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)')
     this.#delInode = p('DELETE FROM inode WHERE ino=?')
-    this.#getDentry = q('SELECT ino FROM dentry WHERE parent=? AND key=?')
-    this.#putDentry = p('INSERT OR REPLACE INTO dentry VALUES (?,?,?,?,?)')
-    this.#delDentry = p('DELETE FROM dentry WHERE parent=? AND key=?')
-    this.#anyDentry = q('SELECT 1 FROM dentry WHERE parent=? LIMIT 1')
-    this.#listDentries = q('SELECT key,name,ino FROM dentry WHERE parent=? AND key>=? ORDER BY key LIMIT ?')
     this.#overlap = q(`SELECT e.off,e.len,e.chunk,e.coff FROM extent e WHERE ${OVERLAPPING} ORDER BY e.off`)
-    this.#reads = new ReadExtents(db)
+    this.#reads = new ReadExtents(db, (ino) => this.#reaped.has(ino))
     this.#putExtent = p('INSERT OR REPLACE INTO extent VALUES (?,?,?,?,?)')
     this.#delExtent = p('DELETE FROM extent WHERE ino=? AND off=?')
     this.#getXattr = q('SELECT name,value FROM xattr WHERE ino=? AND key=?')
@@ -130,13 +124,10 @@ export class Rows {
     this.#putOrphan = p('INSERT OR REPLACE INTO orphan VALUES (?,?,?,?,?)')
     this.#delOrphan = p('DELETE FROM orphan WHERE ino=?')
     this.#getOrphan = q('SELECT parent,key,name,op FROM orphan WHERE ino=?')
-    this.#getDentryRow = q('SELECT name,ino,op FROM dentry WHERE parent=? AND key=?')
     this.#putAlias = p('INSERT OR REPLACE INTO alias VALUES (?,?)')
     this.#delAlias = p('DELETE FROM alias WHERE ino=?')
     this.#putConflict = p('INSERT OR REPLACE INTO conflict VALUES (?,?,?)')
     this.#delConflict = p('DELETE FROM conflict WHERE ino=?')
-    this.#findName = q('SELECT parent,key,name,op FROM dentry WHERE parent=? AND ino=? ORDER BY key LIMIT 1')
-    this.#findAnyName = q('SELECT parent,key,name,op FROM dentry WHERE ino=? ORDER BY key LIMIT 1')
     this.reload()
   }
 
@@ -144,7 +135,9 @@ export class Rows {
   reload(): void {
     this.#young.clear()
     this.#old.clear()
-    this.#names.clear()
+    this.#front.fill(undefined)
+    this.#dentries.clear()
+    this.#reaped.clear()
     this.contentChanges(0)
     this.#orphans.clear()
     this.#aliases.clear()
@@ -161,10 +154,16 @@ export class Rows {
   /** An alias gives the inode that it stands for. */
   get(ino: number): Inode | undefined {
     if (this.#aliases.size > 0) ino = this.resolve(ino)
+    const inode = this.#front[ino & (FRONT_INODES - 1)]
+    return inode !== undefined && inode.ino === ino ? inode : this.#load(ino)
+  }
+
+  #load(ino: number): Inode | undefined {
     let inode = this.#young.get(ino)
-    if (inode !== undefined) return inode
+    if (inode !== undefined) return (this.#front[ino & (FRONT_INODES - 1)] = inode)
     inode = this.#old.get(ino)
     if (inode === undefined) {
+      if (this.#reaped.has(ino)) return undefined
       const r = this.#getInode.get(ino) as number[] | undefined
       if (r === undefined) return undefined
       inode = new Inode(ino)
@@ -192,6 +191,7 @@ export class Rows {
 
   /** A new inode, to be filled in by the caller. */
   add(ino: number): Inode {
+    if (this.#reaped.has(ino)) this.#reaped.flush()
     this.recorder?.inode(ino, null)
     this.changes?.inode(ino, null)
     const inode = this.#limbo.get(ino)?.reset() ?? new Inode(ino)
@@ -241,18 +241,23 @@ export class Rows {
   remove(inode: Inode): void {
     this.recorder?.inode(inode.ino, rowOf(inode))
     this.changes?.inode(inode.ino, inode)
-    if (inode.isFile && inode.bytes > 0) this.dropExtents(inode, 0, Infinity)
+    if (inode.isFile && inode.bytes > 0) {
+      if (this.recorder || this.changes) this.dropExtents(inode, 0, Infinity)
+      else this.#extentsChange(inode.ino)
+    }
     this.appended.clear(inode.ino)
     if (inode.isLink) this.setTarget(inode.ino, null)
     if (inode.flags & HAS_XATTRS) for (const [key] of this.xattrs(inode.ino)) this.setXattr(inode.ino, key, null)
     this.setConflict(inode.ino, null)
     this.#drop(inode)
+    this.#reaped.add(inode)
+    inode.bytes = 0
   }
 
   #drop(inode: Inode): void {
     inode.dirty = false
     this.#dirty.delete(inode)
-    this.#delInode.run(inode.ino)
+    this.#front[inode.ino & (FRONT_INODES - 1)] = undefined
     this.#young.delete(inode.ino)
     this.#old.delete(inode.ino)
     if (inode.pins > 0) this.#limbo.set(inode.ino, inode)
@@ -265,9 +270,8 @@ export class Rows {
       if (inode) {
         this.changes?.inode(ino, inode)
         this.#drop(inode)
-      } else {
-        this.#delInode.run(ino)
       }
+      this.#delInode.run(ino)
       return
     }
     if (inode) this.changes?.inode(ino, inode)
@@ -278,6 +282,7 @@ export class Rows {
 
   /** Writes what was changed behind the cache. Before each commit and each scan. */
   flush(): void {
+    this.#dentries.flush()
     for (const inode of this.#dirty) {
       inode.dirty = false
       this.#putInode.run(...rowOf(inode))
@@ -292,13 +297,20 @@ export class Rows {
       this.#orphans.clear()
       this.#moreOrphans = true
     }
+    this.flushReferences()
+  }
+
+  /** The part of `flush` that makes the chunks' reference counts exact. */
+  flushReferences(): void {
+    this.#reaped.flush()
     this.chunks.flush()
   }
 
   /** Rows were changed behind the cache (fsck): what is clean is read again; objects that are held are refreshed. */
   forget(): void {
     this.flush()
-    this.#names.clear()
+    this.#front.fill(undefined)
+    this.#dentries.clear()
     this.contentChanges(0)
     for (const map of [this.#young, this.#old]) {
       for (const [ino, inode] of map) {
@@ -311,11 +323,13 @@ export class Rows {
     }
   }
 
-  get dirtyCount(): number { return this.#dirty.size }
+  get dirtyCount(): number { return this.#dirty.size + this.#dentries.unwrittenCount + this.#reaped.size }
 
   #remember(inode: Inode): void {
     this.#young.set(inode.ino, inode)
+    this.#front[inode.ino & (FRONT_INODES - 1)] = inode
     if (this.#young.size < this.#rotateAt) return
+    this.#front.fill(undefined)
     const dropped = this.#old
     this.#old = this.#young
     this.#young = new Map()
@@ -424,26 +438,13 @@ export class Rows {
   // --- names --------------------------------------------------------------
 
   /** The inode number under a name's key; 0 if none. */
-  dentry(parent: number, key: Buffer): number {
-    let ino = this.#names.get(parent, key)
-    if (ino !== undefined) return ino
-    const r = this.#getDentry.get(parent, key) as [number] | undefined
-    ino = r === undefined ? 0 : r[0]
-    this.#names.set(parent, key, ino)
-    return ino
-  }
+  dentry(parent: number, key: Buffer): number { return this.#dentries.ino(parent, key) }
 
   /** A name with what it holds and who placed it. */
-  named(parent: number, key: Buffer): Named | undefined {
-    const r = this.#getDentryRow.get(parent, key) as [Buffer, number, number] | undefined
-    return r && { name: r[0], ino: r[1], op: r[2] }
-  }
+  named(parent: number, key: Buffer): Named | undefined { return this.#dentries.named(parent, key) }
 
-  /** Some name of `ino`, in the directory `parent` if it has one there. Looks at all names of one, at worst: for the rare cases of merging. */
-  findName(parent: number, ino: number): Place | undefined {
-    const r = (this.#findName.get(parent, ino) ?? this.#findAnyName.get(ino)) as [number, Buffer, Buffer, number] | undefined
-    return r && { parent: r[0], key: r[1], name: r[2], op: r[3] }
-  }
+  /** As Dentries.find: for the rare cases of merging. */
+  findName(parent: number, ino: number): Place | undefined { return this.#dentries.find(parent, ino) }
 
   /**
    * `op`: id of the op that placed the name, negative if it was moved here; 0 on a drive with one device.
@@ -452,15 +453,13 @@ export class Rows {
   setDentry(parent: number, key: Buffer, name: Buffer, ino: number, op = 0, old?: Named | null): void {
     if (this.recorder || this.changes) this.#note(parent, key, old)
     this.follower?.dentry()
-    this.#putDentry.run(parent, key, name, ino, op)
-    this.#names.set(parent, key, ino)
+    this.#dentries.set(parent, key, name, ino, op)
   }
 
   removeDentry(parent: number, key: Buffer, old?: Named): void {
     if (this.recorder || this.changes) this.#note(parent, key, old)
     this.follower?.dentry()
-    this.#delDentry.run(parent, key)
-    this.#names.set(parent, key, 0)
+    this.#dentries.remove(parent, key)
   }
 
   #note(parent: number, key: Buffer, known: Named | null | undefined): void {
@@ -472,12 +471,12 @@ export class Rows {
   }
 
   isEmptyDir(ino: number): boolean {
-    return this.#anyDentry.get(ino) === undefined
+    return this.#dentries.isEmpty(ino)
   }
 
   /** At most `limit` names from `key` on, in key order. */
   listDentries(parent: number, key: Buffer, limit: number): [key: Buffer, name: Buffer, ino: number][] {
-    return this.#listDentries.all(parent, key, limit) as [Buffer, Buffer, number][]
+    return this.#dentries.list(parent, key, limit)
   }
 
   // --- extents ------------------------------------------------------------
@@ -488,19 +487,25 @@ export class Rows {
     if (this.contentReaders.size > 0) for (const tell of this.contentReaders) tell(ino)
   }
 
+  #extentsChange(ino: number): void {
+    if (this.#reaped.has(ino)) this.#reaped.flush()
+    this.onExtents(ino)
+    this.contentChanges(ino)
+  }
+
   /** Extents that overlap [from, to), with their chunks; at most `limit`. */
   extents(ino: number, from: number, to: number, limit?: number): ReadExtent[] { return this.#reads.within(ino, from, to, limit) }
 
   /** All extents of a file. */
   allExtents(ino: number): Extent[] {
+    if (this.#reaped.has(ino)) return []
     return (this.#overlap.all(ino, ino, 0, 0, Number.MAX_SAFE_INTEGER) as [number, number, number, number][]).map(([off, len, chunk, coff]) => ({ off, len, chunk, coff }))
   }
 
   addExtent(inode: Inode, off: number, len: number, chunk: number, coff: number): void {
     this.recorder?.extent(inode.ino, off, null)
     this.changes?.extents(inode.ino, off, off + len)
-    this.onExtents(inode.ino)
-    this.contentChanges(inode.ino)
+    this.#extentsChange(inode.ino)
     this.#putExtent.run(inode.ino, off, len, chunk, coff)
     this.chunks.ref(chunk, 1)
     inode.bytes += len
@@ -509,8 +514,7 @@ export class Rows {
 
   /** Cuts [from, to) out of the file's extents. The caller has touched the inode. */
   dropExtents(inode: Inode, from: number, to: number): void {
-    this.onExtents(inode.ino)
-    this.contentChanges(inode.ino)
+    this.#extentsChange(inode.ino)
     const rows = this.#overlap.all(inode.ino, inode.ino, from, from, bound(to)) as [number, number, number, number][]
     for (const [off, len, chunk, coff] of rows) {
       const end = off + len
@@ -537,8 +541,7 @@ export class Rows {
 
   /** Undo: puts one extent row back as it was; refs follow, inode.bytes comes with the inode's own image. */
   restoreExtent(ino: number, off: number, old: { len: number; chunk: number; coff: number } | null): void {
-    this.onExtents(ino)
-    this.contentChanges(ino)
+    this.#extentsChange(ino)
     const now = (this.#overlap.all(ino, ino, off, off, off + 1) as [number, number, number, number][]).find((r) => r[0] === off)
     this.changes?.extents(ino, off, off + Math.max(now?.[1] ?? 0, old?.len ?? 0))
     if (now) {

@@ -1,0 +1,169 @@
+/**
+ * The dentry table, behind a cache. A statement that runs between two requests of the kernel finds the processor's caches
+ * cold, and takes several times as long as one in a loop. So rows are written in batches, and a busy directory is read whole.
+ *
+ * Invariants:
+ * - the cache has every name with an unwritten change (as 0, if it was removed);
+ * - the cache has every name of the directories in `#whole`.
+ */
+import type { Database, Statement } from '../store/index/database.js'
+import { KEY_BYTES, NameCache } from './name-cache.js'
+import type { Named } from './undo-record.js'
+
+/** A name and where it stands. */
+export interface Place { parent: number; key: Buffer; name: Buffer; op: number }
+
+export interface DentryLimits {
+  /** Names in the cache; it is emptied when it is full. */
+  cachedNames: number
+  /** Changes that are written together. */
+  batchRows: number
+  /** The largest directory that is read whole. */
+  wholeNames: number
+}
+
+/** 4 MiB; a millisecond; some 10 ms. */
+const LIMITS: DentryLimits = { cachedNames: 65_536, batchRows: 256, wholeNames: 16_384 }
+/** A directory is first tried after so many misses, then each time that they have doubled. */
+const FIRST_MISSES = 4
+/** To read so many names at once takes about as long as one miss. */
+const NAMES_A_MISS = 16
+
+/** `name` null: removed. */
+interface Change { parent: number; key: Buffer; name: Buffer | null; ino: number; op: number }
+
+export class Dentries {
+  readonly #limits: DentryLimits
+  readonly #cache = new NameCache()
+  readonly #whole = new Set<number>()
+  /** By directory. */
+  readonly #misses = new Map<number, number>()
+  /** In the order in which they were made. */
+  #unwritten: Change[] = []
+  /** Room for their keys. */
+  readonly #keys: Buffer[] = []
+
+  readonly #getIno: Statement
+  readonly #getRow: Statement
+  readonly #count: Statement
+  readonly #getAll: Statement
+  readonly #put: Statement
+  readonly #delete: Statement
+  readonly #list: Statement
+  readonly #findIn: Statement
+  readonly #findAnywhere: Statement
+
+  constructor({ sql }: Pick<Database, 'sql'>, limits = LIMITS) {
+    this.#limits = limits
+    const rows = (text: string): Statement => sql.prepare(text).raw(true)
+    this.#getIno = sql.prepare('SELECT ino FROM dentry WHERE parent=? AND key=?').pluck()
+    this.#getRow = rows('SELECT name,ino,op FROM dentry WHERE parent=? AND key=?')
+    this.#count = sql.prepare('SELECT count(*) FROM (SELECT 1 FROM dentry WHERE parent=? LIMIT ?+0)').pluck()
+    // As two values: a Buffer for each key would take longer than all else.
+    this.#getAll = rows(`SELECT unhex(group_concat(hex(key),'')), json_group_array(ino) FROM dentry
+      WHERE parent=? AND length(key)=${KEY_BYTES}`)
+    this.#put = sql.prepare('INSERT OR REPLACE INTO dentry VALUES (?,?,?,?,?)')
+    this.#delete = sql.prepare('DELETE FROM dentry WHERE parent=? AND key=?')
+    this.#list = rows('SELECT key,name,ino FROM dentry WHERE parent=? AND key>=? ORDER BY key LIMIT ?+0')
+    this.#findIn = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE parent=? AND ino=? ORDER BY key LIMIT 1')
+    this.#findAnywhere = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE ino=? ORDER BY key LIMIT 1')
+  }
+
+  get unwrittenCount(): number { return this.#unwritten.length }
+
+  /** The inode number under a name's key; 0 if none. */
+  ino(parent: number, key: Buffer): number {
+    const cached = this.#cached(parent, key)
+    if (cached !== undefined) return cached
+    const ino = (this.#getIno.get(parent, key) as number | undefined) ?? 0
+    this.#makeRoom(1)
+    this.#cache.set(parent, key, ino)
+    this.#missed(parent)
+    return ino
+  }
+
+  /** A name with what it holds and who placed it. */
+  named(parent: number, key: Buffer): Named | undefined {
+    const cached = this.#cached(parent, key)
+    if (cached === 0) return undefined
+    const change = cached && this.#unwritten.findLast((c) => c.ino === cached && c.parent === parent && c.key.equals(key))
+    if (change) return { name: change.name!, ino: change.ino, op: change.op }
+    const row = this.#getRow.get(parent, key) as [Buffer, number, number] | undefined
+    return row && { name: row[0], ino: row[1], op: row[2] }
+  }
+
+  /** Some name of `ino`, in the directory `parent` if it has one there. Scans the table, at worst. */
+  find(parent: number, ino: number): Place | undefined {
+    this.flush()
+    return (this.#findIn.get(parent, ino) ?? this.#findAnywhere.get(ino)) as Place | undefined
+  }
+
+  isEmpty(parent: number): boolean {
+    this.flush()
+    return this.#count.get(parent, 1) === 0
+  }
+
+  /** At most `limit` names from `key` on, in key order. */
+  list(parent: number, key: Buffer, limit: number): [key: Buffer, name: Buffer, ino: number][] {
+    this.flush()
+    return this.#list.all(parent, key, limit) as [Buffer, Buffer, number][]
+  }
+
+  /** `key` is copied. `name` is sealed, and must not change. */
+  set(parent: number, key: Buffer, name: Buffer, ino: number, op: number): void { this.#change(parent, key, name, ino, op) }
+
+  remove(parent: number, key: Buffer): void { this.#change(parent, key, null, 0, 0) }
+
+  /** Writes all changes into the open transaction. After an error they stay, so that the commit fails, too. */
+  flush(): void {
+    if (this.#unwritten.length === 0) return
+    for (const { parent, key, name, ino, op } of this.#unwritten) {
+      if (name) this.#put.run(parent, key, name, ino, op)
+      else this.#delete.run(parent, key)
+    }
+    this.#unwritten = []
+  }
+
+  /** Forgets everything, unwritten changes included: the table was changed by other means. */
+  clear(): void {
+    this.#unwritten = []
+    this.#cache.clear()
+    this.#whole.clear()
+    this.#misses.clear()
+  }
+
+  #cached(parent: number, key: Buffer): number | undefined {
+    return this.#cache.get(parent, key) ?? (this.#whole.has(parent) ? 0 : undefined)
+  }
+
+  #change(parent: number, key: Buffer, name: Buffer | null, ino: number, op: number): void {
+    if (this.#unwritten.length === this.#limits.batchRows) this.flush()
+    this.#makeRoom(1)
+    const copy = (this.#keys[this.#unwritten.length] ??= Buffer.alloc(KEY_BYTES))
+    for (let i = 0; i < KEY_BYTES; i++) copy[i] = key[i]
+    this.#unwritten.push({ parent, key: copy, name, ino, op })
+    this.#cache.set(parent, key, ino)
+  }
+
+  #makeRoom(names: number): void {
+    if (this.#cache.size + names <= this.#limits.cachedNames) return
+    this.flush()
+    this.clear()
+  }
+
+  /** Reads the directory whole once its misses have cost as much as that does. */
+  #missed(parent: number): void {
+    const misses = (this.#misses.get(parent) ?? 0) + 1
+    this.#misses.set(parent, misses)
+    const most = misses * NAMES_A_MISS
+    if (misses < FIRST_MISSES || (misses & (misses - 1)) !== 0 || most > this.#limits.wholeNames) return
+    this.flush()
+    const count = this.#count.get(parent, most + 1) as number
+    if (count > most) return
+    this.#makeRoom(count)
+    const [keys, inos] = this.#getAll.get(parent) as [Buffer, string]
+    ;(JSON.parse(inos) as number[]).forEach((ino, i) => this.#cache.set(parent, keys, ino, i * KEY_BYTES))
+    this.#misses.delete(parent)
+    this.#whole.add(parent)
+  }
+}
