@@ -81,7 +81,10 @@ export async function mountKernel({ dir, below, operations, options, session: se
     session.abandon()
     connection.stop()
   }
-  const connection = native().start(fd, session.request, session.reply, opts.spin, length => session.handle(length), errno => {
+  const serve = (length: number): void => {
+    while (length !== 0) length = connection.next(session.handle(length))
+  }
+  const connection = native().start(fd, session.request, session.reply, opts.spin, serve, errno => {
     end()
     if (errno !== ENODEV) session.options.report(new Error(`the mount at ${path} ended with errno ${errno}`))
     operations.destroy().catch(session.options.report).then(ended, ended)

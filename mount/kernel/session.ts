@@ -1,7 +1,7 @@
 /**
  * One mounted file system: decodes each request, calls the operation, encodes
- * its answer. The fd belongs to the addon (mount/native/session.c), which calls
- * `handle` on this thread once for each request.
+ * its answer. The fd belongs to the addon (mount/native/session.c). `handle`
+ * is called on this thread once for each request.
  *
  * Invariants:
  * - a request is decoded, and its operation called, before the next is read: the request area is shared;
@@ -12,6 +12,7 @@
  *   could not be delivered is forgotten here.
  */
 import { isDfsError } from '../../lib/errors.js'
+import { Views } from '../../lib/util/views.js'
 import { EINTR, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOSYS, ERANGE, errnoOf } from '../errno.js'
 import { READ_IN_ADDON, type Caller, type Created, type Notifier, type Opened, type Operations, type Reply, type SetAttr } from '../operations.js'
 import { DirentSink } from './dirents.js'
@@ -65,6 +66,7 @@ export class Session {
   readonly ready: Promise<void>
   readonly #in = new Uint32Array(this.request)
   readonly #inBytes = Buffer.from(this.request)
+  readonly #views = new Views(this.#inBytes)
   readonly out = new Uint32Array(this.reply)
   readonly outBytes = Buffer.from(this.reply)
   readonly options: SessionOptions
@@ -112,7 +114,7 @@ export class Session {
     this.#waiting.abandon()
   }
 
-  /** See Native.start, onRequest. */
+  /** Takes what NativeSession.next gives, and gives what that takes. */
   handle(length: number): number {
     if (length < 0) {
       this.#undelivered()
@@ -259,9 +261,12 @@ export class Session {
   /** The bytes up to the NUL, from `skip` bytes into the body. */
   #text(skip: number, length: number): Buffer {
     const start = this.#base * 4 + IN_HEADER + skip
-    const end = this.#inBytes.indexOf(0, start)
-    if (end < 0 || end >= this.#base * 4 + length) throw new ProtocolError(EINVAL)
-    return this.#inBytes.subarray(start, end)
+    const limit = this.#base * 4 + length
+    const bytes = this.#inBytes
+    let end = start
+    while (end < limit && bytes[end] !== 0) end++
+    if (end >= limit) throw new ProtocolError(EINVAL)
+    return this.#views.of(start, end - start)
   }
 
   #name(skip: number, length: number): Buffer {
@@ -350,7 +355,7 @@ export class Session {
     const at = b * 4 + IN_HEADER + 40
     if (size > MAX_WRITE || IN_HEADER + 40 + size > length) return this.#error(lo, hi, EIO)
     const opened = isCached ? 0 : w[body + 8]!
-    const write = (durably?: PendingCall) => this.#operations.write(node, getU64(w, body), getI64(w, body + 2), this.#inBytes.subarray(at, at + size),
+    const write = (durably?: PendingCall) => this.#operations.write(node, getU64(w, body), getI64(w, body + 2), this.#views.of(at, size),
       (flags & WRITE_KILL_SUIDGID) !== 0 ? this.#caller() : undefined, isCached, (opened & O_APPEND) !== 0, durably)
     const sized = (result: number) => (result === 0 ? { size } : result)
     if ((opened & O_DSYNC) !== 0) return this.#synced(lo, hi, async (signal) => sized(await write(signal)), size32)

@@ -60,6 +60,23 @@ void run_reader_begin(run_reader *r);
 /* The bytes of a run, of this descriptor, into `parts`. False: they are not there, or not as they were sealed, or too many since `run_reader_begin`. */
 bool run_read(run_reader *r, int segment, const extent *e, uint32_t count, struct iovec *parts);
 
+/* trial.c: finds out whether a measure makes something faster. All zero at first: it is on. */
+typedef struct trial {
+  int against;              /* trials that it lost, less those that it won */
+  bool is_trying;           /* this window takes the way that seems slower */
+  uint32_t samples, windows;
+  uint64_t sum_ns, usual_ns; /* of this window, and of the last one that was no trial */
+} trial;
+bool trial_is_on(const trial *t);
+/* One step took so long, with the measure as `trial_is_on` said. */
+void trial_note(trial *t, uint64_t ns);
+
+/* polled-read.c: all zero at first. For one thread. */
+typedef struct poller { unsigned long context; bool is_refused; trial trial; } poller;
+/* As pread(2), of a descriptor with O_DIRECT. */
+ssize_t poller_read(poller *p, int fd, void *to, size_t length, off_t offset);
+void poller_close(poller *p);
+
 /* large-reads.c: answers large reads by threads of its own. All from the session's thread. */
 typedef struct large_reads large_reads;
 /* On the loop: a request that has to be answered otherwise. */
@@ -73,7 +90,7 @@ void large_reads_close(large_reads *l);
 
 /* small-reads.c: where content lies; answers small reads. All from the session's thread. */
 typedef struct small_reads small_reads;
-small_reads *small_reads_open(opener *o);
+small_reads *small_reads_open(opener *o, bool may_spin);
 /* `extents` of one range of a file, packed. */
 void small_reads_give(small_reads *r, uint64_t node, uint32_t range, const uint8_t *extents, size_t length);
 /* The file that extents mean by this number (from 1). */
@@ -89,8 +106,8 @@ bool small_reads_hand_over(const small_reads *r, large_reads *large, const uint8
 /* warm.c: short trips between a program and the session on a virtual machine. All from the session's thread. */
 typedef struct warmer warmer;
 warmer *warmer_open(void);
-/* A request of that thread (0: nobody's) was answered. `bytes`: what it moves; `close`: soon after the one before. */
-void warmer_request(warmer *w, uint32_t thread, size_t bytes, bool close, uint64_t now_ns);
+/* A request of that thread (0: nobody's) was answered. `bytes`: what it moves; `gap_ns`: since the one before. */
+void warmer_request(warmer *w, uint32_t thread, size_t bytes, uint64_t gap_ns, uint64_t now_ns);
 /* A request waits for somebody else: a worker, the disk, a quorum. */
 void warmer_yield(warmer *w);
 /* The session shares the program's processor: to spin would keep the program from running. */

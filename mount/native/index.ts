@@ -6,6 +6,12 @@ import { addon } from '../../lib/util/addon.js'
 export interface NativeSession extends AddonReader {
   /** Where requests begin in the request area; the data of a WRITE, 80 bytes on, is page aligned. */
   readonly offset: number
+  /**
+   * Only within `onRequest`. Answers the request in hand with `length` bytes of the reply area (0: not at all, or later;
+   * READ_IN_ADDON: the addon can answer it now). Gives the length of the next request; a negated errno if the reply could
+   * not be delivered, which is answered with 0; or 0 when `onRequest` is to return.
+   */
+  next(length: number): number
   /** Writes the first `length` bytes of the reply area. 0 or an errno (ENOENT: the request was aborted). */
   send(length: number): number
   /** The same, followed by `data`: at most 1,000 pieces. */
@@ -30,12 +36,11 @@ export interface Native {
    * @param request at least max_write + 3 pages
    * @param reply where sync answers are encoded
    * @param spinUs how long to look for the next request before sleeping, microseconds; 0 = not at all
-   * @param onRequest a request of that many bytes is in the request area: gives how many bytes of the reply area answer
-   *   it, 0 = none or later, READ_IN_ADDON = the addon can answer it now. Called with a negated errno when the reply given last could not be delivered.
+   * @param onRequest a request of that many bytes is in the request area; it calls `next` until that gives 0
    * @param onEnd the session is over; ENODEV = unmounted
    */
   start(fd: number, request: ArrayBuffer, reply: ArrayBuffer, spinUs: number,
-    onRequest: (length: number) => number, onEnd: (errno: number) => void): NativeSession
+    onRequest: (length: number) => void, onEnd: (errno: number) => void): NativeSession
   /** mount(2), in the thread pool. `flags` are MS_*. */
   mount(source: string, target: string, type: string, flags: number, data: string): Promise<number>
   /** umount2(2), in the thread pool. `flags`: MNT_FORCE 1, MNT_DETACH 2. */

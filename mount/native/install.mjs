@@ -8,14 +8,16 @@
  *                   of Debian's crossbuild-essential-arm64)
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const root = join(here, '..', '..')
-const sources = ['session.c', 'notify.c', 'system.c', 'warm.c', 'seal.c', 'send.c', 'small-reads.c', 'large-reads.c', 'runs.c']
+const sources = ['session.c', 'notify.c', 'system.c', 'warm.c', 'seal.c', 'send.c', 'small-reads.c', 'large-reads.c', 'runs.c', 'trial.c',
+  'polled-read.c']
+const output = join(here, 'build', 'Release', 'dfs.node')
 const require = createRequire(import.meta.url)
 
 function quit(message) {
@@ -50,7 +52,6 @@ function compile() {
   if (spawnSync(compiler, ['--version']).status !== 0) {
     quit(`there is no build of the addon for ${process.platform}-${process.arch}, and no C compiler to make one; install gcc and python3 and make`)
   }
-  const output = join(here, 'build', 'Release', 'dfs.node')
   if (headers()) {
     compileDirectly(compiler, output)
   } else {
@@ -70,7 +71,14 @@ function prebuild() {
   }
 }
 
+/** The loader prefers a build made here: after an update, that one may lack functions. */
+function removeOutdated() {
+  const builtMs = statSync(output, { throwIfNoEntry: false })?.mtimeMs ?? Infinity
+  if ([...sources, 'dfs.h'].some(file => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)
+}
+
 if (process.platform === 'linux') {
+  removeOutdated()
   if (process.argv.includes('--prebuilds')) prebuild()
   else if (process.argv.includes('--from-source')) compile()
   else if (!loads(join(root, 'prebuilds', `linux-${process.arch}`, 'dfs.node'))) compile()

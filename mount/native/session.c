@@ -10,6 +10,9 @@
  * so an operation that went asynchronous is answered promptly also under load.
  * A spin that finds nothing makes the next ones shorter; an idle mount sleeps.
  *
+ * A call into JavaScript costs several times as much as a call out of it. So JavaScript is called once for a run of
+ * requests, and takes each further one with `next`. The run ends with a request that has to wait: promises settle then.
+ *
  * Memory: one request area and one reply area, ArrayBuffers made by JavaScript.
  * A request is decoded, and its operation called, before the next one is read.
  */
@@ -23,11 +26,11 @@
 #include <unistd.h>
 
 /* How long the loop may be kept from its other work while requests keep coming. */
-#define BUSY_NS 200000ull
+#define BUSY_NS 500000ull
 /* The same while the fd is empty: then a turn of the loop costs us nothing. */
 #define EMPTY_NS 4000ull
-/* Requests that come within this of each other are a run of them. */
-#define CLOSE_NS 300000ull
+/* The same after an answer: a program that has more to do sends its next request within this. */
+#define NEXT_NS 25000ull
 /* Offset of a WRITE's data: fuse_in_header (40) + fuse_write_in (40). */
 #define WRITE_HEADER 80
 #define PAGE 4096
@@ -54,6 +57,10 @@ typedef struct session {
   bool hot, ended;
   bool answered;                    /* something was sent since the last request was taken */
   bool waits[KINDS];                /* by opcode: the last such request was answered later */
+  /* The request in hand. JavaScript may write to the area, so its header is noted first. */
+  struct { int length; uint32_t opcode, thread; size_t bytes; } current;
+  uint64_t turn_end_ns, look_end_ns; /* when the loop gets its turn: in any case; if the fd is empty */
+  int read_error;                   /* why the fd gives no more; 0: it does */
   uint8_t *request, *reply;
   size_t request_size, reply_size;
   uint64_t last_ns;                 /* when the last request was taken */
@@ -74,27 +81,23 @@ static void cool(session *s) {
   uv_check_stop(&s->check);
 }
 
-/* Calls onRequest(argument); gives its result, or -1 when it threw. */
-static int call(session *s, napi_ref function, int argument) {
+/* Calls onRequest or onEnd. */
+static void call(session *s, napi_ref function, int argument) {
   napi_env env = s->env;
   napi_handle_scope scope;
   napi_value receiver, callee, arg, result;
-  int32_t value = -1;
-  if (napi_open_handle_scope(env, &scope) != napi_ok) return -1;
+  if (napi_open_handle_scope(env, &scope) != napi_ok) return;
   napi_get_reference_value(env, s->receiver, &receiver);
   napi_get_reference_value(env, function, &callee);
   napi_create_int32(env, argument, &arg);
   /* runs microtasks and process.nextTick after the call */
   napi_status status = napi_make_callback(env, s->context, receiver, callee, 1, &arg, &result);
-  if (status == napi_ok) {
-    if (napi_get_value_int32(env, result, &value) != napi_ok) value = 0;
-  } else {
+  if (status != napi_ok) {
     bool pending = false;
     napi_is_exception_pending(env, &pending);
     if (pending && napi_get_and_clear_last_exception(env, &result) == napi_ok) napi_fatal_exception(env, result);
   }
   napi_close_handle_scope(env, scope);
-  return value;
 }
 
 /* The 32-bit word at `offset` of the request. */
@@ -104,19 +107,6 @@ static uint32_t word(const session *s, size_t offset) {
   return value;
 }
 
-/* JavaScript answers the request of `n` bytes, now or later. False: it has said where the content lies that the READ asks for. */
-static bool ask(session *s, int n) {
-  int length = call(s, s->on_request, n);
-  if (s->ended) return true;
-  if (length == READ_IN_ADDON) return false;
-  if (length <= 0) return true;
-  s->answered = true;
-  ssize_t written = write(s->fd, s->reply, (size_t)length);
-  /* ENOENT: the request was aborted. JavaScript takes back what the reply gave. */
-  if (written < 0) call(s, s->on_request, -errno);
-  return true;
-}
-
 /* Whether the request needs no JavaScript. */
 static bool answers(session *s) {
   if (word(s, 4) != READ || s->small_reads == NULL) return false;
@@ -124,62 +114,105 @@ static bool answers(session *s) {
   return s->large_reads != NULL && small_reads_hand_over(s->small_reads, s->large_reads, s->request);
 }
 
-static void ask_again(void *owner, const uint8_t *request, size_t length) {
-  session *s = owner;
-  if (s->ended) return;
-  memcpy(s->request, request, length);
-  if (!ask(s, (int)length) && !answers(s)) ask(s, (int)length);
+/* A request of `length` bytes is in the area. */
+static void begin(session *s, int length) {
+  const uint32_t opcode = word(s, 4);
+  s->current.length = length;
+  s->current.opcode = opcode;
+  s->current.thread = word(s, 32);
+  s->current.bytes = opcode == READ ? word(s, 56) : (size_t)length;
+  s->answered = opcode == FORGET || opcode == BATCH_FORGET || opcode == INTERRUPT;
+  /* Whoever is to answer wakes up during the call, and needs a processor then. */
+  if (s->warmer != NULL && opcode < KINDS && s->waits[opcode]) warmer_yield(s->warmer);
 }
 
-/* One turn: takes requests until there are none, or others need the loop. */
-static void turn(session *s) {
-  uint64_t start = uv_hrtime(), now = start;
-  while (!s->ended) {
+/* The request in hand is answered, or left to somebody else. */
+static void finish(session *s) {
+  const uint64_t now = uv_hrtime();
+  const bool waits = !s->answered;
+  if (s->current.opcode < KINDS) s->waits[s->current.opcode] = waits;
+  if (s->warmer != NULL && waits) warmer_yield(s->warmer);
+  else if (s->warmer != NULL) warmer_request(s->warmer, s->current.thread, s->current.bytes, now - s->last_ns, now);
+  s->current.length = 0;
+  s->last_ns = now;
+  s->look_end_ns = waits ? now : now + NEXT_NS;
+  s->spin_ns = s->spin_limit_ns;
+}
+
+/* The fd is empty: whether to try it again in this turn. */
+static bool looks_again(session *s) {
+  if (s->warmer != NULL && warmer_is_beside(s->warmer)) {
+    cool(s);
+    return false;
+  }
+  const uint64_t now = uv_hrtime();
+  if (now - s->last_ns >= s->spin_ns) {
+    s->spin_ns /= 2; /* this spin was for nothing */
+    cool(s);
+    return false;
+  }
+#if defined(__x86_64__)
+  __builtin_ia32_pause();
+#elif defined(__aarch64__)
+  __asm__ volatile("yield");
+#endif
+  return now < s->look_end_ns;
+}
+
+/* The length of the next request that needs JavaScript. 0: the turn is over. */
+static int take(session *s) {
+  while (!s->ended && s->last_ns < s->turn_end_ns) {
     ssize_t n = read(s->fd, s->request, s->request_size);
     if (n > 0) {
-      /* Before the call: the area is written to by whoever works in it. */
-      uint32_t thread = word(s, 32);
-      uint32_t opcode = word(s, 4);
-      bool reads = opcode == READ, is_known = opcode < KINDS;
-      size_t bytes = reads ? word(s, 56) : (size_t)n;
-      s->answered = opcode == FORGET || opcode == BATCH_FORGET || opcode == INTERRUPT;
-      /* Whoever is to answer wakes up during the call, and needs a processor then. */
-      if (s->warmer != NULL && is_known && s->waits[opcode]) warmer_yield(s->warmer);
-      if (!answers(s) && !ask(s, (int)n) && !answers(s)) ask(s, (int)n);
-      if (s->ended) return;
-      now = uv_hrtime();
-      bool waits = !s->answered;
-      if (is_known) s->waits[opcode] = waits;
-      if (s->warmer != NULL && waits) warmer_yield(s->warmer);
-      else if (s->warmer != NULL) warmer_request(s->warmer, thread, bytes, now - s->last_ns < CLOSE_NS, now);
-      s->last_ns = now;
-      s->spin_ns = s->spin_limit_ns;
-      if (now - start > BUSY_NS) return;
+      begin(s, (int)n);
+      if (!answers(s)) return (int)n;
+      finish(s);
       continue;
     }
     int error = n < 0 ? errno : ENODEV;
     if (error == EINTR || error == ENOENT) continue; /* ENOENT: aborted before it was read */
-    if (error != EAGAIN) {
-      end(s, error);
-      return;
-    }
-    now = uv_hrtime();
-    if (s->warmer != NULL && warmer_is_beside(s->warmer)) {
-      cool(s);
-      return;
-    }
-    if (now - s->last_ns >= s->spin_ns) {
-      s->spin_ns /= 2; /* this spin was for nothing */
-      cool(s);
-      return;
-    }
-    if (now - start > EMPTY_NS) return;
-#if defined(__x86_64__)
-    __builtin_ia32_pause();
-#elif defined(__aarch64__)
-    __asm__ volatile("yield");
-#endif
+    if (error != EAGAIN) s->read_error = error;
+    if (error != EAGAIN || !looks_again(s)) s->turn_end_ns = 0;
   }
+  return 0;
+}
+
+static int reply_and_take(session *s, int length) {
+  if (s->ended) return 0;
+  if (length == READ_IN_ADDON && !answers(s)) return s->current.length;
+  if (length > 0 && (size_t)length <= s->reply_size) {
+    s->answered = true;
+    /* ENOENT: the request was aborted. JavaScript takes back what the reply gave. */
+    if (write(s->fd, s->reply, (size_t)length) < 0) return -errno;
+  }
+  if (!s->answered) return 0;
+  finish(s);
+  return take(s);
+}
+
+/* JavaScript gets the request in hand, and those that follow it. */
+static void ask(session *s) {
+  call(s, s->on_request, s->current.length);
+  /* Only now: a promise may have answered the last one when the call ended. */
+  if (!s->ended && s->current.length > 0) finish(s);
+}
+
+static void ask_again(void *owner, const uint8_t *request, size_t length) {
+  session *s = owner;
+  if (s->ended) return;
+  memcpy(s->request, request, length);
+  s->turn_end_ns = 0;
+  begin(s, (int)length);
+  ask(s);
+}
+
+/* One turn: takes requests until there are none, or others need the loop. */
+static void turn(session *s) {
+  const uint64_t now = uv_hrtime();
+  s->turn_end_ns = now + BUSY_NS;
+  s->look_end_ns = now + EMPTY_NS;
+  while (take(s) > 0) ask(s);
+  if (s->read_error != 0) end(s, s->read_error);
 }
 
 static void on_check(uv_check_t *check) { turn(check->data); }
@@ -232,6 +265,17 @@ static session *session_of(napi_env env, napi_callback_info info, size_t *argc, 
   void *data = NULL;
   napi_get_cb_info(env, info, argc, argv, NULL, &data);
   return data;
+}
+
+/* next(length): see NativeSession in index.ts. */
+static napi_value next_request(napi_env env, napi_callback_info info) {
+  size_t argc = 1;
+  napi_value argv[1], result;
+  session *s = session_of(env, info, &argc, argv);
+  int32_t length = 0;
+  napi_get_value_int32(env, argv[0], &length);
+  napi_create_int32(env, reply_and_take(s, length), &result);
+  return result;
 }
 
 /* send(length): the first `length` bytes of the reply area. Gives 0 or an errno. */
@@ -325,7 +369,7 @@ static napi_value reads_with(napi_env env, napi_callback_info info) {
   struct iovec key, ad;
   if (s->fd >= 0 && s->small_reads == NULL && view(env, argv[0], &key) && view(env, argv[1], &ad)) {
     opener *o = opener_new(key.iov_base, key.iov_len, ad.iov_base, ad.iov_len);
-    if (o != NULL && (s->small_reads = small_reads_open(o)) == NULL) opener_free(o);
+    if (o != NULL && (s->small_reads = small_reads_open(o, s->warmer != NULL)) == NULL) opener_free(o);
     uv_loop_t *loop;
     if (s->small_reads != NULL && napi_get_uv_event_loop(env, &loop) == napi_ok) s->large_reads = large_reads_open(loop, s->fd, o, ask_again, s);
   }
@@ -409,7 +453,7 @@ static bool area(napi_env env, napi_value value, size_t least, napi_ref *ref, ui
 
 /*
  * start(fd, request, reply, spinUs, onRequest, onEnd): takes the fd over.
- * Gives { offset, send, sendData, notify, pending, name, stop }; `offset` is where
+ * Gives { offset, next, send, sendData, notify, pending, name, stop }; `offset` is where
  * requests begin in the request area (so that the data of a WRITE is page aligned).
  */
 napi_value session_start(napi_env env, napi_callback_info info) {
@@ -459,7 +503,7 @@ napi_value session_start(napi_env env, napi_callback_info info) {
   const struct { const char *name; napi_callback function; } methods[] = {
     { "send", send_reply }, { "sendData", send_data }, { "notify", notify }, { "pending", notify_pending },
     { "name", name_connection }, { "readsWith", reads_with }, { "range", give_range }, { "segment", give_segment }, { "changes", take_back },
-    { "stop", stop },
+    { "next", next_request }, { "stop", stop },
   };
   for (size_t i = 0; i < sizeof methods / sizeof *methods; i++) {
     napi_create_function(env, methods[i].name, NAPI_AUTO_LENGTH, methods[i].function, s, &value);

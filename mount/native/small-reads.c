@@ -31,6 +31,7 @@ typedef struct range {
 
 struct small_reads {
   opener *opener;
+  poller poller;
   range *ranges[RANGES];
   struct { uint32_t number; int fd; } segments[SEGMENTS]; /* number 0: none */
   uint8_t *sealed, *plain;
@@ -39,10 +40,11 @@ struct small_reads {
 #define SEALED_ROOM (MOST + MOST / PIECE * TAG + 3 * PAGE + 2 * SEALED)
 #define PLAIN_ROOM (MOST + 2 * PARTS * PIECE)
 
-small_reads *small_reads_open(opener *o) {
+small_reads *small_reads_open(opener *o, bool may_spin) {
   small_reads *r = calloc(1, sizeof *r);
   if (r == NULL) return NULL;
   r->opener = o;
+  r->poller.is_refused = !may_spin;
   r->sealed = aligned_alloc(PAGE, (SEALED_ROOM + PAGE - 1) / PAGE * PAGE);
   r->plain = malloc(PLAIN_ROOM);
   if (r->sealed != NULL && r->plain != NULL) return r;
@@ -109,6 +111,7 @@ void small_reads_clear(small_reads *r) {
 
 void small_reads_close(small_reads *r) {
   small_reads_clear(r);
+  poller_close(&r->poller);
   opener_free(r->opener);
   free(r->sealed);
   free(r->plain);
@@ -133,7 +136,7 @@ static uint8_t *content(small_reads *r, const extent *e, uint8_t *out, size_t *u
   size_t lead = (size_t)(p.place - page), whole = (lead + p.sealed_length + PAGE - 1) / PAGE * PAGE;
   *used = p.length;
   if (whole > SEALED_ROOM / PAGE * PAGE || out + *used > r->plain + PLAIN_ROOM) return NULL;
-  ssize_t n = pread((int)e->segment, r->sealed, whole, (off_t)page);
+  ssize_t n = poller_read(&r->poller, (int)e->segment, r->sealed, whole, (off_t)page);
   if (n < (ssize_t)(lead + p.sealed_length)) return NULL;
   return opener_open(r->opener, e->hash, e->chunk_length, p.first, r->sealed + lead, p.sealed_length, out) ? out + (e->within - p.first * PIECE) : NULL;
 }

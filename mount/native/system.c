@@ -66,6 +66,12 @@ static napi_value sync_range(napi_env env, napi_callback_info info) {
     ? outcome(env, sync_file_range((int)a[0], (off_t)a[1], (off_t)a[2], (unsigned)a[3])) : NULL;
 }
 
+/* willNeed(fd, offset, length): starts to read these bytes into the page cache. */
+static napi_value will_need(napi_env env, napi_callback_info info) {
+  double a[3];
+  return numbers(env, info, 3, a) ? number(env, -posix_fadvise((int)a[0], (off_t)a[1], (off_t)a[2], POSIX_FADV_WILLNEED)) : NULL;
+}
+
 #define HUGE_PAGE_BYTES ((uintptr_t)2 << 20)
 
 /* Where the only argument lies, a typed array. */
@@ -332,7 +338,7 @@ void system_init(napi_env env, napi_value exports) {
   const struct { const char *name; napi_callback function; } functions[] = {
     { "start", session_start }, { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
     { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "syncFileRange", sync_range }, { "useHugePages", use_huge_pages },
-    { "detach", detach }, { "discard", discard },
+    { "detach", detach }, { "discard", discard }, { "willNeed", will_need },
     { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "preadNoWait", pread_no_wait },
     { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr },
   };

@@ -19,6 +19,9 @@
  * the longest slice, so that what wakes preempts it. The session's affinity is
  * left open: threads that it starts inherit it, and the kernel may still move it
  * away when both have work to do.
+ *
+ * Neither pays on every host: on some, programs get a third more done without. A guest cannot ask which kind it has, so
+ * both ways are timed in turn (trial.c).
  */
 #define _GNU_SOURCE
 #include "dfs.h"
@@ -39,9 +42,11 @@
 /* How long after a request the next is expected: by a thread that gets nothing, and by one that gets a little. */
 #define WARM_NS 150000ull
 #define BESIDE_NS 300000ull
+/* Requests that come within this of each other are a run of them. */
+#define CLOSE_NS 300000ull
 /* Requests of one thread in a row, after which the session comes beside it, and looks again whether it still is. */
 #define RUN 8
-#define LOOK_AGAIN 16
+#define LOOK_AGAIN 64
 /* Requests that move more are better served while the program goes on. */
 #define SMALL_BYTES 65536
 
@@ -57,6 +62,7 @@ typedef struct spinner {
 
 struct warmer {
   spinner warm, busy;
+  trial trial;
   bool can_be_beside, beside;
   cpu_set_t allowed; /* two processors, if can_be_beside */
   uint32_t thread;   /* whose requests follow each other */
@@ -193,7 +199,13 @@ static void come(warmer *w) {
   sched_setaffinity(0, sizeof w->allowed, &w->allowed);
 }
 
-void warmer_request(warmer *w, uint32_t thread, size_t bytes, bool close, uint64_t now_ns) {
+void warmer_request(warmer *w, uint32_t thread, size_t bytes, uint64_t gap_ns, uint64_t now_ns) {
+  const bool close = gap_ns < CLOSE_NS;
+  if (bytes <= SMALL_BYTES) trial_note(&w->trial, close ? gap_ns : CLOSE_NS);
+  if (!trial_is_on(&w->trial)) {
+    part(w);
+    return;
+  }
   if (w->can_be_beside && thread != 0) {
     if (thread != w->thread || bytes > SMALL_BYTES) {
       part(w);

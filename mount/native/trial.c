@@ -1,0 +1,30 @@
+/*
+ * Whether a measure pays, by trying. Steps are timed in windows. Now and then one window takes the other way, and is compared
+ * with the window before it, which most likely had the same kind of work. The clearer the result, the rarer the trials.
+ */
+#include "dfs.h"
+
+enum {
+  WINDOW = 192,
+  SETTLING = 16, /* the first steps of a window pay for the change of ways, and do not count */
+  SURE = 4       /* with such a lead, one window in 17 is a trial */
+};
+
+bool trial_is_on(const trial *t) { return (t->against <= 0) != t->is_trying; }
+
+void trial_note(trial *t, uint64_t ns) {
+  if (++t->samples > SETTLING) t->sum_ns += ns;
+  if (t->samples < WINDOW) return;
+  if (t->is_trying) {
+    const bool pays = (t->sum_ns < t->usual_ns) == trial_is_on(t);
+    if (pays && t->against > -SURE) t->against--;
+    if (!pays && t->against < SURE) t->against++;
+    t->is_trying = false;
+    t->windows = 0;
+  } else {
+    t->usual_ns = t->sum_ns;
+    t->is_trying = ++t->windows >= 1u << (t->against < 0 ? -t->against : t->against);
+  }
+  t->samples = 0;
+  t->sum_ns = 0;
+}
