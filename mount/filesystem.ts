@@ -344,6 +344,9 @@ export class Filesystem implements Operations {
     if (!this.#noAtime) posix.accessed(inode)
     this.#grown.read(ino, offset + size, inode.size)
     this.#handles.read(ino)
+    // Only the addon's session sends the bytes at once.
+    const whole = this.#notifier?.addonReader && offset === 0 && size >= inode.size ? reader.whole(inode) : undefined
+    if (whole) return whole
     if (inode.ino === ino && this.#addonReads?.takes(inode, offset, size)) return READ_IN_ADDON
     const read = reader.start(inode, offset, size, { waitMs: this.#waitMs })
     if (!(read instanceof Reading)) return read

@@ -21,6 +21,7 @@ import { Loads, type Load, type LoadHost } from './loads.js'
 import { Holding, Plain, PlainCache, RUN_BYTES } from './plain.js'
 import { Reading } from './reading.js'
 import { packExtents } from './addon-reads.js'
+import { Views } from '../util/views.js'
 
 /** Plaintext of whole chunks kept for readers that go on. */
 const CACHE_BYTES = 24 << 20
@@ -61,6 +62,7 @@ export class ReadEngine {
   /** What it uses. */
   #holding: Holding | undefined
   #scratch = Buffer.allocUnsafe(0)
+  #wholeViews: Views | undefined
 
   constructor(host: ReadHost) {
     this.#host = host
@@ -102,6 +104,30 @@ export class ReadEngine {
     }
     if (ahead) this.#readAhead(inode, end, base)
     return this.#begun(jobs, deadline ?? performance.now() + waitMs)
+  }
+
+  /**
+   * All of a small file that lies in one piece on this device, good until the next call. Undefined: it is no such file, or
+   * damaged; `start` has other copies and the errors.
+   */
+  whole(inode: Inode): Buffer | undefined {
+    const { tree, store, sealer, cache } = this.#host
+    const { size } = inode
+    if (size === 0 || size > DIRECT_BYTES || inode.pending) return undefined
+    const e = tree.rows.extents(inode.ino, 0, size)[0]
+    if (e?.off !== 0 || e.len !== size || e.clen !== size || e.seg <= 0 || !store.isHere(e.seg)) return undefined
+    const views = (this.#wholeViews ??= new Views(Buffer.allocUnsafe(DIRECT_BYTES + sealedLength(DIRECT_BYTES))))
+    const plain = views.of(0, size)
+    const sealed = views.of(DIRECT_BYTES, sealedLength(size))
+    try {
+      store.readAround(e.seg, e.soff)
+      store.readSync(e.seg, e.soff, sealed.length, sealed)
+      sealer.openRange(e.h, size, sealed, 0, plain)
+    } catch {
+      return undefined
+    }
+    cache?.used(e.chunk)
+    return plain
   }
 
   #begun(jobs: (Buffer | Promise<Buffer>)[], deadline: number): Buffer[] | Reading {

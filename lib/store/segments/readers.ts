@@ -7,12 +7,22 @@ import { promisify } from 'node:util'
 import { fail, isDfsError } from '../../errors.js'
 import { OPEN_SEGMENTS } from '../../limits.js'
 import { codeOf } from './write.js'
+import { addon } from '../../util/addon.js'
+import { RecentMap } from '../../util/recent-map.js'
 
 const readAsync = promisify(read)
+
+/** A region of a segment is read ahead at the second of every so many small files that are read in it. */
+const REGION_BYTES = 256 << 10
+const REGION_READS = 32
+const REGIONS = 512
 
 export class SegmentReaders {
   readonly #pathOf: (segment: number) => string
   readonly #open = new Map<number, number>()
+  /** The last in `#open`. */
+  #newest = 0
+  readonly #regionReads = new RecentMap<number, number>(REGIONS)
 
   constructor(pathOf: (segment: number) => string) {
     this.#pathOf = pathOf
@@ -31,6 +41,21 @@ export class SegmentReaders {
       if (n === 0) throw fail('EIO', `segment ${segment} ends before byte ${offset + length}`)
       done += n
     }
+  }
+
+  /**
+   * A small file is about to be read at `offset`. Its neighbours were written with it and tend to follow, but not in an order
+   * that the kernel would read ahead. Needs the addon. EIO as readSync.
+   */
+  readAround(segment: number, offset: number): void {
+    const region = Math.floor(offset / REGION_BYTES)
+    // Two regions that share a key cost one needless read.
+    const key = segment << 12 ^ region
+    const reads = (this.#regionReads.get(key) ?? 0) + 1
+    this.#regionReads.set(key, reads)
+    if (reads % REGION_READS !== 2) return
+    const system = addon() as { willNeed(fd: number, offset: number, length: number): number }
+    system.willNeed(this.#descriptor(segment), region * REGION_BYTES, REGION_BYTES)
   }
 
   /** As readSync, off the loop; gives `out`. */
@@ -66,12 +91,14 @@ export class SegmentReaders {
   #descriptor(segment: number): number {
     let fd = this.#open.get(segment)
     if (fd !== undefined) {
+      if (segment === this.#newest) return fd
       this.#open.delete(segment)
     } else {
       fd = this.#openFile(segment)
       if (this.#open.size >= OPEN_SEGMENTS) this.forget(this.#open.keys().next().value!)
     }
     this.#open.set(segment, fd)
+    this.#newest = segment
     return fd
   }
 

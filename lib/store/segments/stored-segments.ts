@@ -88,6 +88,9 @@ export class StoredSegments {
     this.readers.readSync(segment, offset, length, out)
   }
 
+  /** As SegmentReaders.readAround. */
+  readAround(segment: number, offset: number): void { this.readers.readAround(segment, offset) }
+
   /** As readSync, off the loop; gives `out`. */
   async read(segment: number, offset: number, length: number, out?: Buffer): Promise<Buffer> {
     const s = this.segments.get(segment)
