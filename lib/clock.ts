@@ -3,6 +3,8 @@
  * order, placement) take a Clock as an argument, so that a simulator can drive
  * them.
  */
+// The global of this name is a getter.
+import { performance } from 'node:perf_hooks'
 import { MAX_TIME_S, MIN_TIME_S } from './limits.js'
 
 const MAX_NSEC = 999_999_999
@@ -34,6 +36,8 @@ export interface Clock {
 
 /** A step of the system's clock larger than this is followed; smaller ones are the two sources' own jitter. */
 const STEP_MS = 3
+/** The two are compared at most so often. */
+const COMPARE_MS = 1
 
 /**
  * The system's clock. Never goes backwards unless the system's does by more
@@ -42,15 +46,12 @@ const STEP_MS = 3
 export class SystemClock implements Clock {
   #baseMs = performance.timeOrigin
   #lastMs = 0
+  #comparedMs = -Infinity
 
   nowMs(): number {
-    let ms = this.#baseMs + performance.now()
-    const wall = Date.now()
-    if (ms < wall - STEP_MS || ms > wall + 1 + STEP_MS) {
-      this.#baseMs += wall - ms
-      this.#lastMs = 0
-      ms = wall
-    }
+    const steadyMs = performance.now()
+    if (steadyMs - this.#comparedMs >= COMPARE_MS) this.#compare(steadyMs)
+    const ms = this.#baseMs + steadyMs
     if (ms < this.#lastMs) return this.#lastMs
     this.#lastMs = ms
     return ms
@@ -58,6 +59,14 @@ export class SystemClock implements Clock {
 
   now(): Time {
     return fromMs(this.nowMs())
+  }
+
+  #compare(steadyMs: number): void {
+    this.#comparedMs = steadyMs
+    const aheadMs = this.#baseMs + steadyMs - Date.now()
+    if (aheadMs >= -STEP_MS && aheadMs <= 1 + STEP_MS) return
+    this.#baseMs -= aheadMs
+    this.#lastMs = 0
   }
 }
 

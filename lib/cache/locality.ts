@@ -5,6 +5,7 @@ import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
+import { startsWith } from '../util/short-bytes.js'
 
 /** What of a file is here: "all", "none", or BYTES/TOTAL. It is read by name only, so that no copy of the file carries it. */
 export const LOCAL_XATTR = Buffer.from('user.dfs.local')
@@ -12,7 +13,7 @@ const VIRTUAL = Buffer.from('user.dfs.')
 
 /** Made up where it is asked for; cannot be set. */
 export function isVirtualXattr(name: Buffer): boolean {
-  return name.subarray(0, VIRTUAL.length).equals(VIRTUAL)
+  return startsWith(name, VIRTUAL)
 }
 
 /** Of a file, or of all below a directory. */

@@ -44,9 +44,9 @@ export class DirtyMap<F = object> {
     return lo
   }
 
-  /** The bytes [off, off + len); undefined where not all of them are here. */
-  copy(off: number, len: number): Buffer | undefined {
-    const bytes = Buffer.allocUnsafe(len)
+  /** Fills `bytes` from `off` on; undefined where not all of them are here. */
+  copy(off: number, bytes: Buffer): Buffer | undefined {
+    const len = bytes.length
     let at = off
     for (let i = this.at(off); at < off + len; i++) {
       const r = this.ranges[i]

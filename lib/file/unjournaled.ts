@@ -1,10 +1,12 @@
 /** What a file has that the redo file lacks (OpenFile.unjournaled): an fsync of a few bytes puts just these there. */
 import type { JournaledWrite } from '../log/journaled-writes.js'
 import type { OpenFile } from './file.js'
+import { Views } from '../util/views.js'
 
 /** What an fsync puts into the redo file as it was written: so many bytes in so many places. More is as quick by way of the tree. */
 const JOURNALED_BYTES = 8 << 10
 const JOURNALED_PIECES = 8
+const scratch = new Views(Buffer.alloc(JOURNALED_BYTES))
 
 /** Only while `unjournaled` is not null. */
 export function noteWritten(file: OpenFile, off: number, len: number): void {
@@ -17,12 +19,14 @@ export function noteWritten(file: OpenFile, off: number, len: number): void {
   if (pieces.length > JOURNALED_PIECES || sum > JOURNALED_BYTES) file.unjournaled = null
 }
 
-/** Undefined: it has to go into the tree. */
+/** The bytes are good until the next call. Undefined: it has to go into the tree. */
 export function unjournaledOf({ inode, unjournaled, error, dirty }: OpenFile): JournaledWrite | undefined {
   if (!unjournaled || error) return undefined
   const pieces: JournaledWrite['pieces'] = []
-  for (const { off, len } of joined(unjournaled)) {
-    const data = dirty.copy(off, len)
+  let used = 0
+  for (const { off, len } of unjournaled.length > 1 ? joined(unjournaled) : unjournaled) {
+    const data = dirty.copy(off, scratch.of(used, len))
+    used += len
     if (!data) return undefined
     pieces.push({ off, data })
   }

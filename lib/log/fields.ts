@@ -19,7 +19,8 @@ export type Fault = '' | DfsErrorCode
 export function nameFault(name: Buffer): Fault {
   if (name.length > MAX_NAME_BYTES) return 'ENAMETOOLONG'
   const isDots = name[0] === DOT && (name.length === 1 || (name.length === 2 && name[1] === DOT))
-  return name.length === 0 || isDots || name.includes(SLASH) || name.includes(NUL) ? 'EINVAL' : ''
+  for (let i = 0; i < name.length; i++) if (name[i] === SLASH || name[i] === NUL) return 'EINVAL'
+  return name.length === 0 || isDots ? 'EINVAL' : ''
 }
 
 /** As st_mode: a file type that there is, and permissions. */

@@ -31,7 +31,8 @@ export interface Head { seq: number; hash: Buffer; first: number; bytes: number 
 /** What the log needs of lib/seal. */
 export interface EntrySealer {
   /** `aad` binds the ops to their place: entryAad. */
-  sealOps(plain: Buffer, aad: Buffer): Buffer
+  /** Into `out`, if it is given. */
+  sealOps(plain: Buffer, aad: Buffer, out?: Buffer): Buffer
   openOps(sealed: Buffer, aad: Buffer): Buffer
   sign(header: Buffer): Buffer
   verify(header: Buffer, signature: Buffer, device: Buffer): boolean

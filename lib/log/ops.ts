@@ -202,7 +202,7 @@ export const INO_HIGH = 4294967296
 
 function putIno(w: Writer, ino: number, codec: InodeCodec): void {
   w.uint(codec.outgoing(Math.floor(ino / INO_HIGH)))
-  w.uint(ino % INO_HIGH)
+  w.uint(ino >>> 0)
 }
 
 function getIno(r: Reader, codec: InodeCodec): number {

@@ -55,6 +55,9 @@ export class RedoFile {
   readonly #owner: RedoOwner
   readonly #session: Buffer
   readonly #area: Buffer
+  readonly #body = new Writer()
+  /** Drive, incarnation, and the header of the record. */
+  readonly #aad: Buffer
   #fd: number
   /** Written past the page cache, durable when the write returns; else a sync follows. */
   readonly #direct: boolean
@@ -98,6 +101,7 @@ export class RedoFile {
   private constructor(path: string, session: Buffer, owner: RedoOwner) {
     this.#owner = owner
     this.#session = session
+    this.#aad = Buffer.concat([owner.drive, owner.incarnation, Buffer.alloc(HEADER_BYTES)])
     this.#area = aligned(MAX_REDO_RECORD_BYTES)
     const direct = openDirect(path)
     this.#direct = direct >= 0
@@ -110,8 +114,8 @@ export class RedoFile {
    * durable; 'turned': it is the first of its half, so that it is time for one.
    */
   prepare(batch: Batch, commit: number, synced: number, doneTo: number): 'none' | 'same' | 'turned' {
-    const { sealer, drive, incarnation } = this.#owner
-    const w = new Writer(256 + batch.ops.length)
+    const w = this.#body
+    w.reset()
     w.uint(batch.table.length)
     for (const i of batch.table) w.uint(i)
     w.bytes(batch.ops)
@@ -134,7 +138,7 @@ export class RedoFile {
     }
     w.uint(batch.writes.length)
     for (const write of batch.writes) encodeWrite(w, write)
-    const plain = w.take()
+    const plain = w.since(0)
     const length = HEADER_BYTES + plain.length + OPS_OVERHEAD_BYTES + data
     const padded = Math.ceil(length / BLOCK) * BLOCK
     if (padded > this.#area.length) return 'none'
@@ -151,9 +155,9 @@ export class RedoFile {
     area.writeUInt32LE(plain.length + OPS_OVERHEAD_BYTES, 36)
     area.writeUInt32LE(data, 40)
     area.writeUInt32LE(this.number % 2 ** 32, 44)
-    const sealed = sealer.sealOps(plain, Buffer.concat([drive, incarnation, area.subarray(0, HEADER_BYTES)]))
-    sealed.copy(area, HEADER_BYTES)
-    let at = HEADER_BYTES + sealed.length
+    area.copy(this.#aad, this.#aad.length - HEADER_BYTES, 0, HEADER_BYTES)
+    let at = length - data
+    this.#owner.sealer.sealOps(plain, this.#aad, area.subarray(HEADER_BYTES, at))
     for (const c of batch.chunks) if (c.data) at += c.data.copy(area, at)
     area.fill(0, at, padded)
     this.#pending = padded

@@ -119,7 +119,7 @@ export class Replica {
     this.#predatesSharing = db.getMeta('predates_sharing') === 1
     const entries = new EntrySealer(keys)
     const sealer: LogSealer = {
-      sealOps: (plain, aad) => entries.sealOps(plain, aad),
+      sealOps: entries.sealOps.bind(entries),
       openOps: (sealed, aad) => entries.openOps(sealed, aad),
       sign: (header) => signEntry(header, device.secretKey),
       verify: verifyEntry,

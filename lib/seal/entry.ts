@@ -26,10 +26,10 @@ export class EntrySealer {
     this.#key = keys.logKey
   }
 
-  /** plain.length + 40 bytes. E2BIG above MAX_ENTRY_OPS_BYTES. */
-  sealOps(plain: Buffer, aad: Buffer): Buffer {
+  /** plain.length + 40 bytes, in `out` if it is given. E2BIG above MAX_ENTRY_OPS_BYTES. */
+  sealOps(plain: Buffer, aad: Buffer, out?: Buffer): Buffer {
     if (plain.length > MAX_ENTRY_OPS_BYTES) throw fail('E2BIG', `the ops of an entry have at most ${MAX_ENTRY_OPS_BYTES} bytes, not ${plain.length}`)
-    return sealRandom(this.#key, plain, aad)
+    return sealRandom(this.#key, plain, aad, out)
   }
 
   /** EIO 'log entry damaged' unless it was sealed with this header by a holder of the log key. */

@@ -5,8 +5,9 @@ const NONCE_BYTES = 24
 /** What sealing adds: nonce and tag. */
 export const RANDOM_NONCE_OVERHEAD_BYTES = NONCE_BYTES + 16
 
-export function sealRandom(key: Buffer, plain: Buffer, ad: Buffer): Buffer {
-  const out = Buffer.allocUnsafe(plain.length + RANDOM_NONCE_OVERHEAD_BYTES)
+export function sealRandom(
+  key: Buffer, plain: Buffer, ad: Buffer, out: Buffer = Buffer.allocUnsafe(plain.length + RANDOM_NONCE_OVERHEAD_BYTES)
+): Buffer {
   const nonce = out.subarray(0, NONCE_BYTES)
   sodium.randombytes_buf(nonce)
   sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(out.subarray(NONCE_BYTES), plain, ad, null, nonce, key)

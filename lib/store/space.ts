@@ -12,6 +12,7 @@
  */
 import { existsSync, statfsSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
+import { performance } from 'node:perf_hooks'
 import { fail } from '../errors.js'
 import { Reserve } from './reserve.js'
 

@@ -43,13 +43,8 @@ export class Writer {
     const buf = this.#buf
     let at = this.#at
     while (v >= 0x80) {
-      if (v < 0x80000000) {
-        buf[at++] = (v & 0x7f) | 0x80
-        v >>>= 7
-      } else {
-        buf[at++] = (v % 128) | 0x80
-        v = Math.floor(v / 128)
-      }
+      buf[at++] = (v & 0x7f) | 0x80
+      v = v < 0x80000000 ? v >>> 7 : Math.floor(v / 128)
     }
     buf[at++] = v
     this.#at = at

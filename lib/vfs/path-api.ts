@@ -21,6 +21,8 @@ import type { Tree } from '../tree/tree.js'
 import { FLAGS, Handle, Unnamed } from './file-handle.js'
 import { beside, bytes, DOTDOT, error, split, text } from './paths.js'
 import { statsOf, typeOf } from './stats.js'
+import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
+import { startsWith } from '../util/short-bytes.js'
 
 export { beside, split, text } from './paths.js'
 export { statsOf, typeOf } from './stats.js'
@@ -487,8 +489,10 @@ export abstract class PathApi implements DriveApi {
   }
 }
 
+const XATTR_SPACES = ['security.', 'user.', 'trusted.'].map((space) => Buffer.from(space))
+
 /** The kernel knows no others (fs/xattr.c), nor do mounts of a drive. */
 export function isXattrName(name: Buffer): boolean {
-  const text = name.toString('latin1')
-  return /^(user|trusted|security)\../.test(text) || text === 'system.posix_acl_access' || text === 'system.posix_acl_default'
+  for (const space of XATTR_SPACES) if (startsWith(name, space)) return name.length > space.length
+  return name.equals(ACL_ACCESS) || name.equals(ACL_DEFAULT)
 }

@@ -29,6 +29,7 @@ import { wholeContent } from '../tree/clone-content.js'
 import type { Replica } from '../replica/replica.js'
 import { Syncs, type SyncHost } from './syncs.js'
 import { Watchers } from './watchers.js'
+import { copyOf } from '../util/short-bytes.js'
 
 export type Result<T> = T | DfsErrorCode
 export type Soon<T> = T | Promise<T>
@@ -133,7 +134,7 @@ export class Posix {
     const fresh = this.#fresh(parent, mode, umask, owner)
     // Field by field: to copy an object takes longer than all else here.
     const op: CreateOp = {
-      type: 'create', parent: parentIno, name: Buffer.from(name), ino: journal.newIno(), mode: fresh.mode, uid: fresh.uid, gid: fresh.gid, time: fresh.time, rdev: extra.rdev ?? 0,
+      type: 'create', parent: parentIno, name: copyOf(name), ino: journal.newIno(), mode: fresh.mode, uid: fresh.uid, gid: fresh.gid, time: fresh.time, rdev: extra.rdev ?? 0,
     }
     if (extra.target) op.target = Buffer.from(extra.target)
     if (fresh.xattrs || extra.xattrs) op.xattrs = [...fresh.xattrs ?? [], ...extra.xattrs ?? []]
@@ -182,7 +183,7 @@ export class Posix {
     this.#writable()
     this.standIns?.adopt(ino)
     this.#p.space.takeMeta()
-    const op: Op = { type: 'link', ino, parent: parentIno, name: Buffer.from(name), time: this.#p.clock.now() }
+    const op: Op = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
     const go = (): Soon<Result<Inode>> => {
       if (inode.nlink > 0) return after(this.#p.engine.submit(op), () => inode)
       // The others have never heard of it: what is linked is logged as made now, with its content.
@@ -205,7 +206,7 @@ export class Posix {
     const { engine, clock } = this.#p
     // Where a quorum decides, what has the name by then goes.
     const ino = engine.hasOwnLog ? found.ino : 0
-    const outcome = engine.submit({ type: 'unlink', parent: parentIno, name: Buffer.from(name), ino, dir, time: clock.now() })
+    const outcome = engine.submit({ type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() })
     return after(outcome, () => {
       if (found.nlink === 0) this.#unnamed(found.ino)
       return '' as const
@@ -228,16 +229,16 @@ export class Posix {
     if (over === inode) return ''
     const ready = this.standIns?.ready(inode.ino) ?? (over && this.standIns?.ready(over.ino))
     if (ready) {
-      const to = Buffer.from(newName)
+      const to = copyOf(newName)
       return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner))
     }
     this.#writable()
     if (whiteout) this.#p.space.takeMeta()
     for (const i of [inode, over]) if (i) this.standIns?.adopt(i.ino)
     const { hasOwnLog } = this.#p.engine
-    const from = Buffer.from(name)
+    const from = copyOf(name)
     const op: Op = {
-      type: 'rename', parent: parentIno, name: from, ino: hasOwnLog ? inode.ino : 0, newParent: newParentIno, newName: Buffer.from(newName),
+      type: 'rename', parent: parentIno, name: from, ino: hasOwnLog ? inode.ino : 0, newParent: newParentIno, newName: copyOf(newName),
       over: hasOwnLog ? over?.ino ?? 0 : noReplace ? 0 : WHATEVER, exchange, time: this.#p.clock.now(),
     }
     const go = (): Soon<Outcome> => after(this.#p.engine.submit(op), () => {
@@ -270,7 +271,7 @@ export class Posix {
 
   /** Repeats a call. The buffers of the caller are valid only until the first one returns, hence the copy. */
   #later<T>(ready: Promise<void>, name: Buffer, go: (name: Buffer) => Soon<T>): Promise<T> {
-    const copy = Buffer.from(name)
+    const copy = copyOf(name)
     return ready.then(() => go(copy))
   }
 
@@ -380,7 +381,7 @@ export class Posix {
     this.#writable()
     this.standIns?.adopt(ino)
     if (value !== null) this.#p.space.takeMeta()
-    const op: Op = { type: 'xattr', ino, name: Buffer.from(name), value: value && Buffer.from(value), ctime: clock.now() }
+    const op: Op = { type: 'xattr', ino, name: copyOf(name), value: value && Buffer.from(value), ctime: clock.now() }
     if (name.equals(ACL_ACCESS) && value !== null) {
       const acl = aclMode(value)
       if (!acl) return 'EINVAL'

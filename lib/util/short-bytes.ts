@@ -1,0 +1,13 @@
+/** For names and keys on the path of each request: at these lengths a loop is faster than Buffer's methods, which call into C++. */
+
+export function copyOf(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(bytes.length)
+  for (let i = 0; i < bytes.length; i++) copy[i] = bytes[i]
+  return copy
+}
+
+export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  if (bytes.length < prefix.length) return false
+  for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix[i]) return false
+  return true
+}
