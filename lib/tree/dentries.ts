@@ -55,16 +55,19 @@ export class Dentries {
 
   constructor({ sql }: Pick<Database, 'sql'>, limits = LIMITS) {
     this.#limits = limits
+    // Many rows come joined, since a Buffer for each value would take longer than all else. With a bare parameter as its
+    // limit, SQLite compiles a statement anew for each run.
     const rows = (text: string): Statement => sql.prepare(text).raw(true)
     this.#getIno = sql.prepare('SELECT ino FROM dentry WHERE parent=? AND key=?').pluck()
     this.#getRow = rows('SELECT name,ino,op FROM dentry WHERE parent=? AND key=?')
     this.#count = sql.prepare('SELECT count(*) FROM (SELECT 1 FROM dentry WHERE parent=? LIMIT ?+0)').pluck()
-    // As two values: a Buffer for each key would take longer than all else.
     this.#getAll = rows(`SELECT unhex(group_concat(hex(key),'')), json_group_array(ino) FROM dentry
       WHERE parent=? AND length(key)=${KEY_BYTES}`)
     this.#put = sql.prepare('INSERT OR REPLACE INTO dentry VALUES (?,?,?,?,?)')
     this.#delete = sql.prepare('DELETE FROM dentry WHERE parent=? AND key=?')
-    this.#list = rows('SELECT key,name,ino FROM dentry WHERE parent=? AND key>=? ORDER BY key LIMIT ?+0')
+    this.#list = rows(`SELECT unhex(group_concat(hex(key)||hex(name),'')), json_group_array(ino),
+        json_group_array(json_array(octet_length(key),octet_length(name)))
+      FROM (SELECT key,name,ino FROM dentry WHERE parent=? AND key>=? ORDER BY key LIMIT ?+0)`)
     this.#findIn = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE parent=? AND ino=? ORDER BY key LIMIT 1')
     this.#findAnywhere = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE ino=? ORDER BY key LIMIT 1')
   }
@@ -106,7 +109,11 @@ export class Dentries {
   /** At most `limit` names from `key` on, in key order. */
   list(parent: number, key: Buffer, limit: number): [key: Buffer, name: Buffer, ino: number][] {
     this.flush()
-    return this.#list.all(parent, key, limit) as [Buffer, Buffer, number][]
+    const [bytes, inos, sizes] = this.#list.get(parent, key, limit) as [Buffer, string, string]
+    const lengths = JSON.parse(sizes) as [key: number, name: number][]
+    let at = 0
+    const next = (length: number) => bytes.subarray(at, (at += length))
+    return (JSON.parse(inos) as number[]).map((ino, i) => [next(lengths[i][0]), next(lengths[i][1]), ino])
   }
 
   /** `key` is copied. `name` is sealed, and must not change. */
