@@ -7,7 +7,9 @@
  */
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
-import type { Posix } from '../vfs/posix.js'
+import type { Journal } from '../log/journal.js'
+import { slicer } from '../clock.js'
+import { copyInto } from '../util/block-pool.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Files } from '../file/files.js'
 import type { FlushEngine } from '../file/flush.js'
@@ -19,12 +21,25 @@ const SMALL_EXTENT_BYTES = 32 << 10
 /** ...and there are at least so many. */
 const MIN_EXTENTS = 8
 
-export interface CompactParts { tree: Tree; files: Files; flusher: FlushEngine; reader: ReadEngine; posix: Posix }
+export interface CompactParts { tree: Tree; files: Files; flusher: FlushEngine; reader: ReadEngine; journal: Journal }
 
-export async function compactFile(p: CompactParts, inode: Inode): Promise<void> {
+/**
+ * Gives whether it came to the end of the file. After each window `mustStop` is asked, and told whether a program has changed
+ * anything on the drive meanwhile.
+ */
+export async function compactFile(p: CompactParts, inode: Inode, mustStop = (_isBusy: boolean) => false): Promise<boolean> {
+  const slice = slicer()
   inode.pins++
   try {
-    for (let from = 0; from < inode.size; from += SLAB_BYTES) await compactWindow(p, inode, from)
+    for (let from = 0; from < inode.size; from += SLAB_BYTES) {
+      const { version } = inode
+      const { nextOpCounter } = p.journal
+      await compactWindow(p, inode, from)
+      await slice()
+      const ownOps = inode.version === version ? 0 : 1
+      if (mustStop(p.journal.nextOpCounter > nextOpCounter + ownOps || p.files.dirtyBytes > 0)) return false
+    }
+    return true
   } finally {
     inode.pins--
   }
@@ -54,7 +69,7 @@ async function compactWindow(p: CompactParts, inode: Inode, from: number): Promi
       const parts = await p.reader.read(inode, run.off, run.len)
       const pos = slab.used
       for (const part of parts) {
-        slab.bytes.set(part, slab.used)
+        copyInto(slab.bytes, slab.used, part)
         slab.used += part.length
       }
       ranges.push({ off: run.off, len: run.len, slab, pos, flush: null })

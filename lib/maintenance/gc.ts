@@ -98,6 +98,8 @@ export class Collector {
   #seenOp = 0
   #quietSince = 0
   #roundAt = 0
+  /** The last round gave way to programs. */
+  #isUnfinished = false
   readonly #garbage: Garbage
   /** What the last round has left of it, and when it may be worth another. */
   #leftBytes = 0
@@ -252,7 +254,7 @@ export class Collector {
       this.#quietSince = now
     }
     if (this.#running || journal.stopped) return
-    if (now - this.#quietSince >= QUIET_MS && op !== this.#roundAt) this.#begin(() => this.#round(false))
+    if (now - this.#quietSince >= QUIET_MS && (op !== this.#roundAt || this.#isUnfinished)) this.#begin(() => this.#round(false))
     else if (now >= this.#restUntilMs && this.#isWorthIt(now)) this.#begin(() => this.#tidy(this.#p.space.isTight ? 'full' : 'idle'))
     else if (now >= this.#restUntilMs && now - this.#quietSince >= REST_MS && this.#isWasteful) this.#begin(() => this.#rest())
     else if (now - this.#quietSince >= QUIET_MS && this.#index.isWorthIt) this.#begin(() => this.#shrinkIndex())
@@ -314,19 +316,32 @@ export class Collector {
     if (full) await this.#p.posix.sync()
     await this.#drop(report, onProgress)
     await this.#spill(full, onProgress)
-    for (const ino of [...this.#p.flusher.scattered]) {
-      // To others it would be a write like any other, and a conflict with theirs.
-      if (this.#p.replica.isShared || this.#p.replica.history.isOn()) break
-      if (this.#stopped) return report
-      this.#p.flusher.scattered.delete(ino)
-      const inode = this.#p.tree.get(ino)
-      if (inode) await this.#p.contentHashes.across(inode, () => compactFile(this.#p, inode))
-    }
+    this.#isUnfinished = !(await this.#defragment(full))
+    if (this.#stopped) return report
     await this.#drop(report, onProgress)
     await this.#segments(full ? 'full' : 'idle', report, onProgress)
     if (full && this.#index.isWorthIt) await this.#index.run(() => this.#stopped)
     report.bytesFreed = Math.max(0, before - this.#compactor.totalBytes)
     return report
+  }
+
+  /** False: it stopped early. Unless somebody asked for it, it gives way to programs, which it would slow to a third. */
+  async #defragment(isAsked: boolean): Promise<boolean> {
+    const { flusher: { scattered }, replica, tree, contentHashes } = this.#p
+    const mustStop = (isBusy: boolean) => this.#stopped || (isBusy && !isAsked)
+    for (const ino of [...scattered]) {
+      // To others it would be a write like any other, and a conflict with theirs.
+      if (replica.isShared || replica.history.isOn()) break
+      scattered.delete(ino)
+      const inode = tree.get(ino)
+      let isDone = true
+      if (inode) await contentHashes.across(inode, async () => { isDone = await compactFile(this.#p, inode, mustStop) })
+      if (isDone) continue
+      scattered.add(ino)
+      this.#quietSince = this.#timers.nowMs()
+      return false
+    }
+    return true
   }
 
   /** Chunks that nothing names. */

@@ -3,6 +3,8 @@ import test from 'brittle'
 import { createHash, randomFillSync } from 'node:crypto'
 import { Drive } from '../../lib/drive.js'
 import { compactFile } from '../../lib/maintenance/defragment.js'
+import { Collector } from '../../lib/maintenance/gc.js'
+import { systemTimers } from '../../lib/clock.js'
 import type { FileHandle } from '../../lib/api.js'
 import { random } from '../helpers/tree.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -193,6 +195,41 @@ test('a file in many small extents is cut anew, with its times as they were', as
   t.is(await digest(drive, '/db'), before)
   t.is((await f.stat()).mtimeMs, stat.mtimeMs)
   await f.close()
+  await clean(t, drive)
+})
+
+test('defragmenting in the background gives way to a program, and goes on when it is quiet again', async (t) => {
+  const drive = await openDrive(t)
+  await drive.collector.stop()
+  let nowMs = 0
+  let look = () => {}
+  const timers = { ...systemTimers, nowMs: () => nowMs, every: (_ms: number, run: () => void) => { look = run; return () => {} } }
+  const collector = new Collector(new Proxy(drive, { get: (of, name) => (name === 'timers' ? timers : Reflect.get(of, name)) }))
+  collector.start()
+  const quiet = () => {
+    nowMs += 6000
+    look()
+    return collector.spill()
+  }
+  const f = await drive.open('/db', 'w')
+  await fill(f, 12)
+  await f.sync()
+  for (let at = 0; at < 12 * MIB; at += 16_384) await f.write(at, randomFillSync(Buffer.alloc(4096)))
+  await f.sync()
+  const { ino } = await f.stat()
+  await f.close()
+  const scattered = () => [0, 4, 8].map((mib) => drive.tree.rows.extents(ino, mib * MIB, (mib + 4) * MIB).length > 400)
+  const rewrite = drive.flusher.rewrite.bind(drive.flusher)
+  drive.flusher.rewrite = async (...args) => {
+    drive.flusher.rewrite = rewrite
+    await drive.mkdir('/meanwhile')
+    return rewrite(...args)
+  }
+  await quiet()
+  await quiet()
+  t.alike(scattered(), [false, true, true])
+  await quiet()
+  t.alike(scattered(), [false, false, false])
   await clean(t, drive)
 })
 
