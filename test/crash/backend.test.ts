@@ -4,13 +4,14 @@ import test from 'brittle'
 import type { Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
-import { readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Drive } from '../../lib/drive.js'
 import { until } from '../helpers/devices.js'
 import { contentOf } from '../helpers/numbered.js'
+import { releasedDfs } from '../helpers/released.js'
 import { must, REPOSITORY, run, sleep } from '../helpers/run.js'
 import { KEYS, Middleman, NO_S3, S3Server } from '../helpers/s3.js'
 import { errnoOf } from '../helpers/refused.js'
@@ -214,15 +215,13 @@ test('a store with a back end, as the first release that has them wrote it, open
   const dir = scratchDir(t)
   const store = join(dir, 'store')
   await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/backend/store.tar.xz'), '-C', dir])
-  await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/c1b247c/dfs.tar.xz'), '-C', dir])
   const db = new Sqlite(join(store, 'index.db'))
   db.prepare('UPDATE backend SET address = ?').run(pathToFileURL(join(dir, 'objects')).href)
   db.close()
   const drive = await Drive.open(store)
   for (const n of [1, 2]) t.ok((await read(drive, `/${n}`)).equals(contentOf(n).subarray(0, 20_000)))
   await drive.close()
-  symlinkSync(join(REPOSITORY, 'node_modules'), join(dir, 'node_modules'))
-  const old = await run(process.execPath, [join(dir, 'dist/bin/dfs.js'), '--store', store, 'ls'])
+  const old = await run(process.execPath, [await releasedDfs(t), '--store', store, 'ls'])
   t.not(old.code, 0)
   t.ok(old.stderr.includes('update dfs'), old.stderr)
 })

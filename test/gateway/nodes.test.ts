@@ -2,14 +2,15 @@
 import test, { type Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { DFS } from '../helpers/cli.js'
 import { TestDevice, until } from '../helpers/devices.js'
 import { ask } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
-import { must, REPOSITORY, run, shell, sleep, type Ran } from '../helpers/run.js'
+import { releasedDfs } from '../helpers/released.js'
+import { run, shell, sleep, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 240_000 }
@@ -87,10 +88,7 @@ test('who has a drive in the default store keeps it, and is told how to get anot
 test('devices of a released dfs reach a node on the port that HTTP shares', LONG, async (t) => {
   const node = await folder(t, scratchDir(t), 'node1')
   await node.serve()
-  const old = scratchDir(t)
-  await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures/c1b247c/dfs.tar.xz'), '-C', old])
-  for (const name of ['node_modules', 'prebuilds']) symlinkSync(join(REPOSITORY, name), join(old, name))
-  const before = new TestDevice(t, 'before', {}, join(old, 'dist/bin/dfs.js'))
+  const before = new TestDevice(t, 'before', {}, await releasedDfs(t))
   await before.ok('join', (await node.dfs('key')).stdout.trim(), '--peer', `127.0.0.1:${node.port}`)
   await before.mount()
   writeFileSync(before.path('a'), 'of before')

@@ -2,7 +2,7 @@
  * What a released dfs has written, and programs that were written for it, go on working. test/fixtures/COMMIT has of each release:
  *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed
  *   program.mjs     a program that uses its library
- *   dfs.tar.xz      that dfs itself
+ *   dfs.tar.xz      that dfs itself, with its addon
  *   key-files.json  key files under a passphrase (test/unit/secrets-as-kept.test.ts)
  */
 import test, { type Assert } from 'brittle'
@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path'
 import { Drive, readFile } from '../../lib/client/index.js'
 import { TestDevice, until } from '../helpers/devices.js'
 import { DFS } from '../helpers/mount.js'
+import { releasedDfs } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
@@ -70,9 +71,7 @@ for (const release of RELEASES) {
   })
 
   test(`a daemon of ${release} and one of today sync a drive`, LONG, async (t) => {
-    const old = await unpacked(t, release, 'dfs.tar.xz')
-    for (const name of ['node_modules', 'prebuilds']) symlinkSync(join(ROOT, name), join(old, name))
-    const before = new TestDevice(t, 'before', {}, join(old, 'dist/bin/dfs.js'))
+    const before = new TestDevice(t, 'before', {}, await releasedDfs(t, release))
     const today = new TestDevice(t, 'today')
     await before.mount()
     writeFileSync(before.path('first'), 'of before')

@@ -1,12 +1,10 @@
 /** Devices that cannot reach the cluster, or may not write: they follow the shared log, as other devices give it. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { joinDrive, TestDevice, until } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
-import { must } from '../helpers/run.js'
-import { scratchDir } from '../helpers/scratch.js'
+import { releasedDfs } from '../helpers/released.js'
 
 const MINUTE_MS = 60_000
 
@@ -28,11 +26,7 @@ test('a released dfs that does not know this order says so', { skip: !HAS_ETCD, 
   const a = new TestDevice(t, 'anna')
   await a.ok('create', '--order', `etcd://${cluster.endpoints}/family`)
   await a.mount()
-  const old = scratchDir(t)
-  const repository = resolve(import.meta.dirname, '../../..')
-  await must('tar', ['-xJf', join(repository, 'test/fixtures/c1b247c/dfs.tar.xz'), '-C', old])
-  for (const name of ['node_modules', 'prebuilds']) symlinkSync(join(repository, name), join(old, name))
-  const before = new TestDevice(t, 'before', {}, join(old, 'dist/bin/dfs.js'))
+  const before = new TestDevice(t, 'before', {}, await releasedDfs(t))
   await before.ok('join', (await a.ok('key')).trim(), '--peer', await a.address())
   const { code, stderr } = await before.dfs(['mount', before.dir])
   t.is(code, 1)
