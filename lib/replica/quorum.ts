@@ -93,6 +93,8 @@ export class Quorum {
   }
 
   get state(): QuorumState { return this.#sequencer.state }
+  /** As SharedLog.isFlowing. */
+  get isFlowing(): boolean { return this.#sharedLog.isFlowing }
   get sequencer(): Sequencer { return this.#sequencer }
 
   /** What the drive begins with. `make` changes the tree. */

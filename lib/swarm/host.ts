@@ -82,6 +82,8 @@ export interface SwarmHost {
   readonly receipts?: Receipts
   /** Who is too old for what has begun in the drive. Absent: nothing begins here. */
   readonly features?: Pick<Features, 'refuses' | 'onBegun'>
+  /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */
+  readonly quorum?: { readonly isFlowing: boolean } | null
   /** Of a device that may take part in a quorum that devices of the drive make up. */
   readonly raft?: StreamHost | null
   /** Others take part from now on. */

@@ -100,6 +100,7 @@ export class Peers {
         const inc = this.#find(name)
         return inc < 0 ? undefined : log.hashAt(inc, seq) ?? (log.head(inc).seq === seq ? log.head(inc).hash : undefined)
       },
+      isSupplied: () => drive.quorum?.isFlowing === true,
       certificates: () => drive.members.certificates(),
       forks: () => drive.replica.forks.all().map((proof) => ({ type: 'forked', ...proof })),
       read: (name, from, to, limitBytes) => {

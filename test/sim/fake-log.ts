@@ -59,6 +59,7 @@ export class FakeDisk implements LogStore {
   /** Whole logs with what is not durable yet, by name. */
   accepted = new Map<string, FakeLog>()
   queued: (peer: string) => number = () => 0
+  isSupplied: () => boolean = () => false
   proofs: Forked[] = [];
 
   *held(): Iterable<HeldLog> {

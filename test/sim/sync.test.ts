@@ -42,6 +42,18 @@ test('a new entry is pushed to everybody, once, and everybody says that he has i
   t.alike(Object.fromEntries(nodes[0]!.receipts), { b: 3, c: 3, d: 3, e: 3 })
 })
 
+test('entries that come by another way are not asked for, until that ends', (t) => {
+  const { net, nodes: [writer, follower] } = create(2)
+  follower.disk.isSupplied = () => true
+  writeMany(writer, 3)
+  net.connectAll()
+  net.run(2000)
+  t.is(follower.deliveredEntries, 0)
+  follower.disk.isSupplied = () => false
+  net.run(3000)
+  t.is(follower.deliveredEntries, 3, 'without a new message from the peer')
+})
+
 test('entries travel on between devices that are not connected', (t) => {
   const { net, nodes } = create(4)
   net.connect('a', 'b'); net.connect('b', 'c'); net.connect('c', 'd')

@@ -318,11 +318,11 @@ export class Intake {
     }
   }
 
-  /** Hands on what can be, and asks for what is missing. */
-  proceed(): void {
+  /** Hands on what can be, and asks for what is missing if it `mayAsk`. */
+  proceed(mayAsk: boolean): void {
     if (this.isQuiet) return
     this.#deliver()
-    this.#fill()
+    if (mayAsk) this.#fill()
   }
 
   get bytes(): { asked: number; kept: number; judged: number; undurable: number } {

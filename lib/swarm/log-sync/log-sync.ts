@@ -33,6 +33,8 @@ export interface LogStore extends EntryReader {
   held(): Iterable<HeldLog>
   /** Hash of entry `seq` of a log, as held durably; undefined if it is not known (truncated, or not there). */
   hashOf(log: LogName, seq: number): Buffer | undefined
+  /** Whether new entries come by another way just now: then peers are not asked for them. */
+  isSupplied?(): boolean
   /** All device certificates. */
   certificates(): Buffer[]
   /** All proofs of forks. */
@@ -332,7 +334,7 @@ export class LogSync {
 
   #end(drained?: Peer): SyncEffect[] {
     if (drained !== undefined && this.#peers.has(drained)) this.#server.serve(drained, (m) => this.#send(drained, m))
-    this.#intake.proceed()
+    this.#intake.proceed(this.#store.isSupplied?.() !== true)
     const out = this.#out
     this.#out = []
     return out
