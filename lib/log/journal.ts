@@ -50,8 +50,8 @@ export const KEEP_LOG_BYTES = 8 << 20
 
 /** A commit that nobody waits for is synced this long after: a power cut may take the last seconds, never more. */
 const SYNC_AFTER_MS = 2000
-/** As both, where all that comes in can be had again from a quorum. */
-const KEPT_MS = 100
+/** With others listening, where all that comes in can be had again from a quorum. */
+const KEPT_MS = 200
 /** A disk that syncs in less is waited for on the loop, if nobody else is there. */
 const QUICK_SYNC_MS = 1
 
@@ -349,8 +349,8 @@ export class Journal {
       this.#opaque = false
       this.#due = false
       this.#redo.begin()
-      this.#syncTimer ??= this.#isLive && !this.isKeptElsewhere ? this.#soon(() => this.#settleLater())
-        : this.#timers.after(this.#isLive ? KEPT_MS : SYNC_AFTER_MS, () => this.#settleLater())
+      const sync = () => this.#settleLater()
+      this.#syncTimer ??= this.#isLive ? this.#soon(sync) : this.#timers.after(SYNC_AFTER_MS, sync)
       this.onCommit(seq)
     } catch (e) {
       this.stop(e as Error)

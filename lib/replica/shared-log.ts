@@ -21,6 +21,8 @@ import type { Waiting } from './inbox.js'
 
 /** Applied in one turn of the loop: some milliseconds. */
 const SLICE_CALLS = 32
+/** After so long without a call, entries that other devices have may not be on their way from the quorum. */
+const FLOWING_MS = 500
 
 export interface SharedLogHost {
   readonly driveId: Buffer
@@ -44,6 +46,7 @@ export class SharedLog implements Follower {
   readonly #sessions: SessionTable
   readonly #inc: number
   #isStuck = false
+  #tookMs = -Infinity
   /** The entry of a call that has no place yet, should it come next; `before`: the one that it would follow. */
   #expected: { name: string; place: number; before: Head; entry: Waiting } | undefined
 
@@ -57,6 +60,11 @@ export class SharedLog implements Follower {
   }
 
   get place(): number { return this.#p.engine.place }
+
+  get awaitsOthers(): boolean { return this.#p.engine.waitsForLock }
+
+  /** Whether the quorum has brought calls a moment ago, and so will bring those that follow. */
+  get isFlowing(): boolean { return this.#p.timers.nowMs() - this.#tookMs < FLOWING_MS }
 
   changed(): void {
     this.#p.engine.proposer.changed(false)
@@ -90,7 +98,8 @@ export class SharedLog implements Follower {
     if (this.#isStuck || this.#p.isStopped() || place <= this.#p.engine.place) return
     const id = parseName(name)
     if (!id || !this.#p.engine.isNext(this.#sessions.index(id.session), id.number)) return
-    const { log, engine } = this.#p
+    const { log, engine, timers } = this.#p
+    this.#tookMs = timers.nowMs()
     const expected = this.#expected
     this.#expected = undefined
     // It may have been made while the one before was applied.

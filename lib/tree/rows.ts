@@ -50,6 +50,8 @@ export class Rows {
   /** Told of an inode whose extended attributes have changed; of a file whose extents are about to. */
   onXattr: (ino: number) => void = () => {}
   onExtents: (ino: number) => void = () => {}
+  /** Called by `flush`: for other rows that are written behind, and must agree with these. */
+  onFlush: () => void = () => {}
   /** Told that the content of a file (0: of any) changes, or lies elsewhere, before anybody can read it: for who knows where it lay. */
   readonly contentReaders = new Set<(ino: number) => void>()
   /** Set while ops of others are brought in: notes what was touched, and how it was. */
@@ -60,6 +62,8 @@ export class Rows {
   #old = new Map<number, Inode>()
   /** Some of `#young`, by the low bits of their numbers: V8 looks up keys above 2^31 slowly. */
   readonly #front = new Array<Inode | undefined>(FRONT_INODES).fill(undefined)
+  /** The number that had no row when last looked up: a create that a quorum has decided asks several times. */
+  #absent = 0
   #rotateAt = CACHE_INODES / 2
   readonly #dirty = new Set<Inode>()
   readonly #reads: ReadExtents
@@ -133,6 +137,7 @@ export class Rows {
 
   /** Reads what is kept whole in memory; again after the tables were filled from outside (a snapshot). */
   reload(): void {
+    this.#absent = 0
     this.#young.clear()
     this.#old.clear()
     this.#front.fill(undefined)
@@ -163,9 +168,12 @@ export class Rows {
     if (inode !== undefined) return (this.#front[ino & (FRONT_INODES - 1)] = inode)
     inode = this.#old.get(ino)
     if (inode === undefined) {
-      if (this.#reaped.has(ino)) return undefined
+      if (ino === this.#absent || this.#reaped.has(ino)) return undefined
       const r = this.#getInode.get(ino) as number[] | undefined
-      if (r === undefined) return undefined
+      if (r === undefined) {
+        this.#absent = ino
+        return undefined
+      }
       inode = new Inode(ino)
       inode.mode = r[0]!; inode.nlink = r[1]!; inode.uid = r[2]!; inode.gid = r[3]!; inode.rdev = r[4]!; inode.size = r[5]!
       inode.parent = r[6]!; inode.version = r[7]!
@@ -298,6 +306,7 @@ export class Rows {
       this.#moreOrphans = true
     }
     this.flushReferences()
+    this.onFlush()
   }
 
   /** The part of `flush` that makes the chunks' reference counts exact. */
@@ -309,6 +318,7 @@ export class Rows {
   /** Rows were changed behind the cache (fsck): what is clean is read again; objects that are held are refreshed. */
   forget(): void {
     this.flush()
+    this.#absent = 0
     this.#front.fill(undefined)
     this.#dentries.clear()
     this.contentChanges(0)
@@ -326,6 +336,7 @@ export class Rows {
   get dirtyCount(): number { return this.#dirty.size + this.#dentries.unwrittenCount + this.#reaped.size }
 
   #remember(inode: Inode): void {
+    this.#absent = 0
     this.#young.set(inode.ino, inode)
     this.#front[inode.ino & (FRONT_INODES - 1)] = inode
     if (this.#young.size < this.#rotateAt) return

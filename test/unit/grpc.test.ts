@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { createServer, type ServerHttp2Stream } from 'node:http2'
 import { createServer as createSocketServer, type AddressInfo } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { DEADLINE_EXCEEDED, GrpcClient, INTERNAL, UNAVAILABLE, type GrpcError } from '../../lib/order/quorum/grpc.js'
 
 /** PutResponse and others: { header: { revision: 7 } }. */
@@ -54,4 +55,31 @@ test('answers in pieces, refusals, silence, and a server that goes', async (t) =
   t.is(await codeOf(starting.ask('KV/Txn', {}, 5000)), `${UNAVAILABLE} it says nothing`, 'one that starts is given up soon')
   starting.close()
   silent.close()
+})
+
+test('a client that does not read gets all messages later', async (t) => {
+  const server = createServer()
+  const opened = new Promise<ServerHttp2Stream>((resolve) => { server.once('stream', resolve) })
+  await new Promise<void>((go) => { server.listen(0, '127.0.0.1', go) })
+  const client = await GrpcClient.at(`127.0.0.1:${(server.address() as AddressInfo).port}`)
+  t.teardown(() => {
+    client.close()
+    server.close()
+  })
+  let messages = 0
+  client.listen('Watch/Watch', {}, () => messages++).catch(() => {})
+  const stream = (await opened).on('error', () => {})
+  stream.respond({ ':status': 200 })
+  stream.write(ANSWER)
+  while (messages < 1) await sleep(10)
+  // Node reads on when a write has ended, and the session acknowledges the server's settings.
+  await sleep(100)
+
+  client.setReading(false)
+  for (let i = 0; i < 3; i++) await new Promise((written) => stream.write(ANSWER, written))
+  await sleep(50)
+  t.is(messages, 1)
+  client.setReading(true)
+  while (messages < 4) await sleep(10)
+  t.is(messages, 4)
 })

@@ -115,7 +115,7 @@ export function openCall(
   for (let n = r.count(MAX_CALL_BYTES); n > 0; n--) ops.push(decodeOp(r, codec))
   const chunks: CallChunk[] = []
   for (let n = r.count(MAX_CALL_BYTES); n > 0; n--) chunks.push({ id: r.fixed(32), data: r.bytes(MAX_CALL_BYTES) })
-  return { ...name, device, clockMs, ops, chunks }
+  return { session: name.session, number: name.number, device, clockMs, ops, chunks }
 }
 
 function aadOf(drive: Buffer, session: Buffer, number: number): Buffer {

@@ -62,6 +62,8 @@ export class QuorumEngine implements DriveEngine {
    * next op.
    */
   readonly #counted = new Map<number, { last: number; ops: number }>()
+  /** Those whose rows differ; the place and the locks are written with them. */
+  readonly #unwritten = new Set<number>()
   /** The place of the last call that is applied. */
   #place: number
   /** The session of this device, once it has begun. */
@@ -102,6 +104,7 @@ export class QuorumEngine implements DriveEngine {
     this.#locks.onGranted = (session, ask) => { if (session === this.#session) this.onGranted(ask) }
     this.#locks.onWaiting = () => this.proposer.hurry()
     const { tree } = host
+    tree.rows.onFlush = () => this.#writeCounts()
     const calls = this.#calls = host.calls!
     this.#undecided = new UndecidedChunks({
       tree, chunkNumber: (chunk) => host.chunkNumber(chunk),
@@ -177,6 +180,8 @@ export class QuorumEngine implements DriveEngine {
   othersWithLocks(): string[] {
     return [...this.#locks.sessions()].filter((s) => s !== this.#session).map((s) => this.#host.incarnationId(s).toString('hex'))
   }
+
+  get waitsForLock(): boolean { return this.#locks.isWaiting(this.#session) }
 
   isLocked(ino: number): boolean { return this.#locks.isLocked(ino) }
 
@@ -346,8 +351,7 @@ export class QuorumEngine implements DriveEngine {
       rows.changes = null
       this.#ahead.raise()
     }
-    this.#host.setMeta('base_key', this.#place)
-    if (this.#locks.isChanged) this.#host.setMeta(LOCKS, this.#locks.save())
+    this.#calls.touched()
     for (const ino of [...own.inodes.keys(), ...changes.inodes.keys()]) {
       if (rows.get(ino)?.nlink === 0) this.#host.gone(ino)
     }
@@ -366,9 +370,22 @@ export class QuorumEngine implements DriveEngine {
 
   #count(inc: number, last: number, ops: number): void {
     this.#counted.set(inc, { last, ops })
-    const w = new Writer(8)
-    w.uint(ops)
-    this.#setSeen.run(inc, last, w.take())
+    this.#unwritten.add(inc)
+  }
+
+  /** Before a commit, and not with each call: a program waits for that. */
+  #writeCounts(): void {
+    if (this.#unwritten.size === 0) return
+    const { db } = this.#host
+    for (const inc of this.#unwritten) {
+      const { last, ops } = this.#counted.get(inc)!
+      const w = new Writer(8)
+      w.uint(ops)
+      this.#setSeen.run(inc, last, w.take())
+    }
+    db.setMeta('base_key', this.#place)
+    if (this.#locks.isChanged) db.setMeta(LOCKS, this.#locks.save())
+    this.#unwritten.clear()
   }
 
   /** An op as it was submitted: it says where the bytes of its chunks are. */

@@ -35,6 +35,8 @@ export const ETCD_API = {
     etcdserverpb: {
       nested: {
         ResponseHeader: message({ clusterId: ['uint64', 1], memberId: ['uint64', 2], revision: ['int64', 3] }),
+        // Of the same, what a change needs: to make text of the two ids takes longer than to decode all else.
+        Revision: message({ revision: ['int64', 3] }),
         RangeRequest: message({
           key: ['bytes', 1], rangeEnd: ['bytes', 2], limit: ['int64', 3], sortOrder: ['int32', 5],
           sortTarget: ['int32', 6], keysOnly: ['bool', 8], countOnly: ['bool', 9], minModRevision: ['int64', 10],
@@ -46,7 +48,6 @@ export const ETCD_API = {
         PutRequest: message({ key: ['bytes', 1], value: ['bytes', 2] }),
         PutResponse: message({ header: ['ResponseHeader', 1] }),
         DeleteRangeRequest: message({ key: ['bytes', 1], rangeEnd: ['bytes', 2] }),
-        DeleteRangeResponse: message({ header: ['ResponseHeader', 1], deleted: ['int64', 2] }),
         RequestOp: message(
           {
             requestRange: ['RangeRequest', 1], requestPut: ['PutRequest', 2],
@@ -54,13 +55,7 @@ export const ETCD_API = {
           },
           { request: ['requestRange', 'requestPut', 'requestDeleteRange'] }
         ),
-        ResponseOp: message(
-          {
-            responseRange: ['RangeResponse', 1], responsePut: ['PutResponse', 2],
-            responseDeleteRange: ['DeleteRangeResponse', 3]
-          },
-          { response: ['responseRange', 'responsePut', 'responseDeleteRange'] }
-        ),
+        ResponseOp: message({ responseRange: ['RangeResponse', 1] }),
         Compare: message(
           {
             result: ['int32', 1], target: ['int32', 2], key: ['bytes', 3], createRevision: ['int64', 5],
@@ -69,14 +64,13 @@ export const ETCD_API = {
           { targetUnion: ['createRevision', 'modRevision'] }
         ),
         TxnRequest: message({ compare: ['Compare[]', 1], success: ['RequestOp[]', 2], failure: ['RequestOp[]', 3] }),
-        TxnResponse: message({ header: ['ResponseHeader', 1], succeeded: ['bool', 2], responses: ['ResponseOp[]', 3] }),
+        TxnResponse: message({ header: ['Revision', 1], succeeded: ['bool', 2], responses: ['ResponseOp[]', 3] }),
         WatchCreateRequest: message(
           { key: ['bytes', 1], rangeEnd: ['bytes', 2], startRevision: ['int64', 3], filters: ['int32[]', 5] }
         ),
         WatchRequest: message({ createRequest: ['WatchCreateRequest', 1] }, { requestUnion: ['createRequest'] }),
         WatchResponse: message({
-          header: ['ResponseHeader', 1], created: ['bool', 3], canceled: ['bool', 4], compactRevision: ['int64', 5],
-          cancelReason: ['string', 6], events: ['mvccpb.Event[]', 11],
+          canceled: ['bool', 4], cancelReason: ['string', 6], events: ['mvccpb.Event[]', 11],
         }),
         AuthenticateRequest: message({ name: ['string', 1], password: ['string', 2] }),
         AuthenticateResponse: message({ header: ['ResponseHeader', 1], token: ['string', 2] }),
@@ -119,12 +113,13 @@ export interface MembersResponse { header: Header; members: Member[] }
 export interface StatusResponse { header: Header; version: string; leader: string }
 export interface KeyValue { key: Buffer; value: Buffer; modRevision: string }
 export interface RangeResponse { header: Header; kvs: KeyValue[]; more: boolean }
-export interface TxnResponse { header: Header; succeeded: boolean; responses: { responseRange?: RangeResponse }[] }
+export interface TxnResponse {
+  header: Pick<Header, 'revision'>
+  succeeded: boolean
+  responses: { responseRange?: RangeResponse }[]
+}
 export interface WatchResponse {
-  header: Header
-  created: boolean
   canceled: boolean
-  compactRevision: string
   cancelReason: string
   events: { kv: KeyValue }[]
 }

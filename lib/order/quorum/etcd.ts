@@ -12,6 +12,9 @@
  *
  * One member at a time is asked. After a failure it is the one that was not asked for the longest time, and everything
  * begins anew from the last call that is here. A device that votes returns to its own member when that answers well.
+ *
+ * There are two connections to that member: one for requests, and one for the watch, which may rest (watch-pace.ts).
+ * Probes take them in turn, so they notice when either goes silent.
  */
 import { readFileSync } from 'node:fs'
 import sodium from 'sodium-native'
@@ -26,6 +29,7 @@ import {
   DEADLINE_EXCEEDED, GrpcClient, GrpcError, INVALID_ARGUMENT, PAGE_KEYS, RESOURCE_EXHAUSTED, UNAUTHENTICATED, type Certificates,
 } from './grpc.js'
 import type { Decided, Follower, QuorumState, Sequencer } from './sequencer.js'
+import { WatchPace } from './watch-pace.js'
 
 /** An answer that needs a majority takes some milliseconds; after a member has died, a second or two. */
 const ANSWER_MS = 2000
@@ -64,11 +68,19 @@ export interface EtcdParts {
   onCluster(id: string): void
 }
 
+interface Clients { asking: GrpcClient; watching: GrpcClient }
+
 export class EtcdSequencer implements Sequencer {
   readonly #p: EtcdParts
   #state: QuorumState = { isUp: false, why: 'the etcd cluster has not answered yet' }
   #follower: Follower | null = null
-  #client: Promise<GrpcClient> | undefined
+  #clients: Promise<Clients> | undefined
+  #pace: WatchPace | undefined
+  /** Questions that the watch's connection is to answer. */
+  #asksBesideWatch = 0
+  /** Puts without an answer, and the place of the last one that has it. */
+  #puts = 0
+  #putTo = 0
   #asked: EtcdMember | undefined
   /** The member to ask from the next round on. */
   #preferred: EtcdMember | undefined
@@ -104,15 +116,15 @@ export class EtcdSequencer implements Sequencer {
     try {
       const value = markOf(this.#p.driveId)
       const key = this.#key('drive')
-      const answer = await this.#putNew(key, value, [{ requestRange: { key } }])
-      const there = answer.responses[0]?.responseRange?.kvs[0]?.value
-      // An answer may have been lost, and this the second attempt.
-      if (!answer.succeeded && !there?.equals(value)) throw fail(
+      await this.#putNew(key, value)
+      // Whether this put has made it does not count: an answer may have been lost, and this the second attempt.
+      const { header, kvs } = await this.#ask<RangeResponse>('Range', { key })
+      if (!kvs[0]?.value.equals(value)) throw fail(
         'EEXIST',
         `the prefix "${this.#p.address.prefix}" of the etcd cluster is that of another drive; give one of its own`
       )
-      this.#p.onCluster(answer.header.clusterId)
-      return Number(answer.header.revision)
+      this.#p.onCluster(header.clusterId)
+      return Number(header.revision)
     } catch (e) {
       throw e instanceof GrpcError ? fail('EIO', `the etcd cluster does not answer: ${this.#explain(e)}`, e) : e
     }
@@ -127,18 +139,32 @@ export class EtcdSequencer implements Sequencer {
     const next = this.#givenTo + 1
     // When the request is written.
     if (this.#isAlone) this.#p.timers.soon(() => this.#follower?.expect({ name, value, place: next }))
+    else this.#pace?.wake()
+    this.#puts++
     try {
       const { succeeded, header } = await this.#putUntilAnswered(this.#key(`op/${name}`), value)
       this.#refusal = undefined
       const place = Number(header.revision)
       this.#isAlone = place === next
+      this.#putTo = place
       // Nothing was decided in between: the watch would say the same a moment later.
-      if (succeeded && place === this.#givenTo + 1) this.#give([{ name, value, place }], place).catch(() => { /* as above */ })
+      const isNext = succeeded && place === this.#givenTo + 1
+      const given = isNext ? this.#give([{ name, value, place }], place) : Promise.resolve()
+      // After it is applied: it may have asked for a lock that another device has.
+      given.then(() => { if (this.#needsWatch) this.#pace?.wake() }, () => { /* as above */ })
     } catch (e) {
       const isRefused = e instanceof GrpcError && (e.code === RESOURCE_EXHAUSTED || e.code === INVALID_ARGUMENT)
       if (isRefused) this.#refusal = `the etcd cluster takes no changes: ${e.details}`
       throw e
+    } finally {
+      this.#puts--
     }
+  }
+
+  /** A call of this device is applied after all that precede it, and only the watch brings those. */
+  get #needsWatch(): boolean {
+    return (this.#puts > 0 && !this.#isAlone) || this.#putTo > this.#givenTo || this.#asksBesideWatch > 0
+      || this.#follower!.awaitsOthers
   }
 
   #putUntilAnswered(key: Buffer, value: Buffer): Promise<TxnResponse> {
@@ -282,7 +308,10 @@ export class EtcdSequencer implements Sequencer {
 
   /** Rejects when the member tells no more. */
   async #watchFrom(startRevision: number): Promise<never> {
-    const client = await this.#connect()
+    const { watching: client } = await this.#connect()
+    const pace = this.#pace = new WatchPace({
+      timers: this.#p.timers, setReading: (is) => client.setReading(is), isAwaited: () => this.#needsWatch,
+    })
     const createRequest = { ...this.#calls(), startRevision, filters: [NO_DELETES] }
     return new Promise<never>((_, reject) => {
       client.listen<WatchResponse>('Watch/Watch', { createRequest }, (r) => {
@@ -290,8 +319,9 @@ export class EtcdSequencer implements Sequencer {
           new Error(`the watch of the etcd cluster ended: ${r.cancelReason || 'its history was compacted'}`)
         )
         if (r.events.length === 0) return
+        pace.received(r.events.reduce((n, { kv }) => n + kv.key.length + kv.value.length, 0))
+        if (Number(r.events.at(-1)!.kv.modRevision) <= this.#givenTo) return
         const calls = r.events.map((e) => this.#decided(e.kv))
-        if (calls.at(-1)!.place <= this.#givenTo) return
         // A member that has much to tell does so in parts, and names the last revision in each.
         this.#give(calls, calls.at(-1)!.place).catch(reject)
       }, this.#token).catch(reject)
@@ -300,12 +330,12 @@ export class EtcdSequencer implements Sequencer {
 
   /** Rejects when there is no majority. Resolves when another member is to be asked. */
   async #probe(round: number): Promise<void> {
-    for (;;) {
+    for (let isBesideWatch = true; ; isBesideWatch = !isBesideWatch) {
       await this.#pause(PROBE_MS)
       if (this.#isClosed || round !== this.#rounds || this.#preferred) return
       const doubts = this.#doubts
       const askedMs = this.#p.timers.nowMs()
-      const ask = () => this.#ask('Range', { key: this.#key('drive'), countOnly: true })
+      const ask = () => this.#ask('Range', { key: this.#key('drive'), countOnly: true }, isBesideWatch)
       // A new leader has it asked again.
       await ask().catch((e: unknown) => {
         if (!(e instanceof GrpcError) || e.code === DEADLINE_EXCEEDED) throw e
@@ -380,14 +410,20 @@ export class EtcdSequencer implements Sequencer {
   /** All calls: '0' comes after '/'. */
   #calls(): { key: Buffer; rangeEnd: Buffer } { return { key: this.#key('op/'), rangeEnd: this.#key('op0') } }
 
-  /** Puts a key that is not there. Else does `failure`. */
-  #putNew(key: Buffer, value: Buffer, failure: object[] = []): Promise<TxnResponse> {
+  /** Puts a key unless it is there. */
+  #putNew(key: Buffer, value: Buffer): Promise<TxnResponse> {
     const compare = [{ target: OF_CREATE_REVISION, key, createRevision: 0 }]
-    return this.#ask<TxnResponse>('Txn', { compare, success: [{ requestPut: { key, value } }], failure })
+    return this.#ask<TxnResponse>('Txn', { compare, success: [{ requestPut: { key, value } }] })
   }
 
-  async #ask<T>(method: 'Range' | 'Txn', request: object): Promise<T> {
-    const once = async () => (await this.#connect()).ask<T>(`KV/${method}`, request, ANSWER_MS, this.#token, method === 'Txn')
+  async #ask<T>(method: 'Range' | 'Txn', request: object, isBesideWatch = false): Promise<T> {
+    const once = async () => {
+      const { asking, watching } = await this.#connect()
+      if (!isBesideWatch) return asking.ask<T>(`KV/${method}`, request, ANSWER_MS, this.#token, method === 'Txn')
+      this.#asksBesideWatch++
+      this.#pace?.wake()
+      return watching.ask<T>(`KV/${method}`, request, ANSWER_MS, this.#token).finally(() => this.#asksBesideWatch--)
+    }
     try {
       return await once()
     } catch (e) {
@@ -401,19 +437,20 @@ export class EtcdSequencer implements Sequencer {
     }
   }
 
-  async #connect(): Promise<GrpcClient> {
+  async #connect(): Promise<Clients> {
     const { address } = this.#p
     if (this.#isClosed) throw new Error('closed')
-    const client = await (this.#client ??= this.#meet())
+    const clients = await (this.#clients ??= this.#meet())
     if (address.user !== undefined && this.#token === undefined) {
       const password = readFileSync(address.password!, 'utf8').trimEnd()
-      const { token } = await client.ask<{ token: string }>('Auth/Authenticate', { name: address.user, password }, ANSWER_MS)
+      const user = { name: address.user, password }
+      const { token } = await clients.asking.ask<{ token: string }>('Auth/Authenticate', user, ANSWER_MS)
       this.#token = token
     }
-    return client
+    return clients
   }
 
-  async #meet(): Promise<GrpcClient> {
+  async #meet(): Promise<Clients> {
     const { address, reachable } = this.#p
     const members = reachable?.() ?? address.endpoints.map((name) => ({ target: name, name }))
     const preferred = this.#preferred
@@ -423,12 +460,17 @@ export class EtcdSequencer implements Sequencer {
     this.#asked = preferred ?? members.reduce((best, one) => (roundOf(one) < roundOf(best) ? one : best))
     const { target } = this.#asked
     this.#askedIn.set(target, this.#rounds)
-    return GrpcClient.at(target, certificatesOf(address))
+    const certificates = certificatesOf(address)
+    return { asking: await GrpcClient.at(target, certificates), watching: await GrpcClient.at(target, certificates) }
   }
 
   #disconnect(): void {
-    this.#client?.then((client) => client.close(), () => { /* told to who asked */ })
-    this.#client = undefined
+    this.#pace?.wake()
+    this.#clients?.then(({ asking, watching }) => {
+      asking.close()
+      watching.close()
+    }, () => { /* told to who asked */ })
+    this.#clients = undefined
     this.#token = undefined
   }
 

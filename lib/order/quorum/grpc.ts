@@ -8,7 +8,7 @@
 import {
   connect, constants, type ClientHttp2Session, type IncomingHttpHeaders, type OutgoingHttpHeaders
 } from 'node:http2'
-import { connect as connectSocket } from 'node:net'
+import { connect as connectSocket, type Socket } from 'node:net'
 import { fail } from '../../errors.js'
 import { MAX_CALL_BYTES } from '../../limits.js'
 import { ETCD_API } from './etcd-api.js'
@@ -81,6 +81,7 @@ export class GrpcClient {
   readonly #target: string
   readonly #certificates: Certificates | undefined
   #session: ClientHttp2Session | null = null
+  #socket: Socket | undefined
   /**
    * The next question of some kind, begun while the one before waits for its answer, and without what it asks: both
    * sides have done half of their work when that is known.
@@ -140,6 +141,16 @@ export class GrpcClient {
       asked.onEnd = (e) => reject(e ?? closed())
       asked.send(request, false)
     })
+  }
+
+  /**
+   * While it does not read, answers stay in the socket and do not wake this thread. node:http2 reads from the socket's
+   * handle, so `pause` of the socket or of a stream would not do that.
+   */
+  setReading(isReading: boolean): void {
+    const handle = (this.#socket as { _handle?: { readStart?(): void; readStop?(): void } } | undefined)?._handle
+    if (isReading) handle?.readStart?.()
+    else handle?.readStop?.()
   }
 
   /** All that waits is rejected. May be called twice. */
@@ -211,7 +222,8 @@ export class GrpcClient {
     session.on('error', () => { /* told to all that waits */ })
     // A member that ends would wait for who listens to it.
     session.on('goaway', () => session.destroy())
-    session.once('connect', () => {
+    session.once('connect', (_, socket: Socket) => {
+      this.#socket = socket
       session.setLocalWindowSize(WINDOW_BYTES)
       const silent = setTimeout(() => session.destroy(new Error('it says nothing')), SILENT_MS)
       for (const event of ['remoteSettings', 'close']) session.once(event, () => clearTimeout(silent))

@@ -38,7 +38,7 @@ const REST_MS = 10
  */
 const GATHER_SHORTEST_MS = 4
 const GATHER_LONGEST_MS = 20
-const GATHER_GAP_SHARE = 0.25
+const GATHER_GAP_SHARE = 0.5
 /** Calls that have their place and have not come back. */
 const MAX_SENT = 8
 

@@ -21,6 +21,8 @@ export type QuorumState = { isUp: true } | { isUp: false; why: string }
 export interface Follower {
   /** The place of the last call that it has; asked each time when following begins. */
   readonly place: number
+  /** Whether a program here waits for a call of another device, such as one that frees a lock. */
+  readonly awaitsOthers: boolean
   /** The calls behind that one. The next come when this has resolved. `upTo`: none is missing up to this place. */
   take(calls: Decided[], upTo: number): Promise<void>
   /** A call of this device is on its way. If no other comes before it, this is its place: all that hangs on that can be made meanwhile. */
