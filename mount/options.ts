@@ -48,8 +48,8 @@ const number = (name: string, meaning: string, initial: number, [least, most]: [
   },
 })
 
-/** Two large reads at a time: while one is answered, the next is on its way. */
-const READAHEAD_KIB = 2048
+/** Four large reads at a time: while the disk has some, the processors open the others. */
+const READAHEAD_KIB = 4096
 const SPIN_US = 50
 const TIMEOUT_S = READ_DEADLINE_MS / 1000
 

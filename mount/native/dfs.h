@@ -71,6 +71,18 @@ bool trial_is_on(const trial *t);
 /* One step took so long, with the measure as `trial_is_on` said. */
 void trial_note(trial *t, uint64_t ns);
 
+/* spin.c: all zero at first, but for `usual_ns`; if that is 0, the session never spins. */
+typedef struct spin {
+  uint64_t usual_ns;
+  uint32_t thread, run; /* that made the last requests, and how many */
+  int short_pauses;     /* recent pauses that only the longer spin covers, less those that are longer still */
+  uint32_t requests;
+  long preemptions;     /* of this thread so far, at the last look */
+  bool is_contended;
+} spin;
+/* A request of `thread` is answered, which came `pause_ns` after the answer before. Gives how long to look for the next one. */
+uint64_t spin_after(spin *s, uint32_t thread, uint64_t pause_ns);
+
 /* polled-read.c: all zero at first. For one thread. */
 typedef struct poller { unsigned long context; bool is_refused; trial trial; } poller;
 /* As pread(2), of a descriptor with O_DIRECT. */

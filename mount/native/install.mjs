@@ -16,7 +16,7 @@ import { fileURLToPath } from 'node:url'
 const here = dirname(fileURLToPath(import.meta.url))
 const root = join(here, '..', '..')
 const sources = ['session.c', 'notify.c', 'system.c', 'warm.c', 'seal.c', 'send.c', 'small-reads.c', 'large-reads.c', 'runs.c', 'trial.c',
-  'polled-read.c']
+  'polled-read.c', 'spin.c']
 const output = join(here, 'build', 'Release', 'dfs.node')
 const require = createRequire(import.meta.url)
 

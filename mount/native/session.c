@@ -8,7 +8,7 @@
  * sleeping, and a check handle tries the fd again on every turn of the loop.
  * Timers, completions of the thread pool and sockets get their turn in between,
  * so an operation that went asynchronous is answered promptly also under load.
- * A spin that finds nothing makes the next ones shorter; an idle mount sleeps.
+ * spin.c says for how long; an idle mount sleeps.
  *
  * A call into JavaScript costs several times as much as a call out of it. So JavaScript is called once for a run of
  * requests, and takes each further one with `next`. The run ends with a request that has to wait: promises settle then.
@@ -58,13 +58,15 @@ typedef struct session {
   bool answered;                    /* something was sent since the last request was taken */
   bool waits[KINDS];                /* by opcode: the last such request was answered later */
   /* The request in hand. JavaScript may write to the area, so its header is noted first. */
-  struct { int length; uint32_t opcode, thread; size_t bytes; } current;
+  struct { int length; uint32_t opcode, thread; size_t bytes; uint64_t pause_ns; } current;
   uint64_t turn_end_ns, look_end_ns; /* when the loop gets its turn: in any case; if the fd is empty */
   int read_error;                   /* why the fd gives no more; 0: it does */
   uint8_t *request, *reply;
   size_t request_size, reply_size;
-  uint64_t last_ns;                 /* when the last request was taken */
-  uint64_t spin_ns, spin_limit_ns;  /* adaptive; 0 = never spin */
+  uint64_t finished_ns;             /* when the last request was answered, or left to somebody else */
+  uint64_t last_ns;                 /* the same, or when the session woke after that */
+  uint64_t spin_ns;                 /* how long it stays hot from then on */
+  spin spin;
   notifier *notifier;
   uint32_t connection;              /* see notifier_open */
   warmer *warmer;                   /* NULL: not wanted, or of no use */
@@ -120,6 +122,7 @@ static void begin(session *s, int length) {
   s->current.length = length;
   s->current.opcode = opcode;
   s->current.thread = word(s, 32);
+  s->current.pause_ns = uv_hrtime() - s->finished_ns;
   s->current.bytes = opcode == READ ? word(s, 56) : (size_t)length;
   s->answered = opcode == FORGET || opcode == BATCH_FORGET || opcode == INTERRUPT;
   /* Whoever is to answer wakes up during the call, and needs a processor then. */
@@ -134,9 +137,10 @@ static void finish(session *s) {
   if (s->warmer != NULL && waits) warmer_yield(s->warmer);
   else if (s->warmer != NULL) warmer_request(s->warmer, s->current.thread, s->current.bytes, now - s->last_ns, now);
   s->current.length = 0;
-  s->last_ns = now;
+  s->finished_ns = s->last_ns = now;
   s->look_end_ns = waits ? now : now + NEXT_NS;
-  s->spin_ns = s->spin_limit_ns;
+  /* Whoever works on the answer needs the processor. */
+  s->spin_ns = waits ? s->spin.usual_ns : spin_after(&s->spin, s->current.thread, s->current.pause_ns);
 }
 
 /* The fd is empty: whether to try it again in this turn. */
@@ -147,7 +151,6 @@ static bool looks_again(session *s) {
   }
   const uint64_t now = uv_hrtime();
   if (now - s->last_ns >= s->spin_ns) {
-    s->spin_ns /= 2; /* this spin was for nothing */
     cool(s);
     return false;
   }
@@ -476,7 +479,7 @@ napi_value session_start(napi_env env, napi_callback_info info) {
   }
   s->env = env;
   s->fd = fd;
-  s->spin_limit_ns = s->spin_ns = (uint64_t)spin_us * 1000;
+  s->spin.usual_ns = s->spin_ns = (uint64_t)spin_us * 1000;
   if (spin_us > 0) s->warmer = warmer_open();
   size_t offset = (PAGE - ((uintptr_t)s->request + WRITE_HEADER) % PAGE) % PAGE;
   s->request += offset;

@@ -7,6 +7,7 @@
 enum {
   WINDOW = 192,
   SETTLING = 16, /* the first steps of a window pay for the change of ways, and do not count */
+  MARGIN = 8,    /* a measure keeps a processor busy, so it has to save an eighth */
   SURE = 4       /* with such a lead, one window in 17 is a trial */
 };
 
@@ -16,7 +17,8 @@ void trial_note(trial *t, uint64_t ns) {
   if (++t->samples > SETTLING) t->sum_ns += ns;
   if (t->samples < WINDOW) return;
   if (t->is_trying) {
-    const bool pays = (t->sum_ns < t->usual_ns) == trial_is_on(t);
+    const uint64_t on_ns = trial_is_on(t) ? t->sum_ns : t->usual_ns, off_ns = trial_is_on(t) ? t->usual_ns : t->sum_ns;
+    const bool pays = on_ns + on_ns / MARGIN < off_ns;
     if (pays && t->against > -SURE) t->against--;
     if (!pays && t->against < SURE) t->against++;
     t->is_trying = false;

@@ -44,6 +44,8 @@
 #define BESIDE_NS 300000ull
 /* Requests that come within this of each other are a run of them. */
 #define CLOSE_NS 300000ull
+/* Of a longer gap only so much counts in a trial: a tick, for which a program may wait behind a spinning thread. */
+#define COUNTED_NS 4000000ull
 /* Requests of one thread in a row, after which the session comes beside it, and looks again whether it still is. */
 #define RUN 8
 #define LOOK_AGAIN 64
@@ -91,7 +93,7 @@ static bool become(const spinner *s) {
   return syscall(SYS_sched_setattr, 0, &attr, 0) == 0;
 }
 
-static void spin(void *data) {
+static void keep_busy(void *data) {
   spinner *s = data;
   int cpu = -1;
   /* As it was made it would take time from others: better none. */
@@ -120,7 +122,7 @@ static bool spinner_start(spinner *s, bool light) {
   s->light = light;
   atomic_store(&s->cpu, -1);
   if (uv_sem_init(&s->wake, 0) != 0) return false;
-  if (uv_thread_create(&s->thread, spin, s) == 0) return true;
+  if (uv_thread_create(&s->thread, keep_busy, s) == 0) return true;
   uv_sem_destroy(&s->wake);
   return false;
 }
@@ -201,7 +203,7 @@ static void come(warmer *w) {
 
 void warmer_request(warmer *w, uint32_t thread, size_t bytes, uint64_t gap_ns, uint64_t now_ns) {
   const bool close = gap_ns < CLOSE_NS;
-  if (bytes <= SMALL_BYTES) trial_note(&w->trial, close ? gap_ns : CLOSE_NS);
+  if (bytes <= SMALL_BYTES) trial_note(&w->trial, gap_ns < COUNTED_NS ? gap_ns : COUNTED_NS);
   if (!trial_is_on(&w->trial)) {
     part(w);
     return;
