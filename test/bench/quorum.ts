@@ -4,7 +4,6 @@
  * measured daemon asks, too. What counts are the ratios: some bare puts and as many calls of a program come in turn, so
  * that a slow moment of the machine hits both.
  */
-import { spawn } from 'node:child_process'
 import { closeSync, fdatasyncSync, mkdirSync, mkdtempSync, openSync, renameSync, rmdirSync, rmSync, unlinkSync, writeFileSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -27,6 +26,8 @@ const HELP = `npm run bench:quorum -- [OPTION...]
   --profile DIR    CPU profiles of the daemon's main thread, one a part, in DIR`
 
 const PROGRAMS = 16
+/** A round takes about a second. */
+const CREATE_ROUNDS = 5
 
 /** Calls of a kind in a row: as with a program that has several things to do. */
 const IN_A_ROW = 10
@@ -113,21 +114,25 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
 
 /** Each a shell, which costs little beside the file system. */
 async function create(device: TestDevice, put: Put): Promise<void> {
-  const total = PROGRAMS * files
-  const putsMs = await timed(() => Promise.all(Array.from({ length: PROGRAMS }, async (_, n) => {
-    for (let i = 0; i < files; i++) await put(`bench/${n}-${i}`, Buffer.alloc(200, 'x'))
-  })))
-  const script = 'i=0; while [ $i -lt $1 ]; do : > $0.$i; i=$((i+1)); done'
-  for (const kind of ['in one directory', 'each in its own']) {
-    const base = device.path(`create ${kind}`)
-    mkdirSync(base)
-    const dirs = Array.from({ length: PROGRAMS }, (_, n) => (kind === 'each in its own' ? join(base, String(n)) : base))
-    if (kind === 'each in its own') for (const dir of dirs) mkdirSync(dir)
-    const ms = await timed(() => Promise.all(dirs.map((dir, n) => new Promise((resolve) => {
-      spawn('/bin/sh', ['-c', script, join(dir, `f${n}`), String(files)], { stdio: 'inherit' }).on('close', resolve)
-    }))))
-    console.log(`${PROGRAMS} programs create, ${kind}: ${Math.round(total / ms * 1000)} files/s; bare puts by as many: ${Math.round(total / putsMs * 1000)}/s`)
+  const rate = async (program: (n: number) => Promise<unknown>) => {
+    const ms = await timed(() => Promise.all(Array.from({ length: PROGRAMS }, (_, n) => program(n))))
+    return Math.round(PROGRAMS * files / ms * 1000)
   }
+  const script = 'i=0; while [ $i -lt $1 ]; do : > $0.$i; i=$((i+1)); done'
+  const creates = (folderOf: (n: number) => string) => {
+    for (let n = 0; n < PROGRAMS; n++) mkdirSync(device.path(folderOf(n)), { recursive: true })
+    return rate((n) => must('/bin/sh', ['-c', script, device.path(folderOf(n), `f${n}`), String(files)]))
+  }
+  console.log(`${PROGRAMS} programs create, in one directory: ${await creates(() => 'together')} files/s`)
+  const [puts, apart]: number[][] = [[], []]
+  for (let round = 0; round < CREATE_ROUNDS; round++) {
+    puts.push(await rate(async (n) => {
+      for (let i = 0; i < files; i++) await put(`bench/${n}-${i}`, Buffer.alloc(200, 'x'))
+    }))
+    apart.push(await creates((n) => `apart/${round}/${n}`))
+  }
+  console.log(`${PROGRAMS} programs create, each in its own: ${median(apart)} files/s (${apart.join(', ')})`)
+  console.log(`${PROGRAMS} programs put: ${median(puts)}/s (${puts.join(', ')})`)
 }
 
 async function tar(device: TestDevice, put: Put, scratch: string): Promise<void> {
