@@ -68,6 +68,9 @@ export interface EtcdParts {
   onCluster(id: string): void
 }
 
+/** `repeatable`: as GrpcClient.askRepeatable. */
+type Way = 'usual' | 'repeatable' | 'beside watch'
+
 interface Clients { asking: GrpcClient; watching: GrpcClient }
 
 export class EtcdSequencer implements Sequencer {
@@ -330,12 +333,12 @@ export class EtcdSequencer implements Sequencer {
 
   /** Rejects when there is no majority. Resolves when another member is to be asked. */
   async #probe(round: number): Promise<void> {
-    for (let isBesideWatch = true; ; isBesideWatch = !isBesideWatch) {
+    for (let way: Way = 'beside watch'; ; way = way === 'usual' ? 'beside watch' : 'usual') {
       await this.#pause(PROBE_MS)
       if (this.#isClosed || round !== this.#rounds || this.#preferred) return
       const doubts = this.#doubts
       const askedMs = this.#p.timers.nowMs()
-      const ask = () => this.#ask('Range', { key: this.#key('drive'), countOnly: true }, isBesideWatch)
+      const ask = () => this.#ask('Range', { key: this.#key('drive'), countOnly: true }, way)
       // A new leader has it asked again.
       await ask().catch((e: unknown) => {
         if (!(e instanceof GrpcError) || e.code === DEADLINE_EXCEEDED) throw e
@@ -413,13 +416,14 @@ export class EtcdSequencer implements Sequencer {
   /** Puts a key unless it is there. */
   #putNew(key: Buffer, value: Buffer): Promise<TxnResponse> {
     const compare = [{ target: OF_CREATE_REVISION, key, createRevision: 0 }]
-    return this.#ask<TxnResponse>('Txn', { compare, success: [{ requestPut: { key, value } }] })
+    return this.#ask<TxnResponse>('Txn', { compare, success: [{ requestPut: { key, value } }] }, 'repeatable')
   }
 
-  async #ask<T>(method: 'Range' | 'Txn', request: object, isBesideWatch = false): Promise<T> {
+  async #ask<T>(method: 'Range' | 'Txn', request: object, way: Way = 'usual'): Promise<T> {
     const once = async () => {
       const { asking, watching } = await this.#connect()
-      if (!isBesideWatch) return asking.ask<T>(`KV/${method}`, request, ANSWER_MS, this.#token, method === 'Txn')
+      if (way === 'usual') return asking.ask<T>(`KV/${method}`, request, ANSWER_MS, this.#token)
+      if (way === 'repeatable') return asking.askRepeatable<T>(`KV/${method}`, request, ANSWER_MS, this.#token)
       this.#asksBesideWatch++
       this.#pace?.wake()
       return watching.ask<T>(`KV/${method}`, request, ANSWER_MS, this.#token).finally(() => this.#asksBesideWatch--)

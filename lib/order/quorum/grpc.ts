@@ -8,10 +8,12 @@
 import {
   connect, constants, type ClientHttp2Session, type IncomingHttpHeaders, type OutgoingHttpHeaders
 } from 'node:http2'
-import { connect as connectSocket, type Socket } from 'node:net'
+import { connect as connectSocket, isIP, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import { fail } from '../../errors.js'
 import { MAX_CALL_BYTES } from '../../limits.js'
 import { ETCD_API } from './etcd-api.js'
+import { headerBlock, Shortcut } from './shortcut.js'
 
 /** Keys that one answer brings. */
 export const PAGE_KEYS = 512
@@ -70,8 +72,6 @@ interface Asked {
   onMessage: (message: object) => void
   /** Undefined: without an error. */
   onEnd: (e?: GrpcError) => void
-  readonly isOver: boolean
-  readonly token: string | undefined
   send(request: object, isLast: boolean): void
   end(e: GrpcError): void
 }
@@ -82,11 +82,11 @@ export class GrpcClient {
   readonly #certificates: Certificates | undefined
   #session: ClientHttp2Session | null = null
   #socket: Socket | undefined
-  /**
-   * The next question of some kind, begun while the one before waits for its answer, and without what it asks: both
-   * sides have done half of their work when that is known.
-   */
-  readonly #begun = new Map<string, Asked>()
+  readonly #shortcut = new Shortcut(() => this.#open())
+  /** The headers of the last request that was offered to it. */
+  #block: { name: string; token: string | undefined; bytes: Buffer } | undefined
+  /** Calls of `close` so far. */
+  #closes = 0
 
   private constructor(target: string, certificates: Certificates | undefined, known: Map<string, Method>) {
     this.#target = target
@@ -102,17 +102,10 @@ export class GrpcClient {
     return new GrpcClient(target, certificates, await (methods ??= loadMethods()))
   }
 
-  /**
-   * One message each way, 'KV/Txn' for example. Rejects with a GrpcError. `token`: of who asks. `again`: the same is
-   * asked often, and soon.
-   */
-  ask<T>(method: string, request: object, answerMs: number, token?: string, again = false): Promise<T> {
+  /** One message each way, 'KV/Txn' for example. Rejects with a GrpcError. `token`: of who asks. */
+  ask<T>(method: string, request: object, answerMs: number, token?: string): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const begun = this.#begun.get(method)
-      this.#begun.delete(method)
-      const isGood = begun && !begun.isOver && begun.token === token
-      if (!isGood) begun?.end(closed())
-      const asked = isGood ? begun : this.#begin(method, token)
+      const asked = this.#begin(method, token)
       const late = setTimeout(
         () => asked.end(new GrpcError(DEADLINE_EXCEEDED, `no answer within ${answerMs / 1000} s`)), answerMs
       )
@@ -126,10 +119,22 @@ export class GrpcClient {
         if (!isAnswered) reject(e ?? closed())
       }
       asked.send(request, true)
-      if (again) setImmediate(() => {
-        if (this.#session && !this.#begun.has(method)) this.#begun.set(method, this.#begin(method, token))
-      })
     })
+  }
+
+  /**
+   * As `ask`, and sooner, for a request that is small, has a small answer, and does no harm if it is done twice. A member
+   * that is silent is given up later than `answerMs`.
+   */
+  askRepeatable<T>(name: string, request: object, answerMs: number, token?: string): Promise<T> {
+    const method = this.#methods.get(name)!
+    if (this.#block?.name !== name || this.#block.token !== token) {
+      this.#block = { name, token, bytes: headerBlock(this.#headersOf(method, token)) }
+    }
+    const closes = this.#closes
+    const again = () => (closes === this.#closes ? this.ask<T>(name, request, answerMs, token) : Promise.reject(closed()))
+    const answer = this.#shortcut.ask(this.#block.bytes, framed(method, request))
+    return answer?.then((body) => (body && messageIn(method, body)) as T | undefined ?? again()) ?? again()
   }
 
   /** Gives what the member tells, until that ends: then it rejects, as `ask`. */
@@ -157,20 +162,31 @@ export class GrpcClient {
   close(): void {
     this.#session?.destroy()
     this.#session = null
-    this.#begun.clear()
+    this.#closes++
+    this.#shortcut.close()
+  }
+
+  get #url(): URL {
+    return new URL(`${this.#certificates ? 'https' : 'http'}://${this.#socketPath ? 'localhost' : this.#target}`)
+  }
+
+  get #socketPath(): string | undefined { return /^unix:(.*)$/s.exec(this.#target)?.[1] }
+
+  #headersOf({ path }: Method, token: string | undefined): Record<string, string> {
+    const { protocol, host } = this.#url
+    return {
+      ':method': 'POST', ':scheme': protocol.slice(0, -1), ':authority': host, ':path': path,
+      'content-type': 'application/grpc', te: 'trailers', ...(token !== undefined && { token }),
+    }
   }
 
   #begin(name: string, token: string | undefined, headers: OutgoingHttpHeaders = {}): Asked {
     const method = this.#methods.get(name)!
     if (!this.#session || this.#session.closed || this.#session.destroyed) this.#session = this.#connect()
-    const stream = this.#session.request({
-      ':method': 'POST', ':path': method.path, 'content-type': 'application/grpc', te: 'trailers', ...headers,
-      ...(token !== undefined && { token }),
-    })
+    const stream = this.#session.request({ ...this.#headersOf(method, token), ...headers })
     let error: GrpcError | undefined
     const asked: Asked = {
-      onMessage: () => {}, onEnd: () => {}, token,
-      get isOver() { return stream.closed || stream.destroyed },
+      onMessage: () => {}, onEnd: () => {},
       end: (e) => {
         error ??= e
         stream.close(constants.NGHTTP2_CANCEL)
@@ -178,13 +194,8 @@ export class GrpcClient {
         asked.onEnd(error)
       },
       send: (request, isLast) => {
-        const message = method.requestSerialize(request)
-        const framed = Buffer.allocUnsafe(PREFIX_BYTES + message.length)
-        framed[0] = 0
-        framed.writeUInt32BE(message.length, 1)
-        message.copy(framed, PREFIX_BYTES)
-        if (isLast) stream.end(framed)
-        else stream.write(framed)
+        if (isLast) stream.end(framed(method, request))
+        else stream.write(framed(method, request))
       },
     }
     // Its state comes with the first headers if there is nothing else, or with the last ones.
@@ -211,24 +222,47 @@ export class GrpcClient {
     return asked
   }
 
+  #open(): Socket {
+    const path = this.#socketPath
+    if (path !== undefined) return connectSocket(path)
+    const { hostname, port } = this.#url
+    const host = hostname.replace(/^\[|\]$/g, '')
+    if (!this.#certificates) return connectSocket(Number(port || 80), host)
+    const names = { ALPNProtocols: ['h2'], ...(isIP(host) === 0 && { servername: host }) }
+    return connectTls(Number(port || 443), host, { ...names, ...this.#certificates })
+  }
+
   #connect(): ClientHttp2Session {
     const settings = { initialWindowSize: WINDOW_BYTES, enablePush: false }
-    const isSocket = this.#target.startsWith('unix:')
-    const session = isSocket
-      ? connect(
-        'http://localhost', { settings, createConnection: () => connectSocket(this.#target.slice('unix:'.length)) }
-      )
-      : connect(`${this.#certificates ? 'https' : 'http'}://${this.#target}`, { settings, ...this.#certificates })
+    const session = connect(this.#url, { settings, createConnection: () => (this.#socket = this.#open()) })
     session.on('error', () => { /* told to all that waits */ })
     // A member that ends would wait for who listens to it.
     session.on('goaway', () => session.destroy())
-    session.once('connect', (_, socket: Socket) => {
-      this.#socket = socket
+    session.once('connect', () => {
       session.setLocalWindowSize(WINDOW_BYTES)
       const silent = setTimeout(() => session.destroy(new Error('it says nothing')), SILENT_MS)
       for (const event of ['remoteSettings', 'close']) session.once(event, () => clearTimeout(silent))
     })
     return session
+  }
+}
+
+function framed(method: Method, request: object): Buffer {
+  const message = method.requestSerialize(request)
+  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + message.length)
+  bytes[0] = 0
+  bytes.writeUInt32BE(message.length, 1)
+  message.copy(bytes, PREFIX_BYTES)
+  return bytes
+}
+
+/** Undefined unless `body` is one whole message. */
+function messageIn(method: Method, body: Buffer): object | undefined {
+  if (body.length < PREFIX_BYTES || body[0] !== 0 || body.readUInt32BE(1) !== body.length - PREFIX_BYTES) return undefined
+  try {
+    return method.responseDeserialize(body.subarray(PREFIX_BYTES))
+  } catch {
+    return undefined
   }
 }
 
