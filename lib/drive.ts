@@ -370,6 +370,7 @@ export class Drive extends PathApi {
     store.keptBlocks = space
     store.onStop = (e) => journal.stop(e)
     journal.beforeCommit = () => space.beforeCommit()
+    this.files.pool.onStream = () => queueMicrotask(() => this.db.releaseCache())
     journal.onStop = (e) => this.onStop(e)
     files.makeRoom = (bytes) => this.tiering.makeRoom()?.then((isMade) => isMade || (this.cache.makeRoomFor(bytes) ?? false)) ?? this.cache.makeRoomFor(bytes)
     arrivals.onFull = () => this.cache.full()

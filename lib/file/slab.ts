@@ -12,6 +12,9 @@ import { IdleMemory } from '../util/idle-memory.js'
 export const SLAB_BYTES = 4 << 20
 /** Recycled slabs kept: fresh shared memory costs a page fault each 4 KiB. */
 const KEEP_SLABS = 12
+/** So many in use mean that programs stream; that is told so often at most. */
+const STREAM_SLABS = 6
+const STREAM_TOLD_MS = 2000
 
 export class Slab {
   readonly memory = new SharedArrayBuffer(SLAB_BYTES)
@@ -24,11 +27,19 @@ export class Slab {
 export class SlabPool {
   readonly #free: Slab[] = []
   readonly #idle = new IdleMemory(() => this.#free.map(({ bytes }) => bytes))
+  #inUse = 0
+  #toldMs = -Infinity
+  /** Programs stream: the daemon needs more memory than at any other time. */
+  onStream: () => void = () => {}
 
   /** A slab with one reference, its maker's. */
   take(): Slab {
-    this.#idle.used()
+    if (++this.#inUse >= STREAM_SLABS && performance.now() - this.#toldMs >= STREAM_TOLD_MS) {
+      this.#toldMs = performance.now()
+      this.onStream()
+    }
     const slab = this.#free.pop() ?? new Slab()
+    this.#idle.used(this.#free.length)
     slab.used = 0
     slab.refs = 1
     return slab
@@ -37,6 +48,8 @@ export class SlabPool {
   release(slab: Slab): void {
     if (--slab.refs > 0) return
     if (slab.refs < 0) throw new Error('invariant: slab released too often')
+    this.#inUse--
+    this.#idle.used(this.#free.length)
     if (this.#free.length < KEEP_SLABS) this.#free.push(slab)
   }
 }

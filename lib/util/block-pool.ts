@@ -66,12 +66,14 @@ export class BlockPool {
 
   /** Undefined when all are out, or the system gives no such memory: the caller makes do with other memory. */
   take(): Block | undefined {
-    this.#idle.used()
-    return (this.#free ??= this.#make()).pop()
+    const block = (this.#free ??= this.#make()).pop()
+    this.#idle.used(this.#free.length)
+    return block
   }
 
   release(block: Block): void {
     if (this.#free!.includes(block)) throw new Error('invariant: block released twice')
+    this.#idle.used(this.#free!.length)
     this.#free!.push(block)
   }
 

@@ -4,39 +4,46 @@
  */
 import { addon } from './addon.js'
 
-/** It goes between this time and twice as long after its last use. */
-const IDLE_MS = 10_000
+/** A buffer goes between this time and twice as long after its last use. */
+const IDLE_MS = 1000
 
 export class IdleMemory {
   readonly #free: () => readonly Uint8Array[]
   readonly #idleMs: number
-  #isUsed = false
+  /** So many at the bottom of the stack were not taken since the last look. */
+  #untouched = Infinity
   #timer: NodeJS.Timeout | undefined
 
-  /** `free`: what nobody uses when it is called. */
+  /** `free`: the buffers that nobody uses when it is called, as a stack whose last one is taken next. */
   constructor(free: () => readonly Uint8Array[], idleMs = IDLE_MS) {
     this.#free = free
     this.#idleMs = idleMs
   }
 
-  /** Some of it is used now. */
-  used(): void {
-    this.#isUsed = true
-    if (!this.#timer) this.#timer = setTimeout(() => this.#look(), this.#idleMs).unref()
+  /** A buffer was taken or put back, and `below` others lie under its place in the stack. */
+  used(below = 0): void {
+    this.#untouched = Math.min(this.#untouched, below)
+    this.#timer ??= setTimeout(() => this.#look(), this.#idleMs).unref()
   }
 
   #look(): void {
-    this.#timer = undefined
-    if (this.#isUsed) {
-      this.used()
-      this.#isUsed = false
-      return
-    }
+    const idle = this.#free().slice(0, this.#untouched)
+    this.#timer = this.#untouched === Infinity ? undefined : this.#timer!.refresh()
+    this.#untouched = Infinity
     try {
       const { discard } = addon() as { discard(bytes: Uint8Array): number }
-      for (const bytes of this.#free()) discard(bytes)
+      for (const bytes of idle) discard(bytes)
     } catch {
-      // Without an addon it stays.
+      // Without an addon they stay.
     }
+  }
+}
+
+/** Gives back the free pages between malloc's blocks. Takes some milliseconds. */
+export function trimHeap(): void {
+  try {
+    (addon() as { trimHeap(): void }).trimHeap()
+  } catch {
+    // Without an addon they stay.
   }
 }

@@ -334,11 +334,19 @@ static napi_value set_xattr(napi_env env, napi_callback_info info) {
   return outcome(env, result);
 }
 
+/* trimHeap(): the free pages between malloc's blocks go back to the system. */
+static napi_value trim_heap(napi_env env, napi_callback_info info) {
+#ifdef __GLIBC__
+  malloc_trim(0);
+#endif
+  return NULL;
+}
+
 void system_init(napi_env env, napi_value exports) {
   const struct { const char *name; napi_callback function; } functions[] = {
     { "start", session_start }, { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
     { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "syncFileRange", sync_range }, { "useHugePages", use_huge_pages },
-    { "detach", detach }, { "discard", discard }, { "willNeed", will_need },
+    { "detach", detach }, { "discard", discard }, { "trimHeap", trim_heap }, { "willNeed", will_need },
     { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "preadNoWait", pread_no_wait },
     { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr },
   };

@@ -16,3 +16,12 @@ test('memory that nothing has used for a while goes back to the system, and can 
   free.fill(3)
   t.is(free[1 << 19], 3)
 })
+
+test('buffers at the bottom of a stack go back while those on top are in use', async (t) => {
+  const stack = [1, 2, 3].map((filled) => Buffer.from(new SharedArrayBuffer(1 << 20)).fill(filled))
+  const idle = new IdleMemory(() => stack, 50)
+  const using = setInterval(() => idle.used(2), 1)
+  t.teardown(() => clearInterval(using), { force: true })
+  while (stack[0][1 << 19] !== 0) await sleep(10)
+  t.alike(stack.map((bytes) => bytes[1 << 19]), [0, 0, 3])
+})

@@ -13,6 +13,7 @@ import Sqlite from 'better-sqlite3'
 import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
+import { trimHeap } from '../../util/idle-memory.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex } from './connect.js'
 import type { MetaKey } from './meta.js'
@@ -248,6 +249,13 @@ export class Database {
     } catch (e) {
       if ((e as { code?: string }).code !== 'SQLITE_FULL') throw e
     }
+  }
+
+  /** Gives the clean pages of SQLite's cache back to the system; the kernel still has them. Not while a query is iterated. */
+  releaseCache(): void {
+    if (!this.sql.open) return
+    this.sql.pragma('shrink_memory')
+    trimHeap()
   }
 
   getMeta(key: MetaKey): unknown {
