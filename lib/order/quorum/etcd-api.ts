@@ -63,7 +63,7 @@ export const ETCD_API = {
           },
           { targetUnion: ['createRevision', 'modRevision'] }
         ),
-        TxnRequest: message({ compare: ['Compare[]', 1], success: ['RequestOp[]', 2], failure: ['RequestOp[]', 3] }),
+        TxnRequest: message({ compare: ['Compare[]', 1], success: ['RequestOp[]', 2] }),
         TxnResponse: message({ header: ['Revision', 1], succeeded: ['bool', 2], responses: ['ResponseOp[]', 3] }),
         WatchCreateRequest: message(
           { key: ['bytes', 1], rangeEnd: ['bytes', 2], startRevision: ['int64', 3], filters: ['int32[]', 5] }
