@@ -74,7 +74,7 @@ test('file managers find what they need', async (t) => {
   const found = (await node.ask('PROPFIND', '/photos', { headers: { depth: '1' } })).body.toString()
   t.ok(found.includes('<D:href>/photos/</D:href>') && found.includes('<D:href>/photos/a%26b%3Cc%3E.jpg</D:href>') && found.includes('<D:displayname>a&amp;b&lt;c&gt;.jpg'))
   const quota = (await node.ask('PROPFIND', '/', { headers: { depth: '0' }, body: '<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota-used-bytes/></prop></propfind>' })).body.toString()
-  t.ok(/<D:quota-available-bytes>\d+</.test(quota) && !quota.includes('404'), quota)
+  t.ok(/<D:quota-available-bytes>\d+</.test(quota) && !quota.includes('HTTP/1.1 404'), quota)
 
   // Finder: it locks, sends a body whose length it does not tell, and a file with its own attributes.
   const lock = await node.ask('LOCK', '/photos/new', { headers: { depth: '0', timeout: 'Second-600' }, body: '<?xml version="1.0"?><D:lockinfo xmlns:D="DAV:"><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype><D:owner><D:href>me</D:href></D:owner></D:lockinfo>' })
