@@ -39,6 +39,7 @@ import { Inbox } from './replica/inbox.js'
 import { type Inode, ROOT_INO } from './tree/inode.js'
 import type { Linked } from './swarm/snapshots/download.js'
 import type { Members } from './replica/members/members.js'
+import { NamedContent } from './file/named-content.js'
 import { NewFiles } from './file/new-files.js'
 import { Notary } from './chain/notary.js'
 import { ChainEngine } from './order/chain/engine.js'
@@ -324,6 +325,7 @@ export class Drive extends PathApi {
     this.posix = new Posix(this)
     this.flusher = new FlushEngine(this)
     new NewFiles(this)
+    new NamedContent(this)
     this.source = new SourceSlot(options.source ?? null)
     this.reader = new ReadEngine(this)
     this.files.changes = (ino) => this.tree.rows.contentChanges(ino)

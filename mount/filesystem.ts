@@ -194,7 +194,7 @@ export class Filesystem implements Operations {
   }
 
   link(ino: number, parent: number, name: Buffer, _caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#drive.posix.link(ino, parent, name), () => this.#changed(ino))
+    return this.#made(parent, name, this.#drive.posix.link(ino, parent, name, true), () => this.#changed(ino))
   }
 
   unlink(parent: number, name: Buffer, _caller: Caller): Reply<0> {
@@ -208,7 +208,7 @@ export class Filesystem implements Operations {
 
   rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller): Reply<0> {
     const inos = [this.#behind(parent, name), this.#behind(newParent, newName)]
-    const outcome = this.#drive.posix.rename(parent, name, newParent, newName, flags, caller)
+    const outcome = this.#drive.posix.rename(parent, name, newParent, newName, flags, caller, true)
     if (outcome instanceof Promise) [name, newName] = [Buffer.from(name), Buffer.from(newName)]
     return errno(outcome, () => {
       const [moved, other] = inos.map((ino) => (ino !== 0 && this.#drive.tree.get(ino)?.isDir ? ino : 0))

@@ -19,6 +19,7 @@ import type { JournaledWrite } from '../log/journaled-writes.js'
 import type { Inode } from '../tree/inode.js'
 import type { Space } from '../store/space.js'
 import { OpenFile, type FileFlush } from './file.js'
+import type { NamedContent } from './named-content.js'
 import { noteWritten, unjournaledOf } from './unjournaled.js'
 import { SLAB_BYTES, SlabPool, type Slab } from './slab.js'
 
@@ -94,6 +95,8 @@ export class Files {
   changes: (ino: number) => void = () => {}
   /** All that programs wrote to the file is in the tree. */
   flushed: (inode: Inode) => void = () => {}
+  /** Files whose content follows their new names. */
+  named: Pick<NamedContent, 'mayFollow' | 'changes' | 'forget'> | null = null
   #isClosed = false
 
   constructor(o: { clock: Clock; space: Space; timers?: Timers }) {
@@ -165,9 +168,7 @@ export class Files {
         return this.#write(inode, at, copy)
       })
     }
-    const file = this.#state(inode)
-    this.#turnTo(file, at === undefined && this.isShared() ? 'append' : 'write')
-    this.#begin(file)
+    const file = this.#change(inode, at === undefined && this.isShared() ? 'append' : 'write')
     this.#put(file, off, data)
     if (file.unjournaled) noteWritten(file, off, data.length)
     this.#stamp(file)
@@ -183,9 +184,7 @@ export class Files {
   truncate(inode: Inode, size: number, isLeast = false): void {
     checkOffset(size)
     if (size > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
-    const file = this.#state(inode)
-    this.#turnTo(file, 'write')
-    this.#begin(file)
+    const file = this.#change(inode, 'write')
     if (size < inode.size) {
       this.#carve(file, size, Infinity)
       if (size < file.cut) file.cut = size
@@ -200,9 +199,7 @@ export class Files {
   punch(inode: Inode, from: number, to: number): void {
     checkOffset(from)
     checkOffset(to)
-    const file = this.#state(inode)
-    this.#turnTo(file, 'write')
-    this.#begin(file)
+    const file = this.#change(inode, 'write')
     const end = Math.min(to, inode.size)
     if (from < end) {
       this.#carve(file, from, end)
@@ -215,9 +212,7 @@ export class Files {
 
   /** The content counts as changed: mtime and ctime move. */
   touch(inode: Inode): void {
-    const file = this.#state(inode)
-    this.#turnTo(file, 'write')
-    this.#begin(file)
+    const file = this.#change(inode, 'write')
     file.unjournaled = null
     file.resized = true
     this.#stamp(file)
@@ -426,6 +421,7 @@ export class Files {
   discard(ino: number): void {
     const file = this.#open.get(ino)
     if (!file) return
+    this.named?.forget(file)
     this.#carve(file, 0, Infinity)
     this.taken(file)
     file.inode.pending = null
@@ -488,19 +484,31 @@ export class Files {
   #clean(file: OpenFile): void {
     const { inode } = file
     if (file.isDirty || !inode.pending) return
+    this.named?.forget(file)
     inode.end()
     inode.unflushed = null
     this.flushed(inode)
   }
 
-  /** What comes next is flushed apart from what is fresh, if that is of the other kind. */
-  #turnTo(file: OpenFile, kind: 'write' | 'append'): void {
+  /** The state of a file that is about to change. */
+  #change(inode: Inode, kind: 'write' | 'append'): OpenFile {
+    const known = this.#open.get(inode.ino)
+    // A flush may end the state of a file that nobody has open.
+    if (known?.isDirty) this.#flushBefore(known, kind)
+    const file = known?.opens ? known : this.#state(inode)
+    if (kind === 'append') file.appendedAt ??= inode.size
+    this.#begin(file)
+    return file
+  }
+
+  /** What comes next is flushed apart from what is fresh, if that is of the other kind, or belongs to a new name. */
+  #flushBefore(file: OpenFile, kind: 'write' | 'append'): void {
+    this.named?.changes(file)
     if (file.isFresh && (file.appendedAt === undefined) !== (kind === 'write')) {
       let isDone = false
       try { isDone = this.#flusher.inline(file, SMALL_CLOSED_BYTES) } catch { /* told to whoever syncs the file */ }
       if (!isDone) this.#flusher.start([file])
     }
-    if (kind === 'append') file.appendedAt ??= file.inode.size
   }
 
   /** The change is made: the times, and the file is due for a flush (one may have been taken half-way). */

@@ -86,6 +86,8 @@ class Flush implements FileFlush {
   appendedAt: number | undefined
   readonly journaledTo: number
   isSubmitted = false
+  /** Its content is in the tree by another way; what it makes is not used. */
+  isOvertaken = false
   /** Why it failed, once it has ended. */
   error: Error | null = null
   /** Settles when it has ended. */
@@ -121,6 +123,8 @@ export class FlushEngine implements Flusher {
   readonly #jobs = new Set<Job>()
   /** Told when one of them has ended. */
   readonly #waiting: (() => void)[] = []
+  /** Whose op is being submitted: that may fill the batch, and end it. */
+  #applying: FileFlush | undefined
 
   constructor(host: FlushHost) {
     this.#host = host
@@ -164,15 +168,30 @@ export class FlushEngine implements Flusher {
     if (file.flushes.length > 0 || file.dirty.freshBytes > limitBytes || this.#host.engine.isHeld) return false
     const flush = this.#take(file)
     try {
-      const outcome = this.#apply(flush, this.#sealRanges(flush))
-      if (typeof outcome !== 'string') throw new Error('invariant: inline content with an engine that takes its time')
-      if (outcome !== '' && outcome !== 'ENOENT') throw refusedWith(outcome)
+      this.#applyNow(flush)
       this.#files.ended(flush, null)
     } catch (e) {
       this.#files.ended(flush, asError(e))
       throw e
     }
     return true
+  }
+
+  /** Brings a small file into the tree now, which is fresh as a whole, or taken by one flush. For an engine that answers at once. */
+  overtake(file: OpenFile): void {
+    const flush = file.flushes[0] as Flush | undefined
+    if (!flush) {
+      if (!this.inline(file, Infinity)) throw new Error('invariant: content is owed while the engine is held')
+    } else if (flush !== this.#applying) {
+      this.#applyNow(flush)
+      flush.isOvertaken = true
+    }
+  }
+
+  #applyNow(flush: Flush): void {
+    const outcome = this.#apply(flush, this.#sealRanges(flush))
+    if (typeof outcome !== 'string') throw new Error('invariant: inline content with an engine that takes its time')
+    if (outcome !== '' && outcome !== 'ENOENT') throw refusedWith(outcome)
   }
 
   /** Small content, sealed on this thread. */
@@ -297,6 +316,7 @@ export class FlushEngine implements Flusher {
 
   /** Its op has an outcome, or there is none. `out`: undefined if its content could not be kept. */
   #conclude(flush: Flush, out: Out | undefined, outcome: Outcome | Error): void {
+    if (flush.isOvertaken) outcome = ''
     if (typeof outcome !== 'string') flush.error = outcome
     else if (outcome !== '' && outcome !== 'ENOENT') flush.error = refusedWith(outcome)
     for (const c of out?.chunks ?? []) {
@@ -332,7 +352,8 @@ export class FlushEngine implements Flusher {
   }
 
   /** ENOENT where the file is gone meanwhile: then nobody misses its bytes. */
-  #apply(flush: FileFlush, out: Out): Outcome | Promise<Outcome> {
+  #apply(flush: Flush, out: Out): Outcome | Promise<Outcome> {
+    if (flush.isOvertaken) return ''
     const { inode } = flush.file
     out.pieces.sort((a, b) => a.off - b.off)
     if (out.pieces.length > SCATTERED_PIECES || (out.chunks[0]?.data && flush.size > out.chunks[0].len)) this.scattered.add(inode.ino)
@@ -355,7 +376,9 @@ export class FlushEngine implements Flusher {
     }
     if (isAppended) op.appends = true
     if (flush.journaledTo) op.covers = flush.journaledTo
-    return this.#host.posix.content(op)
+    const outer = this.#applying
+    this.#applying = flush
+    try { return this.#host.posix.content(op) } finally { this.#applying = outer }
   }
 
   /** Makes chunks of all ranges and brings them to the disk. */

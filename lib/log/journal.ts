@@ -64,6 +64,12 @@ export interface WrittenBehind {
   flush(): void
 }
 
+/** Ops that belong to some in the batch, and are not submitted yet. */
+export interface OwedOps {
+  readonly isEmpty: boolean
+  submit(): void
+}
+
 export class Journal {
   readonly #db: Database
   readonly #rows: WrittenBehind
@@ -120,6 +126,7 @@ export class Journal {
   onCommit: (seq: number) => void = () => {}
   onStop: (e: Error) => void = () => {}
   beforeCommit: () => void = () => {}
+  owed: OwedOps | null = null
   /** Brings what is written to files into the tree. */
   flushFiles: () => Promise<void> = async () => {}
   /** What the entry that is about to be closed has seen, as a difference to the one before: (local index, seq). */
@@ -217,6 +224,19 @@ export class Journal {
     try { return work() } finally {
       this.#isTogether = false
       this.#endIfFull()
+    }
+  }
+
+  /** Before the batch is written anywhere. */
+  takeOwed(): void {
+    if (this.owed?.isEmpty !== false) return
+    const isTogether = this.#isTogether
+    this.#isTogether = true
+    try { this.owed.submit() } catch (e) {
+      this.stop(e as Error)
+      throw e
+    } finally {
+      this.#isTogether = isTogether
     }
   }
 
@@ -329,6 +349,7 @@ export class Journal {
   /** Ends the batch and commits; does not sync. */
   commit(): void {
     this.check()
+    this.takeOwed()
     this.#timer?.()
     this.#timer = null
     if (!this.#changed && this.#rows.dirtyCount === 0) return
@@ -400,7 +421,8 @@ export class Journal {
    */
   journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined {
     this.check()
-    if (this.#held || this.#syncing || this.#opaque || this.#opaqueCommit > this.#durableCommit || !this.#record([write])) return undefined
+    if (this.#held || this.#syncing || this.owed?.isEmpty === false) return undefined
+    if (this.#opaque || this.#opaqueCommit > this.#durableCommit || !this.#record([write])) return undefined
     const { number } = this.#redo
     if (!alone || this.#syncMs >= QUICK_SYNC_MS) return { number, done: this.#under(this.#redo.write()) }
     const start = this.#timers.nowMs()
@@ -435,6 +457,7 @@ export class Journal {
   /** What makes everything so far durable: nothing, writing the record that is prepared now, or a sync of the commit made now. */
   #prepare(): 'nothing' | 'redo' | 'commit' {
     this.check()
+    this.takeOwed()
     if (!this.#opaque && this.#opaqueCommit <= this.#durableCommit) {
       if (this.#redo.hasAll(this.#opCount)) return 'nothing'
       if (this.#record()) return 'redo'

@@ -173,7 +173,8 @@ export class Posix {
     return inode
   }
 
-  link(ino: number, parentIno: number, name: Buffer): Soon<Result<Inode>> {
+  /** `mayLag`: nobody relies on it that the file's version is final when this returns (file/named-content.ts). */
+  link(ino: number, parentIno: number, name: Buffer, mayLag = false): Soon<Result<Inode>> {
     const { tree } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
@@ -186,11 +187,12 @@ export class Posix {
     const op: Op = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
     const go = (): Soon<Result<Inode>> => {
       if (inode.nlink > 0) return after(this.#p.engine.submit(op), () => inode)
-      // The others have never heard of it: what is linked is logged as made now, with its content.
+      // The others have never heard of it: what is linked is logged as made now, with its content. No other op may come between these.
+      this.#p.journal.takeOwed()
       const made = this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => this.#introduce(inode, parentIno, op.name))
       return after(made, () => inode)
     }
-    const wait = this.#before(ino, inode.nlink > 0)
+    const wait = this.#before(ino, inode.nlink > 0, mayLag)
     return wait ? wait.then(go) : go()
   }
 
@@ -213,8 +215,8 @@ export class Posix {
     })
   }
 
-  /** flags: 1 no replace, 2 exchange, 4 whiteout: the old name stays, as the mark by which overlayfs knows what was removed; `owner` has it. */
-  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }): Soon<Outcome> {
+  /** flags: 1 no replace, 2 exchange, 4 whiteout: the old name stays, as the mark by which overlayfs knows what was removed; `owner` has it. `mayLag`: as of `link`. */
+  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, mayLag = false): Soon<Outcome> {
     const noReplace = (flags & 1) !== 0
     const exchange = (flags & 2) !== 0
     const whiteout = (flags & 4) !== 0
@@ -248,17 +250,18 @@ export class Posix {
     // A new name is never there without the data that the file had.
     const waits: Promise<void>[] = []
     for (const i of exchange ? [inode, over!] : [inode]) {
-      const wait = this.#before(i.ino, true)
+      const wait = this.#before(i.ino, true, mayLag)
       if (wait) waits.push(wait)
     }
     return waits.length ? Promise.all(waits).then(go) : go()
   }
 
-  /** What was written to the file comes before what is submitted next. `isKnown`: to others, too. */
-  #before(ino: number, isKnown: boolean): Promise<void> | undefined {
+  /** What was written to the file comes before what is submitted next, or is committed with it. `isKnown`: to others, too. */
+  #before(ino: number, isKnown: boolean, mayLag: boolean): Promise<void> | undefined {
     const { files, engine } = this.#p
     const file = files.find(ino)
     if (!file) return undefined
+    if (mayLag && isKnown && file.isDirty && files.named?.mayFollow(file, RENAME_INLINE_BYTES)) return undefined
     return engine.hasOwnLog || !isKnown ? files.flushSmall(file, RENAME_INLINE_BYTES) : files.inOrder(file)
   }
 
