@@ -337,13 +337,13 @@ export class Filesystem implements Operations {
     return 0
   }
 
-  read(ino: number, _fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
+  read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
     const { tree, posix, reader } = this.#drive
     const inode = tree.get(ino)
     if (!inode) return E.ENOENT
     if (!this.#noAtime) posix.accessed(inode)
     this.#grown.read(ino, offset + size, inode.size)
-    this.#handles.read(ino)
+    this.#handles.read(fh)
     // Only the addon's session sends the bytes at once.
     const whole = this.#notifier?.addonReader && offset === 0 && size >= inode.size ? reader.whole(inode) : undefined
     if (whole) return whole
@@ -359,7 +359,7 @@ export class Filesystem implements Operations {
     })
   }
 
-  write(ino: number, fh: number, offset: number, data: Buffer, killFor: Caller | undefined, cached: boolean, appends = false, durably?: Interrupt): Reply<0> {
+  write(ino: number, fh: number, offset: number, data: Buffer, killFor: Caller | undefined, cached: boolean, appends = false, durably?: Interrupt, answer?: () => void): Reply<0> {
     if (durably && this.#handles.isDirect(fh)) {
       return Promise.resolve(this.write(ino, fh, offset, data, killFor, cached, appends)).then((errno) => errno || this.fsync(ino, fh, true, durably))
     }
@@ -371,7 +371,7 @@ export class Filesystem implements Operations {
     const stripped = inode.flags & HAS_XATTRS && this.#handles.isDirect(fh) && this.#drive.tree.getXattr(inode, CAPABILITY)
       ? this.#drive.posix.setXattr(ino, CAPABILITY, null, 0, false) : ''
     for (const outcome of [killed, stripped]) if (typeof outcome === 'string' && outcome !== '') return toErrno(outcome)
-    if (killed === '' && stripped === '') return this.#write(inode, fh, offset, data, appends)
+    if (killed === '' && stripped === '') return this.#write(inode, fh, offset, data, appends, answer)
     const copy = Buffer.from(data)
     return Promise.all([killed, stripped]).then((outcomes) => {
       const refused = outcomes.find((o) => o !== '')
@@ -379,13 +379,16 @@ export class Filesystem implements Operations {
     })
   }
 
-  #write(inode: Inode, fh: number, offset: number, data: Buffer, appends: boolean): Reply<0> {
+  #write(inode: Inode, fh: number, offset: number, data: Buffer, appends: boolean, answer?: () => void): Reply<0> {
     const { files } = this.#drive
     const { ino } = inode
     const { length } = data
     const at = appends ? inode.size : offset
-    const wait = appends ? files.append(inode, data) : files.write(inode, offset, data)
-    const told = this.#handles.isReadBeside(fh, ino) ? this.#overwritten(ino, at, length)
+    const isReadBeside = this.#handles.isReadBeside(fh)
+    // Who has to be told of the bytes is told before the writer goes on.
+    const isTold = isReadBeside || this.#drive.posix.watchers.isAny(this.#watcher)
+    const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isTold ? undefined : answer)
+    const told = isReadBeside ? this.#overwritten(ino, at, length)
       : appends ? this.#appended(inode, this.#handles.isDirect(fh), at, offset) : undefined
     if (!told) this.#grown.wrote(ino, inode.size)
     this.#changed(ino, at, length)

@@ -98,7 +98,7 @@ export class AddonReads {
         reads.first = AFTER_READS - AFTER_CHANGE
         reads.ofRange.clear()
       }
-      if (this.#given.delete(ino)) this.#reader.changes(ino)
+      if (this.#given.size > 0 && this.#given.delete(ino)) this.#reader.changes(ino)
       return
     }
     if (!this.#hasSegments) return

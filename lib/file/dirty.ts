@@ -6,6 +6,7 @@
  * way into the store: its bytes must not change any more; newer writes replace
  * the range instead.
  */
+import { pushed } from '../util/short-lists.js'
 import type { Slab, SlabPool } from './slab.js'
 
 export interface DirtyRange<F = object> {
@@ -17,7 +18,7 @@ export interface DirtyRange<F = object> {
 }
 
 export class DirtyMap<F = object> {
-  readonly ranges: DirtyRange<F>[] = []
+  ranges: DirtyRange<F>[] = []
   readonly #pool: SlabPool
   /** Bytes in ranges with memory. */
   bytes = 0
@@ -61,7 +62,7 @@ export class DirtyMap<F = object> {
   /** Adds a range where nothing is (after `carve`); takes over one reference of the slab. */
   insert(range: DirtyRange<F>): void {
     const i = this.at(range.off)
-    if (i === this.ranges.length) this.ranges.push(range)
+    if (i === this.ranges.length) this.ranges = pushed(this.ranges, range)
     else this.ranges.splice(i, 0, range)
     this.#count(range, 1)
   }
@@ -131,12 +132,12 @@ export class DirtyMap<F = object> {
 
   /** `flush` takes all fresh ranges; gives them as they are now. Each slab gets a reference for the flush. */
   claim(flush: F): DirtyRange<F>[] {
-    const taken: DirtyRange<F>[] = []
+    let taken: DirtyRange<F>[] = []
     for (const r of this.ranges) {
       if (r.flush !== null) continue
       r.flush = flush
       if (r.slab) r.slab.refs++
-      taken.push({ off: r.off, len: r.len, slab: r.slab, pos: r.pos, flush })
+      taken = pushed(taken, { off: r.off, len: r.len, slab: r.slab, pos: r.pos, flush })
     }
     this.freshBytes = 0
     this.fresh = 0

@@ -46,7 +46,9 @@ export class OpenFile {
   /** The last record of the redo file with bytes of this file. */
   journaledTo = 0
   /** Taken and not applied yet, oldest first. */
-  readonly flushes: FileFlush[] = []
+  flushes: FileFlush[] = []
+  /** Reads that mounts have answered: the kernel's cache may have what they gave. */
+  mountReads = 0
   /** Where a reader or writer that goes on sequentially would go on. */
   nextRead = 0
   nextWrite = 0

@@ -145,15 +145,15 @@ export class Files {
   /**
    * Takes all of `data` (copied before it returns). A promise means: taken, but
    * answer the writer only when it settles, since too much waits for the disk.
-   * Throws EFBIG, ENOSPC.
+   * Throws EFBIG, ENOSPC. `answer` may be called before the bytes are copied: nothing fails or waits after that.
    */
-  write(inode: Inode, off: number, data: Uint8Array): void | Promise<void> { return this.#write(inode, off, data) }
+  write(inode: Inode, off: number, data: Uint8Array, answer?: () => void): void | Promise<void> { return this.#write(inode, off, data, answer) }
 
   /** As `write`, behind all that the file has when the bytes are taken. None of it is parted from the rest by what others append. */
   append(inode: Inode, data: Uint8Array): void | Promise<void> { return this.#write(inode, undefined, data) }
 
   /** `at` undefined: the end. */
-  #write(inode: Inode, at: number | undefined, data: Uint8Array): void | Promise<void> {
+  #write(inode: Inode, at: number | undefined, data: Uint8Array, answer?: () => void): void | Promise<void> {
     if (data.length === 0) return
     const off = at ?? inode.size
     checkOffset(off)
@@ -169,9 +169,11 @@ export class Files {
       })
     }
     const file = this.#change(inode, at === undefined && this.isShared() ? 'append' : 'write')
+    const time = this.#clock.now()
+    if (answer && this.#hasRoom(file, data.length)) answer()
     this.#put(file, off, data)
     if (file.unjournaled) noteWritten(file, off, data.length)
-    this.#stamp(file)
+    this.#stamp(file, time)
     file.nextWrite = end
     const dirty = file.dirty
     if (dirty.freshBytes >= FLUSH_BYTES || dirty.fresh >= MAX_RANGES || (file.stream && file.stream.used === SLAB_BYTES)) {
@@ -512,9 +514,8 @@ export class Files {
   }
 
   /** The change is made: the times, and the file is due for a flush (one may have been taken half-way). */
-  #stamp(file: OpenFile): void {
+  #stamp(file: OpenFile, t = this.#clock.now()): void {
     this.#markFresh(file)
-    const t = this.#clock.now()
     const i = file.inode
     i.mtime = t.sec
     i.mtimeNs = t.nsec
@@ -544,6 +545,11 @@ export class Files {
     const before = file.dirty.bytes
     file.dirty.carve(from, to)
     this.#dirtyBytes += file.dirty.bytes - before
+  }
+
+  /** Whether so many bytes go into memory that is there, and their writer need not wait. */
+  #hasRoom(file: OpenFile, bytes: number): boolean {
+    return file.stream === null && bytes < STREAM_WRITE_BYTES && this.#slab.used + bytes <= SLAB_BYTES && this.#dirtyBytes + bytes <= this.#limit
   }
 
   /** Copies `data` into slabs and maps it. */

@@ -28,8 +28,10 @@ import { CALL_CONTENT_BYTES } from '../limits.js'
 import { lowestHead } from '../store/segments/heads.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
 import type { Inode } from '../tree/inode.js'
+import { pushed } from '../util/short-lists.js'
 import { OpenFile, type FileFlush } from './file.js'
 import { asError, type Files, type Flusher } from './files.js'
+import { HeldChunks, type HeldChunk } from './held-chunks.js'
 import { gather, isAlike, joined, plan, type Run } from './runs.js'
 
 /** Largest piece of an inline flush that is one chunk. */
@@ -68,7 +70,7 @@ interface Job {
   /** Programs were told that it fits: a full disk has blocks for it, and gives back the rest of what is kept should they not suffice. */
   readonly isPromised: boolean
   /** In `underway`: equal content waits for it until it can be found in the table. */
-  readonly keys: string[]
+  readonly keys: number[]
 }
 
 interface Out { chunks: LocalChunk[]; pieces: Piece[] }
@@ -77,6 +79,9 @@ type Outs = Map<FileFlush, Out>
 
 /** Chunks that one job seals, in order; there when `done` resolves. */
 interface Sealing { readonly chunks: LocalChunk[]; readonly done: Promise<void> }
+
+/** One of them. */
+interface Underway { readonly by: Sealing; readonly index: number; readonly h: Buffer }
 
 class Flush implements FileFlush {
   ranges: DirtyRange<FileFlush>[] = []
@@ -108,15 +113,11 @@ class Flush implements FileFlush {
 export class FlushEngine implements Flusher {
   readonly #host: FlushHost
   readonly #files: Files
-  /** Chunks being sealed, by hash, so that equal content under way is sealed once. */
-  readonly #underway = new Map<string, { by: Sealing; index: number }>()
+  /** Chunks being sealed, by the first bits of their hashes, so that equal content under way is sealed once. */
+  readonly #underway = new Map<number, Underway>()
+  readonly #held = new HeldChunks()
   /** Numbers of chunks that a flush is about to name: gc leaves them alone. */
-  readonly pinned = new Map<number, number>()
-  /**
-   * Chunks that flushes are about to name, by how many; a flush may name what another has sealed, and that one may have ended,
-   * and its file be gone. Invariant: one with a number is pinned as often.
-   */
-  readonly #held = new Map<LocalChunk, { flushes: number; num: number }>()
+  readonly pinned: ReadonlyMap<number, number> = this.#held.pinned
   /** Files that a flush left in many small extents: for idle compaction. */
   readonly scattered = new Set<number>()
   readonly #gate = new Gate(SEALING_JOBS)
@@ -215,7 +216,7 @@ export class FlushEngine implements Flusher {
   /** The same, as `#write` gives what is bulk. */
   async #sealNow(flush: FileFlush): Promise<Outs> {
     const out = this.#sealRanges(flush)
-    for (const c of out.chunks) this.#hold(c)
+    for (const c of out.chunks) this.#held.hold(c)
     return new Map([[flush, out]])
   }
 
@@ -229,7 +230,7 @@ export class FlushEngine implements Flusher {
       try {
         if (unchanged()) await this.#apply(flush, out)
       } finally {
-        for (const c of out.chunks) this.#letGo(c)
+        for (const c of out.chunks) this.#held.letGo(c)
       }
     } finally {
       this.#end(job)
@@ -276,7 +277,7 @@ export class FlushEngine implements Flusher {
   #take(file: OpenFile): Flush {
     const flush = new Flush(file)
     flush.ranges = file.dirty.claim(flush)
-    file.flushes.push(flush)
+    file.flushes = pushed(file.flushes, flush)
     this.#files.taken(file)
     return flush
   }
@@ -291,6 +292,7 @@ export class FlushEngine implements Flusher {
       return
     }
     const waits: Promise<void>[] = []
+    if (!this.#host.engine.isHeld) this.#number(flushes, outs)
     for (const flush of flushes) {
       const out = outs.get(flush)!
       let outcome: Outcome | Error | Promise<Outcome>
@@ -299,6 +301,15 @@ export class FlushEngine implements Flusher {
       else waits.push(outcome.catch(asError).then((o) => this.#conclude(flush, out, o)))
     }
     await Promise.all(waits)
+  }
+
+  /** Gives rows to the new chunks of many files at once. Those that stay without a number get theirs from their ops, or their errors. */
+  #number(flushes: Flush[], outs: Outs): void {
+    const chunks: LocalChunk[] = []
+    for (const flush of flushes) {
+      if (!flush.isOvertaken && flush.file.inode.nlink > 0) for (const chunk of outs.get(flush)!.chunks) chunks.push(chunk)
+    }
+    try { this.#host.chunks.addMany(chunks) } catch { /* as said */ }
   }
 
   async #finish(flush: Flush, making: Promise<Outs>, before: Promise<Error | null> | undefined): Promise<void> {
@@ -319,10 +330,7 @@ export class FlushEngine implements Flusher {
     if (flush.isOvertaken) outcome = ''
     if (typeof outcome !== 'string') flush.error = outcome
     else if (outcome !== '' && outcome !== 'ENOENT') flush.error = refusedWith(outcome)
-    for (const c of out?.chunks ?? []) {
-      if (typeof outcome === 'string') this.#numbered(c)
-      this.#letGo(c)
-    }
+    if (out) for (const c of out.chunks) this.#held.letGo(c)
     this.#files.ended(flush, flush.error)
   }
 
@@ -335,19 +343,18 @@ export class FlushEngine implements Flusher {
     try {
       const out = this.#sealRanges(flush)
       for (const c of out.chunks) {
-        this.#hold(c)
+        this.#held.hold(c)
         held.push(c)
       }
       const outcome = this.#apply(flush, out)
       flush.isSubmitted = true
       const known = await outcome
-      for (const c of out.chunks) this.#numbered(c)
       if (known !== '' && known !== 'ENOENT') throw refusedWith(known)
     } catch (e) {
       flush.isSubmitted = false
       flush.error = asError(e)
     }
-    for (const c of held) this.#letGo(c)
+    for (const c of held) this.#held.letGo(c)
     this.#files.ended(flush, flush.error)
   }
 
@@ -355,7 +362,7 @@ export class FlushEngine implements Flusher {
   #apply(flush: Flush, out: Out): Outcome | Promise<Outcome> {
     if (flush.isOvertaken) return ''
     const { inode } = flush.file
-    out.pieces.sort((a, b) => a.off - b.off)
+    if (out.pieces.length > 1) out.pieces.sort((a, b) => a.off - b.off)
     if (out.pieces.length > SCATTERED_PIECES || (out.chunks[0]?.data && flush.size > out.chunks[0].len)) this.scattered.add(inode.ino)
     if (this.scattered.size > MAX_SCATTERED) this.scattered.clear()
     const isAppended = flush.appendedAt !== undefined
@@ -410,7 +417,7 @@ export class FlushEngine implements Flusher {
       for (const r of await Promise.allSettled(groups.map((g) => this.#group(g, outs, job)))) if (r.status === 'rejected') throw r.reason
       await this.#host.store.sync()
     } catch (e) {
-      for (const { chunks } of outs.values()) for (const c of chunks) this.#letGo(c)
+      for (const { chunks } of outs.values()) for (const c of chunks) this.#held.letGo(c)
       throw e
     }
     return outs
@@ -423,14 +430,14 @@ export class FlushEngine implements Flusher {
     let isOver = false
     const hold = (c: LocalChunk) => {
       if (isOver) return
-      this.#hold(c)
+      this.#held.hold(c)
       held.push(c)
     }
     try {
       await this.#chunks(runs, outs, job, hold)
     } finally {
       isOver = true
-      for (const c of held) this.#letGo(c)
+      for (const c of held) this.#held.letGo(c)
     }
   }
 
@@ -440,35 +447,37 @@ export class FlushEngine implements Flusher {
     const { chunks: table, pool, store } = this.#host
     const cuts = await pool.cut({ arena, runs: runs.map((r) => ({ start: r.pos, length: r.len })), average: runs[0]!.cut })
     table.expect(cuts)
-    const done: LocalChunk[] = []
+    const done = new Array<LocalChunk>(cuts.length)
     const fresh: CutChunk[] = []
     let settle = () => {}
     let refuse: (e: Error) => void = () => {}
     const own: Sealing = { chunks: [], done: new Promise((resolve, reject) => { [settle, refuse] = [resolve, reject] }) }
     own.done.catch(() => {})
     /** Of those that are being sealed, by their places in `done`. */
-    const awaited: { by: Sealing; index: number; at: number }[] = []
+    const awaited = new Array<Underway | undefined>(cuts.length)
+    const others = new Set<Sealing>()
     for (let at = 0; at < cuts.length; at++) {
       const c = cuts[at]!
       const num = table.findByHash(c.h)
       if (num > 0 && table.isThere(num, store)) {
         const known = table.identity(num)!
-        const chunk: LocalChunk = { id: known.id, h: known.h, len: known.len, num, seg: 0, off: 0 }
+        const chunk: HeldChunk = { id: known.id, h: known.h, len: known.len, num, seg: 0, off: 0, holds: 0, pin: 0 }
         hold(chunk)
         done[at] = chunk
         continue
       }
-      const key = c.h.toString('latin1')
-      let sealing = this.#underway.get(key)
-      if (!sealing) {
-        sealing = { by: own, index: fresh.push(c) - 1 }
+      const key = c.h.readInt32LE(0)
+      const known = this.#underway.get(key)
+      const sealing = known?.h.equals(c.h) ? known : { by: own, index: fresh.push(c) - 1, h: c.h }
+      if (!known) {
         this.#underway.set(key, sealing)
         job.keys.push(key)
       }
-      const { by, index } = sealing
-      awaited.push({ by, index, at })
+      awaited[at] = sealing
+      if (sealing.by === own) continue
+      others.add(sealing.by)
       // Whoever seals it may be done with it before we are.
-      if (by !== own) by.done.then(() => hold(by.chunks[index]!), () => {})
+      sealing.by.done.then(() => hold(sealing.by.chunks[sealing.index]!), () => {})
     }
     if (fresh.length) {
       await this.#gate.enter()
@@ -483,7 +492,7 @@ export class FlushEngine implements Flusher {
         const places = await store.append(block ? { bytes: block, records } : records, job.isPromised)
         for (let i = 0; i < fresh.length; i++) {
           const { h, length: len } = fresh[i]!
-          const chunk: LocalChunk = { id: chunks[i]!.id, h, len, num: 0, seg: places[i]!.segment, off: places[i]!.offset }
+          const chunk: HeldChunk = { id: chunks[i]!.id, h, len, num: 0, seg: places[i]!.segment, off: places[i]!.offset, holds: 0, pin: 0 }
           own.chunks.push(chunk)
           hold(chunk)
         }
@@ -496,10 +505,8 @@ export class FlushEngine implements Flusher {
         this.#gate.leave()
       }
     }
-    const others = new Set(awaited.map(({ by }) => by))
-    others.delete(own)
     if (others.size > 0) await Promise.all([...others].map((by) => by.done))
-    for (const { by, index, at } of awaited) done[at] = by.chunks[index]!
+    awaited.forEach((sealing, at) => { if (sealing) done[at] = sealing.by.chunks[sealing.index]! })
     let i = 0
     for (const run of runs) {
       let part = 0
@@ -512,12 +519,11 @@ export class FlushEngine implements Flusher {
           const to = Math.min(pos + len, at + length)
           const out = outs.get(flush)!
           const chunk = done[i]!
-          let index = out.chunks.length - 1
-          if (index < 0 || out.chunks[index] !== chunk) {
-            index = out.chunks.push(chunk) - 1
-            this.#hold(chunk)
+          if (out.chunks.at(-1) !== chunk) {
+            out.chunks = pushed(out.chunks, chunk)
+            this.#held.hold(chunk)
           }
-          out.pieces.push({ off: off + (from - pos), len: to - from, chunk: index, coff: from - at })
+          out.pieces = pushed(out.pieces, { off: off + (from - pos), len: to - from, chunk: out.chunks.length - 1, coff: from - at })
         }
         at += length
       }
@@ -536,41 +542,6 @@ export class FlushEngine implements Flusher {
     // Others may not have it any more.
     if (known) return chunkId(data).equals(known.id) ? { ...known, data } : known
     return { id: chunkId(data), h, len: plain.length, num: 0, seg: 0, off: 0, data }
-  }
-
-  /** One more flush is about to name it. */
-  #hold(chunk: LocalChunk): void {
-    const held = this.#held.get(chunk)
-    if (!held) {
-      this.#held.set(chunk, { flushes: 1, num: chunk.num })
-      if (chunk.num > 0) this.#pin(chunk.num, 1)
-      return
-    }
-    this.#numbered(chunk)
-    held.flushes++
-    if (held.num > 0) this.#pin(held.num, 1)
-  }
-
-  /** An op has named it: it has a number now. */
-  #numbered(chunk: LocalChunk): void {
-    const held = this.#held.get(chunk)
-    if (!held || held.num > 0 || chunk.num === 0) return
-    held.num = chunk.num
-    this.#pin(held.num, held.flushes)
-  }
-
-  /** One of them has named it, or will not. */
-  #letGo(chunk: LocalChunk): void {
-    const held = this.#held.get(chunk)
-    if (!held) return
-    if (held.num > 0) this.#pin(held.num, -1)
-    if (--held.flushes === 0) this.#held.delete(chunk)
-  }
-
-  #pin(num: number, n: number): void {
-    const pins = (this.pinned.get(num) ?? 0) + n
-    if (pins === 0) this.pinned.delete(num)
-    else this.pinned.set(num, pins)
   }
 }
 

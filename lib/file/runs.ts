@@ -1,6 +1,7 @@
 /** How the ranges of a flush lie in memory, and which of them are cut or packed together. No I/O. */
 import type { Piece } from '../log/ops.js'
 import { averageFor } from '../seal/chunker.js'
+import { pushed } from '../util/short-lists.js'
 import type { DirtyRange } from './dirty.js'
 import type { FileFlush } from './file.js'
 import type { Slab } from './slab.js'
@@ -27,7 +28,7 @@ export function isAlike(a: Run, b: Run): boolean { return a.slab === b.slab && a
 export function plan(flushes: FileFlush[], piecesOf: (flush: FileFlush) => Piece[]): Run[] {
   const runs: Run[] = []
   for (const flush of flushes) {
-    const small: Run[] = []
+    let small: Run[] = []
     let last: Run | null = null
     for (const r of flush.ranges) {
       if (!r.slab) {
@@ -43,7 +44,7 @@ export function plan(flushes: FileFlush[], piecesOf: (flush: FileFlush) => Piece
         continue
       }
       last = { slab: r.slab, pos: r.pos, len: r.len, cut: averageFor(flush.size), parts: [part] }
-      small.push(last)
+      small = pushed(small, last)
     }
     if (small.length === 1) {
       runs.push(small[0])

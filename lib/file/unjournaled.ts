@@ -1,6 +1,7 @@
 /** What a file has that the redo file lacks (OpenFile.unjournaled): an fsync of a few bytes puts just these there. */
 import type { JournaledWrite } from '../log/journaled-writes.js'
 import type { OpenFile } from './file.js'
+import { pushed } from '../util/short-lists.js'
 import { Views } from '../util/views.js'
 
 /** What an fsync puts into the redo file as it was written: so many bytes in so many places. More is as quick by way of the tree. */
@@ -10,10 +11,10 @@ const scratch = new Views(Buffer.alloc(JOURNALED_BYTES))
 
 /** Only while `unjournaled` is not null. */
 export function noteWritten(file: OpenFile, off: number, len: number): void {
-  const pieces = file.unjournaled!
+  let pieces = file.unjournaled!
   const last = pieces[pieces.length - 1]
   if (last && last.off + last.len === off) last.len += len
-  else pieces.push({ off, len })
+  else pieces = file.unjournaled = pushed(pieces, { off, len })
   let sum = 0
   for (const p of pieces) sum += p.len
   if (pieces.length > JOURNALED_PIECES || sum > JOURNALED_BYTES) file.unjournaled = null

@@ -11,6 +11,7 @@
 import { sealedLength } from '../seal/chunk.js'
 import { DamagedChunks } from './damaged-chunks.js'
 import type { Database, Statement } from './index/database.js'
+import { MANY_ROWS, ManyRows } from './index/many-rows.js'
 
 /** In place of a segment: the chunk is known, and its bytes must be fetched (file/fetch.ts). */
 export const ELSEWHERE = -1
@@ -64,7 +65,7 @@ export class ChunkTable {
   readonly #watches = new Set<Set<number>>()
   readonly #byH: Statement
   readonly #byNum: Statement
-  readonly #insert: Statement
+  readonly #insert: ManyRows
   readonly #insertInline: Statement
   readonly #inline: Statement
   readonly #idOf: Statement
@@ -86,7 +87,7 @@ export class ChunkTable {
     }
     this.#byH = sql.prepare('SELECT num, h FROM chunk WHERE h48 = ?').raw(true) as Statement
     this.#byNum = sql.prepare('SELECT len, seg, off, h FROM chunk WHERE num = ?').raw(true) as Statement
-    this.#insert = sql.prepare('INSERT INTO chunk(num, h48, len, refs, seg, off, id, h) VALUES (?,?,?,1,?,?,?,?)')
+    this.#insert = new ManyRows(sql, 'INSERT INTO chunk(num, h48, len, refs, seg, off, id, h)', 8)
     this.#insertInline = sql.prepare('INSERT INTO chunk_inline VALUES (?,?)')
     this.#inline = sql.prepare('SELECT data FROM chunk_inline WHERE num = ?').raw(true) as Statement
     this.#idOf = sql.prepare('SELECT id, h, len, refs FROM chunk WHERE num = ?').raw(true) as Statement
@@ -217,13 +218,33 @@ export class ChunkTable {
     const num = this.#next++
     const h48 = chunk.h.readUIntBE(0, 6)
     this.#absent.delete(h48)
-    this.#insert.run(num, h48, chunk.len, chunk.seg, chunk.off, chunk.id, chunk.h)
+    this.#insert.insert([num, h48, chunk.len, 1, chunk.seg, chunk.off, chunk.id, chunk.h])
     if (chunk.data) this.#insertInline.run(num, chunk.data)
     else if (chunk.seg > 0) this.onHere(num)
     else if (chunk.seg === ELSEWHERE) this.ownShare?.named(num, chunk.id)
     // The row counts one, which the extent to come makes true: no second write, nor a visit to the index of the dead.
     this.#deltas.set(num, -1)
     return num
+  }
+
+  /** Chunks in segments that ops are about to name: adds and numbers as many of them as is quicker together. */
+  addMany(chunks: readonly (NewChunk & { num: number })[]): void {
+    const batch: (NewChunk & { num: number })[] = []
+    let values: unknown[] = []
+    for (const chunk of chunks) {
+      const h48 = chunk.h.readUIntBE(0, 6)
+      if (chunk.num > 0 || chunk.seg <= 0 || !this.#absent.delete(h48)) continue
+      values.push(this.#next + batch.length, h48, chunk.len, 1, chunk.seg, chunk.off, chunk.id, chunk.h)
+      if (batch.push(chunk) < MANY_ROWS) continue
+      this.#insert.insert(values)
+      values = []
+      for (const added of batch.splice(0)) {
+        added.num = this.#next++
+        this.#deltas.set(added.num, -1)
+        this.onHere(added.num)
+      }
+    }
+    for (const { h } of batch) this.#noteAbsent(h.readUIntBE(0, 6))
   }
 
   /** Notes the chunks that something comes to name from now on, until `stop`. */

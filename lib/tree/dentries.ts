@@ -7,6 +7,7 @@
  * - the cache has every name of the directories in `#whole`.
  */
 import type { Database, Statement } from '../store/index/database.js'
+import { ManyRows } from '../store/index/many-rows.js'
 import { KEY_BYTES, NameCache } from './name-cache.js'
 import type { Named } from './undo-record.js'
 
@@ -47,7 +48,7 @@ export class Dentries {
   readonly #getRow: Statement
   readonly #count: Statement
   readonly #getAll: Statement
-  readonly #put: Statement
+  readonly #put: ManyRows
   readonly #delete: Statement
   readonly #list: Statement
   readonly #findIn: Statement
@@ -63,7 +64,7 @@ export class Dentries {
     this.#count = sql.prepare('SELECT count(*) FROM (SELECT 1 FROM dentry WHERE parent=? LIMIT ?+0)').pluck()
     this.#getAll = rows(`SELECT unhex(group_concat(hex(key),'')), json_group_array(ino) FROM dentry
       WHERE parent=? AND length(key)=${KEY_BYTES}`)
-    this.#put = sql.prepare('INSERT OR REPLACE INTO dentry VALUES (?,?,?,?,?)')
+    this.#put = new ManyRows(sql, 'INSERT OR REPLACE INTO dentry', 5)
     this.#delete = sql.prepare('DELETE FROM dentry WHERE parent=? AND key=?')
     this.#list = rows(`SELECT unhex(group_concat(hex(key)||hex(name),'')), json_group_array(ino),
         json_group_array(json_array(octet_length(key),octet_length(name)))
@@ -116,6 +117,9 @@ export class Dentries {
     return (JSON.parse(inos) as number[]).map((ino, i) => [next(lengths[i][0]), next(lengths[i][1]), ino])
   }
 
+  /** A new directory has no names: none is looked for in the table. */
+  made(dir: number): void { this.#whole.add(dir) }
+
   /** `key` is copied. `name` is sealed, and must not change. */
   set(parent: number, key: Buffer, name: Buffer, ino: number, op: number): void { this.#change(parent, key, name, ino, op) }
 
@@ -124,10 +128,15 @@ export class Dentries {
   /** Writes all changes into the open transaction. After an error they stay, so that the commit fails, too. */
   flush(): void {
     if (this.#unwritten.length === 0) return
+    const values: unknown[] = []
     for (const { parent, key, name, ino, op } of this.#unwritten) {
-      if (name) this.#put.run(parent, key, name, ino, op)
-      else this.#delete.run(parent, key)
+      if (name) values.push(parent, key, name, ino, op)
+      else {
+        if (values.length > 0) this.#put.insert(values.splice(0))
+        this.#delete.run(parent, key)
+      }
     }
+    this.#put.insert(values)
     this.#unwritten = []
   }
 

@@ -11,7 +11,7 @@ const SINGLE_BYTES = 64 << 10
 /** Extents fetched ahead for a reader that goes on, and how many files are remembered. */
 const WINDOW_EXTENTS = 256
 const WINDOWS = 64
-const SINGLES = 4096
+const SINGLES = 16_384
 /**
  * Files that were made together have neighbouring numbers, and are mostly read together. When so many of one group were
  * read from their start, the first extents of all are fetched: that takes about as long as these did.
@@ -55,8 +55,8 @@ export class ReadExtents {
       this.#windows.clear()
       this.#singles.clear()
     } else {
-      this.#windows.delete(ino)
-      this.#singles.delete(ino)
+      if (this.#windows.size > 0) this.#windows.delete(ino)
+      if (this.#singles.size > 0) this.#singles.delete(ino)
     }
   }
 

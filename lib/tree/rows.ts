@@ -11,6 +11,7 @@
  *   that undoing the images in reverse gives back exactly the old rows.
  */
 import type { Database, Statement } from '../store/index/database.js'
+import { ManyRows } from '../store/index/many-rows.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { HAS_XATTRS, Inode, ROOT_INO } from './inode.js'
 import { Appended } from './appended.js'
@@ -82,7 +83,7 @@ export class Rows {
 
   readonly #db: Database
   readonly #getInode: Statement
-  readonly #putInode: Statement
+  readonly #putInodes: ManyRows
   readonly #delInode: Statement
   readonly #overlap: Statement
   readonly #putExtent: Statement
@@ -112,7 +113,7 @@ export class Rows {
     const p = (text: string) => db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => db.sql.prepare(text).raw(true) as unknown as Statement
     this.#getInode = q('SELECT mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes FROM inode WHERE ino=?')
-    this.#putInode = p('INSERT OR REPLACE INTO inode(ino,mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)')
+    this.#putInodes = new ManyRows(db.sql, 'INSERT OR REPLACE INTO inode(ino,mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes)', 17)
     this.#delInode = p('DELETE FROM inode WHERE ino=?')
     this.#overlap = q(`SELECT e.off,e.len,e.chunk,e.coff FROM extent e WHERE ${OVERLAPPING} ORDER BY e.off`)
     this.#reads = new ReadExtents(db, (ino) => this.#reaped.has(ino))
@@ -291,10 +292,16 @@ export class Rows {
   /** Writes what was changed behind the cache. Before each commit and each scan. */
   flush(): void {
     this.#dentries.flush()
+    const values = new Array<number>(this.#putInodes.most)
+    let at = 0
     for (const inode of this.#dirty) {
-      inode.dirty = false
-      this.#putInode.run(...rowOf(inode))
+      for (const value of rowOf(inode)) values[at++] = value
+      if (at < values.length) continue
+      this.#putInodes.insert(values)
+      at = 0
     }
+    this.#putInodes.insert(values.slice(0, at))
+    for (const inode of this.#dirty) inode.dirty = false
     this.#dirty.clear()
     for (const [ino, o] of this.#orphans) {
       if (o.stored) continue
@@ -480,6 +487,9 @@ export class Rows {
     this.recorder?.dentry(parent, key, old)
     this.changes?.dentry(parent, key, old)
   }
+
+  /** A directory was made just now. */
+  madeDir(ino: number): void { this.#dentries.made(ino) }
 
   isEmptyDir(ino: number): boolean {
     return this.#dentries.isEmpty(ino)

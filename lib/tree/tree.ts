@@ -227,6 +227,7 @@ export class Tree {
     const inode = this.fresh(op)
     inode.nlink = dir ? 2 : 1
     inode.parent = parent.ino
+    if (dir) this.rows.madeDir(op.ino)
     this.rows.touchNames(parent, dir ? 1 : 0)
     stamp(parent, op.time)
     return ''

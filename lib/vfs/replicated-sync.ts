@@ -125,7 +125,7 @@ export class ReplicatedSync {
 
   /** A content op of our own was applied. */
   wrote(op: Op & { type: 'content' }): void {
-    const known = this.#files.get(op.ino)
+    const known = this.#files.size > 0 ? this.#files.get(op.ino) : undefined
     if (!known) return
     for (const { id } of op.chunks) {
       const key = id.toString('latin1')

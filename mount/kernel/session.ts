@@ -84,6 +84,8 @@ export class Session {
   readonly #lockers: Lockers = new Map()
   /** What the reply given last handed out, should it not be delivered. */
   #givenIno = 0
+  /** The WRITE in hand was answered while it was being taken. */
+  #isWritten = false
 
   constructor(operations: Operations, options: Partial<SessionOptions> = {}, makeNotifier?: () => Notifier) {
     this.#operations = operations
@@ -356,13 +358,22 @@ export class Session {
     if (size > MAX_WRITE || IN_HEADER + 40 + size > length) return this.#error(lo, hi, EIO)
     const opened = isCached ? 0 : w[body + 8]!
     const write = (durably?: PendingCall) => this.#operations.write(node, getU64(w, body), getI64(w, body + 2), this.#views.of(at, size),
-      (flags & WRITE_KILL_SUIDGID) !== 0 ? this.#caller() : undefined, isCached, (opened & O_APPEND) !== 0, durably)
+      (flags & WRITE_KILL_SUIDGID) !== 0 ? this.#caller() : undefined, isCached, (opened & O_APPEND) !== 0, durably, durably ? undefined : this.#answerWrite)
     const sized = (result: number) => (result === 0 ? { size } : result)
     if ((opened & O_DSYNC) !== 0) return this.#synced(lo, hi, async (signal) => sized(await write(signal)), size32)
+    this.#isWritten = false
     const reply = write()
-    if (reply === 0) return this.#written(lo, hi, size)
+    if (reply === 0) return this.#isWritten ? 0 : this.#written(lo, hi, size)
     if (typeof reply === 'number') return this.#error(lo, hi, reply)
     return this.#answer(lo, hi, reply.then(sized), size32)
+  }
+
+  /** The program takes some microseconds to wake up: as long as the rest of a small write. */
+  readonly #answerWrite = (): void => {
+    const w = this.#in
+    const b = this.#base
+    this.#isWritten = true
+    this.#transport!.send(this.#written(w[b + In.UNIQUE]!, w[b + In.UNIQUE + 1]!, w[b + In.BODY + 4]!))
   }
 
   #copy(node: number, body: number, most: number): Reply<{ bytes: number }> {

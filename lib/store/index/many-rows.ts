@@ -1,0 +1,31 @@
+/** Inserts rows several to a statement, which takes half the time of one for each. */
+import type { Db, Statement } from './database.js'
+
+/** So many are inserted as a whole, or not at all. */
+export const MANY_ROWS = 32
+
+export class ManyRows {
+  readonly #one: Statement
+  readonly #many: Statement
+  readonly #columns: number
+
+  /** `insert`: the statement up to VALUES. */
+  constructor(sql: Db, insert: string, columns: number) {
+    const row = `(${new Array<string>(columns).fill('?').join()})`
+    this.#one = sql.prepare(`${insert} VALUES ${row}`)
+    this.#many = sql.prepare(`${insert} VALUES ${new Array<string>(MANY_ROWS).fill(row).join()}`)
+    this.#columns = columns
+  }
+
+  /** Values of a full statement. */
+  get most(): number { return MANY_ROWS * this.#columns }
+
+  /** `values`: of all rows, one after another. After an error the first ones may be in the table. */
+  insert(values: unknown[]): void {
+    const { most } = this
+    if (values.length === most) return void this.#many.run(...values)
+    let at = 0
+    while (values.length - at >= most) this.#many.run(...values.slice(at, (at += most)))
+    while (at < values.length) this.#one.run(...values.slice(at, (at += this.#columns)))
+  }
+}
