@@ -120,25 +120,28 @@ export class Filesystem implements Operations {
     for (const node of this.#merged.nodes(moved)) notifier.invalInode(node, 0, 0)
   }
 
+  /** Others are told of what changes here, before the program goes on. */
+  get #isWatched(): boolean { return this.#drive.posix.watchers.isAny(this.#watcher) }
+
   #knows(ino: number): boolean {
     return ino === ROOT_INO || this.#held.has(ino)
   }
 
   /** Tells the other mounts of this drive. */
   #named(parent: number, name: Buffer, moved = 0): void {
-    if (!this.#drive.posix.watchers.isAny(this.#watcher)) return
+    if (!this.#isWatched) return
     const copy = Buffer.from(name)
     this.#drive.posix.watchers.tell(this.#watcher, (w) => w.entryChanged(parent, copy, moved))
   }
 
   #changed(ino: number, from = -1, length = 0, isShorter = false): void {
-    if (ino === 0 || !this.#drive.posix.watchers.isAny(this.#watcher)) return
+    if (ino === 0 || !this.#isWatched) return
     this.#drive.posix.watchers.tell(this.#watcher, (w) => w.inodeChanged(ino, from, length, isShorter))
   }
 
   /** What a name stands for that is about to change, if another mount has to hear of its link count and times; else 0. */
   #behind(parent: number, name: Buffer): number {
-    if (!this.#drive.posix.watchers.isAny(this.#watcher)) return 0
+    if (!this.#isWatched) return 0
     const found = this.#drive.posix.lookup(parent, name)
     return typeof found === 'string' ? 0 : found.ino
   }
@@ -194,7 +197,7 @@ export class Filesystem implements Operations {
   }
 
   link(ino: number, parent: number, name: Buffer, _caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#drive.posix.link(ino, parent, name, true), () => this.#changed(ino))
+    return this.#made(parent, name, this.#drive.posix.link(ino, parent, name, { mayLag: true }), () => this.#changed(ino))
   }
 
   unlink(parent: number, name: Buffer, _caller: Caller): Reply<0> {
@@ -206,9 +209,9 @@ export class Filesystem implements Operations {
     return this.#unnamed(parent, name, this.#drive.posix.unlink(parent, name, true))
   }
 
-  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller): Reply<0> {
+  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
     const inos = [this.#behind(parent, name), this.#behind(newParent, newName)]
-    const outcome = this.#drive.posix.rename(parent, name, newParent, newName, flags, caller, true)
+    const outcome = this.#drive.posix.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#isWatched ? undefined : answer })
     if (outcome instanceof Promise) [name, newName] = [Buffer.from(name), Buffer.from(newName)]
     return errno(outcome, () => {
       const [moved, other] = inos.map((ino) => (ino !== 0 && this.#drive.tree.get(ino)?.isDir ? ino : 0))
@@ -315,8 +318,11 @@ export class Filesystem implements Operations {
     })
   }
 
-  create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
-    const result = this.#drive.posix.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller)
+  create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
+    let answered: Created | undefined
+    const early = answer && !this.#isWatched ? (inode: Inode) => answer((answered = this.#created(inode, flags))) : undefined
+    const result = this.#drive.posix.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early })
+    if (answered) return answered
     const made = result instanceof Promise ? Buffer.from(name) : name
     const reply = mapped(result, (i) => {
       this.#named(parent, made)
@@ -385,8 +391,7 @@ export class Filesystem implements Operations {
     const { length } = data
     const at = appends ? inode.size : offset
     const isReadBeside = this.#handles.isReadBeside(fh)
-    // Who has to be told of the bytes is told before the writer goes on.
-    const isTold = isReadBeside || this.#drive.posix.watchers.isAny(this.#watcher)
+    const isTold = isReadBeside || this.#isWatched
     const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isTold ? undefined : answer)
     const told = isReadBeside ? this.#overwritten(ino, at, length)
       : appends ? this.#appended(inode, this.#handles.isDirect(fh), at, offset) : undefined
@@ -571,7 +576,7 @@ export class Filesystem implements Operations {
    */
   #opened(inode: Inode, flags: number, isEmpty = false): Required<Opened> {
     const mayWrite = (flags & O_ACCMODE) !== 0
-    const appends = (flags & O_APPEND) !== 0 && mayWrite && (this.#drive.isShared || this.#drive.posix.watchers.isAny(this.#watcher))
+    const appends = (flags & O_APPEND) !== 0 && mayWrite && (this.#drive.isShared || this.#isWatched)
     const endsQuietly = !mayWrite && this.#drive.locks?.isLocked(inode.ino) === false
     const { fh, directIo } = this.#handles.open(this.#drive.files.open(inode, mayWrite), flags, appends, isEmpty)
     // Field by field: to copy an object takes as long as all the rest of an open.

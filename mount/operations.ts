@@ -12,6 +12,8 @@
  *   is kept.
  * - Buffers handed back belong to the driver until it has written the reply;
  *   they may be views of shared caches and are never written to.
+ * - An operation that is given `answer` may call it, before it returns, with
+ *   the good result that it is going to return: the program goes on meanwhile.
  * - Names are bytes: 1 to 255 of them, no '/' and no NUL (the driver checks).
  * - An inode number is a safe integer; 1 is the root. It serves as the FUSE
  *   nodeid and as st_ino.
@@ -146,15 +148,15 @@ export interface Operations {
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0>
   rmdir(parent: number, name: Buffer, caller: Caller): Reply<0>
   /** flags: RENAME_NOREPLACE 1, RENAME_EXCHANGE 2, RENAME_WHITEOUT 4 (others are EINVAL). */
-  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller): Reply<0>
+  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0>
 
   /** flags as open(2); O_TRUNC truncates (ATOMIC_O_TRUNC). `killSuidGid`: FUSE_OPEN_KILL_SUIDGID. */
   open(ino: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened>
-  create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller): Reply<Created>
+  create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created>
   tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created>
   /** Fewer bytes than asked only at the end of the file. The pieces are written one after the other. READ_IN_ADDON: only where the notifier has a `addonReader`. */
   read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]>
-  /** `killFor`: FUSE_WRITE_KILL_SUIDGID, clear suid and sgid as for a write by this caller. `cached`: FUSE_WRITE_CACHE, the writer is unknown. `appends`: opened with O_APPEND, `offset` is where the kernel believes the end to be. `durably`: opened with O_DSYNC; where the bytes go through its cache, the kernel asks for the fsync itself. All of `data` is taken or none. `answer`: may be called once it is sure that 0 is returned, so that the program goes on meanwhile. */
+  /** `killFor`: FUSE_WRITE_KILL_SUIDGID, clear suid and sgid as for a write by this caller. `cached`: FUSE_WRITE_CACHE, the writer is unknown. `appends`: opened with O_APPEND, `offset` is where the kernel believes the end to be. `durably`: opened with O_DSYNC; where the bytes go through its cache, the kernel asks for the fsync itself. All of `data` is taken or none. */
   write(ino: number, fh: number, offset: number, data: Buffer, killFor: Caller | undefined, cached: boolean, appends?: boolean, durably?: Interrupt, answer?: () => void): Reply<0>
   flush(ino: number, fh: number): Reply<0>
   /** The last close of this open file; errors are not seen by anyone. */

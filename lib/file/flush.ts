@@ -147,7 +147,7 @@ export class FlushEngine implements Flusher {
     const first: Flush[] = []
     const endings: Promise<unknown>[] = []
     for (const flush of flushes) {
-      const before = flush.file.flushes[flush.file.flushes.indexOf(flush) - 1]
+      const before = flush.file.flushes.length > 1 ? flush.file.flushes[flush.file.flushes.indexOf(flush) - 1] : undefined
       if (!before && !isSent(flush)) {
         first.push(flush)
         continue

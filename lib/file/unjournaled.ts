@@ -12,7 +12,7 @@ const scratch = new Views(Buffer.alloc(JOURNALED_BYTES))
 /** Only while `unjournaled` is not null. */
 export function noteWritten(file: OpenFile, off: number, len: number): void {
   let pieces = file.unjournaled!
-  const last = pieces[pieces.length - 1]
+  const last = pieces.at(-1)
   if (last && last.off + last.len === off) last.len += len
   else pieces = file.unjournaled = pushed(pieces, { off, len })
   let sum = 0

@@ -50,6 +50,8 @@ export class Tree {
   readonly #incarnationId: (index: number) => Buffer
   /** Other devices take part: names and removals are marked with their ops, so that concurrent ones can be told. */
   shared = false
+  /** Told of a new create or rename once nothing can refuse it, and before the work on names; the inode of a create is there. */
+  onAccepted: (op: Op) => void = () => {}
 
   constructor(host: TreeHost) {
     this.rows = host.rows
@@ -223,10 +225,11 @@ export class Tree {
     if (this.rows.dentry(parent.ino, key) !== 0) return 'EEXIST'
     const dir = (op.mode & S_IFMT) === S_IFDIR
     if (dir && parent.nlink >= MAX_LINKS) return 'EMLINK'
-    this.rows.setDentry(parent.ino, key, this.#sealer.sealName(key, op.name), op.ino, this.mark(id))
     const inode = this.fresh(op)
     inode.nlink = dir ? 2 : 1
     inode.parent = parent.ino
+    this.onAccepted(op)
+    this.rows.setDentry(parent.ino, key, this.#sealer.sealName(key, op.name), op.ino, this.mark(id))
     if (dir) this.rows.madeDir(op.ino)
     this.rows.touchNames(parent, dir ? 1 : 0)
     stamp(parent, op.time)
@@ -339,6 +342,7 @@ export class Tree {
         if (!over.isDir && inode.isDir) return 'ENOTDIR'
         if (over.isDir && !this.rows.isEmptyDir(over.ino)) return 'ENOTEMPTY'
       }
+      this.onAccepted(op)
       this.rows.removeDentry(from.ino, oldKey)
       const grave = over && this.grave(to.ino, newKey, op.newName, id)
       this.rows.setDentry(to.ino, newKey, this.#sealer.sealName(newKey, op.newName), ino, -this.mark(id))

@@ -27,6 +27,7 @@ import type { Outcome } from '../tree/tree.js'
 import type { LocalChunk } from '../log/ops.js'
 import { wholeContent } from '../tree/clone-content.js'
 import type { Replica } from '../replica/replica.js'
+import { EarlyAnswers } from './early-answers.js'
 import { Syncs, type SyncHost } from './syncs.js'
 import { Watchers } from './watchers.js'
 import { copyOf } from '../util/short-bytes.js'
@@ -35,6 +36,22 @@ export type Result<T> = T | DfsErrorCode
 export type Soon<T> = T | Promise<T>
 
 export interface Owner { uid: number; gid: number }
+
+export interface MakeOptions {
+  rdev?: number
+  target?: Buffer
+  xattrs?: [Buffer, Buffer][]
+  /** May be called with the new inode before its name is there (early-answers.ts). */
+  answer?: ((inode: Inode) => void) | undefined
+}
+
+/** Of a link or a rename by a program on a mount. */
+export interface NameOptions {
+  /** Nobody relies on it that the file's version is final when the call returns (file/named-content.ts). */
+  mayLag?: boolean
+  /** May be called once a rename is sure (early-answers.ts). */
+  answer?: (() => void) | undefined
+}
 
 export interface AttrChange {
   mode?: number
@@ -86,10 +103,12 @@ export class Posix {
   /** Asked before an unlinked inode is reaped: whether somebody still knows it. */
   readonly holders = new Set<(ino: number) => boolean>()
   readonly #syncs: Syncs
+  readonly #early: EarlyAnswers
 
   constructor(host: PosixHost) {
     this.#p = host
     this.#syncs = new Syncs(host)
+    this.#early = new EarlyAnswers(host)
     host.files.isShared = () => host.engine.isShared
     host.files.cutsUnseen = !host.engine.hasOwnLog
     this.watchers = new Watchers(host)
@@ -122,7 +141,7 @@ export class Posix {
   }
 
   /** Makes a node of any type. `umask` counts unless the directory has a default ACL. */
-  make(parentIno: number, name: Buffer, mode: number, umask: number, owner: Owner, extra: { rdev?: number; target?: Buffer; xattrs?: [Buffer, Buffer][] } = {}): Soon<Result<Inode>> {
+  make(parentIno: number, name: Buffer, mode: number, umask: number, owner: Owner, extra: MakeOptions = {}): Soon<Result<Inode>> {
     const { tree, journal } = this.#p
     const parent = tree.get(parentIno)
     if (!parent) return 'ENOENT'
@@ -138,7 +157,8 @@ export class Posix {
     }
     if (extra.target) op.target = Buffer.from(extra.target)
     if (fresh.xattrs || extra.xattrs) op.xattrs = [...fresh.xattrs ?? [], ...extra.xattrs ?? []]
-    const outcome = this.#p.engine.submit(op)
+    const { answer } = extra
+    const outcome = this.#early.submit(op, answer && (() => answer(tree.get(op.ino)!)))
     return after(outcome, () => tree.get(op.ino) ?? 'EIO')
   }
 
@@ -173,8 +193,7 @@ export class Posix {
     return inode
   }
 
-  /** `mayLag`: nobody relies on it that the file's version is final when this returns (file/named-content.ts). */
-  link(ino: number, parentIno: number, name: Buffer, mayLag = false): Soon<Result<Inode>> {
+  link(ino: number, parentIno: number, name: Buffer, { mayLag = false }: NameOptions = {}): Soon<Result<Inode>> {
     const { tree } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
@@ -215,8 +234,8 @@ export class Posix {
     })
   }
 
-  /** flags: 1 no replace, 2 exchange, 4 whiteout: the old name stays, as the mark by which overlayfs knows what was removed; `owner` has it. `mayLag`: as of `link`. */
-  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, mayLag = false): Soon<Outcome> {
+  /** flags: 1 no replace, 2 exchange, 4 whiteout: the old name stays, as the mark by which overlayfs knows what was removed; `owner` has it. */
+  rename(parentIno: number, name: Buffer, newParentIno: number, newName: Buffer, flags: number, owner: Owner = { uid: 0, gid: 0 }, { mayLag = false, answer }: NameOptions = {}): Soon<Outcome> {
     const noReplace = (flags & 1) !== 0
     const exchange = (flags & 2) !== 0
     const whiteout = (flags & 4) !== 0
@@ -243,7 +262,7 @@ export class Posix {
       type: 'rename', parent: parentIno, name: from, ino: hasOwnLog ? inode.ino : 0, newParent: newParentIno, newName: copyOf(newName),
       over: hasOwnLog ? over?.ino ?? 0 : noReplace ? 0 : WHATEVER, exchange, time: this.#p.clock.now(),
     }
-    const go = (): Soon<Outcome> => after(this.#p.engine.submit(op), () => {
+    const go = (early?: () => void): Soon<Outcome> => after(this.#early.submit(op, early), () => {
       if (over && over.nlink === 0) this.#unnamed(over.ino)
       return whiteout ? this.#whiteout(parentIno, from, owner) : ''
     })
@@ -253,7 +272,7 @@ export class Posix {
       const wait = this.#before(i.ino, true, mayLag)
       if (wait) waits.push(wait)
     }
-    return waits.length ? Promise.all(waits).then(go) : go()
+    return waits.length ? Promise.all(waits).then(() => go()) : go(whiteout ? undefined : answer)
   }
 
   /** What was written to the file comes before what is submitted next, or is committed with it. `isKnown`: to others, too. */

@@ -55,6 +55,7 @@ export interface Transport {
 
 export const REQUEST_AREA = MAX_WRITE + 4 * PAGE
 const REPLY_AREA = 128 << 10
+const NOTHING = {}
 const MAX_NAME = 255
 const RENAME_FLAGS = 7
 const O_ACCMODE = 3, O_WRONLY = 1, O_TRUNC = 0o1000, O_APPEND = 0o2000, O_DSYNC = 0o10000
@@ -84,8 +85,8 @@ export class Session {
   readonly #lockers: Lockers = new Map()
   /** What the reply given last handed out, should it not be delivered. */
   #givenIno = 0
-  /** The WRITE in hand was answered while it was being taken. */
-  #isWritten = false
+  /** The request in hand was answered before its operation returned; 'lost': the kernel did not take that. */
+  #early: 'no' | 'sent' | 'lost' = 'no'
 
   constructor(operations: Operations, options: Partial<SessionOptions> = {}, makeNotifier?: () => Notifier) {
     this.#operations = operations
@@ -125,11 +126,16 @@ export class Session {
     this.#givenIno = 0
     const lo = this.#in[this.#base + In.UNIQUE]!
     const hi = this.#in[this.#base + In.UNIQUE + 1]!
+    let reply: number
     try {
-      return this.#dispatch(this.#in, this.#base, lo, hi, length)
+      reply = this.#dispatch(this.#in, this.#base, lo, hi, length)
     } catch (error) {
-      return this.#error(lo, hi, this.#errno(error))
+      reply = this.#error(lo, hi, this.#errno(error))
     }
+    if (this.#early === 'no') return reply
+    if (this.#early === 'lost') this.#undelivered()
+    this.#early = 'no'
+    return 0
   }
 
   #dispatch(w: Uint32Array, b: number, lo: number, hi: number, length: number): number {
@@ -173,7 +179,7 @@ export class Session {
       case Op.OPEN:
         return this.#answer(lo, hi, ops.open(node, w[body]!, this.#killsAtOpen(body), this.#caller()), this.#mayBeDirect(w[body]!) ? opened : openedCached)
       case Op.CREATE:
-        return this.#answer(lo, hi, ops.create(node, this.#name(16, length), w[body + 1]!, w[body]!, w[body + 2]!, this.#caller()), this.#mayBeDirect(w[body]!) ? created : createdCached)
+        return this.#answer(lo, hi, ops.create(node, this.#name(16, length), w[body + 1]!, w[body]!, w[body + 2]!, this.#caller(), this.#answerCreate), this.#createdAs(body))
       case Op.TMPFILE:
         return this.#answer(lo, hi, ops.tmpfile(node, w[body + 1]!, w[body]!, w[body + 2]!, this.#caller()), created)
       case Op.READ:
@@ -304,7 +310,7 @@ export class Session {
     if (flags & ~RENAME_FLAGS) return this.#error(lo, hi, EINVAL)
     const name = this.#name(skip, length)
     const newName = this.#name(skip + name.length + 1, length)
-    return this.#answer(lo, hi, this.#operations.rename(parent, name, newParent, newName, flags, this.#caller()), done)
+    return this.#answer(lo, hi, this.#operations.rename(parent, name, newParent, newName, flags, this.#caller(), this.#answerDone), done)
   }
 
   #read(lo: number, hi: number, node: number, body: number): number {
@@ -347,6 +353,8 @@ export class Session {
   /** Who may only write can not map it. */
   #mayBeDirect(flags: number): boolean { return this.#kernel.mapsDirect || (flags & O_ACCMODE) === O_WRONLY }
 
+  #createdAs(body: number): Encode<Created> { return this.#mayBeDirect(this.#in[body]!) ? created : createdCached }
+
   #write(lo: number, hi: number, node: number, b: number, length: number): number {
     const w = this.#in
     const body = b + In.BODY
@@ -361,19 +369,10 @@ export class Session {
       (flags & WRITE_KILL_SUIDGID) !== 0 ? this.#caller() : undefined, isCached, (opened & O_APPEND) !== 0, durably, durably ? undefined : this.#answerWrite)
     const sized = (result: number) => (result === 0 ? { size } : result)
     if ((opened & O_DSYNC) !== 0) return this.#synced(lo, hi, async (signal) => sized(await write(signal)), size32)
-    this.#isWritten = false
     const reply = write()
-    if (reply === 0) return this.#isWritten ? 0 : this.#written(lo, hi, size)
+    if (reply === 0) return this.#written(lo, hi, size)
     if (typeof reply === 'number') return this.#error(lo, hi, reply)
     return this.#answer(lo, hi, reply.then(sized), size32)
-  }
-
-  /** The program takes some microseconds to wake up: as long as the rest of a small write. */
-  readonly #answerWrite = (): void => {
-    const w = this.#in
-    const b = this.#base
-    this.#isWritten = true
-    this.#transport!.send(this.#written(w[b + In.UNIQUE]!, w[b + In.UNIQUE + 1]!, w[b + In.BODY + 4]!))
   }
 
   #copy(node: number, body: number, most: number): Reply<{ bytes: number }> {
@@ -432,6 +431,7 @@ export class Session {
   // -- replies -------------------------------------------------------------------------------------------------------
 
   #answer<T extends object>(lo: number, hi: number, reply: Reply<T | 0>, encode: Encode<T>, about?: Asked): number {
+    if (this.#early !== 'no') return 0
     if (typeof reply === 'number') {
       if (reply !== ENOENT || encode !== (lookedUp as unknown)) return this.#error(lo, hi, reply)
       this.out[2] = lo
@@ -446,6 +446,16 @@ export class Session {
     this.out[2] = lo
     this.out[3] = hi
     return encode(this, reply)
+  }
+
+  readonly #answerDone = (): void => this.#answerEarly(NOTHING, done)
+  readonly #answerCreate = (made: Created): void => this.#answerEarly(made, this.#createdAs(this.#base + In.BODY))
+  readonly #answerWrite = (): void => this.#answerEarly({ size: this.#in[this.#base + In.BODY + 4]! }, size32)
+
+  /** While the operation of the request in hand still runs. */
+  #answerEarly<T extends object>(result: T, encode: Encode<T>): void {
+    const length = this.#answer(this.#in[this.#base + In.UNIQUE]!, this.#in[this.#base + In.UNIQUE + 1]!, result, encode)
+    this.#early = this.#transport!.send(length) === 0 ? 'sent' : 'lost'
   }
 
   #sendLater<T extends object>(lo: number, hi: number, result: T | number, encode: Encode<T>): void {

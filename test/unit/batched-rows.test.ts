@@ -79,3 +79,27 @@ test('a hash that no chunk had is found once one has it', (t) => {
   files.write(1, 50)
   t.is(files.chunks.findByHash(hashOf(50)), 21)
 })
+
+test('chunks that are added together get one row for each hash, and count the extents that come to name them', (t) => {
+  const files = new Files(t)
+  // 3 is known, and 50 comes twice.
+  const contents = [3, 50, ...Array.from({ length: 70 }, (_, i) => 50 + i)]
+  const chunks = contents.map((content) => ({ id: hashOf(content), h: hashOf(content), len: 10, seg: 1, off: content * 100, num: 0 }))
+  files.chunks.expect(chunks)
+  files.chunks.addMany(chunks)
+  t.is(chunks.filter((c) => c.num > 0).length, 64)
+  t.ok(chunks.every((c) => c.num === 0 || files.chunks.findByHash(c.h) === c.num))
+  contents.slice(0, 40).forEach((content, i) => files.create(100 + i, content))
+  t.alike(files.findings(), [])
+  t.is(files.chunks.last, 20 + 64)
+  t.is(files.chunks.deadCount, 64 - 38)
+})
+
+test('names that are set and removed in one batch end as the last change says', (t) => {
+  const files = new Files(t)
+  for (let n = 21; n <= 120; n++) files.create(n, n)
+  for (let n = 21; n <= 120; n += 3) files.remove(n)
+  for (let n = 21; n <= 120; n += 6) files.create(n, n)
+  t.is(files.rows.listDentries(ROOT_INO, Buffer.alloc(16), 1000).length, 120 - 34 + 17)
+  t.alike(files.findings(), [])
+})

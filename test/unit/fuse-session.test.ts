@@ -165,6 +165,32 @@ test('an entry that was not delivered is forgotten', async t => {
   t.alike(forgotten, [2, 2, 2], 'and when it was in a listing')
 })
 
+test('a request that is answered early gets no second reply, also if its operation throws', t => {
+  const forgotten: number[] = []
+  const attr = { ino: 5, mode: 0o100644, nlink: 1, uid: 0, gid: 0, rdev: 0, size: 0, blocks: 0, atime: 0, atimeNs: 0, mtime: 0, mtimeNs: 0, ctime: 0, ctimeNs: 0 }
+  const early: Pick<Operations, 'create' | 'rename' | 'forget'> = {
+    create: (_parent, _name, _mode, _flags, _umask, _caller, answer) => {
+      answer!({ attr, fh: 3 })
+      return { attr, fh: 3 }
+    },
+    rename: (_parent, _name, _newParent, _newName, _flags, _caller, answer) => {
+      answer!()
+      throw new Error('half-way')
+    },
+    forget: ino => void forgotten.push(ino),
+  }
+  const bench = new Bench(Object.assign(new MemFs(), early))
+  const create = (unique: number) => bench.ask(Op.CREATE, unique, 1, Buffer.concat([words(1, 0o100644, 0, 0), name('a')]))
+  t.is(create(2).length, 0)
+  t.is(bench.ask(Op.RENAME, 4, 1, Buffer.concat([u64(1), name('a'), name('b')])).length, 0)
+  t.alike(bench.sent.map(reply => [reply[1], reply[2]]), [[0, 2], [0, 4]])
+  t.is(getU64(bench.sent[0], 4), 5)
+  t.is(bench.ask(Op.GETATTR, 6, 1, words(0, 0, 0, 0))[2], 6, 'the next one is answered as usual')
+  bench.sendResult = ENOENT
+  create(8)
+  t.alike(forgotten, [5], 'an entry that was not delivered is forgotten')
+})
+
 test('a read that waits is interrupted once, and its late result dropped', async t => {
   const memfs = new MemFs()
   memfs.put(1, 'f', Buffer.alloc(10))

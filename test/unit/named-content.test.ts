@@ -16,8 +16,8 @@ function save(d: Drive, name: string, data: Buffer, how: 'rename' | 'link' = 're
   const inode = make(d, aside.toString())
   void d.files.write(inode, 0, data)
   const outcome = how === 'link'
-    ? d.posix.link(inode.ino, d.rootIno, Buffer.from(name), true)
-    : d.posix.rename(d.rootIno, aside, d.rootIno, Buffer.from(name), 0, OWNER, true)
+    ? d.posix.link(inode.ino, d.rootIno, Buffer.from(name), { mayLag: true })
+    : d.posix.rename(d.rootIno, aside, d.rootIno, Buffer.from(name), 0, OWNER, { mayLag: true })
   if (outcome !== '' && outcome !== inode) throw new Error(`${how} does not succeed at once`)
   return inode
 }
@@ -39,7 +39,7 @@ test('link and rename leave a small file to the workers', async (t) => {
   const inodes = [save(d, 'a', randomBytes(3000)), save(d, 'b', randomBytes(3000), 'link')]
   t.alike(inodes.map((i) => i.bytes), [0, 0], 'the tree has nothing of them yet')
   await d.files.flushAll()
-  t.ok(inodes.every((i) => d.tree.rows.extents(i.ino, 0, 3000)[0]!.seg > 0), 'they lie in a segment')
+  t.ok(inodes.every((i) => d.tree.rows.extents(i.ino, 0, 3000)[0].seg > 0), 'they lie in a segment')
   t.ok(d.journal.owed!.isEmpty)
 })
 
@@ -141,7 +141,7 @@ for (const seed of Array.from({ length: LONG ? 40 : 1 }, () => randomInt(1e9))) 
     const saved = new Map<string, Buffer[]>(['a', 'b', 'c', 'd', 'e'].map((name) => [name, []]))
     for (const [name, documents] of saved) {
       documents.push(randomBytes(10))
-      save(d, name, documents[0]!)
+      save(d, name, documents[0])
     }
     await d.journal.settle()
     keep()
@@ -150,7 +150,7 @@ for (const seed of Array.from({ length: LONG ? 40 : 1 }, () => randomInt(1e9))) 
       for (let step = 0; step < 40; step++) {
         const dice = below(10)
         if (dice < 7) {
-          const [name, documents] = [...saved][below(saved.size)]!
+          const [name, documents] = [...saved][below(saved.size)]
           documents.push(randomBytes(1 + below(20_000)))
           save(d, name, documents.at(-1)!)
         } else if (dice < 9) void d.files.flushAll()

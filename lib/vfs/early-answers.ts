@@ -1,0 +1,44 @@
+/**
+ * A program that is answered takes some microseconds to wake up and ask again. So it is answered as soon as its op is sure, and the rest
+ * is done meanwhile. Nothing can see the difference: this thread does nothing else until the op is applied and logged.
+ */
+import type { Journal } from '../log/journal.js'
+import type { Op } from '../log/ops.js'
+import type { OrderEngine } from '../order/engine.js'
+import type { Outcome, Tree } from '../tree/tree.js'
+
+export interface EarlyAnswersHost {
+  readonly tree: Pick<Tree, 'onAccepted'>
+  readonly engine: Pick<OrderEngine, 'submit'>
+  readonly journal: Pick<Journal, 'stop'>
+}
+
+export class EarlyAnswers {
+  readonly #p: EarlyAnswersHost
+  /** The op that is being submitted, until it is sure. */
+  #op: Op | undefined
+  #answer: (() => void) | undefined
+
+  constructor(host: EarlyAnswersHost) {
+    this.#p = host
+    host.tree.onAccepted = (op) => {
+      if (op !== this.#op) return
+      this.#op = undefined
+      this.#answer?.()
+    }
+  }
+
+  /** As the engine's. `answer` is called before this returns, or not at all. An op that fails half-way stops the store. */
+  submit(op: Op, answer: (() => void) | undefined): Outcome | Promise<Outcome> {
+    this.#op = op
+    this.#answer = answer
+    try {
+      return this.#p.engine.submit(op)
+    } catch (e) {
+      if (this.#op !== op) this.#p.journal.stop(e as Error)
+      throw e
+    } finally {
+      this.#op = undefined
+    }
+  }
+}

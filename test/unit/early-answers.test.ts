@@ -1,0 +1,79 @@
+/** Requests that are answered before their work is done: once, with what the end would have said, and only where nobody can tell. */
+import test, { type Assert } from 'brittle'
+import type { Drive } from '../../lib/drive.js'
+import { S_IFREG } from '../../lib/tree/inode.js'
+import * as E from '../../mount/errno.js'
+import { Filesystem } from '../../mount/filesystem.js'
+import type { Created } from '../../mount/operations.js'
+import { contentOf, drive } from '../helpers/cut-store.js'
+
+const O_WRONLY = 1, O_EXCL = 0o200, RENAME_NOREPLACE = 1
+const ROOT = { uid: 0, gid: 0, pid: 1 }
+const name = (text: string) => Buffer.from(text)
+
+/** Calls of a mount; `answers` has what was said early. */
+class Program {
+  readonly answers: unknown[] = []
+  readonly fs: Filesystem
+  readonly #answer = (what?: unknown): void => void this.answers.push(what)
+
+  constructor(readonly d: Drive) {
+    this.fs = new Filesystem(d)
+  }
+
+  create(file: string): unknown { return this.fs.create(1, name(file), S_IFREG | 0o666, O_WRONLY | O_EXCL, 0o022, ROOT, this.#answer) }
+
+  write({ attr, fh }: Created, offset: number, data: Buffer): unknown { return this.fs.write(attr.ino, fh, offset, data, undefined, false, false, undefined, this.#answer) }
+
+  rename(from: string, to: string, flags = 0): unknown { return this.fs.rename(1, name(from), 1, name(to), flags, ROOT, this.#answer) }
+}
+
+async function program(t: Assert): Promise<Program> { return new Program(await (await drive(t)).open()) }
+
+test('create, write and rename are answered early, and done when they return', async (t) => {
+  const p = await program(t)
+  let seen: unknown
+  const made = p.fs.create(1, name('a'), S_IFREG | 0o666, O_WRONLY, 0o022, ROOT, ({ attr, fh }) => { seen = [attr.ino, attr.mode, attr.nlink, fh] }) as Created
+  t.alike(seen, [made.attr.ino, S_IFREG | 0o644, 1, made.fh])
+  t.alike([p.write(made, 0, name('words')), p.rename('a', 'b')], [0, 0])
+  t.is(p.answers.length, 2)
+  t.alike(await contentOf(p.d, '/b'), name('words'))
+})
+
+test('the time of a write is not later than its answer', async (t) => {
+  const p = await program(t)
+  const { attr, fh } = p.create('a') as Created
+  let answeredMs = 0
+  void p.fs.write(attr.ino, fh, 0, name('x'), undefined, false, false, undefined, () => {
+    answeredMs = p.d.clock.nowMs()
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
+  })
+  t.ok(attr.mtime * 1000 + attr.mtimeNs / 1e6 < answeredMs + 1)
+})
+
+test('what is refused, or may have to wait, is not answered early', async (t) => {
+  const p = await program(t)
+  const made = p.create('a') as Created
+  void p.fs.mkdir(1, name('folder'), 0o755, 0, ROOT)
+  p.answers.length = 0
+  t.alike([p.create('a'), p.rename('a', 'folder'), p.rename('a', 'folder', RENAME_NOREPLACE), p.rename('gone', 'b')], [E.EEXIST, E.EISDIR, E.EEXIST, E.ENOENT])
+  await t.exception(() => p.write(made, Number.MAX_SAFE_INTEGER - 1, name('xx')), /a file may have/)
+  t.is(p.write(made, 0, Buffer.alloc(1 << 20)), 0)
+  t.alike(p.answers, [])
+})
+
+test('nothing is answered before others were told', async (t) => {
+  const p = await program(t)
+  const unwatch = p.d.posix.watchers.add({ entryChanged: () => {}, inodeChanged: () => {} })
+  t.teardown(unwatch)
+  t.alike([p.write(p.create('a') as Created, 0, name('x')), p.rename('a', 'b')], [0, 0])
+  t.alike(p.answers, [])
+})
+
+test('an op that fails after its answer stops the store', async (t) => {
+  const p = await program(t)
+  p.d.tree.rows.setDentry = () => { throw new Error('the index refuses') }
+  await t.exception(() => p.create('a'), /refuses/)
+  t.is(p.answers.length, 1)
+  await t.exception(() => p.create('b'), /the store has stopped/)
+})
