@@ -1,5 +1,5 @@
 /**
- * The bytes of files on their way in: write, truncate, punch, and when to flush.
+ * The bytes of files on their way in: write, truncate, punch.
  *
  * A write copies the bytes into a slab and returns; memory is bounded,
  * and writers wait beyond that. Flushing (file/flush.ts) turns ranges
@@ -13,12 +13,12 @@
 import { DfsError, fail, isDfsError } from '../errors.js'
 import { systemTimers, type Clock, type Timers } from '../clock.js'
 import { MAX_FILE_BYTES } from '../limits.js'
-import { Pace } from '../util/adaptive-delay.js'
 import { copyInto } from '../util/block-pool.js'
 import type { JournaledWrite } from '../log/journaled-writes.js'
 import type { Inode } from '../tree/inode.js'
 import type { Space } from '../store/space.js'
 import { OpenFile, type FileFlush } from './file.js'
+import { FlushSchedule, SMALL_CLOSED_BYTES } from './flush-schedule.js'
 import type { NamedContent } from './named-content.js'
 import { noteWritten, unjournaledOf } from './unjournaled.js'
 import { SLAB_BYTES, SlabPool, type Slab } from './slab.js'
@@ -35,16 +35,6 @@ const MAX_STREAMS = 3
 const STREAM_WRITE_BYTES = 64 << 10
 /** ...once the file is this long: small files share slabs. */
 const STREAM_FROM = 1 << 20
-/** Fresh data is flushed when it has rested or aged this long. */
-const REST_MS = 150
-const AGE_MS = 1000
-const TICK_MS = 100
-/** With others listening, closed files are gathered for so long; at the longest while more and more are closed. */
-const CLOSED_MS = 4
-const CLOSED_LONGEST_MS = 100
-/** So many of them, of so many bytes, go into the index with the commit; more are worth a segment. */
-const FEW_CLOSED = 16
-const SMALL_CLOSED_BYTES = 8 << 10
 
 /** Programs of the API can ask for what no kernel lets through. */
 function checkOffset(off: number): void {
@@ -62,23 +52,15 @@ export class Files {
   readonly pool = new SlabPool()
   readonly #clock: Clock
   readonly #space: Space
-  readonly #timers: Timers
   #flusher!: Flusher
   readonly #open = new Map<number, OpenFile>()
-  readonly #fresh = new Set<OpenFile>()
+  readonly #schedule: FlushSchedule
   #slab: Slab
   #streams = 0
   /** Unflushed bytes, all files together, beyond which writers wait. */
   readonly #limit: number
   #dirtyBytes = 0
   #waiters: { file: OpenFile; go: () => void; fail: (e: Error) => void }[] = []
-  /** What ends it. */
-  #ticker: (() => void) | null = null
-  readonly #closedPace = new Pace(CLOSED_MS, CLOSED_LONGEST_MS)
-  /** Closed files wait to be flushed... */
-  #closedTimer: (() => void) | null = null
-  /** ...or are. */
-  #isFlushingClosed = false
   /** The disk is full. Undefined: nothing can be done; false: nothing could be done. */
   makeRoom: (bytes: number) => Promise<boolean> | undefined = () => undefined
   /** Other devices wait for what changes: files are flushed when they are closed. */
@@ -97,16 +79,16 @@ export class Files {
   flushed: (inode: Inode) => void = () => {}
   /** Files whose content follows their new names. */
   named: Pick<NamedContent, 'mayFollow' | 'changes' | 'forget'> | null = null
-  #isClosed = false
 
   constructor(o: { clock: Clock; space: Space; timers?: Timers }) {
     this.#clock = o.clock
-    this.#timers = o.timers ?? systemTimers
+    this.#schedule = new FlushSchedule(this, o.timers ?? systemTimers)
     this.#space = o.space
     this.#limit = o.space.dirtyLimit
     this.#slab = this.pool.take()
   }
 
+  get flusher(): Flusher { return this.#flusher }
   set flusher(f: Flusher) { this.#flusher = f }
 
   /** Bytes written by programs that the tree does not have. */
@@ -317,7 +299,7 @@ export class Files {
 
   /** Everything of all files so far. */
   async flushAll(): Promise<void> {
-    const fresh = [...this.#fresh]
+    const fresh = [...this.#schedule.fresh]
     if (fresh.length) this.#flusher.start(fresh)
     const under: Promise<Error | null>[] = []
     for (const f of this.#open.values()) for (const x of f.flushes) under.push(x.done)
@@ -328,30 +310,8 @@ export class Files {
     this.#flusher.start(files)
   }
 
-  /** The last handle went: its data is not likely to change soon. */
-  closed(file: OpenFile): void {
-    if (!file.isFresh) return
-    file.lastWrite = 0
-    if (!this.isLive || this.#closedTimer !== null || this.#isFlushingClosed) return
-    this.#closedTimer = this.#timers.after(this.#closedPace.next(this.#timers.nowMs()), () => this.#flushClosed())
-  }
-
-  /** What was closed goes to others at once: a few small ones the short way, more in one flush, and that after the one under way. */
-  #flushClosed(): void {
-    this.#closedTimer = null
-    this.#isFlushingClosed = false
-    if (this.#isClosed) return
-    const due: OpenFile[] = []
-    for (const f of this.#fresh) if (f.opens === 0 && !f.error && !this.isTakenAlong(f)) due.push(f)
-    if (due.length === 0) return
-    try {
-      if (due.length <= FEW_CLOSED) for (const f of due.splice(0)) if (!this.#flusher.inline(f, SMALL_CLOSED_BYTES)) due.push(f)
-    } catch { /* told to whoever syncs the file; the ticker tries again */ }
-    const under = due.length === 0 ? [] : this.#flusher.start(due)
-    if (under.length === 0) return
-    this.#isFlushingClosed = true
-    void Promise.all(under.map((f) => f.done)).then(() => this.#flushClosed())
-  }
+  /** The last handle went. */
+  closed(file: OpenFile): void { this.#schedule.closed(file) }
 
   /** A flush is taking the fresh state of `file`. */
   taken(file: OpenFile): void {
@@ -360,7 +320,7 @@ export class Files {
     file.appendedAt = undefined
     // The redo file gets nothing of the file until the tree has what it lacks.
     if (file.unjournaled?.length) file.unjournaled = null
-    this.#fresh.delete(file)
+    this.#schedule.fresh.delete(file)
     if (file.stream) {
       this.pool.release(file.stream)
       file.stream = null
@@ -381,7 +341,7 @@ export class Files {
       file.resized = true
       file.error ??= error
       file.unjournaled = null
-      this.#markFresh(file)
+      this.#schedule.changed(file)
     } else {
       file.dirty.settle(flush)
     }
@@ -432,15 +392,8 @@ export class Files {
 
   /** Writers that wait are refused: nothing is flushed any more. */
   close(): void {
-    this.#isClosed = true
-    this.#closedTimer?.()
-    this.#rest()
+    this.#schedule.close()
     for (const w of this.#waiters.splice(0)) w.fail(fail('EIO', 'the store was closed before the data could be kept'))
-  }
-
-  #rest(): void {
-    this.#ticker?.()
-    this.#ticker = null
   }
 
   // --- inside -------------------------------------------------------------
@@ -470,16 +423,6 @@ export class Files {
     }
     file.inode.unflushed = file.dirty
     file.inode.begin()
-  }
-
-  #markFresh(file: OpenFile): void {
-    const now = this.#timers.nowMs()
-    if (!this.#fresh.has(file)) {
-      this.#fresh.add(file)
-      file.dirtySince = now
-      if (this.#ticker === null && !this.#isClosed) this.#ticker = this.#timers.after(TICK_MS, () => this.#tick())
-    }
-    file.lastWrite = now
   }
 
   /** The tree has caught up. */
@@ -515,7 +458,7 @@ export class Files {
 
   /** The change is made: the times, and the file is due for a flush (one may have been taken half-way). */
   #stamp(file: OpenFile, t = this.#clock.now()): void {
-    this.#markFresh(file)
+    this.#schedule.changed(file)
     const i = file.inode
     i.mtime = t.sec
     i.mtimeNs = t.nsec
@@ -523,21 +466,8 @@ export class Files {
     i.ctimeNs = t.nsec
   }
 
-  #tick(): void {
-    this.#ticker = null
-    if (this.#fresh.size === 0 || this.#isClosed) return
-    this.#ticker = this.#timers.after(TICK_MS, () => this.#tick())
-    const now = this.#timers.nowMs()
-    const due: OpenFile[] = []
-    for (const f of this.#fresh) {
-      if (f.error ? now - f.lastWrite < AGE_MS : this.isTakenAlong(f)) continue
-      if (now - f.lastWrite >= REST_MS || now - f.dirtySince >= AGE_MS) due.push(f)
-    }
-    if (due.length) this.#flusher.start(due)
-  }
-
   #throttle(file: OpenFile): Promise<void> {
-    if (this.#fresh.size > 0 && this.#waiters.length === 0) this.#flusher.start([...this.#fresh])
+    if (this.#schedule.fresh.size > 0 && this.#waiters.length === 0) this.#flusher.start([...this.#schedule.fresh])
     return new Promise((go, fail) => { this.#waiters.push({ file, go, fail }) })
   }
 
@@ -614,7 +544,7 @@ export class Files {
       this.#slab = this.pool.take()
       this.takeAlong(file)
       const inside: OpenFile[] = []
-      for (const f of this.#fresh) if (f.stream === null && f.dirty.fresh > 0 && !this.isTakenAlong(f)) inside.push(f)
+      for (const f of this.#schedule.fresh) if (f.stream === null && f.dirty.fresh > 0 && !this.isTakenAlong(f)) inside.push(f)
       if (inside.length) this.#flusher.start(inside)
       this.pool.release(full)
     }
