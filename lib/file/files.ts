@@ -19,7 +19,6 @@ import type { Inode } from '../tree/inode.js'
 import type { Space } from '../store/space.js'
 import { OpenFile, type FileFlush } from './file.js'
 import { FlushSchedule, SMALL_CLOSED_BYTES } from './flush-schedule.js'
-import type { NamedContent } from './named-content.js'
 import { noteWritten, unjournaledOf } from './unjournaled.js'
 import { SLAB_BYTES, SlabPool, type Slab } from './slab.js'
 
@@ -46,6 +45,16 @@ export interface Flusher {
   start(files: OpenFile[]): FileFlush[]
   /** Brings a small fresh state into the tree at once, sealed on this thread. False: too much, or not possible now. */
   inline(file: OpenFile, limitBytes: number): boolean
+}
+
+/** Files whose content follows their new names (named-content.ts). */
+export interface NamedFiles {
+  /** A dirty file is about to get a name: whether its content may follow. It may have `limitBytes` unflushed. */
+  mayFollow(file: OpenFile, limitBytes: number): boolean
+  /** The file is about to change. */
+  changes(file: OpenFile): void
+  /** The tree has all of the file, or it is gone. */
+  forget(file: OpenFile): void
 }
 
 export class Files {
@@ -77,8 +86,7 @@ export class Files {
   changes: (ino: number) => void = () => {}
   /** All that programs wrote to the file is in the tree. */
   flushed: (inode: Inode) => void = () => {}
-  /** Files whose content follows their new names. */
-  named: Pick<NamedContent, 'mayFollow' | 'changes' | 'forget'> | null = null
+  named: NamedFiles | null = null
 
   constructor(o: { clock: Clock; space: Space; timers?: Timers }) {
     this.#clock = o.clock

@@ -5,10 +5,10 @@
  *
  * Invariant: such a file does not change until the tree has all of it. So it is fresh as a whole, or one flush has taken all of it.
  */
-import type { Journal } from '../log/journal.js'
+import type { Journal, OwedOps } from '../log/journal.js'
 import type { Space } from '../store/space.js'
 import type { OpenFile } from './file.js'
-import type { Files } from './files.js'
+import type { Files, NamedFiles } from './files.js'
 import type { FlushEngine } from './flush.js'
 
 /** What a commit may have to seal: some 20 ms. */
@@ -24,7 +24,7 @@ export interface NamedContentHost {
   readonly replica: { readonly history: { isOn(): boolean } }
 }
 
-export class NamedContent {
+export class NamedContent implements NamedFiles, OwedOps {
   readonly #p: NamedContentHost
   /** With their unflushed bytes. */
   readonly #files = new Map<OpenFile, number>()
@@ -38,7 +38,6 @@ export class NamedContent {
 
   get isEmpty(): boolean { return this.#files.size === 0 }
 
-  /** A dirty file is about to get a name: whether its content may follow. It may have `limitBytes` unflushed. */
   mayFollow(file: OpenFile, limitBytes: number): boolean {
     const { engine, replica, space } = this.#p
     if (this.#files.has(file)) return true
@@ -52,14 +51,12 @@ export class NamedContent {
     return true
   }
 
-  /** The file is about to change. */
   changes(file: OpenFile): void {
     if (this.#files.size === 0 || !this.#files.has(file)) return
     this.#p.flusher.overtake(file)
     this.forget(file)
   }
 
-  /** The tree has all of the file, or it is gone. */
   forget(file: OpenFile): void {
     const bytes = this.#files.size > 0 ? this.#files.get(file) : undefined
     if (bytes === undefined) return
