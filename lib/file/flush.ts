@@ -59,6 +59,8 @@ export interface FlushHost {
    * small content travels with its op.
    */
   readonly engine: { readonly isHeld: boolean; readonly hasOwnLog: boolean }
+  /** `touched`: the index has something that no op says. */
+  readonly journal: { touched(): void }
   /** Applies and logs a content op. */
   readonly posix: { content(op: ContentOp): Outcome | Promise<Outcome> }
 }
@@ -297,8 +299,13 @@ export class FlushEngine implements Flusher {
       const out = outs.get(flush)!
       let outcome: Outcome | Error | Promise<Outcome>
       try { outcome = this.#apply(flush, out) } catch (e) { outcome = asError(e) }
-      if (!(outcome instanceof Promise)) this.#conclude(flush, out, outcome)
-      else waits.push(outcome.catch(asError).then((o) => this.#conclude(flush, out, o)))
+      if (outcome instanceof Promise) {
+        waits.push(outcome.catch(asError).then((o) => this.#conclude(flush, out, o)))
+        continue
+      }
+      // A later op may take such a chunk as known, and the redo file would not say where it lies.
+      if (outcome !== '' && out.chunks.some((c) => c.num > 0 && c.seg > 0)) this.#host.journal.touched()
+      this.#conclude(flush, out, outcome)
     }
     await Promise.all(waits)
   }

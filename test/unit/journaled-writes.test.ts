@@ -106,6 +106,27 @@ async function begun(d: Drive, name: string): Promise<Inode> {
   return inode
 }
 
+test('content that equals that of a refused op survives a power cut', async (t) => {
+  const { open, keep, cut } = await drive(t)
+  const d = await open()
+  await begun(d, 'first')
+  keep()
+  d.journal.onDurable = () => keep()
+  const contents = Array.from({ length: 32 }, () => randomBytes(100))
+  const inodes = contents.map((data, i) => {
+    const inode = make(d, `f${i}`)
+    void d.files.write(inode, 0, data)
+    return inode
+  })
+  const content = d.posix.content.bind(d.posix)
+  d.posix.content = (op) => (op.ino === inodes[0].ino ? 'ENOENT' : content(op))
+  await d.files.flushAll()
+  const copy = make(d, 'copy')
+  await d.files.write(copy, 0, contents[0])
+  await d.sync()
+  t.alike(await contentOf(await open(await cut('cut')), '/copy'), contents[0])
+})
+
 test('an fsync of a small write adds no op; one more than the file holds brings the bytes into the tree', async (t) => {
   const { open } = await drive(t)
   const d = await open()
