@@ -30,15 +30,23 @@ async function begin(t: Assert): Promise<{ d: Drive; keep(): void; after(): Prom
   await d.sync()
   await d.journal.settle()
   keep()
+  d.journal.onDurable = () => keep()
   let cuts = 0
   return { d, keep, after: async () => open(await cut(`cut${cuts++}`)) }
+}
+
+/** As `flushAll`, and no timer commits meanwhile, however slow the machine is. */
+async function flushFirst(d: Drive): Promise<void> {
+  const commit = d.journal.commit.bind(d.journal)
+  d.journal.commit = () => {}
+  try { await d.files.flushAll() } finally { d.journal.commit = commit }
 }
 
 test('link and rename leave a small file to the workers', async (t) => {
   const { d } = await begin(t)
   const inodes = [save(d, 'a', randomBytes(3000)), save(d, 'b', randomBytes(3000), 'link')]
   t.alike(inodes.map((i) => i.bytes), [0, 0], 'the tree has nothing of them yet')
-  await d.files.flushAll()
+  await flushFirst(d)
   t.ok(inodes.every((i) => d.tree.rows.extents(i.ino, 0, 3000)[0].seg > 0), 'they lie in a segment')
   t.ok(d.journal.owed!.isEmpty)
 })
@@ -101,7 +109,7 @@ test('a flush that fails leaves the content owed; once it is overtaken, nobody i
   const [first, second] = [randomBytes(5000), randomBytes(5000)]
   d.store.append = () => Promise.reject(new Error('the disk refuses'))
   save(d, 'first', first)
-  await t.exception(d.files.flushAll(), /refuses/)
+  await t.exception(flushFirst(d), /refuses/)
   d.journal.commit()
   save(d, 'second', second)
   const flushed = d.files.flushAll()
