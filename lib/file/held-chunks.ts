@@ -6,7 +6,7 @@
  */
 import type { LocalChunk } from '../log/ops.js'
 
-/** The counts are the chunk's own: a map of thousands that come and go costs more than the rest of a flush. */
+/** The counts are the chunk's own: V8 would build a map anew again and again, as thousands come and go. */
 export interface HeldChunk extends LocalChunk {
   /** Flushes that hold it. */
   holds?: number
@@ -21,12 +21,12 @@ export class HeldChunks {
   /** One more flush is about to name it. */
   hold(chunk: HeldChunk): void {
     chunk.holds = (chunk.holds ?? 0) + 1
-    this.numbered(chunk)
+    this.#pin(chunk)
   }
 
   /** It may have got a number since it was held. */
-  numbered(chunk: HeldChunk): void {
-    if (chunk.pin || !chunk.holds || chunk.num === 0) return
+  #pin(chunk: HeldChunk): void {
+    if (chunk.pin || chunk.num === 0) return
     chunk.pin = chunk.num
     this.pinned.set(chunk.num, (this.pinned.get(chunk.num) ?? 0) + 1)
   }
@@ -34,7 +34,7 @@ export class HeldChunks {
   /** One of them has named it, or will not. */
   letGo(chunk: HeldChunk): void {
     if (!chunk.holds) return
-    if (--chunk.holds > 0) return this.numbered(chunk)
+    if (--chunk.holds > 0) return this.#pin(chunk)
     if (!chunk.pin) return
     const pins = this.pinned.get(chunk.pin)! - 1
     if (pins === 0) this.pinned.delete(chunk.pin)
