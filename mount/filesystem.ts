@@ -26,7 +26,7 @@ import { READ_IN_ADDON } from './operations.js'
 import { PendingReads } from './pending-reads.js'
 import { ToldBlocks } from './told-blocks.js'
 import type {
-  Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs,
+  Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
 
 const O_EXCL = 0o200, O_TRUNC = 0o1000, O_ACCMODE = 3, O_APPEND = 0o2000
@@ -365,9 +365,9 @@ export class Filesystem implements Operations {
     })
   }
 
-  write(ino: number, fh: number, offset: number, data: Buffer, killFor: Caller | undefined, cached: boolean, appends = false, durably?: Interrupt, answer?: () => void): Reply<0> {
+  write(ino: number, fh: number, offset: number, data: Buffer, { killFor, appends = false, durably, answer }: Writing): Reply<0> {
     if (durably && this.#handles.isDirect(fh)) {
-      return Promise.resolve(this.write(ino, fh, offset, data, killFor, cached, appends)).then((errno) => errno || this.fsync(ino, fh, true, durably))
+      return Promise.resolve(this.write(ino, fh, offset, data, { killFor, appends })).then((errno) => errno || this.fsync(ino, fh, true, durably))
     }
     const inode = this.#handles.file(fh)?.inode ?? this.#drive.tree.get(ino)
     if (!inode) return E.ENOENT

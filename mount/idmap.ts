@@ -10,7 +10,7 @@
  */
 import { ACL_ACCESS, ACL_DEFAULT, mapAclIds } from '../lib/tree/acl.js'
 import type {
-  Attr, Caller, Created, DirSink, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs,
+  Attr, Caller, Created, DirSink, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
 
 export interface Ids { uid: number; gid: number }
@@ -65,8 +65,8 @@ class Mapped implements Operations {
     return this.#to.setxattr(ino, name, this.#acl(name, value), flags, killSgid, this.#caller(caller))
   }
 
-  write(...[ino, fh, offset, data, killFor, ...rest]: Parameters<Operations['write']>): Reply<0> {
-    return this.#to.write(ino, fh, offset, data, killFor && this.#caller(killFor), ...rest)
+  write(ino: number, fh: number, offset: number, data: Buffer, { killFor, appends, durably, answer }: Writing): Reply<0> {
+    return this.#to.write(ino, fh, offset, data, { killFor: killFor && this.#caller(killFor), appends, durably, answer })
   }
 
   // --- ids out ------------------------------------------------------------
@@ -87,9 +87,13 @@ class Mapped implements Operations {
     return typeof reply === 'number' ? reply : this.#shown(reply)
   }
 
+  #made({ attr, fh, keepCache = false, directIo = false, endsQuietly = false }: Created): Required<Created> {
+    return { attr: this.#shown(attr), fh, directIo, keepCache, endsQuietly }
+  }
+
   #created(reply: Reply<Created>): Reply<Created> {
-    if (reply instanceof Promise) return reply.then((r) => (typeof r === 'number' ? r : { ...r, attr: this.#shown(r.attr) }))
-    return typeof reply === 'number' ? reply : { ...reply, attr: this.#shown(reply.attr) }
+    if (reply instanceof Promise) return reply.then((r) => (typeof r === 'number' ? r : this.#made(r)))
+    return typeof reply === 'number' ? reply : this.#made(reply)
   }
 
   /** What is no ACL goes as it is, to be judged there. */
@@ -137,8 +141,8 @@ class Mapped implements Operations {
     return this.#attr(this.#to.link(ino, parent, name, this.#caller(caller)))
   }
 
-  create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
-    return this.#created(this.#to.create(parent, name, mode, flags, umask, this.#caller(caller)))
+  create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
+    return this.#created(this.#to.create(parent, name, mode, flags, umask, this.#caller(caller), answer && ((made) => answer(this.#made(made)))))
   }
 
   tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
@@ -149,8 +153,8 @@ class Mapped implements Operations {
 
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0> { return this.#to.unlink(parent, name, this.#caller(caller)) }
   rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> { return this.#to.rmdir(parent, name, this.#caller(caller)) }
-  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller): Reply<0> {
-    return this.#to.rename(parent, name, newParent, newName, flags, this.#caller(caller))
+  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
+    return this.#to.rename(parent, name, newParent, newName, flags, this.#caller(caller), answer)
   }
 
   open(ino: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {

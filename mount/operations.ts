@@ -89,6 +89,16 @@ export interface Created extends Opened {
   attr: Attr
 }
 
+export interface Writing {
+  /** FUSE_WRITE_KILL_SUIDGID: clear suid and sgid as for a write by this caller. */
+  killFor?: Caller | undefined
+  /** Opened with O_APPEND: the offset is where the kernel believes the end to be. */
+  appends?: boolean | undefined
+  /** Opened with O_DSYNC. Where the bytes go through its cache, the kernel asks for the fsync itself. */
+  durably?: Interrupt | undefined
+  answer?: (() => void) | undefined
+}
+
 export interface StatFs {
   /** In units of `bsize`. */
   blocks: number
@@ -156,8 +166,8 @@ export interface Operations {
   tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created>
   /** Fewer bytes than asked only at the end of the file. The pieces are written one after the other. READ_IN_ADDON: only where the notifier has a `addonReader`. */
   read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]>
-  /** `killFor`: FUSE_WRITE_KILL_SUIDGID, clear suid and sgid as for a write by this caller. `cached`: FUSE_WRITE_CACHE, the writer is unknown. `appends`: opened with O_APPEND, `offset` is where the kernel believes the end to be. `durably`: opened with O_DSYNC; where the bytes go through its cache, the kernel asks for the fsync itself. All of `data` is taken or none. */
-  write(ino: number, fh: number, offset: number, data: Buffer, killFor: Caller | undefined, cached: boolean, appends?: boolean, durably?: Interrupt, answer?: () => void): Reply<0>
+  /** All of `data` is taken or none. */
+  write(ino: number, fh: number, offset: number, data: Buffer, how: Writing): Reply<0>
   flush(ino: number, fh: number): Reply<0>
   /** The last close of this open file; errors are not seen by anyone. */
   release(ino: number, fh: number): Reply<0>

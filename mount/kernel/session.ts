@@ -365,8 +365,9 @@ export class Session {
     const at = b * 4 + IN_HEADER + 40
     if (size > MAX_WRITE || IN_HEADER + 40 + size > length) return this.#error(lo, hi, EIO)
     const opened = isCached ? 0 : w[body + 8]!
-    const write = (durably?: PendingCall) => this.#operations.write(node, getU64(w, body), getI64(w, body + 2), this.#views.of(at, size),
-      (flags & WRITE_KILL_SUIDGID) !== 0 ? this.#caller() : undefined, isCached, (opened & O_APPEND) !== 0, durably, durably ? undefined : this.#answerWrite)
+    const write = (durably?: PendingCall) => this.#operations.write(node, getU64(w, body), getI64(w, body + 2), this.#views.of(at, size), {
+      killFor: (flags & WRITE_KILL_SUIDGID) !== 0 ? this.#caller() : undefined, appends: (opened & O_APPEND) !== 0, durably, answer: durably ? undefined : this.#answerWrite,
+    })
     const sized = (result: number) => (result === 0 ? { size } : result)
     if ((opened & O_DSYNC) !== 0) return this.#synced(lo, hi, async (signal) => sized(await write(signal)), size32)
     const reply = write()

@@ -4,7 +4,7 @@
  * the driver forgets each of them.
  */
 import { EEXIST, EINVAL, EISDIR, ENODATA, ENOENT, ENOTDIR, ENOTEMPTY, ENXIO, EPERM } from '../../mount/errno.js'
-import type { Attr, Caller, Created, DirSink, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs } from '../../mount/operations.js'
+import type { Attr, Caller, Created, DirSink, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing } from '../../mount/operations.js'
 
 const S_IFMT = 0o170000, S_IFDIR = 0o040000, S_IFREG = 0o100000, S_IFLNK = 0o120000
 const O_TRUNC = 0o1000, XATTR_CREATE = 1, XATTR_REPLACE = 2, KEEP_SIZE = 1, PUNCH_HOLE = 2, ZERO_RANGE = 16
@@ -219,7 +219,7 @@ export class MemFs implements Operations {
     return node.data.subarray(Math.min(offset, node.attr.size), Math.min(offset + size, node.attr.size))
   }
 
-  write(ino: number, _fh: number, offset: number, data: Buffer, kill: Caller | undefined): Reply<0> {
+  write(ino: number, _fh: number, offset: number, data: Buffer, { killFor: kill }: Writing): Reply<0> {
     this.#count('write')
     const node = this.nodes.get(ino)
     if (!node) return ENOENT
@@ -276,7 +276,7 @@ export class MemFs implements Operations {
     this.#count('copyFileRange')
     const node = this.nodes.get(inoIn)!
     const piece = Buffer.from(node.data.subarray(Math.min(offsetIn, node.attr.size), Math.min(offsetIn + length, node.attr.size)))
-    this.write(inoOut, fhOut, offsetOut, piece, undefined)
+    this.write(inoOut, fhOut, offsetOut, piece, {})
     return { bytes: piece.length }
   }
 

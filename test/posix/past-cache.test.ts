@@ -56,7 +56,7 @@ test('a write past the cache takes the capabilities of a program away', async (t
   const { attr, fh, directIo } = (await files.create(1, Buffer.from('f'), 0o755, O_WRONLY, 0, caller)) as Created
   t.ok(directIo)
   t.is(await files.setxattr(attr.ino, capability, randomBytes(20), 0, false, caller), 0)
-  t.is(await files.write(attr.ino, fh, 0, Buffer.from('x'), undefined, false), 0)
+  t.is(await files.write(attr.ino, fh, 0, Buffer.from('x'), {}), 0)
   t.is(await files.getxattr(attr.ino, capability, caller), ENODATA)
   await files.release(attr.ino, fh)
 })

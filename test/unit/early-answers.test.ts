@@ -4,6 +4,7 @@ import type { Drive } from '../../lib/drive.js'
 import { S_IFREG } from '../../lib/tree/inode.js'
 import * as E from '../../mount/errno.js'
 import { Filesystem } from '../../mount/filesystem.js'
+import { withIdMap } from '../../mount/idmap.js'
 import type { Created } from '../../mount/operations.js'
 import { contentOf, drive } from '../helpers/cut-store.js'
 
@@ -23,7 +24,7 @@ class Program {
 
   create(file: string): unknown { return this.fs.create(1, name(file), S_IFREG | 0o666, O_WRONLY | O_EXCL, 0o022, ROOT, this.#answer) }
 
-  write({ attr, fh }: Created, offset: number, data: Buffer): unknown { return this.fs.write(attr.ino, fh, offset, data, undefined, false, false, undefined, this.#answer) }
+  write({ attr, fh }: Created, offset: number, data: Buffer): unknown { return this.fs.write(attr.ino, fh, offset, data, { answer: this.#answer }) }
 
   rename(from: string, to: string, flags = 0): unknown { return this.fs.rename(1, name(from), 1, name(to), flags, ROOT, this.#answer) }
 }
@@ -40,14 +41,27 @@ test('create, write and rename are answered early, and done when they return', a
   t.alike(await contentOf(p.d, '/b'), name('words'))
 })
 
+test('a mount that swaps owners answers early, too, with the ids of its user', async (t) => {
+  const { d, fs } = await program(t)
+  const user = { uid: 1001, gid: 1002, pid: 1 }
+  const mount = withIdMap(fs, { uid: 1000, gid: 1000 }, user)
+  const answers: unknown[] = []
+  const { attr, fh } = mount.create(1, name('a'), S_IFREG | 0o666, O_WRONLY, 0o022, user, (made) => answers.push([made.attr.uid, made.attr.gid, made.directIo])) as Created
+  void mount.write(attr.ino, fh, 0, name('x'), { killFor: user, answer: () => answers.push('written') })
+  void mount.rename(1, name('a'), 1, name('b'), 0, user, () => answers.push('renamed'))
+  t.alike(answers, [[1001, 1002, true], 'written', 'renamed'])
+  t.is((await d.stat('/b')).uid, 1000)
+})
+
 test('the time of a write is not later than its answer', async (t) => {
   const p = await program(t)
   const { attr, fh } = p.create('a') as Created
   let answeredMs = 0
-  void p.fs.write(attr.ino, fh, 0, name('x'), undefined, false, false, undefined, () => {
+  const answer = (): void => {
     answeredMs = p.d.clock.nowMs()
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
-  })
+  }
+  void p.fs.write(attr.ino, fh, 0, name('x'), { answer })
   t.ok(attr.mtime * 1000 + attr.mtimeNs / 1e6 < answeredMs + 1)
 })
 

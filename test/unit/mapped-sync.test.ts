@@ -18,6 +18,6 @@ test('a write with O_DSYNC is synced on a mount that swaps owners, too', async (
   const user = { uid: 1001, gid: 1001, pid: 1 }
   const mount = withIdMap(new Filesystem(drive), { uid: 1000, gid: 1000 }, user)
   const { attr, fh } = await mount.create(ROOT_INO, Buffer.from('log'), 0o644, constants.O_WRONLY, 0, user) as Created
-  t.is(await mount.write(attr.ino, fh, 0, Buffer.from('line\n'), undefined, false, false, new PendingCall()), 0)
+  t.is(await mount.write(attr.ino, fh, 0, Buffer.from('line\n'), { durably: new PendingCall() }), 0)
   t.alike(synced, [5])
 })
