@@ -129,12 +129,10 @@ export class Dentries {
   flush(): void {
     if (this.#unwritten.length === 0) return
     const values: unknown[] = []
+    // Removals go first, so that the names of renames go many to a statement, too. The cache knows which of them went again.
     for (const { parent, key, name, ino, op } of this.#unwritten) {
-      if (name) values.push(parent, key, name, ino, op)
-      else {
-        if (values.length > 0) this.#put.insert(values.splice(0))
-        this.#delete.run(parent, key)
-      }
+      if (!name) this.#delete.run(parent, key)
+      else if (this.#cache.get(parent, key) !== 0) values.push(parent, key, name, ino, op)
     }
     this.#put.insert(values)
     this.#unwritten = []
