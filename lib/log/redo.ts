@@ -114,6 +114,7 @@ export class RedoFile {
    * durable; 'turned': it is the first of its half, so that it is time for one.
    */
   prepare(batch: Batch, commit: number, synced: number, doneTo: number): 'none' | 'same' | 'turned' {
+    if (batch.ops.length > this.#area.length) return 'none'
     const w = this.#body
     w.reset()
     w.uint(batch.table.length)
