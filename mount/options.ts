@@ -67,7 +67,7 @@ export const mountOptionTable: readonly Option[] = [
   flag('noexec', 'no programs may be run', 'exec', o => (o.noExec = true)),
   flag('noatime', 'reading leaves access times alone', 'relatime', o => (o.noAtime = true)),
   flag('writeback', 'the kernel gathers writes: fast small writes, but only when no other device writes to the drive', 'off', o => (o.writeback = true)),
-  number('readahead', 'how far the kernel reads ahead, KiB', READAHEAD_KIB, [0, 1 << 20], (o, value) => (o.readahead = value)),
+  number('readahead', 'how far the kernel reads ahead, KiB; root alone', READAHEAD_KIB, [0, 1 << 20], (o, value) => (o.readahead = value)),
   flag('flush', 'close(2) waits until the content is in the store, and tells errors', 'off', o => (o.flush = true)),
   {
     name: 'idmap=on|off', meaning: "for others than root: the drive's creator and first group are shown as the mounting user's, and back", default: 'on',
