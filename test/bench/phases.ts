@@ -34,10 +34,12 @@ export interface Phase {
   after?: string
   /** Drop the page cache, dentries and inodes first. */
   cold?: boolean
+  /** It leaves a file in pieces: the target tidies up after it. */
+  scatters?: boolean
   measure(round: Round): Promise<Value>
 }
 
-const rate = (id: string, title: string, unit: Phase['unit'], against: 'ext4' | 'gocryptfs', value: number, measure: Phase['measure'], more: { after?: string; cold?: boolean } = {}): Phase =>
+const rate = (id: string, title: string, unit: Phase['unit'], against: 'ext4' | 'gocryptfs', value: number, measure: Phase['measure'], more: Pick<Phase, 'after' | 'cold' | 'scatters'> = {}): Phase =>
   ({ id, title, unit, moreIsBetter: true, bar: { against, value }, measure, ...more })
 
 /** One call of load.c in a subfolder of the round's. */
@@ -70,7 +72,7 @@ export const PHASES: readonly Phase[] = [
   rate('big-read-cold', '1 GiB read, cold', 'MiB/s', 'gocryptfs', 2, load('big-read', 'big', () => 1), { after: 'big-write', cold: true }),
   rate('big-read-warm', '1 GiB read, warm', 'MiB/s', 'ext4', 0.8, load('big-read', 'big', () => 3), { after: 'big-write' }),
   rate('random-read', 'random 4K read, cold', 'op/s', 'gocryptfs', 1, load('random-read', 'big', () => 10_000), { after: 'big-write', cold: true }),
-  rate('random-overwrite', 'random 4K overwrite, one fsync', 'op/s', 'gocryptfs', 4, load('random-overwrite', 'big', () => 20_000), { after: 'big-write' }),
+  rate('random-overwrite', 'random 4K overwrite, one fsync', 'op/s', 'gocryptfs', 4, load('random-overwrite', 'big', () => 20_000), { after: 'big-write', scatters: true }),
   rate('append-fsync', '4K append + fsync each', 'op/s', 'gocryptfs', 1.5, load('append-fsync', 'big', () => 2000)),
   {
     id: 'fsync-latency', title: 'fsync of 4 KiB during a 1 GiB copy, p99', unit: 'ms', moreIsBetter: false, bar: { against: 'absolute', value: 50 },

@@ -68,6 +68,13 @@ async function busyShare(): Promise<number> {
   return (all - spent[3]! - spent[4]!) / all
 }
 
+/** Processor time of a process so far, in ticks of 10 ms (proc(5)). */
+function cpuMs(pid: number | undefined): number {
+  if (pid === undefined) return 0
+  const [user, system] = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ').slice(11, 13)
+  return (Number(user) + Number(system)) * 10
+}
+
 async function main(): Promise<number> {
   const s = settings()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => { if (!s.targets.includes('dfs')) process.exit(1) })
@@ -79,8 +86,11 @@ async function main(): Promise<number> {
   const targets: Target[] = []
   const values: Record<string, Values> = {}
   const busy = [await busyShare()]
+  /** While others are measured: their time, and the processor time of the dfs daemon. */
+  const beside = { ms: 0, cpuMs: 0 }
   try {
     for (const name of s.targets) targets.push(await openTarget(name, s.dir, s.profile))
+    const daemon = targets.find((t) => t.pid)?.pid
     for (let n = 0; n < s.rounds; n++) {
       const seed = s.seed + n * 1000
       const tar = join(scratch, 'tree.tar')
@@ -94,12 +104,19 @@ async function main(): Promise<number> {
           await must('sync', [])
           if (phase.cold) dropCaches()
           const measure = () => phase.measure(rounds[i]!)
+          const start = { ms: performance.now(), cpuMs: cpuMs(daemon) }
           const value = s.profile && target.pid && reported.has(phase.id) ? await recordWhile(target.pid, s.profile, `${phase.id}-${n}`, measure) : await measure()
+          if (!target.pid) {
+            beside.ms += performance.now() - start.ms
+            beside.cpuMs += cpuMs(daemon) - start.cpuMs
+          }
+          if (phase.scatters) await target.tidy?.()
           ;((values[phase.id] ??= {})[target.name] ??= []).push(value)
           process.stderr.write(`round ${n + 1}/${s.rounds}  ${phase.id.padEnd(18)} ${target.name.padEnd(10)} ${value.toPrecision(5)} ${phase.unit}\n`)
         }
       }
       for (const { dir } of rounds) rmSync(dir, { recursive: true, force: true })
+      for (const target of targets) await target.tidy?.()
       busy.push(await busyShare())
     }
   } finally {
@@ -108,10 +125,12 @@ async function main(): Promise<number> {
   }
   const rows = phases.filter((p) => reported.has(p.id)).map((p) => rowOf(p, values[p.id]!, s.subject))
   const others = Math.round(Math.max(...busy) * 100)
-  if (s.json) console.log(JSON.stringify({ busyPercent: others, rounds: s.rounds, seed: s.seed, bigBytes: s.bigBytes, files: s.files, subject: s.subject, rows, values }, null, 2))
+  const besidePercent = Math.round(beside.cpuMs / Math.max(beside.ms, 1) * 100)
+  if (s.json) console.log(JSON.stringify({ busyPercent: others, besidePercent, rounds: s.rounds, seed: s.seed, bigBytes: s.bigBytes, files: s.files, subject: s.subject, rows, values }, null, 2))
   else {
     console.log(`medians of ${s.rounds} rounds; ratio: median of the rounds' ${s.subject} / reference\n\n${table(rows, targets.map((t) => t.name))}`)
-    if (others > 10) console.log(`\nother programs took up to ${others} % of the processors: measure on a quiet machine`)
+    console.log(`\nother programs took up to ${others} % of the processors${others > 10 ? ': measure on a quiet machine' : ''}`)
+    if (besidePercent > 0) console.log(`dfs took ${besidePercent} % of one while other targets were measured`)
     const measured = rows.filter((r) => r.score !== undefined)
     console.log(`\n${measured.filter((r) => r.verdict === 'pass').length} of ${measured.length} bars reached`)
   }

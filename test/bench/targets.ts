@@ -12,6 +12,8 @@ export interface Target {
   dir: string
   /** The daemon's process id, where it can be profiled. */
   pid?: number
+  /** Does now what it would do when it is idle, which is while other targets are measured. */
+  tidy?(): Promise<void>
   close(): Promise<void>
 }
 
@@ -37,7 +39,11 @@ function directory(name: string, parent: string): Target {
 async function dfsMount(parent: string, profileDir: string | undefined): Promise<Target> {
   const profiler = pathToFileURL(join(REPOSITORY, 'dist/test/bench/profiler.js')).href
   const mount = await makeMount({ parent, ...(profileDir ? { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: profileDir } } : {}) })
-  return { name: 'dfs', dir: mount.dir, pid: await mount.pid(), close: () => mount.close() }
+  const tidy = async (): Promise<void> => {
+    const { code, stderr } = await mount.dfs('gc')
+    if (code !== 0) throw new Error(`dfs gc: ${stderr}`)
+  }
+  return { name: 'dfs', dir: mount.dir, pid: await mount.pid(), tidy, close: () => mount.close() }
 }
 
 async function gocryptfs(parent: string): Promise<Target> {
