@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { closeSync, openSync, readdirSync, writeSync } from 'node:fs'
+import { closeSync, openSync, writeSync } from 'node:fs'
 import { createConnection, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
@@ -62,10 +62,11 @@ test('a file is sent from any place, up to what is damaged, and as far as a slow
   got = []
   bytes = 0
 
-  const [first] = readdirSync(join(store, 'segments')).sort()
-  const segment = openSync(join(store, 'segments', first), 'r+')
-  writeSync(segment, randomBytes(64), 0, 64, 20 * MIB)
+  // Flushes reach the segment in any order.
+  const [damaged] = drive.tree.rows.extents((await file.stat()).ino, 20 * MIB, 20 * MIB + 1)
+  const segment = openSync(drive.store.pathOf(damaged.seg), 'r+')
+  writeSync(segment, randomBytes(64), 0, 64, damaged.soff)
   closeSync(segment)
   const good = await send(0, content.length)
-  t.ok(good > 10 * MIB && good < 30 * MIB, 'nothing of a chunk that is damaged')
+  t.ok(good >= damaged.off - MIB && good <= damaged.off, 'nothing of a chunk that is damaged')
 })
