@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { must, need, sleep } from '../helpers/run.js'
+import { CpuMeter } from './cpu.js'
 import { PHASES, phasesFor, type Round } from './phases.js'
 import { recordWhile } from './profile.js'
 import { rowOf, table, type Values } from './report.js'
@@ -68,13 +69,6 @@ async function busyShare(): Promise<number> {
   return (all - spent[3]! - spent[4]!) / all
 }
 
-/** Processor time of a process so far, in ticks of 10 ms (proc(5)). */
-function cpuMs(pid: number | undefined): number {
-  if (pid === undefined) return 0
-  const [user, system] = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ').slice(11, 13)
-  return (Number(user) + Number(system)) * 10
-}
-
 async function main(): Promise<number> {
   const s = settings()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => { if (!s.targets.includes('dfs')) process.exit(1) })
@@ -104,11 +98,12 @@ async function main(): Promise<number> {
           await must('sync', [])
           if (phase.cold) dropCaches()
           const measure = () => phase.measure(rounds[i]!)
-          const start = { ms: performance.now(), cpuMs: cpuMs(daemon) }
+          const meter = daemon && !target.pid ? new CpuMeter(daemon) : undefined
+          const startMs = performance.now()
           const value = s.profile && target.pid && reported.has(phase.id) ? await recordWhile(target.pid, s.profile, `${phase.id}-${n}`, measure) : await measure()
-          if (!target.pid) {
-            beside.ms += performance.now() - start.ms
-            beside.cpuMs += cpuMs(daemon) - start.cpuMs
+          if (meter) {
+            beside.ms += performance.now() - startMs
+            beside.cpuMs += meter.seconds * 1000
           }
           if (phase.scatters) await target.tidy?.()
           ;((values[phase.id] ??= {})[target.name] ??= []).push(value)
