@@ -5,10 +5,28 @@ import type { Assert } from 'brittle'
 import { must, REPOSITORY } from './run.js'
 import { scratchDir } from './scratch.js'
 
+export function fixtureOf(release: string, name: string): string {
+  return join(REPOSITORY, 'test/fixtures', release, name)
+}
+
+/** Unpacks an archive of a release into a scratch folder, which it returns. */
+export async function unpacked(t: Assert, release: string, name: string): Promise<string> {
+  const dir = scratchDir(t)
+  await must('tar', ['-xJf', fixtureOf(release, name), '-C', dir])
+  return dir
+}
+
 /** Unpacks a release, and gives the path of its command line. It has its own addon, and shares today's packages. */
 export async function releasedDfs(t: Assert, release = 'c1b247c'): Promise<string> {
-  const dir = scratchDir(t)
-  await must('tar', ['-xJf', join(REPOSITORY, 'test/fixtures', release, 'dfs.tar.xz'), '-C', dir])
+  const dir = await unpacked(t, release, 'dfs.tar.xz')
   symlinkSync(join(REPOSITORY, 'node_modules'), join(dir, 'node_modules'))
   return join(dir, 'dist/bin/dfs.js')
+}
+
+/** Sets this process's clock for the rest of a test, so that the history in a fixture never passes its retention. */
+export function setClock(t: Assert, time: string): void {
+  const { now } = Date
+  const offsetMs = Date.parse(time) - now()
+  Date.now = () => now() + offsetMs
+  t.teardown(() => { Date.now = now }, { force: true, order: Infinity })
 }

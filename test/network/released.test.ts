@@ -1,31 +1,27 @@
 /**
  * What a released dfs has written, and programs that were written for it, go on working. test/fixtures/COMMIT has of each release:
- *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed
- *   program.mjs     a program that uses its library
+ *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed;
+ *                   from 2c43fe2 on there are more, which released-stores.test.ts opens
+ *   program.mjs     a program that uses its library; program.out is what it printed
  *   dfs.tar.xz      that dfs itself, with its addon
- *   key-files.json  key files under a passphrase (test/unit/secrets-as-kept.test.ts)
+ *   key-files.json  of c1b247c: key files under a passphrase (test/unit/secrets-as-kept.test.ts)
  */
-import test, { type Assert } from 'brittle'
+import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Drive, readFile } from '../../lib/client/index.js'
 import { TestDevice, until } from '../helpers/devices.js'
 import { DFS } from '../helpers/mount.js'
-import { releasedDfs } from '../helpers/released.js'
+import { fixtureOf, releasedDfs, setClock, unpacked } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const RELEASES = ['c1b247c']
+const RELEASES = ['c1b247c', '2c43fe2']
+const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 const LONG = { timeout: 120_000 }
 
 const FILES = ['docs', 'docs/empty', 'docs/link', 'docs/name\xe9', 'docs/notes (conflict, desktop, 2026-12-23).txt', 'docs/notes.txt', 'last.txt', 'numbers.txt']
-
-async function unpacked(t: Assert, release: string, name: string): Promise<string> {
-  const dir = scratchDir(t)
-  await must('tar', ['-xJf', join(ROOT, 'test/fixtures', release, name), '-C', dir])
-  return dir
-}
 
 async function allOf(drive: Drive, path = ''): Promise<string[]> {
   const names: string[] = []
@@ -37,42 +33,42 @@ async function allOf(drive: Drive, path = ''): Promise<string[]> {
   return names.sort()
 }
 
-for (const release of RELEASES) {
-  test(`stores of ${release} open whole`, LONG, async (t) => {
-    const dir = await unpacked(t, release, 'stores.tar.xz')
-    // At the same time: a copied store waits for a while for what others may have.
-    await Promise.all(['laptop', 'desktop'].map(async (device) => {
-      const drive = await Drive.open(join(dir, device))
-      t.teardown(() => drive.close(), { force: true, order: -1 })
-      t.alike(await allOf(drive), FILES, device)
-      t.is((await readFile(drive, '/docs/notes.txt')).toString(), 'from the laptop\n')
-      t.is((await readFile(drive, '/docs/notes (conflict, desktop, 2026-12-23).txt')).toString(), 'from the desktop\n')
-      t.is((await readFile(drive, '/numbers.txt')).toString(), Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join(''))
-      const numbers = await drive.stat('/numbers.txt')
-      t.alike([numbers.mode & 0o777, numbers.mtimeMs], [0o640, Date.UTC(2020, 1, 3, 4, 5, 6)])
-      t.is((await drive.readlink('/docs/link')).toString(), 'notes.txt')
-      t.is((await drive.conflicts()).length, 1)
-      const { events } = await drive.versions('/many')
-      t.ok(events.some((e) => e.what === 'deleted' && e.path.toString() === '/many'), 'its history is known')
-      await drive.restore('/many', { atMs: events[0].timeMs - 1 })
-      t.is((await readFile(drive, '/many/7.txt')).toString(), 'file 7\n', 'and what was deleted comes back')
-      t.alike((await drive.fsck({ data: true })).problems, [])
-    }))
-  })
+test('stores of c1b247c open whole', LONG, async (t) => {
+  setClock(t, '2026-12-27T00:00Z')
+  const dir = await unpacked(t, 'c1b247c', 'stores.tar.xz')
+  // At the same time: a copied store waits for a while for what others may have.
+  await Promise.all(['laptop', 'desktop'].map(async (device) => {
+    const drive = await Drive.open(join(dir, device))
+    t.teardown(() => drive.close(), { force: true, order: -1 })
+    t.alike(await allOf(drive), FILES, device)
+    t.is((await readFile(drive, '/docs/notes.txt')).toString(), 'from the laptop\n')
+    t.is((await readFile(drive, '/docs/notes (conflict, desktop, 2026-12-23).txt')).toString(), 'from the desktop\n')
+    t.is((await readFile(drive, '/numbers.txt')).toString(), Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join(''))
+    const numbers = await drive.stat('/numbers.txt')
+    t.alike([numbers.mode & 0o777, numbers.mtimeMs], [0o640, Date.UTC(2020, 1, 3, 4, 5, 6)])
+    t.is((await drive.readlink('/docs/link')).toString(), 'notes.txt')
+    t.is((await drive.conflicts()).length, 1)
+    const { events } = await drive.versions('/many')
+    t.ok(events.some((e) => e.what === 'deleted' && e.path.toString() === '/many'), 'its history is known')
+    await drive.restore('/many', { atMs: events[0].timeMs - 1 })
+    t.is((await readFile(drive, '/many/7.txt')).toString(), 'file 7\n', 'and what was deleted comes back')
+    t.alike((await drive.fsck({ data: true })).problems, [])
+  }))
+})
 
+for (const release of RELEASES) {
   test(`a program written for the library of ${release} runs`, LONG, async (t) => {
     const dir = scratchDir(t)
     mkdirSync(join(dir, 'node_modules'))
     symlinkSync(ROOT, join(dir, 'node_modules/dfs'))
-    writeFileSync(join(dir, 'program.mjs'), await must('cat', [join(ROOT, 'test/fixtures', release, 'program.mjs')]))
-    t.is(await must(process.execPath, [join(dir, 'program.mjs'), join(dir, 'store')]), [
-      'b:directory link:symlink third:file', 'hello', 'b/file red 2000', 'photos 1 causal full true', 'dfs1 0 1', 'bytesFreed chunksDropped segmentsDropped segmentsRewritten', '',
-    ].join('\n'))
+    writeFileSync(join(dir, 'program.mjs'), readFileSync(fixtureOf(release, 'program.mjs')))
+    const printed = await must(process.execPath, [join(dir, 'program.mjs'), join(dir, 'store')])
+    t.is(printed, readFileSync(fixtureOf(release, 'program.out'), 'utf8'))
   })
 
   test(`a daemon of ${release} and one of today sync a drive`, LONG, async (t) => {
-    const before = new TestDevice(t, 'before', {}, await releasedDfs(t, release))
-    const today = new TestDevice(t, 'today')
+    const before = new TestDevice(t, 'before', LOOPBACK, await releasedDfs(t, release))
+    const today = new TestDevice(t, 'today', LOOPBACK)
     await before.mount()
     writeFileSync(before.path('first'), 'of before')
     const key = (await before.ok('key')).trim()
@@ -90,9 +86,13 @@ for (const release of RELEASES) {
     // Commands of the one on a daemon of the other: as after an update, or with two installations.
     const [updated, older] = [before.with(DFS), today.with(before.program)]
     t.is(await updated.ok('ls'), 'first\nlog\nsecond\n')
-    const { code, stderr } = await updated.dfs(['devices', 'rename', 'before', 'former'])
-    t.is(code, 1, 'what the older one would ignore is not asked of it')
-    t.ok(/^dfs: the daemon .* is older than this command and cannot do that; run dfs --store \S+ stop, then .*\n$/.test(stderr), stderr)
+    if (release === 'c1b247c') {
+      const { code, stderr } = await updated.dfs(['devices', 'rename', 'before', 'former'])
+      t.is(code, 1, 'what the older one would ignore is not asked of it')
+      t.ok(/^dfs: the daemon .* is older than this command and cannot do that; run dfs --store \S+ stop, then .*\n$/.test(stderr), stderr)
+    } else {
+      await updated.ok('devices', 'rename', 'before', 'former')
+    }
     t.is(await older.ok('cat', '/second'), 'of today')
     await older.ok('unmount', today.dir)
     await updated.ok('stop')
