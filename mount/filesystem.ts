@@ -15,6 +15,7 @@ import { isXattrName } from '../lib/vfs/path-api.js'
 import type { AttrChange, Result, Soon } from '../lib/vfs/posix.js'
 import type { Watcher } from '../lib/vfs/watchers.js'
 import { HAS_XATTRS, Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../lib/tree/inode.js'
+import { BelievedEnds } from './believed-ends.js'
 import * as E from './errno.js'
 import { GrownFiles, HOLD_MS } from './grown-files.js'
 import { isInGroup, isRoot } from './groups.js'
@@ -48,6 +49,7 @@ export class Filesystem implements Operations {
   #notifier: Notifier | undefined
   #unwatch = (): void => {}
   readonly #noAtime: boolean
+  readonly #isWriteback: boolean
   readonly #waitMs: number | undefined
   /** What a sync waits for on other devices. */
   readonly #wish: AckOptions | undefined
@@ -58,15 +60,17 @@ export class Filesystem implements Operations {
   readonly #handles = new OpenHandles()
   readonly #reads = new PendingReads()
   readonly #grown = new GrownFiles()
+  readonly #ends = new BelievedEnds()
   readonly #moved = new MovedDirs()
   readonly #blocks = new ToldBlocks()
   #addonReads: AddonReads | undefined
   readonly #merged = new MergedDirs((ino) => this.#drive.tree.rows.resolve(ino), (ino) => this.#held.has(ino))
   readonly #holder = (ino: number) => this.#merged.nodes(ino).some((node) => this.#held.has(node))
 
-  /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`: as -o acks and confirms. */
-  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number } = {}) {
+  /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`: as the mount options. */
+  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean } = {}) {
     this.#drive = drive
+    this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
     if (options.confirms && !drive.notary) throw fail('USAGE', 'the mount option confirms is for a drive with a chain (dfs create --order chain)')
@@ -86,12 +90,14 @@ export class Filesystem implements Operations {
       entryChanged: (parent, name, moved = 0) => {
         for (const dir of this.#merged.nodes(parent)) if (this.#knows(dir)) this.#renamed(notifier, dir, name, moved)
       },
-      inodeChanged: (ino, from, length) => {
+      inodeChanged: (ino, from, length, _isShorter, sizeBefore) => {
         this.#reads.changed(ino, from, length)
         const known = this.#merged.nodes(ino).filter((node) => this.#knows(node))
         for (const node of known) notifier.invalInode(node, from, length)
-        if (known.length === 0) return
-        if (from >= 0) this.#grown.changed(ino, this.#drive.tree.get(ino)?.size ?? 0, () => notifier.drained())
+        if (known.length === 0 || from < 0) return
+        const size = this.#drive.tree.get(ino)?.size ?? 0
+        if (sizeBefore !== size) this.#ends.resized(ino, Math.min(size, sizeBefore ?? 0))
+        this.#grown.changed(ino, size, () => notifier.drained())
       },
       flushed: (inode) => { if (this.#blocks.isOutdated(inode) && this.#knows(inode.ino)) notifier.invalInode(inode.ino, -1, 0) },
       told: () => notifier.drained(),
@@ -177,6 +183,7 @@ export class Filesystem implements Operations {
   forget(ino: number, nlookup: number): void {
     if (!this.#held.drop(ino, nlookup)) return
     this.#grown.forget(ino)
+    this.#ends.forget(ino)
     this.#blocks.forget(ino)
     this.#moved.forget(ino)
     this.#merged.forget(ino)
@@ -224,6 +231,7 @@ export class Filesystem implements Operations {
   // --- attributes ---------------------------------------------------------
 
   getattr(ino: number, _fh: number | undefined, _caller: Caller): Reply<Attr> {
+    if (!this.#drive.files.find(ino)?.writers) this.#ends.refreshed(ino)
     return this.#attr(ino)
   }
 
@@ -255,7 +263,10 @@ export class Filesystem implements Operations {
     if (mtime) change.mtime = mtime
     if (killSuidGid) change.killSuidGid = true
     return mapped(this.#drive.posix.setattr(ino, change), (inode) => {
-      if (size !== undefined) this.#grown.wrote(ino, size)
+      if (size !== undefined) {
+        this.#grown.wrote(ino, size)
+        this.#ends.forget(ino)
+      }
       this.#changed(ino, size === undefined ? -1 : Math.min(size, before), 0, size !== undefined && size < before)
       return this.#seen(inode, ino)
     })
@@ -310,7 +321,7 @@ export class Filesystem implements Operations {
     }
     // Invalidation is explicit: what the kernel still has is true.
     if (!(flags & O_TRUNC)) return this.#opened(inode, flags)
-    const opened = () => this.#opened(inode, flags, true)
+    const opened = () => this.#opened(inode, flags)
     const isShorter = inode.size > 0
     return mapped(this.#drive.posix.setattr(ino, { size: 0, ...(killSuidGid ? { killSuidGid, keepsSgid: keeps(caller) } : {}) }), () => {
       this.#changed(ino, 0, 0, isShorter)
@@ -343,13 +354,12 @@ export class Filesystem implements Operations {
     return 0
   }
 
-  read(ino: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
+  read(ino: number, _fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
     const { tree, posix, reader } = this.#drive
     const inode = tree.get(ino)
     if (!inode) return E.ENOENT
     if (!this.#noAtime) posix.accessed(inode)
     this.#grown.read(ino, offset + size, inode.size)
-    this.#handles.read(fh)
     // Only the addon's session sends the bytes at once.
     const whole = this.#notifier?.addonReader && offset === 0 && size >= inode.size ? reader.whole(inode) : undefined
     if (whole) return whole
@@ -385,16 +395,16 @@ export class Filesystem implements Operations {
     })
   }
 
-  #write(inode: Inode, fh: number, offset: number, data: Buffer, appends: boolean, answer?: () => void): Reply<0> {
+  #write(inode: Inode, fh: number, offset: number, data: Buffer, mayAppend: boolean, answer?: () => void): Reply<0> {
     const { files } = this.#drive
     const { ino } = inode
     const { length } = data
+    // Without notifications, and while own ops are taken back, the size changes unannounced.
+    const appends = mayAppend && (!this.#notifier || this.#drive.journal.isHeld || this.#ends.isAppend(ino, offset, inode.size))
     const at = appends ? inode.size : offset
-    const isReadBeside = this.#handles.isReadBeside(fh)
-    const isTold = isReadBeside || this.#isWatched
-    const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isTold ? undefined : answer)
-    const told = isReadBeside ? this.#overwritten(ino, at, length)
-      : appends ? this.#appended(inode, this.#handles.isDirect(fh), at, offset) : undefined
+    const isDirect = this.#handles.isDirect(fh)
+    const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isDirect || this.#isWatched ? undefined : answer)
+    const told = appends ? this.#appended(inode, isDirect, at, offset) : isDirect ? this.#overwritten(ino, at, length) : undefined
     if (!told) this.#grown.wrote(ino, inode.size)
     this.#changed(ino, at, length)
     if (!wait) return told ? told.then(() => 0 as const) : 0
@@ -419,7 +429,7 @@ export class Filesystem implements Operations {
     return within(isDirect ? HOLD_MS : LOCKED_MS, drained)
   }
 
-  /** Past the kernel's cache, while others read the file through it: what they read before, or are reading now, goes before the writer goes on. */
+  /** A positioned write has bypassed the kernel's cache: the cache drops the old bytes before the writer goes on. */
   #overwritten(ino: number, at: number, length: number): Promise<void> | undefined {
     this.#reads.changed(ino, at, length)
     this.#notifier?.invalInode(ino, at, length)
@@ -561,7 +571,7 @@ export class Filesystem implements Operations {
 
   #created(inode: Inode, flags: number): Created {
     this.#held.add(inode.ino)
-    const { fh, directIo, keepCache, endsQuietly } = this.#opened(inode, flags, true)
+    const { fh, directIo, keepCache, endsQuietly } = this.#opened(inode, flags)
     return { attr: inode, fh, directIo, keepCache, endsQuietly }
   }
 
@@ -572,13 +582,14 @@ export class Filesystem implements Operations {
 
   /**
    * Where others may append to the file too, the kernel's cache has no part in what is appended here: the kernel puts it to where it
-   * believes the end to be.
+   * believes the end to be. With -o writeback the kernel alone knows the end, and dfs has only the part that was written back.
    */
-  #opened(inode: Inode, flags: number, isEmpty = false): Required<Opened> {
+  #opened(inode: Inode, flags: number): Required<Opened> {
     const mayWrite = (flags & O_ACCMODE) !== 0
-    const appends = (flags & O_APPEND) !== 0 && mayWrite && (this.#drive.isShared || this.#isWatched)
+    const appends = (flags & O_APPEND) !== 0 && mayWrite
+    const directIo = appends && !this.#isWriteback && (this.#drive.isShared || this.#isWatched)
     const endsQuietly = !mayWrite && this.#drive.locks?.isLocked(inode.ino) === false
-    const { fh, directIo } = this.#handles.open(this.#drive.files.open(inode, mayWrite), flags, appends, isEmpty)
+    const fh = this.#handles.open({ file: this.#drive.files.open(inode, mayWrite), mayWrite, appends, isDirect: directIo })
     // Field by field: to copy an object takes as long as all the rest of an open.
     return { fh, directIo, keepCache: true, endsQuietly }
   }

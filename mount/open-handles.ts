@@ -1,15 +1,13 @@
-/** The open files of a mount, by the numbers that the kernel has for them, and which of them pass its cache by. */
+/** The open files of a mount, by the numbers that the kernel has for them, and which of them bypass its cache. */
 import type { OpenFile } from '../lib/file/file.js'
 
-const O_WRONLY = 1, O_ACCMODE = 3
-
-interface Handle {
+export interface Handle {
   file: OpenFile
-  /** `file.mountReads` when it was opened. */
-  reads: number
   mayWrite: boolean
-  /** Its bytes do not go through the kernel's cache: they are appended, or fill a file that was empty. */
-  direct: 'appends' | 'fills' | undefined
+  /** It was opened with O_APPEND. */
+  appends: boolean
+  /** Its bytes do not go through the kernel's cache. */
+  isDirect: boolean
 }
 
 export class OpenHandles {
@@ -21,18 +19,13 @@ export class OpenHandles {
 
   file(fh: number): OpenFile | undefined { return this.#handles[fh]?.file }
 
-  isDirect(fh: number): boolean { return this.#handles[fh]?.direct !== undefined }
+  isDirect(fh: number): boolean { return this.#handles[fh]?.isDirect === true }
 
-  /**
-   * `flags`: of open(2). `appends`: it is to append past the kernel's cache. `isEmpty`: the file is. To fill the cache's pages costs more than all
-   * that dfs does with the bytes. So what is written to an empty file by a handle that cannot read passes the cache by; a reader who comes
-   * next fills it.
-   */
-  open(file: OpenFile, flags: number, appends: boolean, isEmpty: boolean): { fh: number; directIo: boolean } {
+  /** Returns the number of the handle. */
+  open(handle: Handle): number {
     const fh = this.#free.pop() ?? this.#handles.length
-    const fills = !appends && isEmpty && file.opens === 1 && (flags & O_ACCMODE) === O_WRONLY
-    this.#handles[fh] = { file, reads: file.mountReads, mayWrite: (flags & O_ACCMODE) !== 0, direct: appends ? 'appends' : fills ? 'fills' : undefined }
-    return { fh, directIo: appends || fills }
+    this.#handles[fh] = handle
+    return fh
   }
 
   release(fh: number): Handle | undefined {
@@ -41,17 +34,5 @@ export class OpenHandles {
     this.#handles[fh] = undefined
     this.#free.push(fh)
     return handle
-  }
-
-  /** A READ came by `fh`: from here on the cache has pages of its file. */
-  read(fh: number): void {
-    const handle = this.#handles[fh]
-    if (handle) handle.file.mountReads++
-  }
-
-  /** Whether what is written by `fh` has to be taken out of the cache. */
-  isReadBeside(fh: number): boolean {
-    const handle = this.#handles[fh]
-    return handle?.direct === 'fills' && handle.file.mountReads !== handle.reads
   }
 }

@@ -47,8 +47,6 @@ export class OpenFile {
   journaledTo = 0
   /** Taken and not applied yet, oldest first. */
   flushes: FileFlush[] = []
-  /** Reads that mounts have answered: the kernel's cache may have what they gave. */
-  mountReads = 0
   /** Where a reader or writer that goes on sequentially would go on. */
   nextRead = 0
   nextWrite = 0

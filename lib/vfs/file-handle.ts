@@ -62,7 +62,11 @@ export class Handle implements FileHandle {
     if (!this.#writes) throw fail('EBADF', `${text(this.#path)} is open for reading`)
     const { inode } = this.file
     if (this.#appends) offset = inode.size
-    await (this.#appends ? this.#api.files.append(inode, data) : this.#api.files.write(inode, offset, data))
+    const wait = this.#appends ? this.#api.files.append(inode, data) : this.#api.files.write(inode, offset, data)
+    // A mount must know of the new size before it takes its next append.
+    this.#api.changed(inode, offset, data.length)
+    if (!wait) return
+    await wait
     this.#api.changed(inode, offset, data.length)
   }
 

@@ -10,8 +10,8 @@ const TOLD_MS = 500
 export interface Watcher {
   /** The name means something else now, or nothing. `moved`: the number of a directory that had it, and has another name now. */
   entryChanged(parent: number, name: Buffer, moved?: number): void
-  /** Attributes, and content in [from, from + length); length 0: to the end; from < 0: attributes alone. */
-  inodeChanged(ino: number, from: number, length: number, isShorter?: boolean): void
+  /** Attributes, and content in [from, from + length); length 0: to the end; from < 0: attributes alone. `sizeBefore`: if it is known. */
+  inodeChanged(ino: number, from: number, length: number, isShorter?: boolean, sizeBefore?: number): void
   /** The directory with the number `from` is one with `to` from now on, before anything else is told of it. */
   merged?(from: number, to: number): void
   /** All that programs wrote to the file is in the tree: from now on the room that it takes is exact. */
@@ -79,7 +79,7 @@ export class Watchers {
       const now = old && tree.get(ino)
       if (!now) continue
       const range = changes.ranges.get(ino)
-      if (old.size !== now.size) this.tell(null, (w) => w.inodeChanged(ino, Math.min(range?.from ?? Infinity, old.size, now.size), 0, now.size < old.size))
+      if (old.size !== now.size) this.tell(null, (w) => w.inodeChanged(ino, Math.min(range?.from ?? Infinity, old.size, now.size), 0, now.size < old.size, old.size))
       else if (old.version !== now.version && range) this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }

@@ -128,10 +128,8 @@ static int attr_out(struct fuse_attr_out *a, uint64_t id) {
   return sizeof *a;
 }
 
-/* As mount/open-handles.ts: what fills an empty file passes the kernel's cache by. */
-static int opened(struct fuse_open_out *o, uint32_t flags) {
+static int opened(struct fuse_open_out *o) {
   *o = (struct fuse_open_out){ .open_flags = FOPEN_KEEP_CACHE | (1 << 5) /* FOPEN_NOFLUSH */ };
-  if ((flags & O_ACCMODE) == O_WRONLY && (flags & O_TRUNC)) o->open_flags |= FOPEN_DIRECT_IO;
   return sizeof *o;
 }
 
@@ -259,7 +257,7 @@ static int answer(const struct fuse_in_header *h, const char *in, char *out, con
     uint64_t made = make(id, c->mode & ~c->umask, h);
     put(id, in + sizeof *c, made);
     int length = entry((void *)out, made);
-    return length + opened((void *)(out + length), c->flags | O_TRUNC);
+    return length + opened((void *)(out + length));
   }
   case FUSE_LINK: {
     uint64_t of = ((const struct fuse_link_in *)in)->oldnodeid;
@@ -277,7 +275,7 @@ static int answer(const struct fuse_in_header *h, const char *in, char *out, con
   case FUSE_RENAME2: return rename_to(id, in + sizeof(struct fuse_rename2_in), ((const struct fuse_rename2_in *)in)->newdir);
   case FUSE_OPEN:
     if (((const struct fuse_open_in *)in)->flags & O_TRUNC) n->size = 0;
-    return opened((void *)out, ((const struct fuse_open_in *)in)->flags);
+    return opened((void *)out);
   case FUSE_READ: {
     const struct fuse_read_in *r = (const void *)in;
     if (r->offset >= n->size) return 0;

@@ -24,7 +24,7 @@ try {
   const options = parseMountOptions(list)
   drive = Drive.exists(store) ? await Drive.open(store) : await Drive.create(store)
   const mount = driver === 'kernel' ? mountKernel : mountFuseNative
-  const filesystem = new Filesystem(drive)
+  const filesystem = new Filesystem(drive, options)
   const mounted = await mount({ dir, operations: options.idMap ? withIdMap(filesystem, drive.creator) : filesystem, options })
   process.stdout.write('mounted\n')
   await Promise.race([mounted.closed, new Promise(end => process.stdin.on('end', end).resume())])

@@ -1,4 +1,4 @@
-/** What fills an empty file passes the kernel's cache by: who reads it meanwhile has the bytes as they are. */
+/** Readers beside a writer see each write at once, and writes that bypass the kernel's cache do all that others do. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
@@ -11,7 +11,7 @@ import type { Created } from '../../mount/operations.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-const O_WRONLY = 1
+const O_WRONLY = 1, O_APPEND = 0o2000
 const ROUNDS = 150
 
 test('a reader beside the writer of a new file sees each write as soon as it is done', { timeout: 60_000 }, async (t) => {
@@ -50,10 +50,11 @@ test('a reader beside the writer of a new file sees each write as soon as it is 
 test('a write past the cache takes the capabilities of a program away', async (t) => {
   const drive = await Drive.create(scratchDir(t))
   t.teardown(() => drive.close(), { force: true })
+  drive.share()
   const files = new Filesystem(drive)
   const caller = { uid: 0, gid: 0, pid: 1 }
   const capability = Buffer.from('security.capability')
-  const { attr, fh, directIo } = (await files.create(1, Buffer.from('f'), 0o755, O_WRONLY, 0, caller)) as Created
+  const { attr, fh, directIo } = (await files.create(1, Buffer.from('f'), 0o755, O_WRONLY | O_APPEND, 0, caller)) as Created
   t.ok(directIo)
   t.is(await files.setxattr(attr.ino, capability, randomBytes(20), 0, false, caller), 0)
   t.is(await files.write(attr.ino, fh, 0, Buffer.from('x'), {}), 0)

@@ -49,7 +49,7 @@ test('a mount that swaps owners answers early, too, with the ids of its user', a
   const { attr, fh } = mount.create(1, name('a'), S_IFREG | 0o666, O_WRONLY, 0o022, user, (made) => answers.push([made.attr.uid, made.attr.gid, made.directIo])) as Created
   void mount.write(attr.ino, fh, 0, name('x'), { killFor: user, answer: () => answers.push('written') })
   void mount.rename(1, name('a'), 1, name('b'), 0, user, () => answers.push('renamed'))
-  t.alike(answers, [[1001, 1002, true], 'written', 'renamed'])
+  t.alike(answers, [[1001, 1002, false], 'written', 'renamed'])
   t.is((await d.stat('/b')).uid, 1000)
 })
 
