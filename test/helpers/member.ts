@@ -19,6 +19,8 @@ export interface MemberOptions {
   /** Further environment of all its commands. */
   env?: NodeJS.ProcessEnv
   mountArgs?: string[]
+  /** The command line of another build. */
+  program?: string
 }
 
 export class Member {
@@ -26,6 +28,7 @@ export class Member {
   readonly store: string
   readonly address: string
   readonly #prefix: string[]
+  readonly #program: string
   readonly #env: NodeJS.ProcessEnv
   readonly #mountArgs: string[]
   /** Of the daemon, while it is known to run; 0 otherwise. */
@@ -33,13 +36,14 @@ export class Member {
   /** The most memory that any of its daemons has had, bytes. */
   peak = 0
 
-  constructor(readonly name: string, parent: string, place: { lan: Lan; address: string } | { port: number }, options: MemberOptions = {}) {
+  constructor(readonly name: string, parent: string, place: { lan: Lan; address: string } | { port: number; prefix?: string[] }, options: MemberOptions = {}) {
     this.dir = join(parent, `${name}-mnt`)
     this.store = join(parent, `${name}-store`)
     mkdirSync(this.dir)
     const port = 'port' in place ? place.port : PORT
     this.address = `${'lan' in place ? place.address : '127.0.0.1'}:${port}`
-    this.#prefix = 'lan' in place ? place.lan.prefix(name) : []
+    this.#prefix = 'lan' in place ? place.lan.prefix(name) : place.prefix ?? []
+    this.#program = options.program ?? DFS
     this.#mountArgs = options.mountArgs ?? []
     const clean = Object.fromEntries(Object.entries(process.env).filter(([key]) => !/^(DFS|NODE)_/.test(key)))
     this.#env = { ...clean, DFS_DISCOVERY: 'none', NODE_ID: name, NODE_PORT: String(port), ...options.env }
@@ -48,7 +52,7 @@ export class Member {
 
   /** Whatever it ends with. */
   tried(...args: string[]): Promise<Ran> {
-    const [command, ...rest] = [...this.#prefix, process.execPath, DFS, '--store', this.store, ...args]
+    const [command, ...rest] = [...this.#prefix, process.execPath, this.#program, '--store', this.store, ...args]
     return run(command!, rest, { env: this.#env, timeoutMs: COMMAND_TIMEOUT_MS, cwd: '/' })
   }
 
@@ -66,7 +70,7 @@ export class Member {
 
   /** The daemon alone, without a mount, as a service manager runs it. */
   async serve(...args: string[]): Promise<void> {
-    const [command, ...rest] = [...this.#prefix, process.execPath, DFS, '--store', this.store, 'serve', '--no-fork', ...args]
+    const [command, ...rest] = [...this.#prefix, process.execPath, this.#program, '--store', this.store, 'serve', '--no-fork', ...args]
     const child = spawn(command!, rest, { env: this.#env, cwd: '/', stdio: 'ignore' })
     let failure = ''
     child.once('exit', (code) => { failure = `dfs serve ended with ${code}` })
