@@ -134,6 +134,8 @@ async function quorumStatus({ raft, members, device, deviceName }: StatusHost): 
   return { voters, mayLose: leader === '' ? null : Math.max(0, up - majority) }
 }
 
+const DISK_FULL = 'the disk of the store is full: changes from other devices wait until you free some space on it'
+
 /** What a drive and a storage peer have in common. */
 async function commonStatus(d: StatusHost) {
   const backend = d.tiering.status()
@@ -156,7 +158,7 @@ async function commonStatus(d: StatusHost) {
     ...(backend && { backend }),
     dirtyBytes: d.files.dirtyBytes,
     rssBytes: process.memoryUsage.rss(),
-    warnings: d.warnings.all,
+    warnings: [...d.warnings.all, ...(d.journal.isShortOfRoom ? [DISK_FULL] : [])],
   }
 }
 

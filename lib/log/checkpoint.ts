@@ -8,6 +8,9 @@
  *
  * While another connection reads (a snapshot for a device that joins), the log cannot
  * start over: it grows until that has ended. The main thread never waits for it.
+ *
+ * On a disk that is nearly full the log must not grow while the thread catches up. There the main thread
+ * makes the checkpoint itself, right after the commit that has used half of the log.
  */
 import type { Journal } from './journal.js'
 import { FRAME_BYTES, type Database } from '../store/index/database.js'
@@ -22,6 +25,7 @@ const REST_BYTES = 4 << 20
 /** From here on the disk is slower than the writers: each commit waits a little, so that the thread catches up. */
 const LONG_BYTES = 256 << 20
 const SLOWED_MS = 40
+const SLOWED_EVERY_COMMITS = 16
 
 export class Checkpointer {
   readonly #db: Database
@@ -30,6 +34,7 @@ export class Checkpointer {
   readonly #pause = new Int32Array(new SharedArrayBuffer(4))
   #busy = false
   #closed = false
+  #isRestarting = false
   /** Bytes of the log when it was last looked through, and of those that are in the database. */
   #seenBytes = 0
   #movedBytes = 0
@@ -39,19 +44,20 @@ export class Checkpointer {
     this.#db = db
     this.#journal = journal
     this.#index = indexThread(db)
-    journal.onCommit = () => {
-      // Each commit is at least a page; looking at the size costs a system call.
-      if (++this.#commits >= 16) this.#look()
-    }
+    journal.onCommit = () => this.#look()
   }
 
   #look(): void {
-    this.#commits = 0
     if (this.#closed) return
+    if (this.#journal.room?.isLow) {
+      const kept = this.#db.keptWalBytes
+      if (this.#db.logRoom() < kept / 2 || this.#db.walBytes() > kept / 2) this.#restart()
+      return
+    }
     const size = this.#db.walBytes()
     if (size < this.#seenBytes) this.#seenBytes = this.#movedBytes = 0
     // Of what a reader holds back nothing comes nearer by waiting.
-    if (this.#busy && size - this.#movedBytes > LONG_BYTES) Atomics.wait(this.#pause, 0, 0, SLOWED_MS)
+    if (this.#busy && size - this.#movedBytes > LONG_BYTES && ++this.#commits % SLOWED_EVERY_COMMITS === 0) Atomics.wait(this.#pause, 0, 0, SLOWED_MS)
     if (!this.#busy && size - this.#seenBytes >= this.#db.keptWalBytes * STEP_SHARE) this.#move()
   }
 
@@ -80,19 +86,38 @@ export class Checkpointer {
   }
 
   #restart(): void {
+    // `between` commits, which would come here again.
+    if (this.#isRestarting) return
+    this.#isRestarting = true
     const { sql } = this.#db
     try {
       this.#journal.between(() => {
         // For a reader that has just begun SQLite would wait 5 s.
         sql.pragma('busy_timeout = 0')
-        const [{ busy }] = sql.pragma('wal_checkpoint(RESTART)') as [{ busy: number }]
-        if (busy === 0) this.#seenBytes = this.#movedBytes = 0
+        while (!this.#tryRestart() && this.#journal.room?.makeRoom()) { /* until it fits, or nothing is left */ }
       })
+      this.#journal.room?.logChanged()
     } catch (e) {
-      // With no room for a larger database the log is as it was, and goes on.
-      if ((e as { code?: unknown }).code !== 'SQLITE_FULL') this.#journal.stop(e as Error)
+      this.#journal.stop(e as Error)
     } finally {
+      this.#isRestarting = false
       sql.pragma(`busy_timeout = ${BUSY_TIMEOUT_MS}`)
+    }
+  }
+
+  /** False: there is no room for a larger database. Then the log is as it was, and goes on. */
+  #tryRestart(): boolean {
+    const { sql } = this.#db
+    try {
+      const [{ busy }] = sql.pragma('wal_checkpoint(RESTART)') as [{ busy: number }]
+      if (busy !== 0) return true
+      this.#seenBytes = this.#movedBytes = 0
+      // The log starts over with the next write. This one changes nothing, and lets `logRoom` see that at once.
+      sql.pragma('user_version = 0')
+      return true
+    } catch (e) {
+      if ((e as { code?: unknown }).code === 'SQLITE_FULL') return false
+      throw e
     }
   }
 

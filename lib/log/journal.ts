@@ -19,6 +19,7 @@ import type { Clock, Timers } from '../clock.js'
 import type { Database } from '../store/index/database.js'
 import { Pace } from '../util/adaptive-delay.js'
 import { Reader, Writer } from '../util/codec.js'
+import { CommitSize, type CommitRoom } from './commit-size.js'
 import { encodeHeader, entryAad, hashOf } from './entry.js'
 import { InMaking, type WrittenFiles } from './in-making.js'
 import type { JournaledWrite, JournaledWrites } from './journaled-writes.js'
@@ -45,8 +46,12 @@ const LOOK_AGAIN_MS = 2
 const WHOLE_MS = 100
 /** ...until the batch has so many times the ops that an entry is to have. */
 const OVERFULL_TIMES = 4
+/** A batch looks for its end when this many times its size would not fit the disk. */
+const EARLY_TIMES = 1.5
 /** Sealed bytes of each log that stay when all have them: a device that is put back to a backup goes on with these. */
 export const KEEP_LOG_BYTES = 8 << 20
+/** The same for the only device of a drive when its disk is nearly full: otherwise deleting would take more than it frees. */
+const LOW_KEEP_LOG_BYTES = 64 << 10
 
 /** A commit that nobody waits for is synced this long after: a power cut may take the last seconds, never more. */
 const SYNC_AFTER_MS = 2000
@@ -105,6 +110,13 @@ export class Journal {
   /** What a sync of the log took lately, milliseconds. */
   #syncMs = 0
 
+  readonly #size: CommitSize
+  /** Calls of `touched` in the open transaction. */
+  #touches = 0
+  /** The open transaction is large, and ends in the next turn of the loop. */
+  #isHurried = false
+  #isShortOfRoom = false
+
   readonly #redo: RedoTail
   /** The open transaction holds a change that is no op. */
   #opaque = false
@@ -126,6 +138,8 @@ export class Journal {
   onCommit: (seq: number) => void = () => {}
   onStop: (e: Error) => void = () => {}
   beforeCommit: () => void = () => {}
+  /** The disk, which limits the size of a transaction; null: there is no limit. */
+  room: CommitRoom | null = null
   owed: OwedOps | null = null
   /** Brings what is written to files into the tree. */
   flushFiles: () => Promise<void> = async () => {}
@@ -161,6 +175,7 @@ export class Journal {
     this.#drive = o.drive
     this.#incarnation = o.incarnation
     this.#heads = o.log.heads()
+    this.#size = new CommitSize(o.db)
     this.#redo = new RedoTail(o.db, () => ({ sealer: o.sealer, drive: o.drive, incarnation: o.log.incarnationId(this.incarnation) }))
     const row = o.db.sql.prepare('SELECT next_op, next_ino FROM counter WHERE inc = ?').get(o.incarnation) as { next_op: number; next_ino: number } | undefined
     this.#nextOp = row?.next_op ?? 1
@@ -240,7 +255,28 @@ export class Journal {
     }
   }
 
-  #endIfFull(): void { if (this.#opCount >= this.maxOps || this.#ops.length >= COMMIT_BYTES) this.#full() }
+  #endIfFull(): void {
+    if (this.#isNearlyTooLarge && !this.room!.fitsCommit(this.#commitBytes)) this.commit()
+    else if (this.#opCount >= this.maxOps || this.#ops.length >= COMMIT_BYTES || (this.#making?.isEmpty === false && this.#isNearlyTooLarge)) this.#full()
+  }
+
+  get #commitBytes(): number { return this.#size.open(this.#opCount, this.#ops.length, this.#touches) }
+
+  /** Early enough for the batch to end between two files. */
+  get #isNearlyTooLarge(): boolean { return this.room?.fitsCommit(this.#commitBytes * EARLY_TIMES) === false }
+
+  /** Whether `ops` of other devices, with `bytes` of log entries, may be applied in one transaction. */
+  fitsOneCommit(ops: number, bytes: number): boolean { return this.room?.fitsCommit(this.#size.of(ops, bytes)) ?? true }
+
+  /** Whether the disk has room for them at all. An entry without ops is always taken: it lets deleted data go. */
+  hasRoomFor(ops: number, bytes: number): boolean {
+    if (ops === 0 || !this.room) return true
+    this.#isShortOfRoom = !this.room.hasRoomFor(this.#size.of(ops, bytes))
+    return !this.#isShortOfRoom
+  }
+
+  /** Whether the last ops that `hasRoomFor` was asked about did not fit. */
+  get isShortOfRoom(): boolean { return this.#isShortOfRoom }
 
   /** Ends the batch here, or as soon as that cuts no file off from its content. */
   #full(): void {
@@ -257,7 +293,15 @@ export class Journal {
    */
   touched(what: 'local' | 'derived' = 'local'): void {
     if (what === 'local') this.#opaque = true
+    this.#touches++
     this.#change()
+    if (this.#isHurried || !this.#isNearlyTooLarge) return
+    // Not now: the caller may be in the middle of a change.
+    this.#isHurried = true
+    this.#timers.soon(() => {
+      if (!this.#isHurried || this.#stopped) return
+      try { this.end() } catch { /* stopped; every caller learns from check() */ }
+    })
   }
 
   #change(): void {
@@ -354,6 +398,7 @@ export class Journal {
     this.#timer = null
     if (!this.#changed && this.#rows.dirtyCount === 0) return
     this.beforeCommit()
+    this.room?.beforeCommit(this.#commitBytes)
     const isRedone = this.#redo.hasAll(this.#opCount)
     try {
       this.#rows.flush()
@@ -366,6 +411,10 @@ export class Journal {
       this.#heads = this.#log.heads()
       this.#changed = false
       this.#commits++
+      this.#touches = 0
+      this.#isHurried = false
+      this.#size.committed()
+      this.room?.logChanged()
       if (this.#opaque || !isRedone) this.#opaqueCommit = this.#commits
       this.#opaque = false
       this.#due = false
@@ -705,7 +754,8 @@ export class Journal {
     this.#table = [this.incarnation]
     // Half as hysteresis: truncation scans the sizes.
     this.onEntry({ seq: head.seq + 1, clockMs, first, count })
-    if (this.canTruncate && this.#log.head(this.incarnation).bytes > KEEP_LOG_BYTES * 1.5) this.#log.truncate(this.incarnation, KEEP_LOG_BYTES)
+    const keepBytes = this.canTruncate && this.room?.isLow ? LOW_KEEP_LOG_BYTES : KEEP_LOG_BYTES
+    if (this.canTruncate && this.#log.head(this.incarnation).bytes > keepBytes * 1.5) this.#log.truncate(this.incarnation, keepBytes)
     return head.seq + 1
   }
 }

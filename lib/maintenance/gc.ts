@@ -367,7 +367,7 @@ export class Collector {
 
   /** From the index into segments. */
   async #spill(full: boolean, onProgress?: OnProgress): Promise<void> {
-    const { db, chunks, store, journal } = this.#p
+    const { db, chunks, store, journal, space, files } = this.#p
     if (!full) {
       const { n } = db.sql.prepare('SELECT ifnull(sum(length(data)),0) AS n FROM chunk_inline').get() as { n: number }
       if (n < 1 << 20) return
@@ -381,6 +381,8 @@ export class Collector {
       let bytes = 0
       const batch = rows.filter((r) => (bytes += r.data.length) <= BATCH_BYTES || r === rows[0])
       from = batch[batch.length - 1]!.num
+      // For a while the content is on the disk twice, and the index needs the margin.
+      if (space.freeBytes(files.dirtyBytes) < Math.min(bytes, BATCH_BYTES)) return
       for (const r of batch) if (!chunkId(r.data).equals(r.id)) chunks.bad.add(r.num)
       const places = await store.append(batch.map((r) => ({ id: r.id, plainLength: r.len, sealed: r.data })))
       await store.sync()

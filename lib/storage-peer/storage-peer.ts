@@ -151,14 +151,14 @@ export class StoragePeer extends Unreadable implements DriveApi, SwarmHost {
     this.store = p.store
     this.#lock = p.lock
     this.#graceMs = graceMs
-    this.space = new Space(p.dir, { logRoom: () => p.db.logRoom(), isWritten: false })
+    this.space = new Space(p.dir, { index: p.db, segments: p.store, isWritten: false })
     const chunks = this.chunks = new ChunkTable(p.db)
     const take = (bytes: number) => this.space.take(bytes, 0)
     const sealed = this.kept = new SealedReplica({ db: p.db, driveId: p.keys.driveId, clock: this.clock, timers: this.timers, chunks, take })
     ;({ log: this.log, journal: this.journal, members: this.members, inbox: this.inbox } = sealed)
     this.replica = { forks: sealed.forks }
     const { journal } = this
-    journal.beforeCommit = () => this.space.beforeCommit()
+    journal.room = this.space
     journal.onStop = (e) => this.onStop(e)
     p.store.onStop = (e) => journal.stop(e)
     this.#checkpointer = new Checkpointer(p.db, journal)

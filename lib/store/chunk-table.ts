@@ -10,6 +10,7 @@
  */
 import { sealedLength } from '../seal/chunk.js'
 import { DamagedChunks } from './damaged-chunks.js'
+import { PAGE_BYTES } from './index/connect.js'
 import type { Database, Statement } from './index/database.js'
 import { MANY_ROWS, ManyRows } from './index/many-rows.js'
 
@@ -219,7 +220,7 @@ export class ChunkTable {
     const h48 = chunk.h.readUIntBE(0, 6)
     this.#absent.delete(h48)
     this.#insert.insert([num, h48, chunk.len, 1, chunk.seg, chunk.off, chunk.id, chunk.h])
-    if (chunk.data) this.#insertInline.run(num, chunk.data)
+    if (chunk.data) this.#keepInline(num, chunk.data)
     else if (chunk.seg > 0) this.onHere(num)
     else if (chunk.seg === ELSEWHERE) this.ownShare?.named(num, chunk.id)
     // The row counts one, which the extent to come makes true: no second write, nor a visit to the index of the dead.
@@ -329,7 +330,13 @@ export class ChunkTable {
   /** The sealed bytes, which were lost or not here, came as small content. */
   moveInline(num: number, data: Buffer): void {
     this.move(num, 0, 0)
+    this.#keepInline(num, data)
+  }
+
+  #keepInline(num: number, data: Buffer): void {
     this.#insertInline.run(num, data)
+    // A row that is larger than half a page has a page to itself.
+    this.#db.inlinedBytes += data.length + Math.min(data.length, PAGE_BYTES / 2)
   }
 
   /** Its plaintext bytes, where they were not known (0): on a device that cannot read. */

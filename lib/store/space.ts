@@ -9,6 +9,10 @@
  * index the log that is written to its length beforehand (database.ts). A second
  * reserve is given back in steps, so that the index can grow and deleting works.
  * Both are taken again when there is room.
+ *
+ * A commit cannot be retried, so it must always fit. The journal ends a transaction before it outgrows the blocks that
+ * are held for it (`fitsCommit`), and changes are refused in this order as the disk fills up: content (`take`), new
+ * names (`takeMeta`), other changes (`takeChange`, `hasRoomFor`), and last of all deletions (`takeRemoval`).
  */
 import { existsSync, statfsSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,6 +25,8 @@ const ASK_BYTES = 4 << 20
 const ASK_MS = 20
 /** Kept free for index and log... */
 const MARGIN_BYTES = 32 << 20
+/** ...of which even the smallest disk keeps this much: a single op may bring 128 KiB into the index, and again into its log. */
+const MIN_MARGIN_BYTES = 1 << 20
 /** ...and as real blocks... */
 const RESERVE_BYTES = 52 << 20
 /** ...of which this share is for what was accepted and not stored yet, the rest for the index. */
@@ -32,14 +38,28 @@ const OVERSHOOT_BYTES = 4 << 20
 const OVERSHOOT_SHARE = 0.2
 /** On a small disk, this share of it each. */
 const SMALL_SHARE = 0.08
-/** What a commit may add to the index and its log. */
-const COMMIT_BYTES = 4 << 20
+/** On a disk that is nearly full, a transaction may take this share of the margin. */
+const COMMIT_SHARE = 1 / 8
+/** Otherwise it may take this share of the blocks that are held for the index. */
+const HELD_SHARE = 0.75
+/** What a write adds to the index when it is flushed, however few bytes it has; and how many writes are counted. */
+const WRITE_INDEX_BYTES = 512
+const MAX_COUNTED_WRITES = 16_384
 /** The second reserve is given back in so many parts. */
 const GIVE_STEPS = 4
 /** With less than this, not even a lock can be taken. */
 const NOTHING_BYTES = 4 << 20
 /** Name of the file that holds blocks for content. */
 const CONTENT = 'reserve.content'
+
+export interface SpaceParts {
+  /** The index (database.ts). */
+  index?: { readonly isOpen: boolean; logRoom(): number; growthBytes(): number; reusableBytes(): number }
+  segments?: { readonly appendingBytes: number }
+  logRoom?: () => number
+  /** Whether programs write to the store: they are told that their content is kept before it is. */
+  isWritten: boolean
+}
 
 export class Space {
   readonly #dir: string
@@ -48,20 +68,28 @@ export class Space {
   readonly #content: Reserve
   readonly #steps: Reserve
   readonly #commitRoom: number
+  /** Free bytes of the disk, less `#growth` and what is being appended to segments. May be negative. */
   #free = 0
   #taken = 0
   #askedAt = -Infinity
-  readonly #logRoom: () => number
+  readonly #index: SpaceParts['index']
+  readonly #segments: SpaceParts['segments']
+  /** Bytes that the write-ahead log can take whatever happens to the disk. */
+  #logRoom = 0
+  /** Bytes by which the index grows at its next checkpoint. */
+  #growth = 0
+  /** Writes accepted since nothing was unflushed. */
+  #writes = 0
 
-  /** `logRoom`: bytes that the index can write whatever happens to the disk. `isWritten`: by programs, whom it tells that their content is kept before it is. */
-  constructor(dir: string, { logRoom, isWritten }: { logRoom: () => number; isWritten: boolean }) {
+  constructor(dir: string, { index, segments, isWritten }: SpaceParts) {
     this.#dir = dir
-    this.#logRoom = logRoom
+    this.#index = index
+    this.#segments = segments
     const fs = statfsSync(dir)
     const total = fs.blocks * fs.bsize
-    this.#margin = Math.min(MARGIN_BYTES, Math.floor(total * SMALL_SHARE))
+    this.#margin = Math.min(MARGIN_BYTES, Math.max(MIN_MARGIN_BYTES, Math.floor(total * SMALL_SHARE)))
     const reserve = Math.min(RESERVE_BYTES, Math.floor(total * SMALL_SHARE))
-    this.#commitRoom = Math.min(COMMIT_BYTES, Math.floor(this.#margin / 4))
+    this.#commitRoom = Math.floor(this.#margin * COMMIT_SHARE)
     const content = isWritten ? Math.floor(reserve * CONTENT_SHARE) : 0
     this.#steps = new Reserve(join(dir, 'reserve'), reserve - content)
     this.#content = new Reserve(join(dir, CONTENT), content)
@@ -105,12 +133,25 @@ export class Space {
     return short.every((r) => r.missing === 0)
   }
 
-  /** Before a commit, which must not fail. */
-  beforeCommit(): void {
-    if (this.#isStale()) this.#ask()
-    if (this.#free >= this.#commitRoom || this.#logRoom() >= this.#commitRoom) return
-    while (this.#free < this.#commitRoom && this.makeRoom()) { /* until it fits, or nothing is left */ }
+  /** Whether a transaction may write `bytes` to the write-ahead log. Makes no system call: it is asked for every op. */
+  fitsCommit(bytes: number): boolean {
+    if (bytes <= this.#commitRoom) return true
+    return this.#free >= this.#margin * 3 && bytes <= (this.#logRoom + this.#steps.held) * HELD_SHARE
   }
+
+  /** Before a commit of about `bytes`, which must not fail. */
+  beforeCommit(bytes = 0): void {
+    const needed = Math.max(bytes, this.#commitRoom)
+    if (this.#logRoom >= needed * 2) return
+    this.#ask()
+    while (this.#commitBytes < needed && this.makeRoom()) { /* until it fits, or nothing is left */ }
+  }
+
+  /** After a commit or a checkpoint. */
+  logChanged(): void { if (this.#index?.isOpen) this.#logRoom = this.#index.logRoom() }
+
+  /** Bytes that a commit can write now. The index grows only at a checkpoint, which may fail without harm. */
+  get #commitBytes(): number { return this.#logRoom + Math.max(0, this.#free + this.#growth) }
 
   /** Bytes that may still be stored. */
   freeBytes(dirty: number): number {
@@ -148,15 +189,40 @@ export class Space {
   take(bytes: number, dirty: number): void {
     this.#taken += bytes
     if (this.#isStale()) this.#ask()
-    if (this.#free - (dirty + bytes) * SEALED_TIMES < this.#margin + this.#content.missing) throw fail('ENOSPC', 'the disk of the store is full')
+    const writes = Math.min(this.#writes, dirty, MAX_COUNTED_WRITES)
+    const needed = (dirty + bytes) * SEALED_TIMES + writes * WRITE_INDEX_BYTES
+    if (this.#free - needed < this.#margin + this.#content.missing) throw diskFull()
+    this.#writes = writes + 1
   }
 
   /** A name, an attribute, an xattr is about to be added. Throws ENOSPC. Half the margin is kept for deleting. */
   takeMeta(): void {
-    this.#taken += 4096
-    if (this.#isStale()) this.#ask()
-    if (this.#free < this.#margin / 2 && this.#free + this.reclaimable() < this.#margin / 2) throw fail('ENOSPC', 'the disk of the store is full')
+    this.takeChange()
+    if (this.#free < this.#margin / 2 && this.#free + this.reclaimable() + this.#reusable < this.#margin / 2) throw diskFull()
   }
+
+  /** Something is about to be renamed or to get other attributes, which adds a log entry. Throws ENOSPC. */
+  takeChange(): void {
+    this.#taken += 4096
+    if (!this.hasRoomFor(0)) throw diskFull()
+  }
+
+  /** Something is about to be deleted. Throws ENOSPC only if that could not be committed. */
+  takeRemoval(): void {
+    if (this.#isStale()) this.#ask()
+    if (this.#commitBytes + this.#steps.held < this.#commitRoom * 2) throw diskFull()
+  }
+
+  /** Whether the index can take a transaction of `bytes`, and still has room for deletions after it. */
+  hasRoomFor(bytes: number): boolean {
+    if (this.#isStale()) this.#ask()
+    if (this.#free >= this.#margin + bytes) return true
+    const { held } = this.#steps
+    if (this.#commitBytes + held < bytes + this.#commitRoom * 2) return false
+    return this.#free + held + this.#reusable >= this.#margin / 4
+  }
+
+  get #reusable(): number { return this.#index?.isOpen ? this.#index.reusableBytes() : 0 }
 
   /** May be called twice. */
   async close(): Promise<void> {
@@ -171,8 +237,12 @@ export class Space {
 
   #ask(): void {
     const fs = statfsSync(this.#dir)
-    this.#free = fs.bavail * fs.bsize
+    this.#growth = this.#index?.isOpen ? this.#index.growthBytes() : 0
+    this.#free = fs.bavail * fs.bsize - this.#growth - (this.#segments?.appendingBytes ?? 0)
+    this.logChanged()
     this.#taken = 0
     this.#askedAt = performance.now()
   }
 }
+
+function diskFull(): Error { return fail('ENOSPC', 'the disk of the store is full') }

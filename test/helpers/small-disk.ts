@@ -22,18 +22,24 @@ const DISKS = {
 }
 export type Disk = keyof typeof DISKS
 
-/** A mounted drive with its store on a new file system of `mib` MiB, below `disk`. */
-export async function onSmallDisk(t: Assert, kind: Disk, mib: number): Promise<TestMount & { disk: string }> {
-  // eslint-disable-next-line prefer-const -- what clears the folder may run before there is a mount
-  let m: TestMount | undefined
+/** The folder of a new file system of `mib` MiB. `release` ends whatever uses it, before it is unmounted. */
+export async function smallDisk(t: Assert, kind: Disk, mib: number, release: () => unknown): Promise<string> {
   const scratch = clearedDir(t, async (made) => {
-    await m?.close()
+    await release()
     // Whoever was killed may still have files open for a moment.
     for (let n = 0; n < 50 && (await run('umount', [join(made, 'disk')])).code !== 0 && isMounted(join(made, 'disk')); n++) await sleep(100)
   })
   const disk = join(scratch, 'disk')
   mkdirSync(disk)
   await DISKS[kind](disk, scratch, mib)
+  return disk
+}
+
+/** A mounted drive with its store on a new file system of `mib` MiB, below `disk`. */
+export async function onSmallDisk(t: Assert, kind: Disk, mib: number): Promise<TestMount & { disk: string }> {
+  // eslint-disable-next-line prefer-const -- what clears the folder may run before there is a mount
+  let m: TestMount | undefined
+  const disk = await smallDisk(t, kind, mib, () => m?.close())
   m = await makeMount({ parent: disk })
   return Object.assign(m, { disk })
 }

@@ -36,7 +36,8 @@ function uriOf(path: string): string {
   return `file:${path.replace(/[%?#]/g, (c) => `%${c.charCodeAt(0).toString(16)}`)}?vfs=unix-excl`
 }
 
-const WAL_HEADER_BYTES = 32, FRAME_HEADER_BYTES = 24, PAGE_BYTES = 4096
+export const PAGE_BYTES = 4096
+const WAL_HEADER_BYTES = 32, FRAME_HEADER_BYTES = 24
 /** Of the two salts, in the header of the log (big-endian) and in that of each frame (walformat.html, 4.1 and 4.2). */
 const SALTS_AT = 16, FRAME_SALTS_AT = 8, SALTS_BYTES = 8
 

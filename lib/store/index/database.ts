@@ -10,12 +10,12 @@
  * Nothing in it is readable without the keys but sizes, modes, owners and times.
  */
 import Sqlite from 'better-sqlite3'
-import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
 import { trimHeap } from '../../util/idle-memory.js'
 import { overwriteInPlace } from './in-place.js'
-import { connect, countFrames, FRAME_BYTES, mapsWalIndex } from './connect.js'
+import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey } from './meta.js'
 
 export { FRAME_BYTES } from './connect.js'
@@ -138,6 +138,9 @@ export class Database {
   #shmFd = -1
   #keptWalBytes = WAL_BYTES
   readonly #word = Buffer.alloc(4)
+  #pages: Statement | undefined
+  /** Bytes of content that were ever put into the index through this connection: the journal sizes its commits by it. */
+  inlinedBytes = 0
 
   protected constructor(sql: Db, path: string) {
     this.sql = sql
@@ -287,7 +290,17 @@ export class Database {
   }
 
   /** Of the database as the open transaction sees it. */
-  pages(): number { return this.sql.pragma('page_count', { simple: true }) as number }
+  pages(): number { return (this.#pages ??= this.sql.prepare('PRAGMA page_count').pluck()).get() as number }
+
+  get isOpen(): boolean { return this.sql.open }
+
+  /** Bytes by which the database file grows when its log is checkpointed. */
+  growthBytes(): number {
+    return Math.max(0, this.pages() * PAGE_BYTES - (statSync(this.path, { throwIfNoEntry: false })?.size ?? 0))
+  }
+
+  /** Bytes of new rows that fit into pages which hold nothing. */
+  reusableBytes(): number { return this.freePages() * PAGE_BYTES }
 
   /** Pages that hold nothing. */
   freePages(): number { return this.sql.pragma('freelist_count', { simple: true }) as number }
@@ -325,8 +338,11 @@ export class Database {
   #extendWal(): void {
     const fs = statfsSync(dirname(this.path))
     const bytes = this.#keptWalBytes = Math.min(WAL_BYTES, Math.floor(fs.blocks * fs.bsize * WAL_SHARE))
-    if (fs.bavail * fs.bsize < bytes * WAL_FREE_TIMES) return
-    extend(this.#walFd, bytes)
+    // A small disk needs back what the log has grown by.
+    if (bytes < WAL_BYTES) this.sql.pragma(`journal_size_limit = ${bytes}`)
+    const affordable = Math.min(bytes, Math.floor(fs.bavail * fs.bsize / WAL_FREE_TIMES))
+    if (affordable < SHM_BLOCK_BYTES * 2) return
+    extend(this.#walFd, affordable)
     fsyncSync(this.#walFd)
     if (this.#shmFd >= 0) extend(this.#shmFd, SHM_BLOCK_BYTES * Math.ceil(bytes / FRAME_BYTES / SHM_BLOCK_FRAMES + 1))
   }
@@ -349,7 +365,7 @@ const INCREMENTAL = 2
 /** The log is kept at least this long; on a small disk, this share of it. */
 const WAL_BYTES = 32 << 20
 const WAL_SHARE = 0.05
-/** Its room is taken when there is so much more. */
+/** It takes no more than this part of the free space. */
 const WAL_FREE_TIMES = 4
 /** The WAL-index grows by blocks, each for so many frames (walformat.html, 2). SQLite clears them itself before use. */
 const SHM_BLOCK_BYTES = 32 << 10

@@ -134,6 +134,9 @@ export class SegmentStore extends StoredSegments {
   /** Bytes after which a segment is full, of those that are made from here on: no more than the disk allows. Infinity: that. */
   set segmentBytes(bytes: number) { this.#limit = Math.min(bytes, this.#standardBytes) }
 
+  /** Bytes that wait to be written and were not promised: the disk does not show yet that they take its space. */
+  appendingBytes = 0
+
   /** For what was promised. */
   keptBlocks: KeptBlocks | null = null
 
@@ -184,11 +187,15 @@ export class SegmentStore extends StoredSegments {
     this.#mustRun()
     const records = Array.isArray(batch) ? batch : batch.records
     records.forEach(checkRecord)
+    const bytes = bytesOf(records)
+    if (!isPromised) this.appendingBytes += bytes
     try {
-      return await (this.#isBulk(bytesOf(records)) ? this.#appendBulk(batch) : this.#queue('small', () => this.#appendRecords('small', records)))
+      return await (this.#isBulk(bytes) ? this.#appendBulk(batch) : this.#queue('small', () => this.#appendRecords('small', records)))
     } catch (e) {
       if (!isPromised || !isDfsError(e, 'ENOSPC') || !this.keptBlocks || this.#closed) throw e
       return this.#queue('kept', () => this.#appendRecords('kept', records))
+    } finally {
+      if (!isPromised) this.appendingBytes -= bytes
     }
   }
 

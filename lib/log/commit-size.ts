@@ -1,0 +1,50 @@
+/**
+ * Estimates how many bytes a transaction writes to the write-ahead log, which SQLite does not tell before the commit.
+ * The estimate errs on the large side: it only makes commits come sooner.
+ */
+import { FRAME_BYTES, type Database } from '../store/index/database.js'
+
+/** Existing pages that an op rewrites. Names and hashes are random keys, so in a large index ops share few of them. */
+const PAGES_PER_OP = 2
+/** New rows of an op, apart from its names and values. */
+const ROW_BYTES_PER_OP = 256
+/** The names and values of an op are stored in the log, in the tree, and in its undo record. */
+const COPIES = 3
+
+/** The disk as the journal sees it; store/space.ts documents the members. */
+export interface CommitRoom {
+  readonly isLow: boolean
+  fitsCommit(bytes: number): boolean
+  hasRoomFor(bytes: number): boolean
+  beforeCommit(bytes: number): void
+  logChanged(): void
+  makeRoom(): boolean
+}
+
+export class CommitSize {
+  readonly #db: Database
+  /** Both as of the last commit. */
+  #pages = 0
+  #inlinedBytes = 0
+
+  constructor(db: Database) {
+    this.#db = db
+    this.committed()
+  }
+
+  /** The size of a transaction with `ops` that are encoded in `opBytes`, and with `touches` other changes. */
+  of(ops: number, opBytes: number, touches = 0): number {
+    const rewritten = Math.min(this.#pages, ops * PAGES_PER_OP + touches)
+    return rewritten * FRAME_BYTES + ops * ROW_BYTES_PER_OP + opBytes * COPIES
+  }
+
+  /** As `of`, for the open transaction: includes the content that it has put into the index. */
+  open(ops: number, opBytes: number, touches: number): number {
+    return this.of(ops, opBytes, touches) + this.#db.inlinedBytes - this.#inlinedBytes
+  }
+
+  committed(): void {
+    this.#pages = this.#db.pages()
+    this.#inlinedBytes = this.#db.inlinedBytes
+  }
+}
