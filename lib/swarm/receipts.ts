@@ -25,11 +25,14 @@ export interface ReceiptsHost {
 
 interface Waiting { goal: Goal; resolve: (isDone: boolean) => void; reject: (e: Error) => void }
 
+interface Poll { answer(peer: Peer, ids: readonly Buffer[], isHeld: boolean): void; end(): void }
+
 export class Receipts implements AckSource {
   readonly #host: ReceiptsHost
   readonly #acks: Acks
   readonly #waiting = new Map<number, Waiting>()
   readonly #watchers = new Set<(ids: readonly Buffer[], isHeld: boolean) => void>()
+  readonly #polls = new Set<Poll>()
   /** Connected, and has said what it keeps. */
   readonly #said = new Set<Peer>()
   #next = 1
@@ -98,6 +101,42 @@ export class Receipts implements AckSource {
     return () => { this.#watchers.delete(heard) }
   }
 
+  /** Whether a connected device is meant to keep this chunk. */
+  isKept(id: Buffer): boolean { return this.members.some((peer) => this.keeps(peer, id)) }
+
+  /**
+   * Asks connected devices which of these chunks they hold, be it only in a cache. Resolves to the ids (as latin1) that
+   * one of them holds, and those that all of them lack. An id in neither set was not answered within `waitMs`.
+   */
+  poll(peers: readonly Peer[], ids: Buffer[], waitMs: number): Promise<{ held: Set<string>; lacked: Set<string> }> {
+    const held = new Set<string>()
+    const lacked = new Set<string>()
+    const open = new Map(ids.map((id) => [id.toString('latin1'), new Set(peers)]))
+    if (peers.length === 0 || ids.length === 0) return Promise.resolve({ held, lacked: new Set(open.keys()) })
+    if (this.#isClosed) return Promise.resolve({ held, lacked })
+    return new Promise((resolve) => {
+      const end = (): void => {
+        cancel()
+        this.#polls.delete(poll)
+        resolve({ held, lacked })
+      }
+      const answer = (peer: Peer, answered: readonly Buffer[], isHeld: boolean): void => {
+        for (const id of answered) {
+          const key = id.toString('latin1')
+          const silent = open.get(key)
+          if (!silent?.delete(peer) || (!isHeld && silent.size > 0)) continue
+          open.delete(key)
+          ;(isHeld ? held : lacked).add(key)
+        }
+        if (open.size === 0) end()
+      }
+      const poll = { answer, end }
+      const cancel = this.#host.timers.after(waitMs, end)
+      this.#polls.add(poll)
+      for (const peer of peers) this.ask(peer, ids)
+    })
+  }
+
   // --- what peers say -------------------------------------------------------
 
   up(peer: Peer): void { this.#acks.peerUp(peer) }
@@ -115,11 +154,15 @@ export class Receipts implements AckSource {
   }
   chunks(peer: Peer, ids: readonly Buffer[]): void {
     this.#do(this.#acks.holds(this.#now(), peer, ids))
+    for (const poll of this.#polls) poll.answer(peer, ids, true)
     if (this.#watchers.size === 0) return
     const kept = ids.filter((id) => this.keeps(peer, id))
     for (const heard of this.#watchers) heard(kept, true)
   }
-  lacks(ids: readonly Buffer[]): void { for (const heard of this.#watchers) heard(ids, false) }
+  lacks(ids: readonly Buffer[], peer: Peer = ''): void {
+    for (const poll of this.#polls) poll.answer(peer, ids, false)
+    for (const heard of this.#watchers) heard(ids, false)
+  }
   renewed(): void { this.#do(this.#acks.renewed(this.#now())) }
 
   close(): void {
@@ -131,6 +174,7 @@ export class Receipts implements AckSource {
       reject(closed())
     }
     this.#waiting.clear()
+    for (const poll of this.#polls) poll.end()
   }
 
   #tick(): void {

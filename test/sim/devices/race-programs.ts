@@ -17,7 +17,7 @@ const MAX_OPEN = 3
 /** Who can reach all others has fetched what it has open after so long. */
 const FETCH_MS = 10_000
 /** What a program may be told. */
-const USUAL = ['ENOENT', 'EEXIST', 'EISDIR', 'ENOTDIR', 'EBUSY'] as const
+const USUAL = ['ENOENT', 'EEXIST', 'EISDIR', 'ENOTDIR', 'EBUSY', 'EXDEV'] as const
 
 export class RacePrograms {
   readonly #world: World
@@ -138,9 +138,12 @@ export class RacePrograms {
     if (!source.isFile) return
     const h = await drive.open(to, 'w')
     const target = drive.tree.get((await h.stat()).ino)!
-    if (source !== target) await drive.posix.copy(source, 0, target, 0, source.size)
-    this.#world.count('copy')
-    await h.close()
+    try {
+      if (source !== target) await drive.posix.copy(source, 0, target, 0, source.size)
+      this.#world.count('copy')
+    } finally {
+      await h.close()
+    }
   }
 
   /** Opens a file, or closes one that is open: it may have been removed meanwhile. */

@@ -40,7 +40,7 @@ import type { SegmentStore } from '../../../lib/store/segments/segments.js'
 import type { DriveEngine } from '../../../lib/order/engine.js'
 
 /** There is always room. */
-const SPACE = { dirtyLimit: 1e9, isTight: false, take: () => {}, takeMeta: () => {}, makeRoom: () => false, refill: () => Promise.resolve(false), freeBytes: () => 1e12 } as unknown as Space
+const SPACE = { dirtyLimit: 1e9, isTight: false, take: () => {}, takeMeta: () => {}, takeChange: () => {}, takeRemoval: () => {}, makeRoom: () => false, refill: () => Promise.resolve(false), freeBytes: () => 1e12 } as unknown as Space
 
 /** What a race makes short: a chunk stays so long when it need not any more, and a proof of having one counts so long; how soon what is seen is stated and final. What the workers take, at most. */
 export interface Graces { graceMs: number; freshMs: number; stating: { settleMs: number; afterMs: number }; jobMs: number }
