@@ -308,7 +308,7 @@ export class Drive extends PathApi {
     this.graceMs = options.graceMs
     const replaced = replacedIndex(db)
 
-    this.space = new Space(dir, { logRoom: () => db.logRoom(), isWritten: true })
+    this.space = new Space(dir, { index: db, segments: store, isWritten: true })
     this.chunks = new ChunkTable(db)
     this.pool = new SealPool(keys.forWorkers())
     this.sealer = new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, keys.epoch)
@@ -371,7 +371,7 @@ export class Drive extends PathApi {
     const { store, journal, space, files, replica, arrivals } = this
     store.keptBlocks = space
     store.onStop = (e) => journal.stop(e)
-    journal.beforeCommit = () => space.beforeCommit()
+    journal.room = space
     this.files.pool.onStream = () => queueMicrotask(() => this.db.releaseCache())
     journal.onStop = (e) => this.onStop(e)
     files.makeRoom = (bytes) => this.tiering.makeRoom()?.then((isMade) => isMade || (this.cache.makeRoomFor(bytes) ?? false)) ?? this.cache.makeRoomFor(bytes)

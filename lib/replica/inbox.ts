@@ -28,6 +28,8 @@ const MIN_SLICE_OPS = 100
 const MAX_SLICE_OPS = 2000
 /** What becomes an op on the spot. */
 const INLINE_BYTES = 128 << 10
+/** Interval between attempts while the disk has no room for the next entry. */
+const NO_ROOM_MS = 1000
 
 export interface InboxHost {
   readonly keys: { readonly driveId: Buffer }
@@ -68,6 +70,7 @@ export class Inbox {
   #working: Promise<void> | null = null
   /** Ops of the next slice. */
   #sliceOps = 500
+  #isAwaitingRoom = false
   /** Told after each slice. */
   onApplied: (arrived: Arrived[], changes: ChangeSet) => void = () => {}
 
@@ -213,8 +216,9 @@ export class Inbox {
 
   /** What can be applied now, up to a slice, each after all that it has seen. */
   #next(): Waiting[] {
-    const { engine, log } = this.#p.replica
+    const { engine, log, journal } = this.#p.replica
     const slice: Waiting[] = []
+    let bytes = 0
     const applied = new Map<number, number>()
     const has = (inc: number) => applied.get(inc) ?? engine.applied(inc)
     let ops = 0
@@ -238,6 +242,12 @@ export class Inbox {
           this.#raise(inc, missing)
           if (missing.length > 0 || !this.#isAgreed(b, context)) break
           if (slice.length > 0 && ops + w.arrived.ops.length > this.#sliceOps) return slice
+          bytes += w.stored.signed.length + w.stored.sealed.length
+          if (slice.length > 0 && !journal.fitsOneCommit(ops + w.arrived.ops.length, bytes)) return slice
+          if (slice.length === 0 && !journal.hasRoomFor(w.arrived.ops.length, bytes)) {
+            this.#awaitRoom()
+            return slice
+          }
           // Who waits for one of them is to see the tree as it is then.
           if (slice.length > 0 && !engine.hasOwnLog && engine.waiting > 0) return slice
           slice.push(w)
@@ -251,6 +261,15 @@ export class Inbox {
       }
     }
     return slice
+  }
+
+  #awaitRoom(): void {
+    if (this.#isAwaitingRoom) return
+    this.#isAwaitingRoom = true
+    this.#p.timers.after(NO_ROOM_MS, () => {
+      this.#isAwaitingRoom = false
+      this.#work()
+    })
   }
 
   /** Some devices take nothing more of a log with two histories, but what others have written upon it: that can be had without it. */

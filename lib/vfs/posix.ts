@@ -18,7 +18,7 @@ import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_SYMLINK_BYTES } from '../limits.
 import { WHATEVER, writtenAt, type CreateOp, type Op, type Piece, type SetAttrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
 import type { DriveEngine, OrderEngine, LogFollower } from '../order/engine.js'
-import type { ChunkTable } from '../store/chunk-table.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Space } from '../store/space.js'
 import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl, inherit } from '../tree/acl.js'
 import { HAS_XATTRS, Inode, NEVER_LINKED, S_IFCHR, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_ISGID, S_ISUID, S_IXGRP } from '../tree/inode.js'
@@ -76,6 +76,7 @@ export interface PosixHost extends OpenCopiesHost, SyncHost {
   readonly space: Space
   readonly chunks: ChunkTable
   readonly engine: OrderEngine & Pick<LogFollower, 'isShared'> & Pick<DriveEngine, 'hasOwnLog' | 'isHeld'>
+  readonly receipts: { isKept(id: Buffer): boolean }
   /** For content that is sealed on the spot. */
   readonly flusher: Pick<FlushEngine, 'sealInline'>
   readonly replica: Pick<Replica, 'applier' | 'applyLocal' | 'localLog' | 'mayAppend'>
@@ -255,6 +256,7 @@ export class Posix {
     }
     this.#writable()
     if (whiteout) this.#p.space.takeMeta()
+    else this.#p.space.takeChange()
     for (const i of [inode, over]) if (i) this.standIns?.adopt(i.ino)
     const { hasOwnLog } = this.#p.engine
     const from = copyOf(name)
@@ -325,6 +327,7 @@ export class Posix {
     const ready = this.standIns?.ready(ino)
     if (ready) return ready.then(() => this.setattr(ino, change))
     this.#writable()
+    if (change.size === undefined) this.#p.space.takeChange()
     this.standIns?.adopt(ino)
     if (change.size !== undefined) {
       if (inode.isDir) return 'EISDIR'
@@ -433,7 +436,10 @@ export class Posix {
   /** All ops so far, without the content that files have beyond them. */
   syncNames(): Promise<void> { return this.#syncs.names() }
 
-  /** Copies extents, not bytes. At most what one op should hold; gives the bytes copied. */
+  /**
+   * Copies extents, not bytes. At most what one op should hold; gives the bytes copied. EXDEV for content that is out of
+   * reach: the kernel then copies by reading.
+   */
   async copy(from: Inode, offIn: number, to: Inode, offOut: number, length: number): Promise<number> {
     const { files, tree, chunks, clock } = this.#p
     this.#writable()
@@ -465,6 +471,10 @@ export class Posix {
       if (index === undefined) {
         const known = chunks.identity(e.chunk)
         if (!known) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
+        // Should this device be set aside before others hear of the copy, they may drop the content with the original.
+        if (e.seg === ELSEWHERE && this.#p.engine.hasOwnLog && !this.#p.receipts.isKept(known.id)) {
+          throw fail('EXDEV', 'the content is not on this device, and no device that keeps it is connected')
+        }
         index = list.push({ ...known, num: e.chunk, seg: 0, off: 0 }) - 1
         refs.set(e.chunk, index)
       }
@@ -533,6 +543,7 @@ export class Posix {
   #writable(): void {
     if (!this.#p.keys.canWrite) throw fail('EROFS', 'this store holds a key that cannot write')
     this.#p.journal.check()
+    this.#p.space.takeRemoval()
   }
 
   #fresh(parent: Inode, mode: number, umask: number, owner: Owner): Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'time'> & { xattrs?: [Buffer, Buffer][] } {

@@ -369,7 +369,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         case 'lacks':
           for (const id of e.ids) this.#known.remove(e.peer, id)
           this.#confirmer.said(e.peer, e.ids, 'none')
-          this.#drive.receipts?.lacks(e.ids)
+          this.#drive.receipts?.lacks(e.ids, e.peer)
           break
         case 'proof': this.#confirmer.answered(e.peer, e.id, e.mac); break
         case 'unproven': this.#confirmer.answered(e.peer, e.id, e.isRefused ? 'refused' : 'silent'); break
