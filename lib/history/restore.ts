@@ -115,11 +115,11 @@ class Restore {
 
   /** Takes in what is not final, in slices. EINVAL if nothing is kept, or not of that time. */
   async #look(): Promise<void> {
-    const { history, past, clock, timers } = this.#p
+    const { history, past, timers } = this.#p
     for (let end = timers.nowMs() + SLICE_MS; !past.sync(() => timers.nowMs() > end); end = timers.nowMs() + SLICE_MS) await turn()
     this.#sliceEnd = timers.nowMs() + SLICE_MS
     if (!history.isOn()) throw fail('EINVAL', 'nothing is kept of what was, for the drive has no retention; dfs config set retention 30d keeps it from then on')
-    if (this.#atMs > clock.nowMs()) throw fail('EINVAL', `${when(this.#atMs)} is still to come`)
+    if (this.#atMs > past.untilMs) throw fail('EINVAL', `${when(this.#atMs)} is still to come`)
     if (this.#atMs < history.fromMs) throw fail('ENOENT', `what was at ${when(this.#atMs)} is not known any more; it is from ${when(history.fromMs)} on`)
   }
 

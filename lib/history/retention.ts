@@ -45,6 +45,7 @@ export class Retention {
   /** Sweeps from now on, until it is closed. */
   constructor(p: RetentionHost) {
     this.#p = p
+    p.replica.history.isRealOrder = !p.replica.engine.hasOwnLog
     this.#stop = p.timers.every(SWEEP_MS, () => this.#slice())
   }
 

@@ -20,7 +20,10 @@ import type { Op } from '../log/ops.js'
 import { INO_HIGH } from '../log/ops.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
-import { stepsOf, timeOf, type ContentStep, type ExtentBefore, type How, type NameStep, type Step } from './steps.js'
+import { RecentMap } from '../util/recent-map.js'
+import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
+import { StepClock, type Evidence, type Recorded } from './step-clock.js'
+import { notBefore, stepsOf, type ContentStep, type ExtentBefore, type How, type NameStep, type Step } from './steps.js'
 import type { UndoRecord } from './undo-record.js'
 
 /**
@@ -31,10 +34,19 @@ export interface Grain { burstMs: number; coarseBurstMs: number; coarseAfterMs: 
 const GRAIN: Grain = { burstMs: 500, coarseBurstMs: 60_000, coarseAfterMs: 3_600_000 }
 /** A row that was written so far ahead was written by a clock that was wrong. */
 const MAX_AHEAD_MS = 86_400_000
+/** A clock that says less than this has not been set since the machine started. */
+const UNSET_BEFORE_MS = Date.UTC(2025, 0, 1)
 /** An op has no more of them, as far as anybody asks. */
 const OP_ROWS = 16
 /** Rows that are looked at before the time is. */
 const BATCH_ROWS = 256
+
+/**
+ * In the column `how` of a content row: its time was moved to keep the order. Such rows may be a millisecond apart
+ * although the writes were hours apart, so their times do not make them a burst.
+ */
+const MOVED = 1
+const MARK_MOVED = `how = CASE what WHEN 1 THEN ${MOVED} ELSE how END`
 
 const WHAT: Step['what'][] = ['birth', 'content', 'name']
 const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
@@ -50,7 +62,9 @@ export interface HistoryParts {
 }
 
 type Row = [n: number, ino: number, what: number, how: number, op: number, t: number, since: number, after: number, version: number, size: number, mtime: number, mtimeNs: number, key: Buffer | null, name: Buffer | null, was: number, gone: number]
-interface Last { n: number; what: Step['what']; op: number; tMs: number; after: number; size: number; version: number }
+interface Last {
+  n: number; what: Step['what']; op: number; tMs: number; after: number; size: number; version: number; isMoved: boolean
+}
 
 export class History {
   /** How long what was is kept, milliseconds; 0: not at all. */
@@ -58,7 +72,13 @@ export class History {
   grain = GRAIN
   /** Rows that have gone so far. */
   dropped = 0
+  /** Ops are noted as they happen, in the order in which they really happened: a quorum decides it. */
+  isRealOrder = false
   readonly #p: HistoryParts
+  readonly #arrivals: EntryArrivals
+  #clock = new StepClock(-Infinity)
+  /** The times that recent rows would have had if they had not been moved, by `n`. */
+  readonly #naturalMs = new RecentMap<number, number>(4096)
   #isOn = false
   #isEmpty = true
   #next = 1
@@ -70,6 +90,7 @@ export class History {
   readonly #insertExtent: Statement
   readonly #last: Statement
   readonly #grow: Statement
+  readonly #retime: Statement
   readonly #delete: Statement
   readonly #extents: Statement
   readonly #deleteExtents: Statement
@@ -82,12 +103,14 @@ export class History {
 
   constructor(parts: HistoryParts) {
     this.#p = parts
+    this.#arrivals = new EntryArrivals(parts.db)
     const p = (text: string) => parts.db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => parts.db.sql.prepare(text).raw(true) as unknown as Statement
     this.#insert = p('INSERT INTO history VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)')
     this.#insertExtent = p('INSERT OR IGNORE INTO history_extent VALUES (?,?,?,?,?)')
-    this.#last = q('SELECT n,what,op,t,after,size,version FROM history WHERE ino=? AND n>=? AND n<? ORDER BY n DESC LIMIT 1')
+    this.#last = q('SELECT n,what,op,t,after,size,version,how FROM history WHERE ino=? AND n>=? AND n<? ORDER BY n DESC LIMIT 1')
     this.#grow = p('UPDATE history SET after=? WHERE n=?')
+    this.#retime = p(`UPDATE history SET t=?, ${MARK_MOVED} WHERE n>=? AND n<?`)
     this.#delete = p('DELETE FROM history WHERE n=?')
     this.#extents = q('SELECT off,len,chunk,coff FROM history_extent WHERE n=? ORDER BY off')
     this.#deleteExtents = p('DELETE FROM history_extent WHERE n=?')
@@ -110,6 +133,12 @@ export class History {
     this.#isOn = this.#fromMs !== Infinity && db.getMeta('history_on') === 1
     this.#next = Math.max((max ?? 0) + 1, this.#first)
     this.#coarse = 0
+    this.#resetClock()
+  }
+
+  #resetClock(): void {
+    const recent = this.#from.all(Math.max(this.#first, this.#next - BATCH_ROWS) - 1, BATCH_ROWS) as Row[]
+    this.#clock = new StepClock(Math.max(...recent.map((row) => row[5])))
   }
 
   /**
@@ -118,7 +147,7 @@ export class History {
    */
   isOn(fromMs?: number): boolean {
     const on = this.retentionMs() > 0
-    if (on !== this.#isOn) this.#switch(on, fromMs ?? this.#p.nowMs())
+    if (on !== this.#isOn) this.#switch(on, Math.min(fromMs ?? Infinity, this.#p.nowMs()))
     return on
   }
 
@@ -128,6 +157,8 @@ export class History {
     db.setMeta('history_on', on ? 1 : 0)
     // What is there is of before a gap.
     this.#first = this.#next
+    this.#resetClock()
+    if (!on) this.#arrivals.clear()
     this.#fromMs = on ? Math.floor(fromMs) : Infinity
     db.setMeta('history_first', this.#first)
     db.setMeta('history_from', on ? this.#fromMs : Number.MAX_SAFE_INTEGER)
@@ -137,6 +168,54 @@ export class History {
   /** Times from here on are known; Infinity: none is. */
   get fromMs(): number { return this.#isOn ? this.#fromMs : Infinity }
 
+  // --- times --------------------------------------------------------------
+
+  /** Entries of other devices are about to be applied. */
+  arriving(entries: readonly ArrivedEntry[]): void {
+    if (this.isRealOrder || this.retentionMs() <= 0) return
+    this.#followClock()
+    this.#arrivals.add(entries, Math.floor(this.#p.nowMs()))
+  }
+
+  /** What is known about the time of the op `id`, whose entry has the key `keyMs`. */
+  evidence(id: number, keyMs: number): Evidence {
+    const { isRealOrder } = this
+    const nowMs = Math.floor(this.#p.nowMs())
+    const arrival = isRealOrder ? { clockMs: keyMs, atMs: nowMs, offsetMs: nowMs - keyMs } : this.#arrivals.of(id)
+    return { keyMs, arrival, isRealOrder, nowMs }
+  }
+
+  /** A clock for the steps that follow those of the history. */
+  forkClock(): StepClock {
+    this.#followClock()
+    return this.#clock.fork()
+  }
+
+  /** The time of an inode's last step. */
+  lastMs(ino: number): number | undefined { return this.#isEmpty ? undefined : this.#lastOf(ino, Infinity)?.tMs }
+
+  /**
+   * Steps that are far in the future were timed by a clock that has been corrected since. They are moved to before
+   * now, or all later steps would have to follow them there.
+   */
+  #followClock(): void {
+    const { db, touched } = this.#p
+    const nowMs = Math.floor(this.#p.nowMs())
+    const latestMs = Math.max(this.#clock.latestMs, this.#isOn ? this.#fromMs : -Infinity)
+    if (latestMs <= nowMs + (this.#isEmpty ? CLOCK_TOLERANCE_MS : MAX_AHEAD_MS)) return
+    if (nowMs < UNSET_BEFORE_MS && latestMs >= UNSET_BEFORE_MS) return
+    const shiftMs = latestMs - nowMs + 1
+    const earlierMs = db.sql.prepare('SELECT max(t) FROM history WHERE t <= ?').pluck().get(nowMs) as number | null
+    const times = db.sql.prepare('SELECT DISTINCT t FROM history WHERE t > ? ORDER BY t').pluck().all(nowMs) as number[]
+    // Each time stays distinct, and after those that were right.
+    const moved = times.map((t, i) => [t, Math.max(t - shiftMs, (earlierMs ?? -Infinity) + 1 + i)])
+    db.sql.prepare(`WITH moved(was, t) AS MATERIALIZED (SELECT value ->> 0, value ->> 1 FROM json_each(?))
+      UPDATE history SET t = moved.t, ${MARK_MOVED} FROM moved WHERE history.t = moved.was`).run(JSON.stringify(moved))
+    if (this.#isOn && this.#fromMs > nowMs) db.setMeta('history_from', (this.#fromMs -= shiftMs))
+    this.#resetClock()
+    touched()
+  }
+
   // --- keeping ------------------------------------------------------------
 
   /**
@@ -144,17 +223,30 @@ export class History {
    * history, or go. `keyMs`: the place of its entry in the order.
    */
   note(op: Op, id: number, record: UndoRecord, keyMs: number): void {
+    const evidence = this.evidence(id, keyMs)
+    this.#arrivals.release(id)
     if (record.length === 0) return
     const { chunks } = this.#p
-    const nowMs = Math.floor(this.#p.nowMs())
+    const { nowMs } = evidence
     const kept = new Map<number, ExtentBefore>()
     let file = 0
-    for (const s of stepsOf(op, id, record, timeOf(op, keyMs, nowMs))) {
-      if (s.what === 'content') {
-        file = s.ino
-        for (const [off, old] of this.#addContent(s, nowMs)) kept.set(off, old)
-      } else this.#add(s, nowMs)
-    }
+    const steps = stepsOf(op, id, record, 0)
+    this.#followClock()
+    this.#clock.place(op, evidence, (proposedMs, naturalMs): Recorded | undefined => {
+      let tMs = proposedMs
+      if (tMs < this.#clock.latestMs) for (const s of steps) tMs = notBefore(tMs, this.lastMs(s.ino))
+      const from = this.#next
+      for (const s of steps) {
+        s.tMs = tMs
+        if (s.what === 'content') {
+          file = s.ino
+          for (const [off, old] of this.#addContent(s, naturalMs, nowMs)) kept.set(off, old)
+        } else this.#add(s, nowMs)
+      }
+      const to = this.#next
+      if (tMs !== naturalMs) for (let n = from; n < to; n++) this.#naturalMs.set(n, naturalMs)
+      return steps.length > 0 ? { tMs, move: (toMs) => void this.#retime.run(toMs, from, to) } : undefined
+    })
     // By identity: an op may come to an offset twice.
     for (const im of record) if (im.t === 'extent' && im.old && !(im.ino === file && kept.get(im.off) === im.old)) chunks.ref(im.old.chunk, -1)
   }
@@ -166,15 +258,17 @@ export class History {
   }
 
   /** Gives the extents that it has taken over. */
-  #addContent(s: ContentStep, nowMs: number): [number, ExtentBefore][] {
+  #addContent(s: ContentStep, naturalMs: number, nowMs: number): [number, ExtentBefore][] {
     const last = this.#lastOf(s.ino, Infinity)
-    if (last && isBurst(last, s, this.grain.burstMs)) {
+    const lastMs = last && (this.#naturalMs.get(last.n) ?? (last.isMoved ? -Infinity : last.tMs))
+    if (last && isBurst({ ...last, tMs: lastMs! }, { ...s, tMs: naturalMs }, this.grain.burstMs)) {
       this.#grow.run(s.after, last.n)
       return this.#addExtents(last, s.extents)
     }
     this.#isEmpty = false
     const n = this.#next++
-    this.#insert.run(n, s.ino, 1, 0, s.op, s.tMs, nowMs, s.after, s.version, s.size, s.mtime, s.mtimeNs, null, null, 0, 0)
+    const how = s.tMs === naturalMs ? 0 : MOVED
+    this.#insert.run(n, s.ino, 1, how, s.op, s.tMs, nowMs, s.after, s.version, s.size, s.mtime, s.mtimeNs, null, null, 0, 0)
     return this.#addExtents({ n, what: 'content', size: s.size }, s.extents)
   }
 
@@ -190,8 +284,9 @@ export class History {
 
   /** The last birth or content before row `n`; of files. */
   #lastOf(ino: number, n: number): Last | undefined {
-    const r = this.#last.get(ino, this.#first, Math.min(n, Number.MAX_SAFE_INTEGER)) as [number, number, number, number, number, number, number] | undefined
-    return r && { n: r[0], what: WHAT[r[1]]!, op: r[2], tMs: r[3], after: r[4], size: r[5], version: r[6] }
+    const r = this.#last.get(ino, this.#first, Math.min(n, Number.MAX_SAFE_INTEGER)) as number[] | undefined
+    const isMoved = r?.[1] === 1 && r[7] === MOVED
+    return r && { n: r[0], what: WHAT[r[1]]!, op: r[2], tMs: r[3], after: r[4], size: r[5], version: r[6], isMoved }
   }
 
   /** Whether an inode without a name is kept for what it was. */
@@ -251,6 +346,7 @@ export class History {
    */
   sweep(isOver: () => boolean): boolean {
     this.isOn()
+    this.#followClock()
     if (this.#isEmpty) return false
     return this.#drop(isOver) || this.#thin(isOver)
   }
@@ -296,7 +392,7 @@ export class History {
       for (const row of rows) {
         if (row[6] > before) return false
         this.#coarse = row[0]
-        if (WHAT[row[2]] === 'content') this.#merge(row)
+        if (WHAT[row[2]] === 'content' && row[3] !== MOVED) this.#merge(row)
       }
       if (rows.length < BATCH_ROWS) return false
       if (isOver()) return true
@@ -308,7 +404,7 @@ export class History {
     const s = this.#stepOf(row) as ContentStep
     const last = this.#lastOf(s.ino, row[0])
     // What it has laid behind a smaller size is not known any more.
-    if (!last || s.size < last.size || !isBurst(last, s, this.grain.coarseBurstMs)) return
+    if (!last || last.isMoved || s.size < last.size || !isBurst(last, s, this.grain.coarseBurstMs)) return
     this.#grow.run(s.after, last.n)
     const taken = new Set(this.#addExtents(last, s.extents).map(([off]) => off))
     for (const [off, old] of s.extents) if (old && !taken.has(off)) this.#p.chunks.ref(old.chunk, -1)

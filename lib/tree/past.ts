@@ -9,7 +9,8 @@ import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import type { History } from './history.js'
 import type { Extent } from './rows.js'
-import { stepsOf, timeOf, type ContentStep, type NameStep, type Step } from './steps.js'
+import type { StepClock } from './step-clock.js'
+import { notBefore, stepsOf, type ContentStep, type NameStep, type Step } from './steps.js'
 import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
@@ -36,6 +37,8 @@ export class Past {
   /** So many entries of it are in there. */
   #known = 0
   #revision = -1
+  /** Times the steps of the tail as the history will. */
+  #clock: StepClock | undefined
 
   constructor(host: PastHost) {
     this.#p = host
@@ -43,17 +46,27 @@ export class Past {
 
   /** Takes in what has happened meanwhile. With `isOver`: false, and it is not done, once that says yes. */
   sync(isOver: () => boolean = () => false): boolean {
-    const { engine, commit, nowMs } = this.#p
+    const { engine, commit, history } = this.#p
     commit()
     if (engine.revision !== this.#revision) {
       this.#revision = engine.revision
       this.#tail.clear()
       this.#together.clear()
       this.#known = 0
+      this.#clock = undefined
     }
+    const clock = (this.#clock ??= history.forkClock())
     for (let e = engine.unsettled(this.#known); e; e = engine.unsettled(this.#known)) {
       for (const { op, id, record } of e.ops) {
-        const steps = stepsOf(op, id, record, timeOf(op, e.key, nowMs()))
+        if (record.length === 0) continue
+        const steps = stepsOf(op, id, record, 0)
+        clock.place(op, history.evidence(id, e.key), (proposedMs) => {
+          let tMs = proposedMs
+          if (tMs < clock.latestMs) for (const s of steps) tMs = notBefore(tMs, this.#lastMs(s.ino))
+          const move = (toMs: number) => { for (const s of steps) s.tMs = toMs }
+          move(tMs)
+          return steps.length > 0 ? { tMs, move } : undefined
+        })
         for (const s of steps) this.#add(s)
         const names = steps.filter((s) => s.what === 'name')
         if (names.length > 1) this.#together.set(id, names)
@@ -63,6 +76,11 @@ export class Past {
     }
     return true
   }
+
+  /** The present, or the time of the last step if this device's clock was set back since. */
+  get untilMs(): number { return Math.max(this.#p.nowMs(), this.#clock?.latestMs ?? -Infinity) }
+
+  #lastMs(ino: number): number | undefined { return this.#tail.get(ino)?.at(-1)?.tMs ?? this.#p.history.lastMs(ino) }
 
   #add(s: Step): void {
     const list = this.#tail.get(s.ino)

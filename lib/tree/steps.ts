@@ -43,20 +43,12 @@ export type ContentStep = Step & { what: 'content' }
 export type NameStep = Step & { what: 'name' }
 export type How = 'create' | 'link' | 'unlink' | 'rename' | 'other'
 
-/** An op is not older than this before its entry was made, whatever it says. */
-const MAX_LAG_MS = 60_000
-
 /** In the row of an inode image (rowOf in rows.ts). */
 const SIZE = 6, VERSION = 8, MTIME = 11, MTIME_NS = 12, FLAGS = 15
 
-/**
- * When an op was done, in whole milliseconds: as it says, but not long before
- * `keyMs`, its entry's place in the order, and not after `nowMs`.
- */
-export function timeOf(op: Op, keyMs: number, nowMs: number): number {
-  const time = 'time' in op ? op.time : 'ctime' in op ? op.ctime : undefined
-  const says = time ? time.sec * 1000 + Math.floor(time.nsec / 1e6) : keyMs
-  return Math.floor(Math.min(Math.max(says, keyMs - MAX_LAG_MS), nowMs))
+/** Steps of one inode are in order, even if clocks differ a little: `tMs`, or the time just after `lastMs`. */
+export function notBefore(tMs: number, lastMs: number | undefined): number {
+  return lastMs !== undefined && lastMs > tMs ? lastMs + 1 : tMs
 }
 
 export function stepsOf(op: Op, id: number, record: UndoRecord, tMs: number): Step[] {
