@@ -17,7 +17,9 @@ import type { FlushEngine } from '../file/flush.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Journal } from '../log/journal.js'
 import { SEGMENT_BYTES, FULL_MS, GRACE_MS } from '../limits.js'
-import { Pins } from './pins.js'
+import { Pins, type MissingChunk } from './pins.js'
+import { PinnedNames } from './pinned-names.js'
+import type { DriveKeys } from '../keys/derive.js'
 import { sealedLength } from '../seal/chunk.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
@@ -62,6 +64,8 @@ export interface Holders {
   statusChanged(): void
   /** There may be pinned chunks to be fetched. */
   moreMissing(): void
+  /** These pinned chunks are elsewhere, oldest first. Called before `moreMissing`, so that small ones travel first. */
+  pinnedMissing(missing: readonly MissingChunk[]): void
 }
 
 /** What gives space back to the disk (maintenance/gc.ts). */
@@ -76,6 +80,8 @@ export interface Shrinker {
 /** Read when it is used. */
 export interface CacheHost {
   readonly db: Database
+  readonly keys: DriveKeys
+  readonly posix: { readonly holders: Set<(ino: number) => boolean>; forget(ino: number): void }
   readonly chunks: ChunkTable
   readonly tree: Tree
   readonly store: SegmentStore
@@ -130,7 +136,14 @@ export class Cache {
     this.chunkUse = new ChunkUse(host.db)
     this.chunkUse.onChange = () => host.journal.touched('derived')
     host.chunks.onRemoved = (num) => this.chunkUse.removed(num)
-    this.pins = new Pins({ tree: host.tree, journal: host.journal, chunkUse: this.chunkUse, timers: this.#timers, moreMissing: () => this.holders?.moreMissing(), unlinked: () => (host.isShared ? host.files.unlinked() : []), mayEvict: () => this.#limit !== null })
+    this.pins = new Pins({
+      tree: host.tree, journal: host.journal, chunkUse: this.chunkUse, timers: this.#timers,
+      names: new PinnedNames(host),
+      moreMissing: () => this.holders?.moreMissing(),
+      foundMissing: (missing) => this.holders?.pinnedMissing(missing),
+      unlinked: () => (host.isShared ? host.files.unlinked() : []),
+      mayEvict: () => this.#limit !== null,
+    })
     const limit = host.db.getMeta('cache_bytes') as number | undefined
     this.#own = limit === undefined || limit === 0 ? null : limit
     this.#sinceMs = host.db.getMeta('cache_since') as number | undefined ?? 0
@@ -142,6 +155,8 @@ export class Cache {
   /** Bytes of the cache; null: everything is kept. */
   get limitBytes(): number | null { return this.#limit === Infinity ? null : this.#limit }
   get keepsEverything(): boolean { return this.#limit === null }
+  /** How much content fits without being evicted again at once; Infinity if there is no limit. */
+  get roomBytes(): number { return (this.#limit ?? Infinity) * LOW_SHARE }
   /** The size that was given, with --cache; null: none. */
   get givenBytes(): number | null { return this.#own }
 
@@ -261,6 +276,7 @@ export class Cache {
     if (waitMs > 0) throw fail('EBUSY', `this device kept everything until a moment ago, and others may count on it; try again in ${Math.ceil(waitMs / 1000)} s`)
     const { tree } = this.#p
     const report: EvictReport = { bytesEvicted: 0, bytesPinned: 0, bytesUnconfirmed: 0 }
+    await this.pins.replaced?.evicting(inode)
     await this.pins.settle()
     let batch = new Map<number, number>()
     const go = async () => {
@@ -338,6 +354,7 @@ export class Cache {
       this.chunkUse.flush()
       // Small content goes from the index too.
       if (this.#limit === 0) await this.#p.collector.spill()
+      this.pins.replaced?.makeRoom()
       await this.pins.settle()
       const freed = await this.#evictColdest(needed)
       await this.#p.collector.shrink()

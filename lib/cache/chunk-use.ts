@@ -47,8 +47,7 @@ export class ChunkUse {
     this.#db = db
     const { sql } = db
     sql.exec(`CREATE TABLE IF NOT EXISTS chunk_use(num INTEGER PRIMARY KEY, used INTEGER NOT NULL);
-      CREATE INDEX IF NOT EXISTS chunk_use_order ON chunk_use(used, num);
-      CREATE TABLE IF NOT EXISTS pin(ino INTEGER PRIMARY KEY)`)
+      CREATE INDEX IF NOT EXISTS chunk_use_order ON chunk_use(used, num)`)
     const max = (where: string) => (sql.prepare(`SELECT max(used) AS n FROM chunk_use WHERE ${where}`).get() as { n: number | null }).n
     this.#clock = (max(`used < ${HELD}`) ?? 0) + 1
     this.#scan = (max(`used >= ${PINNED}`) ?? PINNED) - PINNED + 1
@@ -135,17 +134,6 @@ export class ChunkUse {
   }
 
   // --- pins ---
-
-  pins(): number[] {
-    return this.#db.sql.prepare('SELECT ino FROM pin ORDER BY ino').pluck().all() as number[]
-  }
-
-  /** False: it was already (or was not). */
-  setPin(ino: number, isPinned: boolean): boolean {
-    const { changes } = this.#db.sql.prepare(isPinned ? 'INSERT OR IGNORE INTO pin VALUES (?)' : 'DELETE FROM pin WHERE ino = ?').run(ino)
-    if (changes > 0) this.onChange()
-    return changes > 0
-  }
 
   /** A new look at which chunks are pinned: all are named with `pinned`, then `endScan`. */
   beginScan(): void { this.#scan++ }

@@ -26,6 +26,8 @@ export interface KeptOpenParts {
   timers: Timers
   /** Files that are open and have no name; none where nobody else could drop their chunks. */
   unlinked(): Iterable<Inode>
+  /** Former versions that are kept here without a name. Others drop their chunks, too. */
+  standIns?(): Inode[]
   /** What is here may go: it is kept by name. */
   mayEvict(): boolean
   /** The chunks of a file are, and so many of them are elsewhere. */
@@ -57,10 +59,12 @@ export class OpenUnlinked {
 
   get isEmpty(): boolean { return this.#files.size === 0 }
 
-  /** Whether one of them has this chunk. */
+  /** Whether one of them, or a former version that is kept here, has this chunk. */
   async has(num: number): Promise<boolean> {
     try {
-      for (const inode of this.inodes) for await (const e of extentsOf(this.#p.tree, inode)) if (e.chunk === num) return true
+      for (const inode of [...this.inodes, ...this.#p.standIns?.() ?? []]) {
+        for await (const e of extentsOf(this.#p.tree, inode)) if (e.chunk === num) return true
+      }
     } catch (e) {
       if (!this.#isClosed) throw e
     }

@@ -1,5 +1,5 @@
 /**
- * What stays here because a person wants it to: files, and what is below
+ * What stays here because a person wants it to (pinned-names.ts): files, and what is below
  * directories; and because a program has it open (open-unlinked.ts). Which chunks these are is looked for anew after changes to the tree
  * (cache/chunk-use.ts keeps the result); those that are elsewhere are named as missing.
  *
@@ -8,6 +8,7 @@
 import { turn, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import { OpenUnlinked } from './open-unlinked.js'
+import type { Entry, PinnedNames } from './pinned-names.js'
 import type { Journal } from '../log/journal.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { PINNED, type ChunkUse } from './chunk-use.js'
@@ -20,14 +21,36 @@ const SCAN_SHARE = 20
 const SCAN_AFTER_MS = 500
 /** Rows in one go of the loop. */
 const SLICE_ROWS = 1024
+/** Missing chunks of one scan that are passed on to be sorted by size. The rest is fetched in its turn. */
+const MAX_FOUND = 32_768
+
+/** A pinned chunk that is elsewhere, and the size of a file that has it. */
+export interface MissingChunk { num: number; fileBytes: number }
+
+/** Files that another device has changed, and whose former version is kept here (history/former-content.ts). */
+export interface ReplacedFiles {
+  /** The former versions. */
+  standIns(): Inode[]
+  /** The former versions and the new ones that are being fetched, if a cache has to treat them as pinned. */
+  kept(): Inode[]
+  /** The file that `inode` stands in for, or `inode` itself. */
+  fileOf(inode: Inode): Inode
+  /** The cache is full: gives up former versions that only take up room. */
+  makeRoom(): void
+  /** The user evicts this file or directory: gives up the former versions in it. */
+  evicting(inode: Inode): Promise<void>
+}
 
 export interface PinsParts {
+  names: PinnedNames
   tree: Tree
   journal: Journal
   chunkUse: ChunkUse
   timers: Timers
   /** There may be pinned chunks to be fetched. */
   moreMissing(): void
+  /** Called before `moreMissing`, with the chunks in the order in which they became known. */
+  foundMissing(missing: readonly MissingChunk[]): void
   /** As OpenUnlinked has them. */
   unlinked(): Iterable<Inode>
   mayEvict(): boolean
@@ -36,12 +59,15 @@ export interface PinsParts {
 export class Pins {
   readonly #p: PinsParts
   readonly open: OpenUnlinked
-  /** What open files have is among what is pinned, or was when the last session ended. */
+  replaced: ReplacedFiles | null = null
+  /** Chunks are pinned for open or replaced files, or were when the last session ended. */
   #hasOpen: boolean
   #scanning: Promise<void> | null = null
   #isStale = true
   #scanAtMs = 0
   #seenOp = 0
+  /** The tree has changed since the pinned names were last looked up. */
+  #areNamesStale = true
   #cursor = { used: 0, num: 0 }
   #nothingMissing = false
   /** In the round under way. */
@@ -60,38 +86,61 @@ export class Pins {
         if (lacking > 0) this.#more()
       },
       fewer: () => this.changed(),
+      standIns: () => this.replaced?.standIns() ?? [],
     })
   }
 
-  /** Inodes that are pinned themselves. */
-  get count(): number { return this.#p.chunkUse.pins().length }
+  /** Files and directories that are pinned themselves. */
+  get count(): number { return this.#inodes().size }
 
-  /** What is pinned stays here, and what is created below a pinned directory too. */
-  async pin(inode: Inode): Promise<void> {
+  /** Pins the path of `inode`, or its name `entry`. What is created below a pinned directory stays here too. */
+  async pin(inode: Inode, entry?: Entry): Promise<void> {
     if (!inode.isDir && !inode.isFile) throw fail('EINVAL', 'only files and directories can be pinned')
-    this.#p.chunkUse.setPin(inode.ino, true)
+    this.#p.names.refresh()
+    this.#p.names.add(this.#fileOf(inode), entry)
     await this.#pinsChanged()
   }
 
-  /** False: it was not pinned itself. */
-  async unpin(inode: Inode): Promise<boolean> {
-    const was = this.#p.chunkUse.setPin(inode.ino, false)
+  /** Removes the pins on a file or directory, or the pin on a path that leads nowhere. False: there was none. */
+  async unpin(target: Inode | Buffer[]): Promise<boolean> {
+    this.#p.names.refresh()
+    const was = this.#p.names.remove(Array.isArray(target) ? target : this.#fileOf(target))
     if (was) await this.#pinsChanged()
     return was
+  }
+
+  #fileOf(inode: Inode): Inode { return this.replaced?.fileOf(inode) ?? inode }
+
+  /** The inodes that the pinned names stand for now. */
+  #inodes(): ReadonlySet<number> {
+    this.#noteOwnOps()
+    if (this.#areNamesStale && !this.#p.journal.stopped) this.#p.names.refresh()
+    this.#areNamesStale = false
+    return this.#p.names.inodes
+  }
+
+  /** Ops of this device may have replaced a pinned file, or moved something into a pinned directory. */
+  #noteOwnOps(): void {
+    const { journal, names } = this.#p
+    if (journal.nextOpCounter !== this.#seenOp && !names.isEmpty) this.changed()
+    this.#seenOp = journal.nextOpCounter
   }
 
   async #pinsChanged(): Promise<void> {
     this.#p.journal.touched()
     this.#isStale = true
+    // A scan that is under way may have passed the names already.
+    await this.#scanning
     await this.#scan()
     await this.#p.journal.durable()
   }
 
   /** 'below': through a directory above it. */
-  of(inode: Inode): 'no' | 'itself' | 'below' {
-    const { tree, chunkUse } = this.#p
-    const pins = new Set(chunkUse.pins())
+  of(seen: Inode): 'no' | 'itself' | 'below' {
+    const { tree } = this.#p
+    const pins = this.#inodes()
     if (pins.size === 0) return 'no'
+    const inode = this.#fileOf(seen)
     if (pins.has(inode.ino)) return 'itself'
     for (let at = tree.get(inode.parent), depth = 0; at && depth < 4096; depth++) {
       if (pins.has(at.ino)) return 'below'
@@ -103,7 +152,27 @@ export class Pins {
 
   /** Others changed the tree: pins may reach further. */
   changed(): void {
-    this.#isStale = true
+    this.#isStale = this.#areNamesStale = true
+  }
+
+  hasChunk(num: number): boolean { return this.#p.chunkUse.isPinned(num) }
+
+  /** Pins and fetches files that `replaced` keeps, without waiting for the next scan. */
+  async keep(files: readonly Inode[]): Promise<void> {
+    const missing: MissingChunk[] = []
+    this.#hasOpen = true
+    for (const file of files) if (!this.#isClosed) await this.#pinFile(file, missing)
+    if (this.#isClosed || this.#p.journal.stopped) return
+    this.#p.chunkUse.onChange()
+    this.#more(missing)
+  }
+
+  async #pinFile(file: Inode, missing: MissingChunk[]): Promise<void> {
+    for await (const e of extentsOf(this.#p.tree, file)) {
+      if (this.#isClosed || this.#p.journal.stopped) return
+      this.#p.chunkUse.pinned(e.chunk)
+      if (e.seg === ELSEWHERE && missing.length < MAX_FOUND) missing.push({ num: e.chunk, fileBytes: file.size })
+    }
   }
 
   /** Pinned chunks that are elsewhere; [] at the end, or after a while: `moreMissing` says when there is more. */
@@ -140,12 +209,10 @@ export class Pins {
 
   /** Every few seconds. */
   tick(): void {
-    const { journal, timers } = this.#p
-    // Ops of this device may have moved something into a pinned directory.
-    if (journal.nextOpCounter !== this.#seenOp && this.count > 0) this.#isStale = true
-    this.#seenOp = journal.nextOpCounter
+    const { timers } = this.#p
+    this.#noteOwnOps()
     this.open.tick()
-    if (this.#isStale && timers.nowMs() >= this.#scanAtMs && !this.#scanning && (this.count > 0 || this.#hasOpen)) {
+    if (this.#isStale && timers.nowMs() >= this.#scanAtMs && !this.#scanning && this.#mayHaveAny) {
       this.#scan().catch((e: Error) => { if (!this.#isClosed) process.emitWarning(`looking for what is pinned: ${e.message}`) })
     }
   }
@@ -153,8 +220,13 @@ export class Pins {
   /** Which chunks are pinned is known as the tree is now. */
   async settle(): Promise<void> {
     const isOpen = this.open.inodes.length > 0
-    if (this.count === 0 && !isOpen && !this.#hasOpen) return
+    if (!isOpen && !this.#mayHaveAny) return
+    this.#noteOwnOps()
     if (this.#isStale || isOpen) await this.#scan()
+  }
+
+  get #mayHaveAny(): boolean {
+    return !this.#p.names.isEmpty || this.#hasOpen || (this.replaced?.kept().length ?? 0) > 0
   }
 
   #scan(): Promise<void> {
@@ -164,18 +236,23 @@ export class Pins {
   async #scanPins(): Promise<void> {
     const { tree, journal, chunkUse, timers, mayEvict } = this.#p
     const startMs = timers.nowMs()
+    const missing: MissingChunk[] = []
     do {
+      const pinned = [...this.#inodes()]
       this.#isStale = false
+      missing.length = 0
       chunkUse.beginScan()
-      for (const ino of chunkUse.pins()) {
+      for (const ino of pinned) {
         const inode = tree.get(ino)
         // Removed for good, or not yet: it may come back.
         if (!inode) continue
         for await (const file of filesBelow(tree, inode)) {
           if (this.#isClosed) return
-          for await (const e of extentsOf(tree, file)) chunkUse.pinned(e.chunk)
+          await this.#pinFile(file, missing)
         }
       }
+      for (const file of this.replaced?.kept() ?? []) await this.#pinFile(file, missing)
+      if (this.#isClosed) return
       const open = this.open.inodes
       for (const inode of open) {
         for await (const e of extentsOf(tree, inode)) {
@@ -184,17 +261,18 @@ export class Pins {
         }
       }
       if (this.#isClosed || journal.stopped) return
-      this.#hasOpen = open.length > 0
+      this.#hasOpen = open.length > 0 || (this.replaced?.kept().length ?? 0) > 0
       while (chunkUse.endScan()) {
         await turn()
         if (this.#isClosed || journal.stopped) return
       }
     } while (this.#isStale && timers.nowMs() - startMs < SCAN_AFTER_MS)
     this.#scanAtMs = timers.nowMs() + Math.max(SCAN_AFTER_MS, (timers.nowMs() - startMs) * SCAN_SHARE)
-    this.#more()
+    this.#more(missing)
   }
 
-  #more(): void {
+  #more(missing: MissingChunk[] = []): void {
+    if (missing.length > 0) this.#p.foundMissing(missing.sort((a, b) => a.num - b.num))
     this.#nothingMissing = this.#isAnyMissing = this.#isAtEnd = false
     this.#cursor = { used: 0, num: 0 }
     this.#p.moreMissing()

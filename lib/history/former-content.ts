@@ -1,16 +1,18 @@
 /**
- * What a file held before another device replaced it, for as long as the new content is not whole here.
+ * Keeps a file readable that another device has changed or replaced, until the new version is complete here.
  *
- *   tracked   the file has another content since a moment ago, or another file has its name; some of that is elsewhere
- *   kept      what it held is kept in a stand-in: a file without a name, of this device alone, that names the same chunks
- *   shown     nobody who is connected gives the new content: the name stands for the stand-in
+ *   tracked   the file was changed, or another file has its path, and some of the new content is elsewhere
+ *   kept      the former version is held by a stand-in: a local inode without a name that refers to the same chunks
+ *   shown     no connected device delivers the new content, so the name stands for the stand-in
  *
- * When the new content is whole here, the name stands for it again, and the stand-in goes. Whoever changes a stand-in before
- * that has not seen the new content: the stand-in becomes a file of the drive under the name, and the new one stands
- * beside it as a conflict copy.
+ * When the new version is complete, the name stands for it again and the stand-in is removed. A program that changes
+ * a shown stand-in has not seen the new version: the stand-in then becomes the file of that name, and the new version
+ * becomes a conflict copy.
  *
- * Invariant: a stand-in is whole here, and is in the table `former` until it goes or becomes a file.
- * On a device that does not keep everything nothing is tracked.
+ * A device with a cache or a share treats the stand-in as pinned, and also the new version if that fits, so that it
+ * is fetched. A stand-in whose new version is not being fetched is given up when the cache needs room.
+ *
+ * Invariant: a stand-in is complete here, and is in the table `former` until it is removed or becomes a file.
  *
  * A stand-in is an ordinary inode without a name, so garbage collection, scrub, fsck and snapshots need no rule for it.
  */
@@ -27,9 +29,12 @@ import type { Extent } from '../tree/rows.js'
 import { Ticker } from '../util/ticker.js'
 import type { Warnings } from '../util/warnings.js'
 import type { Cache } from '../cache/cache.js'
+import type { ReplacedFiles } from '../cache/pins.js'
 import type { PeerStatus } from '../api.js'
 import type { Replica } from '../replica/replica.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import { filesBelow } from '../tree/walk.js'
+import { ReplacedNames } from './replaced-names.js'
 
 /** It is looked this often what has come, and who is there, while there is any such file. */
 const PACE = { busyMs: 500, idleMs: 5000, restMs: 1000 }
@@ -40,9 +45,8 @@ const FINAL_MS = 50
 const SOON_MS = 2000
 /** A file that was emptied is written anew by most programs: if its writer has gone so soon after, that was to come. */
 const EMPTIED_MS = 10_000
-/** Names that stood for something a moment ago, to be known again when another file gets them. */
-const MAX_LEFT = 4096
-const LEFT_MS = 60_000
+/** A former version larger than this is probably rewritten in several log entries. */
+const PIECEMEAL_BYTES = 1 << 20
 /** Images that are looked through at the start. */
 const MAX_IMAGES = 100_000
 /** A stand-in names no more: it is made in one go. Extents looked at in one go. */
@@ -51,19 +55,42 @@ const LOOK_EXTENTS = 4096
 
 interface Content { size: number; mtime: Time; extents: Extent[] }
 
+/** Where the former version is found until a stand-in holds it. */
+type Source =
+  /** All of another inode. */
+  | { kind: 'inode'; ino: number; size: number }
+  /** The first `size` bytes of a file that has only grown since. */
+  | { kind: 'prefix'; ino: number; size: number; mtime: Time }
+  /** The first `size` bytes of an earlier version, which undo records have until the change is final. */
+  | { kind: 'version'; ino: number; size: number; mtime: Time; version: number }
+
 interface Tracked {
-  /** What it held: another inode's content, or that of an earlier version of its own. */
-  of: { inode: number } | { version: number; mtime: Time }
+  source: Source
+  /** The file's version after the last change by others. Any other version was written here. */
+  version: number
   sinceMs: number
-  /** Some of the new content came then, or the file was changed. */
+  /** When others last changed the file. */
+  changedMs: number
+  /** The same, or when some of the new content last arrived. */
   movedMs: number
   /** Up to here the new content is here. */
   hereTo: number
   /** It is empty, and its writer has gone. */
   isCutShort: boolean
+  /** Since it was replaced, others have changed it in another way than at its end. */
+  isEdited: boolean
   wasReachable: boolean
   /** Number of the inode; 0: there is none yet. */
   standIn: number
+  /** With a cache or a share: whether the new version is fetched. 'unknown' after each change. */
+  fetch: 'unknown' | 'yes' | 'no'
+  /** What the new version takes of the cache's room while it is fetched. */
+  reservedBytes: number
+  /**
+   * Handles that were open when the file was changed in place. 'idle' and 'reading' tell whether they have read since.
+   * 'former': they read the stand-in while it is shown. 'none': there are none, or they may have seen new content.
+   */
+  handles: 'none' | 'idle' | 'reading' | 'former'
 }
 
 export interface FormerContentHost {
@@ -75,36 +102,44 @@ export interface FormerContentHost {
   readonly timers: Timers
   readonly warnings: Warnings
   readonly keys: { readonly canWrite: boolean }
-  /** On a device that does not keep everything, what is elsewhere may be so for good. */
-  readonly cache: Pick<Cache, 'keepsEverything'>
+  readonly cache: Pick<Cache, 'keepsEverything' | 'roomBytes' | 'pins'>
   /** Connected devices. */
   readonly network: { peers(): PeerStatus[] } | null
 }
 
-export class FormerContent {
+export class FormerContent implements ReplacedFiles {
   readonly #p: FormerContentHost
   readonly #tracked = new Map<number, Tracked>()
+  /** Tracked files that were changed since they were last looked at. */
+  readonly #changed = new Set<number>()
   /** Stand-ins, by the file whose name they have now, and the other way round. */
   readonly #shown = new Map<number, number>()
   readonly #fileOf = new Map<number, number>()
-  readonly #left = new Map<string, { ino: number; untilMs: number }>()
+  readonly #names: ReplacedNames
   readonly #ticker: Ticker
+  /** The sum of `Tracked.reservedBytes`. */
+  #reservedBytes = 0
+  #cancelLook: (() => void) | undefined
 
   constructor(parts: FormerContentHost) {
     this.#p = parts
-    const { db, posix, timers, chunks } = parts
-    db.sql.exec('CREATE TABLE IF NOT EXISTS former(ino INTEGER PRIMARY KEY, stand_in INTEGER NOT NULL)')
-    const nowMs = timers.nowMs()
-    for (const [ino, standIn] of db.sql.prepare('SELECT ino, stand_in FROM former').raw(true).all() as [number, number][]) {
-      this.#tracked.set(ino, { of: { inode: standIn }, sinceMs: nowMs, movedMs: nowMs, hereTo: 0, isCutShort: false, wasReachable: false, standIn })
-      this.#fileOf.set(standIn, ino)
-    }
-    posix.holders.add((ino) => this.#fileOf.has(ino))
+    const { db, posix, timers, chunks, cache, replica: { tree } } = parts
+    this.#names = new ReplacedNames(tree)
     this.#ticker = new Ticker(timers, PACE, () => {
       this.#look()
       return this.#tracked.size > 0
     })
-    if (chunks.lackedCount > 0) this.received(this.#unsettled())
+    db.sql.exec('CREATE TABLE IF NOT EXISTS former(ino INTEGER PRIMARY KEY, stand_in INTEGER NOT NULL)')
+    const rows = db.sql.prepare('SELECT ino, stand_in FROM former').raw(true).all() as [number, number][]
+    for (const [ino, standIn] of rows) {
+      const file = tree.get(ino)
+      const source: Source = { kind: 'inode', ino: standIn, size: tree.get(standIn)?.size ?? 0 }
+      const version = file && !this.#isWrittenHere(file) ? file.version : -1
+      this.#track(ino, source, version, standIn).wasReachable = false
+    }
+    posix.holders.add((ino) => this.#fileOf.has(ino))
+    cache.pins.replaced = this
+    if (chunks.lackedCount > 0) this.#recover()
   }
 
   /** The inode that a name stands for which the tree gives to `ino`. */
@@ -115,79 +150,128 @@ export class FormerContent {
     return of !== undefined && this.#shown.get(of) === ino
   }
 
+  /** The inode whose size and content an open handle of `file` gets: the shown stand-in, or `file` itself. */
+  contentFor(file: Inode): Inode {
+    const standIn = this.#shown.size === 0 ? undefined : this.#shown.get(file.ino)
+    if (standIn === undefined || this.#tracked.get(file.ino)?.handles !== 'former' || this.#isBeingWritten(file)) {
+      return file
+    }
+    return this.#p.replica.tree.get(standIn) ?? file
+  }
+
+  /** As `contentFor`, for a handle that is about to read. */
+  reading(file: Inode): Inode {
+    const t = this.#tracked.size === 0 ? undefined : this.#tracked.get(file.ino)
+    if (!t) return file
+    const content = this.contentFor(file)
+    if (content === file && t.handles !== 'none') t.handles = 'reading'
+    return content
+  }
+
   // --- what others change ---------------------------------------------------
 
   /** Ops of others were applied. */
   received(changes: ChangeSet): void {
-    if (!this.#p.cache.keepsEverything) return
-    const { timers, replica: { tree } } = this.#p
-    const nowMs = timers.nowMs()
-    for (const [parent, names] of changes.dentries) {
-      for (const [key, old] of names) {
-        // Nothing was there, lately neither.
-        if (!old && this.#left.size === 0) continue
-        const at = `${parent}/${key}`
-        const now = tree.rows.named(parent, Buffer.from(key, 'latin1'))?.ino ?? 0
-        if (old && old.ino !== now) this.#leave(at, old.ino, nowMs)
-        const before = this.#left.get(at)
-        if (now !== 0 && before && before.ino !== now) this.#track(now, { inode: before.ino }, before.ino, nowMs)
-      }
-    }
+    const { cache, timers, replica: { tree } } = this.#p
+    cache.pins.changed()
+    if (cache.roomBytes === 0) return
     for (const [ino, old] of changes.inodes) {
       // Its number was given to a file of a time that this store did not know of.
-      if (this.#fileOf.has(ino)) this.#lost(ino)
-      if (!old || (old.mode & S_IFMT) !== S_IFREG) continue
+      if (this.#fileOf.has(ino)) this.#untrack(this.#fileOf.get(ino)!)
+      const file = old && (old.mode & S_IFMT) === S_IFREG ? tree.get(ino) : undefined
+      if (!old || file?.ino !== ino) continue
+      if ((this.#tracked.get(ino)?.version ?? old.version) !== old.version) this.#end(ino)
+      const former = { ino, size: old.size, mtime: { sec: old.mtime, nsec: old.mtimeNs } }
+      const hasGrown = file.size >= old.size && (changes.ranges.get(ino)?.from ?? Infinity) >= old.size
       const known = this.#tracked.get(ino)
-      if (known) known.movedMs = nowMs
-      const range = changes.ranges.get(ino)
-      // What is only longer has lost nothing.
-      if (known || old.size === 0 || !range || range.from >= old.size || tree.get(ino)?.version === old.version) continue
-      this.#track(ino, { version: old.version, mtime: { sec: old.mtime, nsec: old.mtimeNs } }, ino, nowMs)
+      if (known) this.#changedAgain(file, known, hasGrown ? undefined : old)
+      else if (old.size === 0 || file.version === old.version || !changes.ranges.has(ino)) continue
+      else if (!hasGrown) this.#track(ino, { kind: 'version', ...former, version: old.version }, file.version)
+      // A file that is still arriving is not worth tracking, and its end tells.
+      else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
+    this.#replaced(this.#names.find(changes, timers.nowMs()))
   }
 
-  #leave(at: string, ino: number, nowMs: number): void {
-    for (const [first, { untilMs }] of this.#left) {
-      if (untilMs > nowMs && this.#left.size < MAX_LEFT) break
-      this.#left.delete(first)
-    }
-    this.#left.delete(at)
-    this.#left.set(at, { ino, untilMs: nowMs + LEFT_MS })
+  /** `edited` is the file's state before the change, unless the file has only grown. */
+  #changedAgain(file: Inode, t: Tracked, edited: { version: number } | undefined): void {
+    t.changedMs = t.movedMs = this.#p.timers.nowMs()
+    if (t.version === file.version) return
+    t.version = file.version
+    t.fetch = 'unknown'
+    this.#changed.add(file.ino)
+    if (!edited) return
+    t.isEdited = true
+    t.source = fixedAt(t.source, edited.version)
   }
 
-  #track(ino: number, of: Tracked['of'], from: number, nowMs: number): void {
+  /** `files` has, for each file that has taken over a path, the file that was there before. */
+  #replaced(files: ReadonlyMap<number, number>): void {
     const { tree } = this.#p.replica
-    const inode = tree.get(ino)
-    const before = tree.get(from)
-    if (!inode?.isFile || !before?.isFile || this.#tracked.has(ino)) return
-    this.#tracked.set(ino, { of, sinceMs: nowMs, movedMs: nowMs, hereTo: 0, isCutShort: false, wasReachable: true, standIn: 0 })
-    this.#ticker.touch()
+    // The sources are found first, because a file may both have replaced one and have been replaced.
+    const found = [...files].map(([ino, from]): [number, Source, number] => {
+      const before = tree.get(from)!
+      const t = this.#tracked.get(from)
+      if (!t || (this.#isWhole(before, t) && !this.#isBeingFilled(before, t))) {
+        return [ino, { kind: 'inode', ino: from, size: before.size }, 0]
+      }
+      // That version never became complete, so the one before it is still the last readable one.
+      this.#untrack(from)
+      return [ino, fixedAt(t.source, before.version), t.standIn]
+    })
+    for (const [ino, source, standIn] of found) {
+      this.#end(ino)
+      this.#track(ino, source, tree.get(ino)?.version ?? -1, standIn)
+      if (standIn !== 0) this.#store(ino, standIn)
+    }
   }
 
-  /** What a former session that was killed had received: of each row how it was first. */
-  #unsettled(): ChangeSet {
+  #track(ino: number, source: Source, version: number, standIn = 0): Tracked {
+    const nowMs = this.#p.timers.nowMs()
+    const isOpen = source.ino === ino && (this.#p.files.find(ino)?.opens ?? 0) > 0
+    const t: Tracked = {
+      source, version, standIn, sinceMs: nowMs, changedMs: nowMs, movedMs: nowMs, hereTo: 0, isCutShort: false,
+      isEdited: false, wasReachable: true, fetch: 'unknown', reservedBytes: 0, handles: isOpen ? 'idle' : 'none',
+    }
+    this.#tracked.set(ino, t)
+    if (standIn !== 0) this.#fileOf.set(standIn, ino)
+    this.#changed.add(ino)
+    this.#ticker.touch()
+    return t
+  }
+
+  /** Tracks what a session that was killed had received and had not made a stand-in for. */
+  #recover(): void {
+    const { engine, tree } = this.#p.replica
     const changes = new ChangeSet()
     for (let i = 0, images = 0; images < MAX_IMAGES; i++) {
-      const entry = this.#p.replica.engine.unsettled(i)
+      const entry = engine.unsettled(i)
       if (!entry) break
       for (const im of entry.ops.flatMap(({ record }) => record)) {
         images++
-        if (im.t === 'dentry') changes.dentry(im.parent, im.key, im.old)
-        else if (im.t === 'extent') changes.extents(im.ino, im.off, im.off + (im.old?.len ?? 1))
-        else if (im.t === 'inode') changes.inode(im.ino, im.row && inodeOf(im.ino, im.row))
+        if (im.t === 'dentry') {
+          if (!this.#tracked.has(tree.rows.dentry(im.parent, im.key))) changes.dentry(im.parent, im.key, im.old)
+        } else if (im.t === 'extent') changes.extents(im.ino, im.off, im.off + (im.old?.len ?? 1))
+        else if (im.t === 'inode' && !this.#tracked.has(im.ino)) {
+          changes.inode(im.ino, im.row && inodeOf(im.ino, im.row))
+        }
       }
     }
-    return changes
+    this.received(changes)
+    for (const ino of [...this.#tracked.keys()]) {
+      const file = tree.get(ino)
+      if (!file || this.#isWrittenHere(file)) this.#end(ino)
+    }
   }
 
   /** Entries are about to become final: then it is not known any more what they have replaced. False: that has to wait. */
   mayBeFinal(): boolean {
     const isOver = this.#slice(FINAL_MS)
     for (const [ino, t] of this.#tracked) {
-      if (t.standIn !== 0) continue
+      if (t.standIn !== 0 || t.source.kind === 'prefix') continue
       if (isOver()) return false
       const inode = this.#p.replica.tree.get(ino)
-      if (inode && !this.#isWhole(inode, t) && !this.#keep(inode, t)) this.#tracked.delete(ino)
+      if (inode && (this.#isBeingFilled(inode, t) || !this.#isWhole(inode, t))) this.#keep(inode, t)
     }
     return true
   }
@@ -195,23 +279,53 @@ export class FormerContent {
   // --- looking --------------------------------------------------------------
 
   #look(): void {
-    if (this.#tracked.size === 0 || this.#p.replica.journal.stopped) return
-    const peers = new Set(this.#p.network?.peers().map((peer) => peer.device))
+    const { cache, network, timers, replica: { journal } } = this.#p
+    if (journal.stopped) return
+    if (this.#tracked.size === 0) return this.#warn()
+    const peers = new Set(network?.peers().map((peer) => peer.device))
     const isOver = this.#slice(SLICE_MS)
+    const toPin: Inode[] = []
     // Those that there is no time for are the first ones next time.
-    for (const [ino, t] of [...this.#tracked]) {
+    for (const ino of this.#due()) {
       if (isOver()) break
+      const t = this.#tracked.get(ino)!
+      this.#changed.delete(ino)
       this.#tracked.delete(ino)
       this.#tracked.set(ino, t)
-      this.#consider(ino, t, peers)
+      this.#consider(ino, t, peers, toPin)
     }
+    if (toPin.length > 0) {
+      cache.pins.keep(toPin).catch((e: Error) => {
+        if (!journal.stopped) process.emitWarning(`fetching changed files: ${e.message}`)
+      })
+    }
+    this.#cancelLook?.()
+    this.#cancelLook = this.#changed.size > 0 ? timers.after(4 * SLICE_MS, () => this.#look()) : undefined
+    this.#warn()
+  }
+
+  /** All tracked files, those that were just changed first. */
+  *#due(): Generator<number> {
+    const changed = new Set<number>()
+    for (const ino of this.#changed) {
+      changed.add(ino)
+      yield ino
+    }
+    for (const ino of [...this.#tracked.keys()]) if (!changed.has(ino) && this.#tracked.has(ino)) yield ino
+  }
+
+  #warn(): void {
     const { warnings, replica: { tree } } = this.#p
-    if (this.#shown.size === 0) return warnings.clear('former')
-    const first = tree.get([...this.#shown.keys()][0])!
+    const [ino] = this.#shown.keys()
+    const first = ino === undefined ? undefined : tree.get(ino)
+    if (!first) return warnings.clear('former')
     const place = tree.rows.findName(first.parent, first.ino)
     const name = place ? tree.openName(place.key, place.name).toString() : ''
     const author = tree.rows.author(authorOf(first)) || 'another device'
-    warnings.set('former', `${this.#shown.size === 1 ? `"${name}" has` : `${this.#shown.size} files, "${name}" among them, have`} their former content here: what replaced it is on ${author} alone, which is not connected`)
+    const what = this.#shown.size === 1
+      ? `"${name}" has its former content`
+      : `${this.#shown.size} files, "${name}" among them, have their former content`
+    warnings.set('former', `${what} here: what replaced it is on ${author} alone, which is not connected`)
   }
 
   #slice(ms: number): () => boolean {
@@ -220,26 +334,77 @@ export class FormerContent {
     return () => timers.nowMs() > endMs
   }
 
-  #consider(ino: number, t: Tracked, peers: ReadonlySet<string>): void {
-    const { files, timers, replica: { tree, log } } = this.#p
+  /** Adds to `toPin` what a cache has to keep or fetch from now on. */
+  #consider(ino: number, t: Tracked, peers: ReadonlySet<string>, toPin: Inode[]): void {
+    const { cache, timers, replica: { tree, log } } = this.#p
     const inode = tree.get(ino)
-    if (!inode || inode.nlink === 0 || !this.#p.cache.keepsEverything) return this.#end(ino, t)
+    // A stand-in must never hide what was written here.
+    if (!inode || inode.version !== t.version || cache.roomBytes === 0) return this.#end(ino)
     const nowMs = timers.nowMs()
+    if (inode.nlink === 0) {
+      // Another file may be about to take its name.
+      if (nowMs - t.changedMs >= EMPTIED_MS) this.#end(ino)
+      else this.#show(inode, t, false)
+      return
+    }
     const isReachable = peers.has(encodeZ32(log.deviceOf(authorOf(inode))))
     if (t.wasReachable && !isReachable && inode.size === 0 && nowMs - t.movedMs < EMPTIED_MS) t.isCutShort = true
     if (isReachable || inode.size > 0) t.isCutShort = false
     t.wasReachable = isReachable
     if (this.#isWhole(inode, t)) {
-      // What is empty may be filled in a moment.
-      if (inode.size > 0 || nowMs - t.movedMs >= EMPTIED_MS) this.#end(ino, t)
+      if (this.#isBeingFilled(inode, t)) this.#show(inode, t, false)
+      else this.#end(ino)
       return
     }
-    if (t.standIn === 0 && (!isReachable || nowMs - t.sinceMs >= SOON_MS) && !this.#keep(inode, t)) return void this.#tracked.delete(ino)
-    if (t.standIn === 0) return
-    const mayCome = isReachable || (peers.size > 0 && nowMs - t.movedMs < SOON_MS)
-    // Who reads one version is not to go on in another.
-    if (mayCome) this.#show(inode, 0)
-    else if ((files.find(ino)?.opens ?? 0) === 0) this.#show(inode, t.standIn)
+    if (t.standIn === 0) {
+      const comesSoon = cache.keepsEverything && isReachable && nowMs - t.sinceMs < SOON_MS
+      if (comesSoon || !this.#keep(inode, t)) return
+    }
+    if (!cache.keepsEverything && t.fetch !== 'yes') this.#fetch(inode, t, toPin)
+    const isFetched = cache.keepsEverything || t.fetch === 'yes'
+    const mayCome = isReachable || (peers.size > 0 && (!isFetched || nowMs - t.movedMs < SOON_MS))
+    this.#show(inode, t, !mayCome && !this.#isBeingWritten(inode))
+  }
+
+  /** Has the new version fetched if it is pinned, or if it fits into the cache beside the others that are fetched. */
+  #fetch(file: Inode, t: Tracked, toPin: Inode[]): void {
+    const { cache, timers, replica: { tree } } = this.#p
+    const standIn = t.fetch === 'unknown' ? tree.get(t.standIn) : undefined
+    if (standIn) toPin.push(standIn)
+    this.#reserve(t, 0)
+    const bytes = cache.pins.of(file) === 'no' ? file.bytes : 0
+    t.fetch = this.#reservedBytes + bytes <= cache.roomBytes ? 'yes' : 'no'
+    if (t.fetch === 'no') return
+    this.#reserve(t, bytes)
+    t.movedMs = timers.nowMs()
+    toPin.push(file)
+  }
+
+  #reserve(t: Tracked, bytes: number): void {
+    this.#reservedBytes += bytes - t.reservedBytes
+    t.reservedBytes = bytes
+  }
+
+  /** Whether the file is probably the beginning of a rewrite whose rest is still to come. */
+  #isBeingFilled(file: Inode, t: Tracked): boolean {
+    const quietMs = this.#p.timers.nowMs() - t.changedMs
+    if (file.size === 0) return quietMs < EMPTIED_MS
+    return !t.isEdited && t.source.size > Math.max(file.size, PIECEMEAL_BYTES) && quietMs < SOON_MS
+  }
+
+  #isBeingWritten(file: Inode): boolean {
+    const open = this.#p.files.find(file.ino)
+    return open !== undefined && (open.writers > 0 || open.isDirty)
+  }
+
+  #isWrittenHere(file: Inode): boolean {
+    const { log, journal } = this.#p.replica
+    return log.deviceOf(authorOf(file)).equals(log.deviceOf(journal.incarnation))
+  }
+
+  /** Whether the byte at `offset` is here, or in a hole. */
+  #isHere(ino: number, offset: number): boolean {
+    return this.#p.replica.tree.rows.extents(ino, offset, offset + 1, 1)[0]?.seg !== ELSEWHERE
   }
 
   /** Whether all of the file is here. */
@@ -270,45 +435,74 @@ export class FormerContent {
 
   // --- stand-ins ------------------------------------------------------------
 
-  /** Makes the stand-in. False: what it held is not known, not here, or too much. */
+  /** Makes the stand-in. False: the former version is unknown, incomplete or too large, and tracking ends. */
   #keep(inode: Inode, t: Tracked): boolean {
-    const { chunks, db, replica: { tree, journal } } = this.#p
+    const { chunks, replica: { tree, journal } } = this.#p
     const { rows } = tree
-    const then = 'inode' in t.of ? this.#contentOf(t.of.inode) : this.#versionOf(inode, t.of)
-    if (!then || then.size === 0 || then.extents.length > MAX_EXTENTS) return false
-    if (then.extents.some((e) => (chunks.get(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk))) return false
+    const then = this.#contentOf(t.source)
+    const isMissing = (e: Extent) => (chunks.get(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk)
+    if (!then || then.size === 0 || then.extents.length > MAX_EXTENTS || then.extents.some(isMissing)) {
+      this.#untrack(inode.ino)
+      return false
+    }
     const { mode, uid, gid } = inode
     const standIn = tree.createUnlinked({ ino: journal.newIno(), mode, uid, gid, rdev: 0, time: then.mtime })
     rows.touch(standIn)
     standIn.size = then.size
     for (const e of then.extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
-    db.sql.prepare('INSERT OR REPLACE INTO former VALUES (?,?)').run(inode.ino, standIn.ino)
-    journal.touched()
     t.standIn = standIn.ino
     this.#fileOf.set(standIn.ino, inode.ino)
+    this.#store(inode.ino, standIn.ino)
+    // A cache learns of it at its next scan, before it evicts anything.
+    if (!this.#p.cache.keepsEverything) this.#p.cache.pins.changed()
     return true
   }
 
-  #versionOf(inode: Inode, { version, mtime }: { version: number; mtime: Time }): Content | undefined {
-    const then = this.#p.replica.applier.merge.versionOf(inode, version)
-    return then && { ...then, mtime }
+  #store(ino: number, standIn: number): void {
+    this.#p.db.sql.prepare('INSERT OR REPLACE INTO former VALUES (?,?)').run(ino, standIn)
+    this.#p.replica.journal.touched()
   }
 
-  #contentOf(ino: number): Content | undefined {
-    const { tree } = this.#p.replica
-    // What was not whole itself may have had a stand-in.
-    const inode = tree.get(this.#tracked.get(ino)?.standIn || ino)
+  #contentOf(source: Source): Content | undefined {
+    const { applier, tree } = this.#p.replica
+    const inode = tree.get(source.ino)
     if (!inode) return undefined
-    const { size, mtime, mtimeNs } = inode.pending ?? inode
-    return { size, mtime: { sec: mtime, nsec: mtimeNs }, extents: tree.rows.allExtents(inode.ino) }
+    const now = inode.pending ?? inode
+    const { size, mtime } = source.kind === 'inode'
+      ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } }
+      : source
+    const extents: Extent[] | undefined = source.kind === 'version'
+      ? applier.merge.versionOf(inode, source.version)?.extents
+      : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
+    const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
+    return within && { size, mtime, extents: within }
   }
 
-  /** From now on the name stands for this inode; 0: for the file itself. */
-  #show(file: Inode, standIn: number): void {
-    if ((this.#shown.get(file.ino) ?? 0) === standIn) return
-    if (standIn === 0) this.#shown.delete(file.ino)
-    else this.#shown.set(file.ino, standIn)
+  /** Makes the name stand for the stand-in, or for the file itself. */
+  #show(file: Inode, t: Tracked, isShown: boolean): void {
+    if (this.#shown.has(file.ino) === isShown) return
+    const wasFormer = !isShown && t.handles === 'former'
+    if (isShown) {
+      this.#shown.set(file.ino, t.standIn)
+      // A program that has read some of the new version must not go on in the former one.
+      if (t.handles === 'reading' && this.#hasNewContent(file, t)) t.handles = 'none'
+      if (t.handles !== 'none') t.handles = 'former'
+    } else this.#shown.delete(file.ino)
     this.#tell(file)
+    if (!wasFormer && t.handles !== 'former') return
+    const { posix, replica: { tree } } = this.#p
+    const formerSize = tree.get(t.standIn)?.size ?? 0
+    tree.rows.contentChanges(file.ino)
+    const isShorter = isShown ? formerSize < file.size : file.size < formerSize
+    posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, 0, 0, isShorter))
+  }
+
+  /** Whether any content is here that the former version does not have at the same offset. */
+  #hasNewContent(file: Inode, t: Tracked): boolean {
+    const { rows } = this.#p.replica.tree
+    const former = new Set(rows.allExtents(t.standIn).map(placeOf))
+    const extents = rows.extents(file.ino, 0, Infinity, 2 * MAX_EXTENTS)
+    return extents.length === 2 * MAX_EXTENTS || extents.some((e) => e.seg !== ELSEWHERE && !former.has(placeOf(e)))
   }
 
   #tell(file: Inode): void {
@@ -319,27 +513,78 @@ export class FormerContent {
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
   }
 
-  /** There is no such stand-in. */
-  #lost(standIn: number): void {
-    const of = this.#fileOf.get(standIn)!
-    this.#fileOf.delete(standIn)
-    this.#tracked.delete(of)
-    this.#shown.delete(of)
-    this.#p.db.sql.prepare('DELETE FROM former WHERE ino = ?').run(of)
-  }
-
-  /** It is not needed any more. */
-  #end(ino: number, t: Tracked): void {
-    const { db, posix, replica: { tree, journal } } = this.#p
-    this.#tracked.delete(ino)
-    if (t.standIn === 0) return
+  /** Stops tracking a file. Its stand-in, if it has one, is the caller's from now on. */
+  #untrack(ino: number): void {
+    const { cache, db, replica: { tree, journal } } = this.#p
+    const t = this.#tracked.get(ino)
+    if (!t) return
     const inode = tree.get(ino)
-    if (inode) this.#show(inode, 0)
+    if (inode) this.#show(inode, t, false)
     this.#shown.delete(ino)
+    this.#tracked.delete(ino)
+    this.#changed.delete(ino)
+    this.#reserve(t, 0)
+    if (t.standIn === 0) return
     this.#fileOf.delete(t.standIn)
     db.sql.prepare('DELETE FROM former WHERE ino = ?').run(ino)
     journal.touched()
-    posix.forget(t.standIn)
+    if (!cache.keepsEverything) cache.pins.changed()
+  }
+
+  /** Stops tracking a file, and removes its stand-in. */
+  #end(ino: number): void {
+    const standIn = this.#tracked.get(ino)?.standIn
+    this.#untrack(ino)
+    if (standIn) this.#p.posix.forget(standIn)
+  }
+
+  // --- with a cache ---------------------------------------------------------
+
+  standIns(): Inode[] { return this.#inodes(this.#fileOf.keys()) }
+
+  kept(): Inode[] {
+    if (this.#p.cache.keepsEverything) return []
+    const fetched = [...this.#fileOf.values()].filter((ino) => this.#tracked.get(ino)?.fetch === 'yes')
+    return [...this.standIns(), ...this.#inodes(fetched).filter((file) => file.nlink > 0)]
+  }
+
+  fileOf(inode: Inode): Inode { return this.#p.replica.tree.get(this.#fileOf.get(inode.ino) ?? inode.ino) ?? inode }
+
+  makeRoom(): void {
+    for (const [ino, t] of [...this.#tracked]) if (t.fetch === 'no') this.#giveUp(ino)
+  }
+
+  async evicting(inode: Inode): Promise<void> {
+    const { cache, replica: { tree } } = this.#p
+    if (this.#tracked.size === 0) return
+    for await (const file of filesBelow(tree, inode)) {
+      if (this.#tracked.has(file.ino) && cache.pins.of(file) === 'no') this.#giveUp(file.ino)
+    }
+  }
+
+  /** Like any eviction, this needs another device to read the file from. */
+  #giveUp(ino: number): void {
+    if (!this.#shown.has(ino) && (this.#p.network?.peers().length ?? 0) > 0) this.#end(ino)
+  }
+
+  #inodes(inos: Iterable<number>): Inode[] { return [...inos].flatMap((ino) => this.#p.replica.tree.get(ino) ?? []) }
+
+  // --- changes here ---------------------------------------------------------
+
+  /**
+   * A program opens `ino` to append to it. If it is a shown stand-in and the file has only grown since, the name goes
+   * back to the file, because appends merge without a conflict. True: the name has to be looked up again.
+   */
+  yieldToAppend(ino: number): boolean {
+    if (!this.isShown(ino)) return false
+    const { tree } = this.#p.replica
+    const [file, standIn] = [tree.get(this.#fileOf.get(ino)!), tree.get(ino)]
+    if (!file || !standIn || file.size < standIn.size) return false
+    const former = tree.rows.allExtents(ino)
+    const now = tree.rows.extents(file.ino, 0, standIn.size, former.length + 1)
+    if (now.length !== former.length || now.some((e, i) => placeOf(e) !== placeOf(former[i]))) return false
+    this.#end(file.ino)
+    return true
   }
 
   /** Resolves when the stand-in `ino` can be adopted; undefined if it can be now. Adopting needs log entries. */
@@ -375,15 +620,27 @@ export class FormerContent {
       this.#shown.set(of, ino)
       throw e
     }
-    this.#lost(ino)
-    journal.touched()
+    const isRedirected = this.#tracked.get(of)?.handles === 'former'
+    this.#untrack(of)
+    if (isRedirected) posix.watchers.tell(null, (w) => w.inodeChanged(of, 0, 0, true))
     posix.watchers.tell(null, (w) => w.entryChanged(dir.ino, aside))
     posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0))
   }
 
   /** May be called twice. */
-  close(): void { this.#ticker.stop() }
+  close(): void {
+    this.#ticker.stop()
+    this.#cancelLook?.()
+  }
 }
+
+/** A source that stays valid when its file, which is at `version`, is changed in any way. */
+function fixedAt(source: Source, version: number): Source {
+  return source.kind === 'prefix' ? { ...source, kind: 'version', version } : source
+}
+
+/** Equal for extents that put the same chunk at the same place in a file. */
+function placeOf({ off, chunk, coff }: Extent): string { return `${chunk}@${off - coff}` }
 
 /** Throws what posix gives for an error; what is left to do is done later. */
 function check(outcome: unknown): void {

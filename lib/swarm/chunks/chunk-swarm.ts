@@ -33,6 +33,8 @@ const CAUGHT_UP_MS = 100
 const MAX_ANNOUNCED = 4096
 /** Then a small chunk takes its turn with all others. */
 const SMALL_WAIT_MS = 30_000
+/** Missing chunks that are searched for small ones in one turn of the loop. */
+const SCAN_ROWS = 2048
 
 export interface ChunkLinks extends GivingLinks {
   lying(peer: Peer, why: string): void
@@ -64,6 +66,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   /** What the exchange wants done, and whether it is being done. */
   readonly #effects: ExchangeEffect[] = []
   #isActing = false
+  #isScanning = false
   #isClosed = false
 
   constructor(drive: SwarmHost, links: ChunkLinks) {
@@ -116,6 +119,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         if (list.length === 0) {
           this.#waiters.delete(key)
           this.#do(this.#exchange.unwant(this.#now(), id))
+          if (this.#small.ended(key)) this.#hurrySmall()
         }
         reject(fail('EIO', 'nobody waits for the chunk any more'))
       }, { once: true })
@@ -138,6 +142,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const { chunks, cache, ownShare } = this.#drive
     const num = chunks.findById(id)
     if (num === 0 || chunks.get(num)?.seg !== ELSEWHERE) return false
+    if (cache?.pins?.hasChunk(num)) return true
     return ownShare?.plan ? ownShare.plan.isMine(id) : cache?.keepsEverything ?? true
   }
 
@@ -156,7 +161,23 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#ask(this.#possession.peerUp(peer))
     this.#links.send(peer, this.#status(), 'now')
     this.#giving.peerUp(peer)
+    if (!this.#isScanning) this.#scanForSmall(0)
     this.#do(this.#exchange.peerUp(this.#now(), peer, false))
+    // A scan of the pins names their small chunks again.
+    this.#drive.cache?.pins?.changed()
+  }
+
+  /** Finds small content that an interrupted transfer has left missing, from chunk number `after` on. */
+  #scanForSmall(after: number): void {
+    const { chunks, cache, ownShare, journal, timers } = this.#drive
+    const mayLack = ownShare?.plan ? ownShare.size > 0 : cache?.keepsEverything ?? true
+    const rows = mayLack && !this.#isClosed && !journal.stopped ? chunks.elsewhere(after, SCAN_ROWS) : []
+    for (const { id, len, refs } of rows) {
+      if (refs > 0 && len > 0 && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
+    }
+    if (rows.length > 0) this.#hurrySmall()
+    this.#isScanning = rows.length === SCAN_ROWS
+    if (this.#isScanning) timers.soon(() => this.#scanForSmall(rows[SCAN_ROWS - 1].num))
   }
 
   peerDown(peer: Peer): void {
@@ -186,13 +207,22 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         for (const c of op.chunks) {
           any = true
           this.#known.add(author, c.id)
-          this.#small.named(c.id, c.len)
+          this.#small.named(c.id, c.len, op.appends ? Infinity : op.size)
         }
       }
     }
     this.#drive.cache?.pins?.changed()
     if (!any) return
+    this.#hurrySmall()
     this.#do(this.#exchange.moreMissing(this.#now()))
+  }
+
+  pinnedMissing(missing: readonly { num: number; fileBytes: number }[]): void {
+    if (this.#isClosed) return
+    for (const { num, fileBytes } of missing) {
+      const known = this.#drive.chunks.identity(num)
+      if (known) this.#small.named(known.id, known.len, fileBytes)
+    }
     this.#hurrySmall()
   }
 

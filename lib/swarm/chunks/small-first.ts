@@ -1,53 +1,79 @@
 /**
- * Small chunks that others have just written: a note must not wait until a video is here. They are asked for as if a reader waited, a few
- * at a time, so that true readers hardly notice. Where nothing large is under way they come soon by themselves.
+ * Lets small content overtake large content, so that a note does not wait for a video.
+ *
+ * Small chunks are requested at a reader's priority, a limited amount at a time so that real readers hardly notice.
+ * They are requested in the order in which they were written: programs write data before whatever refers to it (a
+ * git object before the ref), so an interrupted transfer leaves a consistent state. While nothing large is in the
+ * way, small chunks take their normal turn.
  */
 import { sealedLength } from '../../seal/chunk.js'
 import { keyOf } from '../messages.js'
 import type { WantedChunk } from './chunk-exchange.js'
 
-export const SMALL_BYTES = 32 * 1024
-/** Asked for and not here yet. */
-const MAX_UNDER_WAY = 8
-/** What is new beyond that takes its turn. */
-const MAX_NEW = 1024
-/** Of other chunks that were asked for: below this nothing is in the way. */
+/** A chunk up to this size is small whatever it belongs to. */
+const SMALL_CHUNK_BYTES = 32 * 1024
+/** All chunks of a file up to this size are small. */
+const SMALL_FILE_BYTES = 256 * 1024
+/** Limits of what is requested and has not arrived. */
+const MAX_UNDER_WAY = 64
+const MAX_UNDER_WAY_BYTES = 256 * 1024
+/** The oldest chunks beyond this number take their normal turn. */
+const MAX_QUEUED = 32_768
+/** With fewer bytes requested than this, nothing is in the way. */
 const BUSY_BYTES = 256 * 1024
 
 export class SmallFirst {
   readonly #isLacking: (id: Buffer) => boolean
-  readonly #new = new Map<string, WantedChunk>()
-  readonly #underWay = new Set<string>()
+  /** Plaintext lengths by `keyOf`, oldest first. */
+  readonly #queued = new Map<string, number>()
+  /** Plaintext lengths by `keyOf`. */
+  readonly #underWay = new Map<string, number>()
+  #underWayBytes = 0
+  /** A large chunk was named since the queue was last empty. It may not have been requested yet. */
+  #hasLarge = false
 
+  /** `isLacking` tells whether a chunk should be on this device and is not. */
   constructor(isLacking: (id: Buffer) => boolean) {
     this.#isLacking = isLacking
   }
 
-  /** An entry names a chunk of so many bytes. */
-  named(id: Buffer, bytes: number): void {
-    if (bytes > SMALL_BYTES) return
-    this.#new.set(keyOf(id), { id, sealedBytes: sealedLength(bytes) })
-    if (this.#new.size > MAX_NEW) this.#new.delete(this.#new.keys().next().value!)
+  /** Notes a chunk that may be missing here. `fileBytes` is the size of its file, if known. */
+  named(id: Buffer, bytes: number, fileBytes = Infinity): void {
+    if (bytes > SMALL_CHUNK_BYTES && fileBytes > SMALL_FILE_BYTES) {
+      this.#hasLarge = true
+      return
+    }
+    this.#queued.set(keyOf(id), bytes)
+    if (this.#queued.size <= MAX_QUEUED) return
+    for (const oldest of this.#queued.keys()) {
+      this.#queued.delete(oldest)
+      if (this.#queued.size <= MAX_QUEUED / 2) break
+    }
   }
 
-  /** What to ask for now. `askedBytes`: what was asked of others in all. */
+  /**
+   * Returns the chunks to request now. `askedBytes` is the total of all open requests. Call it before the same chunks
+   * are requested in the background: a peer that has queued them behind large ones cannot take that back.
+   */
   next(askedBytes: number): WantedChunk[] {
-    if (askedBytes < BUSY_BYTES) {
-      this.#new.clear()
-      return []
-    }
+    if (!this.#hasLarge && askedBytes < BUSY_BYTES) this.#queued.clear()
     const out: WantedChunk[] = []
-    // The newest first: somebody has just written it.
-    for (const [key, chunk] of [...this.#new].reverse()) {
-      if (this.#underWay.size >= MAX_UNDER_WAY) break
-      this.#new.delete(key)
-      if (this.#underWay.has(key) || !this.#isLacking(chunk.id)) continue
-      this.#underWay.add(key)
-      out.push(chunk)
+    for (const [key, bytes] of this.#queued) {
+      if (this.#underWay.size >= MAX_UNDER_WAY || this.#underWayBytes >= MAX_UNDER_WAY_BYTES) return out
+      this.#queued.delete(key)
+      const id = Buffer.from(key, 'latin1')
+      if (this.#underWay.has(key) || !this.#isLacking(id)) continue
+      this.#underWay.set(key, bytes)
+      this.#underWayBytes += bytes
+      out.push({ id, sealedBytes: sealedLength(bytes) })
     }
+    this.#hasLarge = false
     return out
   }
 
-  /** It is here, or does not come. True: it was one of these. */
-  ended(key: string): boolean { return this.#underWay.delete(key) }
+  /** A chunk has arrived, or its request has ended. Returns true if it was one of those that `next` returned. */
+  ended(key: string): boolean {
+    this.#underWayBytes -= this.#underWay.get(key) ?? 0
+    return this.#underWay.delete(key)
+  }
 }

@@ -1,0 +1,94 @@
+/**
+ * Finds the files that have taken over another file's path: by a rename, by removing and creating it, or because a
+ * directory above it was replaced. The two steps may arrive up to a minute apart.
+ */
+import type { ChangeSet } from '../tree/changes.js'
+import type { Tree } from '../tree/tree.js'
+import { RecentMap } from '../util/recent-map.js'
+
+const REMEMBER_MS = 60_000
+/** Vacated names and replaced directories that are remembered. */
+const MAX_REMEMBERED = 16_384
+/** Entries of replaced directories that are compared for one batch of changes, which holds the event loop. */
+const MAX_COMPARED = 16_384
+
+interface Remembered { ino: number; untilMs: number }
+
+export class ReplacedNames {
+  readonly #tree: Tree
+  /** What a name stood for last, by `placeOf`. */
+  readonly #vacated = new RecentMap<string, Remembered>(MAX_REMEMBERED)
+  /** The directory that was at a directory's path before it. */
+  readonly #formerDirs = new RecentMap<number, Remembered>(MAX_REMEMBERED)
+  /** Nothing that is remembered counts after this time. */
+  #untilMs = 0
+
+  constructor(tree: Tree) {
+    this.#tree = tree
+  }
+
+  /** Returns, for each file that `changes` has put at another file's path, the inode number of that other file. */
+  find(changes: ChangeSet, nowMs: number): Map<number, number> {
+    const { rows } = this.#tree
+    const candidates: [now: number, before: number][] = []
+    const created: [parent: number, key: Buffer][] = []
+    for (const [parent, names] of changes.dentries) {
+      for (const [text, old] of names) {
+        const key = Buffer.from(text, 'latin1')
+        const now = old ? rows.dentry(parent, key) : 0
+        if (!old) created.push([parent, key])
+        else if (now !== old.ino) {
+          this.#remember(this.#vacated, placeOf(parent, key), old.ino, nowMs)
+          if (now !== 0) candidates.push([now, old.ino])
+        }
+      }
+    }
+    for (const [parent, key] of nowMs < this.#untilMs ? created : []) {
+      const before = recall(this.#vacated, placeOf(parent, key), nowMs)
+      const formerDir = before === 0 ? recall(this.#formerDirs, parent, nowMs) : 0
+      const now = before !== 0 || formerDir !== 0 ? rows.named(parent, key) : undefined
+      if (now) candidates.push([now.ino, before || this.#childOf(formerDir, this.#tree.openName(key, now.name), nowMs)])
+    }
+    return this.#filesOf(candidates, nowMs)
+  }
+
+  /** Descends into the directories among `candidates`, and returns the pairs of files. */
+  #filesOf(candidates: [now: number, before: number][], nowMs: number): Map<number, number> {
+    const tree = this.#tree
+    const files = new Map<number, number>()
+    let compared = 0
+    // Grows while it is iterated.
+    for (const [nowIno, beforeIno] of candidates) {
+      const now = tree.get(nowIno)
+      const before = beforeIno === 0 ? undefined : tree.get(beforeIno)
+      if (!now || !before || now === before) continue
+      if (now.isFile && before.isFile) files.set(now.ino, before.ino)
+      if (!now.isDir || !before.isDir) continue
+      this.#remember(this.#formerDirs, now.ino, before.ino, nowMs)
+      tree.list(now, 0, (name, ino) => {
+        if (++compared > MAX_COMPARED) return false
+        candidates.push([ino, this.#childOf(before.ino, name, nowMs)])
+        return true
+      })
+    }
+    return files
+  }
+
+  /** What `name` stands for in `dir`, or stood for a moment ago; 0 for nothing. */
+  #childOf(dir: number, name: Buffer, nowMs: number): number {
+    const key = this.#tree.keyOf(dir, name)
+    return key ? this.#tree.rows.dentry(dir, key) || recall(this.#vacated, placeOf(dir, key), nowMs) : 0
+  }
+
+  #remember<K>(map: RecentMap<K, Remembered>, key: K, ino: number, nowMs: number): void {
+    this.#untilMs = nowMs + REMEMBER_MS
+    map.set(key, { ino, untilMs: this.#untilMs })
+  }
+}
+
+function recall<K>(map: RecentMap<K, Remembered>, key: K, nowMs: number): number {
+  const found = map.get(key)
+  return found && found.untilMs > nowMs ? found.ino : 0
+}
+
+function placeOf(parent: number, key: Buffer): string { return `${parent}/${key.toString('latin1')}` }

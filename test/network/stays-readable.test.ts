@@ -1,0 +1,208 @@
+/** Another device's change never makes a file unreadable that was wholly here, whatever this device keeps. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { LinkedDrive } from '../helpers/linked-drive.js'
+import { until } from '../helpers/member.js'
+
+const MIB = 1 << 20
+const LONG = { timeout: 180_000 }
+const BYTES = 300_000
+
+/** Changes `dir`/file and returns its new content. `pause` delivers the steps so far. */
+type Change = (d: LinkedDrive, dir: string, old: Buffer, pause: () => Promise<void>) => Promise<Buffer>
+
+async function written(d: LinkedDrive, path: string): Promise<Buffer> {
+  const content = randomBytes(BYTES + 1000)
+  await d.write(path, content)
+  return content
+}
+
+async function renamedOver(d: LinkedDrive, dir: string): Promise<Buffer> {
+  const content = await written(d, `${dir}/new`)
+  await d.drive.rename(`${dir}/new`, `${dir}/file`)
+  return content
+}
+
+const CHANGES: Record<string, Change> = {
+  'overwritten': (d, dir) => written(d, `${dir}/file`),
+  'renamed over': renamedOver,
+  'renamed over twice': async (d, dir, _old, pause) => {
+    await renamedOver(d, dir)
+    await pause()
+    return renamedOver(d, dir)
+  },
+  'overwritten and renamed over': async (d, dir, _old, pause) => {
+    await written(d, `${dir}/file`)
+    await pause()
+    return renamedOver(d, dir)
+  },
+  'emptied first': async (d, dir, _old, pause) => {
+    await d.write(`${dir}/file`, Buffer.alloc(0))
+    await pause()
+    return written(d, `${dir}/file`)
+  },
+  'appended to': async (d, dir, old) => {
+    const more = randomBytes(50_000)
+    await d.write(`${dir}/file`, more, 'a')
+    return Buffer.concat([old, more])
+  },
+  'appended to and overwritten': async (d, dir, _old, pause) => {
+    await d.write(`${dir}/file`, randomBytes(50_000), 'a')
+    await pause()
+    return written(d, `${dir}/file`)
+  },
+  'folder created again': async (d, dir) => {
+    await d.drive.rm(dir, { recursive: true })
+    await d.drive.mkdir(dir)
+    return written(d, `${dir}/file`)
+  },
+  'folder swapped': async (d, dir, _old, pause) => {
+    await d.drive.mkdir(`${dir}.new`)
+    const content = await written(d, `${dir}.new/file`)
+    await pause()
+    await d.drive.rename(dir, `${dir}.old`)
+    await d.drive.rename(`${dir}.new`, dir)
+    return content
+  },
+}
+
+const standIns = (d: LinkedDrive) => d.drive.db.sql.prepare('SELECT count(*) FROM former').pluck().get() as number
+
+/** Writes files on `writer`, and reads them on `reader` until they are wholly there. */
+async function share(writer: LinkedDrive, reader: LinkedDrive, files: ReadonlyMap<string, Buffer>): Promise<void> {
+  for (const [path, content] of files) {
+    await writer.drive.mkdir(path.slice(0, path.lastIndexOf('/') + 1), { recursive: true })
+    await writer.write(path, content)
+  }
+  await reader.hears(writer)
+  for (const path of files.keys()) await reader.read(path)
+  for (const path of files.keys()) await reader.has(path)
+}
+
+/** Makes what `d` has applied final, as if all devices had stated that they have it, and collects the garbage. */
+async function makeFinal(d: LinkedDrive): Promise<void> {
+  await until('the former versions are safe', () => d.drive.replica.mayBeFinal())
+  d.drive.journal.commit()
+  d.drive.engine.settle([])
+  await d.drive.gc()
+}
+
+async function pair(t: Assert, keeps: 'everything' | 'a cache' | 'a share'): Promise<[LinkedDrive, LinkedDrive]> {
+  const writer = await LinkedDrive.create(t)
+  const reader = await writer.join(t, keeps === 'a cache' ? { cacheBytes: 16 * MIB } : {})
+  if (keeps === 'a share') {
+    await writer.drive.setConfig('replication', '1')
+    await until('there is a plan', () => reader.drive.ownShare.plan !== null && !reader.drive.cache.keepsEverything)
+  }
+  return [writer, reader]
+}
+
+for (const keeps of ['everything', 'a cache', 'a share'] as const) {
+  test(`a device that keeps ${keeps} has the former version until the new one is complete`, LONG, async (t) => {
+    const [writer, reader] = await pair(t, keeps)
+    const old = new Map(Object.keys(CHANGES).map((how) => [`/${how}/file`, randomBytes(BYTES)]))
+    await share(writer, reader, old)
+    const handles = [await reader.drive.open('/overwritten/file'), await reader.drive.open('/renamed over/file')]
+    const starts = await Promise.all(handles.map((handle) => handle.read(0, 1000)))
+
+    writer.serves = 'none'
+    const fresh = new Map<string, Buffer>()
+    for (const [how, change] of Object.entries(CHANGES)) {
+      const path = `/${how}/file`
+      fresh.set(path, await change(writer, `/${how}`, old.get(path)!, async () => {
+        await reader.hears(writer)
+        await until('the former versions are safe', () => reader.drive.replica.mayBeFinal())
+      }))
+    }
+    await reader.hears(writer)
+    await reader.disconnect()
+    await makeFinal(reader)
+    for (const [path, content] of old) await reader.has(path, content)
+    for (const [i, path] of ['/overwritten/file', '/renamed over/file'].entries()) {
+      t.is((await handles[i].stat()).size, BYTES)
+      const all = Buffer.concat([starts[i], await handles[i].read(1000, 2 * BYTES)])
+      t.ok(all.equals(old.get(path)!), `${path} was open, and is read to its end`)
+      await handles[i].close()
+    }
+    await reader.restart()
+    for (const [path, content] of old) await reader.has(path, content)
+
+    // Nobody reads the new versions: they are fetched because the former ones were here.
+    writer.serves = 'all'
+    await reader.connect(writer)
+    await until('the former versions are gone', () => standIns(reader) === 0)
+    await reader.disconnect()
+    for (const [path, content] of fresh) t.ok((await reader.read(path)).equals(content), path)
+    t.alike((await reader.drive.fsck()).problems, [])
+  })
+}
+
+test('eviction goes on beside former versions, and takes those whose successor does not fit', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'a cache')
+  const old = new Map(['/grows', '/evicted', '/updated'].map((path) => [path, randomBytes(2 * MIB)]))
+  await share(writer, reader, old)
+  const [large, updated] = [randomBytes(14 * MIB), randomBytes(2 * MIB)]
+  for (const path of ['/grows', '/evicted']) {
+    await writer.write('/new', large)
+    await writer.drive.rename('/new', path)
+  }
+  await writer.write('/updated', updated)
+  await writer.write('/never read', randomBytes(MIB))
+  await writer.write('/never read', randomBytes(MIB))
+  await reader.hears(writer)
+  await reader.has('/updated', updated)
+  await until('two former versions are kept', () => standIns(reader) === 2)
+  t.is((await reader.drive.locality('/grows')).bytesHere, 0, 'what does not fit is not fetched')
+  t.is((await reader.drive.locality('/never read')).bytesHere, 0, 'nor is what was not here')
+  await reader.drive.evict('/evicted')
+  t.is(standIns(reader), 1, 'dfs evict takes a former version')
+  t.is((await reader.drive.evict('/updated')).bytesEvicted, updated.length, 'a new version is an ordinary cached file')
+
+  await reader.disconnect()
+  await reader.has('/grows', old.get('/grows'))
+  await reader.drive.cache.makeRoom(16 * MIB)
+  t.ok((await reader.read('/grows')).equals(old.get('/grows')!), 'offline, nothing is given up')
+  await reader.connect(writer)
+  await until('the new version is shown', async () => (await reader.drive.stat('/grows')).size === large.length)
+  await reader.drive.cache.makeRoom(16 * MIB)
+  t.is(standIns(reader), 0, 'a full cache takes it')
+  t.ok((await reader.read('/grows')).equals(large))
+  await until('the cache is within its size', () => reader.drive.cache.usedBytes <= 16 * MIB)
+})
+
+test('a former version hides no local write, splits no log, and is not mixed with the new one', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = new Map([
+    ['/edited', randomBytes(BYTES)], ['/log', Buffer.from('one\n')], ['/half read', randomBytes(2 * MIB)],
+  ])
+  await share(writer, reader, old)
+  await until('appends merge', () => writer.drive.replica.mayAppend() && reader.drive.replica.mayAppend())
+  const handle = await reader.drive.open('/half read')
+  writer.serves = 'reader'
+  const fresh = randomBytes(2 * MIB)
+  await writer.write('/half read', fresh)
+  await reader.hears(writer)
+  t.ok((await handle.read(0, 1000)).equals(fresh.subarray(0, 1000)))
+  await until('it has arrived', async () => (await reader.drive.locality('/half read')).bytesHere > 0)
+  writer.serves = 'none'
+  await written(writer, '/edited')
+  await writer.write('/log', Buffer.from('two\n'), 'a')
+  await reader.hears(writer)
+  await until('the former versions are safe', () => reader.drive.replica.mayBeFinal())
+  await reader.write('/edited', Buffer.from('mine'), 'r+')
+  await reader.disconnect()
+
+  await reader.has('/half read', old.get('/half read'))
+  const rest = await handle.read(MIB, 1000).catch(() => undefined)
+  t.absent(rest?.equals(old.get('/half read')!.subarray(MIB, MIB + 1000)), 'no former content after new content')
+  await handle.close()
+  await reader.has('/log', old.get('/log'))
+  const edited = await reader.drive.open('/edited')
+  t.is((await edited.read(0, 4)).toString(), 'mine')
+  await edited.close()
+  await reader.write('/log', Buffer.from('three\n'), 'a')
+  writer.serves = 'all'
+  await reader.connect(writer)
+  await reader.has('/log', Buffer.from('one\ntwo\nthree\n'))
+  t.is((await reader.drive.fs.readdir('/')).length, old.size, 'there is no conflict copy')
+})
