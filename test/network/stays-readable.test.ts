@@ -176,7 +176,6 @@ test('a former version hides no local write, splits no log, and is not mixed wit
     ['/edited', randomBytes(BYTES)], ['/log', Buffer.from('one\n')], ['/half read', randomBytes(2 * MIB)],
   ])
   await share(writer, reader, old)
-  await until('appends merge', () => writer.drive.replica.mayAppend() && reader.drive.replica.mayAppend())
   const handle = await reader.drive.open('/half read')
   writer.serves = 'reader'
   const fresh = randomBytes(2 * MIB)
