@@ -315,6 +315,7 @@ export class Filesystem implements Operations {
     if ((flags & O_ACCMODE) !== 0 && this.#drive.tree.isPutAway(inode)) return E.ESTALE
     if ((flags & O_ACCMODE) !== 0) {
       const { standIns } = this.#drive.posix
+      if (flags & O_APPEND && standIns?.yieldToAppend(ino)) return E.ESTALE
       const ready = standIns?.ready(ino)
       if (ready) return ready.then(() => this.open(ino, flags, killSuidGid, caller))
       standIns?.adopt(ino)
@@ -356,7 +357,11 @@ export class Filesystem implements Operations {
 
   read(ino: number, _fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
     const { tree, posix, reader } = this.#drive
-    const inode = tree.get(ino)
+    const content = () => {
+      const file = tree.get(ino)
+      return file && (posix.standIns?.reading(file) ?? file)
+    }
+    const inode = content()
     if (!inode) return E.ENOENT
     if (!this.#noAtime) posix.accessed(inode)
     this.#grown.read(ino, offset + size, inode.size)
@@ -369,7 +374,7 @@ export class Filesystem implements Operations {
     return this.#reads.wait({
       ino, offset, size, read, signal,
       again: (deadline) => {
-        const now = tree.get(ino)
+        const now = content()
         return now ? reader.start(now, offset, size, { deadline }) : []
       },
     })
@@ -538,6 +543,8 @@ export class Filesystem implements Operations {
   #seen(inode: Inode, node: number): Attr {
     this.#blocks.answered(inode)
     if (node !== inode.ino) return Object.create(inode, { ino: { value: node } }) as Attr
+    const { size, mtime, mtimeNs, ino } = this.#drive.posix.standIns?.contentFor(inode) ?? inode
+    if (ino !== node) return Object.assign(Object.create(inode) as Attr, { size, mtime, mtimeNs })
     const attr = this.#grown.attr(inode)
     return attr.nlink === 0 && this.#drive.posix.standIns?.isShown(inode.ino) ? Object.create(attr, { nlink: { value: 1 } }) as Attr : attr
   }

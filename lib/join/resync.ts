@@ -24,7 +24,8 @@ import { becomeMember } from './join.js'
 import { SnapshotIntake, type Linked } from '../swarm/snapshots/download.js'
 import { Reader } from '../util/codec.js'
 import { Forks } from '../replica/members/forks.js'
-import { decodeAside, INO_HIGH } from '../log/ops.js'
+import { decodeAside } from '../log/ops.js'
+import { carryPins } from '../cache/pinned-names.js'
 import type { Replica } from '../replica/replica.js'
 import { rescue, rebased } from './rebase.js'
 import { ChunkTable } from '../store/chunk-table.js'
@@ -129,15 +130,7 @@ function carryChunks(old: Database, taken: Database): void {
     if (bad.has(num)) chunks.bad.add(at)
   }
   chunks.flush()
-  if (!old.sql.prepare("SELECT 1 FROM sqlite_master WHERE name = 'pin'").get()) return
-  taken.sql.exec('CREATE TABLE IF NOT EXISTS pin(ino INTEGER PRIMARY KEY)')
-  const idOf = new Map((old.sql.prepare('SELECT idx, id FROM incarnation').raw(true).all() as [number, Buffer][]).map(([idx, id]) => [idx, id.toString('latin1')]))
-  const indexOf = new Map((taken.sql.prepare('SELECT idx, id FROM incarnation').raw(true).all() as [number, Buffer][]).map(([idx, id]) => [id.toString('latin1'), idx]))
-  const pin = taken.sql.prepare('INSERT OR IGNORE INTO pin SELECT ino FROM inode WHERE ino = ?')
-  for (const ino of old.sql.prepare('SELECT ino FROM pin').pluck().all() as number[]) {
-    const index = indexOf.get(idOf.get(Math.floor(ino / INO_HIGH)) ?? '')
-    if (index !== undefined) pin.run(index * INO_HIGH + ino % INO_HIGH)
-  }
+  carryPins(old, taken)
 }
 
 /** Whether it was long enough ago. */

@@ -344,6 +344,7 @@ export class Inbox {
     if (engine.hasOwnLog) journal.end()
     for (const { arrived, stored } of slice) log.keep(arrived.inc, arrived.seq, stored.signed, stored.sealed)
     journal.touched()
+    this.#p.replica.history.arriving(slice.map((w) => w.arrived))
     const before = engine.redone
     const started = this.#p.timers.nowMs()
     const changes = engine.receive(slice.map((w) => w.arrived), started)

@@ -11,7 +11,7 @@ import { error, text } from './paths.js'
 import { statsOf } from './stats.js'
 
 export interface HandleHost {
-  readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy'>
+  readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'standIns'>
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
   changed(inode: Inode, from?: number, length?: number, isShorter?: boolean): void
@@ -35,7 +35,14 @@ export class Handle implements FileHandle {
     this.#appends = appends
   }
 
-  async stat(): Promise<Stats> { return statsOf(this.file.inode) }
+  async stat(): Promise<Stats> {
+    const { inode } = this.file
+    const { size, mtimeMs } = statsOf(this.#api.posix.standIns?.contentFor(inode) ?? inode)
+    return { ...statsOf(inode), size, mtimeMs }
+  }
+
+  /** The inode to read from. */
+  #content(): Inode { return this.#api.posix.standIns?.reading(this.file.inode) ?? this.file.inode }
 
   async read(offset: number, length: number): Promise<Buffer> {
     const parts = await this.#parts(offset, length)
@@ -48,11 +55,11 @@ export class Handle implements FileHandle {
     return at
   }
 
-  sendTo(socket: number, offset: number, length: number): Promise<number> { return this.#api.reader.send(this.file.inode, offset, length, socket) }
+  sendTo(socket: number, offset: number, length: number): Promise<number> { return this.#api.reader.send(this.#content(), offset, length, socket) }
 
   /** Good until the event loop turns. */
   async #parts(offset: number, length: number): Promise<Buffer[]> {
-    try { return await this.#api.reader.read(this.file.inode, offset, length) } catch (e) {
+    try { return await this.#api.reader.read(this.#content(), offset, length) } catch (e) {
       if (!isDfsError(e, 'EIO')) throw e
       throw fail('EIO', `${text(this.#path)}: ${e.message.split(';')[0]}; dfs fsck --data names all files that are damaged`, e)
     }

@@ -110,6 +110,7 @@ export abstract class PathApi implements DriveApi {
     }
     if (inode.isDir) throw error('EISDIR', path)
     if (!inode.isFile) throw fail('EOPNOTSUPP', `${text(path)} is not a regular file`)
+    if (spec.appends && this.posix.standIns?.yieldToAppend(inode.ino)) return this.open(path, flags, mode)
     if (spec.write) {
       await this.posix.standIns?.ready(inode.ino)
       this.posix.standIns?.adopt(inode.ino)
@@ -241,11 +242,13 @@ export abstract class PathApi implements DriveApi {
 
   async pin(path: Path): Promise<Locality> {
     const inode = this.#inode(path, true)
-    await this.cache.pins.pin(inode)
+    await this.cache.pins.pin(inode, this.#find(path, true))
     return this.#locality(inode)
   }
 
   async unpin(path: Path): Promise<void> {
+    // A pin outlives its file.
+    if (await this.cache.pins.unpin(split(path))) return
     const inode = this.#inode(path, true)
     if (await this.cache.pins.unpin(inode)) return
     const pinned = this.cache.pins.of(inode)

@@ -88,6 +88,12 @@ export interface StandIns {
   shownFor(ino: number): number
   /** Whether it is seen in place of another. */
   isShown(ino: number): boolean
+  /** The inode whose size and content an open handle of `file` gets: a former version, or `file` itself. */
+  contentFor(file: Inode): Inode
+  /** The same, for a handle that is about to read. */
+  reading(file: Inode): Inode
+  /** Before `adopt`, when `ino` is opened to append. True: its name stands for another inode now. */
+  yieldToAppend(ino: number): boolean
   /** It is about to be changed here. Throws. */
   adopt(ino: number): void
   /** What to await before `adopt`; undefined: nothing. */
