@@ -153,6 +153,8 @@ export interface DriveStatus {
   rssBytes: number
   /** What a person should know and do something about, a sentence each; absent from a daemon that is older than this. */
   warnings?: string[]
+  /** Settings that are worth changing, a sentence each. */
+  suggestions?: string[]
   /** What all devices of the drive know by now (lib/replica/members/features.ts). */
   features?: string[]
 }

@@ -27,9 +27,12 @@ import { type Device, createDevice } from './keys/device.js'
 import { DriveKeys } from './keys/derive.js'
 import type { DriveNetwork } from './swarm/host.js'
 import { DrivePlacement, deviceKey } from './placement/drive-placement.js'
-import { checkOrder, engineOf } from './order/engines.js'
+import { checkOrder, engineOf, isMerged } from './order/engines.js'
 import { chunksOfFile } from './placement/file-chunks.js'
 import { Features } from './replica/members/features.js'
+import { CausalEngine } from './order/causal/engine.js'
+import { DeviceLocks } from './vfs/locks/device-locks.js'
+import { FileViews } from './vfs/views/file-views.js'
 import { FileLocks } from './vfs/file-locks.js'
 import { FlushEngine } from './file/flush.js'
 import { opOfWrite } from './file/lost-writes.js'
@@ -43,7 +46,6 @@ import { NamedContent } from './file/named-content.js'
 import { NewFiles } from './file/new-files.js'
 import { Notary } from './chain/notary.js'
 import { ChainEngine } from './order/chain/engine.js'
-import { isChain } from './order/chain/rules.js'
 import { type OpenDirectoryOptions, type StoreDirectory, clearUnfinished, isStore, openDirectory, openSegments, orGiveBack, syncPath } from './store/segments/directory.js'
 import type { Owed } from './maintenance/missing-chunks.js'
 import { PathApi } from './vfs/path-api.js'
@@ -107,6 +109,8 @@ export interface CreateOptions {
   gid?: number
   /** Copies of each chunk, as the setting takes it; default: everything on every device. */
   replication?: string
+  /** The setting `locks`; default: not set, which means 'local'. Not for drives whose order a quorum decides. */
+  locks?: string
   /** As OpenOptions.aside. */
   aside?: { afterMs: number; upMs: number }
   /** As OpenOptions.graceMs. */
@@ -131,6 +135,8 @@ export interface OpenOptions extends OpenDirectoryOptions {
 const MAX_HELD_MS = 10_000
 /** ...and so long for a quorum that does not answer. */
 const MAX_ASKED_MS = 10_000
+
+const QUORUM_LOCKS = 'the setting locks is for drives with causal order or a chain; where a quorum decides, locks hold on all devices'
 
 export class Drive extends PathApi {
   readonly dir: string
@@ -159,8 +165,11 @@ export class Drive extends PathApi {
   readonly quorum: Quorum | null
   /** Where dfs runs the quorum itself: this device's part in it. */
   readonly raft: RaftQuorum | null
-  /** Locks of programs, where they hold on all devices; null: on this one alone. */
+  /** Locks of programs, where a quorum grants them. */
   readonly locks: FileLocks | null
+  /** Where changes are merged: the locks of programs, and what keeps their open files steady. */
+  readonly deviceLocks: DeviceLocks | null
+  readonly views: FileViews | null
   /** Of a drive whose order is a chain: what it offers beside files. */
   readonly notary: Notary | null
   readonly placement: DrivePlacement
@@ -224,6 +233,8 @@ export class Drive extends PathApi {
     const order = options.order ?? 'causal'
     checkOrder(order)
     if (options.replication !== undefined) SETTINGS.replication.normal(options.replication)
+    if (options.locks !== undefined) SETTINGS.locks.normal(options.locks)
+    if (options.locks !== undefined && !isMerged(order)) throw fail('USAGE', QUORUM_LOCKS)
     const deviceName = chosenDeviceName()
     const dir = resolve(storeDir)
     if (isStore(dir)) throw fail('STORE_EXISTS', `there is already a drive in ${dir}; use another --store`)
@@ -236,7 +247,7 @@ export class Drive extends PathApi {
       const keys = DriveKeys.create()
       const device = createDevice()
       if (order === RAFT && !options.sequencer) raft = await RaftQuorum.found({ dir, device, timers: systemTimers, warnings: new Warnings() })
-      const claim = order === 'causal' || isChain(order) ? undefined : await claimOrder(order, keys, systemTimers, options.sequencer ?? raft?.sequencer)
+      const claim = isMerged(order) ? undefined : await claimOrder(order, keys, systemTimers, options.sequencer ?? raft?.sequencer)
       const db = Database.create(join(dir, 'index.db'))
       const uid = options.uid ?? process.getuid?.() ?? 0
       const gid = options.gid ?? process.getgid?.() ?? 0
@@ -248,7 +259,9 @@ export class Drive extends PathApi {
       drive.tree.rows.setAuthor(1, drive.deviceName)
       // Blocks place entries from the first one on.
       if (drive.notary) drive.share()
-      const setUp = () => { if (options.replication !== undefined) drive.settings.set('replication', options.replication) }
+      const setUp = () => {
+        for (const name of ['replication', 'locks'] as const) if (options[name] !== undefined) drive.settings.set(name, options[name])
+      }
       if (drive.quorum && claim) drive.quorum.found(claim, setUp)
       else setUp()
       drive.journal.touched()
@@ -359,6 +372,8 @@ export class Drive extends PathApi {
     this.#former = new FormerContent(this)
     // A quorum decides what a name stands for: what was before is not shown in its place.
     if (this.engine.hasOwnLog) this.posix.standIns = this.#former
+    this.views = this.posix.views = this.engine instanceof CausalEngine ? new FileViews(this, this.engine) : null
+    this.deviceLocks = this.views && new DeviceLocks(this, this.views)
     // What had no name when the last session ended, nobody can reach any more.
     for (const ino of this.tree.rows.orphans()) this.posix.forget(ino)
     this.collector.start()
@@ -471,9 +486,13 @@ export class Drive extends PathApi {
     await this.sync()
   }
 
-  configAt(dir: Inode | undefined): SettingStatus[] { return [...this.placement.config(dir), ...(this.notary && !dir ? [this.notary.miningSetting] : [])] }
+  configAt(dir: Inode | undefined): SettingStatus[] {
+    const settings = this.placement.config(dir).filter(({ name }) => name !== 'locks' || this.deviceLocks)
+    return [...settings, ...(this.notary && !dir ? [this.notary.miningSetting] : [])]
+  }
 
   async setConfigAt(name: string, value: string | null, dir: Inode | undefined): Promise<void> {
+    if (name === 'locks' && !this.deviceLocks) throw fail('USAGE', QUORUM_LOCKS)
     if (!this.notary || name !== 'mining') return this.placement.setConfig(name, value, dir)
     this.notary.mining = value
     await this.sync()

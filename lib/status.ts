@@ -105,8 +105,8 @@ interface StatusHost extends DeviceList {
 }
 
 export interface DriveStatusHost extends StatusHost {
-  readonly engine: Pick<LogFollower, 'unsettled'> & { readonly name: string }
-  readonly settings: { readonly retentionMs: number }
+  readonly engine: Pick<LogFollower, 'unsettled'> & { readonly name: string; readonly hasOwnLog: boolean }
+  readonly settings: { readonly retentionMs: number; get(name: 'locks'): string | undefined }
   readonly replica: Replica
   readonly mountpoints: readonly { dir: string; driver: string }[]
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
@@ -162,6 +162,14 @@ async function commonStatus(d: StatusHost) {
   }
 }
 
+const SUGGEST_LOCKS = 'file locks hold on one device only; run `dfs config set locks connected` to protect databases that several ' +
+  'devices use, or `dfs config set locks local` to keep it that way'
+
+function suggestionsFor(d: DriveStatusHost): string[] {
+  const hasOtherWriters = d.keys.canWrite && d.engine.hasOwnLog && d.replica.members.writers().length > 1
+  return hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []
+}
+
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   // What programs are making just now is not to be cut in two by somebody who looks.
   await d.journal.whole(() => d.journal.end())
@@ -170,6 +178,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const common = await commonStatus(d)
   return {
     ...common, ...counts,
+    suggestions: suggestionsFor(d),
     order: d.engine.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },

@@ -12,6 +12,7 @@ import { isReservedXattr } from '../lib/tree/settings.js'
 import { MAX_FILE_BYTES, READ_DEADLINE_MS } from '../lib/limits.js'
 import { LOCAL_XATTR, isVirtualXattr, localXattr } from '../lib/cache/locality.js'
 import { isXattrName } from '../lib/vfs/path-api.js'
+import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
 import type { AttrChange, Result, Soon } from '../lib/vfs/posix.js'
 import type { Watcher } from '../lib/vfs/watchers.js'
 import { HAS_XATTRS, Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../lib/tree/inode.js'
@@ -25,6 +26,7 @@ import { MovedDirs } from './moved-directories.js'
 import { OpenHandles } from './open-handles.js'
 import { READ_IN_ADDON } from './operations.js'
 import { PendingReads } from './pending-reads.js'
+import { ShownNames } from './shown-names.js'
 import { ToldBlocks } from './told-blocks.js'
 import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
@@ -44,6 +46,7 @@ const STATFS_BLOCK = 4096
 const LOCKED_MS = 2
 
 export class Filesystem implements Operations {
+  readonly locks: MountLocks | undefined
   readonly #drive: Drive
   #watcher: Watcher | null = null
   #notifier: Notifier | undefined
@@ -65,11 +68,14 @@ export class Filesystem implements Operations {
   readonly #blocks = new ToldBlocks()
   #addonReads: AddonReads | undefined
   readonly #merged = new MergedDirs((ino) => this.#drive.tree.rows.resolve(ino), (ino) => this.#held.has(ino))
-  readonly #holder = (ino: number) => this.#merged.nodes(ino).some((node) => this.#held.has(node))
+  readonly #holder = (ino: number) => this.#nodes(ino).some((node) => this.#held.has(node))
+  readonly #names: ShownNames
 
   /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`: as the mount options. */
   constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean } = {}) {
     this.#drive = drive
+    this.#names = new ShownNames(drive)
+    this.locks = drive.locks ?? drive.deviceLocks?.forMount()
     this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
@@ -91,20 +97,28 @@ export class Filesystem implements Operations {
         for (const dir of this.#merged.nodes(parent)) if (this.#knows(dir)) this.#renamed(notifier, dir, name, moved)
       },
       inodeChanged: (ino, from, length, _isShorter, sizeBefore) => {
-        this.#reads.changed(ino, from, length)
-        const known = this.#merged.nodes(ino).filter((node) => this.#knows(node))
+        const own = this.#names.nodeOf(ino)
+        this.#reads.changed(own, from, length)
+        const known = this.#nodes(ino).filter((node) => this.#knows(node))
         for (const node of known) notifier.invalInode(node, from, length)
         if (known.length === 0 || from < 0) return
         const size = this.#drive.tree.get(ino)?.size ?? 0
-        if (sizeBefore !== size) this.#ends.resized(ino, Math.min(size, sizeBefore ?? 0))
-        this.#grown.changed(ino, size, () => notifier.drained())
+        if (sizeBefore !== size) this.#ends.resized(own, Math.min(size, sizeBefore ?? 0))
+        this.#grown.changed(own, size, () => notifier.drained())
       },
-      flushed: (inode) => { if (this.#blocks.isOutdated(inode) && this.#knows(inode.ino)) notifier.invalInode(inode.ino, -1, 0) },
+      flushed: (inode) => {
+        const node = this.#names.nodeOf(inode.ino)
+        if (this.#blocks.isOutdated(inode) && this.#knows(node)) notifier.invalInode(node, -1, 0)
+      },
       told: () => notifier.drained(),
     })
   }
 
-  get locks(): Operations['locks'] { return this.#drive.locks ?? undefined }
+  /** All numbers under which the kernel may know an inode. */
+  #nodes(ino: number): readonly number[] { return this.#merged.nodes(this.#names.nodeOf(ino)) }
+
+  /** The inode that the kernel means by a number. */
+  #inode(node: number): Inode | undefined { return this.#drive.tree.get(this.#names.inodeOf(node)) }
 
   /** A name in `dir`, a number that the kernel knows, means something else now; see Watcher.entryChanged. */
   #renamed(notifier: Notifier, dir: number, name: Buffer, moved: number): void {
@@ -148,7 +162,7 @@ export class Filesystem implements Operations {
   /** What a name stands for that is about to change, if another mount has to hear of its link count and times; else 0. */
   #behind(parent: number, name: Buffer): number {
     if (!this.#isWatched) return 0
-    const found = this.#drive.posix.lookup(parent, name)
+    const found = this.#names.lookup(parent, name)
     return typeof found === 'string' ? 0 : found.ino
   }
 
@@ -158,6 +172,7 @@ export class Filesystem implements Operations {
     for (const sync of this.#syncs) sync.abort()
     this.#unwatch()
     this.#addonReads?.close()
+    this.locks?.end?.()
     for (const fh of this.#handles.all) this.release(0, fh)
     await this.#drive.sync()
     for (const ino of this.#drive.tree.rows.orphans()) this.#drive.posix.forget(ino)
@@ -173,43 +188,46 @@ export class Filesystem implements Operations {
         return dir ? this.#attr(this.#merged.shown(dir.parent)) : E.ENOENT
       }
     }
-    const found = this.#drive.posix.lookup(parent, name)
+    const found = this.#names.lookup(parent, name)
     const dropped = typeof found === 'string' ? undefined : this.#moved.asked(found.ino)
     if (!dropped) return this.#entry(found)
     const copy = Buffer.from(name)
-    return dropped.then(() => this.#entry(this.#drive.posix.lookup(parent, copy)))
+    return dropped.then(() => this.#entry(this.#names.lookup(parent, copy)))
   }
 
-  forget(ino: number, nlookup: number): void {
-    if (!this.#held.drop(ino, nlookup)) return
-    this.#grown.forget(ino)
-    this.#ends.forget(ino)
+  forget(node: number, nlookup: number): void {
+    if (!this.#held.drop(node, nlookup)) return
+    const ino = this.#names.inodeOf(node)
+    this.#grown.forget(node)
+    this.#ends.forget(node)
     this.#blocks.forget(ino)
-    this.#moved.forget(ino)
-    this.#merged.forget(ino)
+    this.#moved.forget(node)
+    this.#merged.forget(node)
     this.#drive.posix.forget(this.#drive.tree.rows.resolve(ino))
+    this.#drive.views?.forgotten(ino)
   }
 
   mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
     if ((mode & S_IFMT) === 0) mode |= S_IFREG
-    return this.#made(parent, name, this.#drive.posix.make(parent, name, mode, umask, caller, { rdev }))
+    return this.#made(parent, name, this.#names.make(parent, name, mode, umask, caller, { rdev }))
   }
 
   mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#drive.posix.make(parent, name, S_IFDIR | (mode & 0o7777), umask, caller))
+    return this.#made(parent, name, this.#names.make(parent, name, S_IFDIR | (mode & 0o7777), umask, caller))
   }
 
   symlink(parent: number, name: Buffer, target: Buffer, caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#drive.posix.make(parent, name, S_IFLNK | 0o777, 0, caller, { target }))
+    return this.#made(parent, name, this.#names.make(parent, name, S_IFLNK | 0o777, 0, caller, { target }))
   }
 
-  link(ino: number, parent: number, name: Buffer, _caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#drive.posix.link(ino, parent, name, { mayLag: true }), () => this.#changed(ino))
+  link(node: number, parent: number, name: Buffer, _caller: Caller): Reply<Attr> {
+    const ino = this.#names.inodeOf(node)
+    return this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true }), () => this.#changed(ino))
   }
 
   unlink(parent: number, name: Buffer, _caller: Caller): Reply<0> {
     const ino = this.#behind(parent, name)
-    return this.#unnamed(parent, name, this.#drive.posix.unlink(parent, name, false), () => this.#changed(ino))
+    return this.#unnamed(parent, name, this.#names.unlink(parent, name), () => this.#changed(ino))
   }
 
   rmdir(parent: number, name: Buffer, _caller: Caller): Reply<0> {
@@ -218,7 +236,7 @@ export class Filesystem implements Operations {
 
   rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
     const inos = [this.#behind(parent, name), this.#behind(newParent, newName)]
-    const outcome = this.#drive.posix.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#isWatched ? undefined : answer })
+    const outcome = this.#names.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#isWatched ? undefined : answer })
     if (outcome instanceof Promise) [name, newName] = [Buffer.from(name), Buffer.from(newName)]
     return errno(outcome, () => {
       const [moved, other] = inos.map((ino) => (ino !== 0 && this.#drive.tree.get(ino)?.isDir ? ino : 0))
@@ -230,12 +248,13 @@ export class Filesystem implements Operations {
 
   // --- attributes ---------------------------------------------------------
 
-  getattr(ino: number, _fh: number | undefined, _caller: Caller): Reply<Attr> {
-    if (!this.#drive.files.find(ino)?.writers) this.#ends.refreshed(ino)
-    return this.#attr(ino)
+  getattr(node: number, _fh: number | undefined, _caller: Caller): Reply<Attr> {
+    if (!this.#drive.files.find(this.#names.inodeOf(node))?.writers) this.#ends.refreshed(node)
+    return this.#attr(node)
   }
 
-  setattr(ino: number, set: SetAttr, caller: Caller): Reply<Attr> {
+  setattr(node: number, set: SetAttr, caller: Caller): Reply<Attr> {
+    const ino = this.#names.inodeOf(node)
     const time = (t: SetAttr['atime']) => (t === 'now' ? this.#drive.clock.now() : t)
     const { mode, uid, gid, size } = set
     let { killSuidGid } = set
@@ -250,7 +269,7 @@ export class Filesystem implements Operations {
     const mtime = time(set.mtime)
     const sized = size === undefined ? undefined : this.#drive.tree.get(ino)
     // As open does.
-    if (sized && this.#drive.tree.isPutAway(sized)) return E.ESTALE
+    if (sized && this.#names.isStale(sized)) return E.ESTALE
     const before = sized?.size ?? 0
     // With a new ctime the next read moves atime.
     this.#addonReads?.changes(ino)
@@ -264,11 +283,11 @@ export class Filesystem implements Operations {
     if (killSuidGid) change.killSuidGid = true
     return mapped(this.#drive.posix.setattr(ino, change), (inode) => {
       if (size !== undefined) {
-        this.#grown.wrote(ino, size)
-        this.#ends.forget(ino)
+        this.#grown.wrote(node, size)
+        this.#ends.forget(node)
       }
       this.#changed(ino, size === undefined ? -1 : Math.min(size, before), 0, size !== undefined && size < before)
-      return this.#seen(inode, ino)
+      return this.#seen(inode, node)
     })
   }
 
@@ -278,28 +297,30 @@ export class Filesystem implements Operations {
     return inode.isLink ? this.#drive.tree.readlink(inode) : E.EINVAL
   }
 
-  setxattr(ino: number, name: Buffer, value: Buffer, flags: number, killSgid: boolean | undefined, caller: Caller): Reply<0> {
+  setxattr(node: number, name: Buffer, value: Buffer, flags: number, killSgid: boolean | undefined, caller: Caller): Reply<0> {
+    const ino = this.#names.inodeOf(node)
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
     killSgid ??= !keeps(caller)(this.#drive.tree.get(ino)?.gid ?? 0)
     return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#changed(ino))
   }
 
-  getxattr(ino: number, name: Buffer, _caller: Caller): Reply<Buffer> {
-    const inode = this.#drive.tree.get(ino)
+  getxattr(node: number, name: Buffer, _caller: Caller): Reply<Buffer> {
+    const inode = this.#inode(node)
     if (!inode) return E.ENOENT
     if (isVirtualXattr(name)) return inode.isFile && name.equals(LOCAL_XATTR) ? localXattr(this.#drive.tree, inode) : E.ENODATA
     return isXattrName(name) ? this.#drive.tree.getXattr(inode, name) ?? E.ENODATA : unknownName(name)
   }
 
-  listxattr(ino: number, caller: Caller): Reply<Buffer> {
-    const inode = this.#drive.tree.get(ino)
+  listxattr(node: number, caller: Caller): Reply<Buffer> {
+    const inode = this.#inode(node)
     if (!inode) return E.ENOENT
     const shown = this.#drive.tree.xattrNames(inode).filter((n) => !isReservedXattr(n) && (isRoot(caller) || !n.subarray(0, TRUSTED.length).equals(TRUSTED)))
     return Buffer.concat(shown.flatMap((n) => [n, NUL]))
   }
 
-  removexattr(ino: number, name: Buffer, _caller: Caller): Reply<0> {
+  removexattr(node: number, name: Buffer, _caller: Caller): Reply<0> {
+    const ino = this.#names.inodeOf(node)
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
     return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#changed(ino))
@@ -307,17 +328,18 @@ export class Filesystem implements Operations {
 
   // --- open files ---------------------------------------------------------
 
-  open(ino: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
+  open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
+    const ino = this.#names.inodeOf(node)
     const inode = this.#drive.tree.get(ino)
     if (!inode) return E.ENOENT
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
-    if ((flags & O_ACCMODE) !== 0 && this.#drive.tree.isPutAway(inode)) return E.ESTALE
+    if ((flags & O_ACCMODE) !== 0 && this.#names.isStale(inode)) return E.ESTALE
     if ((flags & O_ACCMODE) !== 0) {
       const { standIns } = this.#drive.posix
       if (flags & O_APPEND && standIns?.yieldToAppend(ino)) return E.ESTALE
       const ready = standIns?.ready(ino)
-      if (ready) return ready.then(() => this.open(ino, flags, killSuidGid, caller))
+      if (ready) return ready.then(() => this.open(node, flags, killSuidGid, caller))
       standIns?.adopt(ino)
     }
     // Invalidation is explicit: what the kernel still has is true.
@@ -333,7 +355,7 @@ export class Filesystem implements Operations {
   create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
     let answered: Created | undefined
     const early = answer && !this.#isWatched ? (inode: Inode) => answer((answered = this.#created(inode, flags))) : undefined
-    const result = this.#drive.posix.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early })
+    const result = this.#names.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early })
     if (answered) return answered
     const made = result instanceof Promise ? Buffer.from(name) : name
     const reply = mapped(result, (i) => {
@@ -356,9 +378,9 @@ export class Filesystem implements Operations {
   }
 
   read(ino: number, _fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
-    const { tree, posix, reader } = this.#drive
+    const { posix, reader } = this.#drive
     const content = () => {
-      const file = tree.get(ino)
+      const file = this.#inode(ino)
       return file && (posix.standIns?.reading(file) ?? file)
     }
     const inode = content()
@@ -384,13 +406,13 @@ export class Filesystem implements Operations {
     if (durably && this.#handles.isDirect(fh)) {
       return Promise.resolve(this.write(ino, fh, offset, data, { killFor, appends })).then((errno) => errno || this.fsync(ino, fh, true, durably))
     }
-    const inode = this.#handles.file(fh)?.inode ?? this.#drive.tree.get(ino)
+    const inode = this.#handles.file(fh)?.inode ?? this.#inode(ino)
     if (!inode) return E.ENOENT
     if (this.#drive.journal.stopped) this.#drive.journal.check()
     const killed = killFor ? this.#drive.posix.killSuid(inode, keeps(killFor)) : ''
     // The kernel does so itself where the bytes go through its cache.
     const stripped = inode.flags & HAS_XATTRS && this.#handles.isDirect(fh) && this.#drive.tree.getXattr(inode, CAPABILITY)
-      ? this.#drive.posix.setXattr(ino, CAPABILITY, null, 0, false) : ''
+      ? this.#drive.posix.setXattr(inode.ino, CAPABILITY, null, 0, false) : ''
     for (const outcome of [killed, stripped]) if (typeof outcome === 'string' && outcome !== '') return toErrno(outcome)
     if (killed === '' && stripped === '') return this.#write(inode, fh, offset, data, appends, answer)
     const copy = Buffer.from(data)
@@ -403,14 +425,15 @@ export class Filesystem implements Operations {
   #write(inode: Inode, fh: number, offset: number, data: Buffer, mayAppend: boolean, answer?: () => void): Reply<0> {
     const { files } = this.#drive
     const { ino } = inode
+    const node = this.#names.nodeOf(ino)
     const { length } = data
     // Without notifications, and while own ops are taken back, the size changes unannounced.
-    const appends = mayAppend && (!this.#notifier || this.#drive.journal.isHeld || this.#ends.isAppend(ino, offset, inode.size))
+    const appends = mayAppend && (!this.#notifier || this.#drive.journal.isHeld || this.#ends.isAppend(node, offset, inode.size))
     const at = appends ? inode.size : offset
     const isDirect = this.#handles.isDirect(fh)
     const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isDirect || this.#isWatched ? undefined : answer)
-    const told = appends ? this.#appended(inode, isDirect, at, offset) : isDirect ? this.#overwritten(ino, at, length) : undefined
-    if (!told) this.#grown.wrote(ino, inode.size)
+    const told = appends ? this.#appended(node, inode.size, isDirect, at, offset) : isDirect ? this.#overwritten(node, at, length) : undefined
+    if (!told) this.#grown.wrote(node, inode.size)
     this.#changed(ino, at, length)
     if (!wait) return told ? told.then(() => 0 as const) : 0
     // It may have waited for room, and be there only now.
@@ -425,7 +448,7 @@ export class Filesystem implements Operations {
    * What was appended lies at `at`, and the kernel believes it at `believed`. Before the program goes on, its cache drops what is not so: the old last page, and, if
    * the bytes went through the cache, these. Undefined: there is nothing to drop.
    */
-  #appended({ ino, size }: Inode, isDirect: boolean, at: number, believed: number): Promise<void> | undefined {
+  #appended(ino: number, size: number, isDirect: boolean, at: number, believed: number): Promise<void> | undefined {
     const notifier = this.#notifier
     if (!notifier || (isDirect ? !this.#grown.isStale(ino) : at === believed)) return undefined
     notifier.invalInode(ino, Math.min(at, believed), 0)
@@ -448,7 +471,7 @@ export class Filesystem implements Operations {
   }
 
   fsync(ino: number, fh: number, _dataOnly: boolean, signal: Interrupt): Reply<0> {
-    const inode = this.#handles.file(fh)?.inode ?? this.#drive.tree.get(ino)
+    const inode = this.#handles.file(fh)?.inode ?? this.#inode(ino)
     if (!inode) return E.ENOENT
     return this.#synced(signal, (wish) => this.#drive.posix.fsync(inode, wish))
   }
@@ -467,8 +490,8 @@ export class Filesystem implements Operations {
   }
 
   fallocate(ino: number, _fh: number, offset: number, length: number, mode: number, caller: Caller): Reply<0> {
-    const { files, tree, space } = this.#drive
-    const inode = tree.get(ino)
+    const { files, space } = this.#drive
+    const inode = this.#inode(ino)
     if (!inode) return E.ENOENT
     if (!inode.isFile) return E.ENODEV
     const end = offset + length
@@ -481,23 +504,23 @@ export class Filesystem implements Operations {
     else files.punch(inode, offset, end)
     if (!keep && end > inode.size) files.truncate(inode, end, true)
     else files.touch(inode)
-    this.#changed(ino, offset, 0)
+    this.#changed(inode.ino, offset, 0)
     return this.#killed(inode, caller)
   }
 
   lseek(ino: number, _fh: number, offset: number, whence: number): Reply<{ offset: number }> {
-    const inode = this.#drive.tree.get(ino)
+    const inode = this.#inode(ino)
     if (!inode) return E.ENOENT
     if (whence !== SEEK_DATA && whence !== SEEK_HOLE) return E.EINVAL
     return this.#drive.posix.seek(inode, offset, whence === SEEK_DATA).then((o) => ({ offset: o }))
   }
 
   copyFileRange(inoIn: number, _fhIn: number, offsetIn: number, inoOut: number, _fhOut: number, offsetOut: number, length: number, caller: Caller): Reply<{ bytes: number }> {
-    const from = this.#drive.tree.get(inoIn)
-    const to = this.#drive.tree.get(inoOut)
+    const from = this.#inode(inoIn)
+    const to = this.#inode(inoOut)
     if (!from || !to) return E.ENOENT
     return this.#drive.posix.copy(from, offsetIn, to, offsetOut, length).then(async (bytes) => {
-      this.#changed(inoOut, offsetOut, bytes)
+      this.#changed(to.ino, offsetOut, bytes)
       const errno = await this.#killed(to, caller)
       return errno === 0 ? { bytes } : errno
     })
@@ -514,9 +537,11 @@ export class Filesystem implements Operations {
     if (cookie < 2 && !sink.add(DOTDOT, this.#merged.shown(dir.parent), S_IFDIR, 2, tree.get(dir.parent))) return 0
     tree.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, of, next) => {
       const child = this.#drive.posix.standIns?.shownFor(of) ?? of
-      const inode = tree.get(child)
-      if (!inode) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)
-      const node = this.#merged.shown(child)
+      const stored = tree.get(child)
+      if (!stored) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)
+      const inode = this.#names.listed(ino, name, stored)
+      if (!inode) return true
+      const node = this.#merged.shown(this.#names.nodeOf(inode.ino))
       if (!sink.add(name, node, inode.mode, next + COOKIE_BASE, this.#seen(inode, node))) return false
       if (sink.plus) this.#held.add(node)
       return true
@@ -535,24 +560,24 @@ export class Filesystem implements Operations {
   // --- inside -------------------------------------------------------------
 
   #attr(ino: number): Attr | Errno {
-    const inode = this.#drive.tree.get(ino)
+    const inode = this.#inode(ino)
     return inode ? this.#seen(inode, ino) : E.ENOENT
   }
 
   /** What stands for another file has no name of its own, and is seen under one. `node`: the number under which the kernel has it. */
   #seen(inode: Inode, node: number): Attr {
     this.#blocks.answered(inode)
-    if (node !== inode.ino) return Object.create(inode, { ino: { value: node } }) as Attr
+    const numbered = node === inode.ino ? inode : Object.create(inode, { ino: { value: node } }) as Attr
     const { size, mtime, mtimeNs, ino } = this.#drive.posix.standIns?.contentFor(inode) ?? inode
-    if (ino !== node) return Object.assign(Object.create(inode) as Attr, { size, mtime, mtimeNs })
-    const attr = this.#grown.attr(inode)
-    return attr.nlink === 0 && this.#drive.posix.standIns?.isShown(inode.ino) ? Object.create(attr, { nlink: { value: 1 } }) as Attr : attr
+    if (ino !== inode.ino) return Object.assign(Object.create(numbered) as Attr, { size, mtime, mtimeNs })
+    const attr = this.#grown.attr(numbered)
+    return attr.nlink === 0 && this.#names.hasName(inode.ino) ? Object.create(attr, { nlink: { value: 1 } }) as Attr : attr
   }
 
   /** An answer that makes the kernel know the inode. */
   #entry(result: Soon<Result<Inode>>): Reply<Attr> {
     return mapped(result, (inode) => {
-      const node = this.#merged.shown(inode.ino)
+      const node = this.#merged.shown(this.#names.nodeOf(inode.ino))
       this.#held.add(node)
       return this.#seen(inode, node)
     })
@@ -561,10 +586,11 @@ export class Filesystem implements Operations {
   #made(parent: number, name: Buffer, result: Soon<Result<Inode>>, also: () => void = () => {}): Reply<Attr> {
     if (result instanceof Promise) name = Buffer.from(name)
     return mapped(result, (inode) => {
-      this.#held.add(inode.ino)
+      const node = this.#names.nodeOf(inode.ino)
+      this.#held.add(node)
       this.#named(parent, name)
       also()
-      return inode
+      return node === inode.ino && inode.nlink > 0 ? inode : this.#seen(inode, node)
     })
   }
 
@@ -579,7 +605,7 @@ export class Filesystem implements Operations {
   #created(inode: Inode, flags: number): Created {
     this.#held.add(inode.ino)
     const { fh, directIo, keepCache, endsQuietly } = this.#opened(inode, flags)
-    return { attr: inode, fh, directIo, keepCache, endsQuietly }
+    return { attr: this.#names.hasName(inode.ino) ? this.#seen(inode, inode.ino) : inode, fh, directIo, keepCache, endsQuietly }
   }
 
   /** Requests that change content but carry no flag for suid and sgid: root keeps them, as with CAP_FSETID. */
@@ -595,7 +621,7 @@ export class Filesystem implements Operations {
     const mayWrite = (flags & O_ACCMODE) !== 0
     const appends = (flags & O_APPEND) !== 0 && mayWrite
     const directIo = appends && !this.#isWriteback && (this.#drive.isShared || this.#isWatched)
-    const endsQuietly = !mayWrite && this.#drive.locks?.isLocked(inode.ino) === false
+    const endsQuietly = !mayWrite && this.locks?.isLocked(this.#names.nodeOf(inode.ino)) === false
     const fh = this.#handles.open({ file: this.#drive.files.open(inode, mayWrite), mayWrite, appends, isDirect: directIo })
     // Field by field: to copy an object takes as long as all the rest of an open.
     return { fh, directIo, keepCache: true, endsQuietly }

@@ -20,7 +20,7 @@
  */
 
 import type { AddonReader } from '../lib/file/addon-reads.js'
-import type { FileLocks } from '../lib/vfs/file-locks.js'
+import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
 
 /** As returned by lookup and friends. The tree's cached inode is passed as it is; drivers only read it. */
 export interface Attr {
@@ -137,8 +137,8 @@ export interface Notifier {
 }
 
 export interface Operations {
-  /** Locks that hold on other devices, too; absent: they are the kernel's own. */
-  readonly locks?: FileLocks | undefined
+  /** Absent: locks are the kernel's own. */
+  readonly locks?: MountLocks | undefined
   /** Called once when the session is up. `notifier` is undefined where the driver has none. */
   init(notifier: Notifier | undefined): void
   /** The session is over; flush what is owed. */

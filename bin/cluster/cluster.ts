@@ -3,6 +3,7 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveStatus } from '../../lib/api.js'
 import { fail, isDfsError } from '../../lib/errors.js'
+import { defaultLocks } from '../default-locks.js'
 import { usage, type Context } from '../context.js'
 import { progressLine } from '../output.js'
 import { makeNode, nodesIn, refuseForeign, removeCluster, removeNode, writeKey, type Node } from './folder.js'
@@ -96,7 +97,7 @@ export class Cluster {
   async #createDrive({ name, store }: Node, { replication = DEFAULT_REPLICATION, order }: ClusterOptions): Promise<void> {
     const { Drive } = await import('../../lib/drive.js')
     process.env.NODE_ID = name
-    const drive = await Drive.create(store, { name: 'cluster', replication, ...(order !== undefined && { order }) })
+    const drive = await Drive.create(store, { name: 'cluster', replication, ...(order !== undefined && { order }), ...await defaultLocks(order) })
     try {
       writeKey(this.dir, await drive.key('full'))
     } finally {

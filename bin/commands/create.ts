@@ -2,9 +2,10 @@ import { readFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { backendOption, readBackend } from '../backend-option.js'
+import { defaultLocks } from '../default-locks.js'
 import { writeJson } from '../output.js'
 
-interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; passphrase?: boolean; backend?: string; json?: boolean }
+interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; passphrase?: boolean; backend?: string; json?: boolean }
 
 export function define(command: Command): void {
   command
@@ -15,6 +16,7 @@ command that opens the store asks for it.`)
     .option('--name <name>', 'a name for people')
     .option('--order <order>', 'who decides the order of changes: causal, raft, chain, or an etcd cluster, by its address (fixed for the life of the drive)', 'causal')
     .option('--chain <file>', 'with --order chain: its settings, JSON with the names of the consensus file system')
+    .option('--locks <where>', 'where file locks hold: among "connected" devices (the default), or "local" to each device')
     .addOption(backendOption())
     .option('--passphrase', 'seal the key under a passphrase, asked for twice')
     .option('--json', 'print one JSON object')
@@ -47,6 +49,7 @@ Examples:
       const drive = await Drive.create(store, {
         ...(options.name !== undefined && { name: options.name }),
         ...(order !== undefined && { order }),
+        ...(options.locks === undefined ? await defaultLocks(order) : { locks: options.locks }),
         ...(passphrase && { passphrase }),
         ...(replication !== undefined && { replication }),
       })

@@ -83,6 +83,7 @@ function formatStatus(s: DriveStatus, isRunning: boolean, nameOf: NameOf): strin
   const { chunks, disk } = s
   return [
     ...(s.warnings ?? []).map((text) => ['attention', visible(text)]),
+    ...(s.suggestions ?? []).map((text) => ['suggestion', visible(text)]),
     ['drive', `${s.drive}${s.name ? ` (${visible(s.name)})` : ''}`],
     ['device', `${s.device} (${visible(s.deviceName)})`],
     ['store', s.store],

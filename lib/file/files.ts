@@ -110,6 +110,10 @@ export class Files {
     for (const f of this.#open.values()) if (f.opens > 0 && f.inode.nlink === 0) yield f.inode
   }
 
+  *openForWriting(): IterableIterator<OpenFile> {
+    for (const f of this.#open.values()) if (f.writers > 0) yield f
+  }
+
   /** One more handle. */
   open(inode: Inode, mayWrite: boolean): OpenFile {
     const file = this.#state(inode)
@@ -247,6 +251,13 @@ export class Files {
     to.mtimeNs = from.mtimeNs
     to.ctime = from.ctime
     to.ctimeNs = from.ctimeNs
+  }
+
+  /** As `renumbered`, where the first inode lives on: it shows what the tree has. The second one must not be open. */
+  move(from: Inode, to: Inode): void {
+    const { pending } = from
+    this.renumbered(from.ino, to)
+    if (pending) Object.assign(from, pending, { unflushed: null })
   }
 
   // --- flushing -----------------------------------------------------------

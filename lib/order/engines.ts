@@ -35,3 +35,6 @@ export function engineOf(db: Database): (host: EngineHost) => DriveEngine {
   if (!make) throw fail('STORE_NEWER', `the drive is ordered by "${order}", which this dfs does not know; update dfs`)
   return (host) => make(host, order)
 }
+
+/** Whether devices write by themselves in this order, and their changes are merged. */
+export function isMerged(order: string): boolean { return order === 'causal' || isChain(order) }

@@ -36,8 +36,12 @@ export interface InboxHost {
   readonly replica: Replica
   readonly files: Pick<Files, 'dirtyBytes' | 'find' | 'flush' | 'flushSmall'>
   readonly timers: Timers
-  /** Ops of others were applied: before anything else happens. */
-  readonly posix: { received(changes: ChangeSet): void }
+  readonly posix: {
+    /** Ops of others are about to be applied. What it returns is called right after. */
+    receiving?(slice: readonly Arrived[]): (() => void) | undefined
+    /** Ops of others were applied: before anything else happens. */
+    received(changes: ChangeSet): void
+  }
 }
 
 export interface Name { incarnation: Buffer; device: Buffer }
@@ -342,6 +346,7 @@ export class Inbox {
     const { engine, log, journal } = this.#p.replica
     // Ends our own batch first: what comes next has not seen it, and the other way round. Where a quorum decides, there is none.
     if (engine.hasOwnLog) journal.end()
+    const afterMerge = this.#p.posix.receiving?.(slice.map((w) => w.arrived))
     for (const { arrived, stored } of slice) log.keep(arrived.inc, arrived.seq, stored.signed, stored.sealed)
     journal.touched()
     this.#p.replica.history.arriving(slice.map((w) => w.arrived))
@@ -349,6 +354,7 @@ export class Inbox {
     const started = this.#p.timers.nowMs()
     const changes = engine.receive(slice.map((w) => w.arrived), started)
     this.#pace(slice, engine.redone - before, this.#p.timers.nowMs() - started)
+    afterMerge?.()
     this.#p.posix.received(changes)
     this.onApplied(slice.map((w) => w.arrived), changes)
   }

@@ -23,6 +23,7 @@ import type { SnapshotGift } from '../replica/snapshot/snapshot.js'
 import type { Arrivals } from './chunks/received-chunks.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { FactorTable } from '../placement/factor-table.js'
+import type { Delegations } from '../vfs/locks/delegations.js'
 import type { Receipts } from './receipts.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
 import type { NetworkStatus, PeerStatus } from '../api.js'
@@ -80,6 +81,8 @@ export interface SwarmHost {
   readonly space: { freeBytes(dirtyBytes: number): number }
   /** Of a device where somebody may wait for others. */
   readonly receipts?: Receipts
+  /** Of a device whose programs lock files that others merge. */
+  readonly deviceLocks?: { readonly delegations: Delegations } | null
   /** Who is too old for what has begun in the drive. Absent: nothing begins here. */
   readonly features?: Pick<Features, 'refuses' | 'onBegun'>
   /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */

@@ -123,7 +123,10 @@ export class Peers {
     })
     drive.source.provider = this.chunks
     journal.onDurable = (heads) => this.#onDurable(heads)
-    drive.inbox.onApplied = (arrived) => this.chunks.changed(arrived)
+    drive.inbox.onApplied = (arrived) => {
+      this.chunks.changed(arrived)
+      drive.deviceLocks?.delegations.wake()
+    }
     if (drive.inbox.onNamed) drive.inbox.onNamed = (author, ids) => this.chunks.named(author, ids)
     this.#keeper = drive.kept && new SnapshotKeeper({
       holder: drive.kept, timers: drive.timers, keys: drive.keys, send: (peer, m, priority) => this.#send(peer, m, priority),
@@ -224,6 +227,7 @@ export class Peers {
     this.#snapshots.close()
     this.chunks.close()
     this.#streams?.close()
+    for (const peer of this.#peers.keys()) this.#drive.deviceLocks?.delegations.down(peer)
     for (const peer of this.#peers.keys()) this.#send(peer, { type: 'bye', reason: 'leaving' }, 'now')
   }
 
@@ -274,6 +278,9 @@ export class Peers {
     if (certificate?.role === 'full') this.#keeper?.up(peer, 'full')
     else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage')
     this.#anew.up(peer)
+    if (certificate?.role === 'full' && this.#drive.keys.canWrite && hello.features?.includes('locks')) {
+      this.#drive.deviceLocks?.delegations.up(peer, (m) => this.#send(peer, m, 'now'))
+    }
   }
 
   #down(peer: Peer, reason = 'closed'): void {
@@ -281,6 +288,7 @@ export class Peers {
     const { link, giver } = this.#peers.get(peer) ?? {}
     this.#peers.delete(peer)
     this.#streams?.down(peer)
+    this.#drive.deviceLocks?.delegations.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
     if (giver) this.#drive.inbox.abandon?.(giver)
     this.#keeper?.down(peer)
@@ -350,6 +358,9 @@ export class Peers {
         return
       case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish':
         this.#streams?.message(peer, m)
+        return
+      case 'lockAsk': case 'lockAnswer':
+        this.#drive.deviceLocks?.delegations.message(peer, m)
         return
       case 'plan':
         // Who may not write does not say where chunks are to be.

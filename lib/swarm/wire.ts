@@ -10,6 +10,7 @@
 import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES, MAX_REPORT_BYTES } from '../limits.js'
 import { Writer } from '../util/codec.js'
 import { encodeStreamMessage, readStreamMessage, STREAM_TYPES } from './net/stream-messages.js'
+import { LOCK_TYPES, readLockMessage, writeLockMessage } from './lock-messages.js'
 import { Strict, wrong } from './net/strict-reader.js'
 import { FACTOR_BUCKETS } from '../placement/factor-table.js'
 import { BYE_REASONS, DEVICE_BYTES, HASH_BYTES, ID_BYTES, INCARNATION_BYTES, MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, MAX_ENTRIES, MAX_ENTRIES_BYTES, MAX_ENTRY_BYTES, MAX_FORKED_HEADER_BYTES, MAX_IDS, MAX_PART_BYTES, MAX_SEALED_CHUNK_BYTES, MAX_SEALED_OPS_BYTES, MAX_SIGNED_HEADER_BYTES, MAX_SNAPSHOT_CREDIT_BYTES, MAX_SNAPSHOT_META_BYTES, MIN_SEALED_CHUNK_BYTES, MIN_SEALED_OPS_BYTES, MIN_SIGNED_HEADER_BYTES, NONCE_BYTES, SNAPSHOT_REFUSALS, URGENCIES, entryBytes, type HeldLog, type Message, type SignedEntry } from './messages.js'
@@ -24,7 +25,7 @@ const TYPES = {
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
   status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15,
-  ...STREAM_TYPES,
+  ...STREAM_TYPES, ...LOCK_TYPES,
 } as const satisfies Record<Message['type'], number>
 
 const NAMES = new Map<number, Message['type']>(Object.entries(TYPES).map(([name, n]) => [n, name as Message['type']]))
@@ -117,6 +118,7 @@ export function encode(m: Message): Buffer {
       writeIds(w, m.ids)
       break
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return encodeStreamMessage(m)
+    case 'lockAsk': case 'lockAnswer': writeLockMessage(w, m); break
     case 'bye': w.byte(BYE_REASONS.indexOf(m.reason)); break
   }
   return w.take()
@@ -199,6 +201,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
       return { type, logs, ids: readIds(r, 0) }
     }
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return readStreamMessage(type, r)
+    case 'lockAsk': case 'lockAnswer': return readLockMessage(type, r)
     case 'bye': return { type, reason: r.oneOf(BYE_REASONS) }
   }
 }

@@ -19,9 +19,16 @@ export function conflictName(name: Buffer, device: string, sec: number, isTaken:
   }
 }
 
+/** The name without the mark of a conflict copy. */
+export function plainName(name: Buffer): Buffer {
+  return Buffer.from(name.toString('latin1').replace(/ \(conflict, [^()]*\)/, ''), 'latin1')
+}
+
+export function isConflictName(name: Buffer): boolean { return plainName(name).length < name.length }
+
 /** As latin1: bytes stay what they are. */
 function parts(name: Buffer): { stem: string; ext: string } {
-  const plain = name.toString('latin1').replace(/ \(conflict, [^()]*\)/, '')
+  const plain = plainName(name).toString('latin1')
   const dot = plain.lastIndexOf('.')
   const hasExtension = dot > 0 && plain.length - dot <= MAX_EXTENSION_BYTES
   return hasExtension ? { stem: plain.slice(0, dot), ext: plain.slice(dot) } : { stem: plain, ext: '' }

@@ -74,6 +74,14 @@ export const SETTINGS = {
       return ms === 0 ? '0' : text
     },
   },
+  locks: {
+    about: 'where file locks exclude each other: "connected" for all connected devices, or "local" for each device alone',
+    default: 'local',
+    normal: (text) => {
+      if (text !== 'connected' && text !== 'local') throw fail('USAGE', `locks is "connected" or "local"; not "${text}"`)
+      return text
+    },
+  },
 } satisfies Record<string, SettingRule>
 
 export type SettingName = keyof typeof SETTINGS

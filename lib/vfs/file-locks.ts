@@ -15,6 +15,7 @@ import type { QuorumEngine } from '../order/quorum/engine.js'
 import type { Lock } from '../order/quorum/lock-table.js'
 import type { Sequencer } from '../order/quorum/sequencer.js'
 import { SessionWatch } from '../order/quorum/session-watch.js'
+import type { LockRequest, MountLocks } from './locks/mount-locks.js'
 import type { Watchers } from './watchers.js'
 
 /** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
@@ -22,15 +23,13 @@ const TOLD_MS = 10_000
 /** Closing a drive waits so long until its locks are free; after that others find out. */
 const END_MS = 2000
 
-export type LockRequest = Pick<LockOp, 'ino' | 'owner' | 'isFlock' | 'start' | 'end' | 'pid'>
-
 export interface FileLocksHost {
   readonly files: Files
   readonly timers: Timers
   readonly posix: { readonly watchers: Watchers }
 }
 
-export class FileLocks {
+export class FileLocks implements MountLocks {
   readonly #p: FileLocksHost
   readonly #engine: QuorumEngine
   readonly #watch: SessionWatch

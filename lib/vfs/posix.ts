@@ -15,9 +15,9 @@ import type { OpenFile } from '../file/file.js'
 import type { FlushEngine } from '../file/flush.js'
 import { opOfWrite } from '../file/lost-writes.js'
 import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
-import { WHATEVER, writtenAt, type CreateOp, type Op, type Piece, type SetAttrOp } from '../log/ops.js'
+import { WHATEVER, writtenAt, type ContentOp, type CreateOp, type Op, type Piece, type SetAttrOp, type XattrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
-import type { DriveEngine, OrderEngine, LogFollower } from '../order/engine.js'
+import type { Arrived, DriveEngine, OrderEngine, LogFollower } from '../order/engine.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Space } from '../store/space.js'
 import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl, inherit } from '../tree/acl.js'
@@ -102,8 +102,17 @@ export interface StandIns {
   received(changes: ChangeSet): void
 }
 
+/** Keeps open files steady while others change them (views/file-views.ts). */
+export interface OpenViews {
+  beforeMerge(slice: readonly Arrived[]): (() => void) | undefined
+  written(inode: Inode, op: ContentOp): Soon<Outcome> | undefined
+  originalOf(ino: number): Inode | undefined
+  released(ino: number): void
+}
+
 export class Posix {
   standIns: StandIns | null = null
+  views: OpenViews | null = null
   readonly watchers: Watchers
   readonly #p: PosixHost
   readonly copies: OpenCopies
@@ -122,6 +131,9 @@ export class Posix {
     host.files.flushed = (inode) => this.watchers.flushed(inode)
     this.copies = new OpenCopies(host, (parent, name) => this.watchers.tell(null, (w) => w.entryChanged(parent, name, 0)))
   }
+
+  /** Ops of other devices are about to be applied. What it returns is called right after. */
+  receiving(slice: readonly Arrived[]): (() => void) | undefined { return this.views?.beforeMerge(slice) }
 
   /** Ops of other devices were applied, just now. */
   received(changes: ChangeSet): void {
@@ -211,15 +223,17 @@ export class Posix {
     this.standIns?.adopt(ino)
     this.#p.space.takeMeta()
     const op: Op = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
-    const go = (): Soon<Result<Inode>> => {
-      if (inode.nlink > 0) return after(this.#p.engine.submit(op), () => inode)
-      // The others have never heard of it: what is linked is logged as made now, with its content. No other op may come between these.
-      this.#p.journal.takeOwed()
-      const made = this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => this.#introduce(inode, parentIno, op.name))
-      return after(made, () => inode)
-    }
+    const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.introduce(inode, parentIno, op.name), () => inode)
     const wait = this.#before(ino, inode.nlink > 0, mayLag)
     return wait ? wait.then(go) : go()
+  }
+
+  /** Gives a first name to an inode that others have never heard of: it is logged as made now, with what the tree has of it. */
+  introduce(inode: Inode, parent: number, name: Buffer): Soon<Outcome> {
+    const op: Op = { type: 'link', ino: inode.ino, parent, name, time: this.#p.clock.now() }
+    // No other op may come between these.
+    this.#p.journal.takeOwed()
+    return this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => this.#introduce(inode, parent, name))
   }
 
   unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {
@@ -367,12 +381,21 @@ export class Posix {
       // The size alone, or nothing (chown -1 -1): a content op carries the size.
       if (change.size !== undefined) return inode
     }
-    return after(this.#p.engine.submit(op), () => {
+    return after(this.#submitAttributes(op), () => {
       if (change.mode === undefined || !(inode.flags & HAS_XATTRS || inode.decided?.xattrs.size)) return inode
       const acl = tree.getXattr(inode, ACL_ACCESS)
       if (!acl) return inode
-      return after(this.#p.engine.submit({ type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, change.mode), ctime: op.ctime }), () => inode)
+      return after(this.#submitAttributes({ type: 'xattr', ino, name: ACL_ACCESS, value: chmodAcl(acl, change.mode), ctime: op.ctime }), () => inode)
     })
+  }
+
+  /** The attributes of a frozen file are set on the file in the tree, too. */
+  #submitAttributes(op: SetAttrOp | XattrOp): Soon<Outcome> {
+    const original = this.views?.originalOf(op.ino)
+    const { engine, replica, tree } = this.#p
+    // Others hear of it with the name.
+    if (!original) return engine.hasOwnLog && tree.get(op.ino)!.flags & NEVER_LINKED ? replica.applyLocal(op) : engine.submit(op)
+    return replica.applyLocal(op) || (original.nlink > 0 ? engine.submit({ ...op, ino: original.ino }) : '')
   }
 
   /** The content was read: the access time moves if it is not newer than the last change, or a day old (relatime, mount(8)). Local to this device. */
@@ -392,12 +415,12 @@ export class Posix {
     const mode = inode.mode & 0o7777
     const kept = withoutSuid(mode, inode.gid, keepsSgid)
     if (kept === mode) return ''
-    return this.#p.engine.submit({ type: 'setattr', ino: inode.ino, mode: kept, ctime: this.#p.clock.now() })
+    return this.#submitAttributes({ type: 'setattr', ino: inode.ino, mode: kept, ctime: this.#p.clock.now() })
   }
 
   /** flags: 1 create, 2 replace. value null: remove. */
   setXattr(ino: number, name: Buffer, value: Buffer | null, flags: number, killSgid: boolean): Soon<Outcome> {
-    const { tree, clock, engine } = this.#p
+    const { tree, clock } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
     const known = tree.getXattr(inode, name) !== undefined
@@ -421,14 +444,12 @@ export class Posix {
       op.mode = mode
       if (acl.minimal) {
         op.value = null
-        if (!known) return engine.submit({ type: 'setattr', ino, mode, ctime: op.ctime })
+        if (!known) return this.#submitAttributes({ type: 'setattr', ino, mode, ctime: op.ctime })
       }
     } else if (name.equals(ACL_DEFAULT) && !inode.isDir) {
       return 'EACCES'
     }
-    // Others hear of it with the name.
-    if (inode.flags & NEVER_LINKED && engine.hasOwnLog) return this.#p.replica.applyLocal(op)
-    return engine.submit(op)
+    return this.#submitAttributes(op)
   }
 
   // --- content ------------------------------------------------------------
@@ -501,6 +522,8 @@ export class Posix {
     const { tree, engine, replica } = this.#p
     const inode = tree.get(op.ino)
     if (!inode) return replica.localLog.isTakenBack(op.ino) ? engine.submit(op) : 'ENOENT'
+    const outcome = this.views?.written(inode, op)
+    if (outcome !== undefined) return outcome
     // One that waits goes to the end that the file has then.
     if (op.appends && !replica.localLog.isHeld && !(engine.isShared && replica.mayAppend())) op = writtenAt(op, (inode.pending ?? inode).size)
     this.#p.replicatedSync.wrote(op)
@@ -518,6 +541,7 @@ export class Posix {
     if (file.opens === 1) files.closed(file)
     files.release(file, mayWrite)
     if (mayWrite && file.writers === 0 && !journal.stopped) this.copies.closed(file)
+    this.views?.released(file.inode.ino)
     if (file.inode.nlink === 0) this.forget(file.inode.ino)
     if (mayWrite) journal.closed()
   }

@@ -21,6 +21,8 @@ export interface Watcher {
 }
 
 export class Watchers {
+  /** Rises whenever a watcher is told of a change. */
+  count = 0
   readonly #all = new Set<Watcher>()
   readonly #host: { readonly tree: Tree }
 
@@ -39,6 +41,7 @@ export class Watchers {
 
   /** Tells all but `by`, through whom the change came: its kernel knows. After the change is made. */
   tell(by: Watcher | null, what: (w: Watcher) => void): void {
+    if (this.isAny(by)) this.count++
     for (const w of this.#all) if (w !== by) what(w)
   }
 

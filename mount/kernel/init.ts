@@ -5,7 +5,7 @@ import { Init, Init2, MAX_WRITE, VERSION_MAJOR, VERSION_MINOR, getInit, putInit 
  * Not asked for:
  * - ASYNC_DIO: with it a read with O_DIRECT waits where no signal reaches it, and no INTERRUPT is sent (fs/fuse/file.c, fuse_direct_IO);
  * - AUTO_INVAL_DATA: we say what changed, the kernel need not guess from mtimes;
- * - POSIX_LOCKS, FLOCK_LOCKS, unless `locks` says that they hold on other devices, too: they are the kernel's own;
+ * - POSIX_LOCKS, FLOCK_LOCKS, unless `locks` says that the file system keeps them: they are the kernel's own;
  * - EXPORT_SUPPORT: an inode cannot be looked up by number alone.
  */
 const WANTED = Init.ASYNC_READ | Init.ATOMIC_O_TRUNC | Init.BIG_WRITES | Init.DONT_MASK | Init.DO_READDIRPLUS | Init.READDIRPLUS_AUTO |

@@ -5,7 +5,7 @@
  * There is no FLUSH for a file that was opened for reading while nobody had locked it (Opened.endsQuietly): RELEASE ends all
  * that was locked through it.
  */
-import type { FileLocks, LockRequest } from '../../lib/vfs/file-locks.js'
+import type { FoundLock, LockRequest, LockResult, MountLocks } from '../../lib/vfs/locks/mount-locks.js'
 import { EINVAL, errnoOfCode } from '../errno.js'
 import type { Interrupt, Reply } from '../operations.js'
 import { OUT_HEADER, getU64, putU64 } from './protocol.js'
@@ -35,17 +35,21 @@ export type Lockers = Map<number, Set<string>>
 
 interface Found { type: number; start: number; end: number; pid: number }
 
-export function getLock(locks: FileLocks, ino: number, w: Uint32Array, body: number): Reply<Found> {
+export function getLock(locks: MountLocks, ino: number, w: Uint32Array, body: number): Reply<Found> {
   const asked = requestAt(ino, w, body)
   if (!asked) return EINVAL
   const found = locks.test(asked.request, asked.type === WRITE)
+  return found instanceof Promise ? found.then(described) : described(found)
+}
+
+function described(found: FoundLock | undefined): Found {
   if (!found) return { type: UNLOCK, start: 0, end: 0, pid: 0 }
   // The number of a process of another machine means nothing here.
   return { type: found.isWrite ? WRITE : READ, start: found.start, end: found.end, pid: found.isHere ? found.pid : 0 }
 }
 
 export function setLock(
-  locks: FileLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number, waits: boolean, by: Interrupt
+  locks: MountLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number, waits: boolean, by: Interrupt
 ): Reply<0> {
   const asked = requestAt(ino, w, body)
   if (!asked) return EINVAL
@@ -57,19 +61,23 @@ export function setLock(
   const done = asked.type === UNLOCK
     ? locks.unlock(asked.request)
     : locks.lock(asked.request, asked.type === WRITE ? 'write' : 'read', waits, (stop) => by.onInterrupt(stop))
-  return done.then((outcome) => (outcome === '' ? 0 : errnoOfCode(outcome)))
+  return replyOf(done)
+}
+
+function replyOf(result: LockResult | Promise<LockResult>): Reply<0> {
+  if (typeof result !== 'string') return result.then(replyOf)
+  return result === '' ? 0 : errnoOfCode(result)
 }
 
 /** FLUSH: fh, two words, the owner. */
-export function flushed(locks: FileLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number): Reply<0> {
+export function flushed(locks: MountLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number): Reply<0> {
   const owner = ownerAt(w, body + 4)
   lockers.get(getU64(w, body))?.delete(owner)
-  const done = locks.closed(ino, owner, false)
-  return done ? done.then((outcome) => (outcome === '' ? 0 : errnoOfCode(outcome))) : 0
+  return replyOf(locks.closed(ino, owner, false) ?? '')
 }
 
 /** RELEASE: fh, flags, release flags, the owner. Before the file is closed. */
-export function released(locks: FileLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number): void {
+export function released(locks: MountLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number): void {
   const fh = getU64(w, body)
   for (const owner of lockers.get(fh) ?? []) void locks.closed(ino, owner, false)
   lockers.delete(fh)

@@ -31,7 +31,7 @@ export interface SessionOptions {
   writeback: boolean
   /** Ask for no FLUSH at close(2). */
   // A FLUSH would cost each close(2) a round trip and have nothing to report. Space is checked when a write is
-  // accepted, and fsync reports later errors. 'reading': where locks hold on other devices, too, only for files that end
+  // accepted, and fsync reports later errors. 'reading': where dfs keeps the locks, only for files that end
   // quietly (Opened).
   noflush: boolean | 'reading'
   /** How long the kernel believes names, missing names and attributes without a notification, seconds. */
@@ -187,7 +187,11 @@ export class Session {
       case Op.WRITE:
         return this.#write(lo, hi, node, b, length)
       case Op.FLUSH:
-        if (ops.locks && !this.#flushes) return this.#answer(lo, hi, flushed(ops.locks, this.#lockers, node, w, body), done)
+        if (ops.locks) {
+          const fh = getU64(w, body)
+          const unlocked = flushed(ops.locks, this.#lockers, node, w, body)
+          return this.#answer(lo, hi, this.#flushes ? Promise.resolve(unlocked).then((errno) => errno || ops.flush(node, fh)) : unlocked, done)
+        }
         if (this.options.noflush && !this.#kernel.hasNoflush) return this.#error(lo, hi, ENOSYS)
         return this.#answer(lo, hi, ops.flush(node, getU64(w, body)), done)
       case Op.GETLK:

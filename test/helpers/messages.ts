@@ -5,6 +5,7 @@ import { valueOf } from '../../lib/placement/factor-table.js'
 import { BYE_REASONS, MAX_ENTRY_BYTES, MAX_SNAPSHOT_CREDIT_BYTES, SNAPSHOT_REFUSALS, URGENCIES, type Message } from '../../lib/swarm/messages.js'
 import { STREAM_WINDOW_BYTES } from '../../lib/swarm/net/stream-messages.js'
 import { STREAM_ENDS } from '../../lib/order/quorum/member/link.js'
+import { LOCK_ANSWERS } from '../../lib/vfs/locks/delegations.js'
 import { PIECE_KINDS } from '../../lib/replica/snapshot/snapshot.js'
 
 export const bytes = (min: number, max: number) => fc.uint8Array({ minLength: min, maxLength: max }).map((b) => Buffer.from(b))
@@ -52,6 +53,8 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('streamData'), stream: seq, isOpener: fc.boolean(), bytes: bytes(1, 200) }),
   fc.record({ type: type('streamCredit'), stream: seq, isOpener: fc.boolean(), bytes: fc.integer({ min: 1, max: STREAM_WINDOW_BYTES }) }),
   fc.record({ type: type('streamFinish'), stream: seq, isOpener: fc.boolean(), isBroken: fc.boolean() }),
+  fc.record({ type: type('lockAsk'), request: seq, name: bytes(16, 24), inode: bytes(24, 24), isWrite: fc.boolean(), waits: fc.boolean() }),
+  fc.record({ type: type('lockAnswer'), request: seq, answer: fc.constantFrom(...LOCK_ANSWERS), logs: fc.array(fc.record({ ...name, seq }), { maxLength: 5 }) }),
   fc.record({ type: type('bye'), reason: fc.constantFrom(...BYE_REASONS) }),
 )
 

@@ -30,6 +30,7 @@ export type LockOutcome = '' | 'EAGAIN' | 'EDEADLK' | 'ENOLCK'
 
 export class LockTable {
   readonly #files: Map<number, File>
+  readonly #maxLocks: number
   #count = 0
   /** A request that `ask` numbers is granted; in the middle of applying a call. */
   onGranted: (session: number, ask: number) => void = () => {}
@@ -39,7 +40,8 @@ export class LockTable {
   isChanged = false
 
   /** `saved`: as `save` gave it. */
-  constructor(saved?: string) {
+  constructor(saved?: string, maxLocks = MAX_LOCKS) {
+    this.#maxLocks = maxLocks
     this.#files = new Map(saved ? JSON.parse(saved, (_, v: unknown) => (v === null ? Infinity : v)) as [number, File][] : [])
     for (const file of this.#files.values()) this.#count += file.held.length + file.waiting.length
   }
@@ -76,7 +78,7 @@ export class LockTable {
       this.#grant(file)
       return ''
     }
-    if (this.#count >= MAX_LOCKS) return 'ENOLCK'
+    if (this.#count >= this.#maxLocks) return 'ENOLCK'
     if (lock.isFlock) {
       // As flock(2) has it: who changes its kind lets go of it first.
       const own = file.held.find((h) => isSame(h, lock))
@@ -98,6 +100,13 @@ export class LockTable {
   }
 
   isLocked(ino: number): boolean { return this.#files.has(ino) }
+
+  /** The strongest lock that is held or waited for on a file. */
+  strongest(ino: number): 'read' | 'write' | undefined {
+    const file = this.#files.get(ino)
+    return file && (file.held.some((h) => h.isWrite) || file.waiting.some((w) => w.isWrite) ? 'write' : 'read')
+  }
+
   isWaitedFor(ino: number): boolean { return (this.#files.get(ino)?.waiting.length ?? 0) > 0 }
 
   /** Whether a session waits for any lock. */

@@ -28,6 +28,7 @@ import type { Journal } from '../../log/journal.js'
 /** All that this dfs knows, with what begins by it. Names are kept in drives: never use one again for something else. */
 export const FEATURES = {
   append: 'appending to one file on several devices',
+  locks: 'locks that hold among connected devices',
 } as const
 
 export type Feature = keyof typeof FEATURES

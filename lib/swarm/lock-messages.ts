@@ -1,0 +1,46 @@
+/** The bytes of the messages by which devices delegate locks (lib/vfs/locks/delegations.ts). */
+import { MAX_HAVE_LOGS } from '../limits.js'
+import type { Writer } from '../util/codec.js'
+import { LOCK_ANSWERS, type LockMessage } from '../vfs/locks/delegations.js'
+import { DEVICE_BYTES, INCARNATION_BYTES } from './messages.js'
+import type { Strict } from './net/strict-reader.js'
+
+/** The type bytes, among those of all messages (wire.ts). */
+export const LOCK_TYPES = { lockAsk: 36, lockAnswer: 37 } as const
+
+const NAME_KEY_BYTES = 16
+const GLOBAL_ID_BYTES = 24
+
+/** Writes what follows the type byte. */
+export function writeLockMessage(w: Writer, m: LockMessage): void {
+  w.uint(m.request)
+  if (m.type === 'lockAsk') {
+    w.bytes(m.name)
+    w.fixed(m.inode)
+    w.byte(m.isWrite ? 1 : 0)
+    w.byte(m.waits ? 1 : 0)
+    return
+  }
+  const logs = m.logs.slice(-MAX_HAVE_LOGS)
+  w.byte(LOCK_ANSWERS.indexOf(m.answer))
+  w.uint(logs.length)
+  for (const { incarnation, device, seq } of logs) {
+    w.fixed(incarnation)
+    w.fixed(device)
+    w.uint(seq)
+  }
+}
+
+/** Reads what follows the type byte. Throws EIO for what no encoder writes. */
+export function readLockMessage(type: LockMessage['type'], r: Strict): LockMessage {
+  const request = r.atLeast(1)
+  if (type === 'lockAsk') {
+    const name = r.string(NAME_KEY_BYTES, GLOBAL_ID_BYTES)
+    return { type, request, name, inode: r.fixed(GLOBAL_ID_BYTES), isWrite: r.flag(), waits: r.flag() }
+  }
+  const answer = r.oneOf(LOCK_ANSWERS)
+  const logs = r.list(0, MAX_HAVE_LOGS, INCARNATION_BYTES + DEVICE_BYTES + 1, () => {
+    return { incarnation: r.fixed(INCARNATION_BYTES), device: r.fixed(DEVICE_BYTES), seq: r.atLeast(1) }
+  })
+  return { type, request, answer, logs }
+}

@@ -1,0 +1,259 @@
+/**
+ * The right to lock a file without asking, which connected devices hand to each other (docs/locks.md).
+ *
+ * This is the mutual exclusion of Ricart and Agrawala with the refinement of Carvalho and Roucairol: a device needs a
+ * permit from every connected writer, and keeps it until that writer asks for one in turn or the link ends.
+ *
+ * Invariant: two linked devices never hold permits from each other for one file unless both are for reading. A device
+ * gives up its own permit before it grants one, and ignores a grant if it has granted a conflicting one since it asked.
+ */
+import type { Timers } from '../../clock.js'
+import type { AppliedLog } from '../../log/log.js'
+import { RecentMap } from '../../util/recent-map.js'
+import type { LockMode } from './mount-locks.js'
+
+/** `name` identifies the file by its name and `inode` by its global id. `waits`: the program waits for the lock. */
+export interface LockAsk { type: 'lockAsk'; request: number; name: Buffer; inode: Buffer; isWrite: boolean; waits: boolean }
+/** 'pending' comes first if the answer takes a while. With 'granted', `logs` is all that the sender has applied. */
+export interface LockAnswer { type: 'lockAnswer'; request: number; answer: (typeof LOCK_ANSWERS)[number]; logs: AppliedLog[] }
+export type LockMessage = LockAsk | LockAnswer
+export const LOCK_ANSWERS = ['pending', 'busy', 'granted'] as const
+
+/** A file by both of its identities, as latin1. Two devices that create a lock file at once agree only on the name. */
+export interface FileKey { name: string; inode: string }
+
+export interface DelegationsHost {
+  readonly timers: Timers
+  /** This device's public key in hex. The smaller one wins when two devices ask at once. */
+  readonly device: string
+  /** The strongest lock that programs here hold or wait for on the file. */
+  use(file: FileKey): LockMode | undefined
+  /** Makes all that programs have written available to other devices, and returns what this device has applied. */
+  handOver(file: FileKey): Promise<AppliedLog[]>
+  hasApplied(logs: AppliedLog[]): boolean
+}
+
+/** A device that has not answered by then is passed over. */
+const ANSWER_MS = 2000
+/** A device that has answered gets this long to hand its changes over. */
+const HAND_OVER_MS = 10_000
+const PENDING_MS = 200
+/** How long a holder waits for its programs to unlock before it answers 'busy', if the asker does not wait and if it does. */
+const GRACE_MS = { tries: 100, waits: 500 }
+/** Files for which permits are remembered. A forgotten permit is asked for again. */
+const MAX_FILES = 16_384
+/** Requests of one device that are worked on at a time. */
+const MAX_REQUESTS = 1024
+
+interface Permit { mode: LockMode; isAssumed: boolean }
+
+class Partner {
+  /** It has missed a deadline, and is not waited for until it answers again. Permits are assumed in the meantime. */
+  isSilent = false
+  requests = 0
+  readonly #byName = new RecentMap<string, Permit>(MAX_FILES)
+  readonly #byInode = new RecentMap<string, Permit>(MAX_FILES)
+
+  constructor(readonly device: string, readonly send: (m: LockMessage) => void) {}
+
+  permits(file: FileKey, mode: LockMode): boolean {
+    const covers = (permit?: Permit) => permit !== undefined && (this.isSilent || !permit.isAssumed) && includes(permit.mode, mode)
+    return covers(this.#byName.get(file.name)) && covers(this.#byInode.get(file.inode))
+  }
+
+  set(file: FileKey, permit: Permit): void {
+    this.#byName.set(file.name, permit)
+    this.#byInode.set(file.inode, permit)
+  }
+
+  /** Keeps what is compatible with a lock of the partner; with undefined, keeps nothing. */
+  yield(file: FileKey, to?: LockMode): void {
+    for (const [map, key] of [[this.#byName, file.name], [this.#byInode, file.inode]] as const) {
+      const permit = map.get(key)
+      if (permit && to === 'read') map.set(key, { ...permit, mode: 'read' })
+      else map.delete(key)
+    }
+  }
+}
+
+/** One question to one partner. 'spoiled': it must be asked again. */
+interface Question { partner: Partner; state: 'asked' | 'pending' | 'busy' | 'granted' | 'spoiled'; logs: AppliedLog[] }
+interface Attempt { file: FileKey; mode: LockMode; questions: Question[] }
+
+export class Delegations {
+  readonly #host: DelegationsHost
+  readonly #partners = new Map<string, Partner>()
+  readonly #questions = new Map<number, Question>()
+  readonly #attempts = new Set<Attempt>()
+  /** Requests of other devices that are not answered yet. */
+  readonly #requests = new Set<FileKey>()
+  #sleepers: (() => void)[] = []
+  #request = 0
+
+  constructor(host: DelegationsHost) {
+    this.#host = host
+  }
+
+  /** A writer that knows these messages is linked. Does nothing if that is known. */
+  up(device: string, send: (m: LockMessage) => void): void {
+    if (!this.#partners.has(device)) this.#partners.set(device, new Partner(device, send))
+  }
+
+  down(device: string): void {
+    this.#partners.delete(device)
+    this.wake()
+  }
+
+  isLinked(device: string): boolean { return this.#partners.has(device) }
+
+  get isAlone(): boolean { return this.#partners.size === 0 }
+
+  message(device: string, m: LockMessage): void {
+    const partner = this.#partners.get(device)
+    if (!partner) return
+    partner.isSilent = false
+    if (m.type === 'lockAsk') return void this.#answer(partner, m)
+    const question = this.#questions.get(m.request)
+    if (question?.partner !== partner || (question.state !== 'asked' && question.state !== 'pending')) return
+    question.state = m.answer
+    question.logs = m.logs
+    this.wake()
+  }
+
+  /** Locks have ended, or entries were applied. */
+  wake(): void {
+    if (this.#sleepers.length > 0) for (const wake of this.#sleepers.splice(0)) wake()
+  }
+
+  /** Whether programs may lock the file without asking. */
+  has(file: FileKey, mode: LockMode): boolean {
+    for (const partner of this.#partners.values()) if (!partner.permits(file, mode)) return false
+    return true
+  }
+
+  /** Gives up the permits for a file. */
+  forget(file: FileKey): void {
+    for (const partner of this.#partners.values()) partner.yield(file)
+  }
+
+  /** Resolves when the requests for the file that have come so far are answered. Undefined if there are none. */
+  turn(file: FileKey): Promise<void> | undefined {
+    const before = this.#requests.size === 0 ? [] : [...this.#requests].filter((other) => isSame(file, other))
+    return before.length === 0 ? undefined : this.#until(() => !before.some((other) => this.#requests.has(other)), Infinity)
+  }
+
+  /**
+   * Asks for the permits that are missing, and waits for the changes of the devices that grant them. After '' the caller
+   * checks `has` again. EAGAIN: a program elsewhere has a lock. ENOLCK: a device answered, and its changes did not arrive.
+   */
+  async acquire(file: FileKey, mode: LockMode, waits: boolean): Promise<'' | 'EAGAIN' | 'ENOLCK'> {
+    const other = [...this.#attempts].find((attempt) => isSame(attempt.file, file))
+    if (other) {
+      await this.#until(() => !this.#attempts.has(other), Infinity)
+      if (this.has(file, mode)) return ''
+    }
+    const attempt: Attempt = { file, mode, questions: [] }
+    const requests: number[] = []
+    for (const partner of this.#partners.values()) {
+      if (partner.permits(file, mode)) continue
+      const request = ++this.#request
+      partner.send({ type: 'lockAsk', request, name: bytesOf(file.name), inode: bytesOf(file.inode), isWrite: mode === 'write', waits })
+      if (partner.isSilent) {
+        partner.set(file, { mode, isAssumed: true })
+        continue
+      }
+      const question: Question = { partner, state: 'asked', logs: [] }
+      attempt.questions.push(question)
+      this.#questions.set(request, question)
+      requests.push(request)
+    }
+    this.#attempts.add(attempt)
+    try {
+      return await this.#await(attempt)
+    } finally {
+      for (const request of requests) this.#questions.delete(request)
+      // The program takes its lock before deferred requests are looked at again.
+      this.#host.timers.soon(() => {
+        this.#attempts.delete(attempt)
+        this.wake()
+      })
+    }
+  }
+
+  async #await({ file, mode, questions }: Attempt): Promise<'' | 'EAGAIN' | 'ENOLCK'> {
+    const isBusy = () => questions.some((q) => q.state === 'busy')
+    const isLinked = ({ partner }: Question) => this.#partners.get(partner.device) === partner
+    await this.#until(() => isBusy() || !questions.some((q) => q.state === 'asked' && isLinked(q)), ANSWER_MS)
+    if (isBusy()) return 'EAGAIN'
+    for (const q of questions) {
+      if (q.state !== 'asked') continue
+      q.state = 'spoiled'
+      q.partner.isSilent = true
+      q.partner.set(file, { mode, isAssumed: true })
+    }
+    const isOwed = (q: Question) => q.state === 'pending' || (q.state === 'granted' && !this.#host.hasApplied(q.logs))
+    await this.#until(() => isBusy() || !questions.some((q) => isOwed(q) && isLinked(q)), HAND_OVER_MS)
+    if (isBusy()) return 'EAGAIN'
+    if (questions.some(isOwed)) return 'ENOLCK'
+    for (const q of questions) if (q.state === 'granted') q.partner.set(file, { mode, isAssumed: false })
+    return ''
+  }
+
+  async #answer(partner: Partner, { request, name, inode, isWrite, waits }: LockAsk): Promise<void> {
+    const say = (answer: LockAnswer['answer'], logs: AppliedLog[] = []) => {
+      if (this.#partners.get(partner.device) === partner) partner.send({ type: 'lockAnswer', request, answer, logs })
+    }
+    if (partner.requests >= MAX_REQUESTS) return say('busy')
+    const file = { name: name.toString('latin1'), inode: inode.toString('latin1') }
+    const mode = isWrite ? 'write' : 'read'
+    const rivals = () => [...this.#attempts].filter((attempt) => isSame(attempt.file, file) && excludes(attempt.mode, mode))
+    const isHeld = () => excludes(this.#host.use(file), mode)
+    const goesFirst = () => rivals().some(({ questions }) => {
+      return this.#host.device < partner.device || !questions.some((q) => q.partner === partner && q.state !== 'granted')
+    })
+    partner.requests++
+    this.#requests.add(file)
+    const cancel = this.#host.timers.after(PENDING_MS, () => say('pending'))
+    try {
+      // Two readers that both want to write would wait for each other: the loser is refused at once, and unlocks.
+      const isDeadlocked = isHeld() && this.#host.device < partner.device && rivals().length > 0 && !waits
+      if (!isDeadlocked) await this.#until(() => !isHeld() && !goesFirst(), waits ? GRACE_MS.waits : GRACE_MS.tries)
+      if (isHeld() || goesFirst()) return say('busy')
+      partner.yield(file, mode)
+      for (const { questions } of rivals()) for (const q of questions) if (q.partner === partner) q.state = 'spoiled'
+      this.wake()
+      say('granted', await this.#host.handOver(file))
+    } catch {
+      // What was written here cannot be stored, so nobody else may go on from what the drive has.
+      say('busy')
+    } finally {
+      cancel()
+      partner.requests--
+      this.#requests.delete(file)
+      this.wake()
+    }
+  }
+
+  /** Resolves when `isDone`, or after `limitMs`. */
+  async #until(isDone: () => boolean, limitMs: number): Promise<void> {
+    const { timers } = this.#host
+    let isLate = false
+    // After a stall, answers that have arrived in the meantime are read first.
+    const cancel = limitMs === Infinity ? undefined : timers.after(limitMs, () => timers.soon(() => {
+      isLate = true
+      this.wake()
+    }))
+    while (!isDone() && !isLate) await new Promise<void>((resolve) => { this.#sleepers.push(resolve) })
+    cancel?.()
+  }
+}
+
+export function includes(held: LockMode | undefined, wanted: LockMode): boolean { return held === 'write' || held === wanted }
+
+function excludes(held: LockMode | undefined, wanted: LockMode): boolean {
+  return held !== undefined && (held === 'write' || wanted === 'write')
+}
+
+export function isSame(a: FileKey, b: FileKey): boolean { return a.name === b.name || a.inode === b.inode }
+
+function bytesOf(key: string): Buffer { return Buffer.from(key, 'latin1') }

@@ -1,0 +1,286 @@
+/**
+ * The locks of programs on a drive whose changes are merged (docs/locks.md). This device grants them itself, as the kernel
+ * would. A lock freezes the file's view, and with the setting `locks connected` it needs a delegation of the whole file.
+ */
+import type { Timers } from '../../clock.js'
+import type { Files } from '../../file/files.js'
+import type { ReadEngine } from '../../file/read.js'
+import type { AppliedLog } from '../../log/log.js'
+import { LockTable } from '../../order/quorum/lock-table.js'
+import type { Replica } from '../../replica/replica.js'
+import { isSqliteLock, isWalDatabase, SQLITE_HEADER_BYTES } from '../../tree/companions.js'
+import { plainName } from '../../tree/conflict-name.js'
+import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
+import type { Settings } from '../../tree/settings.js'
+import type { FileView } from '../views/file-view.js'
+import type { FileViews } from '../views/file-views.js'
+import type { Watchers } from '../watchers.js'
+import { Delegations, includes, isSame, type FileKey } from './delegations.js'
+import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
+
+/** Locks that are held or waited for on this device. */
+const MAX_LOCKS = 262_144
+/** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
+const TOLD_MS = 10_000
+/** Between attempts for a program that waits. The holder's grace period sets the pace. */
+const RETRY_MS = 10
+
+export interface DeviceLocksHost {
+  readonly device: { readonly publicKey: Buffer }
+  readonly keys: { readonly canWrite: boolean }
+  readonly timers: Timers
+  readonly files: Files
+  readonly reader: Pick<ReadEngine, 'read'>
+  readonly replica: Replica
+  readonly settings: Pick<Settings, 'get'>
+  readonly features: { has(feature: 'locks'): boolean }
+  readonly posix: { readonly watchers: Watchers }
+}
+
+interface Call { session: number; request: LockRequest; mode: LockMode; waits: boolean; isOver: boolean }
+
+export class DeviceLocks {
+  readonly delegations: Delegations
+  readonly #host: DeviceLocksHost
+  readonly #views: FileViews
+  readonly #table = new LockTable(undefined, MAX_LOCKS)
+  readonly #locked = new Map<number, FileView>()
+  /** Programs that wait in the table. */
+  readonly #asks = new Map<number, (result: LockResult) => void>()
+  /** The journal mode of SQLite databases, at the version at which it was read. */
+  readonly #headers = new WeakMap<FileView, { version: number; isWal: boolean }>()
+  #ask = 0
+  #session = 0
+  /** `Watchers.count` when the kernels were last known to have taken in everything. */
+  #told = 0
+
+  constructor(host: DeviceLocksHost, views: FileViews) {
+    this.#host = host
+    this.#views = views
+    this.delegations = new Delegations({
+      timers: host.timers, device: host.device.publicKey.toString('hex'),
+      use: (file) => this.#use(file), handOver: (file) => this.#handOver(file), hasApplied: (logs) => this.#hasApplied(logs),
+    })
+    views.mayBeUsing = (device) => !this.#isDelegating && this.delegations.isLinked(device.toString('hex'))
+    this.#table.onGranted = (_session, ask) => this.#asks.get(ask)?.('')
+  }
+
+  /** The locks of one mount. */
+  forMount(): MountLocks {
+    const session = ++this.#session
+    const unlock = (request: LockRequest) => this.#unlock(session, request)
+    return {
+      isLocked: (ino) => this.#table.isLocked(ino),
+      test: (request, isWrite) => this.#test({ session, request, mode: isWrite ? 'write' : 'read', waits: false, isOver: false }),
+      lock: (request, mode, waits, onInterrupt) => this.#lock({ session, request, mode, waits, isOver: false }, onInterrupt),
+      unlock,
+      closed: (ino, owner, isFlock) => (this.#table.isLocked(ino) ? unlock({ ino, owner, isFlock, start: 0, end: Infinity, pid: 0 }) : undefined),
+      end: () => { for (const ino of this.#table.end(session)) this.#changed(ino) },
+    }
+  }
+
+  get #isDelegating(): boolean {
+    const { keys, settings, features } = this.#host
+    return !this.delegations.isAlone && keys.canWrite && settings.get('locks') === 'connected' && features.has('locks')
+  }
+
+  #test(call: Call): FoundLock | undefined | Promise<FoundLock | undefined> {
+    const { session, request, mode } = call
+    const here = () => {
+      const found = this.#table.conflict(request.ino, { ...request, session, isWrite: mode === 'write' })
+      return found && { ...found, isHere: true }
+    }
+    if (here() || this.#mayLock(call)) return here()
+    // Other devices do not say which ranges they have locked.
+    return this.#acquire(call).then((result) => (result === '' ? here() : { isWrite: true, start: 0, end: Infinity, pid: 0, isHere: false }))
+  }
+
+  #lock(call: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
+    const { session, request } = call
+    const turn = this.#table.isLocked(request.ino) ? undefined : this.#turn(request.ino)
+    if (!turn && this.#mayLock(call)) return this.#take(call, onInterrupt)
+    // As flock(2) has it: a conversion first gives up the lock that it converts.
+    if (request.isFlock) this.#unlock(session, request)
+    return new Promise((resolve, reject) => {
+      let stop = () => {
+        call.isOver = true
+        resolve('EINTR')
+      }
+      onInterrupt(() => stop())
+      const take = () => {
+        stop = () => {}
+        return this.#take(call, (next) => { stop = next })
+      }
+      Promise.resolve(turn).then(() => this.#acquire(call, take)).then(resolve, reject)
+    })
+  }
+
+  /** Gets the delegation that a call needs, and runs `take` in the same step. */
+  async #acquire(call: Call, take: () => LockResult | Promise<LockResult> = () => ''): Promise<LockResult> {
+    while (!call.isOver) {
+      if (this.#mayLock(call)) return take()
+      const view = this.#viewOf(call.request)!
+      const mode = this.#neededMode(view, call)
+      if (!mode) {
+        await this.#readHeader(view)
+        continue
+      }
+      const file = this.#keyOf(view)!
+      const result = await this.delegations.acquire(file, mode, call.waits)
+      if (result === '') continue
+      // A permit for reading must not outlast the discovery that the database cannot be shared.
+      if (mode !== call.mode) this.delegations.forget(file)
+      if (!call.waits) return result
+      await new Promise<void>((resolve) => this.#host.timers.after(RETRY_MS * (1 + Math.random()), resolve))
+    }
+    return 'EINTR'
+  }
+
+  /** Whether the call needs nothing from other devices. */
+  #mayLock(call: Call): boolean {
+    if (!this.#isDelegating || includes(this.#table.strongest(call.request.ino), call.mode)) return true
+    const view = this.#viewOf(call.request)
+    const file = view && this.#keyOf(view)
+    if (!file || this.delegations.has(file, 'write')) return true
+    return this.#neededMode(view, call) === 'read' && this.delegations.has(file, 'read')
+  }
+
+  /** A database in WAL mode shares memory among its users, so all of them must be on one device. Undefined: not known yet. */
+  #neededMode(view: FileView, { request, mode }: Call): LockMode | undefined {
+    if (mode === 'write' || !isSqliteLock(request)) return mode
+    const header = this.#headers.get(view)
+    if (!header || header.version !== view.main!.version) return undefined
+    return header.isWal ? 'write' : 'read'
+  }
+
+  async #readHeader(view: FileView): Promise<void> {
+    const main = view.main!
+    const { version } = main
+    let isWal = false
+    try {
+      isWal = isWalDatabase(Buffer.concat(await this.#host.reader.read(main, 0, SQLITE_HEADER_BYTES)))
+    } catch { /* the program gets the error when it reads the header itself */ }
+    this.#headers.set(view, { version, isWal })
+  }
+
+  #turn(node: number): Promise<void> | undefined {
+    const view = this.delegations.isAlone ? undefined : this.#views.forLock(node)
+    const file = view && this.#keyOf(view)
+    return file && this.delegations.turn(file)
+  }
+
+  #take({ session, request, mode, waits }: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
+    const { ino } = request
+    const ask = ++this.#ask
+    let isGranted = false
+    this.#asks.set(ask, () => { isGranted = true })
+    const op = { type: 'lock', ...request, mode, waits, ask } as const
+    const result = this.#table.apply(session, op)
+    this.#asks.delete(ask)
+    const view = this.#locked.get(ino) ?? this.#viewOf(request)
+    if (view && isSqliteLock(request)) this.#views.lockedBySqlite(view)
+    if (view && !view.isLocked && this.#table.isLocked(ino)) {
+      this.#locked.set(ino, view)
+      this.#views.locked(view)
+    }
+    this.#changed(ino)
+    if (result !== '') return result
+    if (isGranted) return this.#whenTold()
+    return new Promise<LockResult>((resolve) => {
+      this.#asks.set(ask, resolve)
+      onInterrupt(() => {
+        if (this.#table.apply(session, { ...op, mode: 'withdraw' }) !== '') return
+        resolve('EINTR')
+        this.#changed(ino)
+      })
+    }).then((outcome) => {
+      this.#asks.delete(ask)
+      return outcome || this.#whenTold()
+    })
+  }
+
+  /** A program must not find in the kernel's cache what was replaced before it got its lock. */
+  #whenTold(): '' | Promise<''> {
+    const { watchers } = this.#host.posix
+    const { count } = watchers
+    if (count === this.#told) return ''
+    return watchers.told(TOLD_MS).then(() => {
+      this.#told = count
+      return ''
+    })
+  }
+
+  #unlock(session: number, request: LockRequest): '' {
+    this.#table.apply(session, { type: 'lock', ...request, mode: 'none', waits: false, ask: 0 })
+    this.#changed(request.ino)
+    return ''
+  }
+
+  #changed(ino: number): void {
+    const view = this.#table.isLocked(ino) ? undefined : this.#locked.get(ino)
+    if (view) {
+      this.#locked.delete(ino)
+      this.#views.unlocked(view)
+    }
+    this.delegations.wake()
+  }
+
+  #viewOf({ ino }: LockRequest): FileView | undefined { return this.#views.forLock(ino) }
+
+  /** Undefined for a file that no other device knows. */
+  #keyOf(view: FileView): FileKey | undefined {
+    const { tree } = this.#host.replica
+    const main = view.clones.get('')?.of?.inode ?? view.main
+    if (!main || main.flags & NEVER_LINKED) return undefined
+    let place = view.names?.shown
+    if (main.size === 0 && tree.rows.conflicts.has(main.ino)) {
+      // Of lock files that were created at once, those that lost the name still stand for it.
+      const grave = tree.rows.orphan(main.ino)
+      if (grave && grave.name.length > 0) place ??= { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
+      place &&= { dir: place.dir, name: plainName(place.name) }
+    }
+    const inode = idOf(this.#host.replica, main)
+    return { name: (place && tree.keyOf(place.dir, place.name)?.toString('latin1')) ?? inode, inode }
+  }
+
+  // --- for other devices ------------------------------------------------------
+
+  #lockedAs(file: FileKey): FileView[] {
+    return [...this.#locked.values()].filter((view) => {
+      const key = this.#keyOf(view)
+      return key !== undefined && isSame(key, file)
+    })
+  }
+
+  #use(file: FileKey): LockMode | undefined {
+    const modes = this.#lockedAs(file).map(({ node }) => this.#table.strongest(node))
+    return modes.includes('write') ? 'write' : modes[0]
+  }
+
+  /** A lock often guards other files than the locked one, so everything is flushed. */
+  async #handOver(file: FileKey): Promise<AppliedLog[]> {
+    const { files, posix: { watchers }, replica } = this.#host
+    const { journal, log, fencing } = replica
+    const open = [...files.openForWriting()].find(({ inode }) => idOf(replica, inode) === file.inode)
+    if (open) {
+      // This makes the kernel write back the pages that a mapping has changed.
+      watchers.tell(null, (w) => w.inodeChanged(open.inode.ino, 0, 0, false, open.inode.size))
+      await watchers.told()
+    }
+    await files.flushAll()
+    await journal.entered()
+    return [...log.heads()].filter(([inc]) => !fencing.isEnded(inc) || inc === journal.incarnation)
+      .map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq }))
+      .filter(({ seq }) => seq > 0)
+  }
+
+  #hasApplied(logs: AppliedLog[]): boolean {
+    const { log, fencing } = this.#host.replica
+    return logs.every(({ incarnation, seq }) => {
+      const inc = log.find(incarnation)
+      return inc >= 0 && log.head(inc).seq >= Math.min(seq, fencing.cap(inc))
+    })
+  }
+}
+
+function idOf({ tree }: Replica, inode: Inode): string { return tree.globalId(inode).toString('latin1') }

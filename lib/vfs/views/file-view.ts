@@ -1,0 +1,237 @@
+/**
+ * One open file and its companions, as the programs of this device see them (docs/locks.md).
+ *
+ *   shared   the programs work on inodes of the tree
+ *   frozen   other devices have changed those inodes, and the programs go on with clones of what they had
+ *
+ * A frozen view thaws when nothing depends on it any more. If a program writes first, the view is published instead: the
+ * clones become files of the drive and take the names, and the other device's version becomes a conflict copy. A view
+ * whose file loses its name that way follows the file, and never takes the name back, so two devices cannot fight over it.
+ *
+ * Invariant: a companion of this device is beside the version of the main file that it was written for.
+ */
+import type { Files } from '../../file/files.js'
+import { MAX_NAME_BYTES } from '../../limits.js'
+import type { Replica } from '../../replica/replica.js'
+import { COMPANIONS, JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../../tree/companions.js'
+import { NEVER_LINKED, ROOT_INO, type Inode } from '../../tree/inode.js'
+import type { Posix } from '../posix.js'
+import type { Place, Snapshot, ViewTree } from './view-tree.js'
+
+/** A private inode. `of` is what it was cloned from; a companion that was created while frozen has none. */
+export interface Clone { inode: Inode; of?: Pick<Snapshot, 'inode' | 'version' | 'isOwn'> }
+
+export type Members<T> = Map<Suffix, T>
+
+export interface FileViewHost {
+  readonly files: Files
+  readonly replica: Replica
+  readonly posix: Pick<Posix, 'watchers' | 'forget'>
+}
+
+const ALL_SUFFIXES = ['', ...COMPANIONS] as const
+
+export class FileView {
+  /** The number under which programs know the main file. It never changes. */
+  readonly node: number
+  /** All members while the view is frozen; otherwise at most the shared memory, which is never published. */
+  readonly #clones: Members<Clone> = new Map()
+  isLocked = false
+  /** A program has locked the file, so it may keep companions and find them by name. */
+  hasCompanions = false
+  /** SQLite has locked it, and would apply any journal that it finds under the file's name. */
+  isDatabase = false
+  /** The view is frozen, and the file in the tree does not descend from the frozen version. */
+  isDiverged = false
+  /** `shown`: where programs look for the file. `home`: where the tree has it, or had it when the view froze. */
+  #names: { shown: Place; home: Place } | undefined
+  readonly #host: FileViewHost
+  readonly #tree: ViewTree
+
+  constructor(host: FileViewHost, tree: ViewTree, node: number) {
+    this.#host = host
+    this.#tree = tree
+    this.node = node
+  }
+
+  get clones(): ReadonlyMap<Suffix, Clone> { return this.#clones }
+
+  /** The inode that programs read and write. Undefined once it is gone. */
+  get main(): Inode | undefined { return this.#host.replica.tree.get(this.#tree.nodes.inodeOf(this.node)) }
+  get isFrozen(): boolean { return this.clones.has('') }
+  get isOpen(): boolean { return (this.#host.files.find(this.#tree.nodes.inodeOf(this.node))?.opens ?? 0) > 0 }
+  get isRedirected(): boolean { return this.#names !== undefined && this.#names.shown !== this.#names.home }
+
+  /** Undefined if the file has no name. A rename or removal that was not followed ends a redirection. */
+  get names(): { shown: Place; home: Place } | undefined {
+    const { main } = this
+    if (this.isFrozen || (this.#names && this.#tree.fileAt(this.#names.home) === main)) return this.#names
+    if (this.isRedirected) this.tellNames()
+    const home = main && this.#tree.placeOf(main)
+    return (this.#names = home && { shown: home, home })
+  }
+
+  /** The members in the tree, for a view that is not frozen. */
+  members(): Members<Inode> {
+    const { main, names } = this
+    const members: Members<Inode> = new Map(main && [['', main]])
+    for (const suffix of names && this.hasCompanions ? COMPANIONS : []) {
+      const inode = this.clones.has(suffix) ? undefined : this.#tree.fileAt(names!.home, suffix)
+      if (inode) members.set(suffix, inode)
+    }
+    return members
+  }
+
+  /** Whether this device has written a journal that is still there. */
+  get hasOwnJournal(): boolean {
+    const members = this.members()
+    return JOURNALS.some((suffix) => {
+      const journal = members.get(suffix)
+      return journal !== undefined && journal.size > 0 && this.#tree.isOwn(journal)
+    })
+  }
+
+  /** Pinned inodes keep their objects in the tree's cache, so a clone's are always current. */
+  setClone(suffix: Suffix, clone: Clone | undefined): void {
+    const old = this.#clones.get(suffix)
+    for (const inode of [old?.inode, old?.of?.inode]) if (inode) inode.pins--
+    for (const inode of [clone?.inode, clone?.of?.inode]) if (inode) inode.pins++
+    if (clone) this.#clones.set(suffix, clone)
+    else this.#clones.delete(suffix)
+  }
+
+  /** Programs go on with clones of these snapshots. With the main file among them, the view is frozen. */
+  freeze(snapshots: Members<Snapshot>): void {
+    for (const [suffix, snapshot] of snapshots) {
+      const { inode, version, isOwn } = snapshot
+      const clone = this.#tree.clone(snapshot)
+      this.#tree.move(inode, clone)
+      this.setClone(suffix, { inode: clone, of: { inode, version, isOwn } })
+    }
+    this.tellNames()
+  }
+
+  /** A merge may have moved the main file. Moves this device's companions beside it; `before` are the members as they were. */
+  follow(before: Members<Snapshot>): void {
+    const { main } = this
+    if (!main || !this.#names || this.#tree.fileAt(this.#names.home) === main) return
+    const own = JOURNALS.flatMap((suffix) => (before.get(suffix)?.isOwn ? [{ suffix, ...before.get(suffix)! }] : []))
+    if (own.length > 0 || this.#host.files.find(main.ino)?.writers) this.#tree.nameAgain(main)
+    const home = this.#tree.placeOf(main)
+    if (!home) return
+    for (const journal of own) {
+      const from = this.#tree.hasChanged(journal) ? undefined : this.#tree.placeOf(journal.inode)
+      const isThere = this.#tree.fileAt(home, journal.suffix) === journal.inode
+      if (from && !isThere) this.#tree.displace(journal.inode, from, beside(home, journal.suffix))
+    }
+    const isKept = this.isLocked || (this.isOpen && this.#host.replica.tree.rows.conflicts.has(main.ino))
+    const { shown } = this.#names
+    this.#names = { shown: isKept && !isSamePlace(shown, home) ? shown : home, home }
+    this.tellNames(shown)
+  }
+
+  /** Whether the tree has this inode as the member with `suffix`; for undefined, whether it has none. */
+  isAtHome(suffix: Suffix, inode: Inode | undefined): boolean {
+    return (this.#names && this.#tree.fileAt(this.#names.home, suffix)) === inode
+  }
+
+  /** Makes the clones files of the drive. The log must not be held. Throws if the store has stopped. */
+  publish(): void {
+    const { tree, journal } = this.#host.replica
+    const main = this.clones.get('')!
+    const clones = [...this.clones].filter(([suffix]) => suffix !== SHARED_MEMORY)
+    const names = this.#names
+    const hasHome = names !== undefined && (tree.get(names.home.dir)?.nlink ?? 0) > 0
+    const near = hasHome ? names.home : { dir: ROOT_INO, name: names?.home.name ?? Buffer.from('recovered') }
+    // Large files take several entries. The names change in one, so that no device sees half of them.
+    const places = new Map(clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(near, suffix))]))
+    const home = hasHome ? near : places.get('')!
+    journal.together(() => {
+      for (const [suffix, clone] of this.clones) if (suffix !== '') this.#removeSuperseded(clone)
+      const theirs = this.#tree.fileAt(home)
+      const theirJournals = JOURNALS.filter((suffix) => this.hasCompanions && this.#tree.fileAt(home, suffix))
+      const isNeeded = theirs && theirJournals.some((suffix) => this.#belongsTo(this.#tree.fileAt(home, suffix)!, theirs))
+      this.#removeSuperseded(main, isNeeded ? theirs : undefined)
+      // Displaced by an equal file it would be dropped, although its journal makes it another database.
+      if (isNeeded) this.#tree.vacate(home)
+      for (const suffix of theirJournals) this.#tree.vacate(beside(home, suffix))
+      for (const [suffix, { inode }] of clones) {
+        if (hasHome || suffix !== '') this.#tree.displace(inode, places.get(suffix)!, beside(home, suffix))
+        this.setClone(suffix, undefined)
+      }
+    })
+    journal.commit()
+    this.isDiverged = false
+    const now = this.#tree.fileAt(home) === main.inode ? home : this.#tree.placeOf(main.inode)!
+    this.#names = { shown: names && this.hasCompanions && this.isOpen ? names.shown : now, home: now }
+    for (const [, { of }] of clones) if (of) this.#tellContent(of.inode)
+    this.tellNames(names?.shown)
+  }
+
+  #belongsTo(journal: Inode, main: Inode): boolean {
+    return journal.size > 0 && !this.#tree.areConcurrent(journal.version, main.version)
+  }
+
+  /** Removes what this device had written of a member, which lives on in its clone. */
+  #removeSuperseded({ of }: Clone, except?: Inode): void {
+    if (!of?.isOwn) return
+    for (const copy of this.#tree.copiesOf(of)) this.#tree.remove(copy)
+    if (of.inode !== except && of.inode.version === of.version) this.#tree.remove(of.inode)
+  }
+
+  /** Programs go on with a clone of the shared memory, and no conflict copy of it stays. */
+  keepSharedMemory(snapshot: Snapshot): void {
+    this.freeze(new Map([[SHARED_MEMORY, snapshot]]))
+    this.#removeSuperseded(this.clones.get(SHARED_MEMORY)!)
+  }
+
+  /** Programs go back to the inodes of the tree, if that is possible now. The main file must not be locked. */
+  thaw(): void {
+    const { files } = this.#host
+    const main = this.clones.get('')
+    if (!main?.of || [...this.clones].some(([suffix, { inode }]) => suffix !== '' && files.find(inode.ino))) return
+    // A program that may write could still have pages of its version in memory.
+    if (this.isDiverged && files.find(main.inode.ino)?.writers) return
+    const { inode } = main.of
+    // Two states of one file cannot be joined, and a removed file would lose what is written next.
+    if (inode.nlink === 0 || files.find(inode.ino) || files.find(main.inode.ino)?.isDirty) return
+    this.#tree.move(main.inode, inode)
+    this.#drop()
+    this.#tellContent(inode, main.inode.size)
+    if (this.hasCompanions) this.follow(new Map())
+  }
+
+  /** The last handle is closed: the names show the tree again. */
+  close(): void {
+    this.#drop()
+    if (this.#names) this.#names = { shown: this.#names.home, home: this.#names.home }
+  }
+
+  /** Forgets the clones, which go once nobody knows them. */
+  #drop(): void {
+    const clones = [...this.clones.values()]
+    if (clones.length > 0 || this.isRedirected) this.tellNames()
+    for (const suffix of [...this.clones.keys()]) this.setClone(suffix, undefined)
+    this.isDiverged = false
+    for (const { inode } of clones) if (inode.flags & NEVER_LINKED) this.#host.posix.forget(inode.ino)
+  }
+
+  /** Makes the kernels look the names of all members up again. */
+  tellNames(formerly?: Place): void {
+    const places = new Set([formerly, this.#names?.shown, this.#names?.home].flatMap((place) => place ?? []))
+    for (const place of places) {
+      for (const suffix of this.hasCompanions ? ALL_SUFFIXES : ['' as const]) {
+        const { dir, name } = beside(place, suffix)
+        if (name.length <= MAX_NAME_BYTES) this.#host.posix.watchers.tell(null, (w) => w.entryChanged(dir, name))
+      }
+    }
+  }
+
+  #tellContent({ ino, size }: Inode, sizeBefore = size): void {
+    this.#host.posix.watchers.tell(null, (w) => w.inodeChanged(ino, 0, 0, size < sizeBefore, sizeBefore))
+  }
+}
+
+export function beside({ dir, name }: Place, suffix: Suffix): Place { return { dir, name: withSuffix(name, suffix) } }
+
+function isSamePlace(a: Place, b: Place): boolean { return a.dir === b.dir && a.name.equals(b.name) }

@@ -1,0 +1,359 @@
+/**
+ * Keeps files steady under the programs that have them open, on a drive whose changes are merged (docs/locks.md).
+ *
+ * A file has a view from its first lock, or from the first conflict while it is open for writing, until it is closed. A
+ * database that was closed with a journal of this device beside it, as after a crash, keeps its view, also across a
+ * restart: the table `guarded` lists the candidates.
+ *
+ * Views change the tree by ordinary ops only, so the merge still depends on log entries alone.
+ */
+import type { Timers } from '../../clock.js'
+import type { ContentOp } from '../../log/ops.js'
+import type { CausalEngine } from '../../order/causal/engine.js'
+import type { Arrived } from '../../order/engine.js'
+import { JOURNALS, SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
+import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
+import type { Outcome } from '../../tree/tree.js'
+import type { Posix } from '../posix.js'
+import { beside, FileView, type Clone } from './file-view.js'
+import { isReplayable, repaired, type PairingHost } from './journal-pairing.js'
+import { guard } from './merge-guard.js'
+import type { NodeNumbers } from './node-numbers.js'
+import { SliceEffects } from './slice-effects.js'
+import { ViewTree, type Place, type ViewTreeHost } from './view-tree.js'
+
+export interface FileViewsHost extends ViewTreeHost, PairingHost {
+  readonly keys: { readonly canWrite: boolean }
+  readonly timers: Timers
+  readonly posix: Pick<Posix, 'watchers' | 'forget' | 'introduce' | 'holders' | 'content'>
+}
+
+/** What a name means to a program if not what it means in the tree: another name, or a private member of a view. */
+export type Shown =
+  | { kind: 'redirected'; view: FileView; place: Place }
+  | { kind: 'private'; view: FileView; suffix: Suffix; inode: Inode | undefined }
+
+export class FileViews {
+  /** Whether a program on this other device may be using a database without this device knowing of its locks. */
+  mayBeUsing: (device: Buffer) => boolean = () => false
+  readonly #host: FileViewsHost
+  readonly #engine: CausalEngine
+  readonly #tree: ViewTree
+  readonly #byNode = new Map<number, FileView>()
+  /** The views that have clones or are redirected. */
+  readonly #special = new Set<FileView>()
+  readonly #databases = new Set<FileView>()
+  /** The inode under which each view is in the table `guarded`. */
+  readonly #stored = new Map<FileView, number>()
+
+  constructor(host: FileViewsHost, engine: CausalEngine) {
+    this.#host = host
+    this.#engine = engine
+    this.#tree = new ViewTree(host, engine)
+    host.posix.holders.add((ino) => this.#cloneOf(ino) !== undefined)
+    const { sql } = host.replica.db
+    sql.exec('CREATE TABLE IF NOT EXISTS guarded(ino INTEGER PRIMARY KEY)')
+    for (const ino of sql.prepare('SELECT ino FROM guarded').pluck().all() as number[]) {
+      const view = this.#viewOf(ino)
+      view.hasCompanions = true
+      this.#stored.set(view, ino)
+      this.#update(view)
+    }
+  }
+
+  get nodes(): NodeNumbers { return this.#tree.nodes }
+
+  // --- locks ----------------------------------------------------------------
+
+  /** The view of a file that a program wants to lock. Undefined for the shared memory of a database, which belongs to its view. */
+  forLock(node: number): FileView | undefined {
+    const known = this.#byNode.get(node)
+    if (known?.hasCompanions) return known
+    const inode = this.#host.replica.tree.get(this.nodes.inodeOf(node))
+    if (!inode?.isFile || this.#isSharedMemory(inode)) return undefined
+    const view = this.#viewOf(node)
+    view.hasCompanions = true
+    return view
+  }
+
+  #isSharedMemory(inode: Inode): boolean {
+    if (inode.flags & NEVER_LINKED) return this.#cloneOf(inode.ino)?.suffix === SHARED_MEMORY
+    return [...this.#databases].some((view) => view.main?.parent === inode.parent && view.members().get(SHARED_MEMORY) === inode)
+  }
+
+  /** SQLite has locked the file. */
+  lockedBySqlite(view: FileView): void {
+    view.isDatabase = true
+    this.#databases.add(view)
+  }
+
+  /** The file gets its first lock. */
+  locked(view: FileView): void {
+    view.isLocked = true
+    if (!this.#engine.isShared || view.isFrozen) return
+    const members = repaired(view, this.#tree, this.#host)
+    if (members) this.#freeze(view, members)
+    this.#update(view)
+  }
+
+  /** The file has no lock, so it may show what other devices have changed. */
+  unlocked(view: FileView): void {
+    view.isLocked = false
+    if (!view.isFrozen || this.#host.replica.journal.stopped) return
+    if (!this.#host.replica.journal.isHeld) view.thaw()
+    this.#update(view)
+  }
+
+  /** A handle of the inode was closed. */
+  released(ino: number): void {
+    const view = this.#byNode.size === 0 ? undefined : this.#byNode.get(this.nodes.nodeOf(ino))
+    if (view) this.#update(view)
+  }
+
+  /** A mount no longer knows the inode. */
+  forgotten(ino: number): void {
+    const { files, posix } = this.#host
+    this.nodes.restore(ino, (i) => {
+      return this.#byNode.has(this.nodes.nodeOf(i)) || files.find(i) !== undefined || [...posix.holders].some((holds) => holds(i))
+    })
+  }
+
+  // --- merging --------------------------------------------------------------
+
+  /** Call it before entries of other devices are applied, and what it returns right after. */
+  beforeMerge(slice: readonly Arrived[]): (() => void) | undefined {
+    const { files, replica: { tree } } = this.#host
+    const views = new Set(this.#byNode.values())
+    for (const { ops } of slice) {
+      for (const op of ops) if (op.type === 'content' && files.find(op.ino)?.writers) views.add(this.#viewOf(this.nodes.nodeOf(op.ino)))
+    }
+    if (views.size === 0) return undefined
+    const effects = new SliceEffects(slice, this.#engine, tree.rows)
+    const guards = [...views].flatMap((view) => {
+      const after = guard(view, effects, this.#tree, files)
+      return after ? [{ view, after }] : []
+    })
+    // A merge may take back and redo the op that made an inode. A pinned one keeps its object.
+    const pinned = guards.flatMap(({ view }) => [...view.members().values()])
+    for (const inode of pinned) inode.pins++
+    return () => {
+      const torn = guards.filter(({ after }) => after())
+      for (const inode of pinned) inode.pins--
+      for (const { view } of torn) this.#host.replica.localLog.whenReady(() => this.#publish(view))
+      for (const { view } of guards) this.#update(view)
+    }
+  }
+
+  // --- writing --------------------------------------------------------------
+
+  /**
+   * A flush of `inode` is about to be applied. Returns its outcome if the view has taken care of it. Publishes the view
+   * if the flush holds a program's work.
+   */
+  written(inode: Inode, op: ContentOp): Outcome | Promise<Outcome> | undefined {
+    if (this.#byNode.size === 0 || !this.#engine.isShared) return undefined
+    const { posix, replica } = this.#host
+    const found = this.#cloneOf(inode.ino)
+    if (!found) {
+      const view = this.#byNode.get(this.nodes.nodeOf(inode.ino))
+      if (!view?.isDatabase || !view.isLocked || !this.#replaysForeignJournal(view)) return undefined
+      // The journal's writer may be in the middle of its transaction, so the replay must not reach it.
+      this.#freeze(view, view.members())
+      this.#update(view)
+      return replica.applyLocal({ ...op, ino: view.main!.ino })
+    }
+    const { view, suffix, clone } = found
+    if (suffix === SHARED_MEMORY || (suffix === '' ? this.#replaysClone(view) : op.size === 0)) return undefined
+    const original = clone.of?.inode
+    if (op.appends && original && original.nlink > 0 && !view.isDiverged && view.clones.size === 1) {
+      // Lines are merged with whatever others have written.
+      return replica.applyLocal(op) || posix.content({ ...op, ino: original.ino, base: original.version })
+    }
+    const submit = () => {
+      this.#publish(view)
+      return posix.content({ ...op, base: inode.version })
+    }
+    return replica.journal.isHeld ? new Promise<void>((resolve) => replica.localLog.whenReady(resolve)).then(submit) : submit()
+  }
+
+  #replaysForeignJournal(view: FileView): boolean {
+    const members = view.members()
+    return JOURNALS.some((suffix) => {
+      const journal = members.get(suffix)
+      return journal && !this.#tree.isOwn(journal) && this.mayBeUsing(this.#tree.authorOf(journal)) && isReplayable(journal, this.#host)
+    })
+  }
+
+  /** Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log. */
+  #replaysClone(view: FileView): boolean {
+    return view.isDatabase && JOURNALS.some((suffix) => {
+      const { inode, of } = view.clones.get(suffix) ?? {}
+      return inode && of && (suffix === '-wal' || !of.isOwn) && isReplayable(inode, this.#host)
+    })
+  }
+
+  /** The inode of the tree that a clone stands for. Attributes are set on both. */
+  originalOf(ino: number): Inode | undefined { return this.#cloneOf(ino)?.clone.of?.inode }
+
+  // --- names ----------------------------------------------------------------
+
+  /** Whether all names and inodes mean what they mean in the tree. */
+  get isPlain(): boolean { return this.#special.size === 0 }
+
+  isClone(ino: number): boolean { return this.#cloneOf(ino) !== undefined }
+
+  /** Whether the inode is a clone that its view has given up. A kernel may still have a name for it. */
+  isAbandoned(inode: Inode): boolean {
+    return (inode.flags & NEVER_LINKED) !== 0 && this.nodes.nodeOf(inode.ino) !== inode.ino && !this.isClone(inode.ino)
+  }
+
+  /** The inode that programs see in place of one in the tree. */
+  shownFor(inode: Inode): Inode {
+    for (const view of this.#special) for (const clone of view.clones.values()) if (clone.of?.inode === inode) return clone.inode
+    return inode
+  }
+
+  /** Undefined: the name means what it means in the tree. */
+  shownAt(dir: number, name: Buffer): Shown | undefined {
+    for (const view of this.#special) {
+      const suffix = this.#suffixOf(view, dir, name)
+      if (suffix === undefined) continue
+      if (view.isFrozen || view.clones.has(suffix)) return { kind: 'private', view, suffix, inode: view.clones.get(suffix)?.inode }
+      if (view.isRedirected) return { kind: 'redirected', view, place: beside(view.names!.home, suffix) }
+    }
+    return undefined
+  }
+
+  /**
+   * Where a name is in the tree, for a program that is about to change it. Publishes a frozen view first. EBUSY if that
+   * is not possible at the moment.
+   */
+  placeToChange(dir: number, name: Buffer): Place | 'EBUSY' {
+    let shown = this.shownAt(dir, name)
+    if (shown?.kind === 'private' && shown.view.isFrozen) {
+      if (this.#host.replica.journal.isHeld) return 'EBUSY'
+      this.#publish(shown.view)
+      shown = this.shownAt(dir, name)
+    }
+    if (shown?.kind !== 'redirected') return { dir, name }
+    const { view, place } = shown
+    // The kernel knows of the change under one of the two names only.
+    this.#host.timers.soon(() => view.tellNames())
+    return place
+  }
+
+  /** A program wants to give an inode another name. Publishes a frozen view first; false if that is not possible. */
+  mayLink(ino: number): boolean {
+    const found = this.#cloneOf(ino)
+    if (found && (found.suffix === SHARED_MEMORY || this.#host.replica.journal.isHeld)) return false
+    if (found) this.#publish(found.view)
+    return true
+  }
+
+  /** As `shownAt`, for a name that a program is about to create. New shared memory never enters a shared tree. */
+  shownForNew(dir: number, name: Buffer): Shown | undefined {
+    const isWatched = this.#databases.size > 0 && this.#engine.isShared && splitSuffix(name).suffix === SHARED_MEMORY
+    for (const view of isWatched ? this.#databases : []) {
+      if (!view.isLocked || this.#suffixOf(view, dir, name) !== SHARED_MEMORY || view.members().has(SHARED_MEMORY)) continue
+      return { kind: 'private', view, suffix: SHARED_MEMORY, inode: view.clones.get(SHARED_MEMORY)?.inode }
+    }
+    return this.shownAt(dir, name)
+  }
+
+  /** A program has created a private companion. */
+  created({ view, suffix }: Shown & { kind: 'private' }, inode: Inode): void {
+    view.setClone(suffix, { inode })
+    this.#special.add(view)
+  }
+
+  /** A program removes a private member. Returns false if the tree has to do that. */
+  removes({ view, suffix }: Shown & { kind: 'private' }): boolean {
+    const clone = view.clones.get(suffix)
+    if (suffix === '' || !clone) return false
+    const { of } = clone
+    const isInTree = of?.isOwn && of.inode.nlink > 0 && of.inode.version === of.version && of.inode.size > 0
+    if (isInTree && suffix !== SHARED_MEMORY) return false
+    view.setClone(suffix, undefined)
+    this.#update(view)
+    return true
+  }
+
+  // --- inside ---------------------------------------------------------------
+
+  #viewOf(node: number): FileView {
+    let view = this.#byNode.get(node)
+    if (!view) this.#byNode.set(node, (view = new FileView(this.#host, this.#tree, node)))
+    return view
+  }
+
+  /** Which member of a view programs mean by a name; undefined if none. */
+  #suffixOf(view: FileView, dir: number, name: Buffer): Suffix | undefined {
+    const { rows } = this.#host.replica.tree
+    const shown = view.names?.shown
+    if (!shown || rows.resolve(shown.dir) !== rows.resolve(dir)) return undefined
+    if (name.equals(shown.name)) return ''
+    const { stem, suffix } = splitSuffix(name)
+    return view.hasCompanions && stem.equals(shown.name) ? suffix : undefined
+  }
+
+  #cloneOf(ino: number): { view: FileView; suffix: Suffix; clone: Clone } | undefined {
+    for (const view of this.#special) {
+      for (const [suffix, clone] of view.clones) if (clone.inode.ino === ino) return { view, suffix, clone }
+    }
+    return undefined
+  }
+
+  #freeze(view: FileView, members: Map<Suffix, Inode>): void {
+    view.freeze(new Map([...members].map(([suffix, inode]) => [suffix, this.#tree.snapshot(inode)])))
+  }
+
+  #publish(view: FileView): void {
+    if (!view.isFrozen) return
+    const { journal } = this.#host.replica
+    try {
+      view.publish()
+    } catch (error) {
+      // Half of a database must not be committed. The store opens again with what is durable.
+      journal.stop(error as Error)
+      throw error
+    }
+    this.#update(view)
+  }
+
+  /** Brings the books up to date with a view, and ends it if it is not needed any more. */
+  #update(view: FileView): void {
+    const { files, replica: { journal } } = this.#host
+    if (journal.stopped || this.#byNode.get(view.node) !== view) return
+    const isInUse = view.isOpen || view.isLocked
+    const dirty = [...view.clones].flatMap(([suffix, { inode }]) => (suffix === SHARED_MEMORY ? [] : files.find(inode.ino) ?? []))
+      .find((file) => file.isDirty)
+    if (!isInUse && dirty) {
+      // Its flush may publish the view. One that fails is tried again by the schedule.
+      files.flush(dirty).then(() => this.#update(view), () => this.#host.timers.after(1000, () => this.#update(view)))
+    } else if (!isInUse) view.close()
+    if (view.clones.size > 0 || view.isRedirected) this.#special.add(view)
+    else this.#special.delete(view)
+    const isNeeded = isInUse || dirty !== undefined || (this.#engine.isShared && view.hasOwnJournal)
+    if (!isNeeded) {
+      this.#byNode.delete(view.node)
+      this.#databases.delete(view)
+    }
+    if (!view.isFrozen) this.#store(view, isNeeded)
+  }
+
+  #store(view: FileView, isNeeded: boolean): void {
+    const { files, replica: { db, journal } } = this.#host
+    const stored = this.#stored.get(view)
+    const { main } = view
+    const mayLeaveJournal = main && view.hasCompanions && (stored !== undefined || (files.find(main.ino)?.writers ?? 0) > 0)
+    const ino = isNeeded && mayLeaveJournal && this.#engine.isShared ? main.ino : undefined
+    if (ino === stored) return
+    if (stored !== undefined) db.sql.prepare('DELETE FROM guarded WHERE ino = ?').run(stored)
+    if (ino === undefined) this.#stored.delete(view)
+    else {
+      db.sql.prepare('INSERT OR REPLACE INTO guarded VALUES (?)').run(ino)
+      this.#stored.set(view, ino)
+    }
+    journal.touched(ino === undefined ? 'derived' : 'local')
+  }
+}

@@ -1,0 +1,59 @@
+/** Decides which journals belong to the version of a database that the tree has. */
+import type { Files } from '../../file/files.js'
+import type { ReadEngine } from '../../file/read.js'
+import { Reading } from '../../file/reading.js'
+import type { Replica } from '../../replica/replica.js'
+import { isLiveJournal, JOURNALS, withSuffix } from '../../tree/companions.js'
+import { plainName } from '../../tree/conflict-name.js'
+import type { Inode } from '../../tree/inode.js'
+import type { FileView, Members } from './file-view.js'
+import type { ViewTree } from './view-tree.js'
+
+export interface PairingHost {
+  readonly files: Files
+  readonly reader: Pick<ReadEngine, 'start'>
+  readonly replica: Replica
+}
+
+const MAGIC_BYTES = 8
+
+/**
+ * A merge treats a database and its journal as two files, and may take them from different devices. The journal's writer
+ * puts that right when it learns of the conflict. Until then, this returns the members that a program here must see in
+ * place of those in the tree. Undefined: the tree has the right ones.
+ */
+export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHost): Members<Inode> | undefined {
+  const members = view.members()
+  const main = members.get('')
+  const home = view.names?.home
+  if (!main || !home) return undefined
+  const { rows } = replica.tree
+  const displaced = tree.isOwn(main) || tree.isFinal(main.version) ? [] : [...rows.conflicts.keys()]
+    .flatMap((ino) => rows.get(ino) ?? [])
+    .filter((copy) => copy.parent === home.dir && copy.nlink > 0 && copy.size > 0 && !tree.isFinal(copy.version))
+    .filter((copy) => tree.authorOf(copy).equals(tree.authorOf(main)))
+  let isRepaired = false
+  for (const suffix of JOURNALS) {
+    const there = members.get(suffix)
+    if (there && there.size > 0 && !tree.areConcurrent(there.version, main.version)) continue
+    const name = withSuffix(home.name, suffix)
+    const right = displaced.find((copy) => plainName(tree.placeOf(copy)?.name ?? Buffer.alloc(0)).equals(name))
+    if (right) members.set(suffix, right)
+    else if (there && there.size > 0) members.delete(suffix)
+    else continue
+    isRepaired = true
+  }
+  return isRepaired ? members : undefined
+}
+
+/** Whether SQLite would apply this journal, and no program here has written to it since its last flush. */
+export function isReplayable(journal: Inode, { files, reader }: PairingHost): boolean {
+  if (journal.size < MAGIC_BYTES || files.find(journal.ino)?.isDirty) return false
+  try {
+    const read = reader.start(journal, 0, MAGIC_BYTES)
+    if (!(read instanceof Reading)) return isLiveJournal(Buffer.concat(read))
+    read.done.catch(() => { /* nobody waits for it */ })
+    read.cancel()
+  } catch { /* SQLite cannot have read it either */ }
+  return false
+}

@@ -1,0 +1,191 @@
+/** The steps that views take on the tree: finding names and authors, cloning versions, and giving clones a name. */
+import type { Clock, Time } from '../../clock.js'
+import { fail } from '../../errors.js'
+import type { Files } from '../../file/files.js'
+import { MAX_NAME_BYTES } from '../../limits.js'
+import type { Op } from '../../log/ops.js'
+import type { CausalEngine } from '../../order/causal/engine.js'
+import type { Replica } from '../../replica/replica.js'
+import { withSuffix, type Suffix } from '../../tree/companions.js'
+import { conflictName } from '../../tree/conflict-name.js'
+import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
+import type { Extent } from '../../tree/rows.js'
+import type { Outcome } from '../../tree/tree.js'
+import type { Posix } from '../posix.js'
+import { NodeNumbers } from './node-numbers.js'
+
+/** A name in a directory. */
+export interface Place { dir: number; name: Buffer }
+
+/** The content of an inode at one moment. Its chunks stay only for as long as the tree or an undo record names them. */
+export interface Snapshot { inode: Inode; version: number; isOwn: boolean; size: number; mtime: Time; extents: Extent[] }
+
+export interface ViewTreeHost {
+  readonly device: { readonly publicKey: Buffer }
+  readonly clock: Clock
+  readonly files: Files
+  readonly replica: Replica
+  readonly posix: Pick<Posix, 'watchers' | 'forget' | 'introduce'>
+}
+
+const SEES_ALL = { sees: () => true }
+
+export class ViewTree {
+  readonly nodes = new NodeNumbers()
+  readonly #host: ViewTreeHost
+  readonly #engine: CausalEngine
+
+  constructor(host: ViewTreeHost, engine: CausalEngine) {
+    this.#host = host
+    this.#engine = engine
+  }
+
+  /** The regular file that has a name in the tree. */
+  fileAt({ dir, name }: Place, suffix: Suffix = ''): Inode | undefined {
+    const { tree } = this.#host.replica
+    const parent = tree.get(dir)
+    const ino = parent ? tree.lookup(parent, withSuffix(name, suffix)) : 0
+    const inode = ino === 0 ? undefined : tree.get(ino)
+    return inode?.isFile ? inode : undefined
+  }
+
+  /** One of the names of an inode. Takes time in proportion to its directory. */
+  placeOf(inode: Inode): Place | undefined {
+    const { tree } = this.#host.replica
+    const found = inode.nlink > 0 ? tree.rows.findName(inode.parent, inode.ino) : undefined
+    return found && { dir: found.parent, name: tree.openName(found.key, found.name) }
+  }
+
+  /** The device that wrote the content last. */
+  authorOf(inode: Inode): Buffer { return this.#host.replica.log.deviceOf(authorOf(inode)) }
+
+  isOwn(inode: Inode): boolean { return this.authorOf(inode).equals(this.#host.device.publicKey) }
+
+  isFinal(op: number): boolean { return this.#engine.isFinal(op) }
+
+  /** Whether two ops were made without knowledge of each other. */
+  areConcurrent(a: number, b: number): boolean { return !this.#hadSeen(a, b) && !this.#hadSeen(b, a) }
+
+  #hadSeen(op: number, other: number): boolean {
+    const { timeline } = this.#engine
+    const entry = timeline.findOp(op)
+    // An op without an entry is final, or in the open batch.
+    return !entry || timeline.view(entry.inc, this.#engine.contextAt(entry.inc, entry.seq)).sees(other)
+  }
+
+  /** The content that the tree has, without unflushed writes. */
+  snapshot(inode: Inode): Snapshot {
+    const { size, mtime, mtimeNs } = inode.pending ?? inode
+    const extents = this.#host.replica.tree.rows.allExtents(inode.ino)
+    return { inode, version: inode.version, isOwn: this.isOwn(inode), size, mtime: { sec: mtime, nsec: mtimeNs }, extents }
+  }
+
+  /** Whether the inode of a snapshot has other content now. */
+  hasChanged({ inode, version, size, extents }: Snapshot): boolean {
+    if (inode.version === version) return false
+    const now = this.snapshot(inode)
+    const isSame = (a: Extent, b: Extent) => a.off === b.off && a.len === b.len && a.chunk === b.chunk && a.coff === b.coff
+    return now.size !== size || now.extents.length !== extents.length || now.extents.some((e, i) => !isSame(e, extents[i]))
+  }
+
+  /** Makes an inode without a name, known to this device alone, that shares the chunks of a snapshot. */
+  clone({ inode, size, mtime, extents }: Snapshot): Inode {
+    const { tree, journal } = this.#host.replica
+    const { mode, uid, gid } = inode
+    const clone = tree.createUnlinked({ ino: journal.newIno(), mode, uid, gid, rdev: 0, time: mtime })
+    clone.size = size
+    for (const e of extents) tree.rows.addExtent(clone, e.off, e.len, e.chunk, e.coff)
+    for (const name of tree.xattrNames(inode)) tree.putXattr(clone, name, tree.getXattr(inode, name)!)
+    journal.touched()
+    return clone
+  }
+
+  /** The handles, unflushed writes and node number of one inode go over to another. */
+  move(from: Inode, to: Inode): void {
+    const { files, replica: { tree } } = this.#host
+    files.move(from, to)
+    this.nodes.swap(from.ino, to.ino)
+    for (const { ino } of [from, to]) tree.rows.contentChanges(ino)
+  }
+
+  /** Makes a clone known to other devices, under a free name beside `place`. */
+  introduce(clone: Inode, place: Place): Place {
+    const { posix, replica: { tree, journal } } = this.#host
+    const dir = tree.get(place.dir)!
+    const author = tree.rows.author(journal.incarnation)
+    const name = conflictName(place.name, author, clone.mtime, (free) => tree.lookup(dir, free) !== 0)
+    check(posix.introduce(clone, dir.ino, name))
+    return this.#changed({ dir: dir.ino, name })
+  }
+
+  /** Renames a file. A file that has the new name becomes a listed conflict copy, as in a merge. */
+  displace(inode: Inode, from: Place, to: Place): void {
+    if (to.name.length > MAX_NAME_BYTES) return
+    this.#merge({
+      type: 'rename', parent: from.dir, name: from.name, ino: inode.ino, newParent: to.dir, newName: to.name, over: 0,
+      exchange: false, time: this.#host.clock.now(),
+    })
+    this.#changed(from)
+    this.#changed(to)
+  }
+
+  /**
+   * Frees a name by turning its file into a conflict copy. A rename would not do: it wins against the concurrent removal
+   * of a journal by its writer, and the finished journal would stay.
+   */
+  vacate(place: Place): void {
+    const { clock, replica: { journal } } = this.#host
+    const [ino, time] = [journal.newIno(), clock.now()]
+    this.#merge({ type: 'create', parent: place.dir, name: place.name, ino, mode: S_IFREG | 0o600, uid: 0, gid: 0, rdev: 0, time })
+    this.#submit({ type: 'unlink', parent: place.dir, name: place.name, ino, dir: false, time })
+    this.#changed(place)
+  }
+
+  /** Gives its name back to a conflict copy that lost it because it equals its original. */
+  nameAgain(inode: Inode): void {
+    const { clock, replica: { tree } } = this.#host
+    const grave = tree.isPutAway(inode) ? tree.rows.orphan(inode.ino) : undefined
+    if (!grave || grave.name.length === 0) return
+    const place = { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
+    this.#submit({ type: 'link', ino: inode.ino, parent: place.dir, name: place.name, time: clock.now() })
+    this.#changed(place)
+  }
+
+  /** The conflict copies that a merge has made of the version in a snapshot. */
+  copiesOf({ inode, version }: Pick<Snapshot, 'inode' | 'version'>): Inode[] {
+    const { tree } = this.#host.replica
+    const copies = [...tree.rows.conflictsOf(inode.ino) ?? []].flatMap((ino) => tree.get(ino) ?? [])
+    return copies.filter((copy) => copy.version === version && version !== 0 && copy.nlink > 0)
+  }
+
+  /** Removes a file whose content this device keeps in another one. */
+  remove(inode: Inode): void {
+    const { clock, files } = this.#host
+    const place = inode.nlink === 1 && !files.find(inode.ino) ? this.placeOf(inode) : undefined
+    if (!place) return
+    this.#submit({ type: 'unlink', parent: place.dir, name: place.name, ino: inode.ino, dir: false, time: clock.now() })
+    this.#changed(place)
+  }
+
+  /** Tells the mounts that a name stands for something else. */
+  #changed(place: Place): Place {
+    this.#host.posix.watchers.tell(null, (w) => w.entryChanged(place.dir, place.name))
+    return place
+  }
+
+  #submit(op: Op): void { check(this.#engine.submitNow(op)) }
+
+  /** Applies an op here by the rules by which other devices will apply it. */
+  #merge(op: Op): void {
+    const { replica } = this.#host
+    const chunkNumber = replica.chunkNumber.bind(replica)
+    // Recovery from the redo file would apply it as a new op and find its name taken, so it must go into a commit.
+    replica.journal.touched()
+    check(this.#engine.introduce((id) => replica.applier.apply(op, id, chunkNumber, SEES_ALL), () => [op]))
+  }
+}
+
+function check(outcome: Outcome | Promise<Outcome>): void {
+  if (typeof outcome !== 'string') throw new Error('invariant: a view changes the tree while the log is held')
+  if (outcome !== '') throw fail(outcome, 'the version that a program has open cannot be kept beside that of another device')
+}

@@ -1,0 +1,84 @@
+/**
+ * Names and inode numbers as programs see them. They are those of the tree, except for files whose views are frozen or
+ * redirected (lib/vfs/views/), so each method is that of Posix with a check in front.
+ */
+import type { Drive } from '../lib/drive.js'
+import { S_IFMT, S_IFREG, type Inode } from '../lib/tree/inode.js'
+import type { Outcome } from '../lib/tree/tree.js'
+import type { MakeOptions, NameOptions, Owner, Result, Soon } from '../lib/vfs/posix.js'
+import type { FileViews } from '../lib/vfs/views/file-views.js'
+
+export class ShownNames {
+  readonly #drive: Pick<Drive, 'posix' | 'tree' | 'views'>
+
+  constructor(drive: Pick<Drive, 'posix' | 'tree' | 'views'>) {
+    this.#drive = drive
+  }
+
+  /** Undefined while all names mean what they mean in the tree. */
+  get #views(): FileViews | undefined { return this.#drive.views?.isPlain === false ? this.#drive.views : undefined }
+
+  inodeOf(node: number): number { return this.#drive.views?.nodes.inodeOf(node) ?? node }
+
+  nodeOf(ino: number): number { return this.#drive.views?.nodes.nodeOf(ino) ?? ino }
+
+  /** Whether an inode that has no name in the tree is shown under one. */
+  hasName(ino: number): boolean { return this.#drive.posix.standIns?.isShown(ino) === true || this.#views?.isClone(ino) === true }
+
+  /** Whether the kernel has reached the inode by a name that means another one now, so that writes to it would be lost. */
+  isStale(inode: Inode): boolean { return this.#drive.tree.isPutAway(inode) || this.#drive.views?.isAbandoned(inode) === true }
+
+  lookup(parent: number, name: Buffer): Result<Inode> {
+    const views = this.#views
+    const shown = views?.shownAt(parent, name)
+    if (shown?.kind === 'private') return shown.inode ?? 'ENOENT'
+    const found = this.#drive.posix.lookup(shown?.place.dir ?? parent, shown?.place.name ?? name)
+    return views && typeof found !== 'string' ? views.shownFor(found) : found
+  }
+
+  /** What a listing shows for a name that stands for `inode` in the tree. */
+  listed(parent: number, name: Buffer, inode: Inode): Inode | undefined {
+    const views = this.#views
+    const found = views?.shownAt(parent, name) ? this.lookup(parent, name) : views?.shownFor(inode) ?? inode
+    return typeof found === 'string' ? undefined : found
+  }
+
+  make(parent: number, name: Buffer, mode: number, umask: number, owner: Owner, options?: MakeOptions): Soon<Result<Inode>> {
+    const { posix, views } = this.#drive
+    const shown = views?.shownForNew(parent, name)
+    if (!views || !shown) return posix.make(parent, name, mode, umask, owner, options)
+    if (shown.kind === 'private' && shown.inode) return 'EEXIST'
+    if (shown.kind === 'private' && (mode & S_IFMT) === S_IFREG) {
+      const made = posix.makeUnlinked(parent, mode, umask, owner)
+      if (typeof made !== 'string') views.created(shown, made)
+      return made
+    }
+    const place = views.placeToChange(parent, name)
+    return typeof place === 'string' ? place : posix.make(place.dir, place.name, mode, umask, owner, options)
+  }
+
+  link(ino: number, parent: number, name: Buffer, options: NameOptions): Soon<Result<Inode>> {
+    const views = this.#views
+    if (views && !views.mayLink(ino)) return 'EBUSY'
+    const place = views?.placeToChange(parent, name) ?? { dir: parent, name }
+    return typeof place === 'string' ? place : this.#drive.posix.link(ino, place.dir, place.name, options)
+  }
+
+  unlink(parent: number, name: Buffer): Soon<Outcome> {
+    const views = this.#views
+    if (!views) return this.#drive.posix.unlink(parent, name, false)
+    const shown = views.shownAt(parent, name)
+    if (shown?.kind === 'private' && !shown.inode) return 'ENOENT'
+    if (shown?.kind === 'private' && views.removes(shown)) return ''
+    const place = views.placeToChange(parent, name)
+    return typeof place === 'string' ? place : this.#drive.posix.unlink(place.dir, place.name, false)
+  }
+
+  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, owner: Owner, options: NameOptions): Soon<Outcome> {
+    const views = this.#views
+    if (!views) return this.#drive.posix.rename(parent, name, newParent, newName, flags, owner, options)
+    const [from, to] = [views.placeToChange(parent, name), views.placeToChange(newParent, newName)]
+    if (typeof from === 'string' || typeof to === 'string') return 'EBUSY'
+    return this.#drive.posix.rename(from.dir, from.name, to.dir, to.name, flags, owner, options)
+  }
+}

@@ -1,0 +1,161 @@
+/**
+ * Devices of one drive in this process, each with a real mount, whose links a test can cut and restore at once.
+ *
+ * This process answers the mounts, so it must not hold their files open: a child that inherited one would wait for an
+ * answer while it starts. Programs run as children instead.
+ */
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
+import { join } from 'node:path'
+import type { Assert } from 'brittle'
+import { Drive, type CreateOptions } from '../../lib/drive.js'
+import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import { ServedNetwork } from '../../lib/service/network.js'
+import { Filesystem } from '../../mount/filesystem.js'
+import { mountKernel } from '../../mount/kernel/mount.js'
+import { until } from './devices.js'
+import { mountpoint } from './memmount.js'
+import { must, run, type Ran } from './run.js'
+import { scratchDir } from './scratch.js'
+
+/** A program that reads commands from its input. */
+export class Program {
+  readonly child: ChildProcessWithoutNullStreams
+  readonly ended: Promise<void>
+  output = ''
+  #asked = 0
+
+  constructor(t: Assert, program: string, args: string[], readonly echo: (mark: string) => string) {
+    this.child = spawn('sh', ['-c', 'exec "$@" 2>&1', 'sh', program, ...args])
+    this.child.stdout.on('data', (part: Buffer) => { this.output += part.toString() })
+    this.ended = new Promise((resolve) => this.child.once('exit', () => resolve()))
+    t.teardown(() => this.kill(), { force: true, order: -3 })
+  }
+
+  /** Runs a command and returns what it printed. */
+  async ask(command: string): Promise<string> {
+    const mark = `done-${++this.#asked}`
+    this.output = ''
+    this.child.stdin.write(`${command}\n${this.echo(mark)}\n`)
+    await until(`an answer to ${command}`, () => this.output.endsWith(`${mark}\n`))
+    return this.output.slice(0, -mark.length - 1).trim()
+  }
+
+  end(): Promise<void> {
+    this.child.stdin.end()
+    return this.ended
+  }
+
+  kill(): Promise<void> {
+    this.child.kill('SIGKILL')
+    return this.ended
+  }
+}
+
+export class MountedDevice {
+  drive!: Drive
+  #unmount: (() => Promise<void>) | undefined
+
+  constructor(readonly t: Assert, readonly store: string, readonly dir: string) {
+    t.teardown(() => this.stop(), { force: true, order: -2 })
+  }
+
+  async start(): Promise<void> {
+    this.drive = await Drive.open(this.store)
+    const mount = await mountKernel({ dir: this.dir, operations: new Filesystem(this.drive) })
+    this.#unmount = async () => {
+      await mount.unmount().catch(() => mount.unmount({ lazy: true }))
+      await mount.closed
+    }
+  }
+
+  async stop(): Promise<void> {
+    await this.#unmount?.()
+    this.#unmount = undefined
+    await this.drive?.close()
+  }
+
+  async connect(peers: string[]): Promise<string> {
+    if (!this.drive.network) await ServedNetwork.start(this.drive, { peers, host: '127.0.0.1', discovery: [] }, { onNotice: () => {} })
+    return `127.0.0.1:${(await this.drive.network!.status())!.port}`
+  }
+
+  async disconnect(): Promise<void> {
+    const { network } = this.drive
+    this.drive.network = null
+    await network?.close()
+  }
+
+  path(name: string): string { return join(this.dir, name) }
+
+  /** Runs a script in the mounted folder, and throws if it fails. */
+  async sh(script: string): Promise<string> { return (await must('sh', ['-ec', `cd "$0"; ${script}`, this.dir])).trim() }
+
+  attempt(script: string): Promise<Ran> { return run('sh', ['-ec', `cd "$0"; ${script}`, this.dir]) }
+
+  /** A shell in the mounted folder. */
+  async shell(): Promise<Program> {
+    const shell = new Program(this.t, 'bash', [], (mark) => `echo ${mark}`)
+    await shell.ask(`cd "${this.dir}"`)
+    return shell
+  }
+
+  /** A program that keeps a database open. */
+  database(name: string): Program { return new Program(this.t, 'sqlite3', [this.path(name)], (mark) => `.print ${mark}`) }
+
+  /** What a new sqlite3 prints, errors included. */
+  async sql(name: string, text: string): Promise<string> {
+    const { stdout, stderr } = await run('sqlite3', [this.path(name), text])
+    return (stdout + stderr).trim()
+  }
+}
+
+export class MountedDevices {
+  readonly all: MountedDevice[] = []
+
+  static async start(t: Assert, names: string[], options: CreateOptions = {}): Promise<MountedDevices> {
+    const devices = new MountedDevices()
+    for (const deviceName of names) {
+      const device = new MountedDevice(t, scratchDir(t), await mountpoint(t))
+      const [first] = devices.all
+      if (first) {
+        await prepareJoin(device.store, await first.drive.key('full'), { deviceName })
+        await finishJoin(device.store, { network: { host: '127.0.0.1', dht: false, mdns: false, peers: [await first.connect([])] } })
+      } else {
+        await (await Drive.create(device.store, options)).close()
+      }
+      await device.start()
+      devices.all.push(device)
+    }
+    await devices.meet()
+    await until('all devices know locks', () => devices.all.every(({ drive }) => drive.features.has('locks')))
+    return devices
+  }
+
+  /** Connects all devices, and waits until they are in sync. */
+  async meet(): Promise<void> {
+    const peers: string[] = []
+    for (const device of this.all) peers.push(await device.connect([...peers]))
+    await until('all are connected', () => this.all.every(({ drive }) => drive.network!.peers().length === this.all.length - 1))
+    await this.settle()
+  }
+
+  /** Cuts all links, after what was written so far has arrived. */
+  async part(): Promise<void> {
+    await this.settle()
+    await Promise.all(this.all.map((device) => device.disconnect()))
+  }
+
+  /** Waits until all devices have the same entries and all content, and their kernels know. */
+  async settle(): Promise<void> {
+    const heads = () => this.all.map(({ drive }) => JSON.stringify([...drive.log.headsById()].filter(([, seq]) => seq > 0).sort()))
+    await until('the devices are in sync', async () => {
+      const before = heads()
+      for (const { drive } of this.all) {
+        await drive.files.flushAll()
+        await drive.journal.entered()
+        await drive.posix.watchers.told()
+      }
+      return new Set([...before, ...heads()]).size === 1 && this.all.every(({ drive }) => drive.chunks.lackedCount === 0)
+    })
+  }
+}

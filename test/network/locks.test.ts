@@ -1,0 +1,104 @@
+/** With the setting `locks connected`, locks exclude each other among devices that answer. Real mounts and programs. */
+import test from 'brittle'
+import { fileURLToPath } from 'node:url'
+import type { LockMessage } from '../../lib/vfs/locks/delegations.js'
+import { until } from '../helpers/devices.js'
+import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
+import { compile, must, need } from '../helpers/run.js'
+
+const LONG = { timeout: 300_000 }
+
+/** Records the lock messages that a device receives, and holds them back while `isDeaf`. */
+function listen({ drive }: MountedDevice) {
+  const { delegations } = drive.deviceLocks!
+  const deliver = delegations.message.bind(delegations)
+  const ear = { heard: 0, isDeaf: false, held: [] as [string, LockMessage][], open() { ear.isDeaf = false; for (const m of ear.held.splice(0)) deliver(...m) } }
+  delegations.message = (device, m) => {
+    ear.heard++
+    if (ear.isDeaf) ear.held.push([device, m])
+    else deliver(device, m)
+  }
+  return ear
+}
+
+test('locks exclude each other among connected devices', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'])
+  const devices = await MountedDevices.start(t, ['a', 'b', 'c'], { locks: 'connected' })
+  const [a, b, c] = devices.all
+  const [onA, onB] = await Promise.all([a.shell(), b.shell()])
+  const free = async (device: MountedDevice, how = '-x') => (await device.attempt(`flock -n ${how} f true`)).code === 0
+  await a.sh('echo 0 >f; echo 0 >counter')
+  await devices.settle()
+
+  await onA.ask('exec 5<f; flock -s 5')
+  t.alike([await free(b, '-s'), await free(b)], [true, false], 'read locks are shared')
+  await onA.ask('flock -x 5')
+  t.alike([await free(b, '-s'), await free(c)], [false, false], 'a write lock is not')
+  t.is(await b.sh(`${compile('test/order/locks.c')} f g,0,1 w,0,1`), 'write 0 0 elsewhere\nEAGAIN')
+  t.is((await b.attempt('flock -w 0.2 f true')).code, 1, 'a signal ends the wait')
+  await b.sh(': >f')
+  await devices.settle()
+  t.absent(await free(c), 'a lock file that another device has truncated is still locked')
+  const waiting = b.sh('flock f cat guarded')
+  await onA.ask('echo written >guarded; exec 5<&-')
+  t.is(await waiting, 'written', 'the next holder sees what the last one wrote, in any file')
+
+  const ears = devices.all.map(listen)
+  await b.sh('for i in 1 2 3 4 5; do flock f true; flock -s f true; done')
+  t.alike(ears.map((ear) => ear.heard), [0, 0, 0], 'later locks need no message')
+
+  const count = 'for i in 1 2 3 4 5 6 7 8; do flock made-at-once sh -c \'echo $(($(cat counter) + 1)) >counter\'; done'
+  await Promise.all(devices.all.map((device) => device.sh(count)))
+  await devices.settle()
+  t.is(await c.sh('cat counter'), '24', 'a lock file that all create at once guards a counter')
+
+  await a.sql('bank.db', 'CREATE TABLE item (writer, number, data); CREATE TABLE account (id, balance); INSERT INTO account VALUES (1, 0), (2, 0)')
+  await devices.settle()
+  const child = fileURLToPath(new URL('../posix/sqlite-child.js', import.meta.url))
+  await Promise.all(devices.all.map((device, i) => must(process.execPath, [child, device.path('bank.db'), 'delete', `w${i}`, '15'])))
+  t.is(await b.sql('bank.db', 'PRAGMA integrity_check; SELECT count(*) FROM item'), 'ok\n45', 'SQLite on three devices at once')
+
+  await a.sql('wal.db', 'PRAGMA journal_mode = wal; CREATE TABLE t(n)')
+  await devices.settle()
+  const program = a.database('wal.db')
+  await program.ask('INSERT INTO t VALUES (1);')
+  t.ok(/database is locked/.test(await b.sql('wal.db', 'SELECT * FROM t')), 'a database in WAL mode is open on one device at a time')
+  t.is(await a.sql('wal.db', 'INSERT INTO t VALUES (2); SELECT count(*) FROM t'), '2', 'and by any number of programs there')
+  await program.kill()
+  t.is(await b.sql('wal.db', 'SELECT count(*) FROM t'), '2', 'the next device takes over the log of a program that was killed')
+  await devices.settle()
+  t.alike(await a.drive.conflicts(), [])
+
+  await onA.ask('exec 5<f; flock 5')
+  ears[0].isDeaf = true
+  t.is(await onB.ask('exec 5<f; flock -n 5; echo $?; exec 5<&-'), '0', 'a device that does not answer is passed over')
+  const heard = ears[1].heard
+  ears[0].open()
+  await until('its answer arrives', () => ears[1].heard > heard)
+  t.absent(await free(b), 'until it answers again')
+
+  await c.drive.setConfig('locks', 'local')
+  await devices.settle()
+  t.ok(await free(b), 'with locks local, nobody is asked')
+  await c.drive.setConfig('locks', 'connected')
+  await devices.part()
+  t.ok(await free(b), 'a device that is alone locks by itself')
+  await devices.meet()
+  t.absent(await free(b), 'and asks again when it is connected')
+})
+
+test('the locks of a mount end with it, and status suggests the setting', LONG, async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a] = devices.all
+  const request = { ino: (await a.drive.stat('/')).ino, owner: '1', isFlock: true, start: 0, end: Infinity, pid: 1 }
+  const [one, other] = [a.drive.deviceLocks!.forMount(), a.drive.deviceLocks!.forMount()]
+  t.alike([await one.lock(request, 'write', false, () => {}), await other.lock(request, 'write', false, () => {})], ['', 'EAGAIN'])
+  const waiting = other.lock(request, 'write', true, () => {})
+  one.end!()
+  t.is(await waiting, '')
+
+  t.ok((await a.drive.status()).suggestions!.some((text) => text.includes('dfs config set locks connected')))
+  await a.drive.setConfig('locks', 'local')
+  t.alike((await a.drive.status()).suggestions, [])
+  await t.exception(a.drive.setConfig('locks', 'everywhere'), /"connected" or "local"/)
+})

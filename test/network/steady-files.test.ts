@@ -1,0 +1,164 @@
+/** A file that a program has locked, or has open for writing, is not changed under it. Real mounts and programs. */
+import test, { type Assert } from 'brittle'
+import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
+import { need } from '../helpers/run.js'
+
+const LONG = { timeout: 300_000 }
+const MODES = ['delete', 'wal'] as const
+const add = (who: string, rows = 5) =>
+  `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${rows}) insert into t select '${who}', randomblob(300) from n;`
+const create = (mode: string) => `pragma journal_mode = ${mode}; create table t(who, pad); create index i on t(who, pad); ${add('base', 50)}`
+const WHO = "select group_concat(who, '+') from (select distinct who from t where who != 'base' order by 1);"
+
+/** The content of each version of a file, the one at the plain name first. Checks that all others are listed conflict copies. */
+async function versionsOf(t: Assert, devices: MountedDevices, stem: string, read: (d: MountedDevice, name: string) => Promise<string>) {
+  await devices.settle()
+  const found: string[][] = []
+  for (const device of devices.all) {
+    const names = (await device.sh('ls')).split('\n').filter((name) => name.split(/[. ]/)[0] === stem && !/-(wal|shm|journal)$/.test(name))
+    const copies = names.filter((name) => name.includes('(conflict'))
+    const listed = (await device.drive.conflicts()).map(({ aside }) => aside.path.toString().slice(1))
+    t.alike(copies.filter((name) => !listed.includes(name)), [], `${stem}: every copy is listed`)
+    const texts = []
+    for (const name of [...names.filter((one) => !copies.includes(one)), ...copies]) texts.push(await read(device, name))
+    found.push(texts)
+    await devices.settle()
+  }
+  for (const texts of found.slice(1)) t.alike(texts, found[0], `${stem}: all devices show the same`)
+  return found[0]
+}
+
+const databases = (t: Assert, devices: MountedDevices, stem: string) =>
+  versionsOf(t, devices, stem, async (device, name) => (await device.sql(name, `pragma integrity_check; ${WHO}`)).replace('ok\n', ''))
+const texts = (t: Assert, devices: MountedDevices, stem: string) => versionsOf(t, devices, stem, (device, name) => device.sh(`cat "${name}"`))
+
+async function checkStores(t: Assert, devices: MountedDevices): Promise<void> {
+  for (const { drive } of devices.all) t.alike((await drive.fsck({ data: true })).problems, [])
+}
+
+test('a lock freezes a file, and a handle that may write keeps its version', LONG, async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+  const [a, b, c] = devices.all
+  const [onA, onB, onC] = await Promise.all(devices.all.map((device) => device.shell()))
+
+  const changes = { rewritten: 'echo new >$f', replaced: 'echo new >tmp; mv tmp $f', removed: 'rm $f', moved: 'mv $f elsewhere; echo new >$f' }
+  for (const [f, change] of Object.entries(changes)) {
+    await onA.ask(`echo old >${f}; exec 5<${f}; flock -s 5`)
+    const number = await a.sh(`stat -c %i ${f}`)
+    await devices.settle()
+    await b.sh(`f=${f}; ${change}; echo ${f} >other`)
+    await devices.settle()
+    t.is(await a.sh(`cat ${f} other; stat -c %i ${f}`), `old\n${f}\n${number}`, `${f} while locked: frozen, and other files go on`)
+    await onA.ask('exec 5<&-')
+    await devices.settle()
+    t.is(await a.sh(`cat ${f} || echo gone`), f === 'removed' ? 'gone' : 'new', `${f}: the change shows after the close`)
+  }
+  t.alike(await a.drive.conflicts(), [], 'a program that only reads causes no conflict')
+
+  await onA.ask('echo 1111 >thawed; exec 5<>thawed; flock 5')
+  await devices.settle()
+  await b.sh('echo 22222222 >thawed')
+  await devices.settle()
+  t.is(await onA.ask('chmod 600 thawed; flock -u 5; flock 5; cat <&5; stat -c %a thawed'), '22222222\n600', 'the next lock sees the change')
+  await b.sh('echo 333 >thawed')
+  await devices.settle()
+  await onA.ask('echo mine >&5; exec 5<&-')
+  t.alike(await texts(t, devices, 'thawed'), ['22222222\nmine', '333'], 'a write under the lock goes to the version that the program saw')
+
+  await onA.ask('echo 1 >log; exec 5>>log; flock 5')
+  await devices.settle()
+  await b.sh('echo 2 >>log')
+  await devices.settle()
+  await onA.ask('echo 3 >&5; exec 5<&-')
+  t.alike(await texts(t, devices, 'log'), ['1\n2\n3'], 'appends under a lock are merged')
+
+  await onA.ask('exec 5<>both 6<>emptied; echo base >emptied')
+  await devices.part()
+  await onA.ask('echo a1 >&5; : >emptied; sync both emptied')
+  await onB.ask('exec 5<>both; echo b1 >&5; echo text-of-b >emptied')
+  await devices.meet()
+  await onA.ask('echo a2 >&5; echo a >&6')
+  await onB.ask('echo b2 >&5')
+  await devices.settle()
+  await Promise.all([onA, onB].map((shell) => shell.ask('exec 5<&- 6<&-')))
+  t.alike((await texts(t, devices, 'both')).sort(), ['a1\na2', 'b1\nb2'], 'two writers')
+  t.alike((await texts(t, devices, 'emptied')).sort(), ['a', 'text-of-b'], 'a save that had only just begun')
+
+  // The third device has nothing to do with the conflict, but its program has read the version that loses.
+  await a.sh('echo 0 >third')
+  await devices.settle()
+  await b.disconnect()
+  await a.sh('echo aaa >third; sync third')
+  await onC.ask('until grep -q aaa third; do sleep 0.01; done; exec 5<>third; read -r line <&5')
+  await b.sh('echo bbbbbbbb >third; sync third')
+  await devices.meet()
+  await onC.ask('echo c >&5; exec 5<&-')
+  t.alike((await texts(t, devices, 'third')).filter((text) => text !== 'aaa'), ['aaa\nc', 'bbbbbbbb'])
+  t.is(await c.sh('cat third'), 'aaa\nc')
+  await checkStores(t, devices)
+})
+
+test('SQLite databases stay whole where locks are local', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'])
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  const made = async (stem: string, mode: string) => {
+    await a.sql(`${stem}.db`, create(mode))
+    await devices.settle()
+    return `${stem}.db`
+  }
+
+  for (const mode of MODES) {
+    let file = await made(`read-${mode}`, mode)
+    let program = a.database(file)
+    await program.ask(`pragma cache_size = 5; ${add('first')} begin; ${add('second', 300)}`)
+    await devices.settle()
+    t.is(await b.sql(file, WHO), 'first', `${mode}: a reader elsewhere sees what is committed`)
+    await devices.settle()
+    t.is(await program.ask('commit;'), '')
+    await program.end()
+    t.alike(await databases(t, devices, `read-${mode}`), ['first+second'], `${mode}: and changes nothing`)
+
+    file = await made(`written-${mode}`, mode)
+    program = a.database(file)
+    await program.ask(`pragma cache_size = 5; begin; ${add('a', 300)}`)
+    await devices.settle()
+    t.is(await b.sql(file, add('b')), '')
+    await devices.settle()
+    t.is(await program.ask(`commit; ${add('a2')}`), '')
+    await program.end()
+    t.alike((await databases(t, devices, `written-${mode}`)).sort(), ['a+a2', 'b'], `${mode}: a writer elsewhere, in mid-transaction`)
+
+    file = await made(`open-${mode}`, mode)
+    await devices.part()
+    const programs = [a.database(file), b.database(file)]
+    await programs[0].ask(add('a1'))
+    await programs[1].ask(add('b1'))
+    await devices.meet()
+    for (const round of [2, 3]) {
+      t.is(await programs[0].ask(add(`a${round}`)) + await programs[1].ask(add(`b${round}`)), '')
+      await devices.settle()
+    }
+    for (const one of programs) await one.end()
+    t.alike((await databases(t, devices, `open-${mode}`)).sort(), ['a1+a2+a3', 'b1+b2+b3'], `${mode}: open on both while they are apart`)
+
+    for (const order of [['a', 'b'], ['b', 'a']]) {
+      const stem = `crashed-${mode}-${order[0]}`
+      file = await made(stem, mode)
+      await devices.part()
+      for (const who of order) {
+        if (who === 'b') await b.sql(file, add('b', 40))
+        else {
+          program = a.database(file)
+          await program.ask(`pragma cache_size = 5; ${add('a')} begin; ${add('unfinished', 300)}`)
+          await program.kill()
+          await a.stop()
+          await a.start()
+        }
+      }
+      await devices.meet()
+      t.alike((await databases(t, devices, stem)).sort(), ['a', 'b'], `${mode}: a journal that a crash has left, ${order[0]} first`)
+    }
+  }
+  await checkStores(t, devices)
+})
