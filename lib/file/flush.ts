@@ -16,7 +16,7 @@
  * durable with the commit itself.
  */
 import { fail, isDfsError, NO_MAJORITY, type DfsErrorCode } from '../errors.js'
-import type { ContentOp, Piece, LocalChunk } from '../log/ops.js'
+import { writtenAt, type ContentOp, type Piece, type LocalChunk } from '../log/ops.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { ChunkSealer } from '../seal/chunk.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
@@ -32,6 +32,7 @@ import { pushed } from '../util/short-lists.js'
 import { OpenFile, type FileFlush } from './file.js'
 import { asError, type Files, type Flusher } from './files.js'
 import { HeldChunks, type HeldChunk } from './held-chunks.js'
+import { Lines, type LinesHost } from './lines.js'
 import { gather, isAlike, joined, plan, type Run } from './runs.js'
 
 /** Largest piece of an inline flush that is one chunk. */
@@ -46,7 +47,7 @@ const MAX_SCATTERED = 10_000
 const SEALING_JOBS = 4
 
 /** Read when it is used. */
-export interface FlushHost {
+export interface FlushHost extends LinesHost {
   readonly chunks: ChunkTable
   readonly store: SegmentStore
   readonly pool: SealPool
@@ -118,6 +119,7 @@ export class FlushEngine implements Flusher {
   /** Chunks being sealed, by the first bits of their hashes, so that equal content under way is sealed once. */
   readonly #underway = new Map<number, Underway>()
   readonly #held = new HeldChunks()
+  readonly #lines: Lines
   /** Numbers of chunks that a flush is about to name: gc leaves them alone. */
   readonly pinned: ReadonlyMap<number, number> = this.#held.pinned
   /** Files that a flush left in many small extents: for idle compaction. */
@@ -132,6 +134,7 @@ export class FlushEngine implements Flusher {
   constructor(host: FlushHost) {
     this.#host = host
     this.#files = host.files
+    this.#lines = new Lines(host)
     host.files.flusher = this
   }
 
@@ -376,7 +379,7 @@ export class FlushEngine implements Flusher {
     // It may have moved since.
     const start = isAppended ? flush.ranges[0]!.off : 0
     if (isAppended) for (const p of out.pieces) p.off -= start
-    const op: ContentOp = {
+    let op: ContentOp = {
       type: 'content',
       ino: inode.ino,
       base: inode.version,
@@ -388,11 +391,22 @@ export class FlushEngine implements Flusher {
       mtime: { sec: inode.mtime, nsec: inode.mtimeNs },
       ctime: { sec: inode.ctime, nsec: inode.ctimeNs },
     }
-    if (isAppended) op.appends = true
+    if (isAppended) op = this.#asAppend(op, flush)
     if (flush.journaledTo) op.covers = flush.journaledTo
     const outer = this.#applying
     this.#applying = flush
     try { return this.#host.posix.content(op) } finally { this.#applying = outer }
+  }
+
+  /** Lines merge with the appends of other devices. Other data is written at the end that the file has here. */
+  #asAppend(op: ContentOp, flush: Flush): ContentOp {
+    const { engine } = this.#host
+    const { inode } = flush.file
+    const end = (inode.pending ?? inode).size
+    op.appends = true
+    // A quorum orders all appends as one file system would. While the log is held, the end is not known yet.
+    if (!engine.hasOwnLog || engine.isHeld || this.#lines.areIn(flush, end)) return op
+    return { ...writtenAt(op, end), isRaw: true }
   }
 
   /** Makes chunks of all ranges and brings them to the disk. */

@@ -16,10 +16,14 @@ import {
   MAX_SYMLINK_BYTES, MAX_VOTERS, MAX_XATTR_NAME_BYTES, MAX_XATTR_VALUE_BYTES, RECORD_BYTES,
 } from '../limits.js'
 import { Reader, Writer } from '../util/codec.js'
+import { decodeBasis, encodeBasis, type Basis } from './basis.js'
 import { isMode, MAX_U32, nameFault } from './fields.js'
 
+/** An op that may state its basis, and is then merged by the rules of the feature `saves`. */
+export interface Based { basis?: Basis | undefined }
+
 /** Makes a name and, unless it is a hard link, an inode. */
-export interface CreateOp {
+export interface CreateOp extends Based {
   type: 'create'
   parent: number
   name: Buffer
@@ -36,7 +40,7 @@ export interface CreateOp {
   xattrs?: [name: Buffer, value: Buffer][]
 }
 
-export interface LinkOp { type: 'link'; ino: number; parent: number; name: Buffer; time: Time }
+export interface LinkOp extends Based { type: 'link'; ino: number; parent: number; name: Buffer; time: Time }
 
 /**
  * With a chain, what a device saw in a file does not follow from the order: a block may put another of several contents there. `version`: of
@@ -45,13 +49,13 @@ export interface LinkOp { type: 'link'; ino: number; parent: number; name: Buffe
 export interface SeenContent { version?: number; beside?: number[] | undefined }
 
 /** Takes a name away: unlink and rmdir. `ino` is what it named, and the content that it saw goes with it. */
-export interface UnlinkOp extends SeenContent { type: 'unlink'; parent: number; name: Buffer; ino: number; dir: boolean; time: Time }
+export interface UnlinkOp extends SeenContent, Based { type: 'unlink'; parent: number; name: Buffer; ino: number; dir: boolean; time: Time }
 
 /**
  * `over` is the inode under the new name at the time, 0 if none, or WHATEVER: what the name stands for when the op is applied, if anything.
  * With `exchange` the two trade names. What it saw is that of `over`.
  */
-export interface RenameOp extends SeenContent {
+export interface RenameOp extends SeenContent, Based {
   type: 'rename'
   parent: number
   name: Buffer
@@ -92,7 +96,7 @@ export interface Piece { off: number; len: number; chunk: number; coff: number }
  * The content of a file changes: first everything from `cut` on is dropped (cut
  * = Infinity: nothing is), then the pieces are laid over, then the size is set.
  */
-export interface ContentOp extends Pick<SeenContent, 'beside'> {
+export interface ContentOp extends Pick<SeenContent, 'beside'>, Based {
   type: 'content'
   ino: number
   /** Version (op id) that this extends. */
@@ -111,6 +115,8 @@ export interface ContentOp extends Pick<SeenContent, 'beside'> {
   again?: number
   /** Not in the log. It has what was written to the file up to this record of the redo file (journaled-writes.ts). */
   covers?: number
+  /** Not in the log, except through the basis. A program appended these bytes, but they are not lines of text. */
+  isRaw?: boolean
 }
 
 /** The same of an op that appends, to a file of `end` bytes, as one that writes there. */
@@ -181,6 +187,9 @@ export type Op = CreateOp | LinkOp | UnlinkOp | RenameOp | SetAttrOp | ContentOp
 const TYPE: Record<Op['type'], number> = { create: 1, link: 2, unlink: 3, rename: 4, setattr: 5, content: 6, xattr: 7, author: 8, aside: 9, call: 11, lock: 12, end: 13, block: 14, stamp: 15, record: 16 }
 /** A content op that appends: of a type of its own, for who does not know it must not take it for one that writes. */
 const APPEND = 10
+/** Not an op of its own: a basis, followed by the op that it belongs to. */
+const BASIS = 17
+const BASED_TYPES = [TYPE.create, TYPE.link, TYPE.unlink, TYPE.rename, TYPE.content, APPEND]
 
 const RECORD_ACTIONS = ['create', 'append', 'delete'] as const
 const LOCK_MODES = ['none', 'read', 'write', 'withdraw'] as const
@@ -251,6 +260,10 @@ function getBeside(r: Reader, codec: InodeCodec): number[] {
 
 /** Appends `op` to the batch that `w` holds. */
 export function encodeOp(w: Writer, op: Op, codec: InodeCodec): void {
+  if ('basis' in op && op.basis) {
+    w.byte(BASIS)
+    encodeBasis(w, op.basis, (id) => putIno(w, id, codec))
+  }
   w.byte(op.type === 'content' && op.appends ? APPEND : TYPE[op.type])
   switch (op.type) {
     case 'create':
@@ -351,6 +364,14 @@ export function decodeAside(r: Reader): AsideOp {
 /** Reads one op; EIO for anything that no encoder writes. */
 export function decodeOp(r: Reader, codec: InodeCodec): Op {
   const type = r.byte()
+  if (type !== BASIS) return decodeFields(type, r, codec)
+  const basis = decodeBasis(r, () => getIno(r, codec))
+  const based = r.byte()
+  if (!BASED_TYPES.includes(based)) throw fail('EIO', `log entry: op type ${based} cannot have a basis`)
+  return Object.assign(decodeFields(based, r, codec), { basis })
+}
+
+function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
   switch (type) {
     case 1: {
       const parent = getIno(r, codec)

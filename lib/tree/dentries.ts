@@ -53,6 +53,7 @@ export class Dentries {
   readonly #list: Statement
   readonly #findIn: Statement
   readonly #findAnywhere: Statement
+  readonly #findAll: Statement
 
   constructor({ sql }: Pick<Database, 'sql'>, limits = LIMITS) {
     this.#limits = limits
@@ -70,6 +71,7 @@ export class Dentries {
         json_group_array(json_array(octet_length(key),octet_length(name)))
       FROM (SELECT key,name,ino FROM dentry WHERE parent=? AND key>=? ORDER BY key LIMIT ?+0)`)
     this.#findIn = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE parent=? AND ino=? ORDER BY key LIMIT 1')
+    this.#findAll = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE ino=? ORDER BY key')
     this.#findAnywhere = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE ino=? ORDER BY key LIMIT 1')
   }
 
@@ -100,6 +102,12 @@ export class Dentries {
   find(parent: number, ino: number): Place | undefined {
     this.flush()
     return (this.#findIn.get(parent, ino) ?? this.#findAnywhere.get(ino)) as Place | undefined
+  }
+
+  /** All names of an inode. Reads the whole table. */
+  findAll(ino: number): Place[] {
+    this.flush()
+    return this.#findAll.all(ino) as Place[]
   }
 
   isEmpty(parent: number): boolean {

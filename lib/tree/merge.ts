@@ -9,6 +9,10 @@
  * it, a name that is taken gives way or is varied, content that was written to a
  * version that is no longer the last one stands beside it. What is only a wish
  * (a removal, a move) may come to nothing.
+ *
+ * Further rules apply to ops that have a basis (lib/log/basis.ts), and only to these: merge-writes.ts, merge-saves.ts,
+ * merge-choices.ts and merge-logs.ts. The result for an op without a basis must never change, because released versions
+ * apply it, too.
  */
 import type { DfsErrorCode } from '../errors.js'
 import type { Time } from '../clock.js'
@@ -16,18 +20,17 @@ import type { ChunkRef, ContentOp, CreateOp, LinkOp, RenameOp, SeenContent, Unli
 import type { AppendedRun } from './appended.js'
 import { conflictName } from './conflict-name.js'
 import { authorOf, HAS_XATTRS, INO_HIGH, NEVER_LINKED, WAS_APPENDED_TO, ROOT_INO, S_IFDIR, S_IFMT, S_IFREG, type Inode } from './inode.js'
+import { MergeChoices } from './merge-choices.js'
+import { MergeLogs } from './merge-logs.js'
+import { MergeSaves } from './merge-saves.js'
+import { COPY_INO, copyOf, type Appendix, type MergeSteps, type StateTest, type UnsettledOps, type View } from './merge-steps.js'
+import { MergeWrites, type Write } from './merge-writes.js'
 import type { Extent, Rows } from './rows.js'
 import { changed, stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
 import type { Named, UndoRecord } from './undo-record.js'
 
-/** What the device that made an op had applied before. */
-export interface View {
-  /** Whether the op with this id was among it; 0 always is. */
-  sees(op: number): boolean
-}
+export { COPY_INO, copyOf, type View }
 
-/** Ids of inodes that merging makes: the op whose content they hold, above all that a device counts. */
-export const COPY_INO = 2 ** 31
 /** Directories that are brought back on the way to the root. */
 const MAX_RESURRECTED = 4096
 
@@ -40,6 +43,10 @@ export class Merge {
   readonly #tree: Tree
   readonly #rows: Rows
   readonly #sealer: TreeSealer
+  readonly #writes: MergeWrites
+  readonly #saves: MergeSaves
+  readonly #choices: MergeChoices
+  readonly #logs: MergeLogs
   #lastKey: { dir: number; name: Buffer; key: Buffer } | null = null
   /** The images of an op that is applied and may yet be taken back. */
   history: (op: number) => UndoRecord | undefined = () => undefined
@@ -51,14 +58,42 @@ export class Merge {
   compare: (a: number, b: number) => number = (a, b) => a - b
   /** Whether what an op has seen may stand in another order than on its device: with a chain. */
   isReordered = false
+  unsettled: UnsettledOps = {
+    opOf: () => undefined, viewOf: () => undefined, isFinal: () => true, replacementsBefore: () => [],
+    choicesBefore: () => [],
+  }
 
   constructor(tree: Tree, sealer: TreeSealer) {
     this.#tree = tree
     this.#rows = tree.rows
     this.#sealer = sealer
+    const steps: MergeSteps = {
+      unsettled: () => this.unsettled,
+      compare: (a, b) => this.compare(a, b),
+      at: this.#at.bind(this),
+      put: this.#put.bind(this),
+      name: this.#name.bind(this),
+      unname: this.#unname.bind(this),
+      dir: this.#dir.bind(this),
+      resurrect: this.#resurrect.bind(this),
+      conflictName: this.#conflictName.bind(this),
+      duplicate: this.#duplicate.bind(this),
+      copy: this.#copy.bind(this),
+      copyVersion: (inode, version, id, time) => {
+        if (this.versionOf(inode, version)) this.#lateCopy(copyOf(version), id, time, true, inode.ino)
+      },
+      discard: this.#discard.bind(this),
+      dropEqual: this.#drop.bind(this),
+      rewind: (inode, test) => this.versionOf(inode, inode.version, undefined, test),
+      lay: this.#lay.bind(this),
+    }
+    this.#writes = new MergeWrites(tree.rows, steps)
+    this.#saves = new MergeSaves(tree, steps)
+    this.#choices = new MergeChoices(tree, steps, this.#saves)
+    this.#logs = new MergeLogs(tree.rows, steps)
   }
 
-  create(op: CreateOp, id: number): Outcome {
+  create(op: CreateOp, id: number, view: View): Outcome {
     const parent = this.#dir(op.parent, id, op.time)
     if (!parent) return GONE
     // Made here without a name, and linked: the log says it as a create. It begins anew.
@@ -80,6 +115,7 @@ export class Merge {
       }
       if (other.isDir) name = this.#conflictName(parent, name, Math.floor(id / INO_HIGH), op.time)
       else this.#displace(parent, name, other, op.ino, id)
+      if (op.basis && other.isFile) this.#logs.handOver(other, op.ino)
     }
     const inode = this.#tree.fresh(op)
     inode.nlink = isDir ? 2 : 1
@@ -90,10 +126,11 @@ export class Merge {
     this.#rows.touchNames(parent, isDir ? 1 : 0)
     stamp(parent, op.time)
     if (there && !isDir) this.#drop(inode, id, op.time)
+    this.#saves.replaced(op, id, view)
     return ''
   }
 
-  link(op: LinkOp, id: number): Outcome {
+  link(op: LinkOp, id: number, view: View): Outcome {
     const inode = this.#rows.get(op.ino) ?? this.#lateCopy(op.ino, id, op.time, false)
     if (!inode) return GONE
     if (inode.isDir) return 'EPERM'
@@ -110,11 +147,33 @@ export class Merge {
     this.#name(inode, parent, name, -id, op.time)
     stamp(parent, op.time)
     if (there) this.#drop(inode, id, op.time)
+    this.#saves.replaced(op, id, view)
     return ''
   }
 
   unlink(op: UnlinkOp, id: number, view: View): Outcome {
-    const inode = this.#rows.get(op.ino)
+    const move = this.#saves.unfinishedExchange(op, view)
+    const isMoved = move !== undefined && this.#rename(move, id, view) === ''
+    const isReplaced = this.#saves.replaced(op, id, view)
+    const outcome = this.#choices.isOverruled(op, id) ? LOST : this.#unlink(op, id, view)
+    this.keep(op, id, view)
+    // A refusal would undo the other changes, which count even where the removal has no effect.
+    return op.basis?.keeps || isMoved || isReplaced ? '' : outcome
+  }
+
+  /** If the op resolves a conflict, keeps the sides that it chose. */
+  keep(op: UnlinkOp | RenameOp, id: number, view: View): void {
+    if (op.basis?.keeps) this.#choices.keep(op.basis.keeps, id, view, op.time)
+  }
+
+  /** Whether an op that removes `inode`, which it knew as `ino`, has seen all of its content. */
+  #mayRemove(inode: Inode, ino: number, { basis }: UnlinkOp | RenameOp, view: View): boolean {
+    if (!this.#seesContent(inode, view)) return false
+    return !basis?.file || inode.ino !== ino || !inode.isFile || this.#writes.holds(inode, basis.file, view)
+  }
+
+  #unlink(op: UnlinkOp, id: number, view: View): Outcome {
+    const inode = this.#rows.get(this.#saves.meant(op, op.ino, op.parent, op.name))
     let parent = this.#rows.get(op.parent)
     if (!inode || inode.nlink === 0 || !parent) return GONE
     let { name } = op
@@ -122,12 +181,12 @@ export class Merge {
     if (there?.ino !== inode.ino) {
       // Its name was given to another meanwhile, and it stands beside that.
       const place = this.#rows.conflicts.has(inode.ino) ? this.#rows.findName(inode.parent, inode.ino) : undefined
-      if (!place) return GONE
+      if (!place || (op.basis && !inode.isDir && inode.nlink > 1)) return GONE
       parent = this.#rows.get(place.parent)!
       name = this.#sealer.openName(place.key, place.name)
       there = { name: place.name, ino: inode.ino, op: 0 }
     }
-    const beside = this.#standsBeside(inode, op, view)
+    const beside = op.basis && inode.ino !== op.ino ? undefined : this.#standsBeside(inode, op, view)
     if (beside) return this.#removeCopy(beside, id, op.time)
     if (inode.isDir) {
       if (!op.dir) return 'EISDIR'
@@ -135,7 +194,7 @@ export class Merge {
     } else {
       if (op.dir) return 'ENOTDIR'
       // A write that it did not see wins.
-      if (inode.nlink === 1 && (beside === null || !this.#seesContent(inode, view))) return LOST
+      if (inode.nlink === 1 && (beside === null || !this.#mayRemove(inode, op.ino, op, view))) return LOST
     }
     if (!view.sees(Math.abs(there.op))) return LOST
     this.#unname(parent, name, inode, id, op.time)
@@ -144,7 +203,16 @@ export class Merge {
   }
 
   rename(op: RenameOp, id: number, view: View): Outcome {
-    const inode = this.#rows.get(op.ino) ?? (op.exchange ? undefined : this.#lateCopy(op.ino, id, op.time, false))
+    const outcome = this.#rename(op, id, view)
+    if (outcome !== '') return outcome
+    this.#saves.replaced(op, id, view)
+    this.keep(op, id, view)
+    return ''
+  }
+
+  #rename(op: RenameOp, id: number, view: View): Outcome {
+    const ino = op.exchange ? op.ino : this.#saves.meant(op, op.ino, op.parent, op.name)
+    const inode = this.#rows.get(ino) ?? (op.exchange ? undefined : this.#lateCopy(op.ino, id, op.time, false))
     const goal = this.#rows.get(op.newParent)
     if (!inode || !goal) return GONE
     if (!goal.isDir) return 'ENOTDIR'
@@ -168,10 +236,11 @@ export class Merge {
     if (there?.ino === inode.ino) return ''
     if (there) {
       const other = this.#rows.get(there.ino)!
-      const meant = op.over !== 0 && this.#rows.resolve(op.over) === other.ino && other.isDir === inode.isDir && view.sees(Math.abs(there.op))
-      const beside = meant ? this.#standsBeside(other, op, view) : undefined
+      const over = this.#saves.meant(op, op.over, to.ino, name)
+      const meant = over !== 0 && this.#rows.resolve(over) === other.ino && other.isDir === inode.isDir && view.sees(Math.abs(there.op))
+      const beside = meant && over === op.over ? this.#standsBeside(other, op, view) : undefined
       if (beside) this.#removeCopy(beside, id, op.time)
-      if (meant && beside === undefined && (other.isDir ? this.#rows.isEmptyDir(other.ino) : other.nlink > 1 || this.#seesContent(other, view))) {
+      if (meant && beside === undefined && (other.isDir ? this.#rows.isEmptyDir(other.ino) : other.nlink > 1 || this.#mayRemove(other, op.over, op, view))) {
         this.#unname(to, name, other, id, op.time)
       } else {
         isBeside = true
@@ -201,21 +270,42 @@ export class Merge {
     if (!inode.isFile) return 'EINVAL'
     // Who took its last name had seen what it holds: that need not be kept.
     const wasGone = inode.nlink === 0
-    if (wasGone && !op.unnamed) this.#resurrect(inode, id, op.ctime)
-    if (op.appends) {
-      const to = this.#appendedTo(inode, op, view)
-      // Another device has reapplied the same append, or its first entry has come after all.
-      if (op.again && this.#rows.appended.of(to.ino).some((r) => !view.sees(r.op) && this.origin(r.op) === op.again)) return ''
-      const isLoose = !view.sees(this.#rows.appended.root(to.ino) ?? to.version)
-      return this.#written(to, this.#tree.content(to === inode ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose), id, op.ctime)
+    const write: Write = { op, id, view, chunkNumber, isSuperseded: wasGone }
+    if (op.basis && !op.unnamed) {
+      const log = op.appends && this.#logs.successorOf(inode, view)
+      // Both get the lines: a program may still have the file open.
+      if (log) return this.#tree.content(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
+      this.#saves.setAsideIfReplaced(inode, id, view, op.ctime, op.appends)
     }
-    const root = this.#rows.appended.root(inode.ino)
-    const isConflict = (root === undefined ? op.base !== inode.version : !view.sees(root)) || this.#isAnother(inode, op, view)
-    const unseen = isConflict ? this.#fork(inode, op, id, view, wasGone) : this.#takeUnseen(inode, view)
+    if (inode.nlink === 0 && !op.unnamed) this.#resurrect(inode, id, op.ctime)
+    if (op.appends) return this.#append(inode, write)
+    if (op.basis?.keeps) this.#choices.beforeOverwrite(inode, id, view, op.ctime)
+    const file = op.basis?.file
+    const unseen = file ? this.#writes.prepare(inode, file, write) : this.#prepare(inode, write)
     const outcome = this.#tree.content(op, id, chunkNumber)
     // What was appended meanwhile follows what is written.
     this.#appendAgain(inode, unseen, id)
     return this.#written(inode, outcome, id, op.ctime)
+  }
+
+  #append(inode: Inode, write: Write): Outcome {
+    const { op, id, view, chunkNumber } = write
+    const to = this.#appendedTo(inode, op, view)
+    // Another device has reapplied the same append, or its first entry has come after all.
+    if (op.again && this.#rows.appended.of(to.ino).some((r) => !view.sees(r.op) && this.origin(r.op) === op.again)) return ''
+    if (op.basis && op.size > 0) {
+      this.#logs.join(to, id, view, op.ctime)
+      this.#writes.separateFromRaw(to, write)
+    }
+    const isLoose = !view.sees(this.#rows.appended.root(to.ino) ?? to.version)
+    return this.#written(to, this.#tree.content(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose), id, op.ctime)
+  }
+
+  /** As MergeWrites.prepare, for a write without a basis. */
+  #prepare(inode: Inode, { op, id, view, isSuperseded }: Write): Appendix[] {
+    const root = this.#rows.appended.root(inode.ino)
+    const isConflict = (root === undefined ? op.base !== inode.version : !view.sees(root)) || this.#isAnother(inode, op, view)
+    return isConflict ? this.#fork(inode, op, id, view, isSuperseded) : this.#takeUnseen(inode, view)
   }
 
   #written(inode: Inode, outcome: Outcome, id: number, time: Time): Outcome {
@@ -229,12 +319,11 @@ export class Merge {
    * go to the file itself: who removes that, or writes over it, believes this here.
    * Where it is not known what it was, it begins empty. `isNamed`: it gets a name.
    */
-  #lateCopy(ino: number, id: number, time: Time, isNamed: boolean): Inode | undefined {
+  #lateCopy(ino: number, id: number, time: Time, isNamed: boolean, of = this.written(ino - COPY_INO)): Inode | undefined {
     // So the content of an inode at a version is the same in every order, and a removal that has seen the version
     // removes exactly what it saw.
     const version = ino - COPY_INO
     if (ino % INO_HIGH < COPY_INO) return undefined
-    const of = this.written(version)
     const original = of === 0 ? undefined : this.#rows.get(of)
     const before = original?.isFile ? this.versionOf(original, version) : undefined
     const like = before ? original! : this.#rows.get(ROOT_INO)!
@@ -467,32 +556,38 @@ export class Merge {
   }
 
   /** Puts the file's content as it is into a file of its own beside it. */
-  #copy(inode: Inode, id: number): void {
+  #copy(inode: Inode, id: number, ino = copyOf(inode.version)): void {
     const view = inode.pending ?? inode
-    const ino = copyOf(inode.version)
     const place = this.#rows.findName(inode.parent, inode.ino)
     const dir = place && this.#rows.get(place.parent)
     if (!place || !dir || this.#rows.get(ino) || view.size === 0) return
     const name = this.#conflictName(dir, this.#sealer.openName(place.key, place.name), authorOf(inode), { sec: view.mtime, nsec: 0 })
-    const copy = this.#rows.add(ino)
-    copy.mode = inode.mode
-    copy.uid = inode.uid
-    copy.gid = inode.gid
+    const copy = this.#duplicate(inode, ino)
     copy.size = view.size
     copy.version = inode.version
-    copy.atime = copy.mtime = view.mtime
-    copy.atimeNs = copy.mtimeNs = view.mtimeNs
-    copy.ctime = view.ctime
-    copy.ctimeNs = view.ctimeNs
     copy.nlink = 1
     copy.parent = dir.ino
     copy.flags |= inode.flags & WAS_APPENDED_TO
     for (const e of this.#rows.allExtents(inode.ino)) this.#rows.addExtent(copy, e.off, e.len, e.chunk, e.coff)
     for (const { op, ...run } of this.#rows.appended.of(inode.ino)) this.#rows.appended.set(ino, op, run)
-    if (inode.flags & HAS_XATTRS) for (const n of this.#tree.xattrNames(inode)) this.#tree.putXattr(copy, n, this.#tree.getXattr(inode, n)!)
     this.#put(dir, name, ino, id, null)
     this.#rows.touchNames(dir, 0)
     this.#rows.setConflict(ino, { of: inode.ino, op: id })
+  }
+
+  /** A new inode with the attributes of `inode`, without content or name. */
+  #duplicate(inode: Inode, ino: number): Inode {
+    const view = inode.pending ?? inode
+    const copy = this.#rows.add(ino)
+    copy.mode = inode.mode
+    copy.uid = inode.uid
+    copy.gid = inode.gid
+    copy.atime = copy.mtime = view.mtime
+    copy.atimeNs = copy.mtimeNs = view.mtimeNs
+    copy.ctime = view.ctime
+    copy.ctimeNs = view.ctimeNs
+    if (inode.flags & HAS_XATTRS) for (const n of this.#tree.xattrNames(inode)) this.#tree.putXattr(copy, n, this.#tree.getXattr(inode, n)!)
+    return copy
   }
 
   /**
@@ -533,8 +628,9 @@ export class Merge {
   /**
    * The file as an earlier version had it, from the undo records; undefined: they do not reach back so far. With `by`: from before anything was written that this had
    * not seen, and `since` is what was appended after that by who had not seen it either.
+   * With `test`: the latest state that passes it.
    */
-  versionOf(inode: Inode, version: number, by?: View): Earlier | undefined {
+  versionOf(inode: Inode, version: number, by?: View, test?: StateTest): Earlier | undefined {
     const extents = new Map<number, Extent>()
     for (const e of this.#rows.allExtents(inode.ino)) extents.set(e.off, e)
     const runs = new Map<number, AppendedRun>()
@@ -546,7 +642,7 @@ export class Merge {
       isReached ||= at === version
       const [first] = runs.values()
       root = first?.root ?? at
-      if (isReached && (!by || (first ? by.sees(first.root) : at === version || by.sees(at)))) break
+      if (test ? test(root, (op) => runs.has(op)) : isReached && (!by || (first ? by.sees(first.root) : at === version || by.sees(at)))) break
       const run = runs.get(at)
       if (run && by && (run.isLoose || by.sees(at))) since.push({ op: at, len: run.len, extents: within([...extents.values()], run) })
       const record = at === 0 ? undefined : this.history(at)
@@ -582,7 +678,9 @@ export class Merge {
   #appendedTo(inode: Inode, op: ContentOp, by: View): Inode {
     const { appended } = this.#rows
     if (by.sees(appended.root(inode.ino) ?? inode.version)) return inode
-    return this.#copyOf(inode, by, (root, copy) => op.base === root || op.base === copy.version || appended.has(copy.ino, op.base)) ?? inode
+    // A final append has no run any more, and every device has seen the root that it belongs to.
+    const isFinal = op.basis !== undefined && this.unsettled.isFinal(op.base)
+    return this.#copyOf(inode, by, (root, copy) => isFinal || op.base === root || op.base === copy.version || appended.has(copy.ino, op.base)) ?? inode
   }
 
   /** A copy beside a file that holds what the file was to a device which had not heard of the copy. `isIt`: by the version that was appended to. */
@@ -640,8 +738,6 @@ export class Merge {
   }
 }
 
-/** What an op has appended, by itself: extents from 0 on. */
-interface Appendix { op: number; len: number; extents: Extent[] }
 /** A file as it was. */
 interface Then { size: number; extents: Extent[] }
 /** With what of it was appended to the version `root`, and what was elsewhere since. */
@@ -661,11 +757,6 @@ function within(extents: readonly Extent[], { off, len }: { off: number; len: nu
 }
 
 function byOffset(a: { off: number }, b: { off: number }): number { return a.off - b.off }
-
-/** The inode that holds the content of `version` when it stands aside. */
-export function copyOf(version: number): number {
-  return version + COPY_INO
-}
 
 function isEqual(a: Extent[], b: Extent[]): boolean {
   return a.length === b.length && a.every((e, i) => e.off === b[i]!.off && e.len === b[i]!.len && e.chunk === b[i]!.chunk && e.coff === b[i]!.coff)

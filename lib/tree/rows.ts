@@ -464,6 +464,13 @@ export class Rows {
   /** As Dentries.find: for the rare cases of merging. */
   findName(parent: number, ino: number): Place | undefined { return this.#dentries.find(parent, ino) }
 
+  /** All names of a file. Slow if it has several. */
+  namesOf(inode: Inode): Place[] {
+    if (inode.nlink > 1) return this.#dentries.findAll(inode.ino)
+    const place = inode.nlink === 1 ? this.findName(inode.parent, inode.ino) : undefined
+    return place ? [place] : []
+  }
+
   /**
    * `op`: id of the op that placed the name, negative if it was moved here; 0 on a drive with one device.
    * `old`: what is there, null for nothing, from whoever knows.
@@ -518,9 +525,12 @@ export class Rows {
   extents(ino: number, from: number, to: number, limit?: number): ReadExtent[] { return this.#reads.within(ino, from, to, limit) }
 
   /** All extents of a file. */
-  allExtents(ino: number): Extent[] {
+  allExtents(ino: number): Extent[] { return this.extentsBetween(ino, 0, Number.MAX_SAFE_INTEGER) }
+
+  /** The extents that overlap [from, to), and possibly the one before them. */
+  extentsBetween(ino: number, from: number, to: number): Extent[] {
     if (this.#reaped.has(ino)) return []
-    return (this.#overlap.all(ino, ino, 0, 0, Number.MAX_SAFE_INTEGER) as [number, number, number, number][]).map(([off, len, chunk, coff]) => ({ off, len, chunk, coff }))
+    return (this.#overlap.all(ino, ino, from, from, to) as [number, number, number, number][]).map(([off, len, chunk, coff]) => ({ off, len, chunk, coff }))
   }
 
   addExtent(inode: Inode, off: number, len: number, chunk: number, coff: number): void {

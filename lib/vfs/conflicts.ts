@@ -9,6 +9,7 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import type { Log } from '../log/log.js'
 import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
+import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 
@@ -30,18 +31,40 @@ export function listConflicts(p: ConflictParts): Conflict[] {
   for (const [ino, { of }] of rows.conflicts) {
     if (out.length >= MAX_LISTED) break
     const aside = rows.get(ino)
-    const side = aside && sideOf(p, aside)
+    const side = aside && sideOf(p, aside, conflictPathOf(p.tree, aside))
     // A copy in a directory that is gone, until that is final.
     if (!side) continue
-    const plain = rows.get(of)
-    out.push({ aside: side, plain: (plain && sideOf(p, plain)) ?? null })
+    // A save by rename gives the name to another inode, and may keep the former one as a backup.
+    const plain = atPlainName(p, aside, side.path)
+    const original = plain ? undefined : rows.get(of)
+    out.push({ aside: side, plain: plain ?? (original && sideOf(p, original)) ?? null })
   }
   return out.sort((a, b) => Buffer.compare(a.aside.path, b.aside.path))
 }
 
-function sideOf(p: ConflictParts, inode: Inode): ConflictSide | undefined {
+/** The path of a conflict copy. One with hard links has other names, too. */
+function conflictPathOf(tree: Tree, inode: Inode): Buffer | undefined {
+  for (const place of inode.nlink > 1 && !inode.isDir ? tree.rows.namesOf(inode) : []) {
+    const name = tree.openName(place.key, place.name)
+    const dir = isConflictName(name) ? pathOf(tree, tree.get(place.parent)!) : undefined
+    if (dir) return Buffer.concat([dir, Buffer.from('/'), name])
+  }
+  return undefined
+}
+
+/** The file that has the name of the conflict copy at `path` without the mark. */
+function atPlainName(p: ConflictParts, aside: Inode, path: Buffer): ConflictSide | undefined {
+  const slash = path.lastIndexOf(47)
+  const name = plainName(path.subarray(slash + 1))
+  const dir = p.tree.get(aside.parent)
+  if (!dir || !pathOf(p.tree, dir)?.equals(path.subarray(0, slash))) return undefined
+  const inode = p.tree.get(p.tree.lookup(dir, name))
+  return inode && inode !== aside ? sideOf(p, inode, beside(path, name)) : undefined
+}
+
+function sideOf(p: ConflictParts, inode: Inode, known?: Buffer): ConflictSide | undefined {
   const { rows } = p.tree
-  const path = inode.nlink > 0 ? pathOf(p.tree, inode) : undefined
+  const path = known ?? (inode.nlink > 0 ? pathOf(p.tree, inode) : undefined)
   if (!path) return undefined
   const inc = Math.floor((inode.version || inode.ino) / INO_HIGH)
   const device = inc > 0 ? p.log.deviceOf(inc) : undefined

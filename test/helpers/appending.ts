@@ -2,6 +2,7 @@
 import { INO_HIGH, type ContentOp } from '../../lib/log/ops.js'
 import { UnstableEntries } from '../../lib/order/causal/unstable-entries.js'
 import { ROOT_INO, S_IFREG } from '../../lib/tree/inode.js'
+import { COPY_INO } from '../../lib/tree/merge.js'
 import { undo } from '../../lib/tree/undo.js'
 import { decodeUndo } from '../../lib/tree/undo-record.js'
 import { Programs, TestDevice } from './device.js'
@@ -90,12 +91,20 @@ export function runAppends(seed: number, c: AppendCourse): void {
 }
 
 /** What a device has written, and what it had seen. */
-function toldBy(d: TestDevice): string {
+export function toldBy(d: TestDevice): string {
   return d.logs.get(d.inc)!.map((e) => `${d.inc}.${e.seq} at ${e.clockMs} after ${e.context.map((c) => c.join('.')).join(' ') || 'nothing new'}: ${e.ops.map((op, i) => {
-    if (op.type !== 'content') return op.type
+    if (op.type !== 'content') return JSON.stringify(op, (key, value: unknown) => (key === 'time' ? undefined : readable(value)))
     const n = op.chunks[0].h.readUInt32LE(1)
-    return `${op.appends ? 'append' : `write cut ${op.cut}`} ${n}, ${op.size} bytes, id ${d.inc}/${e.first + i} base ${Math.floor(op.base / INO_HIGH)}/${op.base % INO_HIGH} ino ${op.ino % INO_HIGH}`
+    return `${op.appends ? 'append' : `write cut ${op.cut}`} ${n}, ${op.size} bytes, id ${d.inc}/${e.first + i} base ${Math.floor(op.base / INO_HIGH)}/${op.base % INO_HIGH} ino ${idOf(op.ino)}`
   }).join('; ')}`).join('\n')
+}
+
+function idOf(n: number): string { return `${Math.floor(n / INO_HIGH)}/${n % INO_HIGH < COPY_INO ? n % INO_HIGH : `copy ${n % COPY_INO}`}` }
+
+function readable(value: unknown): unknown {
+  if (typeof value === 'number' && value >= INO_HIGH) return idOf(value)
+  const bytes = value as { type?: string; data: number[] } | null
+  return bytes?.type === 'Buffer' ? Buffer.from(bytes.data).toString() : value
 }
 
 function byNumber(a: number, b: number): number { return a - b }

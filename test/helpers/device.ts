@@ -25,6 +25,8 @@ export class TestDevice {
   /** All entries that this device holds, of each incarnation, by seq - 1. */
   readonly logs = new Map<number, Arrived[]>()
   clockMs: number
+  /** False: it writes ops as a device does before the feature `saves` has begun. */
+  statesBasis = true
   readonly #meta = new Map<string, unknown>()
   #batch: Op[] = []
   #first = 1
@@ -59,6 +61,7 @@ export class TestDevice {
     }, this)
     for (let i = 1; i < 10; i++) this.t.rows.setAuthor(i, `device ${i}`)
     if (shared) this.engine.share(1, 1)
+    this.t.applier.notes.isOn = () => this.statesBasis
   }
 
   newIno(): number { return this.inc * INO_HIGH + this.#nextIno++ }

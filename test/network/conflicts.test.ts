@@ -1,86 +1,12 @@
 /** Choosing between what was changed at once: several versions, directories, sides that are gone. Drives in this process, apart and together at will. */
-import test, { type Assert } from 'brittle'
-import { join } from 'node:path'
+import test from 'brittle'
 import type { FileHandle } from '../../lib/api.js'
-import { Drive } from '../../lib/drive.js'
-import { finishJoin, prepareJoin } from '../../lib/join/join.js'
-import { ServedNetwork } from '../../lib/service/network.js'
+import type { Drive } from '../../lib/drive.js'
 import { until } from '../helpers/devices.js'
-import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { Group, names } from '../helpers/group.js'
+import { codeOf } from '../helpers/scratch.js'
 
 const LONG = { timeout: 120_000 }
-
-/** Devices of one drive, the first of which all know; torn down with the test. */
-class Group {
-  readonly drives: Drive[] = []
-  #port = 0
-
-  static async of(t: Assert, names: string[]): Promise<Group> {
-    const group = new Group()
-    const dir = scratchDir(t)
-    for (const name of names) {
-      const store = join(dir, name)
-      if (group.drives.length > 0) {
-        await prepareJoin(store, await group.drives[0]!.key('full'), { deviceName: name, peers: [`127.0.0.1:${group.#port}`] })
-        await finishJoin(store, { network: { dht: false, mdns: false } })
-      }
-      process.env.NODE_ID = name
-      const drive = group.drives.length > 0 ? await Drive.open(store) : await Drive.create(store)
-      delete process.env.NODE_ID
-      t.teardown(() => drive.close(), { force: true })
-      group.drives.push(drive)
-      await group.#connect(drive)
-      group.#port ||= (await drive.network!.status())!.port
-    }
-    await group.settled()
-    return group
-  }
-
-  #connect(drive: Drive): Promise<void> {
-    return ServedNetwork.start(drive, { peers: [], discovery: [] }, { onNotice() {} })
-  }
-
-  async apart(): Promise<void> {
-    await this.settled()
-    for (const drive of this.drives) {
-      await drive.network!.close()
-      drive.network = null
-    }
-  }
-
-  /** In this order: the entries of the later have seen nothing of the earlier, and come after them. */
-  async write(...of: ((drive: Drive) => Promise<unknown>)[]): Promise<void> {
-    await this.apart()
-    for (const [i, write] of of.entries()) {
-      await write(this.drives[i]!)
-      await this.drives[i]!.sync()
-      // What has the time is the entry, and clocks count milliseconds.
-      this.drives[i]!.journal.commit()
-      await new Promise((resolve) => setTimeout(resolve, 5))
-    }
-    await this.together()
-  }
-
-  async together(): Promise<void> {
-    for (const drive of this.drives) await this.#connect(drive)
-    await this.settled()
-  }
-
-  /** All are connected to the first, which passes on what they write, and show the same. */
-  async settled(): Promise<void> {
-    await until('all are alike', async () => {
-      const shown = await Promise.all(this.drives.map(async (drive) => JSON.stringify([await names(drive), (await drive.conflicts()).map((c) => c.aside.path)])))
-      const connected = await Promise.all(this.drives.map(async (drive) => (await drive.peers()).filter((p) => p.owedToPeer + p.owedFromPeer === 0).length))
-      return shown.every((s) => s === shown[0]) && connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
-    })
-  }
-}
-
-async function names(drive: Drive): Promise<string[]> {
-  const out: string[] = []
-  for await (const { name } of drive.opendir('/')) out.push(name.toString('latin1'))
-  return out.sort()
-}
 
 async function write(drive: Drive, path: string | Buffer, text: string): Promise<void> {
   const file = await drive.open(path, 'w')

@@ -29,6 +29,7 @@ import { Footprints, inodesOf, type Names } from './footprints.js'
 import type { PlacedLogs, Places } from './places.js'
 import { PlacedRecords } from './placed-records.js'
 import { stable } from './stability.js'
+import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 
 export class CausalEngine implements DriveEngine {
@@ -46,6 +47,7 @@ export class CausalEngine implements DriveEngine {
   readonly #footprints: Footprints
   readonly #names: Names
   readonly #kept: PlacedRecords
+  readonly #tailOps: TailOps
   /** Whether entries that have nothing to do with those after them are applied without taking these back. Tests compare. */
   appliesInPlace = true
   /** Ops that were taken back and applied anew so far. */
@@ -72,6 +74,7 @@ export class CausalEngine implements DriveEngine {
     this.#kept = new PlacedRecords(this.#placed, (inc, seq) => host.ops(inc, seq))
     this.#shared = host.getMeta('shared') === 1
     this.timeline = new Timeline((host.getMeta('base_key') as number | undefined) ?? 0)
+    this.#tailOps = new TailOps(this.timeline, this.#kept)
     host.tree.shared = this.#shared
     this.#names = { resolve: (ino) => host.tree.rows.resolve(ino), keyOf: (dir, name) => host.tree.keyOf(dir, name), movesDirectory: (op) => this.#movesDirectory(op) }
     this.#footprints = new Footprints(this.#names)
@@ -83,8 +86,9 @@ export class CausalEngine implements DriveEngine {
     if (this.#shared) this.reload()
     host.applier.merge.history = (op) => this.#recordOf(op)
     host.applier.merge.written = (op) => this.#writtenBy(op)
-    host.applier.merge.origin = (op) => originOf(this.#opOf(op), op, host.incarnationId(Math.floor(op / INO_HIGH)))
+    host.applier.merge.origin = (op) => originOf(this.#tailOps.opOf(op), op, host.incarnationId(Math.floor(op / INO_HIGH)))
     host.applier.merge.compare = (a, b) => this.timeline.compareOps(a, b)
+    host.applier.merge.unsettled = this.#tailOps
     host.applier.merge.isReordered = makePlaces !== undefined
   }
 
@@ -112,6 +116,7 @@ export class CausalEngine implements DriveEngine {
     this.timeline.fill(this.#inPlace(placed.all()))
     this.#owed = this.#unstated()
     this.#kept.clear()
+    this.#tailOps.clear()
     this.#footprints.reset(this.timeline.tail[this.timeline.tail.length - 1] ?? null)
   }
 
@@ -145,6 +150,7 @@ export class CausalEngine implements DriveEngine {
   /** Takes back what is in the open batch; what is submitted from here on waits for `goOn`. */
   hold(): void {
     this.#waiting = []
+    this.#host.applier.notes.forget()
     for (let i = this.#batch.length - 1; i >= 0; i--) undo(this.#host.tree.rows, this.#batch[i]!)
     this.#batch = []
     this.#batchOps = []
@@ -187,8 +193,10 @@ export class CausalEngine implements DriveEngine {
       if (outcome === '') this.#host.log(op)
       return outcome
     }
+    this.#host.applier.notes.add(op, id)
     const recorder = new UndoRecorder()
     const outcome = this.#record(recorder, () => this.#host.applier.apply(op, id, this.#chunk))
+    this.#host.applier.notes.complete(op, id, recorder.images)
     if (outcome === '') this.#keep(op, id, recorder.images)
     else if (recorder.images.length > 0) throw new Error(`invariant: a refused ${op.type} has changed rows`)
     return outcome
@@ -516,6 +524,7 @@ export class CausalEngine implements DriveEngine {
     const { tree, applier } = this.#host
     const records: UndoRecord[] = []
     this.#under = { first: e.first, inc: e.inc, records }
+    this.#tailOps.begin(e, context, view)
     for (let i = 0; i < ops.length; i++) {
       const recorder = new UndoRecorder()
       const op = unnumbered(ops[i]!)
@@ -550,13 +559,8 @@ export class CausalEngine implements DriveEngine {
     return e && this.#kept.recordsOf(e)[counter - e.first]
   }
 
-  #opOf(id: number): Op | undefined {
-    const e = this.timeline.findOp(id)
-    return e && this.#kept.opsOf(e)[id % INO_HIGH - e.first]
-  }
-
   #writtenBy(id: number): number {
-    const op = this.#opOf(id)
+    const op = this.#tailOps.opOf(id)
     return op?.type === 'content' ? op.ino : 0
   }
 
@@ -595,6 +599,7 @@ export class CausalEngine implements DriveEngine {
     }
     this.#footprints.forget(new Set(tail.slice(0, n)))
     for (const e of this.timeline.settle(n)) placed.setSeen(e.inc, this.timeline.finalOps(e.inc), encodeVector(this.#seen.get(e.inc)!))
+    this.#tailOps.settled()
     this.#host.setMeta('base_key', this.timeline.baseKey)
     if (places) places.settle(Math.min(limit!, (tail[0]?.height ?? Infinity) - 1))
     for (const ino of graves) {

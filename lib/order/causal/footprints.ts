@@ -201,6 +201,14 @@ function firstAfter(list: readonly PlacedEntry[], e: PlacedEntry): number {
 
 /** The inodes that an op is about. */
 function subjectsOf(op: Op): number[] {
+  const subjects = ownSubjectsOf(op)
+  const basis = 'basis' in op ? op.basis : undefined
+  if (basis?.replaces) subjects.push(basis.replaces.ino)
+  if (basis?.keeps) for (const { ino } of basis.keeps) subjects.push(ino)
+  return subjects
+}
+
+function ownSubjectsOf(op: Op): number[] {
   switch (op.type) {
     case 'create': case 'link': case 'unlink': case 'setattr': case 'content': case 'xattr': return [op.ino]
     case 'rename': return op.over === 0 ? [op.ino] : [op.ino, op.over]

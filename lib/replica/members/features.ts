@@ -29,6 +29,7 @@ import type { Journal } from '../../log/journal.js'
 export const FEATURES = {
   append: 'appending to one file on several devices',
   locks: 'locks that hold among connected devices',
+  saves: 'merging files that were saved in different ways',
 } as const
 
 export type Feature = keyof typeof FEATURES

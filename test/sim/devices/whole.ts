@@ -114,6 +114,7 @@ export abstract class SimDrive extends PathApi {
     replica.localLog.onRenumber = (ino, to) => this.files.renumbered(ino, to)
     // All devices run the same dfs.
     replica.mayAppend = () => true
+    replica.applier.notes.isOn = () => true
     this.flusher = new FlushEngine(this)
     this.reader = new ReadEngine(this)
     this.arrivals = new Arrivals(this)

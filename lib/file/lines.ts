@@ -1,0 +1,55 @@
+/**
+ * Tells lines of text from other appended data. Only lines can be interleaved with the appends of other devices:
+ * anything else, such as the rest of a download, would give a file that nobody wrote.
+ */
+import { ELSEWHERE } from '../store/chunk-table.js'
+import type { Inode } from '../tree/inode.js'
+import type { Rows } from '../tree/rows.js'
+import type { FileFlush, OpenFile } from './file.js'
+import type { ReadEngine } from './read.js'
+
+const NEWLINE = 0x0a
+
+export interface LinesHost {
+  readonly tree: { readonly rows: Rows }
+  readonly reader: Pick<ReadEngine, 'readThen'>
+}
+
+export class Lines {
+  readonly #host: LinesHost
+  /** Of each open file, the size after its last append, if that ended a line. It saves reading the last byte. */
+  readonly #lineEnds = new WeakMap<OpenFile, number>()
+
+  constructor(host: LinesHost) {
+    this.#host = host
+  }
+
+  /** Whether a flush that appends to a file of `end` bytes begins a line, ends one, and has no NUL byte. */
+  areIn({ file, ranges }: FileFlush, end: number): boolean {
+    const isAtLineStart = this.#lineEnds.get(file) === end
+    this.#lineEnds.delete(file)
+    let [last, size] = [NEWLINE, end]
+    for (const { slab, pos, len } of ranges) {
+      const bytes = slab?.bytes.subarray(pos, pos + len)
+      if (!bytes || bytes.includes(0)) return false
+      last = bytes[len - 1]
+      size += len
+    }
+    if (last !== NEWLINE) return false
+    this.#lineEnds.set(file, size)
+    return isAtLineStart || this.#endsLine(file.inode, end)
+  }
+
+  /** True, too, if the last byte is not at hand: an append never waits for another device. */
+  #endsLine(inode: Inode, end: number): boolean {
+    if (end === 0) return true
+    const extents = this.#host.tree.rows.extents(inode.ino, end - 1, end)
+    if (extents.some((e) => e.seg === ELSEWHERE)) return true
+    try {
+      const parts = this.#host.reader.readThen({ size: end, extents }, end - 1, 1)
+      if (Array.isArray(parts)) return parts[0][0] === NEWLINE
+      parts.catch(() => { /* A program that reads this content gets the error. */ })
+    } catch { /* The same holds here. */ }
+    return true
+  }
+}

@@ -1,0 +1,106 @@
+/** Answers the merge rules' questions about ops that are not final. Every answer follows from the log entries alone. */
+import { INO_HIGH, type Op } from '../../log/ops.js'
+import { replacementBy } from '../../tree/merge-saves.js'
+import type { Choice, Replacement, UnsettledOps, View } from '../../tree/merge-steps.js'
+import type { PlacedRecords } from './placed-records.js'
+import { compare, type Timeline } from './timeline.js'
+import type { PlacedEntry } from './unstable-entries.js'
+
+/** By inode, then by the id of the op. */
+type ByInode<T> = Map<number, Map<number, T>>
+
+export class TailOps implements UnsettledOps {
+  readonly #timeline: Timeline
+  readonly #records: PlacedRecords
+  /** Both are filled on demand, so that a device without concurrent entries reads none. */
+  readonly #replacements: ByInode<Replacement> = new Map()
+  readonly #choices: ByInode<Choice> = new Map()
+  /** Of each log, the entries that were read for them. */
+  readonly #read = new Map<number, { from: number; to: number }>()
+  /** The entry that is being applied, whose context the tables may not have yet. */
+  #current: { entry: PlacedEntry; view: View; context: ReadonlyMap<number, number>; isRead: boolean } | undefined
+
+  constructor(timeline: Timeline, records: PlacedRecords) {
+    this.#timeline = timeline
+    this.#records = records
+  }
+
+  /** Call this before the ops of an entry are applied. */
+  begin(entry: PlacedEntry, context: ReadonlyMap<number, number>, view: View): void {
+    this.#current = { entry, view, context, isRead: false }
+  }
+
+  opOf(id: number): Op | undefined {
+    const entry = this.#timeline.findOp(id)
+    return entry && this.#records.opsOf(entry)[id % INO_HIGH - entry.first]
+  }
+
+  viewOf(id: number): View | undefined {
+    const entry = this.#timeline.findOp(id)
+    if (!entry) return undefined
+    if (entry === this.#current?.entry) return this.#current.view
+    return this.#timeline.view(entry.inc, this.#records.contextOf(entry))
+  }
+
+  isFinal(id: number): boolean { return id % INO_HIGH < this.#timeline.finalOps(Math.floor(id / INO_HIGH)) }
+
+  replacementsBefore(ino: number, id: number): Replacement[] { return this.#unseenBefore(this.#replacements, ino, id) }
+
+  choicesBefore(ino: number, id: number): Choice[] { return this.#unseenBefore(this.#choices, ino, id) }
+
+  /** Call this when entries have become final. */
+  settled(): void {
+    for (const index of [this.#replacements, this.#choices]) {
+      for (const [ino, all] of index) {
+        for (const id of all.keys()) if (this.isFinal(id)) all.delete(id)
+        if (all.size === 0) index.delete(ino)
+      }
+    }
+  }
+
+  clear(): void {
+    for (const map of [this.#replacements, this.#choices, this.#read]) map.clear()
+    this.#current = undefined
+  }
+
+  #unseenBefore<T extends { id: number }>(index: ByInode<T>, ino: number, id: number): T[] {
+    const current = this.#current
+    // A new op of this device has seen everything.
+    if (!current || current.entry !== this.#timeline.findOp(id)) return []
+    if (!current.isRead) {
+      for (const inc of this.#timeline.incarnations()) {
+        if (inc !== current.entry.inc) this.#readLog(inc, (current.context.get(inc) ?? 0) + 1, current.entry)
+      }
+      current.isRead = true
+    }
+    const all = index.get(ino)
+    if (!all) return []
+    return [...all.values()]
+      .filter((other) => !current.view.sees(other.id) && this.#timeline.compareOps(other.id, id) < 0)
+      .sort((a, b) => this.#timeline.compareOps(a.id, b.id))
+  }
+
+  /** Reads the entries of a log from `seq` on that come before `end`. */
+  #readLog(inc: number, seq: number, end: PlacedEntry): void {
+    const from = Math.max(seq, this.#timeline.first(inc)!.seq)
+    let range = this.#read.get(inc)
+    if (!range || from > range.to) this.#read.set(inc, (range = { from, to: from }))
+    while (range.from > from) this.#readEntry(this.#timeline.find(inc, --range.from)!)
+    for (let e; (e = this.#timeline.find(inc, range.to)) && compare(e, end) < 0; range.to++) this.#readEntry(e)
+  }
+
+  #readEntry(entry: PlacedEntry): void {
+    if (entry.count === 0) return
+    this.#records.opsOf(entry).forEach((op, i) => {
+      if (!('basis' in op) || !op.basis) return
+      const id = entry.inc * INO_HIGH + entry.first + i
+      const replacement = replacementBy(op, id, this)
+      if (replacement) add(this.#replacements, replacement.ino, replacement)
+      for (const { ino, version } of op.basis.keeps ?? []) add(this.#choices, ino, { id, version })
+    })
+  }
+}
+
+function add<T extends { id: number }>(index: ByInode<T>, ino: number, item: T): void {
+  index.set(ino, (index.get(ino) ?? new Map<number, T>()).set(item.id, item))
+}

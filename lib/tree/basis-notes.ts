@@ -1,0 +1,149 @@
+/** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied. */
+import { MAX_KEPT, type Basis } from '../log/basis.js'
+import type { ContentOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
+import { plainName } from './conflict-name.js'
+import type { Inode } from './inode.js'
+import { copyOf } from './merge-steps.js'
+import type { Rows } from './rows.js'
+import { describe } from './seen-file.js'
+import type { Tree } from './tree.js'
+import type { UndoRecord } from './undo-record.js'
+
+/** A name that is used again within this time, and within so many renames, counts as a save of the same file. */
+const SAVE_SECONDS = 600
+const MAX_MOVED = 4096
+
+/** A file that lost a name by the op `since`, and has another. */
+interface Moved { ino: number; since: number; sec: number }
+
+export class BasisNotes {
+  /** Whether all members know the feature `saves`. */
+  isOn: () => boolean = () => false
+  readonly #tree: Tree
+  readonly #rows: Rows
+  /** By the name that has become free; after an exchange, which frees none, by the inode. Two generations. */
+  #moved = new Map<string | number, Moved>()
+  #movedEarlier = new Map<string | number, Moved>()
+
+  constructor(tree: Tree) {
+    this.#tree = tree
+    this.#rows = tree.rows
+  }
+
+  /** Sets the basis of an op that is about to get the id `id`. An op that is submitted again loses its former basis. */
+  add(op: Op, id: number): void {
+    if (!hasRoomForBasis(op)) return
+    const basis = this.isOn() ? this.#basisOf(op, id) : undefined
+    if (basis || op.basis) op.basis = basis
+  }
+
+  /** Completes the basis once the op is applied: a write that makes a file equal its copy resolves their conflict. */
+  complete(op: Op, id: number, record: UndoRecord): void {
+    if (op.type !== 'content' || !op.basis?.file || !this.#rows.conflictsOf(op.ino)) return
+    const isResolved = record.some((im) => im.t === 'orphan' && !im.old && this.#rows.conflicts.get(im.ino)?.of === op.ino)
+    if (isResolved) op.basis.keeps = [{ ino: op.ino, version: id }]
+  }
+
+  /** The ids of recent ops are no longer valid. */
+  forget(): void {
+    this.#moved.clear()
+    this.#movedEarlier.clear()
+  }
+
+  #basisOf(op: BasedOp, id: number): Basis | undefined {
+    switch (op.type) {
+      case 'create': case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      case 'content': return this.#ofContent(op)
+      case 'unlink': return this.#ofUnlink(op, id)
+      case 'rename': return this.#ofRename(op, id)
+    }
+  }
+
+  #ofContent(op: ContentOp): Basis | undefined {
+    if (op.appends) return {}
+    // A write may continue the version of a conflict copy.
+    const source = [op.ino, copyOf(op.base)].map((ino) => this.#rows.get(ino)).find((i) => i?.version === op.base)
+    const file = source && describe(this.#rows, source, op.cut)
+    return file && (op.isRaw ? { file, isRaw: true } : { file })
+  }
+
+  #ofUnlink(op: UnlinkOp, id: number): Basis {
+    const inode = this.#rows.get(op.ino)
+    if (!inode || inode.isDir) return {}
+    const exchanged = this.#take(inode.ino, op.time.sec)
+    if (inode.nlink > 1) this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
+    const original = this.#originalOf(inode, op)
+    const kept = original ? [original] : this.#copiesOf(inode)
+    return { ...this.#removing(inode), ...exchanged, ...keeping(kept) }
+  }
+
+  #ofRename(op: RenameOp, id: number): Basis {
+    const inode = this.#rows.get(op.ino)
+    if (!inode || inode.isDir) return {}
+    const over = op.over === 0 ? undefined : this.#rows.get(op.over)
+    if (op.exchange) {
+      for (const side of over ? [inode, over] : []) this.#note(side.ino, side, id, op.time.sec)
+      return {}
+    }
+    const basis = over ? this.#removing(over) : this.#filling(op.newParent, op.newName, op.ino, op.time.sec)
+    if (over?.isFile && over.nlink > 1) basis.replaces = { ino: over.ino, since: 0 }
+    this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
+    const original = this.#originalOf(inode, op)
+    if (!original) return basis
+    return { ...basis, ...keeping(original === over ? [inode] : [inode, original]) }
+  }
+
+  #removing(inode: Inode): Basis {
+    return inode.isFile ? { file: describe(this.#rows, inode, 0)! } : {}
+  }
+
+  /** If `copy` is a conflict copy: the other side, as `dfs conflicts` shows it. */
+  #originalOf(copy: Inode, { parent, name }: UnlinkOp | RenameOp): Inode | undefined {
+    const conflict = this.#rows.conflicts.get(copy.ino)
+    const dir = conflict && this.#rows.get(parent)
+    if (!conflict || !dir) return undefined
+    const original = this.#rows.get(this.#tree.lookup(dir, plainName(name)) || conflict.of)
+    return original && original !== copy && original.nlink > 0 && !original.isDir ? original : undefined
+  }
+
+  #copiesOf(inode: Inode): Inode[] {
+    const all = inode.nlink === 1 ? this.#rows.conflictsOf(inode.ino) : undefined
+    return all ? [...all].map((ino) => this.#rows.get(ino)!).filter((copy) => copy.nlink > 0) : []
+  }
+
+  /** The basis of an op that gives a free name to `ino`. */
+  #filling(parent: number, name: Buffer, ino: number, sec: number): Basis {
+    const basis = this.#moved.size + this.#movedEarlier.size === 0 ? {} : this.#take(keyOf(parent, name), sec)
+    return basis.replaces?.ino === ino ? {} : basis
+  }
+
+  #note(key: string | number, inode: Inode, since: number, sec: number): void {
+    if (!inode.isFile) return
+    if (this.#moved.size >= MAX_MOVED) {
+      this.#movedEarlier = this.#moved
+      this.#moved = new Map()
+    }
+    this.#moved.set(key, { ino: inode.ino, since, sec })
+  }
+
+  #take(key: string | number, sec: number): Basis {
+    const moved = this.#moved.get(key) ?? this.#movedEarlier.get(key)
+    if (!moved) return {}
+    this.#moved.delete(key)
+    this.#movedEarlier.delete(key)
+    return sec - moved.sec <= SAVE_SECONDS ? { replaces: { ino: moved.ino, since: moved.since } } : {}
+  }
+}
+
+type BasedOp = Extract<Op, { type: 'create' | 'link' | 'unlink' | 'rename' | 'content' }>
+
+function hasRoomForBasis(op: Op): op is BasedOp {
+  return op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' ||
+    op.type === 'link'
+}
+
+function keyOf(parent: number, name: Buffer): string { return `${parent}/${name.toString('latin1')}` }
+
+function keeping(inodes: Inode[]): Basis {
+  return inodes.length > 0 ? { keeps: inodes.slice(0, MAX_KEPT).map(({ ino, version }) => ({ ino, version })) } : {}
+}

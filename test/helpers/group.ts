@@ -1,0 +1,87 @@
+/** Drives in this process that a test separates and connects at will. */
+import type { Assert } from 'brittle'
+import { join } from 'node:path'
+import { Drive } from '../../lib/drive.js'
+import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import type { CausalEngine } from '../../lib/order/causal/engine.js'
+import { ServedNetwork } from '../../lib/service/network.js'
+import { until } from './devices.js'
+import { scratchDir } from './scratch.js'
+
+/** Devices of one drive, the first of which all know; torn down with the test. */
+export class Group {
+  readonly drives: Drive[] = []
+  #port = 0
+
+  static async of(t: Assert, names: string[]): Promise<Group> {
+    const group = new Group()
+    const dir = scratchDir(t)
+    for (const name of names) {
+      const store = join(dir, name)
+      if (group.drives.length > 0) {
+        await prepareJoin(store, await group.drives[0].key('full'), { deviceName: name, peers: [`127.0.0.1:${group.#port}`] })
+        await finishJoin(store, { network: { dht: false, mdns: false } })
+      }
+      process.env.NODE_ID = name
+      const drive = group.drives.length > 0 ? await Drive.open(store) : await Drive.create(store)
+      delete process.env.NODE_ID
+      t.teardown(() => drive.close(), { force: true })
+      group.drives.push(drive)
+      await group.#connect(drive)
+      group.#port ||= (await drive.network!.status())!.port
+    }
+    await group.settled()
+    return group
+  }
+
+  #connect(drive: Drive): Promise<void> {
+    return ServedNetwork.start(drive, { peers: [], discovery: [] }, { onNotice() {} })
+  }
+
+  async apart(): Promise<void> {
+    await this.settled()
+    for (const drive of this.drives) {
+      await drive.network!.close()
+      drive.network = null
+    }
+  }
+
+  /** In this order: the entries of the later have seen nothing of the earlier, and come after them. */
+  async write(...of: ((drive: Drive) => Promise<unknown>)[]): Promise<void> {
+    await this.apart()
+    for (const [i, write] of of.entries()) {
+      await write(this.drives[i])
+      await this.endEntry(this.drives[i])
+    }
+    await this.together()
+  }
+
+  /** Everything that the drive has done so far comes before what any drive does next. */
+  async endEntry(drive: Drive): Promise<void> {
+    await drive.sync()
+    drive.journal.commit()
+    // An entry's key is the clock, but above the keys before it: many entries in a millisecond run ahead of the clock.
+    const aheadMs = ((drive.engine as CausalEngine).timeline.tail.at(-1)?.key ?? 0) - Date.now()
+    await new Promise((resolve) => setTimeout(resolve, 5 + Math.max(0, aheadMs)))
+  }
+
+  async together(): Promise<void> {
+    for (const drive of this.drives) await this.#connect(drive)
+    await this.settled()
+  }
+
+  /** All are connected to the first, which passes on what they write, and show the same. */
+  async settled(): Promise<void> {
+    await until('all are alike', async () => {
+      const shown = await Promise.all(this.drives.map(async (drive) => JSON.stringify([await names(drive), (await drive.conflicts()).map((c) => c.aside.path)])))
+      const connected = await Promise.all(this.drives.map(async (drive) => (await drive.peers()).filter((p) => p.owedToPeer + p.owedFromPeer === 0).length))
+      return shown.every((s) => s === shown[0]) && connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
+    })
+  }
+}
+
+export async function names(drive: Drive): Promise<string[]> {
+  const out: string[] = []
+  for await (const { name } of drive.opendir('/')) out.push(name.toString('latin1'))
+  return out.sort()
+}
