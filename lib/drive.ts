@@ -392,6 +392,7 @@ export class Drive extends PathApi {
     files.makeRoom = (bytes) => this.tiering.makeRoom()?.then((isMade) => isMade || (this.cache.makeRoomFor(bytes) ?? false)) ?? this.cache.makeRoomFor(bytes)
     arrivals.onFull = () => this.cache.full()
     replica.mayAppend = () => !this.engine.hasOwnLog || this.features.has('append')
+    replica.applier.notes.isOn = () => this.settings.hasBegun('saves')
     replica.statesLater = () => this.cache.pins.open.isAwaiting
     replica.statesSoon = () => this.collector.isMuchRemoved
     replica.mayBeFinal = () => this.#former.mayBeFinal()
