@@ -75,7 +75,7 @@ export class Troubles {
     await sleep(dice.between(1500, 5000))
   }
 
-  /** The laptop empties its cache, and the other devices collect garbage. */
+  /** The laptop empties its cache, and the desktop collects garbage. The box would need two minutes for that. */
   async evict(): Promise<void> {
     const { household, journal } = this.#p
     const clean = async (member: Member, how: 'evict' | 'gc'): Promise<void> => {
@@ -83,8 +83,6 @@ export class Troubles {
         .then((report) => JSON.stringify(report), String)
       journal.note(`${member.name} has run ${how}: ${result}`)
     }
-    // The box can take minutes while the others keep writing, so it goes on in the background.
-    void clean(household.box, 'gc')
     await Promise.all([clean(household.desktop, 'gc'), clean(household.laptop, 'evict')])
   }
 
