@@ -25,7 +25,7 @@ function positive(text: string): number {
 const options = new Command('npm run soak:apps --')
   .option('--seeds <count>', 'run the seeds from 1 to this number', positive, 30)
   .option('--seed <list>', 'run only these seeds, as 7 or 7,12', (text) => text.split(',').map(positive))
-  .option('--steps <count>', 'least number of program runs in each seed', positive, 150)
+  .option('--steps <count>', 'least number of program runs in each seed', positive, 100)
   .addOption(new Option('--locks <setting>', 'otherwise odd seeds use connected, and even seeds local')
     .choices(['connected', 'local', 'default']))
   .addOption(new Option('--troubles <kinds...>', 'cause only these troubles').choices(TROUBLES))

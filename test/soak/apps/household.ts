@@ -10,6 +10,7 @@ import { Links } from './links.js'
 export type Locks = 'connected' | 'local' | 'default'
 
 const WAIT_MS = 60_000
+const SYNC_ATTEMPT_MS = 5000
 const POLL_MS = 200
 /** Reads of content that is out of reach fail soon, so that the programs go on. */
 const MOUNT_ARGS = ['-o', 'timeout=2']
@@ -116,10 +117,11 @@ export class Household {
   async settle(): Promise<void> {
     await this.connected()
     await eventually('both mounts list the same, and all devices have synced', async () => {
+      await this.#setAsideFormerDevices()
       const before = await this.#commonListing()
       if (before === undefined) return false
       await Promise.all(this.writers.map((member) => ask(member, async (drive) => {
-        const deadlineMs = performance.now() + WAIT_MS
+        const deadlineMs = performance.now() + SYNC_ATTEMPT_MS
         await drive.waitPlaced(({ phase }) => {
           if (performance.now() > deadlineMs) throw new Error(`dfs sync --wait on ${member.name} is still ${phase}`)
         })
@@ -133,6 +135,19 @@ export class Household {
     this.#isClosed = true
     await Promise.all(this.all.map((member) => member.close()))
     this.links.close()
+  }
+
+  /**
+   * A restored store that has written can go on as a new device, such as laptop-2. The others then wait a day for the
+   * former device unless somebody sets it aside (docs/devices.md).
+   */
+  async #setAsideFormerDevices(): Promise<void> {
+    const current = await Promise.all(this.all.map(async (member) => (await member.status()).device))
+    await ask(this.desktop, async (drive) => {
+      for (const { device, isAway } of await drive.devices()) {
+        if (!isAway && !current.includes(device)) await drive.setDevice(device, { isAside: true })
+      }
+    })
   }
 
   async #commonListing(): Promise<string | undefined> {

@@ -92,7 +92,7 @@ export class Troubles {
     // dfs refuses to set aside a device that it has heard from in the last five seconds.
     await this.#isolate(away, 5000)
     await eventually(`${staying.name} sets ${away.name} aside`, async () => {
-      const { code, stderr } = await staying.tried('devices', 'aside', away.name)
+      const { code, stderr } = await staying.tried('devices', 'aside', (await away.status()).device)
       journal.note(`${staying.name} sets ${away.name} aside: exit code ${code} ${stderr}`)
       // It may also refuse for a reason that waiting does not change, such as content that only the other device has.
       return !stderr.includes('a moment ago')
