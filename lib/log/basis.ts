@@ -43,6 +43,8 @@ export interface Basis {
   replaces?: { ino: number; since: number }
   /** The op resolves a conflict: it removes, renames or overwrites one side, and relies on these files to stay. */
   keeps?: Kept[]
+  /** The op creates a conflict copy of this inode. */
+  copies?: number
 }
 
 const FILE = 1
@@ -50,12 +52,14 @@ const APPENDED = 2
 const RAW = 4
 const REPLACES = 8
 const KEEPS = 16
+const COPIES = 32
 
 /** `putId` writes the number of an inode or an op. */
-export function encodeBasis(w: Writer, { file, isRaw, replaces, keeps }: Basis, putId: (id: number) => void): void {
+export function encodeBasis(w: Writer, basis: Basis, putId: (id: number) => void): void {
+  const { file, isRaw, replaces, keeps, copies } = basis
   w.byte(
     (file ? FILE : 0) | (file?.appended ? APPENDED : 0) | (isRaw ? RAW : 0) | (replaces ? REPLACES : 0) |
-    (keeps ? KEEPS : 0)
+    (keeps ? KEEPS : 0) | (copies ? COPIES : 0)
   )
   if (file) {
     putId(file.root)
@@ -75,12 +79,13 @@ export function encodeBasis(w: Writer, { file, isRaw, replaces, keeps }: Basis, 
   if (replaces) for (const id of [replaces.ino, replaces.since]) putId(id)
   if (keeps) w.uint(keeps.length)
   for (const { ino, version } of keeps ?? []) for (const id of [ino, version]) putId(id)
+  if (copies) putId(copies)
 }
 
 /** Throws EIO for anything that `encodeBasis` does not write. */
 export function decodeBasis(r: Reader, getId: () => number): Basis {
   const flags = r.byte()
-  if (flags >= 2 * KEEPS || (flags & (FILE | APPENDED)) === APPENDED) throw malformed()
+  if (flags >= 2 * COPIES || (flags & (FILE | APPENDED)) === APPENDED) throw malformed()
   const basis: Basis = {}
   if (flags & FILE) {
     const file: SeenFile = (basis.file = { root: getId(), size: r.uint() })
@@ -89,7 +94,10 @@ export function decodeBasis(r: Reader, getId: () => number): Basis {
   }
   if (flags & RAW) basis.isRaw = true
   if (flags & REPLACES) basis.replaces = { ino: getId(), since: getId() }
-  if (flags & KEEPS) basis.keeps = Array.from({ length: r.count(MAX_KEPT) }, () => ({ ino: getId(), version: getId() }))
+  if (flags & KEEPS) {
+    basis.keeps = Array.from({ length: r.count(MAX_KEPT) }, () => ({ ino: getId(), version: getId() }))
+  }
+  if (flags & COPIES) basis.copies = getId()
   return basis
 }
 

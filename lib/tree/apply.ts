@@ -28,6 +28,9 @@ export class OpApplier {
   apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, view?: View): Outcome {
     const linked = this.#linkedCopies(op)
     const outcome = this.#apply(op, opId, chunkNumber, view)
+    if (op.type === 'create' && op.basis?.copies && outcome === '' && this.#tree.get(op.ino)?.ino === op.ino) {
+      this.#tree.rows.setConflict(op.ino, { of: op.basis.copies, op: opId })
+    }
     // A conflict copy with hard links stays one for as long as it has its conflict name.
     for (const [inode, conflict] of outcome === '' ? linked : NONE) {
       const { rows } = this.#tree
@@ -70,8 +73,6 @@ export class OpApplier {
       const isCopied = inode !== undefined && (tree.rows.conflicts.has(inode.ino) || tree.rows.conflictsOf(inode.ino) !== undefined)
       if (isCopied || (inode?.nlink === 0 && !(inode.flags & NEVER_LINKED))) return this.merge.content(op, opId, chunkNumber, ALL)
     }
-    const outcome = tree.applyNew(op, opId, chunkNumber)
-    if (outcome === '' && (op.type === 'unlink' || op.type === 'rename')) this.merge.keep(op, opId, ALL)
-    return outcome
+    return tree.applyNew(op, opId, chunkNumber)
   }
 }

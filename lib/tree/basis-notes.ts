@@ -1,6 +1,7 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import type { ContentOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
+import { splitSuffix } from './companions.js'
 import { plainName } from './conflict-name.js'
 import type { Inode } from './inode.js'
 import { copyOf } from './merge-steps.js'
@@ -40,7 +41,8 @@ export class BasisNotes {
   /** Completes the basis once the op is applied: a write that makes a file equal its copy resolves their conflict. */
   complete(op: Op, id: number, record: UndoRecord): void {
     if (op.type !== 'content' || !op.basis?.file || !this.#rows.conflictsOf(op.ino)) return
-    const isResolved = record.some((im) => im.t === 'orphan' && !im.old && this.#rows.conflicts.get(im.ino)?.of === op.ino)
+    const { conflicts } = this.#rows
+    const isResolved = record.some((im) => im.t === 'orphan' && !im.old && conflicts.get(im.ino)?.of === op.ino)
     if (isResolved) op.basis.keeps = [{ ino: op.ino, version: id }]
   }
 
@@ -52,7 +54,9 @@ export class BasisNotes {
 
   #basisOf(op: BasedOp, id: number): Basis | undefined {
     switch (op.type) {
-      case 'create': case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      case 'create':
+        return op.conflictsWith ? { copies: op.conflictsWith } : this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
       case 'content': return this.#ofContent(op)
       case 'unlink': return this.#ofUnlink(op, id)
       case 'rename': return this.#ofRename(op, id)
@@ -74,7 +78,7 @@ export class BasisNotes {
     if (inode.nlink > 1) this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
     const original = this.#originalOf(inode, op)
     const kept = original ? [original] : this.#copiesOf(inode)
-    return { ...this.#removing(inode), ...exchanged, ...keeping(kept) }
+    return { ...this.#removing(inode), ...exchanged, ...keeping(op.name, kept) }
   }
 
   #ofRename(op: RenameOp, id: number): Basis {
@@ -90,7 +94,7 @@ export class BasisNotes {
     this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
     const original = this.#originalOf(inode, op)
     if (!original) return basis
-    return { ...basis, ...keeping(original === over ? [inode] : [inode, original]) }
+    return { ...basis, ...keeping(op.name, original === over ? [inode] : [inode, original]) }
   }
 
   #removing(inode: Inode): Basis {
@@ -107,7 +111,7 @@ export class BasisNotes {
   }
 
   #copiesOf(inode: Inode): Inode[] {
-    const all = inode.nlink === 1 ? this.#rows.conflictsOf(inode.ino) : undefined
+    const all = inode.nlink === 1 && inode.size > 0 ? this.#rows.conflictsOf(inode.ino) : undefined
     return all ? [...all].map((ino) => this.#rows.get(ino)!).filter((copy) => copy.nlink > 0) : []
   }
 
@@ -144,6 +148,8 @@ function hasRoomForBasis(op: Op): op is BasedOp {
 
 function keyOf(parent: number, name: Buffer): string { return `${parent}/${name.toString('latin1')}` }
 
-function keeping(inodes: Inode[]): Basis {
-  return inodes.length > 0 ? { keeps: inodes.slice(0, MAX_KEPT).map(({ ino, version }) => ({ ino, version })) } : {}
+function keeping(name: Buffer, inodes: Inode[]): Basis {
+  // The removal of a database's journal is no choice between versions, and a finished journal must never come back.
+  if (inodes.length === 0 || splitSuffix(plainName(name)).suffix !== '') return {}
+  return { keeps: inodes.slice(0, MAX_KEPT).map(({ ino, version }) => ({ ino, version })) }
 }

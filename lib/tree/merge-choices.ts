@@ -6,9 +6,8 @@
  */
 import type { Time } from '../clock.js'
 import type { Kept } from '../log/basis.js'
-import type { UnlinkOp } from '../log/ops.js'
+import type { RenameOp, UnlinkOp } from '../log/ops.js'
 import type { Inode } from './inode.js'
-import type { MergeSaves } from './merge-saves.js'
 import { copyOf, type MergeSteps, type View } from './merge-steps.js'
 import { rootOf } from './seen-file.js'
 import type { Tree } from './tree.js'
@@ -16,30 +15,27 @@ import type { Tree } from './tree.js'
 export class MergeChoices {
   readonly #tree: Tree
   readonly #steps: MergeSteps
-  readonly #saves: MergeSaves
 
-  constructor(tree: Tree, steps: MergeSteps, saves: MergeSaves) {
+  constructor(tree: Tree, steps: MergeSteps) {
     this.#tree = tree
     this.#steps = steps
-    this.#saves = saves
   }
 
-  /** Whether `op` resolves a conflict by removing a file that another device has chosen to keep. */
-  isOverruled(op: UnlinkOp, id: number): boolean {
-    return op.basis?.keeps !== undefined && this.#steps.unsettled().choicesBefore(op.ino, id).length > 0
+  /** Whether `op` resolves a conflict by removing the file `ino`, which another device has chosen to keep. */
+  isOverruled(op: UnlinkOp | RenameOp, ino: number, id: number): boolean {
+    return op.basis?.keeps !== undefined && this.#steps.unsettled().choicesBefore(ino, id).length > 0
   }
 
-  /** After a removal or a rename: the files that it keeps stay, or come back. */
+  /** After a removal or a rename: a file that it keeps comes back if another resolution has removed it. */
   keep(kept: readonly Kept[], id: number, view: View, time: Time): void {
     for (const { ino } of kept) {
       const inode = this.#tree.get(ino)
-      if (!inode || inode.isDir) continue
-      if (inode.nlink > 0) {
-        this.#protect(inode, id, view)
-      } else if (!this.#tree.isPutAway(inode)) {
-        if (!this.#saves.setAsideIfReplaced(inode, id, view, time)) this.#steps.resurrect(inode, id, time)
-        this.#steps.dropEqual(inode, id, time)
-      }
+      if (!inode || inode.isDir || inode.nlink > 0 || this.#tree.isPutAway(inode)) continue
+      const removal = this.#tree.rows.orphan(ino)?.op ?? 0
+      const rival = view.sees(removal) ? undefined : this.#steps.unsettled().opOf(removal)
+      if (!rival || !('basis' in rival) || !rival.basis?.keeps) continue
+      this.#steps.resurrect(inode, id, time)
+      this.#steps.dropEqual(inode, id, time)
     }
     for (const ours of kept) this.#keepVersions(ours, id, view, time)
   }
@@ -66,12 +62,5 @@ export class MergeChoices {
 
   #copy(file: Inode, version: number, id: number, time: Time): void {
     if (version !== 0 && !this.#tree.get(copyOf(version))) this.#steps.copyVersion(file, version, id, time)
-  }
-
-  /** A removal has no effect on a name that was placed by an op which it has not seen. */
-  #protect(inode: Inode, id: number, view: View): void {
-    const { parent, key, name, op } = this.#tree.rows.findName(inode.parent, inode.ino)!
-    if (!view.sees(Math.abs(op))) return
-    this.#steps.put(this.#tree.get(parent)!, this.#tree.openName(key, name), inode.ino, -id)
   }
 }

@@ -6,7 +6,7 @@
  * name gets a stand-in with the content that the editor saw.
  */
 import type { Time } from '../clock.js'
-import type { CreateOp, LinkOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
+import type { ContentOp, CreateOp, LinkOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
 import { authorOf, INO_HIGH, type Inode } from './inode.js'
 import {
   isCopyNumber, opOfSpare, spareOf, type Content, type MergeSteps, type Replacement, type UnsettledOps, type View,
@@ -72,14 +72,11 @@ export class MergeSaves {
     return true
   }
 
-  /**
-   * Before an edit: if the file was replaced concurrently, it becomes a conflict copy. Returns whether it has.
-   * `isAppend`: the edit appends lines.
-   */
-  setAsideIfReplaced(inode: Inode, id: number, view: View, time: Time, isAppend = false): boolean {
+  /** Before an edit: if the file was replaced concurrently, it becomes a conflict copy. */
+  edited(inode: Inode, op: ContentOp, id: number, view: View): void {
     const replacement = this.#steps.unsettled().replacementsBefore(inode.ino, id).find(({ since }) => !view.sees(since))
-    if (!replacement || (isAppend && inode.nlink > 0 && this.#isRotation(replacement))) return false
-    return this.#setAside(inode, replacement, view, id, time)
+    if (!replacement || (op.appends && inode.nlink > 0 && this.#isRotation(replacement))) return
+    this.#setAside(inode, replacement, view, id, op.ctime)
   }
 
   /**
@@ -143,8 +140,7 @@ export class MergeSaves {
     if (editor.sees(conflict.op) && unsettled.viewOf(id)!.sees(conflict.op)) return true
     const by = unsettled.opOf(conflict.op)
     if (!by || !('basis' in by)) return true
-    if (by.type === 'content') return by.ino === ino
-    return by.basis?.replaces?.ino === ino || by.basis?.keeps?.some((kept) => kept.ino === ino) === true
+    return (by.type === 'content' ? by.ino : by.basis?.replaces?.ino) === ino
   }
 
   /** Whether the file has its name back, or the editor's device has renamed it since. */

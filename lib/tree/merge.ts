@@ -89,7 +89,7 @@ export class Merge {
     }
     this.#writes = new MergeWrites(tree.rows, steps)
     this.#saves = new MergeSaves(tree, steps)
-    this.#choices = new MergeChoices(tree, steps, this.#saves)
+    this.#choices = new MergeChoices(tree, steps)
     this.#logs = new MergeLogs(tree.rows, steps)
   }
 
@@ -155,15 +155,10 @@ export class Merge {
     const move = this.#saves.unfinishedExchange(op, view)
     const isMoved = move !== undefined && this.#rename(move, id, view) === ''
     const isReplaced = this.#saves.replaced(op, id, view)
-    const outcome = this.#choices.isOverruled(op, id) ? LOST : this.#unlink(op, id, view)
-    this.keep(op, id, view)
+    const outcome = this.#choices.isOverruled(op, op.ino, id) ? LOST : this.#unlink(op, id, view)
+    this.#choices.keep(op.basis?.keeps ?? [], id, view, op.time)
     // A refusal would undo the other changes, which count even where the removal has no effect.
     return op.basis?.keeps || isMoved || isReplaced ? '' : outcome
-  }
-
-  /** If the op resolves a conflict, keeps the sides that it chose. */
-  keep(op: UnlinkOp | RenameOp, id: number, view: View): void {
-    if (op.basis?.keeps) this.#choices.keep(op.basis.keeps, id, view, op.time)
   }
 
   /** Whether an op that removes `inode`, which it knew as `ino`, has seen all of its content. */
@@ -206,7 +201,7 @@ export class Merge {
     const outcome = this.#rename(op, id, view)
     if (outcome !== '') return outcome
     this.#saves.replaced(op, id, view)
-    this.keep(op, id, view)
+    this.#choices.keep(op.basis?.keeps ?? [], id, view, op.time)
     return ''
   }
 
@@ -237,7 +232,8 @@ export class Merge {
     if (there) {
       const other = this.#rows.get(there.ino)!
       const over = this.#saves.meant(op, op.over, to.ino, name)
-      const meant = over !== 0 && this.#rows.resolve(over) === other.ino && other.isDir === inode.isDir && view.sees(Math.abs(there.op))
+      const meant = over !== 0 && this.#rows.resolve(over) === other.ino && other.isDir === inode.isDir && view.sees(Math.abs(there.op)) &&
+        !this.#choices.isOverruled(op, over, id)
       const beside = meant && over === op.over ? this.#standsBeside(other, op, view) : undefined
       if (beside) this.#removeCopy(beside, id, op.time)
       if (meant && beside === undefined && (other.isDir ? this.#rows.isEmptyDir(other.ino) : other.nlink > 1 || this.#mayRemove(other, op.over, op, view))) {
@@ -275,7 +271,7 @@ export class Merge {
       const log = op.appends && this.#logs.successorOf(inode, view)
       // Both get the lines: a program may still have the file open.
       if (log) return this.#tree.content(op, id, chunkNumber) || this.#append(log, { ...write, isSuperseded: false })
-      this.#saves.setAsideIfReplaced(inode, id, view, op.ctime, op.appends)
+      this.#saves.edited(inode, op, id, view)
     }
     if (inode.nlink === 0 && !op.unnamed) this.#resurrect(inode, id, op.ctime)
     if (op.appends) return this.#append(inode, write)

@@ -75,7 +75,9 @@ export class Group {
     await until('all are alike', async () => {
       const shown = await Promise.all(this.drives.map(async (drive) => JSON.stringify([await names(drive), (await drive.conflicts()).map((c) => c.aside.path)])))
       const connected = await Promise.all(this.drives.map(async (drive) => (await drive.peers()).filter((p) => p.owedToPeer + p.owedFromPeer === 0).length))
-      return shown.every((s) => s === shown[0]) && connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
+      // An entry that has arrived may not be applied yet.
+      const applied = this.drives.map((drive) => [...drive.engine.has().values()].reduce((sum, seq) => sum + seq, 0))
+      return new Set(applied).size === 1 && shown.every((s) => s === shown[0]) && connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
     })
   }
 }

@@ -1,4 +1,4 @@
-/** Several devices append to files in whatever order they hear of each other: each line is there, once. More seeds: runAppends of test/helpers/appending.ts. */
+/** Several devices append to files in whatever order they hear of each other: each line is there, once. More seeds: append-seeds.ts. */
 import test from 'brittle'
 import { runAppends, type AppendCourse } from '../helpers/appending.js'
 
@@ -16,5 +16,11 @@ test('the same where it is written to, cut and emptied: no line is lost that nob
 
 test('the same with all else that programs do', (t) => {
   for (let seed = 1; seed <= 20; seed++) runAppends(seed, course(seed, 'all'))
+  t.pass()
+})
+
+test('long courses in which a write once destroyed lines that its device had not seen in the file', (t) => {
+  const courses = [[347, 3, true, 'writes'], [344, 4, true, 'writes'], [351, 3, false, 'all'], [368, 3, true, 'all']] as const
+  for (const [seed, devices, settles, what] of courses) runAppends(seed, { devices, steps: 150, settles, what })
   t.pass()
 })

@@ -1,0 +1,161 @@
+/**
+ * Removes conflict copies that merging cannot know to be redundant, because it never reads content (docs/merging.md):
+ *
+ * - a copy with the same bytes as its file, but in other chunks, as after a download that two devices resumed;
+ * - a log that was joined with another device's while a program here had it open, and so kept a name of its own.
+ *
+ * Only the device that wrote a copy looks at it, and it changes the tree by ordinary ops.
+ */
+import type { Clock } from '../clock.js'
+import { isDfsError } from '../errors.js'
+import type { Files } from '../file/files.js'
+import type { ReadEngine } from '../file/read.js'
+import type { Replica } from '../replica/replica.js'
+import type { ChangeSet } from '../tree/changes.js'
+import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { isCopyNumber } from '../tree/merge-steps.js'
+import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
+import type { Watchers } from './watchers.js'
+
+const COMPARED_BYTES = 1 << 20
+/** The lines of a log move in a single append, so that those of other devices cannot come between them. */
+const MAX_MOVED_BYTES = 4 << 20
+const NEWLINE = 0x0a
+
+export interface RedundantCopiesHost {
+  readonly device: { readonly publicKey: Buffer }
+  readonly keys: { readonly canWrite: boolean }
+  readonly clock: Clock
+  readonly files: Files
+  readonly reader: Pick<ReadEngine, 'read'>
+  readonly replica: Replica
+  readonly posix: { readonly watchers: Watchers }
+  readonly isClosing: boolean
+}
+
+export class RedundantCopies {
+  readonly #host: RedundantCopiesHost
+  /** Of each joined log that is still open, the number of bytes that the other file has taken over. */
+  readonly #joined = new Map<number, number>()
+  readonly #due = new Set<number>()
+  #isWorking = false
+
+  constructor(host: RedundantCopiesHost) {
+    this.#host = host
+  }
+
+  /** Call this when ops of other devices were applied, before open copies get their names back. */
+  received(changes: ChangeSet): void {
+    const { files, keys, replica: { tree } } = this.#host
+    const { rows } = tree
+    if (rows.conflicts.size === 0 || !keys.canWrite) return
+    for (const ino of changes.inodes.keys()) {
+      const log = rows.conflicts.has(ino) && !isCopyNumber(ino) ? files.find(ino)?.inode : undefined
+      if (log && tree.isPutAway(log) && rootOf(rows, log) === 0) this.#joined.set(ino, sizeOf(log))
+      this.#check([ino, ...rows.conflictsOf(ino) ?? []])
+    }
+  }
+
+  /** The last program that could write to the file has closed it. */
+  closed(ino: number): void {
+    const { rows } = this.#host.replica.tree
+    if (rows.conflicts.size > 0) this.#check([ino, ...rows.conflictsOf(ino) ?? []])
+    if (!rows.conflicts.has(ino)) this.#joined.delete(ino)
+  }
+
+  #check(inos: number[]): void {
+    for (const ino of inos) if (this.#host.replica.tree.rows.conflicts.has(ino)) this.#due.add(ino)
+    if (this.#due.size === 0 || this.#isWorking) return
+    this.#isWorking = true
+    queueMicrotask(() => void this.#work())
+  }
+
+  async #work(): Promise<void> {
+    for (const ino of this.#due) {
+      this.#due.delete(ino)
+      try {
+        if (!this.#isOver) await this.#tidy(ino)
+      } catch (error) {
+        // Content that is missing, or a full disk: the copy stays, and `dfs conflicts` lists it.
+        if (!isDfsError(error) && !this.#isOver) process.emitWarning(`comparing a conflict copy: ${String(error)}`)
+      }
+    }
+    this.#isWorking = false
+  }
+
+  get #isOver(): boolean { return this.#host.isClosing || Boolean(this.#host.replica.journal.stopped) }
+
+  async #tidy(ino: number): Promise<void> {
+    const { device, files, replica: { tree, log } } = this.#host
+    const open = files.find(ino)
+    if (open?.writers) return
+    if (open?.isDirty) await files.flush(open)
+    const joinedBytes = this.#joined.get(ino)
+    this.#joined.delete(ino)
+    const [copy, file] = [tree.get(ino), tree.get(tree.rows.conflicts.get(ino)?.of ?? 0)]
+    if (!copy?.isFile || !file?.isFile || !log.deviceOf(authorOf(copy)).equals(device.publicKey)) return
+    const isSteady = this.#watch(copy)
+    if (!isSteady() || file.nlink === 0) return
+    const isRedundant = joinedBytes === undefined
+      ? await this.#areEqual(copy, file, isSteady)
+      : await this.#moveLines(copy, joinedBytes, file, isSteady)
+    if (isRedundant && isSteady()) this.#remove(copy)
+  }
+
+  /** Returns a test of whether the inode still has one name and the content that it has now, and no writer. */
+  #watch(inode: Inode): () => boolean {
+    const { files, replica: { tree, engine } } = this.#host
+    const { ino, version, size } = inode
+    return () => !this.#isOver && !engine.isHeld && tree.get(ino) === inode && inode.nlink === 1 &&
+      inode.version === version && inode.size === size && !inode.pending && !files.find(ino)?.writers
+  }
+
+  async #areEqual(copy: Inode, file: Inode, isCopySteady: () => boolean): Promise<boolean> {
+    if (copy.size !== file.size) return false
+    const { rows } = this.#host.replica.tree
+    const isFileSteady = this.#watch(file)
+    const isSteady = () => isCopySteady() && isFileSteady()
+    for (let from = 0; from < copy.size; from += COMPARED_BYTES) {
+      if (!isSteady()) return false
+      const to = Math.min(from + COMPARED_BYTES, copy.size)
+      const [ours, theirs] = [copy, file].map(({ ino }) => slice(rows.extentsBetween(ino, from, to), from, to))
+      if (JSON.stringify(ours) === JSON.stringify(theirs)) continue
+      if (!(await this.#read(copy, from, to)).equals(await this.#read(file, from, to))) return false
+    }
+    return isSteady()
+  }
+
+  /** Appends to `file` what `log` has from `from` on. Returns whether `file` then has all of `log`. */
+  async #moveLines(log: Inode, from: number, file: Inode, isSteady: () => boolean): Promise<boolean> {
+    const { files, posix, replica: { tree } } = this.#host
+    if (!(log.flags & file.flags & WAS_APPENDED_TO) || log.size < from || log.size - from > MAX_MOVED_BYTES) return false
+    const lines = await this.#read(log, from, log.size)
+    if (lines.includes(0) || (lines.at(-1) ?? NEWLINE) !== NEWLINE || !isSteady() || file.nlink === 0) return false
+    // The join may have been undone, or the file emptied.
+    const chunks = new Set(tree.rows.allExtents(file.ino).map((e) => e.chunk))
+    if (!slice(tree.rows.allExtents(log.ino), 0, from).every((e) => chunks.has(e.chunk))) return false
+    const open = files.open(file, true)
+    try {
+      const end = file.size
+      await files.append(file, lines)
+      posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, end, 0))
+      await files.flush(open)
+    } finally {
+      files.release(open, true)
+    }
+    return file.nlink > 0
+  }
+
+  async #read(inode: Inode, from: number, to: number): Promise<Buffer> {
+    return Buffer.concat(await this.#host.reader.read(inode, from, to - from))
+  }
+
+  #remove(copy: Inode): void {
+    const { clock, posix, replica: { tree, engine } } = this.#host
+    if (!tree.rows.conflicts.has(copy.ino)) return
+    const place = tree.rows.findName(copy.parent, copy.ino)!
+    const name = tree.openName(place.key, place.name)
+    engine.submitNow({ type: 'unlink', parent: place.parent, name, ino: copy.ino, dir: false, time: clock.now() })
+    posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
+  }
+}

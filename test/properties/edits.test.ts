@@ -1,0 +1,15 @@
+/** Several devices save, append to and resolve the same files in any order (test/helpers/editing.ts). */
+import test from 'brittle'
+import { runEdits } from '../helpers/editing.js'
+
+test('the trees are equal, and no text is lost that no program removed', (t) => {
+  for (let seed = 1; seed <= 30; seed++) runEdits(seed, { devices: 2 + seed % 3, steps: 60, settles: seed % 2 === 1 })
+  t.pass()
+})
+
+test('the trees are equal when the feature begins on the way, and ops with and without a basis meet', (t) => {
+  for (let seed = 1; seed <= 20; seed++) {
+    runEdits(seed, { devices: 2 + seed % 3, steps: 60, settles: seed % 2 === 1, beginsAt: 2 * seed })
+  }
+  t.pass()
+})
