@@ -43,8 +43,8 @@ export interface Basis {
   replaces?: { ino: number; since: number }
   /** The op resolves a conflict: it removes, renames or overwrites one side, and relies on these files to stay. */
   keeps?: Kept[]
-  /** The op creates a conflict copy of this inode. */
-  copies?: number
+  /** The op gives a file the name of a conflict copy, as a resync does, and the file is listed as one. */
+  isCopy?: true
 }
 
 const FILE = 1
@@ -52,14 +52,14 @@ const APPENDED = 2
 const RAW = 4
 const REPLACES = 8
 const KEEPS = 16
-const COPIES = 32
+const COPY = 32
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeBasis(w: Writer, basis: Basis, putId: (id: number) => void): void {
-  const { file, isRaw, replaces, keeps, copies } = basis
+  const { file, isRaw, replaces, keeps, isCopy } = basis
   w.byte(
     (file ? FILE : 0) | (file?.appended ? APPENDED : 0) | (isRaw ? RAW : 0) | (replaces ? REPLACES : 0) |
-    (keeps ? KEEPS : 0) | (copies ? COPIES : 0)
+    (keeps ? KEEPS : 0) | (isCopy ? COPY : 0)
   )
   if (file) {
     putId(file.root)
@@ -79,13 +79,12 @@ export function encodeBasis(w: Writer, basis: Basis, putId: (id: number) => void
   if (replaces) for (const id of [replaces.ino, replaces.since]) putId(id)
   if (keeps) w.uint(keeps.length)
   for (const { ino, version } of keeps ?? []) for (const id of [ino, version]) putId(id)
-  if (copies) putId(copies)
 }
 
 /** Throws EIO for anything that `encodeBasis` does not write. */
 export function decodeBasis(r: Reader, getId: () => number): Basis {
   const flags = r.byte()
-  if (flags >= 2 * COPIES || (flags & (FILE | APPENDED)) === APPENDED) throw malformed()
+  if (flags >= 2 * COPY || (flags & (FILE | APPENDED)) === APPENDED) throw malformed()
   const basis: Basis = {}
   if (flags & FILE) {
     const file: SeenFile = (basis.file = { root: getId(), size: r.uint() })
@@ -97,7 +96,7 @@ export function decodeBasis(r: Reader, getId: () => number): Basis {
   if (flags & KEEPS) {
     basis.keeps = Array.from({ length: r.count(MAX_KEPT) }, () => ({ ino: getId(), version: getId() }))
   }
-  if (flags & COPIES) basis.copies = getId()
+  if (flags & COPY) basis.isCopy = true
   return basis
 }
 

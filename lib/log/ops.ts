@@ -38,8 +38,6 @@ export interface CreateOp extends Based {
   target?: Buffer
   /** Inherited ACLs. */
   xattrs?: [name: Buffer, value: Buffer][]
-  /** Not in the log, except through the basis. The new file is to be listed as a conflict copy of this inode. */
-  conflictsWith?: number | undefined
 }
 
 export interface LinkOp extends Based { type: 'link'; ino: number; parent: number; name: Buffer; time: Time }

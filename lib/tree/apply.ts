@@ -28,9 +28,7 @@ export class OpApplier {
   apply(op: Op, opId: number, chunkNumber: (ref: ChunkRef) => number, view?: View): Outcome {
     const linked = this.#linkedCopies(op)
     const outcome = this.#apply(op, opId, chunkNumber, view)
-    if (op.type === 'create' && op.basis?.copies && outcome === '' && this.#tree.get(op.ino)?.ino === op.ino) {
-      this.#tree.rows.setConflict(op.ino, { of: op.basis.copies, op: opId })
-    }
+    if (outcome === '' && (op.type === 'create' || op.type === 'rename') && op.basis?.isCopy) this.#list(op.ino, opId)
     // A conflict copy with hard links stays one for as long as it has its conflict name.
     for (const [inode, conflict] of outcome === '' ? linked : NONE) {
       const { rows } = this.#tree
@@ -38,6 +36,14 @@ export class OpApplier {
       if (isMarked && !rows.conflicts.has(inode.ino)) rows.setConflict(inode.ino, conflict)
     }
     return outcome
+  }
+
+  /** Lists a file as a conflict copy of no inode: merging must not remove it when it equals the file beside it. */
+  #list(ino: number, opId: number): void {
+    const { rows } = this.#tree
+    const inode = rows.get(ino)
+    if (!inode || inode.isDir || inode.nlink === 0 || rows.conflicts.has(ino)) return
+    rows.setConflict(ino, { of: 0, op: opId })
   }
 
   /** The conflict copies with several names of which an op with a basis may take one. */

@@ -2,7 +2,7 @@
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import type { ContentOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
 import { splitSuffix } from './companions.js'
-import { plainName } from './conflict-name.js'
+import { isConflictName, plainName } from './conflict-name.js'
 import type { Inode } from './inode.js'
 import { copyOf } from './merge-steps.js'
 import type { Rows } from './rows.js'
@@ -35,6 +35,7 @@ export class BasisNotes {
   add(op: Op, id: number): void {
     if (!hasRoomForBasis(op)) return
     const basis = this.isOn() ? this.#basisOf(op, id) : undefined
+    if (basis && this.#makesCopy(op)) basis.isCopy = true
     if (basis || op.basis) op.basis = basis
   }
 
@@ -52,11 +53,17 @@ export class BasisNotes {
     this.#movedEarlier.clear()
   }
 
+  /** Whether the op gives a conflict name to a file that has the plain name, or beside one that has. */
+  #makesCopy(op: BasedOp): boolean {
+    if (op.type !== 'create' && (op.type !== 'rename' || op.exchange)) return false
+    const name = op.type === 'create' ? op.name : op.newName
+    const dir = isConflictName(name) ? this.#rows.get(op.type === 'create' ? op.parent : op.newParent) : undefined
+    return dir !== undefined && this.#tree.lookup(dir, plainName(name)) !== 0
+  }
+
   #basisOf(op: BasedOp, id: number): Basis | undefined {
     switch (op.type) {
-      case 'create':
-        return op.conflictsWith ? { copies: op.conflictsWith } : this.#filling(op.parent, op.name, op.ino, op.time.sec)
-      case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      case 'create': case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
       case 'content': return this.#ofContent(op)
       case 'unlink': return this.#ofUnlink(op, id)
       case 'rename': return this.#ofRename(op, id)

@@ -3,6 +3,7 @@ import { MAX_NAME_BYTES } from '../limits.js'
 
 /** What is longer is part of the name. */
 const MAX_EXTENSION_BYTES = 32
+const OPENING_PARENTHESIS = 0x28
 const MARK = ' (conflict, '
 /** The last second of the year 9999: what no date has is written as the nearest one that has. */
 const MAX_SEC = 253_402_300_799
@@ -24,7 +25,9 @@ export function plainName(name: Buffer): Buffer {
   return Buffer.from(name.toString('latin1').replace(/ \(conflict, [^()]*\)/, ''), 'latin1')
 }
 
-export function isConflictName(name: Buffer): boolean { return plainName(name).length < name.length }
+export function isConflictName(name: Buffer): boolean {
+  return name.includes(OPENING_PARENTHESIS) && plainName(name).length < name.length
+}
 
 /** As latin1: bytes stay what they are. */
 function parts(name: Buffer): { stem: string; ext: string } {

@@ -1,6 +1,7 @@
 /** What devices may send each other begins when all know it; and what an append is on the wire. */
 import test from 'brittle'
 import { Reader, Writer } from '../../lib/util/codec.js'
+import type { Basis } from '../../lib/log/basis.js'
 import { decodeOp, encodeOp, INO_HIGH, type Op } from '../../lib/log/ops.js'
 import { Features, KNOWN, type FeaturesHost } from '../../lib/replica/members/features.js'
 import { readHello, writeHello } from '../../lib/swarm/hello.js'
@@ -79,6 +80,31 @@ test('a greeting tells the features, and is one that a dfs without them can read
   const r = new Reader(writeHello({ ...hello, features: ['append'] }))
   r.byte(); r.byte(); r.bytes(64); r.bytes(1024)
   t.alike([r.uint(), r.fixed(32), r.uint()], [0, Buffer.alloc(32), 0])
+})
+
+test('the encoding of a basis never changes, and a malformed one is refused', (t) => {
+  const codec = { outgoing: (inc: number) => inc, incoming: (index: number) => index }
+  const chunk = { id: Buffer.alloc(32, 1), h: Buffer.alloc(32, 2), len: 12 }
+  const appended = { from: 3, digest: Buffer.alloc(16, 3), tail: [{ off: 3, len: 4, coff: 5, chunk }] }
+  const basis: Basis = {
+    file: { root: INO_HIGH + 2, size: 7, appended }, isRaw: true, replaces: { ino: INO_HIGH + 3, since: INO_HIGH + 4 },
+    keeps: [{ ino: INO_HIGH + 6, version: INO_HIGH + 7 }], isCopy: true,
+  }
+  const op: Op = { type: 'link', ino: INO_HIGH + 5, parent: 1, name: Buffer.from('f'), time: { sec: 3, nsec: 4 }, basis }
+  const w = new Writer()
+  encodeOp(w, op, codec)
+  const bytes = w.take()
+  const link = '020105000101660604'
+  const hex = `113f01020703${'03'.repeat(16)}010304050c${'01'.repeat(32)}${'02'.repeat(32)}010301040101060107${link}`
+  t.is(bytes.toString('hex'), hex)
+  t.alike(decodeOp(new Reader(bytes), codec), op)
+  const malformed = {
+    'an unknown flag': `1140${link}`, 'a tail behind the end': hex.replace('01020703', '01020603'),
+    'a basis of a basis': `11001100${link}`, 'a basis of another op': '11000800',
+  }
+  for (const [what, text] of Object.entries(malformed)) {
+    t.exception(() => decodeOp(new Reader(Buffer.from(text, 'hex')), codec), /log entry/, what)
+  }
 })
 
 test('the encoding of an append never changes', (t) => {

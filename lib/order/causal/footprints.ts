@@ -204,7 +204,6 @@ function subjectsOf(op: Op): number[] {
   const subjects = ownSubjectsOf(op)
   const basis = 'basis' in op ? op.basis : undefined
   if (basis?.replaces) subjects.push(basis.replaces.ino)
-  if (basis?.copies) subjects.push(basis.copies)
   if (basis?.keeps) for (const { ino } of basis.keeps) subjects.push(ino)
   return subjects
 }
