@@ -25,7 +25,8 @@ import type { Database } from '../store/index/database.js'
 import { ChangeSet } from '../tree/changes.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { authorOf, Inode, S_IFMT, S_IFREG } from '../tree/inode.js'
-import type { Extent } from '../tree/rows.js'
+import type { Extent, Place } from '../tree/rows.js'
+import { RecentMap } from '../util/recent-map.js'
 import { Ticker } from '../util/ticker.js'
 import type { Warnings } from '../util/warnings.js'
 import type { Cache } from '../cache/cache.js'
@@ -52,6 +53,10 @@ const MAX_IMAGES = 100_000
 /** A stand-in names no more: it is made in one go. Extents looked at in one go. */
 const MAX_EXTENTS = 16_384
 const LOOK_EXTENTS = 4096
+/** Stand-ins that are remembered after their end, because a kernel may still know them by their names. */
+const MAX_ENDED = 16_384
+/** What databases add to their name for the file that they replay on themselves. */
+const JOURNALS = ['-journal', '-wal', '.wal']
 
 interface Content { size: number; mtime: Time; extents: Extent[] }
 
@@ -79,6 +84,8 @@ interface Tracked {
   isCutShort: boolean
   /** Since it was replaced, others have changed it in another way than at its end. */
   isEdited: boolean
+  /** It has taken over another file's path, so the former version belongs to that name alone. */
+  isSuccessor: boolean
   wasReachable: boolean
   /** Number of the inode; 0: there is none yet. */
   standIn: number
@@ -97,6 +104,7 @@ export interface FormerContentHost {
   readonly db: Database
   readonly chunks: ChunkTable
   readonly files: Files
+  readonly space: { takeMeta(): void }
   readonly posix: Posix
   readonly replica: Replica
   readonly timers: Timers
@@ -115,6 +123,7 @@ export class FormerContent implements ReplacedFiles {
   /** Stand-ins, by the file whose name they have now, and the other way round. */
   readonly #shown = new Map<number, number>()
   readonly #fileOf = new Map<number, number>()
+  readonly #ended = new RecentMap<number, true>(MAX_ENDED)
   readonly #names: ReplacedNames
   readonly #ticker: Ticker
   /** The sum of `Tracked.reservedBytes`. */
@@ -221,7 +230,7 @@ export class FormerContent implements ReplacedFiles {
     })
     for (const [ino, source, standIn] of found) {
       this.#end(ino)
-      this.#track(ino, source, tree.get(ino)?.version ?? -1, standIn)
+      this.#track(ino, source, tree.get(ino)?.version ?? -1, standIn).isSuccessor = true
       if (standIn !== 0) this.#store(ino, standIn)
     }
   }
@@ -231,7 +240,8 @@ export class FormerContent implements ReplacedFiles {
     const isOpen = source.ino === ino && (this.#p.files.find(ino)?.opens ?? 0) > 0
     const t: Tracked = {
       source, version, standIn, sinceMs: nowMs, changedMs: nowMs, movedMs: nowMs, hereTo: 0, isCutShort: false,
-      isEdited: false, wasReachable: true, fetch: 'unknown', reservedBytes: 0, handles: isOpen ? 'idle' : 'none',
+      isEdited: false, isSuccessor: false, wasReachable: true, fetch: 'unknown', reservedBytes: 0,
+      handles: isOpen ? 'idle' : 'none',
     }
     this.#tracked.set(ino, t)
     if (standIn !== 0) this.#fileOf.set(standIn, ino)
@@ -341,8 +351,8 @@ export class FormerContent implements ReplacedFiles {
     // A stand-in must never hide what was written here.
     if (!inode || inode.version !== t.version || cache.roomBytes === 0) return this.#end(ino)
     const nowMs = timers.nowMs()
-    if (inode.nlink === 0) {
-      // Another file may be about to take its name.
+    if (inode.nlink === 0 || (inode.nlink > 1 && t.isSuccessor)) {
+      // Another file may be about to take its name, or its temporary name may be about to go.
       if (nowMs - t.changedMs >= EMPTIED_MS) this.#end(ino)
       else this.#show(inode, t, false)
       return
@@ -363,7 +373,21 @@ export class FormerContent implements ReplacedFiles {
     if (!cache.keepsEverything && t.fetch !== 'yes') this.#fetch(inode, t, toPin)
     const isFetched = cache.keepsEverything || t.fetch === 'yes'
     const mayCome = isReachable || (peers.size > 0 && (!isFetched || nowMs - t.movedMs < SOON_MS))
-    this.#show(inode, t, !mayCome && !this.#isBeingWritten(inode))
+    this.#show(inode, t, !mayCome && !this.#isBeingWritten(inode) && (this.#shown.has(ino) || !this.#isJournaled(inode)))
+  }
+
+  /**
+   * Whether the file is a database's journal, or has one that is not empty. A journal that is replayed on another
+   * version of its database corrupts it, whereas a read that fails does no harm.
+   */
+  #isJournaled(file: Inode): boolean {
+    const { tree } = this.#p.replica
+    return this.#namesOf(file).some(({ parent, name }) => JOURNALS.some((suffix) => {
+      if (name.toString('latin1').endsWith(suffix)) return true
+      const dir = tree.get(parent)
+      const journal = dir && tree.lookup(dir, Buffer.concat([name, Buffer.from(suffix)]))
+      return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
+    }))
   }
 
   /** Has the new version fetched if it is pinned, or if it fits into the cache beside the others that are fetched. */
@@ -488,9 +512,9 @@ export class FormerContent implements ReplacedFiles {
       if (t.handles === 'reading' && this.#hasNewContent(file, t)) t.handles = 'none'
       if (t.handles !== 'none') t.handles = 'former'
     } else this.#shown.delete(file.ino)
-    this.#tell(file)
-    if (!wasFormer && t.handles !== 'former') return
     const { posix, replica: { tree } } = this.#p
+    for (const { parent, name } of this.#namesOf(file)) posix.watchers.tell(null, (w) => w.entryChanged(parent, name))
+    if (!wasFormer && t.handles !== 'former') return
     const formerSize = tree.get(t.standIn)?.size ?? 0
     tree.rows.contentChanges(file.ino)
     const isShorter = isShown ? formerSize < file.size : file.size < formerSize
@@ -505,12 +529,14 @@ export class FormerContent implements ReplacedFiles {
     return extents.length === 2 * MAX_EXTENTS || extents.some((e) => e.seg !== ELSEWHERE && !former.has(placeOf(e)))
   }
 
-  #tell(file: Inode): void {
-    const { posix, replica: { tree } } = this.#p
-    const place = tree.rows.findName(file.parent, file.ino)
-    if (!place) return
-    const name = tree.openName(place.key, place.name)
-    posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
+  #namesOf(file: Inode): { parent: number; name: Buffer }[] {
+    const { db, replica: { tree } } = this.#p
+    const first = file.nlink > 0 ? tree.rows.findName(file.parent, file.ino) : undefined
+    if (!first) return []
+    const places = file.nlink === 1
+      ? [first]
+      : db.sql.prepare('SELECT parent, key, name FROM dentry WHERE ino = ?').all(file.ino) as Place[]
+    return places.map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
   }
 
   /** Stops tracking a file. Its stand-in, if it has one, is the caller's from now on. */
@@ -535,7 +561,9 @@ export class FormerContent implements ReplacedFiles {
   #end(ino: number): void {
     const standIn = this.#tracked.get(ino)?.standIn
     this.#untrack(ino)
-    if (standIn) this.#p.posix.forget(standIn)
+    if (!standIn) return
+    this.#ended.set(standIn, true)
+    this.#p.posix.forget(standIn)
   }
 
   // --- with a cache ---------------------------------------------------------
@@ -576,7 +604,7 @@ export class FormerContent implements ReplacedFiles {
    * back to the file, because appends merge without a conflict. True: the name has to be looked up again.
    */
   yieldToAppend(ino: number): boolean {
-    if (!this.isShown(ino)) return false
+    if (!this.isShown(ino)) return this.#isOutdated(ino)
     const { tree } = this.#p.replica
     const [file, standIn] = [tree.get(this.#fileOf.get(ino)!), tree.get(ino)]
     if (!file || !standIn || file.size < standIn.size) return false
@@ -586,6 +614,9 @@ export class FormerContent implements ReplacedFiles {
     this.#end(file.ino)
     return true
   }
+
+  /** Whether `ino` is a stand-in whose name has gone back to the file. What is written to it would be lost. */
+  #isOutdated(ino: number): boolean { return !this.isShown(ino) && (this.#fileOf.has(ino) || this.#ended.has(ino)) }
 
   /** Resolves when the stand-in `ino` can be adopted; undefined if it can be now. Adopting needs log entries. */
   ready(ino: number): Promise<void> | undefined {
@@ -598,18 +629,21 @@ export class FormerContent implements ReplacedFiles {
    * beside it. EROFS, ENOSPC; EBUSY: not at this moment.
    */
   adopt(ino: number): void {
+    if (this.#isOutdated(ino)) throw fail('EBUSY', 'a newer version of the file has just arrived; open it again')
     const of = this.#fileOf.get(ino)
-    if (of === undefined || !this.isShown(ino)) return
+    if (of === undefined) return
     const { posix, keys, replica: { tree, journal } } = this.#p
     const file = tree.get(of)
-    const place = file && tree.rows.findName(file.parent, file.ino)
-    const dir = place && tree.get(place.parent)
+    const [first, ...others] = file ? this.#namesOf(file) : []
+    const dir = first && tree.get(first.parent)
     if (!keys.canWrite) throw fail('EROFS', 'the drive is read-only here')
-    if (!file || !place || !dir || journal.isHeld) throw fail('EBUSY', 'what replaced the file is being taken in')
-    const name = tree.openName(place.key, place.name)
+    if (!file || !dir || journal.isHeld) throw fail('EBUSY', 'what replaced the file is being taken in')
+    const { name } = first
     const aside = conflictName(name, tree.rows.author(authorOf(file)), file.mtime, (free) => tree.lookup(dir, free) !== 0)
     this.#shown.delete(of)
     const renamed = (from: Buffer, to: Buffer) => { check(posix.rename(dir.ino, from, dir.ino, to, 0)) }
+    // Without its entry it is an ordinary file to the calls below.
+    this.#fileOf.delete(ino)
     try {
       renamed(name, aside)
       try { check(posix.link(ino, dir.ino, name)) } catch (e) {
@@ -618,6 +652,7 @@ export class FormerContent implements ReplacedFiles {
       }
     } catch (e) {
       this.#shown.set(of, ino)
+      this.#fileOf.set(ino, of)
       throw e
     }
     const isRedirected = this.#tracked.get(of)?.handles === 'former'
@@ -625,6 +660,13 @@ export class FormerContent implements ReplacedFiles {
     if (isRedirected) posix.watchers.tell(null, (w) => w.inodeChanged(of, 0, 0, true))
     posix.watchers.tell(null, (w) => w.entryChanged(dir.ino, aside))
     posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0))
+    // Hard links stay together. Should this fail, the remaining names have the new version.
+    for (const other of others) posix.watchers.tell(null, (w) => w.entryChanged(other.parent, other.name))
+    for (const other of others) {
+      this.#p.space.takeMeta()
+      check(posix.unlink(other.parent, other.name, false))
+      check(posix.link(ino, other.parent, other.name))
+    }
   }
 
   /** May be called twice. */

@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { until } from '../helpers/member.js'
+import { codeOf } from '../helpers/scratch.js'
 
 const MIB = 1 << 20
 const LONG = { timeout: 180_000 }
@@ -204,4 +205,40 @@ test('a former version hides no local write, splits no log, and is not mixed wit
   await reader.connect(writer)
   await reader.has('/log', Buffer.from('one\ntwo\nthree\n'))
   t.is((await reader.drive.fs.readdir('/')).length, old.size, 'there is no conflict copy')
+})
+
+test('a former version follows hard links, and never meets a journal of another version', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const paths = ['/db', '/db-wal', '/replaced', '/linked', '/shown']
+  const old = new Map(paths.map((path) => [path, randomBytes(BYTES)]))
+  await share(writer, reader, old)
+  await writer.drive.link('/linked', '/second name')
+  writer.serves = 'none'
+  await written(writer, '/unrelated')
+  await writer.drive.rm('/replaced')
+  await writer.drive.link('/unrelated', '/replaced')
+  for (const path of ['/db', '/db-wal', '/linked', '/shown']) await written(writer, path)
+  await reader.hears(writer)
+  const told = new Set<string>()
+  reader.drive.posix.watchers.add({ entryChanged: (_dir, name) => void told.add(name.toString()), inodeChanged() {} })
+  await reader.disconnect()
+  for (const path of ['/linked', '/shown']) await reader.has(path, old.get(path))
+  t.alike([...told].sort(), ['linked', 'second name', 'shown'], 'mounts hear of every name')
+  for (const path of ['/db', '/db-wal', '/unrelated']) t.is(await codeOf(() => reader.read(path)), 'EIO', path)
+
+  await reader.write('/second name', Buffer.from('edit'), 'r+')
+  const edited = Buffer.concat([Buffer.from('edit'), old.get('/linked')!.subarray(4)])
+  for (const path of ['/linked', '/second name']) t.ok((await reader.read(path)).equals(edited), path)
+  t.is((await reader.drive.stat('/linked')).nlink, 2)
+
+  // A kernel may go by the former version's inode for a moment after the name has gone back.
+  const handle = await reader.drive.open('/shown')
+  const { ino } = await handle.stat()
+  writer.serves = 'all'
+  await reader.connect(writer)
+  await until('the new version is shown', async () => (await reader.drive.stat('/shown')).ino !== ino)
+  t.is(await codeOf(() => reader.drive.posix.setattr(ino, { size: 0 })), 'EBUSY', 'a write to it is refused, not lost')
+  await handle.close()
+  await writer.hears(reader)
+  await writer.has('/second name', edited)
 })
