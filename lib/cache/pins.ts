@@ -35,6 +35,8 @@ export interface ReplacedFiles {
   kept(): Inode[]
   /** The file that `inode` stands in for, or `inode` itself. */
   fileOf(inode: Inode): Inode
+  /** New versions may be available now: stops showing their former versions without delay. */
+  recheck(): void
   /** The cache is full: gives up former versions that only take up room. */
   makeRoom(): void
   /** The user evicts this file or directory: gives up the former versions in it. */
@@ -153,6 +155,12 @@ export class Pins {
   /** Others changed the tree: pins may reach further. */
   changed(): void {
     this.#isStale = this.#areNamesStale = true
+  }
+
+  /** A device has connected. The next scan names the missing small chunks again. */
+  peerUp(): void {
+    this.changed()
+    this.replaced?.recheck()
   }
 
   hasChunk(num: number): boolean { return this.#p.chunkUse.isPinned(num) }

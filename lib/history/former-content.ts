@@ -23,9 +23,10 @@ import type { Posix } from '../vfs/posix.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { ChangeSet } from '../tree/changes.js'
+import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { authorOf, Inode, S_IFMT, S_IFREG } from '../tree/inode.js'
-import type { Extent, Place } from '../tree/rows.js'
+import type { Extent } from '../tree/rows.js'
 import { RecentMap } from '../util/recent-map.js'
 import { Ticker } from '../util/ticker.js'
 import type { Warnings } from '../util/warnings.js'
@@ -55,8 +56,6 @@ const MAX_EXTENTS = 16_384
 const LOOK_EXTENTS = 4096
 /** Stand-ins that are remembered after their end, because a kernel may still know them by their names. */
 const MAX_ENDED = 16_384
-/** What databases add to their name for the file that they replay on themselves. */
-const JOURNALS = ['-journal', '-wal', '.wal']
 
 interface Content { size: number; mtime: Time; extents: Extent[] }
 
@@ -209,6 +208,8 @@ export class FormerContent implements ReplacedFiles {
     t.version = file.version
     t.fetch = 'unknown'
     this.#changed.add(file.ino)
+    // Its writer is active again, or another device passes the changes on.
+    this.#show(file, t, false)
     if (!edited) return
     t.isEdited = true
     t.source = fixedAt(t.source, edited.version)
@@ -287,6 +288,13 @@ export class FormerContent implements ReplacedFiles {
   }
 
   // --- looking --------------------------------------------------------------
+
+  recheck(): void {
+    if (this.#shown.size === 0) return
+    for (const ino of this.#shown.keys()) this.#changed.add(ino)
+    this.#cancelLook?.()
+    this.#cancelLook = this.#p.timers.after(0, () => this.#look())
+  }
 
   #look(): void {
     const { cache, network, timers, replica: { journal } } = this.#p
@@ -383,9 +391,9 @@ export class FormerContent implements ReplacedFiles {
   #isJournaled(file: Inode): boolean {
     const { tree } = this.#p.replica
     return this.#namesOf(file).some(({ parent, name }) => JOURNALS.some((suffix) => {
-      if (name.toString('latin1').endsWith(suffix)) return true
+      if (splitSuffix(name).suffix === suffix) return true
       const dir = tree.get(parent)
-      const journal = dir && tree.lookup(dir, Buffer.concat([name, Buffer.from(suffix)]))
+      const journal = dir && tree.lookup(dir, withSuffix(name, suffix))
       return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
     }))
   }
@@ -530,13 +538,8 @@ export class FormerContent implements ReplacedFiles {
   }
 
   #namesOf(file: Inode): { parent: number; name: Buffer }[] {
-    const { db, replica: { tree } } = this.#p
-    const first = file.nlink > 0 ? tree.rows.findName(file.parent, file.ino) : undefined
-    if (!first) return []
-    const places = file.nlink === 1
-      ? [first]
-      : db.sql.prepare('SELECT parent, key, name FROM dentry WHERE ino = ?').all(file.ino) as Place[]
-    return places.map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
+    const { tree } = this.#p.replica
+    return tree.rows.namesOf(file).map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
   }
 
   /** Stops tracking a file. Its stand-in, if it has one, is the caller's from now on. */

@@ -52,7 +52,7 @@ export interface SwarmHost {
   readonly chunks: ChunkTable
   readonly arrivals: Pick<Arrivals, 'keep'> & Partial<Pick<Arrivals, 'onKept'>>
   /** Absent: everything is kept. */
-  readonly cache?: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk'> & { readonly open?: Pick<OpenUnlinked, 'has'> } }
+  readonly cache?: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk' | 'peerUp'> & { readonly open?: Pick<OpenUnlinked, 'has'> } }
   /** What this device is to hold by the plan, and what is known of the others. Absent: there is no plan. */
   readonly ownShare?: OwnShare
   readonly reports?: Reports

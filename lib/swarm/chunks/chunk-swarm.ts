@@ -163,8 +163,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#giving.peerUp(peer)
     if (!this.#isScanning) this.#scanForSmall(0)
     this.#do(this.#exchange.peerUp(this.#now(), peer, false))
-    // A scan of the pins names their small chunks again.
-    this.#drive.cache?.pins?.changed()
+    this.#drive.cache?.pins?.peerUp()
   }
 
   /** Finds small content that an interrupted transfer has left missing, from chunk number `after` on. */
