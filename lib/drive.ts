@@ -32,6 +32,7 @@ import { chunksOfFile } from './placement/file-chunks.js'
 import { Features } from './replica/members/features.js'
 import { CausalEngine } from './order/causal/engine.js'
 import { DeviceLocks } from './vfs/locks/device-locks.js'
+import { RedundantCopies } from './vfs/redundant-copies.js'
 import { FileViews } from './vfs/views/file-views.js'
 import { FileLocks } from './vfs/file-locks.js'
 import { FlushEngine } from './file/flush.js'
@@ -373,6 +374,7 @@ export class Drive extends PathApi {
     // A quorum decides what a name stands for: what was before is not shown in its place.
     if (this.engine.hasOwnLog) this.posix.standIns = this.#former
     this.views = this.posix.views = this.engine instanceof CausalEngine ? new FileViews(this, this.engine) : null
+    if (this.engine.hasOwnLog) this.posix.redundant = new RedundantCopies(this)
     this.deviceLocks = this.views && new DeviceLocks(this, this.views)
     // What had no name when the last session ended, nobody can reach any more.
     for (const ino of this.tree.rows.orphans()) this.posix.forget(ino)

@@ -113,6 +113,7 @@ export interface OpenViews {
 export class Posix {
   standIns: StandIns | null = null
   views: OpenViews | null = null
+  redundant: { received(changes: ChangeSet): void; closed(ino: number): void } | null = null
   readonly watchers: Watchers
   readonly #p: PosixHost
   readonly copies: OpenCopies
@@ -137,6 +138,7 @@ export class Posix {
 
   /** Ops of other devices were applied, just now. */
   received(changes: ChangeSet): void {
+    this.redundant?.received(changes)
     this.copies.received(changes)
     this.tellChanges(changes)
   }
@@ -542,6 +544,7 @@ export class Posix {
     files.release(file, mayWrite)
     if (mayWrite && file.writers === 0 && !journal.stopped) this.copies.closed(file)
     this.views?.released(file.inode.ino)
+    if (mayWrite && file.writers === 0) this.redundant?.closed(file.inode.ino)
     if (file.inode.nlink === 0) this.forget(file.inode.ino)
     if (mayWrite) journal.closed()
   }

@@ -1,0 +1,103 @@
+/** Two devices append to one file while they are apart: lines of text merge, and other data does not. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import type { Drive } from '../../lib/drive.js'
+import { until } from '../helpers/devices.js'
+import { Group } from '../helpers/group.js'
+import { bytesOf, filesIn, get, put } from '../helpers/saving.js'
+
+const LONG = { timeout: 240_000 }
+
+async function pair(t: Assert): Promise<Group> {
+  const group = await Group.of(t, ['anna', 'bert'])
+  await until('the feature has begun', () => group.drives.every((drive) => drive.features.has('saves')))
+  return group
+}
+
+/** `base`: the file before, if there is one. `anna`, `bert`: their appends. `ends`: the file, then its copies. */
+interface Case { base?: string; anna: string[]; bert: string[]; ends: string[] }
+
+const CASES: Record<string, Case> = {
+  'lines': { base: '0\n', anna: ['a\n'], bert: ['b\n'], ends: ['0\na\nb\n'] },
+  'equal lines': { base: '0\n', anna: ['x\n'], bert: ['x\n'], ends: ['0\nx\nx\n'] },
+  'a new log': { anna: ['a\n', 'aa\n'], bert: ['b\n', 'bb\n'], ends: ['a\naa\nb\nbb\n'] },
+  'a new log with equal lines': { anna: ['x\n'], bert: ['x\n'], ends: ['x\nx\n'] },
+  'a new file of other data': { anna: ['a\0\n'], bert: ['b\0\n'], ends: ['b\0\n', 'a\0\n'] },
+  'a new log and other data': { anna: ['a\n'], bert: ['b\0'], ends: ['b\0', 'a\n'] },
+  'other data and a new log': { anna: ['a\0'], bert: ['b\n'], ends: ['b\n', 'a\0'] },
+  'binary records': { base: '0\n', anna: ['a\0\n'], bert: ['b\0\n'], ends: ['0\nb\0\n', '0\na\0\n'] },
+  'equal binary records': { base: '0\n', anna: ['x\0'], bert: ['x\0'], ends: ['0\nx\0'] },
+  'half lines': { base: '0\n', anna: ['a'], bert: ['b'], ends: ['0\nb', '0\na'] },
+  'a text that both resume within a line': { base: '0\n1', anna: ['1\n2\n'], bert: ['1\n2\n'], ends: ['0\n11\n2\n'] },
+  'a half line, then lines': { base: '0\n', anna: ['a'], bert: ['b\n', 'bb\n'], ends: ['0\nb\nbb\n', '0\na'] },
+  'lines, then a half line': { base: '0\n', anna: ['a\n', 'aa\n'], bert: ['b'], ends: ['0\nb', '0\na\naa\n'] },
+}
+
+test('lines merge into one file, and other appends get a conflict copy unless they are equal', LONG, async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
+  for (const [dir, { base }] of Object.entries(CASES)) {
+    await anna.mkdir(`/${dir}`)
+    if (base) await put(anna, `/${dir}/f`, base)
+  }
+  await group.endEntry(anna)
+  await group.settled()
+  for (const dir of Object.keys(CASES)) await filesIn(bert, `/${dir}`)
+  const append = (who: 'anna' | 'bert') => async (drive: Drive) => {
+    for (const [dir, appends] of Object.entries(CASES)) {
+      for (const data of appends[who]) {
+        await put(drive, `/${dir}/f`, data, 'a')
+        await drive.sync()
+      }
+    }
+  }
+  await group.write(append('anna'), append('bert'))
+  for (const drive of group.drives) {
+    for (const [dir, { ends }] of Object.entries(CASES)) t.alike(Object.values(await filesIn(drive, `/${dir}`)), ends, dir)
+    t.is((await drive.conflicts()).length, Object.values(CASES).filter(({ ends }) => ends.length > 1).length)
+  }
+})
+
+test('a download that both devices resume ends as one right file, however they cut it', LONG, async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
+  const whole = randomBytes(900_000)
+  await put(anna, '/image.iso', whole.subarray(0, 300_000))
+  await group.endEntry(anna)
+  await group.settled()
+  await bytesOf(bert, '/image.iso')
+  const resume = (pieceBytes: number) => async (drive: Drive) => {
+    for (let at = 300_000; at < whole.length; at += pieceBytes) {
+      await put(drive, '/image.iso', whole.subarray(at, at + pieceBytes), 'a')
+      await drive.sync()
+    }
+  }
+  await group.write(resume(600_000), resume(250_000))
+  for (const drive of group.drives) t.ok(whole.equals(await bytesOf(drive, '/image.iso')))
+  await until('the equal copy is gone', async () => (await anna.conflicts()).length + (await bert.conflicts()).length === 0)
+  t.alike(Object.keys(await filesIn(anna, '/')), ['image.iso'])
+})
+
+test('a log that both devices started and keep open loses no line', LONG, async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
+  await group.apart()
+  const logs = []
+  for (const [i, drive] of group.drives.entries()) {
+    logs.push(await drive.open('/log', 'a'))
+    await logs[i].write(0, Buffer.from(`${i} apart\n`))
+    await group.endEntry(drive)
+  }
+  await group.together()
+  for (const [i, drive] of group.drives.entries()) {
+    await logs[i].write(0, Buffer.from(`${i} together\n`))
+    await logs[i].close()
+    await group.endEntry(drive)
+    await group.settled()
+  }
+  await until('one file has all lines', async () => {
+    const files = await filesIn(bert, '/')
+    return Object.keys(files).length === 1 && files.log.split('\n').length === 5
+  })
+  t.alike((await get(anna, '/log')).split('\n').sort(), ['', '0 apart', '0 together', '1 apart', '1 together'])
+})
