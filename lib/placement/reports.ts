@@ -18,6 +18,8 @@ import { isWhole, lackOfAll, NO_PLAN, readReport, writeReport, type Lack, type R
 const EVERY_MS = 500
 const LOGS_MS = 2000
 const COST_TIMES = 20
+/** A process that was stopped in the middle of a tick measures a cost that it did not have. */
+const MAX_PAUSE_MS = 10_000
 /** Reports go into the index so often: some kilobytes each, and a new one of each device every two seconds. */
 const FLUSH_MS = 30_000
 
@@ -116,11 +118,11 @@ export class Reports {
     if (this.#making || nowMs < this.#nextAtMs || (ownShare.plan && !ownShare.isLaid)) return
     const state = this.#stateNow()
     const logs = [...this.#p.logs()].join(' ')
-    this.#nextAtMs = timers.nowMs() + Math.max(EVERY_MS, (timers.nowMs() - nowMs) * COST_TIMES)
+    this.#pauseAfter(nowMs)
     if (state === this.#state && (logs === this.#logs || nowMs - this.#madeAtMs < LOGS_MS)) return
     this.#making = true
     const made = this.#make(Math.max(Math.floor(clock.nowMs()), this.#lastMs + 1))
-    this.#nextAtMs = timers.nowMs() + Math.max(EVERY_MS, (timers.nowMs() - nowMs) * COST_TIMES)
+    this.#pauseAfter(nowMs)
     this.#p.settle().then(() => {
       this.#making = false
       this.#state = state
@@ -131,6 +133,11 @@ export class Reports {
       this.#keep(made.device.toString('hex'), made, bytes)
       this.onNew(bytes, '')
     }, () => { /* stopped; every caller learns from check() */ })
+  }
+
+  #pauseAfter(startMs: number): void {
+    const nowMs = this.#p.timers.nowMs()
+    this.#nextAtMs = nowMs + Math.min(MAX_PAUSE_MS, Math.max(EVERY_MS, (nowMs - startMs) * COST_TIMES))
   }
 
   /** It would say something else now, whatever `#stateNow` says. */
