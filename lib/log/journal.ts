@@ -111,8 +111,6 @@ export class Journal {
   #syncMs = 0
 
   readonly #size: CommitSize
-  /** Calls of `touched` in the open transaction. */
-  #touches = 0
   /** The open transaction is large, and ends in the next turn of the loop. */
   #isHurried = false
   #isShortOfRoom = false
@@ -137,7 +135,6 @@ export class Journal {
   /** Called after each commit, with its entry's seq (0: none). */
   onCommit: (seq: number) => void = () => {}
   onStop: (e: Error) => void = () => {}
-  beforeCommit: () => void = () => {}
   /** The disk, which limits the size of a transaction; null: there is no limit. */
   room: CommitRoom | null = null
   owed: OwedOps | null = null
@@ -260,7 +257,7 @@ export class Journal {
     else if (this.#opCount >= this.maxOps || this.#ops.length >= COMMIT_BYTES || (this.#making?.isEmpty === false && this.#isNearlyTooLarge)) this.#full()
   }
 
-  get #commitBytes(): number { return this.#size.open(this.#opCount, this.#ops.length, this.#touches) }
+  get #commitBytes(): number { return this.#size.open(this.#opCount, this.#ops.length) }
 
   /** Early enough for the batch to end between two files. */
   get #isNearlyTooLarge(): boolean { return this.room?.fitsCommit(this.#commitBytes * EARLY_TIMES) === false }
@@ -293,8 +290,9 @@ export class Journal {
    */
   touched(what: 'local' | 'derived' = 'local'): void {
     if (what === 'local') this.#opaque = true
-    this.#touches++
     this.#change()
+    if (!this.room || this.#stopped) return
+    this.#size.countRows(this.#rows.dirtyCount)
     if (this.#isHurried || !this.#isNearlyTooLarge) return
     // Not now: the caller may be in the middle of a change.
     this.#isHurried = true
@@ -397,7 +395,6 @@ export class Journal {
     this.#timer?.()
     this.#timer = null
     if (!this.#changed && this.#rows.dirtyCount === 0) return
-    this.beforeCommit()
     this.room?.beforeCommit(this.#commitBytes)
     const isRedone = this.#redo.hasAll(this.#opCount)
     try {
@@ -411,7 +408,6 @@ export class Journal {
       this.#heads = this.#log.heads()
       this.#changed = false
       this.#commits++
-      this.#touches = 0
       this.#isHurried = false
       this.#size.committed()
       this.room?.logChanged()

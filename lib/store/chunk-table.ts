@@ -127,7 +127,6 @@ export class ChunkTable {
   indexIds(): void {
     this.#makeIndexes()
     this.#byId ??= this.#db.sql.prepare('SELECT num, id FROM chunk WHERE substr(id,1,8) = ?').raw(true) as Statement
-    this.#elsewhere ??= this.#db.sql.prepare(`SELECT num, id, len, refs FROM chunk WHERE seg = ${ELSEWHERE} AND num > ? ORDER BY num LIMIT ?`).raw(true) as Statement
   }
 
   #makeIndexes(): void {
@@ -149,7 +148,8 @@ export class ChunkTable {
 
   /** Chunks from `num` on that are not here. */
   elsewhere(num: number, limit: number): { num: number; id: Buffer; len: number; refs: number }[] {
-    return ((this.#elsewhere?.all(num, limit) ?? []) as [number, Buffer, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], refs: r[3] }))
+    this.#elsewhere ??= this.#db.sql.prepare(`SELECT num, id, len, refs FROM chunk WHERE seg = ${ELSEWHERE} AND num > ? ORDER BY num LIMIT ?`).raw(true) as Statement
+    return (this.#elsewhere.all(num, limit) as [number, Buffer, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], refs: r[3] }))
   }
 
   /** Chunks behind `num`, in the order of their numbers, dead ones too. */

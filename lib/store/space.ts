@@ -54,9 +54,8 @@ const CONTENT = 'reserve.content'
 
 export interface SpaceParts {
   /** The index (database.ts). */
-  index?: { readonly isOpen: boolean; logRoom(): number; growthBytes(): number; reusableBytes(): number }
-  segments?: { readonly appendingBytes: number }
-  logRoom?: () => number
+  index: { readonly isOpen: boolean; logRoom(): number; growthBytes(): number; reusableBytes(): number }
+  segments: { readonly appendingBytes: number }
   /** Whether programs write to the store: they are told that their content is kept before it is. */
   isWritten: boolean
 }
@@ -140,7 +139,7 @@ export class Space {
   }
 
   /** Before a commit of about `bytes`, which must not fail. */
-  beforeCommit(bytes = 0): void {
+  beforeCommit(bytes: number): void {
     const needed = Math.max(bytes, this.#commitRoom)
     if (this.#logRoom >= needed * 2) return
     this.#ask()
@@ -148,7 +147,7 @@ export class Space {
   }
 
   /** After a commit or a checkpoint. */
-  logChanged(): void { if (this.#index?.isOpen) this.#logRoom = this.#index.logRoom() }
+  logChanged(): void { if (this.#index.isOpen) this.#logRoom = this.#index.logRoom() }
 
   /** Bytes that a commit can write now. The index grows only at a checkpoint, which may fail without harm. */
   get #commitBytes(): number { return this.#logRoom + Math.max(0, this.#free + this.#growth) }
@@ -222,7 +221,7 @@ export class Space {
     return this.#free + held + this.#reusable >= this.#margin / 4
   }
 
-  get #reusable(): number { return this.#index?.isOpen ? this.#index.reusableBytes() : 0 }
+  get #reusable(): number { return this.#index.isOpen ? this.#index.reusableBytes() : 0 }
 
   /** May be called twice. */
   async close(): Promise<void> {
@@ -237,8 +236,8 @@ export class Space {
 
   #ask(): void {
     const fs = statfsSync(this.#dir)
-    this.#growth = this.#index?.isOpen ? this.#index.growthBytes() : 0
-    this.#free = fs.bavail * fs.bsize - this.#growth - (this.#segments?.appendingBytes ?? 0)
+    this.#growth = this.#index.isOpen ? this.#index.growthBytes() : 0
+    this.#free = fs.bavail * fs.bsize - this.#growth - this.#segments.appendingBytes
     this.logChanged()
     this.#taken = 0
     this.#askedAt = performance.now()
