@@ -28,7 +28,8 @@ import { ChunkTable, ELSEWHERE } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import { Rows } from '../tree/rows.js'
+import { COPY_MARK } from '../tree/marked-copies.js'
+import { Rows, type Extent } from '../tree/rows.js'
 import { Tree, type Outcome, type TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 
@@ -39,6 +40,8 @@ interface Touched {
   isCreated: boolean
   /** It was given a name, or lost one. */
   isNamed: boolean
+  /** It was given a further name. */
+  isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
   xattrs: Map<string, Buffer>
   /** Version that the first of its contents was written to. */
@@ -52,6 +55,7 @@ interface Touched {
 /** A log of which others have another history: what came after their last common entry has the numbers of something else there. */
 interface Split { seq: number; firstOp: number; inos: ReadonlySet<number> }
 
+interface Content { size: number; extents: Extent[] }
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
 
@@ -197,7 +201,7 @@ class Rebase {
   #touch(ino: number): Touched {
     ino = this.#tree.rows.resolve(ino)
     let t = this.#touched.get(ino)
-    if (!t) this.#touched.set(ino, (t = { isCreated: false, isNamed: false, fields: new Set(), xattrs: new Map(), base: undefined, appended: [], isAppended: true }))
+    if (!t) this.#touched.set(ino, (t = { isCreated: false, isNamed: false, isLinked: false, fields: new Set(), xattrs: new Map(), base: undefined, appended: [], isAppended: true }))
     return t
   }
 
@@ -208,7 +212,8 @@ class Rebase {
         t.isCreated = t.isNamed = true
         return
       }
-      case 'link': case 'unlink': this.#touch(op.ino).isNamed = true; return
+      case 'link': Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true }); return
+      case 'unlink': this.#touch(op.ino).isNamed = true; return
       case 'rename':
         this.#touch(op.ino).isNamed = true
         if (op.over !== 0) this.#touch(op.over).isNamed = true
@@ -353,7 +358,10 @@ class Rebase {
   }
 
   #freeName(parent: number, name: Buffer): Buffer {
-    if (!this.#lookup(parent, name)) return name
+    return this.#lookup(parent, name) ? this.#conflictName(parent, name) : name
+  }
+
+  #conflictName(parent: number, name: Buffer): Buffer {
     return conflictName(name, this.#m.deviceName, this.#m.clock.nowMs() / 1000, (free) => this.#lookup(parent, free) !== undefined)
   }
 
@@ -385,11 +393,14 @@ class Rebase {
   /** What others do not have, or have removed. */
   #bringBack(ino: number): void {
     const was = this.#tree.get(ino)!
-    const { isCreated: isOnlyHere, base } = this.#touched.get(ino)!
+    const { isCreated: isOnlyHere, isLinked, base } = this.#touched.get(ino)!
+    const isChanged = isOnlyHere || (was.isFile && (base !== undefined || !this.#isThere(was.version)))
     // Directories: where something is in them, or were made above.
-    if (was.isDir || !(isOnlyHere || (was.isFile && (base !== undefined || !this.#isThere(was.version))))) return
+    if (was.isDir || !(isChanged || isLinked)) return
     let made: number | undefined
-    for (const { parent, name } of this.#names.get(ino) ?? []) {
+    for (const { parent, name, op } of this.#names.get(ino) ?? []) {
+      // Others have removed the names that they knew, not a link that was made here.
+      if (!isChanged && this.#isThere(op)) continue
       const dir = this.#dir(parent)
       const there = this.#lookup(dir, name)
       if (made === undefined) {
@@ -406,13 +417,47 @@ class Rebase {
     const made = this.#made.get(was.ino)
     if (made?.isWhole) return made.ino
     const begun = made && this.#m.tree.get(made.ino)
-    const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, name)
+    const lines = this.#linesAlone(was)
+    // A part of the file must not pass for all of it.
+    const called = lines ? this.#conflictName(parent, name) : this.#freeName(parent, name)
+    const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called)
     if (ino === undefined) return undefined
     const inode = this.#m.tree.get(ino)!
     for (const n of was.flags & HAS_XATTRS ? this.#tree.xattrNames(was) : []) this.#xattr(was, inode, n)
-    if (was.isFile && !this.#isEqual(was, inode)) this.#write(was, ino)
+    if (lines) this.#write(was, ino, lines)
+    else if (was.isFile && !this.#isEqual(was, inode)) this.#write(was, ino)
+    if (!called.equals(name)) this.#mark(was, ino)
     this.#note(was.ino, ino, true)
     return ino
+  }
+
+  #mark(was: Inode, ino: number): void {
+    this.#submit({ type: 'xattr', ino, name: COPY_MARK, value: Buffer.alloc(0), ctime: { sec: was.ctime, nsec: was.ctimeNs } })
+  }
+
+  /**
+   * What was appended here to a file whose earlier content this device never had, and others have dropped since: a copy
+   * of all of it could not be read. Undefined for any other file.
+   */
+  #linesAlone(was: Inode): Content | undefined {
+    const touched = this.#touched.get(was.ino)
+    if (!was.isFile || !touched?.isAppended || touched.appended.length === 0) return undefined
+    const { chunks: now } = this.#m.tree.rows
+    const isGone = ({ chunk }: Extent): boolean => {
+      const { seg, h } = this.#chunks.get(chunk)!
+      return seg === ELSEWHERE && (now.identity(now.findByHash(h))?.refs ?? 0) <= 0
+    }
+    if (!this.#tree.rows.allExtents(was.ino).some(isGone)) return undefined
+    const lines: Content = { size: 0, extents: [] }
+    for (const { op } of touched.appended) {
+      for (const { off, len, chunk, coff } of op.pieces.filter((piece) => piece.chunk >= 0)) {
+        const num = this.#chunks.findByHash(op.chunks[chunk]!.h)
+        if (num === 0) return undefined
+        lines.extents.push({ off: lines.size + off, len, chunk: num, coff } as Extent)
+      }
+      lines.size += op.size
+    }
+    return lines
   }
 
   #create(was: Inode, parent: number, name: Buffer): number | undefined {
@@ -450,11 +495,10 @@ class Rebase {
     this.#submit({ type: 'xattr', ino: now.ino, name, value, ctime: { sec: was.ctime, nsec: was.ctimeNs } })
   }
 
-  #write(was: Inode, ino: number): void {
-    const extents = this.#tree.rows.allExtents(was.ino)
+  #write(was: Inode, ino: number, { size, extents }: Content = { size: was.size, extents: this.#tree.rows.allExtents(was.ino) }): void {
     const ctime = { sec: was.ctime, nsec: was.ctimeNs }
     const base = () => this.#m.tree.get(ino)!.version
-    for (const op of wholeContent({ ino, base, size: was.size, extents, chunk: (num) => this.#chunk(num), mtime: this.#time(was), ctime })) this.#submit(op)
+    for (const op of wholeContent({ ino, base, size, extents, chunk: (num) => this.#chunk(num), mtime: this.#time(was), ctime })) this.#submit(op)
   }
 
   #append(appends: readonly Append[], was: Inode, now: Inode): boolean {

@@ -347,6 +347,8 @@ export class Collector {
   /** Chunks that nothing names. */
   async #drop(report: GcReport, onProgress?: OnProgress): Promise<void> {
     const { db, tree, chunks, journal, flusher, reader } = this.#p
+    // After a resync nothing names what only this device had, until that is reapplied (join/resync.ts).
+    if (db.getMeta('anew') === 1) return
     const dead = db.sql.prepare('SELECT num FROM chunk WHERE refs = 0 AND num > ? ORDER BY num LIMIT ?').raw(true)
     for (let from = 0; !this.#stopped;) {
       tree.rows.flush()
