@@ -33,7 +33,7 @@ const CODES: Partial<Record<DfsErrorCode, number>> = {
   ENOENT: EXIT.notFound, STORE_MISSING: EXIT.notFound, MOUNTPOINT_MISSING: EXIT.notFound, NOT_MOUNTED: EXIT.notFound,
   SERVICE_MISSING: EXIT.notFound,
   STORE_LOCKED: EXIT.busy, EBUSY: EXIT.busy, MOUNTPOINT_BUSY: EXIT.busy,
-  STORE_DAMAGED: EXIT.damaged,
+  STORE_DAMAGED: EXIT.damaged, CONTENT_LOST: EXIT.damaged,
   KEY_INVALID: EXIT.locked, KEY_KIND: EXIT.locked, PASSPHRASE_NEEDED: EXIT.locked, PASSPHRASE_WRONG: EXIT.locked,
   STORE_JOINING: EXIT.waiting,
   EINTR: EXIT.interrupted,

@@ -129,8 +129,12 @@ export interface DriveStatus {
   disk: { segments: number; index: number; wal: number; freeBytes: number }
   /** Where segments go when they are complete; absent: they stay on the disk of the store. */
   backend?: BackendStatus
-  /** Bytes written by programs that have not reached the disk yet. */
+  /** Bytes written by programs that would not survive a power cut yet. 0: every change made before this call would. */
   dirtyBytes: number
+  /** All content is known to be on at least this many devices; caches do not count. Absent on a storage device. */
+  copies?: number
+  /** Files with content that no device of the drive has. Absent: none is known. */
+  lost?: NamedFiles
   /**
    * How far the replication factor is met; null: everything is on every device. Chunks of which a holder lacks its copy; copies and
    * bytes that are owed, and how long they take at the present speed (null: not known); bytes of content for which there is room.
@@ -158,6 +162,9 @@ export interface DriveStatus {
   /** What all devices of the drive know by now (lib/replica/members/features.ts). */
   features?: string[]
 }
+
+/** A number of files, and the paths of up to 200 of them. */
+export interface NamedFiles { files: number; paths: string[] }
 
 export interface BackendStatus {
   /** As it was given; null: content is coming back to the disk of the store. */
@@ -231,8 +238,8 @@ export interface DeviceStatus {
 /** Of the drive; or of the directory `path` and all below it. */
 export interface SettingStatus { name: string; path?: string; value: string | null; default: string; about: string }
 
-/** What is not given stays. `isAside`: it is gone, or away for long, and is waited for no more. `capacity`: a size such as '500G', null: what its disk offers. `zone` '': none. `name`: what it is called from now on. `isTrusted`: it is counted on again, after it could not show what it holds. */
-export interface DeviceChange { name?: string; capacity?: string | null; zone?: string; isDrained?: boolean; isTrusted?: true; isAside?: true }
+/** What is not given stays. `isAside`: it is gone, or away for long, and is waited for no more. `capacity`: a size such as '500G', null: what its disk offers. `zone` '': none. `name`: what it is called from now on. `isTrusted`: it is counted on again, after it could not show what it holds. `isForced`: drain it or set it aside even if it may have the last copy of a file. */
+export interface DeviceChange { name?: string; capacity?: string | null; zone?: string; isDrained?: boolean; isTrusted?: true; isAside?: true; isForced?: boolean }
 
 export interface ConflictSide {
   path: Buffer
@@ -504,13 +511,16 @@ export interface DriveApi {
   forgetPeer(address: string): Promise<boolean>
   /** Of the drive, and guests that are connected. */
   devices(): Promise<DeviceStatus[]>
-  /** Says what a device offers, where it stands, whether it leaves. EROFS, ENOENT, EINVAL, USAGE. */
+  /** Says what a device offers, where it stands, whether it leaves. EROFS, ENOENT, EINVAL, USAGE; LAST_COPY, which names the files. */
   setDevice(device: string, change: DeviceChange): Promise<void>
   /** Settings that all devices agree on; those of directories last. `dir`: as they are for what is below that directory. ENOENT, ENOTDIR. */
   config(dir?: Path): Promise<SettingStatus[]>
   /** null: as if it had never been set. `dir`: of this directory and all below it. USAGE for what there is not, EROFS, ENOENT, ENOTDIR. */
   setConfig(name: string, value: string | null, dir?: Path): Promise<void>
-  /** As `sync`, and everything so far is on all devices that are to hold it. May take for ever: `onProgress` ends it by a throw. */
+  /**
+   * As `sync`, and everything so far is on all devices that are to hold it. May take for ever: `onProgress` ends it by a throw.
+   * When all else is in place it throws CONTENT_LOST for files that no device has, and LAST_COPY for those that only drained devices have.
+   */
   waitPlaced(onProgress?: OnProgress): Promise<void>
   /**
    * Gives to connected devices what only this one has: log entries and content. Ends when nothing is left, nobody is connected who

@@ -13,6 +13,8 @@ export type DfsErrorCode =
   | 'EAGAIN' | 'EDEADLK' | 'ENOLCK'
   // the store
   | 'STORE_JOINING' | 'STORE_MISSING' | 'STORE_EXISTS' | 'STORE_LOCKED' | 'STORE_NEWER' | 'STORE_DAMAGED' | 'STORE_STOPPED'
+  // copies: a device may have the only one; no device has one
+  | 'LAST_COPY' | 'CONTENT_LOST'
   // keys
   | 'KEY_INVALID' | 'KEY_KIND' | 'PASSPHRASE_NEEDED' | 'PASSPHRASE_WRONG'
   // mounting

@@ -3,12 +3,13 @@ import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DeviceStatus, PeerStatus, DriveStatus, QuorumStatus } from './api.js'
-import type { Clock } from './clock.js'
+import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
 import { decodeZ32, encodeZ32 } from './keys/zbase32.js'
 import type { Log } from './log/log.js'
-import type { LogFollower } from './order/engine.js'
+import type { Files } from './file/files.js'
+import type { LogFollower, OrderEngine } from './order/engine.js'
 import type { RaftQuorum } from './order/quorum/member/raft.js'
 import type { Members } from './replica/members/members.js'
 import type { Replica } from './replica/replica.js'
@@ -27,6 +28,7 @@ import type { SoleCopies } from './placement/sole-copies.js'
 import type { Space } from './store/space.js'
 import type { Tiering } from './store/backends/tiering.js'
 import type { VerifiedHead } from './replica/snapshot/manifest.js'
+import { within } from './util/survey.js'
 import type { Warnings } from './util/warnings.js'
 import { countAll, type Counts } from './store/counts.js'
 import { countMissing } from './maintenance/missing-chunks.js'
@@ -105,12 +107,14 @@ interface StatusHost extends DeviceList {
 }
 
 export interface DriveStatusHost extends StatusHost {
-  readonly engine: Pick<LogFollower, 'unsettled'> & { readonly name: string; readonly hasOwnLog: boolean }
+  readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & { readonly name: string; readonly hasOwnLog: boolean }
   readonly settings: { readonly retentionMs: number; get(name: 'locks'): string | undefined }
+  readonly timers: Timers
+  readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
   readonly replica: Replica
   readonly mountpoints: readonly { dir: string; driver: string }[]
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
-  readonly placement: Pick<DrivePlacement, 'status'>
+  readonly placement: Pick<DrivePlacement, 'status' | 'safety'>
   readonly soles: Pick<SoleCopies, 'status'>
   readonly features: Pick<Features, 'begun'>
 }
@@ -170,14 +174,31 @@ function suggestionsFor(d: DriveStatusHost): string[] {
   return hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []
 }
 
-export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+const NOT_REAPPLIED = 'changes that only this device had are not reapplied yet, and no space is freed until they are; if this lasts, see daemon.log in the store'
+
+/** The status waits this long for the disk, or for a quorum. */
+const DURABLE_MS = 1000
+
+/** Commits what has been flushed and makes it durable. Gives the bytes that a crash could still take; at least 1 for any change. */
+async function unsafeBytes({ journal, files, engine, timers }: DriveStatusHost): Promise<number> {
   // What programs are making just now is not to be cut in two by somebody who looks.
-  await d.journal.whole(() => d.journal.end())
+  const unflushed = await journal.whole(() => {
+    journal.end()
+    // In the same turn: a flush that ends later is not in this commit.
+    return files.dirtyBytes || (files.dirtyFiles().next().done ? 0 : 1)
+  })
+  const isDurable = await within(timers, DURABLE_MS, Promise.resolve(engine.settled()).then(() => journal.entered()))
+  return isDurable ? unflushed : Math.max(1, unflushed)
+}
+
+export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+  const dirtyBytes = await unsafeBytes(d)
   const counts = await countAll(d.db)
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d)
   return {
-    ...common, ...counts,
+    ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
+    warnings: [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])],
     suggestions: suggestionsFor(d),
     order: d.engine.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),

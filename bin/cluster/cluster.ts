@@ -162,7 +162,7 @@ export class Cluster {
         const [own, ...rest] = await Promise.all([node, ...others].map((one) => this.statusOf(one)))
         if (!own || rest.includes(undefined)) throw fail('DAEMON_UNREACHABLE', `a node has ended meanwhile; ${node.name} stays`)
         const owed = Math.max(own.onlyHere?.bytes ?? 0, ...rest.map((status) => status!.placement?.bytesOwed ?? status!.chunks.owedBytes))
-        const isMoved = (own.onlyHere?.files ?? 0) === 0 && (own.onlyHere?.changes ?? 0) === 0 && rest.every((status) => isSettled(status!))
+        const isMoved = own.dirtyBytes === 0 && own.onlyHere?.files === 0 && own.onlyHere.changes === 0 && rest.every((status) => isSettled(status!))
         calm = isMoved ? calm + 1 : 0
         progress.update({ phase: `until others have what ${node.name} holds`, done: owed, total: 0, unit: 'bytes' })
       }

@@ -6,7 +6,7 @@ import { formatBytes, writeJson } from '../output.js'
 import { findDevice, seen, SHOWN_CHARS } from '../find-device.js'
 import { writeTable } from '../table.js'
 
-interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean }
+interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean }
 
 export function define(command: Command): void {
   command
@@ -20,13 +20,15 @@ With a replication factor (dfs config set replication 3) each chunk is on so man
 much one offers and where it stands, for copies never share a zone where there are enough; \`drain\`
 moves all that one holds to others, before it leaves. \`aside\` sets one aside now that is gone, or will be
 away for long: what was removed meanwhile can only then be given back to the disks. Its key still opens
-the drive, and when it comes back it is one of them again.`)
+the drive, and when it comes back it is one of them again. \`drain\` and \`aside\` refuse, and name the files,
+if the device may have their last copy.`)
     .addOption(new Option('--role <role>', 'what an added device is').choices(['read-only', 'storage']))
     .option('--name <name>', 'what an added device is called (default: the name that it gives itself)')
     .option('--capacity <size>', 'what a device offers, as 500G; 0: nothing; "disk": what its disk has')
     .option('--zone <zone>', 'what may fail together: a house, a rack; "" for none')
     .option('--trust', 'count on a device again that could not show what it holds')
     .option('--undo', 'of drain: it stays after all')
+    .option('--force', 'of drain and aside: also if the device may have the last copy of a file')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -69,7 +71,7 @@ async function rename(context: Context, device: string | undefined, name: string
   context.say(`${former} is called ${name} now, on all devices.`)
 }
 
-const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain' }
+const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside' }
 
 function refuse(options: Options, but: string[]): void {
   for (const [name, action] of Object.entries(OF)) {
@@ -78,13 +80,13 @@ function refuse(options: Options, but: string[]): void {
 }
 
 async function change(context: Context, action: 'set' | 'drain', device: string | undefined, options: Options): Promise<void> {
-  refuse(options, action === 'set' ? ['capacity', 'zone', 'trust'] : ['undo'])
+  refuse(options, action === 'set' ? ['capacity', 'zone', 'trust'] : ['undo', 'force'])
   if (device === undefined) throw usage(`dfs devices ${action} wants a device: its name, its id, or the beginning of that`)
   const { capacity, zone, trust, undo } = options
   if (action === 'set' && capacity === undefined && zone === undefined && !trust) throw usage('dfs devices set wants --capacity SIZE, --zone ZONE or --trust')
   const drive = await context.drive()
   const { id, name } = await findDevice(drive, device)
-  await drive.setDevice(id, action === 'drain' ? { isDrained: !undo } : { ...(capacity !== undefined && { capacity: capacity.toLowerCase() === 'disk' ? null : String(parseSize('--capacity', capacity, ', or "disk"')) }), ...(zone !== undefined && { zone }), ...(trust && { isTrusted: true as const }) })
+  await drive.setDevice(id, action === 'drain' ? { isDrained: !undo, ...forced(options) } : { ...(capacity !== undefined && { capacity: capacity.toLowerCase() === 'disk' ? null : String(parseSize('--capacity', capacity, ', or "disk"')) }), ...(zone !== undefined && { zone }), ...(trust && { isTrusted: true as const }) })
   const devices = await drive.devices()
   const now = devices.find((d) => d.device === id)
   if (options.json) return writeJson(now ? fields(now) : { device: id })
@@ -92,7 +94,7 @@ async function change(context: Context, action: 'set' | 'drain', device: string 
   const problem = placement && !undo ? tooFew(devices, placement.wanted) : undefined
   if (problem !== undefined) context.notice(problem)
   if (placement === null) context.notice('nothing is placed yet: every device keeps everything until a replication factor is set (dfs config set replication N)')
-  if (action === 'drain') context.say(undo ? `${name} stays.` : `${name} is drained: others take what it holds${problem === undefined ? '' : ', as far as they can'}. dfs devices shows how far that is; dfs sync --wait waits for it. When it has left: dfs devices aside ${name}`)
+  if (action === 'drain') context.say(undo ? `${name} stays.` : `${name} is drained: others take what it holds${problem === undefined ? '' : ', as far as they can'}. dfs devices shows how far that is; dfs sync --wait on ${name} waits for it. When it has left: dfs devices aside ${name}`)
   else context.say(`${name} offers ${now?.placement?.capacityBytes == null ? 'what its disk has, which it has not said yet' : formatBytes(now.placement.capacityBytes)}${now?.placement?.zone ? `, in the zone ${now.placement.zone}` : ''}.`)
 }
 
@@ -105,14 +107,16 @@ export function tooFew(devices: readonly DeviceStatus[], wanted: number): string
 }
 
 async function setAside(context: Context, device: string | undefined, options: Options): Promise<void> {
-  refuse(options, [])
+  refuse(options, ['force'])
   if (device === undefined) throw usage('dfs devices aside wants a device: its name, its id, or the beginning of that')
   const drive = await context.drive()
   const { id, name } = await findDevice(drive, device)
-  await drive.setDevice(id, { isAside: true })
+  await drive.setDevice(id, { isAside: true, ...forced(options) })
   if (options.json) return writeJson({ device: id, isAway: true })
   context.say(`${name} is set aside: the others wait for it no more.`)
 }
+
+function forced({ force }: Options): { isForced?: true } { return force ? { isForced: true } : {} }
 
 function fields({ lastSeenMs, ...rest }: DeviceStatus) {
   return { ...rest, lastSeenMs, lastSeen: lastSeenMs === null ? null : new Date(lastSeenMs).toISOString() }

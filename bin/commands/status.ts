@@ -62,8 +62,26 @@ function placementLines(p: NonNullable<DriveStatus['placement']>): string[][] {
   return [
     ['copies', `${p.wanted} of each chunk${p.possible < p.wanted ? `, of which only ${p.possible} can be: too few devices take part` : ''}; room for ${formatBytes(p.usableBytes)}`],
     ['holds', `${formatBytes(p.heldBytes)} of its share${p.lacking > 0 ? `, ${p.lacking} ${p.lacking === 1 ? 'chunk' : 'chunks'} still to come` : ''}${p.isFull ? '; its disk, or its capacity, is full' : ''}`],
-    ['endangered', p.copiesOwed === 0 ? 'none: all copies are where they are to be' : `${p.chunksUnder} chunks have fewer copies than wanted; ${p.copiesOwed} copies, ${formatBytes(p.bytesOwed)} are owed${left}`],
+    ['endangered', p.copiesOwed === 0 ? endangeredWithoutDebt(p) : `${p.chunksUnder} chunks have fewer copies than wanted; ${p.copiesOwed} copies, ${formatBytes(p.bytesOwed)} are owed${left}`],
     ...(p.silent.length > 0 ? [['not heard of', `${p.silent.join(', ')}: what they hold is not known`]] : []),
+  ]
+}
+
+/** No copy is owed also where no device could hold it. */
+function endangeredWithoutDebt({ wanted, possible, silent }: NonNullable<DriveStatus['placement']>): string {
+  if (possible < wanted) return `all chunks: they have fewer than ${wanted} ${wanted === 1 ? 'holder' : 'holders'}`
+  return silent.length > 0 ? 'not known yet' : 'none: all copies are where they are to be'
+}
+
+/** Paths that the text names; --json has more. */
+const MAX_LOST_PATHS = 20
+
+function lostLines({ files, paths }: NonNullable<DriveStatus['lost']>): string[][] {
+  const shown = paths.slice(0, MAX_LOST_PATHS)
+  return [
+    ['attention', `no device of the drive has the content of ${files === 1 ? 'this file' : `these ${files} files`}; connect a device or backup that has it, or replace or delete ${files === 1 ? 'the file' : 'them'}`],
+    ...shown.map((path) => ['lost', visible(path)]),
+    ...(files > shown.length ? [['lost', `and ${files - shown.length} more`]] : []),
   ]
 }
 
@@ -83,6 +101,7 @@ function formatStatus(s: DriveStatus, isRunning: boolean, nameOf: NameOf): strin
   const { chunks, disk } = s
   return [
     ...(s.warnings ?? []).map((text) => ['attention', visible(text)]),
+    ...(s.lost ? lostLines(s.lost) : []),
     ...(s.suggestions ?? []).map((text) => ['suggestion', visible(text)]),
     ['drive', `${s.drive}${s.name ? ` (${visible(s.name)})` : ''}`],
     ['device', `${s.device} (${visible(s.deviceName)})`],
@@ -101,6 +120,7 @@ function formatStatus(s: DriveStatus, isRunning: boolean, nameOf: NameOf): strin
     ['chunks here', `${chunks.here}, ${formatBytes(chunks.hereBytes)}`],
     [s.cache.limitBytes === null ? 'chunks owed' : 'elsewhere', `${chunks.owed}, ${formatBytes(chunks.owedBytes)}`],
     ...(s.onlyHere && (s.onlyHere.files > 0 || s.onlyHere.changes > 0) ? [['only here', `${s.onlyHere.files} ${s.onlyHere.files === 1 ? 'file' : 'files'}, ${formatBytes(s.onlyHere.bytes)}, and ${s.onlyHere.changes} log ${s.onlyHere.changes === 1 ? 'entry' : 'entries'} that no other device has`]] : []),
+    ...(s.copies === undefined ? [] : [['redundancy', s.copies === 0 ? 'some content is not known to be kept by any device' : `all content is on at least ${s.copies} ${s.copies === 1 ? 'device' : 'devices'}`]]),
     ...(s.placement ? placementLines(s.placement) : []),
     ...(s.network && s.network.wanted.readers > 0 ? [['waited for', `${s.network.wanted.readers} ${s.network.wanted.readers === 1 ? 'chunk' : 'chunks'} by programs, ${formatBytes(s.network.wanted.askedBytes)} asked for${s.network.wanted.nowhere > 0 ? `; ${s.network.wanted.nowhere} are with nobody who is connected` : ''}`]] : []),
     ['keeps', s.cache.limitBytes === null ? 'everything' : `a cache of ${formatBytes(s.cache.limitBytes)}, ${formatBytes(s.cache.usedBytes)} used${s.cache.pins > 0 ? `, and ${s.cache.pins} ${s.cache.pins === 1 ? 'pin' : 'pins'}` : ''}`],

@@ -63,7 +63,7 @@ const CALLS: readonly Call[] = [
   { name: 'devices', about: 'The devices of the drive', isReading: true, run: (drive) => drive.devices() },
   { name: 'addDevice', about: 'Enrol a device that holds a weaker key', needs: ['device', 'role', 'name'], takes: { device: text, role: { enum: ['read-only', 'storage'] }, name: text }, run: (drive, { args }) =>
     drive.addDevice(args.device as string, args.role as 'read-only' | 'storage', args.name as string) },
-  { name: 'setDevice', about: 'What a device offers, where it stands, whether it leaves', needs: ['device'], takes: { device: text, name: text, capacity: { type: 'string', nullable: true }, zone: { type: 'string' }, isDrained: flag, isTrusted: { enum: [true] }, isAside: { enum: [true] } }, run: (drive, { args: { device, ...change } }) =>
+  { name: 'setDevice', about: 'What a device offers, where it stands, whether it leaves', needs: ['device'], takes: { device: text, name: text, capacity: { type: 'string', nullable: true }, zone: { type: 'string' }, isDrained: flag, isTrusted: { enum: [true] }, isAside: { enum: [true] }, isForced: flag }, run: (drive, { args: { device, ...change } }) =>
     drive.setDevice(device as string, change) },
   { name: 'config', about: 'The settings of the drive', isReading: true, run: (drive) => drive.config() },
   { name: 'setConfig', about: 'Change a setting; null: as if it had never been set', needs: ['name', 'value'], takes: { name: text, value: { type: 'string', nullable: true } }, run: (drive, { args }) => drive.setConfig(args.name as string, args.value as string | null) },

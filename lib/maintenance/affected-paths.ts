@@ -3,6 +3,7 @@
  * file, not the files of a chunk: it is gone through once for all chunks that are asked
  * about, in slices, since nothing but trouble asks.
  */
+import type { NamedFiles } from '../api.js'
 import { turn } from '../clock.js'
 import type { Database } from '../store/index/database.js'
 import { ROOT_INO } from '../tree/inode.js'
@@ -42,6 +43,28 @@ export async function pathsOfChunks({ db, tree }: NamedParts, nums: ReadonlySet<
     }
   }
   return out
+}
+
+/** Counts the files with content in these chunks, and gives the paths of up to `limit` of them. Removed files do not count. */
+export async function filesOfChunks({ db, tree }: NamedParts, nums: { has(num: number): boolean; readonly size: number }, limit: number): Promise<NamedFiles> {
+  if (nums.size === 0) return { files: 0, paths: [] }
+  const listed = new Set<number>()
+  let files = 0
+  let last = -1
+  const extents = db.sql.prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?').raw(true)
+  for (let at: [number, number] = [-1, -1]; ;) {
+    tree.rows.flush()
+    const rows = extents.all(...at, SLICE_ROWS) as [number, number, number][]
+    for (const [ino, , chunk] of rows) {
+      if (ino === last || !nums.has(chunk)) continue
+      last = ino
+      if (tree.get(ino)?.nlink && ++files <= limit) listed.add(ino)
+    }
+    if (rows.length < SLICE_ROWS) break
+    at = [rows[rows.length - 1]![0], rows[rows.length - 1]![1]]
+    await turn()
+  }
+  return { files, paths: (await pathsOfInodes({ db, tree }, listed)).map(([, path]) => path).sort() }
 }
 
 /** Each name of these inodes. */

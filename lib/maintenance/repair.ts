@@ -3,7 +3,7 @@
  * leaves, and mending by what others hold. The same on a device that reads the drive
  * and on one that cannot.
  */
-import type { DriveStatus, OnProgress, MendReport, ScrubReport } from '../api.js'
+import type { DriveStatus, OnProgress, MendReport, NamedFiles, ScrubReport } from '../api.js'
 import { RepairProgress,  } from './repair-progress.js'
 import { Scrubber, type ScrubParts } from './scrub.js'
 import { Verifier } from './verifier.js'
@@ -12,10 +12,12 @@ import type { Device } from '../keys/device.js'
 import type { Members } from '../replica/members/members.js'
 import type { Owed } from './missing-chunks.js'
 import type { Tree } from '../tree/tree.js'
-import { pathsOfChunks } from './affected-paths.js'
+import { filesOfChunks, pathsOfChunks } from './affected-paths.js'
 
 /** The first damage is reported after this time, with all that is found meanwhile and not mended. */
 const NOTICE_MS = 10_000
+/** Files that a status names. */
+const MAX_NAMED_FILES = 200
 
 /** Of a device that reads the drive, or of one that cannot. */
 export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock'> {
@@ -65,6 +67,12 @@ export class Repair {
     const { rate, last, pass, isHurried } = this.scrubber
     const running = pass && { beganMs: pass.beganMs, chunks: pass.chunks, bytes: pass.bytes, found: pass.found, mended: pass.mended, totalBytes: pass.totalBytes, isHurried }
     return { damaged: this.repairProgress.damaged().length, scrub: { rate, last: last ? { ...last } : null, running: running ?? null } }
+  }
+
+  /** The files with content in these chunks; none on a device that cannot read. */
+  async filesOf(nums: { has(num: number): boolean; readonly size: number }): Promise<NamedFiles> {
+    const { db, tree } = this.#p
+    return tree ? filesOfChunks({ db, tree }, nums, MAX_NAMED_FILES) : { files: 0, paths: [] }
   }
 
   /** As DriveApi.scrub. */

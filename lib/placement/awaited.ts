@@ -4,7 +4,7 @@
  * time when the device knew of the logs; one that the plan has given to it since then begins anew.
  */
 import type { OwnShare } from './own-share.js'
-import { isToldApart, NO_PLAN, type LackOfAll } from './report.js'
+import { isToldApart, isWhole, NO_PLAN, type Lack, type LackOfAll, type Report } from './report.js'
 import type { Reports } from './reports.js'
 
 export interface AwaitedParts {
@@ -12,13 +12,15 @@ export interface AwaitedParts {
   reports: Pick<Reports, 'of' | 'knows'>
   /** Of this device, in hex. */
   self: string
-  /** Without a plan: other devices of the drive that are waited for, in hex; what this one lacks of everything, if it is to keep that. */
+  /** Other devices that are waited for although no plan gives them a share, in hex; without a plan, what this one lacks of everything, if it is to keep that. */
   others(): string[]
   lacksOfAll(): LackOfAll | undefined
 }
 
 /** Groups that were not whole yet in any report by this plan. */
 interface Left { plan: Buffer; groups: readonly number[] }
+
+type Lost = ReadonlyMap<number, number>
 
 export class Awaited {
   readonly #p: AwaitedParts
@@ -31,36 +33,51 @@ export class Awaited {
     this.#logs = logs
   }
 
-  /** Devices (in hex) as of now; to be asked again and again, until it is empty. */
-  devices(): string[] {
+  /** Devices (in hex) as of now; to be asked again and again, until it is empty. `lost`: chunks that no device has, by group. */
+  devices(lost: Lost = new Map()): string[] {
     const { ownShare, others, lacksOfAll, self } = this.#p
     const { plan } = ownShare
+    const holders = plan?.peers.filter((_, i) => plan.placement.shares[i]! > 0) ?? []
+    const unplanned = others().filter((peer) => !holders.includes(peer) && this.#isOwing(peer, undefined, lost))
     if (!plan) {
       const here = lacksOfAll()
-      const isOwingHere = here && (!here.isExact || this.#lacks(self, NO_PLAN, here.byGroup))
-      return [...(isOwingHere ? [self] : []), ...others().filter((peer) => this.#isOwing(peer, undefined))]
+      const isOwingHere = here && (here.isExact ? this.#lacks(self, NO_PLAN, here.byGroup, lost) : lacksMore(here.byGroup, lost))
+      return [...(isOwingHere ? [self] : []), ...unplanned]
     }
-    return plan.peers.filter((peer, i) => plan.placement.shares[i]! > 0 && (peer === self ? this.#isOwingHere(plan.digest) : this.#isOwing(peer, plan.digest)))
+    return [...holders.filter((peer) => (peer === self ? this.#isOwingHere(plan.digest, lost) : this.#isOwing(peer, plan.digest, lost))), ...unplanned]
   }
 
-  #isOwingHere(plan: Buffer): boolean {
+  #isOwingHere(plan: Buffer, lost: Lost): boolean {
     const { ownShare, self } = this.#p
     if (!ownShare.isLaid) return true
-    return this.#lacks(self, plan, ownShare.size > 0 ? ownShare.missing() : new Map())
+    return this.#lacks(self, plan, ownShare.size > 0 ? ownShare.missing() : new Map(), lost)
   }
 
-  #isOwing(peer: string, plan: Buffer | undefined): boolean {
+  #isOwing(peer: string, plan: Buffer | undefined, lost: Lost): boolean {
     const { reports } = this.#p
     const report = reports.of(peer)
     if (!report || !reports.knows(peer, this.#logs) || (plan && !report.plan.equals(plan))) return true
-    if (!isToldApart(report)) return true
-    return this.#lacks(peer, report.plan, report.lacks)
+    if (isToldApart(report)) return this.#lacks(peer, report.plan, report.lacks, lost)
+    return report.plan.equals(NO_PLAN) ? lacksMore(report.lacks, lost) : this.#lacksOtherGroups(peer, report, lost)
   }
 
-  #lacks(device: string, plan: Buffer, lacks: ReadonlyMap<number, unknown>): boolean {
+  /** Of a report that could not list all groups that it lacks. */
+  #lacksOtherGroups(peer: string, report: Report, lost: Lost): boolean {
+    const { plan } = this.#p.ownShare
+    if (!plan || !report.plan.equals(plan.digest)) return true
+    if ([...report.lacks].some(([group, { chunks }]) => chunks > (lost.get(group) ?? 0))) return true
+    return plan.groupsOf(plan.peers.indexOf(peer)).some((group) => !lost.has(group) && !isWhole(report, group, plan))
+  }
+
+  #lacks(device: string, plan: Buffer, lacks: ReadonlyMap<number, Lack>, lost: Lost): boolean {
     const before = this.#left.get(device)
     const groups = before?.plan.equals(plan) ? before.groups.filter((group) => lacks.has(group)) : [...lacks.keys()]
     this.#left.set(device, { plan, groups })
-    return groups.length > 0
+    return groups.some((group) => lacks.get(group)!.chunks > (lost.get(group) ?? 0))
   }
+}
+
+/** Whether more chunks are lacked than are lost, where they are too many to be told apart by group. */
+function lacksMore(lacks: ReadonlyMap<number, Lack>, lost: Lost): boolean {
+  return [...lacks.values()].reduce((n, { chunks }) => n + chunks, 0) > [...lost.values()].reduce((n, chunks) => n + chunks, 0)
 }

@@ -11,7 +11,10 @@ import type { Device } from '../keys/device.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { decodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
+import { Survey } from '../util/survey.js'
 import { Fleet } from './fleet.js'
+import { KnownCopies, NOTHING_LOST, type KnownCopiesHost, type Lost } from './known-copies.js'
+import { checkAside, checkDrain, checkDrained, lostError } from './last-copy.js'
 import { OwnShare } from './own-share.js'
 import { ReplicationProgress } from './progress.js'
 import { Reports } from './reports.js'
@@ -32,9 +35,11 @@ const FLEET_MS = 2000
 const OWN_FIELDS: DeviceField[] = ['capacity', 'zone']
 const WAIT_MS = 200
 const OWED_EVERY = 5
+/** The status waits this long for other devices to say what they lack. */
+const LOST_MS = 500
 
 /** Read when it is used: parts of the drive may be made after this one. */
-export interface PlacementHost {
+export interface PlacementHost extends KnownCopiesHost {
   readonly db: Database
   readonly keys: DriveKeys
   readonly device: Device
@@ -60,6 +65,9 @@ export class DrivePlacement {
   /** What directories want of chunks; and what follows them. */
   readonly factors: FactorTable
   readonly dirs: TreeFactors
+  readonly copies: KnownCopies
+  /** `logs`: as they were when the search began. */
+  readonly #lost: Survey<Lost & { logs: string }>
   readonly #p: PlacementHost
   #stop: () => void = () => {}
 
@@ -89,7 +97,7 @@ export class DrivePlacement {
       settings, members, ownShare, self, factors: this.factors, others: () => this.dirs.factors, nowMs: () => clock.nowMs(),
       canSpeak: () => keys.canWrite && !journal.stopped && !p.isClosing && !replica.localLog.isHeld && !replica.isEnded && replica.mustBeginAnew === undefined && engine.answersSoon,
       diskBytes: () => (p.cache.givenBytes === null ? p.diskBytes : undefined),
-      heardMs: (key) => replica.liveness.heardMs(key), isSure: (upMs) => replica.liveness.isSure(upMs),
+      heardMs: (key) => replica.liveness.heardMs(key), isSure: (upMs) => replica.liveness.isSure(upMs), isAway: (key) => replica.fencing.isAway(key),
       onPlan: (isOther) => p.cache.planChanged(isOther), onNotice: (text) => p.onNotice(text),
     })
     this.reports = new Reports({
@@ -98,8 +106,10 @@ export class DrivePlacement {
     })
     this.progress = new ReplicationProgress({
       log, chunks, ownShare, reports: this.reports, self, timers, keepsEverything: () => p.cache.keepsEverything,
-      others: () => members.all().filter((c) => c.role !== 'read-only' && !c.device.equals(self) && !replica.fencing.isAway(c.device)).map((c) => c.device.toString('hex')),
+      others: () => this.#awaitedWithoutShare(),
     })
+    this.copies = new KnownCopies(p, this)
+    this.#lost = new Survey(timers, async () => ({ logs: this.#logs, ...await this.copies.lost() }))
     ownShare.rate = () => settings.repairRate
     ownShare.copiesElsewhere = (group) => this.reports.copiesElsewhere(group, ownShare.plan!)
   }
@@ -115,10 +125,12 @@ export class DrivePlacement {
     }
     this.dirs.onChange = this.settings.onChange
     this.fleet.replan()
-    this.#stop = timers.every(FLEET_MS, () => {
-      this.#sayOwn()
-      this.fleet.tick()
-    })
+    this.#stop = timers.every(FLEET_MS, () => this.#tick())
+  }
+
+  #tick(): void {
+    this.#sayOwn()
+    this.fleet.tick()
   }
 
   /** What was said of this device when it joined: before it offers what its disk has. */
@@ -136,6 +148,8 @@ export class DrivePlacement {
 
   #changed(): void {
     this.#p.replica.history.isOn()
+    // At once: a report by a plan that lacks this device's offer would say that it needs nothing.
+    this.#tick()
     this.fleet.replan()
   }
 
@@ -180,10 +194,11 @@ export class DrivePlacement {
   }
 
   /** As DriveApi.setDevice. */
-  async setDevice(device: string, { name, capacity, zone, isDrained, isTrusted, isAside }: DeviceChange): Promise<void> {
+  async setDevice(device: string, { name, capacity, zone, isDrained, isTrusted, isAside, isForced }: DeviceChange): Promise<void> {
     const key = deviceKey(device)
     if (!key.equals(this.#p.device.publicKey) && !this.#p.replica.members.get(key)) throw fail('ENOENT', `no device of the drive has the id ${device}; dfs devices lists them, dfs devices add enrolls one`)
     this.#check()
+    if (!isForced && (isAside || isDrained)) await this.#checkLeaving(key, isAside === true)
     if (name !== undefined) this.settings.setOfDevice(key, 'name', name)
     if (capacity !== undefined) this.settings.setOfDevice(key, 'capacity', capacity)
     if (zone !== undefined) this.settings.setOfDevice(key, 'zone', zone === '' ? null : zone)
@@ -192,6 +207,16 @@ export class DrivePlacement {
     if (isDrained !== undefined) this.settings.setOfDevice(key, 'drained', isDrained ? 'yes' : null)
     this.#changed()
     await this.#p.sync()
+  }
+
+  /** Throws LAST_COPY, or what setting aside would throw in any case. */
+  async #checkLeaving(key: Buffer, isAside: boolean): Promise<void> {
+    const { replica } = this.#p
+    if (isAside && !replica.maySetAside(key)) return
+    await this.#p.sync()
+    replica.journal.end()
+    await (isAside ? checkAside : checkDrain)(this.copies, key, this.#nameOf(key.toString('hex')))
+    this.#check()
   }
 
   /** More than the plan can tell apart would not be what was asked for. */
@@ -218,21 +243,53 @@ export class DrivePlacement {
     }
   }
 
+  /** How many copies there are at least, and the files that no device has. `isAllHere`: as KnownCopies.least. */
+  async safety(isAllHere: boolean): Promise<Pick<DriveStatus, 'copies' | 'lost'>> {
+    const copies = await this.copies.least(isAllHere)
+    if (copies > 0) return { copies }
+    const lost = await this.#lost.get(LOST_MS, (last) => last.files > 0 && last.logs !== this.#logs)
+    return lost?.files ? { copies, lost: { files: lost.files, paths: lost.paths } } : { copies }
+  }
+
+  get #logs(): string { return [...this.#p.replica.log.heads()].join() }
+
   /** As DriveApi.waitPlaced. */
   async wait(onProgress?: OnProgress): Promise<void> {
     const { replica, timers } = this.#p
     await this.#p.sync()
+    // What a sync leaves in the redo file is no log entry yet.
+    await replica.journal.entered()
     const waiting = this.progress.awaited()
     let owed = 0
+    let lost = NOTHING_LOST
     for (let n = 0; ; n++) {
       replica.journal.check()
-      const awaited = waiting.devices()
-      if (awaited.length === 0) return
-      // It looks at all chunks.
+      const awaited = waiting.devices(lost.byGroup)
+      if (awaited.length === 0) {
+        // That answer may rest on an earlier one, which a device that has connected since makes wrong.
+        lost = await this.copies.lost()
+        if (waiting.devices(lost.byGroup).length === 0) break
+        continue
+      }
+      // These look at all chunks.
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
-      onProgress?.({ phase: `waiting for ${awaited.map((peer) => this.#nameOf(peer)).join(', ')}; owed`, done: owed, total: 0, unit: 'bytes' })
+      if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
+      const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : ''}`)
+      onProgress?.({ phase: `waiting for ${names.join(', ')}; owed`, done: owed, total: 0, unit: 'bytes' })
       await new Promise<void>((go) => void timers.after(WAIT_MS, go))
     }
+    if (lost.files > 0) throw lostError(lost)
+    if (this.copies.remaining().some((d) => d.isLeaving)) await checkDrained(this.copies)
+  }
+
+  /** As AwaitedParts.others. Beside the holders of a plan, these are devices whose offer is still to come. */
+  #awaitedWithoutShare(): string[] {
+    const { device, replica: { members } } = this.#p
+    const isPlaced = (this.ownShare.plan?.placement.copies ?? 0) > 0
+    return this.copies.staying(device.publicKey).filter((d) => {
+      const role = members.get(d.key)?.role
+      return isPlaced ? role === 'full' && d.offeredBytes === undefined && this.copies.isKeeper(d) : role !== 'read-only'
+    }).map((d) => d.key.toString('hex'))
   }
 
   #nameOf(peer: string): string {

@@ -20,7 +20,7 @@ import type { ContentHashes } from '../vfs/content-hashes.js'
 import type { Fleet } from './fleet.js'
 import type { OwnShare } from './own-share.js'
 import { groupOf } from './placement.js'
-import { isWhole, NO_PLAN, type Report } from './report.js'
+import { isStoring, isWhole, NO_PLAN, type Report } from './report.js'
 import type { Reports } from './reports.js'
 
 /** Log entries that are read in one go of the loop. */
@@ -104,9 +104,8 @@ async function othersOf(p: FileChunksHost, ids: ReadonlySet<string>): Promise<Ot
   const others = members.all().filter((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device) && !distrusted.has(c.device.toString('hex'))).map((c): Other => {
     const key = c.device.toString('hex')
     const report = reports.of(key)
-    // Without a plan a device keeps everything, unless it has a cache: then it reports nothing as whole, and lacks nothing.
-    const isStoring = !plan && (report ? report.lacks.size > 0 || report.whole.some((bits) => bits !== 0) : c.role !== 'read-only')
-    return { key, shown: { device: encodeZ32(c.device), name: c.name }, report, isStoring, uncovered: new Set() }
+    const keepsAll = !plan && (report ? isStoring(report) : c.role !== 'read-only')
+    return { key, shown: { device: encodeZ32(c.device), name: c.name }, report, isStoring: keepsAll, uncovered: new Set() }
   })
   await findUncovered(p, others, ids)
   return others

@@ -36,6 +36,8 @@ export interface FleetParts {
   /** When each was heard last, and whether one that is there would have been heard within so long. */
   heardMs(device: Buffer): number
   isSure(upMs: number): boolean
+  /** Whether a device was set aside; absent: none ever is. */
+  isAway?(device: Buffer): boolean
   /** The plan is another, or what is offered. */
   onPlan(isOther: boolean): void
   onNotice(text: string): void
@@ -108,6 +110,7 @@ export class Fleet {
     if (!this.#p.canSpeak() || this.#p.settings.replication === undefined) return
     this.#offer()
     this.#lose()
+    this.#loseAside()
     this.#welcome()
   }
 
@@ -140,6 +143,14 @@ export class Fleet {
     for (const { key } of silent) {
       settings.setOfDevice(key, 'lost', 'yes')
       onNotice(`the device ${members.get(key)?.name ?? key.toString('hex').slice(0, 16)} counts as lost: what it held is copied to others`)
+    }
+  }
+
+  /** A device that was set aside holds nothing for the plan, whether or not a majority could declare it lost. */
+  #loseAside(): void {
+    const { settings, self, nowMs, heardMs, isAway } = this.#p
+    for (const { key, isLost } of this.devices()) {
+      if (!isLost && !key.equals(self) && isAway?.(key) && nowMs() - heardMs(key) >= BACK_MS) settings.setOfDevice(key, 'lost', 'yes')
     }
   }
 

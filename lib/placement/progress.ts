@@ -26,7 +26,7 @@ export interface RepairParts {
   reports: Reports
   self: Buffer
   timers: Timers
-  /** Without a plan: other devices of the drive that are waited for, in hex. */
+  /** As AwaitedParts.others. */
   others(): string[]
   keepsEverything(): boolean
 }
@@ -73,6 +73,7 @@ export class ReplicationProgress {
       const device = placement.devices[i]!
       if (device.isDrained || placement.shares[i] === 0) continue
       if (device.key.equals(self)) {
+        if (!ownShare.isLaid) silent.push(peer)
         for (const [group, lack] of ownShare.missing()) add(group, lack.chunks, lack.bytes)
         continue
       }

@@ -55,6 +55,11 @@ export function isToldApart({ plan, lacks, whole }: Pick<Report, 'plan' | 'lacks
   return lacks.size < MAX_LACKS
 }
 
+/** Whether a device means to hold content. One that only keeps a cache reports nothing as whole, and lacks nothing. */
+export function isStoring({ lacks, whole }: Pick<Report, 'lacks' | 'whole'>): boolean {
+  return lacks.size > 0 || whole.some((bits) => bits !== 0)
+}
+
 /** As much is looked up by group. */
 const MAX_TOLD_APART = 10_000
 

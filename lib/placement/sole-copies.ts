@@ -2,16 +2,18 @@
  * What is on this device alone, as far as the others have said. Each reports the groups of which it has every chunk, and how far it
  * knew the logs then (report.ts). What was named since then counts as only here until it says more.
  *
- * Who keeps a cache has no group whole, a guest is not believed, and a device that was set aside does not count.
+ * Who keeps a cache has no group whole, a guest is not believed, and a device that was set aside, lost or doubted does not count.
  */
 import type { DriveStatus, OnlyHere } from '../api.js'
-import { slicer, turn } from '../clock.js'
+import { slicer, turn, type Timers } from '../clock.js'
 import { PLACEMENT_GROUPS } from '../limits.js'
 import { headerIn } from '../log/entry.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { extentsOf } from '../tree/walk.js'
 import { Bits } from '../util/bits.js'
+import { Survey } from '../util/survey.js'
+import type { KnownCopies } from './known-copies.js'
 import type { OwnShare } from './own-share.js'
 import { groupOf } from './placement.js'
 import { isWhole, NO_PLAN, type Report } from './report.js'
@@ -27,15 +29,15 @@ const MAX_PATHS = 5
 /** In the index: when nothing was only here. */
 const META = 'handed_over'
 
-/** Who asks for the status is kept waiting no longer, and it is looked up anew so often at most, in a twentieth of the time. */
-const STATUS_MS = 200
-const LOOK_MS = 1000
-const COST_TIMES = 20
+/** Who asks for the status is kept waiting no longer. */
+const STATUS_MS = 500
 
 export interface SoleCopiesHost {
   readonly db: Database
   readonly device: Device
   readonly chunks: ChunkTable
+  readonly timers: Timers
+  readonly placement: { readonly copies: Pick<KnownCopies, 'remaining'> }
   readonly replica: Pick<Replica, 'tree' | 'log' | 'journal' | 'members' | 'fencing'>
   readonly ownShare: Pick<OwnShare, 'plan'>
   readonly reports: Pick<Reports, 'of'>
@@ -60,21 +62,26 @@ interface Memo { logs: [incarnation: string, seq: number][]; reports: [device: s
 
 export class SoleCopies {
   readonly #p: SoleCopiesHost
-  #status: DriveStatus['onlyHere']
-  #looking: Promise<void> = Promise.resolve()
-  #lookAtMs = 0
+  /** `basis`: what the result depends on, as it was when the search began. */
+  readonly #survey: Survey<{ files: number; bytes: number; basis: string }>
 
   constructor(parts: SoleCopiesHost) {
     this.#p = parts
+    this.#survey = new Survey(parts.timers, async () => {
+      const basis = this.#basis()
+      return { ...await this.files(await this.find()), basis }
+    })
   }
 
   /** Whether there is anybody who could have copies. */
-  get hasOthers(): boolean { return this.#others().length > 0 }
+  get hasOthers(): boolean {
+    const { device, replica: { members, fencing } } = this.#p
+    return members.all().some((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device))
+  }
 
   /** Other devices of the drive that count, in hex. */
   #others(): string[] {
-    const { device, replica: { members, fencing } } = this.#p
-    return members.all().filter((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device)).map((c) => c.device.toString('hex'))
+    return this.#p.placement.copies.remaining(this.#p.device.publicKey).map((d) => d.key.toString('hex'))
   }
 
   /** Of what is in the index: live chunks that are here and, as far as is known, nowhere else. */
@@ -91,25 +98,21 @@ export class SoleCopies {
     return out
   }
 
-  /** As of a moment ago; undefined: not known, or nobody could have it. */
+  /**
+   * Undefined: not known, or nobody could have it. A count above zero may be a moment old; zero is always of the
+   * present state.
+   */
   async status(): Promise<DriveStatus['onlyHere']> {
     if (!this.hasOthers) return undefined
-    if (performance.now() >= this.#lookAtMs) {
-      this.#lookAtMs = Infinity
-      const startMs = performance.now()
-      this.#looking = this.#look().catch(() => { /* the drive was closed */ }).finally(() => {
-        this.#lookAtMs = performance.now() + Math.max(LOOK_MS, (performance.now() - startMs) * COST_TIMES)
-      })
-    }
-    let timer: NodeJS.Timeout | undefined
-    await Promise.race([this.#looking, new Promise<void>((go) => { timer = setTimeout(go, STATUS_MS) })])
-    clearTimeout(timer)
-    return this.#status
+    const basis = this.#basis()
+    const isOutdated = (last: { files: number; basis: string }) => last.files === 0 && last.basis !== basis
+    const found = await this.#survey.get(STATUS_MS, isOutdated)
+    return found && !isOutdated(found) ? { files: found.files, bytes: found.bytes, changes: this.changes() } : undefined
   }
 
-  async #look(): Promise<void> {
-    const { files, bytes } = await this.files(await this.find())
-    this.#status = { files, bytes, changes: this.changes() }
+  #basis(): string {
+    const { reports, replica: { log } } = this.#p
+    return JSON.stringify([[...log.heads()], this.#others().map((peer) => [peer, reports.of(peer)?.clockMs])])
   }
 
   /** Log entries that change something and are nowhere else: our own, and those of devices that are gone. */

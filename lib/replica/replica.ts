@@ -446,14 +446,20 @@ export class Replica {
    * EINVAL: nobody waits for it. EBUSY: it was heard of a moment ago. EROFS.
    */
   setAside(device: Buffer): void {
+    if (!this.maySetAside(device)) return
+    this.#end(device, false, [device])
+    this.journal.commit()
+  }
+
+  /** False: it is set aside already. Throws as `setAside`. */
+  maySetAside(device: Buffer): boolean {
     if (!this.engine.hasOwnLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
     if (!this.#p.keys.canWrite || this.isEnded || this.localLog.isHeld) throw fail('EROFS', 'this device says nothing in the drive now')
     if (device.equals(this.#p.device.publicKey)) throw fail('EINVAL', 'this device cannot set itself aside')
     if (this.members.get(device)?.role !== 'full') throw fail('EINVAL', 'nobody waits for a device that does not write the drive')
-    if (this.fencing.isAway(device)) return
+    if (this.fencing.isAway(device)) return false
     if (this.#p.clock.nowMs() - this.liveness.heardMs(device) < PRESENT_MS) throw fail('EBUSY', 'it was heard of a moment ago: end its dfs first, and wait for some seconds')
-    this.#end(device, false, [device])
-    this.journal.commit()
+    return true
   }
 
   /** Newcomers that have not seen what was called final without them: they begin anew. */

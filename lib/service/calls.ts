@@ -308,6 +308,7 @@ const CALLS: Record<string, (session: Session, args: Args, context: CallContext)
     if (args.isDrained !== undefined) change.isDrained = flag(args, 'isDrained')
     if (flag(args, 'isTrusted')) change.isTrusted = true
     if (flag(args, 'isAside')) change.isAside = true
+    if (flag(args, 'isForced')) change.isForced = true
     await drive.setDevice(text(args, 'device'), change)
     return nothing
   },

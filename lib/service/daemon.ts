@@ -205,15 +205,17 @@ export class Daemon implements ServiceApi {
   async stop({ lazy, ...leave }: { lazy: boolean } & LeaveOptions): Promise<Pick<UnmountAnswer, 'onlyHere'>> {
     this.#check()
     await this.#mounts.look()
+    let unsaved: Error | undefined
     await this.#writing(leave.onProgress, async () => {
       for (const mount of this.#mounts.all()) await (lazy ? this.#mounts.end(mount, { lazy }).catch(() => {}) : this.#take(mount, leave))
       this.#isEnding = true
-      // What programs still have open, with `lazy`. A failure is told when the drive is closed.
-      if (this.#options.dirtyBytes?.()) await this.drive.sync().catch(() => {})
+      // What programs still have open, with `lazy`. The daemon ends after a failure, too.
+      if (this.#options.dirtyBytes?.()) await this.drive.sync().catch((error: Error) => { unsaved = error })
     })
     const onlyHere = await this.#leaving.give(this.drive, leave)
     // After the answer to this very call, which the end waits for. What could not be taken away is left to it, too.
     setImmediate(() => void this.shutdown('stopped by command'))
+    if (unsaved) throw fail('EIO', `the daemon is stopping, but the last writes could not be saved: ${unsaved.message}`, unsaved)
     return onlyHere && isAny(onlyHere) ? { onlyHere } : {}
   }
 

@@ -89,6 +89,9 @@ export class Receipts implements AckSource {
   /** Devices that are connected, but for guests. */
   get members(): Peer[] { return this.#acks.members }
 
+  /** Devices that are connected and have said what they keep, guests included. */
+  get peers(): Peer[] { return [...this.#said] }
+
   /** The last entry of our own log that one of the devices has. */
   get head(): number { return this.#acks.head }
 
@@ -159,7 +162,7 @@ export class Receipts implements AckSource {
     const kept = ids.filter((id) => this.keeps(peer, id))
     for (const heard of this.#watchers) heard(kept, true)
   }
-  lacks(ids: readonly Buffer[], peer: Peer = ''): void {
+  lacks(ids: readonly Buffer[], peer: Peer): void {
     for (const poll of this.#polls) poll.answer(peer, ids, false)
     for (const heard of this.#watchers) heard(ids, false)
   }

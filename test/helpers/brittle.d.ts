@@ -15,6 +15,8 @@ declare module 'brittle' {
     timeout(ms: number): void
     plan(n: number): void
     end(): void
+    /** A subtest. Those that are not awaited one by one run at the same time. */
+    test: TestFunction
     /** Runs after the test, lower `order` first; with `force` also when the run is aborted. */
     teardown(action: () => unknown, options?: { order?: number; force?: boolean }): void
   }

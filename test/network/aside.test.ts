@@ -34,7 +34,8 @@ test('what was removed is given back once a device that is gone was set aside; i
     return chunks() === 0
   }
   for (let i = 0; i < 3; i++) t.absent(await collected(), 'one is waited for')
-  await until('it was not heard of for a while', () => a.drive.setDevice(gone, { isAside: true }).then(() => true))
+  // Forced, since it may have the only copy of /of c.
+  await until('it was not heard of for a while', () => a.drive.setDevice(gone, { isAside: true, isForced: true }).then(() => true))
   await a.drive.setDevice(gone, { isAside: true })
   await until('what was removed is gone', collected)
   t.ok((await b.drive.devices()).find((d) => d.device === gone)?.isAway)

@@ -15,6 +15,7 @@ export interface Status {
   disk: { freeBytes: number }
   placement?: { wanted: number; possible: number; chunksUnder: number; copiesOwed: number; bytesOwed: number; secondsLeft: number | null; isFull: boolean } | null
   onlyHere?: { files: number; bytes: number; changes: number }
+  copies?: number; lost?: { files: number; paths: string[] }
   scrub: { last: { endedMs: number; found: number; mended: number } | null; running: { bytes: number; totalBytes: number } | null }
 }
 export interface Device {

@@ -1,0 +1,204 @@
+/**
+ * Which content is known to exist where, for the questions on which data depends: how many copies there are, whether a
+ * device may leave, and which files no device has any more.
+ *
+ * Reports answer for whole groups (held-groups.ts). Connected devices are asked about the chunks that remain.
+ */
+import type { NamedFiles } from '../api.js'
+import { turn } from '../clock.js'
+import type { Device } from '../keys/device.js'
+import type { Replica } from '../replica/replica.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import { Bits } from '../util/bits.js'
+import type { Fleet, FleetDevice } from './fleet.js'
+import { groupCountOf, groupIn, HeldGroups } from './held-groups.js'
+import type { OwnShare } from './own-share.js'
+import { isStoring, lackOfAll } from './report.js'
+import type { Reports } from './reports.js'
+
+/** Rows read, and chunks asked about, at a time. */
+const SLICE_ROWS = 1024
+/** A device that takes longer to answer may or may not have the chunks. */
+const ANSWER_MS = 5000
+
+interface Chunk { num: number; id: Buffer }
+
+export interface KnownCopiesHost {
+  readonly device: Pick<Device, 'publicKey'>
+  readonly chunks: ChunkTable
+  readonly replica: Pick<Replica, 'log' | 'members' | 'fencing' | 'tree'>
+  readonly cache: { readonly keepsEverything: boolean; readonly givenBytes: number | null }
+  /** As swarm/receipts.ts. */
+  readonly receipts: {
+    readonly peers: string[]
+    poll(peers: string[], ids: Buffer[], waitMs: number): Promise<{ held: Set<string>; lacked: Set<string> }>
+  }
+  /** As maintenance/repair.ts. */
+  readonly repair?: { filesOf(nums: Pick<Bits, 'has' | 'size'>): Promise<NamedFiles> }
+}
+
+export interface PlacementParts { readonly ownShare: OwnShare; readonly reports: Reports; readonly fleet: Fleet }
+
+/** Content that no device has. `byGroup` counts its chunks, also those that only former versions need. */
+export interface Lost extends NamedFiles { byGroup: ReadonlyMap<number, number> }
+
+export const NOTHING_LOST: Lost = { files: 0, paths: [], byGroup: new Map() }
+
+const hexOf = (device: FleetDevice): string => device.key.toString('hex')
+
+export class KnownCopies {
+  readonly #host: KnownCopiesHost
+  readonly #placement: PlacementParts
+  /** By device id in hex. */
+  readonly #held = new Map<string, HeldGroups>()
+
+  constructor(host: KnownCopiesHost, placement: PlacementParts) {
+    this.#host = host
+    this.#placement = placement
+  }
+
+  /** The devices whose copies count, this one included: not those that are set aside, lost or doubted. */
+  remaining(without?: Buffer): FleetDevice[] {
+    const { fencing } = this.#host.replica
+    const isCounted = (d: FleetDevice): boolean => !fencing.isAway(d.key) && !d.isLost && !d.isDoubted
+    return this.#placement.fleet.devices().filter((d) => (this.#isSelf(d) || isCounted(d)) && !without?.equals(d.key))
+  }
+
+  /** Those of them that are not being drained. */
+  staying(without?: Buffer): FleetDevice[] { return this.remaining(without).filter((d) => !d.isLeaving) }
+
+  /** Whether a device is meant to keep content: all of it, or a share. One that has not reported yet is taken to. */
+  isKeeper(device: FleetDevice): boolean {
+    const { cache, replica: { members } } = this.#host
+    const { ownShare: { plan }, reports } = this.#placement
+    const role = members.get(device.key)?.role ?? 'full'
+    if (plan && device.capacityBytes > 0) return true
+    // Under a plan, only a storage device goes on keeping everything when it offers nothing.
+    if (plan && role !== 'storage' && (role !== 'full' || device.offeredBytes !== undefined)) return false
+    if (this.#isSelf(device)) return cache.givenBytes === null
+    const report = reports.of(hexOf(device))
+    return report ? isStoring(report) : role !== 'read-only'
+  }
+
+  /**
+   * The number of devices on which all content is known to be. Caches and drained devices do not count: their copies
+   * may go. `isAllHere` saves a search for chunks that are elsewhere.
+   */
+  async least(isAllHere = false): Promise<number> {
+    const copies = await this.#copiesByGroup(this.staying())
+    const own = this.#ownGroups(copies.length, isAllHere)
+    return copies.reduce((least, n, group) => Math.min(least, n + own[group]), Infinity)
+  }
+
+  /** The files with content that none of `devices` is known to have. */
+  async missingFrom(devices: readonly FleetDevice[]): Promise<NamedFiles> {
+    const connected = this.#host.receipts.peers
+    const peers = devices.map(hexOf).filter((peer) => connected.includes(peer))
+    const missing = new Bits(this.#host.chunks.last)
+    let isAnswered = true
+    for await (const chunks of this.#unreported(devices)) {
+      const { held, lacked } = await this.#poll(isAnswered ? peers : [], chunks)
+      isAnswered &&= held.size + lacked.size === chunks.length
+      for (const { num, id } of chunks) if (!held.has(id.toString('latin1'))) missing.add(num)
+    }
+    return this.#filesOf(missing)
+  }
+
+  /**
+   * The content that is not here, and that every other device has said it lacks. Nothing counts as lost while a device
+   * that may have it is not connected, unless that device was set aside, drained or declared lost, or only reads.
+   */
+  async lost(): Promise<Lost> {
+    const { chunks: table, replica: { members } } = this.#host
+    const peers = this.#host.receipts.peers
+    const isAbsent = (d: FleetDevice): boolean => !this.#isSelf(d) && !peers.includes(hexOf(d))
+    if (this.staying().some((d) => isAbsent(d) && members.get(d.key)?.role !== 'read-only')) return NOTHING_LOST
+    const nums = new Bits(table.last)
+    const byGroup = new Map<number, number>()
+    for await (let chunks of this.#unreported(this.remaining().filter((d) => !(d.isLeaving && isAbsent(d))))) {
+      // Twice: a chunk may move from one device to another between their answers.
+      for (let round = 0; round < 2; round++) {
+        const { held, lacked } = await this.#poll(peers, chunks)
+        if (held.size + lacked.size < chunks.length) return NOTHING_LOST
+        chunks = chunks.filter(({ num, id }) => lacked.has(id.toString('latin1')) && this.#isLacked(num))
+      }
+      for (const { num, id } of chunks) {
+        const group = groupIn(this.#placement.ownShare.plan, id)
+        if (nums.add(num)) byGroup.set(group, (byGroup.get(group) ?? 0) + 1)
+      }
+    }
+    return { ...await this.#filesOf(nums), byGroup }
+  }
+
+  #isSelf(device: FleetDevice): boolean { return device.key.equals(this.#host.device.publicKey) }
+
+  #isLacked(num: number): boolean {
+    const { chunks } = this.#host
+    return (chunks.identity(num)?.refs ?? 0) > 0 && (chunks.get(num)?.seg === ELSEWHERE || chunks.bad.has(num))
+  }
+
+  #poll(peers: string[], chunks: readonly Chunk[]): ReturnType<KnownCopiesHost['receipts']['poll']> {
+    return this.#host.receipts.poll(peers, chunks.map(({ id }) => id), ANSWER_MS)
+  }
+
+  async #filesOf(nums: Bits): Promise<NamedFiles> { return await this.#host.repair?.filesOf(nums) ?? NOTHING_LOST }
+
+  /** 1 for each group that this device is meant to keep, and has whole. */
+  #ownGroups(count: number, isAllHere: boolean): Uint8Array {
+    const { cache, chunks } = this.#host
+    const { ownShare, fleet } = this.#placement
+    const { plan } = ownShare
+    const own = new Uint8Array(count)
+    if (fleet.isLeaving) return own
+    if (plan?.isTakingPart && ownShare.isLaid) {
+      for (const group of plan.groupsOf(plan.self)) own[group] = 1
+      for (const group of ownShare.missing().keys()) own[group] = 0
+    } else if (cache.givenBytes === null && isAllHere && chunks.bad.size === 0) {
+      own.fill(1)
+    } else if (cache.keepsEverything) {
+      const { byGroup, isExact } = lackOfAll(chunks)
+      if (isExact) own.fill(1)
+      for (const group of byGroup.keys()) own[group] = 0
+    }
+    return own
+  }
+
+  /** For each group, how many of `devices` have reported that they hold it. This device makes no such report here. */
+  async #copiesByGroup(devices: readonly FleetDevice[]): Promise<Uint16Array> {
+    const { ownShare: { plan }, reports } = this.#placement
+    const copies = new Uint16Array(groupCountOf(plan))
+    for (const device of devices) {
+      const report = this.#isSelf(device) ? undefined : reports.of(hexOf(device))
+      if (!report) continue
+      let held = this.#held.get(hexOf(device))
+      if (held?.report !== report || held.plan !== plan) held = new HeldGroups(report, plan)
+      this.#held.set(hexOf(device), held)
+      await held.update(this.#host.replica.log)
+      for (let group = 0; group < copies.length; group++) copies[group] += held.groups[group]
+    }
+    return copies
+  }
+
+  /** Batches of live chunks that no report of `devices` covers. If this device is one of them, only those it lacks. */
+  async *#unreported(devices: readonly FleetDevice[]): AsyncGenerator<Chunk[]> {
+    const { chunks, replica: { tree } } = this.#host
+    const { plan } = this.#placement.ownShare
+    tree.rows.flush()
+    const { last } = chunks
+    const copies = await this.#copiesByGroup(devices)
+    if (!copies.includes(0)) return
+    const isUnreported = ({ num, id }: Chunk): boolean => num <= last && copies[groupIn(plan, id)] === 0
+    const isHereEnough = devices.some((d) => this.#isSelf(d))
+    for (let from = 0; ;) {
+      const rows = isHereEnough ? chunks.elsewhere(from, SLICE_ROWS) : chunks.scan(from, SLICE_ROWS)
+      const batch = rows.filter((row) => row.refs > 0 && isUnreported(row))
+      if (batch.length > 0) yield batch
+      if (rows.length < SLICE_ROWS) break
+      from = rows[rows.length - 1].num
+      await turn()
+    }
+    const damaged = isHereEnough ? chunks.damaged().map((num) => ({ num, id: chunks.identity(num)!.id })) : []
+    const rest = damaged.filter(isUnreported)
+    for (let at = 0; at < rest.length; at += SLICE_ROWS) yield rest.slice(at, at + SLICE_ROWS)
+  }
+}

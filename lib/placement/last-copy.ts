@@ -1,0 +1,51 @@
+/** The checks that stop a procedure before the last copy of a file leaves the drive, and their messages. */
+import type { NamedFiles } from '../api.js'
+import { fail } from '../errors.js'
+import type { KnownCopies } from './known-copies.js'
+
+/** Paths in a message. */
+const MAX_LISTED = 10
+
+const ADD_KEEPER = 'Join another device first, or let one keep everything (dfs mount --cache all)'
+
+/** '2 files (/a, /b)'. */
+export function listFiles({ files, paths }: NamedFiles): string {
+  const listed = paths.slice(0, MAX_LISTED)
+  const more = files > listed.length ? ', ...' : ''
+  return `${files} ${files === 1 ? 'file' : 'files'} (${listed.join(', ')}${more})`
+}
+
+/** Before `device` is drained. Throws LAST_COPY if no device would be left to take its content. */
+export async function checkDrain(copies: KnownCopies, device: Buffer, name: string): Promise<void> {
+  const left = await leftBehind(copies, device)
+  if (!left) return
+  throw fail('LAST_COPY', `${name} was not drained: no remaining device would keep ${left}. ` +
+    `${ADD_KEEPER}; --force drains it anyway`)
+}
+
+/** After all devices have what they are to hold. Throws LAST_COPY if that leaves files on drained devices alone. */
+export async function checkDrained(copies: KnownCopies): Promise<void> {
+  const left = await leftBehind(copies)
+  if (!left) return
+  throw fail('LAST_COPY', `a device is being drained, and no remaining device keeps ${left}. ${ADD_KEEPER}`)
+}
+
+/** Before `device` is set aside. Throws LAST_COPY if it may have the only copy of a file. */
+export async function checkAside(copies: KnownCopies, device: Buffer, name: string): Promise<void> {
+  const missing = await copies.missingFrom(copies.remaining(device))
+  if (missing.files === 0) return
+  throw fail('LAST_COPY', `${name} was not set aside: no other device is known to have ${listFiles(missing)}. ` +
+    `Start ${name} again and run dfs sync --wait there. If it is gone for good, use --force`)
+}
+
+export function lostError(lost: NamedFiles): Error {
+  return fail('CONTENT_LOST', `no device of the drive has the content of ${listFiles(lost)}. ` +
+    'Connect a device or backup that has it, or replace or delete the files')
+}
+
+async function leftBehind(copies: KnownCopies, without?: Buffer): Promise<string | undefined> {
+  const staying = copies.staying(without)
+  if (staying.some((device) => copies.isKeeper(device))) return undefined
+  const missing = await copies.missingFrom(staying)
+  return missing.files > 0 ? listFiles(missing) : undefined
+}

@@ -1,0 +1,69 @@
+/** Named devices in this process. Their clock jumps, so that a test need not wait until one counts as silent. */
+import type { Assert } from 'brittle'
+import { fromMs, type Clock } from '../../lib/clock.js'
+import { Drive } from '../../lib/drive.js'
+import { finishJoin, prepareJoin } from '../../lib/join/join.js'
+import { clearedDir } from './cleared.js'
+import { until } from './devices.js'
+import { Device, LOCAL } from './storing.js'
+
+/** Longer than a device counts as present after it was last heard. */
+const SILENCE_MS = 6000
+
+export class Household {
+  readonly #t: Assert
+  readonly #devices: Device[] = []
+  #aheadMs = 0
+  readonly #clock: Clock = { nowMs: () => Date.now() + this.#aheadMs, now: () => fromMs(this.#clock.nowMs()) }
+
+  constructor(t: Assert) { this.#t = t }
+
+  /** The first device creates the drive; later ones join it, and connect to all that run. */
+  async add(name: string, cacheBytes?: number): Promise<Device> {
+    const dir = clearedDir(this.#t, () => Promise.all(this.#devices.map((device) => device.stop())))
+    const peers = this.#running().map((device) => device.address)
+    if (peers.length === 0) {
+      await (await Drive.create(dir)).close()
+    } else {
+      await prepareJoin(dir, await this.#running()[0].drive.key('full'), { deviceName: name })
+      await finishJoin(dir, { network: { ...LOCAL, peers } })
+    }
+    if (cacheBytes !== undefined) {
+      const drive = await Drive.open(dir)
+      await drive.setCache(cacheBytes).finally(() => drive.close())
+    }
+    const device = await new Device(this.#t, dir, peers, { clock: this.#clock, readDeadlineMs: 30_000 }).start()
+    this.#devices.push(device)
+    await this.#linked()
+    return device
+  }
+
+  /** Stops a device, and lets so much time pass that it may be set aside. Gives its id. */
+  async leave(device: Device): Promise<string> {
+    const { device: id } = await device.drive.status()
+    await device.stop()
+    await this.#linked()
+    this.#aheadMs += SILENCE_MS
+    return id
+  }
+
+  /** Starts a device again. If it was set aside, it resyncs and is reopened as its daemon would do it. */
+  async comeBack(device: Device, { wasAside = false } = {}): Promise<void> {
+    device.peers = this.#running().map((other) => other.address)
+    await device.start()
+    if (wasAside) {
+      await new Promise<void>((resolve) => { device.drive.onResync = resolve })
+      await device.stop()
+      await device.start()
+    }
+    await this.#linked()
+  }
+
+  #running(): Device[] { return this.#devices.filter(({ drive }) => !drive.isClosing) }
+
+  #linked(): Promise<boolean> {
+    const running = this.#running()
+    const isLinked = ({ drive }: Device): boolean => drive.receipts.peers.length === running.length - 1
+    return until('the devices are connected', () => running.every(isLinked))
+  }
+}

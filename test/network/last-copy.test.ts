@@ -1,0 +1,198 @@
+/** Draining, setting aside and returning keep the last copy of a file, or stop and name the file. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import type { Drive } from '../../lib/drive.js'
+import type { DfsError } from '../../lib/errors.js'
+import { until } from '../helpers/devices.js'
+import { Household } from '../helpers/household.js'
+import { dfs } from '../helpers/mount.js'
+import { codeOf } from '../helpers/scratch.js'
+import { read, write, type Device } from '../helpers/storing.js'
+
+const LONG = { timeout: 240_000 }
+const CACHE_BYTES = 64 << 20
+const PHOTO = randomBytes(300_000)
+
+const scenarios = new Map<string, (t: Assert) => Promise<void>>()
+const scenario = (name: string, run: (t: Assert) => Promise<void>): void => { scenarios.set(name, run) }
+
+const idOf = async ({ drive }: Device): Promise<string> => (await drive.status()).device
+
+async function refusal(work: Promise<unknown>): Promise<[code: string, paths: string] | undefined> {
+  const pathsIn = (message: string): string => /\((\/.*?)\)/.exec(message)?.[1] ?? message
+  return work.then(() => undefined, ({ code, message }: DfsError) => [code, pathsIn(message)])
+}
+
+async function namesIn(drive: Drive): Promise<string[]> {
+  const names: string[] = []
+  for await (const { name } of drive.opendir('/')) names.push(name.toString())
+  return names.sort()
+}
+
+async function append(drive: Drive, path: string, text: string): Promise<void> {
+  const file = await drive.open(path, 'a')
+  await file.write(0, Buffer.from(text))
+  await file.close()
+}
+
+async function copy(drive: Drive, from: string, to: string): Promise<void> {
+  const file = await drive.createUnnamed(to)
+  try {
+    await file.cloneFrom(from, 0, 0, (await drive.stat(from)).size)
+    await file.place('create')
+  } finally {
+    await file.close()
+  }
+}
+
+/** A desktop that has /photo, and a laptop with a cache that only knows of it. */
+async function deskAndLaptop(t: Assert, replication?: string): Promise<{ home: Household; desk: Device; lap: Device }> {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  if (replication) await desk.drive.setConfig('replication', replication)
+  const lap = await home.add('lap', CACHE_BYTES)
+  await write(desk.drive, '/photo', PHOTO)
+  await desk.drive.waitPlaced()
+  await until('the laptop knows the file', async () => (await lap.drive.stat('/photo')).size === PHOTO.length)
+  await until('the laptop has reported', () => desk.drive.reports.of(lap.drive.device.publicKey.toString('hex')))
+  return { home, desk, lap }
+}
+
+for (const replication of [undefined, '2']) {
+  const drive = replication ? 'with a replication factor' : 'without a replication factor'
+
+  scenario(`${drive}, every step of retiring the only holder stops and names the file`, async (t) => {
+    const { home, desk, lap } = await deskAndLaptop(t, replication)
+    const id = await idOf(desk)
+    t.alike(await refusal(desk.drive.setDevice(id, { isDrained: true })), ['LAST_COPY', '/photo'], 'drain')
+    await desk.drive.setDevice(id, { isDrained: true, isForced: true })
+    t.alike(await refusal(desk.drive.waitPlaced()), ['LAST_COPY', '/photo'], 'waiting on the device that leaves')
+    await until('the laptop knows of it', () => lap.drive.fleet.devices().some((d) => d.isLeaving))
+    t.alike(await refusal(lap.drive.waitPlaced()), ['LAST_COPY', '/photo'], 'waiting on the other one')
+    t.absent((await lap.drive.status()).lost, 'it is not lost while the desktop is connected')
+    await home.leave(desk)
+    t.alike(await refusal(lap.drive.setDevice(id, { isAside: true })), ['LAST_COPY', '/photo'], 'setting aside')
+    t.absent((await lap.drive.devices()).find((d) => d.device === id)!.isAway)
+  })
+
+  scenario(`${drive}, the procedure of the manual keeps everything once another device can take it`, async (t) => {
+    const { home, desk, lap } = await deskAndLaptop(t, replication)
+    const box = await home.add('box')
+    await until('the desktop knows the box', () => desk.drive.members.get(box.drive.device.publicKey))
+    await desk.drive.setDevice(await idOf(desk), { isDrained: true })
+    await write(desk.drive, '/last', Buffer.from('words'))
+    await desk.drive.waitPlaced()
+    await lap.drive.setDevice(await home.leave(desk), { isAside: true })
+    t.alike([await read(box.drive, '/photo'), String(await read(box.drive, '/last'))], [PHOTO, 'words'])
+    await lap.drive.waitPlaced()
+  })
+
+  scenario(`${drive}, the status names what a lost device took along, and waiting ends`, async (t) => {
+    const { home, desk, lap } = await deskAndLaptop(t, replication)
+    const id = await home.leave(desk)
+    const box = await home.add('box')
+    t.absent((await box.drive.status()).lost, 'a device that is only away may still have it')
+    await lap.drive.setDevice(id, { isAside: true, isForced: true })
+    await write(lap.drive, '/new', randomBytes(100_000))
+    t.alike(await refusal(lap.drive.waitPlaced()), ['CONTENT_LOST', '/photo'])
+    t.is((await box.drive.locality('/new')).bytesHere, 100_000, 'it has waited for everything else')
+    t.alike(await refusal(box.drive.waitPlaced()), ['CONTENT_LOST', '/photo'])
+    for (const { drive: one } of [lap, box]) {
+      t.alike(await until('it is named', async () => (await one.status()).lost), { files: 1, paths: ['/photo'] })
+    }
+    await home.comeBack(desk, { wasAside: true })
+    await until('the returning device brings it', async () => (await read(box.drive, '/photo')).equals(PHOTO))
+    await until('it is no longer listed', async () => !(await box.drive.status()).lost)
+  })
+}
+
+scenario('waiting ends well once a lost file is deleted, although history still refers to it', async (t) => {
+  const { home, desk, lap } = await deskAndLaptop(t)
+  await lap.drive.setConfig('retention', '30d')
+  await lap.drive.setDevice(await home.leave(desk), { isAside: true, isForced: true })
+  const box = await home.add('box')
+  t.is(await codeOf(() => box.drive.waitPlaced()), 'CONTENT_LOST')
+  await box.drive.rm('/photo')
+  await box.drive.waitPlaced()
+  await until('it is no longer listed', async () => !(await box.drive.status()).lost)
+})
+
+scenario('the commands name the file, and --force overrides them', async (t) => {
+  const { home, desk, lap } = await deskAndLaptop(t)
+  const id = await home.leave(desk)
+  // A daemon notes every few seconds when it has heard whom.
+  if (lap.drive.replica.liveness.look()) lap.drive.journal.touched()
+  await home.leave(lap)
+  const run = async (...args: string[]): Promise<[code: number | null, isNamed: boolean]> => {
+    const { code, stdout, stderr } = await dfs(['--store', lap.dir, ...args])
+    return [code, `${stdout}${stderr}`.includes('/photo')]
+  }
+  t.alike(await run('devices', 'drain', id), [1, true])
+  const BUSY = 4
+  await until('the desktop is silent', async () => (await run('devices', 'aside', id))[0] !== BUSY)
+  t.alike(await run('devices', 'aside', id), [1, true])
+  t.alike(await run('devices', 'aside', id, '--force'), [0, false])
+  t.alike(await run('status'), [0, true])
+  t.alike(await run('sync', '--wait'), [5, true])
+  t.alike(await run('sync', '--wait', '--force'), [0, true])
+})
+
+scenario('a copy in a cache is enough to set the other holder aside', async (t) => {
+  const { home, desk, lap } = await deskAndLaptop(t)
+  const tablet = await home.add('tablet', CACHE_BYTES)
+  await tablet.drive.pin('/photo')
+  await until('it is on the tablet', async () => (await tablet.drive.locality('/photo')).bytesElsewhere === 0)
+  await lap.drive.setDevice(await home.leave(desk), { isAside: true })
+  t.alike(await read(lap.drive, '/photo'), PHOTO)
+})
+
+scenario('a laptop that was set aside returns: what it accepted while away can be read', async (t) => {
+  const { home, desk, lap } = await deskAndLaptop(t)
+  await write(desk.drive, '/diary', Buffer.from('a day\n'.repeat(50_000)))
+  await write(desk.drive, '/letter', Buffer.from('dear'))
+  await write(desk.drive, '/both', Buffer.from('base'))
+  await until('the laptop has the small files', async () => String(await read(lap.drive, '/both')) === 'base')
+  await lap.drive.pin('/letter')
+  await until('the letter is kept', async () => (await lap.drive.locality('/letter')).bytesElsewhere === 0)
+  await until('all know appends', () => lap.drive.features.has('append'))
+  await copy(lap.drive, '/photo', '/copied at home')
+  await lap.drive.waitPlaced()
+  await home.leave(desk)
+  t.is(await codeOf(() => copy(lap.drive, '/photo', '/copied away')), 'EXDEV', 'content out of reach is not copied')
+  await append(lap.drive, '/diary', 'on the ship\n')
+  await lap.drive.sync()
+  await append(lap.drive, '/diary', 'in the port\n')
+  await lap.drive.link('/letter', '/letter to keep')
+  await write(lap.drive, '/both', Buffer.from('of the laptop'))
+  const id = await home.leave(lap)
+
+  await home.comeBack(desk)
+  await desk.drive.setDevice(id, { isAside: true })
+  for (const path of ['/diary', '/letter']) await desk.drive.rm(path)
+  await write(desk.drive, '/both', Buffer.from('of the desktop'))
+  await until('the diary is collected', async () => {
+    await desk.drive.gc()
+    return (await desk.drive.status()).chunks.hereBytes < PHOTO.length + 1000
+  })
+  await home.comeBack(lap, { wasAside: true })
+  await until('its changes have arrived', async () => (await namesIn(desk.drive)).length === 6)
+  await lap.drive.waitPlaced()
+  const texts: Record<string, string> = {}
+  for (const name of await namesIn(desk.drive)) {
+    const content = await read(desk.drive, name)
+    texts[name.replace(/, \d.*\)/, ')')] = content.equals(PHOTO) ? 'photo' : String(content)
+  }
+  t.alike(texts, {
+    both: 'of the desktop',
+    'both (conflict, lap)': 'of the laptop',
+    'copied at home': 'photo',
+    'diary (conflict, lap)': 'on the ship\nin the port\n',
+    'letter to keep': 'dear',
+    photo: 'photo',
+  })
+})
+
+// At the same time, since they mostly wait for reports.
+test('the last copy of a file', LONG, async (t) => {
+  await Promise.all([...scenarios].map(([name, run]) => t.test(name, LONG, run)))
+})

@@ -1,0 +1,128 @@
+/** The status, the metrics and the page call data safe only when it is. */
+import test from 'brittle'
+import { build } from 'esbuild'
+import { randomBytes } from 'node:crypto'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { turn } from '../../lib/clock.js'
+import { Drive } from '../../lib/drive.js'
+import { Metrics } from '../../lib/gateway/metrics.js'
+import { until } from '../helpers/devices.js'
+import { Household } from '../helpers/household.js'
+import { scratchDir } from '../helpers/scratch.js'
+import { read, write, type Device } from '../helpers/storing.js'
+
+const LONG = { timeout: 120_000 }
+
+interface Verdict { level: string; text: string }
+
+/** The page is bundled for browsers, apart from the rest. */
+const page = build({
+  entryPoints: [fileURLToPath(new URL('../../../lib/gateway/page/safety.ts', import.meta.url))],
+  bundle: true,
+  format: 'esm',
+  write: false,
+}).then(({ outputFiles: [{ text }] }) => import(`data:text/javascript,${encodeURIComponent(text)}`) as Promise<{
+  safetyOf: (status: unknown, devices: unknown) => Verdict
+}>)
+
+async function verdictOf({ drive }: Device): Promise<Verdict> {
+  const { safetyOf } = await page
+  return safetyOf(await drive.status(), await drive.devices())
+}
+
+const safe = (device: Device): Promise<Verdict> => until('all is safe', async () => {
+  const verdict = await verdictOf(device)
+  return verdict.level === 'safe' && verdict
+})
+
+test('when no byte is unsafe, a crash takes nothing, also if a flush ends during the call', LONG, async (t) => {
+  const scratch = scratchDir(t)
+  const drive = await Drive.create(join(scratch, 'store'))
+  t.teardown(() => drive.close())
+  const content = randomBytes(100_000)
+  const file = await drive.open('/file', 'w')
+  await file.write(0, content)
+  // The status waits for the voters of a quorum, and for its network, after it has committed.
+  let flushed = false
+  drive.network = { peers: () => [], close: async () => {}, status: async () => {
+    if (!flushed) await drive.files.flushAll()
+    flushed = true
+  } } as unknown as Drive['network']
+  while ((await drive.status()).dirtyBytes > 0) await turn()
+  cpSync(drive.dir, join(scratch, 'crashed'), { recursive: true })
+  await file.close()
+  const crashed = await Drive.open(join(scratch, 'crashed'))
+  t.teardown(() => crashed.close())
+  t.alike(await read(crashed, '/file'), content)
+})
+
+test('a change without content is unsafe, too, until the disk has confirmed it', LONG, async (t) => {
+  const drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close())
+  await write(drive, '/file', randomBytes(1000))
+  const file = await drive.open('/file', 'r+')
+  await file.truncate(10)
+  t.ok((await drive.status()).dirtyBytes > 0, 'a truncation that is not flushed')
+  await file.close()
+  await drive.sync()
+  t.is((await drive.status()).dirtyBytes, 0)
+
+  const syncWal = drive.db.syncWal.bind(drive.db)
+  let confirm = (): void => {}
+  const confirmed = new Promise<void>((resolve) => { confirm = resolve })
+  drive.db.syncWal = () => confirmed.then(syncWal)
+  await drive.rename('/file', '/renamed')
+  t.ok((await drive.status()).dirtyBytes > 0, 'a rename while the disk hangs')
+  confirm()
+  await until('it is safe', async () => (await drive.status()).dirtyBytes === 0)
+})
+
+test('a file written a moment after everything was safe counts as only here', LONG, async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const box = await home.add('box')
+  await write(desk.drive, '/old', randomBytes(50_000))
+  t.is((await safe(desk)).text, 'Everything is safe: all files are on two devices.')
+  await home.leave(box)
+  await safe(desk)
+  await write(desk.drive, '/new', randomBytes(50_000))
+  const { onlyHere, copies } = await desk.drive.status()
+  t.not(onlyHere?.files, 0)
+  t.is(copies, 1)
+  t.not((await verdictOf(desk)).level, 'safe')
+})
+
+test('a cache is no second copy, and the page counts the copies that exist', LONG, async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const lap = await home.add('lap', 64 << 20)
+  await write(desk.drive, '/photo', randomBytes(50_000))
+  await until('the laptop knows where it is', async () => {
+    const { files, copies, onlyHere } = await lap.drive.status()
+    return files === 1 && copies === 1 && onlyHere?.changes === 0
+  })
+  t.not((await verdictOf(lap)).level, 'safe')
+  t.ok(/^dfs_known_copies 1$/m.test(await new Metrics().text(await lap.drive.status())))
+  await home.add('box')
+  t.is((await safe(lap)).text, 'Everything is safe: all files are on two devices.', 'not three')
+})
+
+test('a factor that cannot be met is not safe, and a doubted device holds no copy', LONG, async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const box = await home.add('box')
+  await desk.drive.setConfig('replication', '3')
+  await write(desk.drive, '/photo', randomBytes(500_000))
+  await desk.drive.waitPlaced()
+  t.is((await box.drive.locality('/photo')).bytesElsewhere, 0, 'waiting covers a device that had not made its offer')
+  await until('no copy is owed', async () => (await desk.drive.status()).placement?.copiesOwed === 0)
+  t.is((await verdictOf(desk)).level, 'danger')
+  await desk.drive.setConfig('replication', '2')
+  await safe(desk)
+  desk.drive.fleet.doubt(box.drive.device.publicKey)
+  const { onlyHere, copies } = await desk.drive.status()
+  t.not(onlyHere?.files, 0)
+  t.ok(copies! < 2)
+})
