@@ -15,7 +15,9 @@
 import type { Time } from '../clock.js'
 import type { LocalChunk } from '../log/ops.js'
 import type { DriveKeys } from '../keys/derive.js'
+import { divergedDatabases, withData, type DivergedDatabase } from './diverged-databases.js'
 import { reapplyAppends, type Append } from './reapply-appends.js'
+import { MAX_NAME_BYTES } from '../limits.js'
 import { lastCommon } from '../log/last-common.js'
 import { headerIn } from '../log/entry.js'
 import { Forks } from '../replica/members/forks.js'
@@ -26,6 +28,7 @@ import type { Replica } from '../replica/replica.js'
 import { EntrySealer } from '../seal/entry.js'
 import { ChunkTable, ELSEWHERE } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
+import { COMPANIONS, withSuffix } from '../tree/companions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { COPY_MARK } from '../tree/marked-copies.js'
@@ -140,7 +143,11 @@ class Rebase {
     const removed: number[] = []
     const kept: number[] = []
     const missing: number[] = []
+    const databases = this.#divergedDatabases()
+    const ours = new Set(databases.flatMap(({ was }) => [...was.values()].map(({ ino }) => ino)))
+    const theirs = new Set(databases.flatMap((database) => [...database.now.values()].map(({ ino }) => ino)))
     for (const ino of inos) {
+      if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) continue
       const isLinked = (this.#tree.get(ino)?.nlink ?? 0) > 0
       if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
       else removed.push(now.get(ino)!)
@@ -150,6 +157,7 @@ class Rebase {
     this.#move(kept, now, names)
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, names.get(now.get(ino)!)?.[0])
     for (const ino of missing) this.#bringBack(ino)
+    for (const database of databases) this.#copyDatabase(database)
     this.#remove(removed, names, true)
     this.#m.journal.commit()
     return this.#ops
@@ -390,6 +398,33 @@ class Rebase {
     for (const name of xattrs.values()) this.#xattr(was, now, name)
   }
 
+  #divergedDatabases(): DivergedDatabase[] {
+    const isChangedHere = (was: Inode) => this.#touched.get(was.ino)?.base !== undefined || !this.#isThere(was.version)
+    const changed = [...this.#names].filter(([ino]) => this.#tree.get(ino)?.isFile).flatMap(([, names]) => names)
+    return divergedDatabases({
+      old: this.#tree, now: this.#m.tree, directoryNow: (ino) => this.#now(ino), isChangedHere,
+      isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#isEqual(was, now),
+    }, changed)
+  }
+
+  /** Makes this device's database and journals under names that belong together. */
+  #copyDatabase({ parent: was, stem, was: members }: DivergedDatabase): void {
+    const { tree, deviceName, clock } = this.#m
+    const parent = this.#dir(was)
+    const main = members.get('')!
+    const isTaken = (name: Buffer) => (['', ...COMPANIONS] as const).some((suffix) => this.#lookup(parent, withSuffix(name, suffix)))
+    // An earlier run may have chosen the name.
+    const made = this.#made.get(main.ino)
+    const place = made && tree.rows.findName(parent, made.ino)
+    const free = isTaken(stem) ? conflictName(stem, deviceName, clock.nowMs() / 1000, isTaken) : stem
+    const name = place ? tree.openName(place.key, place.name) : free
+    for (const [suffix, inode] of withData(members)) {
+      const called = withSuffix(name, suffix)
+      const ino = this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#conflictName(parent, withSuffix(stem, suffix)))
+      if (ino !== undefined && !name.equals(stem)) this.#mark(inode, ino)
+    }
+  }
+
   /** What others do not have, or have removed. */
   #bringBack(ino: number): void {
     const was = this.#tree.get(ino)!
@@ -426,7 +461,8 @@ class Rebase {
     for (const n of was.flags & HAS_XATTRS ? this.#tree.xattrNames(was) : []) this.#xattr(was, inode, n)
     if (lines) this.#write(was, ino, lines)
     else if (was.isFile && !this.#isEqual(was, inode)) this.#write(was, ino)
-    if (!called.equals(name)) this.#mark(was, ino)
+    // The former index may have merged entries of the others, and made the copy itself.
+    if (!called.equals(name) || this.#tree.rows.conflicts.has(was.ino)) this.#mark(was, ino)
     this.#note(was.ino, ino, true)
     return ino
   }

@@ -41,17 +41,19 @@ export class Household {
   /** Stops a device, and lets so much time pass that it may be set aside. Gives its id. */
   async leave(device: Device): Promise<string> {
     const { device: id } = await device.drive.status()
+    // A drive that has run for a few seconds has noted when it heard whom.
+    if (device.drive.replica.liveness.look()) device.drive.journal.touched()
     await device.stop()
     await this.#linked()
     this.#aheadMs += SILENCE_MS
     return id
   }
 
-  /** Starts a device again. If it was set aside, it resyncs and is reopened as its daemon would do it. */
-  async comeBack(device: Device, { wasAside = false } = {}): Promise<void> {
+  /** Starts a device again. One that resyncs is then reopened, as its daemon would do. */
+  async comeBack(device: Device, { resyncs = false } = {}): Promise<void> {
     device.peers = this.#running().map((other) => other.address)
     await device.start()
-    if (wasAside) {
+    if (resyncs) {
       await new Promise<void>((resolve) => { device.drive.onResync = resolve })
       await device.stop()
       await device.start()

@@ -1,12 +1,13 @@
 /** Draining, setting aside and returning keep the last copy of a file, or stop and name the file. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { cpSync } from 'node:fs'
 import type { Drive } from '../../lib/drive.js'
 import type { DfsError } from '../../lib/errors.js'
 import { until } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { dfs } from '../helpers/mount.js'
-import { codeOf } from '../helpers/scratch.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { read, write, type Device } from '../helpers/storing.js'
 
 const LONG = { timeout: 240_000 }
@@ -16,6 +17,7 @@ const PHOTO = randomBytes(300_000)
 const scenarios = new Map<string, (t: Assert) => Promise<void>>()
 const scenario = (name: string, run: (t: Assert) => Promise<void>): void => { scenarios.set(name, run) }
 
+const undated = (name: string): string => name.replace(/, \d.*\)/, ')')
 const idOf = async ({ drive }: Device): Promise<string> => (await drive.status()).device
 
 async function refusal(work: Promise<unknown>): Promise<[code: string, paths: string] | undefined> {
@@ -100,7 +102,7 @@ for (const replication of [undefined, '2']) {
     for (const { drive: one } of [lap, box]) {
       t.alike(await until('it is named', async () => (await one.status()).lost), { files: 1, paths: ['/photo'] })
     }
-    await home.comeBack(desk, { wasAside: true })
+    await home.comeBack(desk, { resyncs: true })
     await until('the returning device brings it', async () => (await read(box.drive, '/photo')).equals(PHOTO))
     await until('it is no longer listed', async () => !(await box.drive.status()).lost)
   })
@@ -120,8 +122,6 @@ scenario('waiting ends well once a lost file is deleted, although history still 
 scenario('the commands name the file, and --force overrides them', async (t) => {
   const { home, desk, lap } = await deskAndLaptop(t)
   const id = await home.leave(desk)
-  // A daemon notes every few seconds when it has heard whom.
-  if (lap.drive.replica.liveness.look()) lap.drive.journal.touched()
   await home.leave(lap)
   const run = async (...args: string[]): Promise<[code: number | null, isNamed: boolean]> => {
     const { code, stdout, stderr } = await dfs(['--store', lap.dir, ...args])
@@ -174,13 +174,13 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
     await desk.drive.gc()
     return (await desk.drive.status()).chunks.hereBytes < PHOTO.length + 1000
   })
-  await home.comeBack(lap, { wasAside: true })
+  await home.comeBack(lap, { resyncs: true })
   await until('its changes have arrived', async () => (await namesIn(desk.drive)).length === 6)
   await lap.drive.waitPlaced()
   const texts: Record<string, string> = {}
   for (const name of await namesIn(desk.drive)) {
     const content = await read(desk.drive, name)
-    texts[name.replace(/, \d.*\)/, ')')] = content.equals(PHOTO) ? 'photo' : String(content)
+    texts[undated(name)] = content.equals(PHOTO) ? 'photo' : String(content)
   }
   t.alike(texts, {
     both: 'of the desktop',
@@ -189,6 +189,50 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
     'diary (conflict, lap)': 'on the ship\nin the port\n',
     'letter to keep': 'dear',
     photo: 'photo',
+  })
+})
+
+scenario('a restored store returns: no database is paired with a journal of the other side', async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const lap = await home.add('lap')
+  const save = async ({ drive }: Device, files: Record<string, string>): Promise<void> => {
+    for (const [name, text] of Object.entries(files)) await write(drive, name, Buffer.from(text))
+  }
+  await save(desk, { 'a.db': 'a', 'b.db': 'b', 'c.db': 'c', 'd.db': 'd' })
+  await desk.drive.waitPlaced()
+  await home.leave(lap)
+  const backup = scratchDir(t)
+  cpSync(lap.dir, backup, { recursive: true, filter: (path) => !path.includes('reserve') })
+  await home.comeBack(lap)
+  await save(lap, { later: 'than the backup' })
+  await lap.drive.waitPlaced()
+  await home.leave(lap)
+  await save(desk, { 'a.db': 'a: desk', 'b.db-wal': 'b: desk log' })
+  await desk.drive.rm('/c.db')
+  await desk.drive.rm('/later')
+  await home.leave(desk)
+  cpSync(backup, lap.dir, { recursive: true })
+  await home.comeBack(lap)
+  await save(lap, { 'a.db-wal': 'a: lap log', 'a.db-shm': 'memory', 'b.db': 'b: lap' })
+  await save(lap, { 'c.db-wal': 'c: lap log', 'd.db-wal': 'd: lap log' })
+  await home.leave(lap)
+  await home.comeBack(desk)
+  await home.comeBack(lap, { resyncs: true })
+  await lap.drive.waitPlaced()
+  const texts: Record<string, string> = {}
+  for (const name of await namesIn(desk.drive)) texts[undated(name)] = String(await read(desk.drive, name))
+  t.alike(texts, {
+    'a.db': 'a: desk',
+    'a (conflict, lap).db': 'a',
+    'a (conflict, lap).db-wal': 'a: lap log',
+    'b.db': 'b',
+    'b.db-wal': 'b: desk log',
+    'b (conflict, lap).db': 'b: lap',
+    'c.db': 'c',
+    'c.db-wal': 'c: lap log',
+    'd.db': 'd',
+    'd.db-wal': 'd: lap log',
   })
 })
 

@@ -1,0 +1,78 @@
+/**
+ * Finds the databases that both a returning device and the others have changed. A database and its journals are valid
+ * only together (tree/companions.ts), so they are not compared file by file: the others' set stays as it is, and this
+ * device's set becomes a conflict copy as a whole.
+ */
+import { COMPANIONS, SHARED_MEMORY, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
+import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+
+export type Members = Map<Suffix, Inode>
+
+export interface DivergedDatabase {
+  /** The directory in the former tree, and the name of the main file. */
+  parent: number
+  stem: Buffer
+  /** In the former tree and in the current one. `was` has a main file. */
+  was: Members
+  now: Members
+}
+
+export interface DivergedParts {
+  /** The former tree, and the current one. */
+  old: Tree
+  now: Tree
+  /** A directory of the former tree as the others have it. */
+  directoryNow(ino: number): Inode | undefined
+  /** Whether a file of the former tree has content that the others have not seen. */
+  isChangedHere(was: Inode): boolean
+  /** Whether a file of the current tree has content that this device has not seen. */
+  isChangedThere(now: Inode): boolean
+  isEqual(was: Inode, now: Inode): boolean
+}
+
+/** `names`: those of the files that this device has changed, in the former tree. */
+export function divergedDatabases(
+  parts: DivergedParts,
+  names: Iterable<{ parent: number; name: Buffer }>,
+): DivergedDatabase[] {
+  const seen = new Set<string>()
+  const found: DivergedDatabase[] = []
+  for (const { parent, name } of names) {
+    const { stem } = splitSuffix(name)
+    const key = `${parent}/${stem.toString('latin1')}`
+    if (seen.has(key)) continue
+    seen.add(key)
+    const was = membersOf(parts.old, parts.old.get(parent), stem)
+    const now = membersOf(parts.now, parts.directoryNow(parent), stem)
+    if (hasDiverged(parts, was, now)) found.push({ parent, stem, was, now })
+  }
+  return found
+}
+
+/** The members that hold data. */
+export function withData(members: Members): [Suffix, Inode][] {
+  return [...members].filter(([suffix]) => suffix !== SHARED_MEMORY)
+}
+
+function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
+  const members: Members = new Map()
+  for (const suffix of dir?.isDir ? ['', ...COMPANIONS] as const : []) {
+    const ino = tree.lookup(dir!, withSuffix(stem, suffix))
+    const inode = ino === 0 ? undefined : tree.get(ino)
+    if (inode?.isFile) members.set(suffix, inode)
+  }
+  return members
+}
+
+function hasDiverged(parts: DivergedParts, was: Members, now: Members): boolean {
+  const [ours, theirs] = [withData(was), withData(now)]
+  const main = was.get('')
+  if (!main || [...ours, ...theirs].every(([suffix]) => suffix === '')) return false
+  if (!ours.some(([, inode]) => parts.isChangedHere(inode))) return false
+  const isSame = ([suffix, inode]: [Suffix, Inode]): boolean => now.has(suffix) && parts.isEqual(inode, now.get(suffix)!)
+  if (ours.length === theirs.length && ours.every(isSame)) return false
+  // A journal that only this device has written to needs the main file, which the others have removed.
+  if (!now.has('') && !parts.isChangedHere(main)) return true
+  return theirs.some(([, inode]) => parts.isChangedThere(inode))
+}
