@@ -1,10 +1,12 @@
 /** With the setting `locks connected`, locks exclude each other among devices that answer. Real mounts and programs. */
 import test from 'brittle'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { LockMessage } from '../../lib/vfs/locks/delegations.js'
 import { until } from '../helpers/devices.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
-import { compile, must, need } from '../helpers/run.js'
+import { compile, must, need, REPOSITORY } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 300_000 }
 
@@ -85,6 +87,14 @@ test('locks exclude each other among connected devices', LONG, async (t) => {
   t.ok(await free(b), 'a device that is alone locks by itself')
   await devices.meet()
   t.absent(await free(b), 'and asks again when it is connected')
+})
+
+test('common patterns of locking work as on a local file system', LONG, async (t) => {
+  const devices = await MountedDevices.start(t, ['a', 'b'], { locks: 'connected' })
+  const script = join(REPOSITORY, 'test/posix/lock-patterns.py')
+  const expected = await must('python3', [script, scratchDir(t)])
+  t.ok(expected.startsWith('flock [0, 0, 0, 0] 20\n'))
+  t.is(await must('python3', [script, ...devices.all.map(({ dir }) => dir)], { timeoutMs: 200_000 }), expected)
 })
 
 test('the locks of a mount end with it, and status suggests the setting', LONG, async (t) => {

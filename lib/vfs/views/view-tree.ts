@@ -3,7 +3,7 @@ import type { Clock, Time } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { Files } from '../../file/files.js'
 import { MAX_NAME_BYTES } from '../../limits.js'
-import type { Op } from '../../log/ops.js'
+import type { Op, UnlinkOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Replica } from '../../replica/replica.js'
 import { withSuffix, type Suffix } from '../../tree/companions.js'
@@ -137,7 +137,7 @@ export class ViewTree {
     const { clock, replica: { journal } } = this.#host
     const [ino, time] = [journal.newIno(), clock.now()]
     this.#merge({ type: 'create', parent: place.dir, name: place.name, ino, mode: S_IFREG | 0o600, uid: 0, gid: 0, rdev: 0, time })
-    this.#submit({ type: 'unlink', parent: place.dir, name: place.name, ino, dir: false, time })
+    this.#merge({ type: 'unlink', parent: place.dir, name: place.name, ino, dir: false, time })
     this.#changed(place)
   }
 
@@ -147,7 +147,7 @@ export class ViewTree {
     const grave = tree.isPutAway(inode) ? tree.rows.orphan(inode.ino) : undefined
     if (!grave || grave.name.length === 0) return
     const place = { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
-    this.#submit({ type: 'link', ino: inode.ino, parent: place.dir, name: place.name, time: clock.now() })
+    this.#merge({ type: 'link', ino: inode.ino, parent: place.dir, name: place.name, time: clock.now() })
     this.#changed(place)
   }
 
@@ -160,10 +160,12 @@ export class ViewTree {
 
   /** Removes a file whose content this device keeps in another one. */
   remove(inode: Inode): void {
-    const { clock, files } = this.#host
+    const { clock, files, replica } = this.#host
     const place = inode.nlink === 1 && !files.find(inode.ino) ? this.placeOf(inode) : undefined
     if (!place) return
-    this.#submit({ type: 'unlink', parent: place.dir, name: place.name, ino: inode.ino, dir: false, time: clock.now() })
+    const op: UnlinkOp = { type: 'unlink', parent: place.dir, name: place.name, ino: inode.ino, dir: false, time: clock.now() }
+    // A block may yet put another version into the file.
+    this.#merge(replica.applier.merge.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
   }
 
@@ -173,9 +175,10 @@ export class ViewTree {
     return place
   }
 
-  #submit(op: Op): void { check(this.#engine.submitNow(op)) }
-
-  /** Applies an op here by the rules by which other devices will apply it. */
+  /**
+   * Applies an op here by the rules by which other devices will apply it. It states no basis: it is neither a save nor
+   * the resolution of a conflict, and must not bring back what others remove at the same time.
+   */
   #merge(op: Op): void {
     const { replica } = this.#host
     const chunkNumber = replica.chunkNumber.bind(replica)
