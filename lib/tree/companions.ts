@@ -3,6 +3,7 @@
  * write-ahead log is valid only for the version of the database that it was written for: applied to another version, it
  * corrupts it (https://sqlite.org/howtocorrupt.html, "Mispairing database files and hot journals").
  */
+import type { Tree } from './tree.js'
 
 /** Companions that hold data: SQLite's rollback journal and write-ahead log, and DuckDB's write-ahead log. */
 export const JOURNALS = ['-journal', '-wal', '.wal'] as const
@@ -22,6 +23,12 @@ export function splitSuffix(name: Buffer): { stem: Buffer; suffix: Suffix } {
   const text = name.toString('latin1')
   const suffix = COMPANIONS.find((s) => text.length > s.length && text.endsWith(s)) ?? ''
   return { stem: name.subarray(0, name.length - suffix.length), suffix }
+}
+
+/** Whether a journal that is not empty stands beside the file of this name. The file alone is then not the whole database. */
+export function hasJournal(tree: Tree, parent: number, name: Buffer): boolean {
+  const dir = tree.get(parent)
+  return dir !== undefined && JOURNALS.some((suffix) => (tree.get(tree.lookup(dir, withSuffix(name, suffix)))?.size ?? 0) > 0)
 }
 
 export const SQLITE_HEADER_BYTES = 20

@@ -11,6 +11,7 @@ import type { PathApi } from './path-api.js'
 import { beside, text, typeOf } from './path-api.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
+import { JOURNALS, withSuffix, type Suffix } from '../tree/companions.js'
 import type { Tree } from '../tree/tree.js'
 
 /** What `dfs conflicts` shows at once; whoever has more resolves some. */
@@ -117,10 +118,26 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
     if (c.plain.type === 'directory' || c.aside.type === 'directory') throw fail('EISDIR', `a directory is not replaced as a whole; use --keep both, and move or remove what is in it`)
   }
   for (const c of chosen) {
-    if (keepsAside(c, keep)) await api.rename(c.aside.path, c.plain!.path)
-    else await api.rm(c.aside.path)
+    if (keepsAside(c, keep)) await moveWithJournals(api, c.aside, c.plain!.path)
+    else {
+      await api.rm(c.aside.path)
+      for (const journal of await journalsOf(api, c.aside.path)) await api.rm(withSuffix(c.aside.path, journal))
+    }
   }
   return [chosen[0]!.plain!.path]
+}
+
+async function journalsOf(api: PathApi, path: Buffer): Promise<Suffix[]> {
+  const found = await Promise.all(JOURNALS.map((suffix) => api.lstat(withSuffix(path, suffix)).then(({ type }) => type === 'file', () => false)))
+  return JOURNALS.filter((_, i) => found[i])
+}
+
+/** A database takes its journals along, and must not meet those of the file that it replaces. */
+async function moveWithJournals(api: PathApi, { path, type }: ConflictSide, to: Buffer): Promise<void> {
+  if (type !== 'file') return api.rename(path, to)
+  for (const journal of await journalsOf(api, to)) await api.rm(withSuffix(to, journal))
+  for (const journal of await journalsOf(api, path)) await api.rename(withSuffix(path, journal), withSuffix(to, journal))
+  await api.rename(path, to)
 }
 
 function keepsAside({ aside, plain }: Conflict, keep: 'mine' | 'theirs'): boolean {
@@ -137,8 +154,8 @@ async function keepBoth(api: PathApi, { aside }: Conflict): Promise<Buffer> {
   for (let n = 1; ; n++) {
     const name = Buffer.from(n === 1 ? plain : `${stem} (${n})${ext}`, 'latin1')
     const to = beside(aside.path, name)
-    if (await api.lstat(to).then(() => true, () => false)) continue
-    await api.rename(aside.path, to)
+    if (await api.lstat(to).then(() => true, () => false) || (await journalsOf(api, to)).length > 0) continue
+    await moveWithJournals(api, aside, to)
     return to
   }
 }

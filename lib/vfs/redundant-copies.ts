@@ -12,6 +12,7 @@ import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { hasJournal } from '../tree/companions.js'
 import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge-steps.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
@@ -155,6 +156,7 @@ export class RedundantCopies {
     if (!tree.rows.conflicts.has(copy.ino)) return
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
+    if (hasJournal(tree, place.parent, name)) return
     engine.submitNow({ type: 'unlink', parent: place.parent, name, ino: copy.ino, dir: false, time: clock.now() })
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
   }

@@ -157,7 +157,12 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
         }
       }
       await devices.meet()
-      t.alike((await databases(t, devices, stem)).sort(), ['a', 'b'], `${mode}: a journal that a crash has left, ${order[0]} first`)
+      if (order[0] === 'a') {
+        t.alike((await databases(t, devices, stem)).sort(), ['a', 'b'], `${mode}: a journal that a crash has left`)
+      } else {
+        await b.drive.resolveConflict(`/${file}`, 'mine')
+        t.alike(await databases(t, devices, stem), ['b'], `${mode}: the journal goes with the version that is not kept`)
+      }
     }
   }
   await checkStores(t, devices)

@@ -14,6 +14,7 @@ import type { Files } from '../../file/files.js'
 import { MAX_NAME_BYTES } from '../../limits.js'
 import type { Replica } from '../../replica/replica.js'
 import { COMPANIONS, JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../../tree/companions.js'
+import { isConflictName } from '../../tree/conflict-name.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from '../../tree/inode.js'
 import type { Posix } from '../posix.js'
 import type { Place, Snapshot, ViewTree } from './view-tree.js'
@@ -145,18 +146,28 @@ export class FileView {
     const near = hasHome ? names.home : { dir: ROOT_INO, name: names?.home.name ?? Buffer.from('recovered') }
     // Large files take several entries. The names change in one, so that no device sees half of them.
     const places = new Map(clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(near, suffix))]))
-    const home = hasHome ? near : places.get('')!
+    let home = near
     journal.together(() => {
+      if (!hasHome || isConflictName(home.name)) {
+        // A rename would take it off the list of conflicts. Displaced, it gets a free name and is listed.
+        this.#removeSuperseded(main)
+        this.#tree.vacate(places.get('')!)
+        home = this.#tree.placeOf(main.inode)!
+        places.delete('')
+      }
       for (const [suffix, clone] of this.clones) if (suffix !== '') this.#removeSuperseded(clone)
-      const theirs = this.#tree.fileAt(home)
-      const theirJournals = JOURNALS.filter((suffix) => this.hasCompanions && this.#tree.fileAt(home, suffix))
+      const theirs = places.has('') ? this.#tree.fileAt(home) : undefined
+      const theirJournals = JOURNALS.filter((suffix) => {
+        const there = this.hasCompanions ? this.#tree.fileAt(home, suffix) : undefined
+        return there !== undefined && !clones.some(([, { inode }]) => inode === there)
+      })
       const isNeeded = theirs && theirJournals.some((suffix) => this.#belongsTo(this.#tree.fileAt(home, suffix)!, theirs))
       this.#removeSuperseded(main, isNeeded ? theirs : undefined)
       // Displaced by an equal file it would be dropped, although its journal makes it another database.
       if (isNeeded) this.#tree.vacate(home)
       for (const suffix of theirJournals) this.#tree.vacate(beside(home, suffix))
       for (const [suffix, { inode }] of clones) {
-        if (hasHome || suffix !== '') this.#tree.displace(inode, places.get(suffix)!, beside(home, suffix))
+        if (places.has(suffix)) this.#tree.displace(inode, places.get(suffix)!, beside(home, suffix))
         this.setClone(suffix, undefined)
       }
     })

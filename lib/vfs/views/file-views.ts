@@ -122,15 +122,20 @@ export class FileViews {
 
   /** Call it before entries of other devices are applied, and what it returns right after. */
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined {
-    const { files, replica: { tree } } = this.#host
+    const { files } = this.#host
     const views = new Set(this.#byNode.values())
     for (const { ops } of slice) {
       for (const op of ops) if (op.type === 'content' && files.find(op.ino)?.writers) views.add(this.#viewOf(this.nodes.nodeOf(op.ino)))
     }
     if (views.size === 0) return undefined
-    const effects = new SliceEffects(slice, this.#engine, tree.rows)
+    // A companion is kept by the view of its main file.
+    for (const view of [...views]) {
+      const companions = view.hasCompanions && !view.isFrozen ? [...view.members()].filter(([suffix]) => suffix !== '') : []
+      for (const [, { ino }] of companions) views.delete(this.#byNode.get(this.nodes.nodeOf(ino))!)
+    }
+    const effects = new SliceEffects(slice, this.#engine)
     const guards = [...views].flatMap((view) => {
-      const after = guard(view, effects, this.#tree, files)
+      const after = guard(view, effects, this.#tree, this.#host)
       return after ? [{ view, after }] : []
     })
     // A merge may take back and redo the op that made an inode. A pinned one keeps its object.

@@ -10,6 +10,7 @@ import { withSuffix, type Suffix } from '../../tree/companions.js'
 import { conflictName } from '../../tree/conflict-name.js'
 import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
 import type { Extent } from '../../tree/rows.js'
+import { slice } from '../../tree/seen-file.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
 import { NodeNumbers } from './node-numbers.js'
@@ -17,8 +18,11 @@ import { NodeNumbers } from './node-numbers.js'
 /** A name in a directory. */
 export interface Place { dir: number; name: Buffer }
 
-/** The content of an inode at one moment. Its chunks stay only for as long as the tree or an undo record names them. */
-export interface Snapshot { inode: Inode; version: number; isOwn: boolean; size: number; mtime: Time; extents: Extent[] }
+/**
+ * An inode at one moment, to be used before its next entries become final: only undo records keep its chunks. Without
+ * `extents` they are looked up when they are needed.
+ */
+export interface Snapshot { inode: Inode; version: number; isOwn: boolean; size: number; mtime: Time; extents?: Extent[] | undefined }
 
 export interface ViewTreeHost {
   readonly device: { readonly publicKey: Buffer }
@@ -74,27 +78,38 @@ export class ViewTree {
   }
 
   /** The content that the tree has, without unflushed writes. */
-  snapshot(inode: Inode): Snapshot {
+  snapshot(inode: Inode, withExtents = false): Snapshot {
     const { size, mtime, mtimeNs } = inode.pending ?? inode
-    const extents = this.#host.replica.tree.rows.allExtents(inode.ino)
+    const extents = withExtents ? this.#host.replica.tree.rows.allExtents(inode.ino) : undefined
     return { inode, version: inode.version, isOwn: this.isOwn(inode), size, mtime: { sec: mtime, nsec: mtimeNs }, extents }
   }
 
   /** Whether the inode of a snapshot has other content now. */
-  hasChanged({ inode, version, size, extents }: Snapshot): boolean {
+  hasChanged(snapshot: Snapshot): boolean {
+    const { inode, version, size } = snapshot
     if (inode.version === version) return false
-    const now = this.snapshot(inode)
+    const [extents, now] = [this.#extentsOf(snapshot), this.#host.replica.tree.rows.allExtents(inode.ino)]
     const isSame = (a: Extent, b: Extent) => a.off === b.off && a.len === b.len && a.chunk === b.chunk && a.coff === b.coff
-    return now.size !== size || now.extents.length !== extents.length || now.extents.some((e, i) => !isSame(e, extents[i]))
+    return (inode.pending ?? inode).size !== size || now.length !== extents.length || now.some((e, i) => !isSame(e, extents[i]))
+  }
+
+  #extentsOf(snapshot: Snapshot): Extent[] {
+    const { applier, tree } = this.#host.replica
+    const { inode, version } = snapshot
+    if (snapshot.extents) return snapshot.extents
+    const [holder] = inode.version === version ? [inode] : this.copiesOf(snapshot)
+    const earlier = holder ? undefined : applier.merge.versionOf(inode, version)?.extents
+    return (snapshot.extents = earlier ?? tree.rows.allExtents((holder ?? inode).ino))
   }
 
   /** Makes an inode without a name, known to this device alone, that shares the chunks of a snapshot. */
-  clone({ inode, size, mtime, extents }: Snapshot): Inode {
+  clone(snapshot: Snapshot): Inode {
+    const { inode, size, mtime } = snapshot
     const { tree, journal } = this.#host.replica
     const { mode, uid, gid } = inode
     const clone = tree.createUnlinked({ ino: journal.newIno(), mode, uid, gid, rdev: 0, time: mtime })
     clone.size = size
-    for (const e of extents) tree.rows.addExtent(clone, e.off, e.len, e.chunk, e.coff)
+    for (const e of slice(this.#extentsOf(snapshot), 0, size)) tree.rows.addExtent(clone, e.off, e.len, e.chunk, e.coff)
     for (const name of tree.xattrNames(inode)) tree.putXattr(clone, name, tree.getXattr(inode, name)!)
     journal.touched()
     return clone
