@@ -36,6 +36,7 @@ import type { PeerStatus } from '../api.js'
 import type { Replica } from '../replica/replica.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { filesBelow } from '../tree/walk.js'
+import { finishedJournals } from './finished-journals.js'
 import { ReplacedNames } from './replaced-names.js'
 
 /** It is looked this often what has come, and who is there, while there is any such file. */
@@ -180,7 +181,7 @@ export class FormerContent implements ReplacedFiles {
 
   /** Ops of others were applied. */
   received(changes: ChangeSet): void {
-    const { cache, timers, replica: { tree } } = this.#p
+    const { cache, timers, replica: { applier, tree } } = this.#p
     cache.pins.changed()
     if (cache.roomBytes === 0) return
     for (const [ino, old] of changes.inodes) {
@@ -199,6 +200,11 @@ export class FormerContent implements ReplacedFiles {
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
     this.#replaced(this.#names.find(changes, timers.nowMs()))
+    for (const { main, since } of this.#tracked.size > 0 ? finishedJournals(changes, tree) : []) {
+      const source = this.#tracked.get(main)?.source
+      const version = source && (source.kind === 'version' ? source.version : tree.get(source.ino)?.version)
+      if (version && (since === 0 || applier.merge.compare(version, since) > 0)) this.#end(main)
+    }
   }
 
   /** `edited` is the file's state before the change, unless the file has only grown. */
@@ -498,7 +504,7 @@ export class FormerContent implements ReplacedFiles {
   #contentOf(source: Source): Content | undefined {
     const { applier, tree } = this.#p.replica
     const inode = tree.get(source.ino)
-    if (!inode) return undefined
+    if (!inode || (source.kind === 'inode' && this.#isJournaled(inode))) return undefined
     const now = inode.pending ?? inode
     const { size, mtime } = source.kind === 'inode'
       ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } }

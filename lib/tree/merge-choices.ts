@@ -7,8 +7,9 @@
 import type { Time } from '../clock.js'
 import type { Kept } from '../log/basis.js'
 import type { RenameOp, UnlinkOp } from '../log/ops.js'
+import { splitSuffix } from './companions.js'
 import type { Inode } from './inode.js'
-import { copyOf, type MergeSteps, type View } from './merge-steps.js'
+import { copyOf, isCopyNumber, type MergeSteps, type View } from './merge-steps.js'
 import { rootOf } from './seen-file.js'
 import type { Tree } from './tree.js'
 
@@ -24,6 +25,18 @@ export class MergeChoices {
   /** Whether `op` resolves a conflict by removing the file `ino`, which another device has chosen to keep. */
   isOverruled(op: UnlinkOp | RenameOp, ino: number, id: number): boolean {
     return op.basis?.keeps !== undefined && this.#steps.unsettled().choicesBefore(ino, id).length > 0
+  }
+
+  /**
+   * `op` removes a database's journal. Returns the conflict copy that holds the version which it saw, if a concurrent
+   * write has made one. Beside the conflict copy of the database, that finished journal would be applied again.
+   */
+  finishedJournal({ ino, name, basis }: UnlinkOp, view: View): Inode | undefined {
+    const { rows } = this.#tree
+    const copies = basis?.file ? rows.conflictsOf(ino) : undefined
+    if (!copies || splitSuffix(name).suffix === '') return undefined
+    const unseen = [...copies].filter((copy) => isCopyNumber(copy) && !view.sees(rows.conflicts.get(copy)!.op))
+    return unseen.flatMap((copy) => rows.get(copy) ?? []).find((copy) => copy.nlink > 0 && copy.version === basis!.file!.root)
   }
 
   /** After a removal or a rename: a file that it keeps comes back if another resolution has removed it. */

@@ -155,10 +155,12 @@ export class Merge {
     const move = this.#saves.unfinishedExchange(op, view)
     const isMoved = move !== undefined && this.#rename(move, id, view) === ''
     const isReplaced = this.#saves.replaced(op, id, view)
+    const finished = this.#choices.finishedJournal(op, view)
+    if (finished) this.#removeCopy(finished, id, op.time)
     const outcome = this.#choices.isOverruled(op, op.ino, id) ? LOST : this.#unlink(op, id, view)
     this.#choices.keep(op.basis?.keeps ?? [], id, view, op.time)
     // A refusal would undo the other changes, which count even where the removal has no effect.
-    return op.basis?.keeps || isMoved || isReplaced ? '' : outcome
+    return op.basis?.keeps || isMoved || isReplaced || finished ? '' : outcome
   }
 
   /** Whether an op that removes `inode`, which it knew as `ino`, has seen all of its content. */
@@ -191,7 +193,9 @@ export class Merge {
       // A write that it did not see wins.
       if (inode.nlink === 1 && (beside === null || !this.#mayRemove(inode, op.ino, op, view))) return LOST
     }
-    if (!view.sees(Math.abs(there.op))) return LOST
+    // A merge may have given the file the very name that its device moved it to. That is no move against the removal.
+    const isDisplaced = op.basis && !op.basis.keeps && this.#rows.conflicts.get(inode.ino)?.op === Math.abs(there.op)
+    if (!isDisplaced && !view.sees(Math.abs(there.op))) return LOST
     this.#unname(parent, name, inode, id, op.time)
     stamp(parent, op.time)
     return ''

@@ -207,6 +207,26 @@ test('a former version hides no local write, splits no log, and is not mixed wit
   t.is((await reader.drive.fs.readdir('/')).length, old.size, 'there is no conflict copy')
 })
 
+test('half a transaction is never shown as the former version of a database', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = new Map(['/half', '/whole'].map((path) => [path, randomBytes(BYTES)]))
+  await share(writer, reader, old)
+  for (const path of old.keys()) await writer.write(`${path}-journal`, Buffer.from('pages'))
+  await share(writer, reader, new Map([['/half', randomBytes(BYTES)]]))
+  await makeFinal(reader)
+  writer.serves = 'none'
+  for (const path of old.keys()) {
+    await written(writer, path)
+    await writer.drive.rm(`${path}-journal`)
+  }
+  await reader.hears(writer)
+  await reader.disconnect()
+  await reader.has('/whole', old.get('/whole'))
+  // The version from before the transaction is still known if nobody has noticed that the next one was complete.
+  const shown = await reader.read('/half').catch((error: Error & { code: string }) => error.code)
+  t.ok(shown === 'EIO' || old.get('/half')!.equals(shown as Buffer))
+})
+
 test('a former version follows hard links, and never meets a journal of another version', LONG, async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const paths = ['/db', '/db-wal', '/replaced', '/linked', '/shown']

@@ -142,6 +142,25 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
     for (const one of programs) await one.end()
     t.alike((await databases(t, devices, `open-${mode}`)).sort(), ['a1+a2+a3', 'b1+b2+b3'], `${mode}: open on both while they are apart`)
 
+    // Both go on in the same journal, and finish with it in the opposite order.
+    file = await made(`finished-${mode}`, mode)
+    const first = a.database(file)
+    await first.ask(mode === 'wal' ? add('base') : `begin; ${add('base')}`)
+    await devices.part()
+    const second = b.database(file)
+    await first.ask(`${add('a', 40)} ${mode === 'wal' ? '' : 'commit;'}`)
+    await a.sh(`sync ${file}*`)
+    await second.ask(add('b', 80))
+    await a.drive.journal.entered()
+    await b.drive.journal.entered()
+    for (const [device, one] of [[a, first], [b, second]] as const) {
+      await one.end()
+      await device.drive.journal.entered()
+    }
+    await devices.meet()
+    t.is(await a.sh(`ls | grep -c '^finished.*db-' || true`), '0', `${mode}: no finished journal is left`)
+    t.alike((await databases(t, devices, `finished-${mode}`)).sort(), ['a', 'b'])
+
     for (const order of [['a', 'b'], ['b', 'a']]) {
       const stem = `crashed-${mode}-${order[0]}`
       file = await made(stem, mode)

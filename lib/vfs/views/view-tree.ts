@@ -179,6 +179,7 @@ export class ViewTree {
     const place = inode.nlink === 1 && !files.find(inode.ino) ? this.placeOf(inode) : undefined
     if (!place) return
     const op: UnlinkOp = { type: 'unlink', parent: place.dir, name: place.name, ino: inode.ino, dir: false, time: clock.now() }
+    if (replica.applier.notes.isOn()) op.basis = {}
     // A block may yet put another version into the file.
     this.#merge(replica.applier.merge.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
@@ -191,7 +192,7 @@ export class ViewTree {
   }
 
   /**
-   * Applies an op here by the rules by which other devices will apply it. It states no basis: it is neither a save nor
+   * Applies an op here by the rules by which other devices will apply it. Its basis keeps nothing: it is neither a save nor
    * the resolution of a conflict, and must not bring back what others remove at the same time.
    */
   #merge(op: Op): void {
