@@ -165,6 +165,9 @@ export class LocalLog {
     journal.commit()
   }
 
+  /** Writes that `#keepAtEnd` has turned into appends. They enter the log as writes: they may be a database's. */
+  readonly #movedWrites = new WeakSet<Op>()
+
   /** What programs have added to files comes behind what others add meanwhile. */
   #keepAtEnd(ops: Op[]): void {
     const sizes = new Map<number, number>()
@@ -172,7 +175,8 @@ export class LocalLog {
       if (op.type !== 'content') return
       const end = sizes.get(op.ino) ?? this.#p.tree.get(op.ino)?.size ?? 0
       sizes.set(op.ino, op.appends ? end + op.size : op.size)
-      ops[i] = asAppend(op, end) ?? op
+      const moved = asAppend(op, end)
+      if (moved) this.#movedWrites.add((ops[i] = moved))
     })
   }
 
@@ -217,7 +221,8 @@ export class LocalLog {
       let now = renumber(op, ino)
       if (now.type === 'content') {
         const inode = tree.get(now.ino)
-        if (now.appends && !mayAppend()) now = { ...writtenAt(now, (inode?.pending ?? inode)?.size ?? 0), appends: false }
+        const isWrite = this.#movedWrites.has(op) || !mayAppend()
+        if (now.appends && isWrite) now = { ...writtenAt(now, (inode?.pending ?? inode)?.size ?? 0), appends: false }
         // What came meanwhile is seen by now.
         now.base = inode?.version ?? now.base
       }

@@ -23,7 +23,9 @@ import { authorOf, HAS_XATTRS, INO_HIGH, NEVER_LINKED, WAS_APPENDED_TO, ROOT_INO
 import { MergeChoices } from './merge-choices.js'
 import { MergeLogs } from './merge-logs.js'
 import { MergeSaves } from './merge-saves.js'
-import { COPY_INO, copyOf, type Appendix, type MergeSteps, type StateTest, type UnsettledOps, type View } from './merge-steps.js'
+import {
+  COPY_INO, copyOf, type Appendix, type MergeSteps, type StateTest, type UnsettledOps, type View,
+} from './merge-steps.js'
 import { MergeWrites, type Write } from './merge-writes.js'
 import type { Extent, Rows } from './rows.js'
 import { changed, stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
@@ -236,11 +238,14 @@ export class Merge {
     if (there) {
       const other = this.#rows.get(there.ino)!
       const over = this.#saves.meant(op, op.over, to.ino, name)
-      const meant = over !== 0 && this.#rows.resolve(over) === other.ino && other.isDir === inode.isDir && view.sees(Math.abs(there.op)) &&
-        !this.#choices.isOverruled(op, over, id)
+      const meant = over !== 0 && this.#rows.resolve(over) === other.ino && other.isDir === inode.isDir &&
+        view.sees(Math.abs(there.op)) && !this.#choices.isOverruled(op, over, id)
       const beside = meant && over === op.over ? this.#standsBeside(other, op, view) : undefined
       if (beside) this.#removeCopy(beside, id, op.time)
-      if (meant && beside === undefined && (other.isDir ? this.#rows.isEmptyDir(other.ino) : other.nlink > 1 || this.#mayRemove(other, op.over, op, view))) {
+      const mayGo = () => other.isDir
+        ? this.#rows.isEmptyDir(other.ino)
+        : other.nlink > 1 || this.#mayRemove(other, op.over, op, view)
+      if (meant && beside === undefined && mayGo()) {
         this.#unname(to, name, other, id, op.time)
       } else {
         isBeside = true
@@ -298,7 +303,8 @@ export class Merge {
       this.#writes.separateFromRaw(to, write)
     }
     const isLoose = !view.sees(this.#rows.appended.root(to.ino) ?? to.version)
-    return this.#written(to, this.#tree.content(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose), id, op.ctime)
+    const outcome = this.#tree.content(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose)
+    return this.#written(to, outcome, id, op.ctime)
   }
 
   /** As MergeWrites.prepare, for a write without a basis. */
@@ -319,7 +325,9 @@ export class Merge {
    * go to the file itself: who removes that, or writes over it, believes this here.
    * Where it is not known what it was, it begins empty. `isNamed`: it gets a name.
    */
-  #lateCopy(ino: number, id: number, time: Time, isNamed: boolean, of = this.written(ino - COPY_INO)): Inode | undefined {
+  #lateCopy(
+    ino: number, id: number, time: Time, isNamed: boolean, of = this.written(ino - COPY_INO)
+  ): Inode | undefined {
     // So the content of an inode at a version is the same in every order, and a removal that has seen the version
     // removes exactly what it saw.
     const version = ino - COPY_INO
@@ -642,7 +650,8 @@ export class Merge {
       isReached ||= at === version
       const [first] = runs.values()
       root = first?.root ?? at
-      if (test ? test(root, (op) => runs.has(op)) : isReached && (!by || (first ? by.sees(first.root) : at === version || by.sees(at)))) break
+      const isSeen = !by || (first ? by.sees(first.root) : at === version || by.sees(at))
+      if (test ? test(root, (op) => runs.has(op)) : isReached && isSeen) break
       const run = runs.get(at)
       if (run && by && (run.isLoose || by.sees(at))) since.push({ op: at, len: run.len, extents: within([...extents.values()], run) })
       const record = at === 0 ? undefined : this.history(at)
@@ -680,7 +689,9 @@ export class Merge {
     if (by.sees(appended.root(inode.ino) ?? inode.version)) return inode
     // A final append has no run any more, and every device has seen the root that it belongs to.
     const isFinal = op.basis !== undefined && this.unsettled.isFinal(op.base)
-    return this.#copyOf(inode, by, (root, copy) => isFinal || op.base === root || op.base === copy.version || appended.has(copy.ino, op.base)) ?? inode
+    const isIt = (root: number, copy: Inode) =>
+      isFinal || op.base === root || op.base === copy.version || appended.has(copy.ino, op.base)
+    return this.#copyOf(inode, by, isIt) ?? inode
   }
 
   /** A copy beside a file that holds what the file was to a device which had not heard of the copy. `isIt`: by the version that was appended to. */

@@ -12,7 +12,7 @@ import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
-import { hasJournal } from '../tree/companions.js'
+import { hasJournal, splitSuffix } from '../tree/companions.js'
 import { authorOf, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge-steps.js'
 import { rootOf, sizeOf, slice } from '../tree/seen-file.js'
@@ -129,7 +129,8 @@ export class RedundantCopies {
   /** Appends to `file` what `log` has from `from` on. Returns whether `file` then has all of `log`. */
   async #moveLines(log: Inode, from: number, file: Inode, isSteady: () => boolean): Promise<boolean> {
     const { files, posix, replica: { tree } } = this.#host
-    if (!(log.flags & file.flags & WAS_APPENDED_TO) || log.size < from || log.size - from > MAX_MOVED_BYTES) return false
+    const bytes = log.size - from
+    if (!(log.flags & file.flags & WAS_APPENDED_TO) || bytes < 0 || bytes > MAX_MOVED_BYTES) return false
     const lines = await this.#read(log, from, log.size)
     if (lines.includes(0) || (lines.at(-1) ?? NEWLINE) !== NEWLINE || !isSteady() || file.nlink === 0) return false
     // The join may have been undone, or the file emptied.
@@ -156,7 +157,8 @@ export class RedundantCopies {
     if (!tree.rows.conflicts.has(copy.ino)) return
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
-    if (hasJournal(tree, place.parent, name)) return
+    // A database and its journals are one version only together.
+    if (hasJournal(tree, place.parent, name) || splitSuffix(name).suffix !== '') return
     engine.submitNow({ type: 'unlink', parent: place.parent, name, ino: copy.ino, dir: false, time: clock.now() })
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
   }

@@ -93,15 +93,18 @@ export function runAppends(seed: number, c: AppendCourse): void {
 /** What a device has written, and what it had seen. */
 export function toldBy(d: TestDevice): string {
   return d.logs.get(d.inc)!.map((e) => `${d.inc}.${e.seq} at ${e.clockMs} after ${e.context.map((c) => c.join('.')).join(' ') || 'nothing new'}: ${e.ops.map((op, i) => {
-    if (op.type !== 'content') return JSON.stringify(op, (key, value: unknown) => (key === 'time' ? undefined : readable(value)))
+    if (op.type !== 'content') return JSON.stringify(op, readable)
     const n = op.chunks[0].h.readUInt32LE(1)
     return `${op.appends ? 'append' : `write cut ${op.cut}`} ${n}, ${op.size} bytes, id ${d.inc}/${e.first + i} base ${Math.floor(op.base / INO_HIGH)}/${op.base % INO_HIGH} ino ${idOf(op.ino)}`
   }).join('; ')}`).join('\n')
 }
 
-function idOf(n: number): string { return `${Math.floor(n / INO_HIGH)}/${n % INO_HIGH < COPY_INO ? n % INO_HIGH : `copy ${n % COPY_INO}`}` }
+function idOf(n: number): string {
+  return `${Math.floor(n / INO_HIGH)}/${n % INO_HIGH < COPY_INO ? '' : 'copy '}${n % COPY_INO}`
+}
 
-function readable(value: unknown): unknown {
+function readable(key: string, value: unknown): unknown {
+  if (key === 'time') return undefined
   if (typeof value === 'number' && value >= INO_HIGH) return idOf(value)
   const bytes = value as { type?: string; data: number[] } | null
   return bytes?.type === 'Buffer' ? Buffer.from(bytes.data).toString() : value

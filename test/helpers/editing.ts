@@ -160,7 +160,8 @@ export function runEdits(seed: number, course: EditCourse): void {
     if (lost.length > 0 && course.beginsAt === undefined) throw new Error(`these texts are lost: ${lost.join(' ')}`)
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error)
-    throw new Error(`seed ${seed}, ${JSON.stringify(course)}: ${text}\n${devices.map(toldBy).join('\n')}`, { cause: error })
+    const logs = devices.map(toldBy).join('\n')
+    throw new Error(`seed ${seed}, ${JSON.stringify(course)}: ${text}\n${logs}`, { cause: error })
   } finally {
     for (const d of devices) d.close()
   }

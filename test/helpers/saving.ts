@@ -19,7 +19,10 @@ export class Saver {
     await put(this.#drive, this.#at(name), text, flags)
   }
 
-  async copy(from: string, to: string): Promise<void> { await this.write(to, 'w', await get(this.#drive, this.#at(from))) }
+  async copy(from: string, to: string): Promise<void> {
+    await this.write(to, 'w', await get(this.#drive, this.#at(from)))
+  }
+
   async rename(from: string, to: string): Promise<void> { await this.#drive.rename(this.#at(from), this.#at(to)) }
   async link(from: string, to: string): Promise<void> { await this.#drive.link(this.#at(from), this.#at(to)) }
   async rm(name: string): Promise<void> { await this.#drive.rm(this.#at(name)) }
@@ -111,7 +114,9 @@ export async function bytesOf(drive: Drive, path: string): Promise<Buffer> {
   }
 }
 
-export async function get(drive: Drive, path: string): Promise<string> { return (await bytesOf(drive, path)).toString() }
+export async function get(drive: Drive, path: string): Promise<string> {
+  return (await bytesOf(drive, path)).toString()
+}
 
 /** The text of each file in a directory, by its name. */
 export async function filesIn(drive: Drive, dir: string): Promise<Record<string, string>> {

@@ -132,7 +132,10 @@ const CHOICES: Record<string, { keeps: string[]; steps: Step[] }> = {
   'keep the copy': { keeps: [TEXTS[0]], steps: [(s) => s.resolve('copy')] },
   'keep both': { keeps: TEXTS, steps: [(s) => s.resolve('both')] },
   'rm f': { keeps: [TEXTS[0]], steps: [(s) => s.rm('f')] },
-  'rm f; mv COPY f': { keeps: [TEXTS[0]], steps: [(s) => s.rm('f'), async (s) => s.rename(await s.conflictCopy(), 'f')] },
+  'rm f; mv COPY f': {
+    keeps: [TEXTS[0]],
+    steps: [(s) => s.rm('f'), async (s) => s.rename(await s.conflictCopy(), 'f')],
+  },
   'cp COPY f; rm COPY': {
     keeps: [TEXTS[0]],
     steps: [async (s) => s.copy(await s.conflictCopy(), 'f'), (s) => s.rmConflictCopy()],

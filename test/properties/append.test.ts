@@ -1,4 +1,7 @@
-/** Several devices append to files in whatever order they hear of each other: each line is there, once. More seeds: append-seeds.ts. */
+/**
+ * Several devices append to files in whatever order they hear of each other: each line is there, once.
+ * More seeds: npm run test:appends.
+ */
 import test from 'brittle'
 import { runAppends, type AppendCourse } from '../helpers/appending.js'
 
@@ -20,7 +23,9 @@ test('the same with all else that programs do', (t) => {
 })
 
 test('long courses in which a write once destroyed lines that its device had not seen in the file', (t) => {
-  const courses = [[347, 3, true, 'writes'], [344, 4, true, 'writes'], [351, 3, false, 'all'], [368, 3, true, 'all']] as const
+  const courses = [
+    [347, 3, true, 'writes'], [344, 4, true, 'writes'], [351, 3, false, 'all'], [368, 3, true, 'all'],
+  ] as const
   for (const [seed, devices, settles, what] of courses) runAppends(seed, { devices, steps: 150, settles, what })
   t.pass()
 })
