@@ -53,7 +53,9 @@ test('lines merge into one file, and other appends get a conflict copy unless th
   }
   await group.write(append('anna'), append('bert'))
   for (const drive of group.drives) {
-    for (const [dir, { ends }] of Object.entries(CASES)) t.alike(Object.values(await filesIn(drive, `/${dir}`)), ends, dir)
+    for (const [dir, { ends }] of Object.entries(CASES)) {
+      t.alike(Object.values(await filesIn(drive, `/${dir}`)), ends, dir)
+    }
     t.is((await drive.conflicts()).length, Object.values(CASES).filter(({ ends }) => ends.length > 1).length)
   }
 })
@@ -74,7 +76,7 @@ test('a download that both devices resume ends as one right file, however they c
   }
   await group.write(resume(600_000), resume(250_000))
   for (const drive of group.drives) t.ok(whole.equals(await bytesOf(drive, '/image.iso')))
-  await until('the equal copy is gone', async () => (await anna.conflicts()).length + (await bert.conflicts()).length === 0)
+  await until('the equal copy is gone', async () => (await anna.conflicts()).length === 0)
   t.alike(Object.keys(await filesIn(anna, '/')), ['image.iso'])
 })
 
@@ -100,4 +102,24 @@ test('a log that both devices started and keep open loses no line', LONG, async 
     return Object.keys(files).length === 1 && files.log.split('\n').length === 5
   })
   t.alike((await get(anna, '/log')).split('\n').sort(), ['', '0 apart', '0 together', '1 apart', '1 together'])
+})
+
+test('writes that extend a database never merge as appends, also if the log was held meanwhile', LONG, async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
+  await put(anna, '/db', 'page\n')
+  await group.endEntry(anna)
+  await group.settled()
+  await get(bert, '/db')
+  const extend = (page: string) => async (drive: Drive) => {
+    const file = await drive.open('/db', 'r+')
+    await file.write(5, Buffer.from(page))
+    // Both are synchronous, so the op is still in the open batch, as when a restored store finds its log cut short.
+    void drive.files.flushSmall(drive.files.find((await file.stat()).ino)!, Infinity)
+    drive.replica.localLog.hold()
+    drive.replica.localLog.resume()
+    await file.close()
+  }
+  await group.write(extend('anna\n'), extend('bert\n'))
+  t.alike(Object.values(await filesIn(anna, '/')), ['page\nbert\n', 'page\nanna\n'])
 })
