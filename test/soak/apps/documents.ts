@@ -17,7 +17,8 @@ const DOCUMENTS = [
 export const PINS = ['docs/pinned-file/notes.txt', 'docs/pinned-folder']
 
 const STARTED = '-- the program starts --\n'
-const VIM = 'vim -u NONE -i NONE -N -es --cmd "set backupskip="'
+/** If the file changes under it, vim asks what to do and reads the answer from its standard error. It must get none. */
+const VIM = 'vim 2> /dev/null -u NONE -i NONE -N -es --cmd "set backupskip="'
 const FROM_THE_START: Span = { writer: 'start', tick: -1, before: new Map(), after: new Map() }
 
 /** Scripts get the file's name as $1, a new line as $2, and a local file with a whole new text as $3. */

@@ -1,11 +1,13 @@
 /** Somebody who uses programs on one device, one after the other. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Member } from '../../helpers/member.js'
-import { sleep } from '../../helpers/run.js'
 import type { App } from './app.js'
 import type { Dice } from './dice.js'
 import type { Journal } from './journal.js'
 
 const MAX_PAUSE_MS = 700
+/** Far longer than any trouble or any timeout of dfs. */
+const HANG_MS = 90_000
 
 export class Person {
   readonly member: Member
@@ -39,7 +41,8 @@ export class Person {
   /** Finishes the current step and closes all programs. */
   async pause(): Promise<void> {
     this.#isPaused = true
-    await this.#current
+    // A step that hangs has already ended the seed.
+    await this.#current.catch(() => undefined)
     for (const app of new Set(this.#apps)) await app.quit?.(this.member)
     this.#journal.note(`all programs on ${this.member.name} are closed`)
   }
@@ -50,12 +53,13 @@ export class Person {
     const app = this.#dice.pick(this.#apps)
     const tag = `${this.member.name}#${++this.#steps}:`
     const note = (text: string): void => this.#journal.note(`${tag} ${text}`)
-    try {
-      await app.use({ member: this.member, dice: this.#dice.fork(), tag, note })
-      note('done')
-    } catch (error) {
+    const step = { member: this.member, dice: this.#dice.fork(), tag, note }
+    const used = app.use(step).then(() => 'done', (error: Error) => {
       this.#journal.count('failed steps')
-      note(`failed: ${(error as Error).message.slice(0, 300)}`)
-    }
+      return `failed: ${error.message.slice(0, 300)}`
+    })
+    const result = await Promise.race([used, sleep(HANG_MS, undefined, { ref: false })])
+    if (result === undefined) throw new Error(`${tag} the program has hung for ${HANG_MS / 1000} s`)
+    note(result)
   }
 }
