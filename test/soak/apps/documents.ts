@@ -17,20 +17,27 @@ const DOCUMENTS = [
 export const PINS = ['docs/pinned-file/notes.txt', 'docs/pinned-folder']
 
 const STARTED = '-- the program starts --\n'
-/** If the file changes under it, vim asks what to do and reads the answer from its standard error. It must get none. */
-const VIM = 'vim 2> /dev/null -u NONE -i NONE -N -es --cmd "set backupskip="'
 const FROM_THE_START: Span = { writer: 'start', tick: -1, before: new Map(), after: new Map() }
 
 /** Scripts get the file's name as $1, a new line as $2, and a local file with a whole new text as $3. */
 interface Editor { name: string; script: string; result?(old: string, line: string, whole: string): string }
 
+/**
+ * If the file changes under it, vim asks whether to write, and reads the answer from its standard error. Given none, it
+ * exits with 0 and has not written, so success needs an exit code of its own.
+ */
+function vim(...commands: string[]): string {
+  const options = [...commands, 'w', "execute 'cquit' &modified ? 1 : 42"].map((command) => `-c "${command}"`)
+  return `vim -u NONE -i NONE -N -es --cmd "set backupskip=" ${options.join(' ')} "$1" 2> /dev/null; test $? = 42`
+}
+
 const withoutFirstLine = (text: string): string => text.slice(text.indexOf('\n') + 1)
 
 const EDITORS: Editor[] = [
-  { name: 'vim', script: `${VIM} -c "call append('$', '$2')" -c wq "$1"`, result: (old, line) => old + line },
+  { name: 'vim', script: vim("call append('$', '$2')"), result: (old, line) => old + line },
   {
     name: 'vim in place',
-    script: `${VIM} -c "set backupcopy=yes" -c "call setline(1, '$2')" -c wq "$1"`,
+    script: vim('set backupcopy=yes', "call setline(1, '$2')"),
     result: (old, line) => line + withoutFirstLine(old),
   },
   { name: 'sed -i', script: 'test -s "$1" && sed -i "1i $2" "$1"', result: (old, line) => line + old },
