@@ -31,6 +31,18 @@ function linesOf(d: TestDevice): number[] {
   return rows.filter((r) => r.h[0] === 9).map((r) => r.h.readUInt32LE(1))
 }
 
+/** For each line, the files with names that have it. */
+function placesOf(d: TestDevice): Map<number, Set<number>> {
+  const query = `SELECT c.h, e.ino FROM extent e JOIN chunk c ON c.num = e.chunk JOIN inode i ON i.ino = e.ino
+    WHERE i.nlink > 0`
+  const places = new Map<number, Set<number>>()
+  for (const [h, ino] of d.t.db.sql.prepare(query).raw(true).all() as [Buffer, number][]) {
+    const n = h.readUInt32LE(1)
+    if (h[0] === 9) places.set(n, (places.get(n) ?? new Set<number>()).add(ino))
+  }
+  return places
+}
+
 /** Throws with the seed's trouble. */
 export function runAppends(seed: number, c: AppendCourse): void {
   const p = new Programs(seed, true, seed % 2 === 0)
@@ -43,12 +55,15 @@ export function runAppends(seed: number, c: AppendCourse): void {
     const appended: number[] = []
     // By a program that saw them.
     const taken = new Set<number>()
+    // A file and its conflict copy share lines: two devices may take one out of all files between them.
+    const takenFrom = new Map<number, Map<number, TestDevice>>()
     for (let i = 0; i < c.steps; i++) {
       const d = p.pick(devices)
       const kind = p.below(10)
       const files = (d.t.rows.flush(), d.t.db.sql.prepare('SELECT ino FROM inode WHERE nlink > 0 AND mode & 0xf000 = ? ORDER BY ino').all(S_IFREG) as { ino: number }[]).map((r) => r.ino)
       const ino = c.what === 'all' ? files[p.below(files.length)] : log
       const before = linesOf(d)
+      const placesBefore = placesOf(d)
       if (c.what === 'all' && (kind < 4 || ino === undefined)) p.step(d)
       else if (c.what === 'writes' && kind < 2) d.submit(line(d, ino, ++lines, 1 + p.below(60), p.below(2) === 0 ? 0 : 1 + p.below(300)))
       else {
@@ -57,6 +72,13 @@ export function runAppends(seed: number, c: AppendCourse): void {
       }
       const after = new Set(linesOf(d))
       for (const n of before) if (!after.has(n)) taken.add(n)
+      const places = placesOf(d)
+      for (const [n, files] of placesBefore) {
+        const left = [...places.get(n) ?? []]
+        const others = takenFrom.get(n) ?? new Map<number, TestDevice>()
+        for (const file of files) if (!left.includes(file)) takenFrom.set(n, others.set(file, d))
+        if (left.length < files.size && left.every((file) => (others.get(file) ?? d) !== d)) taken.add(n)
+      }
       d.clockMs += p.below(50)
       if (p.below(3) === 0) d.commit()
       if (p.below(5) === 0) d.pull(p.pick(devices.filter((o) => o !== d)), 1 + p.below(3))
