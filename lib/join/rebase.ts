@@ -31,7 +31,6 @@ import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import { COPY_MARK } from '../tree/marked-copies.js'
 import { Rows, type Extent } from '../tree/rows.js'
 import { Tree, type Outcome, type TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
@@ -420,8 +419,7 @@ class Rebase {
     const name = place ? tree.openName(place.key, place.name) : free
     for (const [suffix, inode] of withData(members)) {
       const called = withSuffix(name, suffix)
-      const ino = this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#conflictName(parent, withSuffix(stem, suffix)))
-      if (ino !== undefined && !name.equals(stem)) this.#mark(inode, ino)
+      this.#make(inode, parent, called.length <= MAX_NAME_BYTES ? called : this.#conflictName(parent, withSuffix(stem, suffix)))
     }
   }
 
@@ -461,14 +459,8 @@ class Rebase {
     for (const n of was.flags & HAS_XATTRS ? this.#tree.xattrNames(was) : []) this.#xattr(was, inode, n)
     if (lines) this.#write(was, ino, lines)
     else if (was.isFile && !this.#isEqual(was, inode)) this.#write(was, ino)
-    // The former index may have merged entries of the others, and made the copy itself.
-    if (!called.equals(name) || this.#tree.rows.conflicts.has(was.ino)) this.#mark(was, ino)
     this.#note(was.ino, ino, true)
     return ino
-  }
-
-  #mark(was: Inode, ino: number): void {
-    this.#submit({ type: 'xattr', ino, name: COPY_MARK, value: Buffer.alloc(0), ctime: { sec: was.ctime, nsec: was.ctimeNs } })
   }
 
   /**

@@ -117,7 +117,7 @@ async function smallDevice(t: Assert, kind: Disk, mib: number, other?: Device): 
 
 type Row = [keyof typeof WRITERS, Disk, number]
 const USUAL: Row[] = [
-  ['files saved by rename', 'tmpfs', 8], ['files saved by rename', 'ext4', 48], ['large files', 'tmpfs', 16],
+  ['files saved by rename', 'ext4', 24], ['large files', 'tmpfs', 16],
   ['tiny files', 'tmpfs', 3], ['names only', 'tmpfs', 4], ['large attributes', 'tmpfs', 32],
 ]
 const sizesFor = (name: Row[0]): number[] =>

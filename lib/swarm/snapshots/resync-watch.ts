@@ -61,6 +61,16 @@ export class AnewWatch {
   /** Whether a connected peer can give the metadata that replaces ours. */
   get isServed(): boolean { return this.#taking !== null && [...this.#p.peers.keys()].some((peer) => this.#mayGive(peer)) }
 
+  /**
+   * Whether this device is about to take the metadata of `peer`, which has ended its log. Then it takes no entries from
+   * there: merged into the former index, they would hide which changes were made apart (join/rebase.ts).
+   */
+  replaces(peer: Peer): boolean {
+    const { keys, replica, mayBeginResync } = this.#p.drive
+    if (!keys.canWrite || replica.isAnother || !this.#p.peers.has(peer) || !this.#goesOnWithoutUs(peer)) return false
+    return this.#taking ? this.#mayGive(peer) : mayBeginResync === true
+  }
+
   up(peer: Peer): void {
     const isEarly = this.#p.drive.timers.nowMs() - this.#sinceMs < LAGS_MS
     if (this.#taking && this.#mayGive(peer) && !(isEarly && this.#p.lags(peer))) this.#taking.up(this.#p.peers.get(peer)!.link)
