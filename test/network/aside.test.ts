@@ -40,6 +40,10 @@ test('what was removed is given back once a device that is gone was set aside; i
   await until('what was removed is gone', collected)
   t.ok((await b.drive.devices()).find((d) => d.device === gone)?.isAway)
   await c.start()
+  // As its daemon would, once it has the metadata of the others.
+  await new Promise<void>((resolve) => { c.drive.onResync = resolve })
+  await c.stop()
+  await c.start()
   await write(a.drive, '/later', Buffer.from('since'))
   await until('it is one of them again', async () => (await read(c.drive, '/later').catch(() => Buffer.alloc(0))).toString() === 'since')
   t.is((await read(c.drive, '/of c')).toString(), OF_C.toString())
