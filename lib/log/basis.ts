@@ -45,6 +45,8 @@ export interface Basis {
   keeps?: Kept[]
   /** The op gives a file the name of a conflict copy, as a resync does, and the file is listed as one. */
   isCopy?: true
+  /** The op removes one of several names of a file, and so does not mean to remove the content. */
+  isLinked?: true
 }
 
 const FILE = 1
@@ -53,13 +55,14 @@ const RAW = 4
 const REPLACES = 8
 const KEEPS = 16
 const COPY = 32
+const LINKED = 64
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeBasis(w: Writer, basis: Basis, putId: (id: number) => void): void {
-  const { file, isRaw, replaces, keeps, isCopy } = basis
+  const { file, isRaw, replaces, keeps, isCopy, isLinked } = basis
   w.byte(
     (file ? FILE : 0) | (file?.appended ? APPENDED : 0) | (isRaw ? RAW : 0) | (replaces ? REPLACES : 0) |
-    (keeps ? KEEPS : 0) | (isCopy ? COPY : 0)
+    (keeps ? KEEPS : 0) | (isCopy ? COPY : 0) | (isLinked ? LINKED : 0)
   )
   if (file) {
     putId(file.root)
@@ -84,7 +87,7 @@ export function encodeBasis(w: Writer, basis: Basis, putId: (id: number) => void
 /** Throws EIO for anything that `encodeBasis` does not write. */
 export function decodeBasis(r: Reader, getId: () => number): Basis {
   const flags = r.byte()
-  if (flags >= 2 * COPY || (flags & (FILE | APPENDED)) === APPENDED) throw malformed()
+  if (flags >= 2 * LINKED || (flags & (FILE | APPENDED)) === APPENDED) throw malformed()
   const basis: Basis = {}
   if (flags & FILE) {
     const file: SeenFile = (basis.file = { root: getId(), size: r.uint() })
@@ -97,6 +100,7 @@ export function decodeBasis(r: Reader, getId: () => number): Basis {
     basis.keeps = Array.from({ length: r.count(MAX_KEPT) }, () => ({ ino: getId(), version: getId() }))
   }
   if (flags & COPY) basis.isCopy = true
+  if (flags & LINKED) basis.isLinked = true
   return basis
 }
 

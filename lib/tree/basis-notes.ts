@@ -3,7 +3,7 @@ import { MAX_KEPT, type Basis } from '../log/basis.js'
 import type { ContentOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
 import { splitSuffix } from './companions.js'
 import { isConflictName, plainName } from './conflict-name.js'
-import type { Inode } from './inode.js'
+import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
 import { copyOf } from './merge-steps.js'
 import type { Rows } from './rows.js'
 import { describe } from './seen-file.js'
@@ -63,7 +63,10 @@ export class BasisNotes {
 
   #basisOf(op: BasedOp, id: number): Basis | undefined {
     switch (op.type) {
-      case 'create': case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      // A directory is no new version of a file.
+      case 'create':
+        return (op.mode & S_IFMT) === S_IFDIR ? {} : this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
       case 'content': return this.#ofContent(op)
       case 'unlink': return this.#ofUnlink(op, id)
       case 'rename': return this.#ofRename(op, id)
@@ -85,7 +88,8 @@ export class BasisNotes {
     if (inode.nlink > 1) this.#note(keyOf(op.parent, op.name), inode, id, op.time.sec)
     const original = this.#originalOf(inode, op)
     const kept = original ? [original] : this.#copiesOf(inode)
-    return { ...this.#removing(inode), ...exchanged, ...keeping(op.name, kept) }
+    const basis = { ...this.#removing(inode), ...exchanged, ...keeping(op.name, kept) }
+    return inode.nlink > 1 ? { ...basis, isLinked: true } : basis
   }
 
   #ofRename(op: RenameOp, id: number): Basis {

@@ -168,6 +168,7 @@ export class Merge {
   /** Whether an op that removes `inode`, which it knew as `ino`, has seen all of its content. */
   #mayRemove(inode: Inode, ino: number, { basis }: UnlinkOp | RenameOp, view: View): boolean {
     if (!this.#seesContent(inode, view)) return false
+    if (basis?.isLinked && inode.ino === ino) return false
     return !basis?.file || inode.ino !== ino || !inode.isFile || this.#writes.holds(inode, basis.file, view)
   }
 

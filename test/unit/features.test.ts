@@ -99,7 +99,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', (t
   t.is(bytes.toString('hex'), hex)
   t.alike(decodeOp(new Reader(bytes), codec), op)
   const malformed = {
-    'an unknown flag': `1140${link}`, 'a tail behind the end': hex.replace('01020703', '01020603'),
+    'an unknown flag': `1180${link}`, 'a tail behind the end': hex.replace('01020703', '01020603'),
     'a basis of a basis': `11001100${link}`, 'a basis of another op': '11000800',
   }
   for (const [what, text] of Object.entries(malformed)) {

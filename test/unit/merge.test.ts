@@ -554,6 +554,15 @@ test('a later exchange of a name that has moved on does nothing', (t) => {
   t.alike([d.child('h'), d.child('g')], [f, g])
 })
 
+rule('a file stays when each device removes another of its two names', (t, w, later) => {
+  const ino = w.a.make('f')
+  w.a.submit({ type: 'link', ino, parent: ROOT_INO, name: Buffer.from('g'), time: { sec: 2, nsec: 0 } })
+  const p = w.part(w[later])
+  p.earlier.unlink('f')
+  p.later.unlink('g')
+  t.alike(w.meet().names(), ['g'])
+})
+
 rule('a hard link keeps a file that is removed by its other name', (t, w, later) => {
   const ino = w.a.make('f')
   w.part(w[later])
