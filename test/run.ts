@@ -50,7 +50,7 @@ const IDLE_LOOK_MS = 5000
 const LONGEST = [
   'sim/devices', 'network/daemons', 'network/placement', 'network/hostile-peer', 'network/service', 'network/storage-peer', 'network/scrub',
   'network/staying', 'network/acks', 'network/cluster', 'crash/bad-input-store', 'order/members', 'unit/cli', 'network/storage-restore',
-  'posix/drivers', 'network/history', 'network/releases', 'network/restored', 'order/etcd', 'network/set-aside', 'network/storage-hostile',
+  'posix/drivers', 'network/history', 'network/releases', 'network/restored', 'network/apps', 'order/etcd', 'network/set-aside', 'network/storage-hostile',
   'crash/bad-input-disk', 'crash/power-cut', 'network/namespaces', 'crash/bad-input-calls', 'posix/cli-mount', 'crash/bad-input-mount',
   'network/cache', 'network/factors', 'gateway/page', 'crash/kill', 'network/chunks', 'network/link', 'posix/programs', 'network/conflicts',
   'posix/output-gone', 'posix/path-arguments', 'posix/slow-reads', 'sim/copies', 'network/copies', 'network/away', 'gateway/nodes',
