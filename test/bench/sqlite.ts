@@ -1,0 +1,62 @@
+/**
+ * npm run bench:sqlite: commits a second of one program on one of two connected devices, beside release 2c43fe2, which
+ * left locks to the kernel. The two take turns.
+ */
+import Database from 'better-sqlite3'
+import type { Assert } from 'brittle'
+import { parseArgs } from 'node:util'
+import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { DFS } from '../helpers/mount.js'
+import { releasedDfs } from '../helpers/released.js'
+import { sleep } from '../helpers/run.js'
+
+const { values } = parseArgs({ options: { rounds: { type: 'string', default: '7' }, seconds: { type: 'string', default: '2' } } })
+const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)]
+/** For the other device to catch up, so that one measurement does not slow the next. */
+const REST_MS = 1000
+
+const teardowns: (() => unknown)[] = []
+const t = { teardown: (end: () => unknown) => teardowns.unshift(end) } as unknown as Assert
+
+async function pair(program: string): Promise<TestDevice> {
+  const [a, b] = ['a', 'b'].map((name) => new TestDevice(t, name, {}, program))
+  await a.mount()
+  await joinDrive(a, b)
+  await b.mount()
+  await until('the features have begun', async () => (await a.status()).features?.includes(program === DFS ? 'locks' : 'append'))
+  return a
+}
+
+function commitRate(path: string, mode: string): number {
+  const db = new Database(path)
+  db.pragma(`journal_mode = ${mode}`)
+  db.pragma('synchronous = full')
+  db.exec('CREATE TABLE t(pad)')
+  const insert = db.prepare('INSERT INTO t VALUES (randomblob(100))')
+  const startMs = performance.now()
+  let commits = 0
+  for (; performance.now() - startMs < seconds * 1000; commits++) insert.run()
+  const rate = commits / ((performance.now() - startMs) / 1000)
+  db.close()
+  return rate
+}
+
+const median = (numbers: number[]): number => [...numbers].sort((a, b) => a - b)[numbers.length >> 1]
+
+try {
+  const devices = [await pair(await releasedDfs(t, '2c43fe2')), await pair(DFS)]
+  console.log('| journal mode | 2c43fe2, commits/s | this dfs | ratio |\n|---|---|---|---|')
+  for (const mode of ['delete', 'wal']) {
+    const rates: number[][] = [[], []]
+    for (let round = 0; round < rounds; round++) {
+      for (const [i, device] of devices.entries()) {
+        rates[i].push(commitRate(device.path(`${mode}-${round}.db`), mode))
+        await sleep(REST_MS)
+      }
+    }
+    const ratio = median(rates[1].map((rate, round) => rate / rates[0][round]))
+    console.log(`| ${mode} | ${rates.map((some) => Math.round(median(some))).join(' | ')} | ${ratio.toFixed(2)} |`)
+  }
+} finally {
+  for (const end of teardowns) await end()
+}
