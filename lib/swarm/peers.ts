@@ -396,7 +396,9 @@ export class Peers {
 
   async #deliver(peer: Peer, log: LogName, from: number, entries: SignedEntry[]): Promise<void> {
     this.#lost.coming(peer, log, from, entries)
-    const verdict = await this.#drive.inbox.deliver(log, from, entries, this.#peers.get(peer)?.giver)
+    const verdict = await (this.#anew.replaces(peer)
+      ? { accepted: from - 1, then: 'later' as const }
+      : this.#drive.inbox.deliver(log, from, entries, this.#peers.get(peer)?.giver))
     if (this.#isClosed) return
     if (verdict.accepted >= from) this.#drive.replica.heard?.(log.device)
     this.#do(this.#sync.verdict(this.#now(), log, verdict))

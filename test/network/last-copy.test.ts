@@ -60,7 +60,8 @@ async function deskAndLaptop(t: Assert, replication?: string): Promise<{ home: H
   return { home, desk, lap }
 }
 
-for (const replication of [undefined, '2']) {
+// Without a factor, the command line's scenario below covers the same steps more cheaply.
+for (const replication of process.env.LONG ? [undefined, '2'] : ['2']) {
   const drive = replication ? 'with a replication factor' : 'without a replication factor'
 
   scenario(`${drive}, every step of retiring the only holder stops and names the file`, async (t) => {
@@ -150,8 +151,10 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
   const { home, desk, lap } = await deskAndLaptop(t)
   await write(desk.drive, '/diary', Buffer.from('a day\n'.repeat(50_000)))
   await write(desk.drive, '/letter', Buffer.from('dear'))
+  await write(desk.drive, '/a.db', Buffer.from('database'))
   await write(desk.drive, '/both', Buffer.from('base'))
   await until('the laptop has the small files', async () => String(await read(lap.drive, '/both')) === 'base')
+  await read(lap.drive, '/a.db')
   await lap.drive.pin('/letter')
   await until('the letter is kept', async () => (await lap.drive.locality('/letter')).bytesElsewhere === 0)
   await until('all know appends', () => lap.drive.features.has('append'))
@@ -163,10 +166,12 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
   await lap.drive.sync()
   await append(lap.drive, '/diary', 'in the port\n')
   await lap.drive.link('/letter', '/letter to keep')
+  await write(lap.drive, '/a.db-wal', Buffer.from('log of the laptop'))
   await write(lap.drive, '/both', Buffer.from('of the laptop'))
   const id = await home.leave(lap)
 
   await home.comeBack(desk)
+  await write(desk.drive, '/a.db', Buffer.from('changed'))
   await desk.drive.setDevice(id, { isAside: true })
   for (const path of ['/diary', '/letter']) await desk.drive.rm(path)
   await write(desk.drive, '/both', Buffer.from('of the desktop'))
@@ -175,7 +180,6 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
     return (await desk.drive.status()).chunks.hereBytes < PHOTO.length + 1000
   })
   await home.comeBack(lap, { resyncs: true })
-  await until('its changes have arrived', async () => (await namesIn(desk.drive)).length === 6)
   await lap.drive.waitPlaced()
   const texts: Record<string, string> = {}
   for (const name of await namesIn(desk.drive)) {
@@ -183,6 +187,9 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
     texts[undated(name)] = content.equals(PHOTO) ? 'photo' : String(content)
   }
   t.alike(texts, {
+    'a.db': 'changed',
+    'a (conflict, lap).db': 'database',
+    'a (conflict, lap).db-wal': 'log of the laptop',
     both: 'of the desktop',
     'both (conflict, lap)': 'of the laptop',
     'copied at home': 'photo',
@@ -190,6 +197,7 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
     'letter to keep': 'dear',
     photo: 'photo',
   })
+  t.ok((await desk.drive.conflicts()).some(({ plain }) => String(plain?.path) === '/both'), 'the conflict is listed')
 })
 
 scenario('a restored store returns: no database is paired with a journal of the other side', async (t) => {
@@ -234,6 +242,8 @@ scenario('a restored store returns: no database is paired with a journal of the 
     'd.db': 'd',
     'd.db-wal': 'd: lap log',
   })
+  const listed = (await desk.drive.conflicts()).map(({ aside }) => undated(String(aside.path)))
+  t.alike(listed.filter((path) => path.endsWith('.db')), ['/a (conflict, lap).db', '/b (conflict, lap).db'])
 })
 
 // At the same time, since they mostly wait for reports.
