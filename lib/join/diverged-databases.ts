@@ -28,6 +28,8 @@ export interface DivergedParts {
   isChangedHere(was: Inode): boolean
   /** Whether a file of the current tree has content that this device has not seen. */
   isChangedThere(now: Inode): boolean
+  /** Whether another device wrote a file of the former tree last. */
+  isWrittenByOthers(was: Inode): boolean
   isEqual(was: Inode, now: Inode): boolean
 }
 
@@ -45,7 +47,10 @@ export function divergedDatabases(
     seen.add(key)
     const was = membersOf(parts.old, parts.old.get(parent), stem)
     const now = membersOf(parts.now, parts.directoryNow(parent), stem)
-    if (hasDiverged(parts, was, now)) found.push({ parent, stem, was, now })
+    const foreign = foreignJournals(parts, was)
+    for (const suffix of foreign) was.delete(suffix)
+    const isDiverged = foreign.some((suffix) => now.has(suffix)) || hasDiverged(parts, was, now)
+    if (isDiverged) found.push({ parent, stem, was, now })
   }
   return found
 }
@@ -63,6 +68,15 @@ function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
     if (inode?.isFile) members.set(suffix, inode)
   }
   return members
+}
+
+/** The journals of other devices that a merge on this device has put beside its own version of the main file. */
+function foreignJournals(parts: DivergedParts, was: Members): Suffix[] {
+  const main = was.get('')
+  if (!main || !parts.isChangedHere(main)) return []
+  const isForeign = (inode: Inode): boolean =>
+    inode.size > 0 && !parts.isChangedHere(inode) && parts.isWrittenByOthers(inode)
+  return withData(was).filter(([, inode]) => isForeign(inode)).map(([suffix]) => suffix)
 }
 
 function hasDiverged(parts: DivergedParts, was: Members, now: Members): boolean {

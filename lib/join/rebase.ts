@@ -99,6 +99,10 @@ class Rebase {
   readonly #recovered: readonly Recovered[]
   /** Files that other devices wrote to in entries that only the former index has. */
   readonly #others = new Set<number>()
+  /** Versions, as numbered now, that only the former index had turned into conflict copies. */
+  readonly #displaced = new Set<number>()
+  /** The named files of before that hold appended lines, by op. */
+  #holders: Map<number, number> | undefined
   #ops = 0
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer, mayAppend: boolean) {
@@ -131,6 +135,7 @@ class Rebase {
   run(): number {
     this.#m.endFormer(this.#log.incarnations.filter((_, i) => this.#log.deviceOf(i).equals(this.#device)))
     this.#gather()
+    this.#gatherDisplaced()
     const inos = new Set(this.#touched.keys())
     this.#names = namesOf(this.#tree, this.#db, inos)
     const now = new Map<number, number>()
@@ -203,6 +208,18 @@ class Rebase {
     }
   }
 
+  /**
+   * This device may have merged entries of the others before it learned that its own are refused. A version of theirs
+   * that lost that merge was never under its name here, so nothing that was done here replaces or continues it.
+   */
+  #gatherDisplaced(): void {
+    for (const ino of this.#tree.rows.conflicts.keys()) {
+      const copy = this.#tree.get(ino)
+      if (!copy?.isFile || copy.nlink === 0 || copy.version === 0 || !this.#isThere(copy.version)) continue
+      if (!this.#m.tree.rows.conflicts.has(this.#now(ino)?.ino ?? 0)) this.#displaced.add(this.#number(copy.version)!)
+    }
+  }
+
   #isOwn(inc: number): boolean { return this.#own.some((device) => this.#log.deviceOf(inc).equals(device)) }
 
   #touch(ino: number): Touched {
@@ -210,6 +227,17 @@ class Rebase {
     let t = this.#touched.get(ino)
     if (!t) this.#touched.set(ino, (t = { isCreated: false, isNamed: false, isLinked: false, fields: new Set(), xattrs: new Map(), base: undefined, appended: [], isAppended: true }))
     return t
+  }
+
+  /** The file that has the lines of an append. A merge here may have moved them to a log of the same name. */
+  #holderOf(ino: number, append: number): number {
+    const isLinked = (one: number): boolean => (this.#tree.get(one)?.nlink ?? 0) > 0
+    if (isLinked(ino)) return ino
+    if (!this.#holders) {
+      const runs = this.#db.sql.prepare('SELECT op, ino FROM appended').raw(true).all() as [number, number][]
+      this.#holders = new Map(runs.filter(([, holder]) => isLinked(holder)))
+    }
+    return this.#holders.get(append) ?? ino
   }
 
   #gatherOp(op: Op, id: number): void {
@@ -228,7 +256,7 @@ class Rebase {
       case 'setattr': for (const field of FIELDS) if (op[field] !== undefined) this.#touch(op.ino).fields.add(field)
         return
       case 'content': {
-        const t = this.#touch(op.ino)
+        const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
         t.base ??= op.base
         if (op.appends) t.appended.push({ id, op })
         else t.isAppended = false
@@ -268,6 +296,7 @@ class Rebase {
   /** Whether an op of now was known here before, or is of this device since. */
   #wasSeen(op: number): boolean {
     if (op === 0) return true
+    if (this.#displaced.has(op)) return false
     const inc = Math.floor(op / INO_HIGH)
     if (inc === this.#m.journal.incarnation) return true
     const before = this.#log.find(this.#m.log.incarnationId(inc))
@@ -403,6 +432,7 @@ class Rebase {
     return divergedDatabases({
       old: this.#tree, now: this.#m.tree, directoryNow: (ino) => this.#now(ino), isChangedHere,
       isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#isEqual(was, now),
+      isWrittenByOthers: (was) => !this.#isOwn(Math.floor(was.version / INO_HIGH)),
     }, changed)
   }
 

@@ -1,0 +1,70 @@
+/** A device that was set aside can merge the others' changes before it learns that it has to resync. */
+import test from 'brittle'
+import { readFile, writeFile } from '../../lib/client/index.js'
+import type { Drive } from '../../lib/drive.js'
+import { until } from '../helpers/devices.js'
+import { Household } from '../helpers/household.js'
+import { namesIn } from '../helpers/http.js'
+import { write } from '../helpers/storing.js'
+
+async function save(drive: Drive, files: Record<string, string>): Promise<void> {
+  for (const [name, text] of Object.entries(files)) await write(drive, name, Buffer.from(text))
+  await drive.sync()
+}
+
+async function append(drive: Drive, name: string, line: string): Promise<void> {
+  const file = await drive.open(name, 'a')
+  await file.write(0, Buffer.from(line))
+  await file.sync()
+  await file.close()
+}
+
+/** Hands over the entries that `from` has made and `to` lacks, with no connection between the two. */
+async function relay(from: Drive, to: Drive): Promise<void> {
+  from.journal.commit()
+  const inc = from.journal.incarnation
+  const log = { incarnation: from.log.incarnationId(inc), device: from.device.publicKey }
+  const next = (to.engine.has().get(to.log.find(log.incarnation)) ?? 0) + 1
+  await to.inbox.deliver(log, next, from.log.stored(inc, next, 1 << 20))
+}
+
+test('a merge on the returning device loses no text, line or journal', { timeout: 120_000 }, async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await save(desk.drive, { 'a.db': 'base', 'b.db': 'base', 'c.db': 'base', notes: 'base' })
+  await desk.drive.waitPlaced()
+  const id = await household.leave(laptop)
+  await save(desk.drive, { 'a.db': 'desk', 'b.db-wal': 'desk', 'c.db': 'desk', 'c.db-wal': 'desk', notes: 'desk' })
+  await desk.drive.setDevice(id, { isAside: true })
+  await household.leave(desk)
+  await household.comeBack(laptop)
+  await save(laptop.drive, { 'a.db-journal': 'laptop journal', 'a.db': 'laptop', notes: 'laptop' })
+  await save(laptop.drive, { 'b.db': 'laptop', 'c.db': 'laptop' })
+  await append(laptop.drive, 'log', 'laptop\n')
+  await household.leave(laptop)
+  await household.comeBack(desk)
+  await append(desk.drive, 'log', 'desk\n')
+  await desk.drive.sync()
+
+  // The entries come by way of a third device that does not know yet that the laptop is set aside.
+  laptop.peers = []
+  await laptop.start()
+  await relay(desk.drive, laptop.drive)
+  t.is((await laptop.drive.stat('/log')).size, 'laptop\ndesk\n'.length, 'the laptop has merged')
+  t.is(String(await readFile(laptop.drive, '/notes')), 'laptop')
+  await laptop.drive.rm('/notes')
+  await laptop.stop()
+  await household.comeBack(laptop, { resyncs: true })
+  await writeFile(laptop.drive, '/returned', 'yes')
+  await until('the changes have arrived', () => readFile(desk.drive, '/returned'))
+
+  const files: Record<string, string> = {}
+  for (const name of await namesIn(desk)) {
+    files[name.replace(/\(conflict, .*\)/, 'COPY')] = String(await readFile(desk.drive, name))
+  }
+  t.alike(files, {
+    'a.db': 'desk', 'a COPY.db': 'laptop', 'a COPY.db-journal': 'laptop journal', notes: 'desk', returned: 'yes',
+    'b.db': 'base', 'b.db-wal': 'desk', 'b COPY.db': 'laptop',
+    'c.db': 'desk', 'c.db-wal': 'desk', 'c COPY.db': 'laptop', log: 'desk\nlaptop\n',
+  })
+})
