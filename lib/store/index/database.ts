@@ -26,9 +26,9 @@ export type Statement = Sqlite.Statement<unknown[], unknown>
 /**
  * Bumped when an older dfs could misread the index. 2: what was made durable last may be in the redo file beside it.
  * 3: names and removals are marked with their ops, so that other devices' can be merged. 4: what was is kept for a while.
- * 5: logs may have ops that append.
+ * 5: logs may have ops that append. 6: ops may state their basis, and pins belong to paths.
  */
-export const INDEX_VERSION = 5
+export const INDEX_VERSION = 6
 /** Added to the version while segments may lie in a back end (object-table.ts): an older dfs would take them for lost. */
 export const WITH_BACKEND = 100
 
