@@ -128,3 +128,12 @@ test(`a proof of ${RELEASE} holds for its file alone`, async (t) => {
     t.is((await dfs(['verify', file, fixtureOf(RELEASE, 'numbers.proof')])).code, code)
   }
 })
+
+/** A pinned file was saved by renaming it away, while the other device was off: its ops state their basis. */
+test('a store with an index of version 6 opens whole', async (t) => {
+  const drive = await Drive.open(join(await unpacked(t, 'index-6', 'store.tar.xz'), 'store'))
+  t.teardown(() => drive.close(), { force: true, order: -1 })
+  t.alike([await textOf(drive, '/notes'), await textOf(drive, '/notes~')], ['second\n', 'first\n'])
+  t.is((await drive.locality('/notes')).pinned, 'itself')
+  t.alike((await drive.fsck({ data: true })).problems, [])
+})
