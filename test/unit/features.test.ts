@@ -82,7 +82,7 @@ test('a greeting tells the features, and is one that a dfs without them can read
   t.alike([r.uint(), r.fixed(32), r.uint()], [0, Buffer.alloc(32), 0])
 })
 
-test('the encoding of a basis never changes, and a malformed one is refused', (t) => {
+test('the encoding of a basis never changes, and a malformed one is refused', async (t) => {
   const codec = { outgoing: (inc: number) => inc, incoming: (index: number) => index }
   const chunk = { id: Buffer.alloc(32, 1), h: Buffer.alloc(32, 2), len: 12 }
   const appended = { from: 3, digest: Buffer.alloc(16, 3), tail: [{ off: 3, len: 4, coff: 5, chunk }] }
@@ -103,7 +103,7 @@ test('the encoding of a basis never changes, and a malformed one is refused', (t
     'a basis of a basis': `11001100${link}`, 'a basis of another op': '11000800',
   }
   for (const [what, text] of Object.entries(malformed)) {
-    t.exception(() => decodeOp(new Reader(Buffer.from(text, 'hex')), codec), /log entry/, what)
+    await t.exception(() => decodeOp(new Reader(Buffer.from(text, 'hex')), codec), /log entry/, what)
   }
 })
 
