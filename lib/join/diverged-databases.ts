@@ -73,7 +73,7 @@ function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
 /** The journals of other devices that a merge on this device has put beside its own version of the main file. */
 function foreignJournals(parts: DivergedParts, was: Members): Suffix[] {
   const main = was.get('')
-  if (!main || !parts.isChangedHere(main)) return []
+  if (!main || !parts.isChangedHere(main) || parts.isWrittenByOthers(main)) return []
   const isForeign = (inode: Inode): boolean =>
     inode.size > 0 && !parts.isChangedHere(inode) && parts.isWrittenByOthers(inode)
   return withData(was).filter(([, inode]) => isForeign(inode)).map(([suffix]) => suffix)

@@ -160,6 +160,9 @@ class Rebase {
     for (const ino of inos) if (this.#touched.get(ino)!.isCreated && this.#tree.get(ino)?.isDir && this.#tree.get(ino)!.nlink > 0) this.#dir(ino)
     this.#move(kept, now, names)
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, names.get(now.get(ino)!)?.[0])
+    // A copy is listed as one only if the file beside it is there first.
+    const { conflicts } = this.#tree.rows
+    missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
     for (const ino of missing) this.#bringBack(ino)
     for (const database of databases) this.#copyDatabase(database)
     this.#remove(removed, names, true)
@@ -215,7 +218,12 @@ class Rebase {
   #gatherDisplaced(): void {
     for (const ino of this.#tree.rows.conflicts.keys()) {
       const copy = this.#tree.get(ino)
-      if (!copy?.isFile || copy.nlink === 0 || copy.version === 0 || !this.#isThere(copy.version)) continue
+      if (!copy?.isFile || copy.nlink === 0) continue
+      // A line of theirs that was merged into this device's text gives the copy their version.
+      const { appended } = this.#tree.rows
+      const isOwn = [appended.root(ino) ?? 0, ...appended.lastOps(ino)].some((op) => !this.#isThere(op))
+      if (isOwn && !this.#now(ino)) this.#touch(ino).isCreated = true
+      if (copy.version === 0 || !this.#isThere(copy.version)) continue
       if (!this.#m.tree.rows.conflicts.has(this.#now(ino)?.ino ?? 0)) this.#displaced.add(this.#number(copy.version)!)
     }
   }

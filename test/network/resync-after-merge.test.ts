@@ -31,7 +31,7 @@ async function relay(from: Drive, to: Drive): Promise<void> {
 test('a merge on the returning device loses no text, line or journal', { timeout: 120_000 }, async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
-  await save(desk.drive, { 'a.db': 'base', 'b.db': 'base', 'c.db': 'base', notes: 'base' })
+  await save(desk.drive, { 'a.db': 'base', 'b.db': 'base', 'c.db': 'base', memo: 'base\n', notes: 'base' })
   await desk.drive.waitPlaced()
   const id = await household.leave(laptop)
   await save(desk.drive, { 'a.db': 'desk', 'b.db-wal': 'desk', 'c.db': 'desk', 'c.db-wal': 'desk', notes: 'desk' })
@@ -39,10 +39,12 @@ test('a merge on the returning device loses no text, line or journal', { timeout
   await household.leave(desk)
   await household.comeBack(laptop)
   await save(laptop.drive, { 'a.db-journal': 'laptop journal', 'a.db': 'laptop', notes: 'laptop' })
-  await save(laptop.drive, { 'b.db': 'laptop', 'c.db': 'laptop' })
+  await save(laptop.drive, { 'b.db': 'laptop', 'c.db': 'laptop', memo: 'laptop\n' })
   await append(laptop.drive, 'log', 'laptop\n')
   await household.leave(laptop)
   await household.comeBack(desk)
+  await append(desk.drive, 'memo', 'line\n')
+  await save(desk.drive, { memo: 'desk\n' })
   await append(desk.drive, 'log', 'desk\n')
   await desk.drive.sync()
 
@@ -53,6 +55,8 @@ test('a merge on the returning device loses no text, line or journal', { timeout
   t.is((await laptop.drive.stat('/log')).size, 'laptop\ndesk\n'.length, 'the laptop has merged')
   t.is(String(await readFile(laptop.drive, '/notes')), 'laptop')
   await laptop.drive.rm('/notes')
+  await save(laptop.drive, { next: 'next\n' })
+  await laptop.drive.rename('/next', '/memo')
   await laptop.stop()
   await household.comeBack(laptop, { resyncs: true })
   await writeFile(laptop.drive, '/returned', 'yes')
@@ -62,7 +66,11 @@ test('a merge on the returning device loses no text, line or journal', { timeout
   for (const name of await namesIn(desk)) {
     files[name.replace(/\(conflict, .*\)/, 'COPY')] = String(await readFile(desk.drive, name))
   }
-  t.alike(files, {
+  const { memo, 'memo COPY': copy, ...rest } = files
+  t.is(memo, 'next\n')
+  t.ok(copy?.startsWith('laptop\n'), 'the text that lost the merge is kept')
+  t.ok((await desk.drive.conflicts()).some(({ aside }) => String(aside.path).startsWith('/memo')), 'and listed')
+  t.alike(rest, {
     'a.db': 'desk', 'a COPY.db': 'laptop', 'a COPY.db-journal': 'laptop journal', notes: 'desk', returned: 'yes',
     'b.db': 'base', 'b.db-wal': 'desk', 'b COPY.db': 'laptop',
     'c.db': 'desk', 'c.db-wal': 'desk', 'c COPY.db': 'laptop', log: 'desk\nlaptop\n',
