@@ -13,7 +13,7 @@
  * and is done upon what has come: a file that was removed meanwhile comes back
  * with what was written to it.
  */
-import type { Timers } from '../clock.js'
+import type { Time, Timers } from '../clock.js'
 import { newIncarnation } from '../keys/device.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
@@ -22,7 +22,7 @@ import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
+import { authorOf, HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
@@ -210,8 +210,10 @@ export class LocalLog {
     this.#endCatchUp()
     // What was numbered as the old incarnation's, as the new one's; and what came back, as what it came back as.
     const inos = new Map<number, number>()
+    const firstAgain = inc * INO_HIGH + journal.nextOpCounter
     const versions = new Map<number, number>()
     const ino = (n: number) => inos.get(n) ?? (versions.has(n - COPY_INO) ? versions.get(n - COPY_INO)! + COPY_INO : n)
+    const written = new Set<number>()
     const again = (op: Op): Op => {
       if (op.type === 'create' && inc !== old && Math.floor(op.ino / INO_HIGH) === old) inos.set(op.ino, journal.newIno())
       if (op.type === 'content' && this.#isGone(ino(op.ino), op.unnamed)) {
@@ -222,6 +224,12 @@ export class LocalLog {
       if (now.type === 'content') {
         const inode = tree.get(now.ino)
         const isWrite = this.#movedWrites.has(op) || !mayAppend()
+        // The version that came meanwhile was unknown to the program, and must survive a write that replaces bytes.
+        if (inode && !now.appends && !written.has(inode.ino)) {
+          written.add(inode.ino)
+          const isOwn = Math.floor(inode.version / INO_HIGH) === inc && inode.version >= firstAgain
+          if (inode.version !== now.base && !isOwn && inode.size > 0) this.#keepBeside(inode, now.ctime)
+        }
         if (now.appends && isWrite) now = { ...writtenAt(now, (inode?.pending ?? inode)?.size ?? 0), appends: false }
         // What came meanwhile is seen by now.
         now.base = inode?.version ?? now.base
@@ -279,7 +287,7 @@ export class LocalLog {
   #bringBack(ino: number, time: { sec: number; nsec: number }): number | undefined {
     // Where the removal is final, an op on the removed file would find nothing. So the file is created again with its
     // former content.
-    const { tree, engine, journal } = this.#p
+    const { tree } = this.#p
     const was = tree.get(ino)
     const grave = tree.rows.orphan(ino)
     const dir = grave && grave.name.length > 0 ? tree.get(grave.parent) : undefined
@@ -288,6 +296,23 @@ export class LocalLog {
     const wanted = isThere ? tree.openName(grave!.key, grave!.name) : Buffer.from('recovered')
     const isTaken = (name: Buffer) => tree.lookup(parent, name) !== 0
     const name = isTaken(wanted) ? conflictName(wanted, this.#p.deviceName(), time.sec, isTaken) : wanted
+    return this.#createAs(was, parent, name, time)
+  }
+
+  /** Makes a conflict copy of a file's present content. */
+  #keepBeside(file: Inode, time: Time): void {
+    const { tree } = this.#p
+    const place = tree.rows.findName(file.parent, file.ino)
+    if (!place) return
+    const parent = tree.get(place.parent)!
+    const isTaken = (name: Buffer): boolean => tree.lookup(parent, name) !== 0
+    const wanted = tree.openName(place.key, place.name)
+    this.#createAs(file, parent, conflictName(wanted, tree.rows.author(authorOf(file)), time.sec, isTaken), time)
+  }
+
+  /** Creates a file with the content and attributes of `was`, or an empty one. Gives its number. */
+  #createAs(was: Inode | undefined, parent: Inode, name: Buffer, time: Time): number | undefined {
+    const { tree, engine, journal } = this.#p
     const back = journal.newIno()
     const { uid, gid } = was ?? parent
     const made = engine.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: 0, time })
@@ -295,7 +320,7 @@ export class LocalLog {
     if (!was) return back
     const chunk = (num: number) => ({ ...tree.rows.chunks.identity(num)!, num })
     const base = () => tree.get(back)!.version
-    for (const op of wholeContent({ ino: back, base, size: was.size, extents: tree.rows.allExtents(ino), chunk, mtime: time, ctime: time })) engine.submitNow(op)
+    for (const op of wholeContent({ ino: back, base, size: was.size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) engine.submitNow(op)
     for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) engine.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
     return back
   }

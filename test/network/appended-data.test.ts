@@ -104,6 +104,29 @@ test('a log that both devices started and keep open loses no line', LONG, async 
   t.alike((await get(anna, '/log')).split('\n').sort(), ['', '0 apart', '0 together', '1 apart', '1 together'])
 })
 
+test('a write that is taken back when the log is held keeps the version that arrives meanwhile', LONG, async (t) => {
+  const group = await pair(t)
+  const [anna, bert] = group.drives
+  for (const name of ['/both', '/mine']) await put(anna, name, 'base')
+  await group.endEntry(anna)
+  await group.settled()
+  const files = [await anna.open('/both', 'r+'), await anna.open('/mine', 'r+')]
+  const inos = await Promise.all(files.map(async (file) => (await file.stat()).ino))
+  for (const file of files) await file.write(0, Buffer.from('anna'))
+  for (const ino of inos) void anna.files.flushSmall(anna.files.find(ino)!, Infinity)
+  anna.replica.localLog.hold()
+  await put(bert, '/both', 'BERT')
+  const { version } = anna.tree.get(inos[0])!
+  await group.endEntry(bert)
+  await until('it has arrived', () => anna.tree.get(inos[0])!.version !== version)
+  anna.replica.localLog.resume()
+  for (const file of files) await file.close()
+  await group.endEntry(anna)
+  await group.settled()
+  t.alike(Object.values(await filesIn(bert, '/')), ['anna', 'BERT', 'anna'])
+  t.is((await bert.conflicts()).length, 1)
+})
+
 test('writes that extend a database never merge as appends, also if the log was held meanwhile', LONG, async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
