@@ -72,6 +72,20 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
   await onA.ask('echo 3 >&5; exec 5<&-')
   t.alike(await texts(t, devices, 'log'), ['1\n2\n3'], 'appends under a lock are merged')
 
+  const saves = { renamed: 'echo new >tmp; mv tmp $f', vim: 'mv $f $f~; echo new >$f; rm $f~', deleted: 'rm $f' }
+  for (const [f, save] of Object.entries(saves)) {
+    await onA.ask(`echo old >${f}; exec 5>>${f} 6>>${f}`)
+    await devices.part()
+    await b.sh(`f=${f}; ${save}`)
+    await devices.meet()
+    const theirs = f === 'deleted' ? [] : ['new']
+    t.alike(await texts(t, devices, f), theirs, `${f} while open for writing: the change shows`)
+    await onA.ask(`echo 1 >&5; exec 5>&-; echo 2 >&6; exec 6>&-`)
+    t.alike(await texts(t, devices, f), ['old\n1\n2', ...theirs], `${f}: what is written afterwards is kept`)
+  }
+  await onA.ask('echo old >own; exec 5>>own; rm own; echo 1 >&5; exec 5>&-')
+  t.alike(await texts(t, devices, 'own'), [], 'a file that this device removed stays removed')
+
   await onA.ask('exec 5<>both 6<>emptied; echo base >emptied')
   await devices.part()
   await onA.ask('echo a1 >&5; : >emptied; sync both emptied')

@@ -112,6 +112,12 @@ export class FileView {
     this.tellNames()
   }
 
+  /** Freezes a file that another device has removed from `place`, in order to publish it there. */
+  freezeRemoved(snapshot: Snapshot, place: Place): void {
+    this.#names = { shown: place, home: place }
+    this.freeze(new Map([['', snapshot]]))
+  }
+
   /** A merge may have moved the main file. Moves this device's companions beside it; `before` are the members as they were. */
   follow(before: Members<Snapshot>): void {
     const { main } = this

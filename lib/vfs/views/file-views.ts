@@ -12,6 +12,7 @@ import type { ContentOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
 import { JOURNALS, SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
+import { plainName } from '../../tree/conflict-name.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
@@ -45,12 +46,15 @@ export class FileViews {
   readonly #databases = new Set<FileView>()
   /** The inode under which each view is in the table `guarded`. */
   readonly #stored = new Map<FileView, number>()
+  /** Where files were that another device has removed or replaced while they were open for writing here. */
+  readonly #removedFrom = new Map<number, Place>()
 
   constructor(host: FileViewsHost, engine: CausalEngine) {
     this.#host = host
     this.#engine = engine
     this.#tree = new ViewTree(host, engine)
     host.posix.holders.add((ino) => this.#cloneOf(ino) !== undefined)
+    host.posix.holders.add((ino) => this.#removedFrom.has(ino) && host.files.find(ino)?.isDirty === true)
     const { sql } = host.replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS guarded(ino INTEGER PRIMARY KEY)')
     for (const ino of sql.prepare('SELECT ino FROM guarded').pluck().all() as number[]) {
@@ -106,6 +110,7 @@ export class FileViews {
 
   /** A handle of the inode was closed. */
   released(ino: number): void {
+    if (!this.#host.files.find(ino)) this.#removedFrom.delete(ino)
     const view = this.#byNode.size === 0 ? undefined : this.#byNode.get(this.nodes.nodeOf(ino))
     if (view) this.#update(view)
   }
@@ -113,6 +118,7 @@ export class FileViews {
   /** A mount no longer knows the inode. */
   forgotten(ino: number): void {
     const { files, posix } = this.#host
+    if (!files.find(ino)) this.#removedFrom.delete(ino)
     this.nodes.restore(ino, (i) => {
       return this.#byNode.has(this.nodes.nodeOf(i)) || files.find(i) !== undefined || [...posix.holders].some((holds) => holds(i))
     })
@@ -125,7 +131,10 @@ export class FileViews {
     const { files } = this.#host
     const views = new Set(this.#byNode.values())
     for (const { ops } of slice) {
-      for (const op of ops) if (op.type === 'content' && files.find(op.ino)?.writers) views.add(this.#viewOf(this.nodes.nodeOf(op.ino)))
+      for (const op of ops) {
+        if (op.type === 'content' && files.find(op.ino)?.writers) views.add(this.#viewOf(this.nodes.nodeOf(op.ino)))
+        else if (op.type === 'unlink' || op.type === 'rename') this.#noteRemoval(op.type === 'unlink' ? op.ino : op.over)
+      }
     }
     if (views.size === 0) return undefined
     // A companion is kept by the view of its main file.
@@ -156,6 +165,8 @@ export class FileViews {
    * if the flush holds a program's work.
    */
   written(inode: Inode, op: ContentOp): Outcome | Promise<Outcome> | undefined {
+    const removedFrom = inode.nlink === 0 ? this.#removedFrom.get(inode.ino) : undefined
+    if (removedFrom) return this.#writeRemoved(inode, op, removedFrom)
     if (this.#byNode.size === 0 || !this.#engine.isShared) return undefined
     const { posix, replica } = this.#host
     const found = this.#cloneOf(inode.ino)
@@ -179,6 +190,23 @@ export class FileViews {
       return posix.content({ ...op, base: inode.version })
     }
     return replica.journal.isHeld ? new Promise<void>((resolve) => replica.localLog.whenReady(resolve)).then(submit) : submit()
+  }
+
+  #noteRemoval(ino: number): void {
+    const inode = this.#host.files.find(ino)?.writers ? this.#host.replica.tree.get(ino) : undefined
+    const place = inode?.nlink === 1 ? this.#tree.placeOf(inode) : undefined
+    // A journal belongs to the view of its database, and must not come back by itself.
+    if (place && splitSuffix(plainName(place.name)).suffix === '') this.#removedFrom.set(ino, place)
+  }
+
+  /** The other device had not seen this write, so the file comes back with it, as after a concurrent removal. */
+  #writeRemoved(inode: Inode, op: ContentOp, place: Place): Outcome | Promise<Outcome> | undefined {
+    this.#removedFrom.delete(inode.ino)
+    const view = this.#viewOf(this.nodes.nodeOf(inode.ino))
+    view.freezeRemoved(this.#tree.snapshot(inode), place)
+    this.#special.add(view)
+    const clone = view.main!
+    return this.written(clone, { ...op, ino: clone.ino })
   }
 
   #replaysForeignJournal(view: FileView): boolean {
