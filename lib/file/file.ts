@@ -82,4 +82,9 @@ export class OpenFile {
   get isFresh(): boolean { return this.dirty.fresh > 0 || this.resized }
   /** Something that the tree does not have yet. */
   get isDirty(): boolean { return this.isFresh || this.flushes.length > 0 }
+
+  /** Whether everything that the tree lacks was appended. */
+  get isOnlyAppended(): boolean {
+    return this.flushes.every((f) => f.appendedAt !== undefined) && (!this.isFresh || this.appendedAt !== undefined)
+  }
 }

@@ -219,7 +219,7 @@ export class Files {
     const file = this.#open.get(ino)
     const pending = file?.inode.pending
     // What was written stays where the program that wrote it saw it.
-    if (!file || !pending || file.flushes.some((f) => f.appendedAt === undefined) || (file.isFresh && file.appendedAt === undefined)) return
+    if (!file || !pending || !file.isOnlyAppended) return
     let end = pending.size
     const move = (part: FileFlush | OpenFile, flush: FileFlush | null, length: number) => {
       file.dirty.shift(flush, end - part.appendedAt!)

@@ -301,6 +301,8 @@ export class Inbox {
           if (ino === 0 || seen.has(ino)) continue
           seen.add(ino)
           const file = files.find(tree.rows.resolve(ino))
+          // No flush ends while the log is held, which may be waiting for these entries. Appends can follow them.
+          if (engine.isHeld && file?.isOnlyAppended) continue
           // What fails is told to whoever has the file open.
           if (file?.isDirty) waits.push(files.flush(file).catch(() => {}))
         }

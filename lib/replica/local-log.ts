@@ -17,13 +17,14 @@ import type { Time, Timers } from '../clock.js'
 import { newIncarnation } from '../keys/device.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
-import { asAppend, INO_HIGH, writtenAt, type Op } from '../log/ops.js'
+import { asAppend, INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op } from '../log/ops.js'
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { authorOf, HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
+import { isCopyNumber } from '../tree/merge-steps.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 import type { DriveEngine } from '../order/engine.js'
@@ -60,7 +61,7 @@ export class LocalLog {
   onRenew: (incarnation: Buffer) => void = () => {}
   /** The redo file is about to be given up. */
   onHold: () => void = () => {}
-  /** A file that was made and taken back is there again, under another number. */
+  /** A file that was taken back, or removed meanwhile, is there again under another number. */
   onRenumber: (ino: number, to: Inode) => void = () => {}
 
   constructor(parts: LocalLogParts) {
@@ -216,9 +217,13 @@ export class LocalLog {
     const written = new Set<number>()
     const again = (op: Op): Op => {
       if (op.type === 'create' && inc !== old && Math.floor(op.ino / INO_HIGH) === old) inos.set(op.ino, journal.newIno())
-      if (op.type === 'content' && this.#isGone(ino(op.ino), op.unnamed)) {
-        const back = this.#bringBack(ino(op.ino), op.ctime)
-        if (back !== undefined) inos.set(op.ino, back)
+      if ((op.type === 'content' || op.type === 'link') && this.#isGone(ino(op.ino), op)) {
+        const gone = ino(op.ino)
+        const back = this.#bringBack(gone, op.type === 'content' ? op.ctime : op.time)
+        if (back !== undefined) {
+          inos.set(op.ino, back)
+          this.onRenumber(gone, tree.get(back)!)
+        }
       }
       let now = renumber(op, ino)
       if (now.type === 'content') {
@@ -277,10 +282,15 @@ export class LocalLog {
     return engine.submitNow({ ...op, parent: parent.ino, name })
   }
 
-  /** Whether a file has lost its last name. A copy that merging has put away comes back by itself. */
-  #isGone(ino: number, isUnnamed: boolean | undefined): boolean {
+  /**
+   * Whether the file of an op has lost its last name, so that others may have reaped it. A copy that merging made and put
+   * away comes back by itself. A displaced file that it put away does not, neither by a write nor by a link.
+   */
+  #isGone(ino: number, op: ContentOp | LinkOp): boolean {
     const { rows } = this.#p.tree
-    return !isUnnamed && (rows.get(ino)?.nlink ?? 0) === 0 && !rows.conflicts.has(ino)
+    if ((rows.get(ino)?.nlink ?? 0) > 0) return false
+    if (rows.conflicts.has(ino)) return !isCopyNumber(ino)
+    return op.type === 'content' && !op.unnamed
   }
 
   /** A file that was removed meanwhile, as another one in its place, with what it held: for a write that did not know of it. */
@@ -320,7 +330,7 @@ export class LocalLog {
     if (!was) return back
     const chunk = (num: number) => ({ ...tree.rows.chunks.identity(num)!, num })
     const base = () => tree.get(back)!.version
-    for (const op of wholeContent({ ino: back, base, size: was.size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) engine.submitNow(op)
+    for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) engine.submitNow(op)
     for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) engine.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
     return back
   }

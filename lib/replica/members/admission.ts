@@ -90,7 +90,9 @@ export class Admission {
    * seen what it has stated, unless it was put back to an older state, and nothing more is final without it.
    */
   isTaken(inc: number, device: Buffer, context: Vector, isKnown = false): boolean {
-    const isTaken = this.#named.has(inc) || this.#isWelcome(device, context) || (isKnown ? holds(context, this.#p.final()) : this.#hasSeenAll(device, context))
+    // A welcome vouches for a newcomer only: a restored device still has the one from when it joined.
+    const hasSeenEnough = isKnown ? holds(context, this.#p.final()) : this.#isWelcome(device, context) || this.#hasSeenAll(device, context)
+    const isTaken = this.#named.has(inc) || hasSeenEnough
     if (isTaken) this.#refused.delete(inc)
     else if (!this.#refused.has(inc)) this.#refused.set(inc, { device, sinceMs: this.#p.nowMs() })
     return isTaken
