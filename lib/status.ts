@@ -182,13 +182,13 @@ const DURABLE_MS = 1000
 /** Commits what has been flushed and makes it durable. Gives the bytes that a crash could still take; at least 1 for any change. */
 async function unsafeBytes({ journal, files, engine, timers }: DriveStatusHost): Promise<number> {
   // What programs are making just now is not to be cut in two by somebody who looks.
-  const unflushed = await journal.whole(() => {
+  return journal.whole(async () => {
     journal.end()
-    // In the same turn: a flush that ends later is not in this commit.
-    return files.dirtyBytes || (files.dirtyFiles().next().done ? 0 : 1)
+    // In the same turn: a flush that ends later is not in this commit, and a later commit could cut the next file.
+    const unflushed = files.dirtyBytes || (files.dirtyFiles().next().done ? 0 : 1)
+    const entered = engine.settled()?.then(() => journal.entered()) ?? journal.entered()
+    return await within(timers, DURABLE_MS, entered) ? unflushed : Math.max(1, unflushed)
   })
-  const isDurable = await within(timers, DURABLE_MS, Promise.resolve(engine.settled()).then(() => journal.entered()))
-  return isDurable ? unflushed : Math.max(1, unflushed)
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {

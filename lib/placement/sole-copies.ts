@@ -2,7 +2,7 @@
  * What is on this device alone, as far as the others have said. Each reports the groups of which it has every chunk, and how far it
  * knew the logs then (report.ts). What was named since then counts as only here until it says more.
  *
- * Who keeps a cache has no group whole, a guest is not believed, and a device that was set aside, lost or doubted does not count.
+ * A device with a cache has no group whole, a guest is not believed, and a device that was set aside, lost or doubted does not count.
  */
 import type { DriveStatus, OnlyHere } from '../api.js'
 import { slicer, turn, type Timers } from '../clock.js'
@@ -29,7 +29,7 @@ const MAX_PATHS = 5
 /** In the index: when nothing was only here. */
 const META = 'handed_over'
 
-/** Who asks for the status is kept waiting no longer. */
+/** How long the status waits for the search. */
 const STATUS_MS = 500
 
 export interface SoleCopiesHost {
