@@ -28,8 +28,8 @@ import type { Replica } from '../replica/replica.js'
 import { EntrySealer } from '../seal/entry.js'
 import { ChunkTable, ELSEWHERE } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import { COMPANIONS, withSuffix } from '../tree/companions.js'
-import { conflictName } from '../tree/conflict-name.js'
+import { COMPANIONS, splitSuffix, withSuffix } from '../tree/companions.js'
+import { conflictName, plainName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { Rows, type Extent } from '../tree/rows.js'
 import { Tree, type Outcome, type TreeSealer } from '../tree/tree.js'
@@ -328,7 +328,8 @@ class Rebase {
         const inode = this.#m.tree.get(ino)
         if (!inode || inode.nlink === 0 || inode.isDir !== dirs || !this.#wasSeen(inode.version)) continue
         const all = names.get(ino) ?? []
-        if (!all.every((n) => this.#wasSeen(n.op))) continue
+        // A finished journal goes wherever others have moved it: it would undo later changes of its database.
+        if (!all.every((n) => this.#wasSeen(n.op) || splitSuffix(plainName(n.name)).suffix !== '')) continue
         for (const { parent, name } of all) progress = this.#submit({ type: 'unlink', parent, name, ino, dir: dirs, time: this.#time(inode) }) === '' || progress
       }
     }

@@ -1,4 +1,4 @@
-/** A device that was set aside can merge the others' changes before it learns that it has to resync. */
+/** A device that was set aside resyncs after merging has moved files, on the other devices or on itself. */
 import test from 'brittle'
 import { readFile, writeFile } from '../../lib/client/index.js'
 import type { Drive } from '../../lib/drive.js'
@@ -6,6 +6,8 @@ import { until } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { namesIn } from '../helpers/http.js'
 import { write } from '../helpers/storing.js'
+
+const LONG = { timeout: 120_000 }
 
 async function save(drive: Drive, files: Record<string, string>): Promise<void> {
   for (const [name, text] of Object.entries(files)) await write(drive, name, Buffer.from(text))
@@ -28,7 +30,26 @@ async function relay(from: Drive, to: Drive): Promise<void> {
   await to.inbox.deliver(log, next, from.log.stored(inc, next, 1 << 20))
 }
 
-test('a merge on the returning device loses no text, line or journal', { timeout: 120_000 }, async (t) => {
+test('a journal that the returning device has finished goes, also if others have moved it', LONG, async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await save(laptop.drive, { 'a.db': 'base', 'a.db-wal': 'first commit' })
+  await laptop.drive.waitPlaced()
+  const id = await household.leave(laptop)
+  for (const suffix of ['', '-wal']) await desk.drive.rename(`/a.db${suffix}`, `/b.db${suffix}`)
+  await desk.drive.setDevice(id, { isAside: true })
+  await household.leave(desk)
+  await household.comeBack(laptop)
+  await save(laptop.drive, { 'a.db': 'both commits' })
+  await laptop.drive.rm('/a.db-wal')
+  await household.leave(laptop)
+  await household.comeBack(desk)
+  await household.comeBack(laptop, { resyncs: true })
+  await until('the change has arrived', async () => String(await readFile(desk.drive, '/b.db')) === 'both commits')
+  t.alike(await namesIn(desk), ['b.db'])
+})
+
+test('a merge on the returning device loses no text, line or journal', LONG, async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
   await save(desk.drive, { 'a.db': 'base', 'b.db': 'base', 'c.db': 'base', memo: 'base\n', notes: 'base' })
