@@ -80,8 +80,9 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
     await devices.meet()
     const theirs = f === 'deleted' ? [] : ['new']
     t.alike(await texts(t, devices, f), theirs, `${f} while open for writing: the change shows`)
-    await onA.ask(`echo 1 >&5; exec 5>&-; echo 2 >&6; exec 6>&-`)
+    await onA.ask('echo 1 >&5; exec 5>&-; echo 2 >&6; exec 6>&-')
     t.alike(await texts(t, devices, f), ['old\n1\n2', ...theirs], `${f}: what is written afterwards is kept`)
+    t.is(await a.sh(`stat -c %z ${f}`), await b.sh(`stat -c %z ${f}`), `${f}: with one ctime`)
   }
   await onA.ask('echo old >own; exec 5>>own; rm own; echo 1 >&5; exec 5>&-')
   t.alike(await texts(t, devices, 'own'), [], 'a file that this device removed stays removed')

@@ -187,7 +187,8 @@ export class FileViews {
     }
     const submit = () => {
       this.#publish(view)
-      return posix.content({ ...op, base: inode.version })
+      // Publishing renames the file, which has changed its ctime.
+      return posix.content({ ...op, base: inode.version, ctime: { sec: inode.ctime, nsec: inode.ctimeNs } })
     }
     return replica.journal.isHeld ? new Promise<void>((resolve) => replica.localLog.whenReady(resolve)).then(submit) : submit()
   }
