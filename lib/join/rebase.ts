@@ -416,7 +416,7 @@ class Rebase {
   #change(ino: number, now: Inode, place: Name | undefined): void {
     const was = this.#tree.get(ino)!
     const { fields, xattrs, base, appended, isAppended } = this.#touched.get(ino)!
-    if (was.isFile && now.isFile && (base !== undefined || !this.#isThere(was.version)) && !this.#isEqual(was, now)) {
+    if (was.isFile && now.isFile && this.#isChangedHere(was) && !this.#isEqual(was, now)) {
       // The version of a file does not tell all that was appended to it.
       const extends_ = base !== undefined && this.#isThere(base) && this.#number(base) === now.version && !(now.flags & WAS_APPENDED_TO)
       const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#others.has(ino)
@@ -435,8 +435,18 @@ class Rebase {
     for (const name of xattrs.values()) this.#xattr(was, now, name)
   }
 
+  /**
+   * Whether a file of before has content that the others have not seen. If a merge here has replaced this device's write
+   * by their version, the write is in a conflict copy, and their version may be half of a transaction.
+   */
+  #isChangedHere(was: Inode): boolean {
+    if (!this.#isThere(was.version)) return true
+    const isTheirs = was.version !== 0 && !this.#isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
+    return this.#touched.get(was.ino)?.base !== undefined && !isTheirs
+  }
+
   #divergedDatabases(): DivergedDatabase[] {
-    const isChangedHere = (was: Inode) => this.#touched.get(was.ino)?.base !== undefined || !this.#isThere(was.version)
+    const isChangedHere = (was: Inode) => this.#isChangedHere(was)
     const changed = [...this.#names].filter(([ino]) => this.#tree.get(ino)?.isFile).flatMap(([, names]) => names)
     return divergedDatabases({
       old: this.#tree, now: this.#m.tree, directoryNow: (ino) => this.#now(ino), isChangedHere,
@@ -465,8 +475,8 @@ class Rebase {
   /** What others do not have, or have removed. */
   #bringBack(ino: number): void {
     const was = this.#tree.get(ino)!
-    const { isCreated: isOnlyHere, isLinked, base } = this.#touched.get(ino)!
-    const isChanged = isOnlyHere || (was.isFile && (base !== undefined || !this.#isThere(was.version)))
+    const { isCreated: isOnlyHere, isLinked } = this.#touched.get(ino)!
+    const isChanged = isOnlyHere || (was.isFile && this.#isChangedHere(was))
     // Directories: where something is in them, or were made above.
     if (was.isDir || !(isChanged || isLinked)) return
     let made: number | undefined

@@ -49,6 +49,32 @@ test('a journal that the returning device has finished goes, also if others have
   t.alike(await namesIn(desk), ['b.db'])
 })
 
+test('a version of the others that won a merge on the returning device is not copied', LONG, async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await save(desk.drive, { 'a.db': 'base' })
+  await desk.drive.waitPlaced()
+  const id = await household.leave(laptop)
+  await desk.drive.setDevice(id, { isAside: true })
+  await household.leave(desk)
+  await household.comeBack(laptop)
+  await save(laptop.drive, { 'a.db': 'laptop' })
+  await household.leave(laptop)
+  await household.comeBack(desk)
+  await save(desk.drive, { 'a.db': 'half written' })
+  laptop.peers = []
+  await laptop.start()
+  await relay(desk.drive, laptop.drive)
+  t.is((await laptop.drive.stat('/a.db')).size, 'half written'.length, 'the laptop has merged')
+  await laptop.stop()
+  await save(desk.drive, { 'a.db': 'desk' })
+  await household.comeBack(laptop, { resyncs: true })
+  await writeFile(laptop.drive, '/returned', 'yes')
+  await until('the changes have arrived', () => readFile(desk.drive, '/returned'))
+  const sizes = await Promise.all((await namesIn(desk)).map(async (name) => (await desk.drive.stat(name)).size))
+  t.alike(sizes, ['laptop', 'desk', 'yes'].map(({ length }) => length))
+})
+
 test('a merge on the returning device loses no text, line or journal', LONG, async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
