@@ -220,6 +220,8 @@ export class FileViews {
 
   /** Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log. */
   #replaysClone(view: FileView): boolean {
+    // The replay may have begun in the tree, where half of it must not remain.
+    if (view.isDiverged && view.clones.get('')?.of?.isOwn) return false
     return view.isDatabase && JOURNALS.some((suffix) => {
       const { inode, of } = view.clones.get(suffix) ?? {}
       return inode && of && (suffix === '-wal' || !of.isOwn) && isReplayable(inode, this.#host)
