@@ -69,6 +69,10 @@ def count(name, lock):
             os.pwrite(fd, b'%4d' % (int(os.pread(fd, 4, 0) or 0) + 1), 0)
             os.close(fd)
             unlock()
+    # Devices that create the lock file at the same moment would lock two files.
+    os.close(opened(FOLDERS[0], f'{name}.lock'))
+    while not all(os.path.exists(f'{folder}/{name}.lock') for folder in FOLDERS):
+        time.sleep(0.01)
     pids = [child(lambda: work(FOLDERS[i % len(FOLDERS)])) for i in range(WORKERS)]
     codes = [status(pid) for pid in pids]
     unlock = lock(FOLDERS[0], f'{name}.lock')
