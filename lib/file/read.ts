@@ -41,6 +41,8 @@ const AHEAD_AFTER = 64 << 10
 const DIRECT_BYTES = 64 << 10
 /** Small chunks of which it is known that they were read whole: when that happens again, they are kept. */
 const READ_ONCE = 4096
+/** Extents that one `send` takes at most. */
+const SEND_EXTENTS = 4096
 
 export interface ReadHost extends LoadHost {
   readonly tree: { readonly rows: Rows }
@@ -151,7 +153,7 @@ export class ReadEngine {
     const here: ReadExtent[] = []
     const paths = new Map<number, string>()
     let at = off
-    for (const e of inode.pending ? [] : tree.rows.extents(inode.ino, off, to)) {
+    for (const e of inode.pending ? [] : tree.rows.extents(inode.ino, off, to, SEND_EXTENTS)) {
       const path = paths.get(e.seg) ?? store.localPath(e.seg)
       if (e.off > at || path === undefined || chunks.bad.has(e.chunk)) break
       paths.set(e.seg, path)

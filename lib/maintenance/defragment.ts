@@ -20,6 +20,8 @@ import { SLAB_BYTES } from '../file/slab.js'
 const SMALL_EXTENT_BYTES = 32 << 10
 /** ...and there are at least so many. */
 const MIN_EXTENTS = 8
+/** Of a window with more, only the beginning is put together, so that one step stays short. */
+const MAX_EXTENTS = 4096
 
 export interface CompactParts { tree: Tree; files: Files; flusher: FlushEngine; reader: ReadEngine; journal: Journal }
 
@@ -46,7 +48,7 @@ export async function compactFile(p: CompactParts, inode: Inode, mustStop = (_is
 }
 
 async function compactWindow(p: CompactParts, inode: Inode, from: number): Promise<void> {
-  const extents = p.tree.rows.extents(inode.ino, from, from + SLAB_BYTES)
+  const extents = p.tree.rows.extents(inode.ino, from, from + SLAB_BYTES, MAX_EXTENTS)
   if (extents.length < MIN_EXTENTS || inode.nlink === 0 || extents.some((e) => e.seg === ELSEWHERE)) return
   const end = Math.min(from + SLAB_BYTES, inode.size)
   const runs: { off: number; len: number }[] = []

@@ -10,6 +10,8 @@ export interface ReadExtent extends Extent { clen: number; seg: number; soff: nu
 const SINGLE_BYTES = 64 << 10
 /** Extents fetched ahead for a reader that goes on, and how many files are remembered. */
 const WINDOW_EXTENTS = 256
+/** A longer answer is not kept. */
+const MAX_WINDOW_EXTENTS = 4096
 const WINDOWS = 64
 const SINGLES = 16_384
 /**
@@ -60,8 +62,8 @@ export class ReadExtents {
     }
   }
 
-  /** Extents that overlap [from, to), with their chunks; at most `limit`. */
-  within(ino: number, from: number, to: number, limit = 4096): ReadExtent[] {
+  /** Extents that overlap [from, to), with their chunks: all, or the first `limit`. */
+  within(ino: number, from: number, to: number, limit = Infinity): ReadExtent[] {
     if (this.#isReaped(ino)) return []
     const window = this.#windows.get(ino)
     if (window && window.from <= from && to <= window.to) return slice(window.list, from, to, limit)
@@ -86,7 +88,7 @@ export class ReadExtents {
       if (to <= end) return slice(next, from, to, limit)
     }
     const list = this.#query(ino, from, to, limit)
-    if (list.length < limit) {
+    if (list.length < Math.min(limit, MAX_WINDOW_EXTENTS)) {
       if (this.#windows.size >= WINDOWS) this.#windows.clear()
       this.#windows.set(ino, { from, to, list })
     }
@@ -110,7 +112,7 @@ export class ReadExtents {
   #query(ino: number, from: number, to: number, limit: number): ReadExtent[] {
     const out: ReadExtent[] = []
     // The first row may end before `from`, and then counts for nothing.
-    for (const r of this.#range.all(ino, ino, from, from, bound(to), limit + 1) as ExtentRow[]) {
+    for (const r of this.#range.all(ino, ino, from, from, bound(to), bound(limit + 1)) as ExtentRow[]) {
       if (r[0] + r[1] > from && out.length < limit) out.push(readExtent(r))
     }
     return out
