@@ -27,20 +27,21 @@ export function connectionOf(device: string): number {
 /**
  * Sees to it that the connection ends with this process, also when that is killed: a shell waits for the end of a pipe. It has
  * the file open already, which stays that of this connection, whatever gets its number later. Does nothing where that cannot be
- * had. Call what it gives when the session has ended in order.
+ * had. Call what it gives when the session has ended. That aborts the connection, too: after a session that was cut short, the same
+ * kind of thread can keep it open in a daemon that lives on.
  */
 export async function guard(connection: number): Promise<() => void> {
   // Nothing inside the daemon could do this, and polling for its death would wake the machine. The shell costs 0.2 MB
   // per mount and belongs to the mounting user, so it also works for ordinary users.
   const fd = await openAbort(connection)
   if (fd === undefined) return () => {}
-  const child = spawn('/bin/sh', ['-c', 'trap "" HUP INT TERM; read -r _ || echo 1 >&3'], { cwd: '/', detached: true, stdio: ['pipe', 'ignore', 'ignore', fd] })
+  const child = spawn('/bin/sh', ['-c', 'trap "" HUP INT TERM; read -r _; echo 1 >&3'], { cwd: '/', detached: true, stdio: ['pipe', 'ignore', 'ignore', fd] })
   closeSync(fd)
   child.on('error', () => {}) // no shell: as without
   child.stdin!.on('error', () => {})
   child.unref()
   ;(child.stdin as unknown as { unref?: () => void }).unref?.()
-  return () => child.stdin!.end('over\n')
+  return () => child.stdin!.end()
 }
 
 /**

@@ -49,6 +49,14 @@ for (const who of ['root', 'an ordinary user']) {
   })
 }
 
+test('a daemon that aborts its session can mount again, and the programs that waited there end', LONG, async (t) => {
+  const { dir, daemon, reader } = await stuck(t)
+  kill(daemon, 'SIGUSR2')
+  t.is((await mountInChild(t, dir)).said, 'mounted')
+  t.ok(isAlive(daemon))
+  await ended(reader, 'SIGTERM')
+})
+
 test('where nobody saw to that, it holds nothing but its mount, which the next one on the folder ends', LONG, async (t) => {
   const { dir, daemon, guard, connection, reader } = await stuck(t)
   t.is(await abortDead(connection), false, 'who lives is left alone')
