@@ -1,6 +1,8 @@
 /** Small content travels before large content, in the order in which it was written. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
+import { ChunkExchange } from '../../lib/swarm/chunks/chunk-exchange.js'
+import { SmallFirst } from '../../lib/swarm/chunks/small-first.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 
 const SMALL_FILES = 100
@@ -32,3 +34,13 @@ for (const how of ['while connected', 'after a restart', 'in a pinned folder'] a
     t.alike(numbers, [...numbers].sort((a, b) => a - b), 'oldest first')
   })
 }
+
+test('small files also pass large content that has not been requested yet', (t) => {
+  const exchange = new ChunkExchange({ nextMissing: () => [], likelyHolders: () => [] })
+  const small = new SmallFirst(() => true)
+  const large = [100_000, 1_000_000, 1_000_000].map((sealedBytes) => ({ id: randomBytes(32), sealedBytes, urgency: 'background' as const }))
+  exchange.wantAll(0, large, Infinity)
+  t.is(exchange.bytes.asked, 0)
+  small.named(randomBytes(32), 50)
+  t.is(small.next(exchange.wantedBytes).length, 1)
+})

@@ -272,6 +272,9 @@ export class ChunkExchange {
     return { asked: this.#askedBytes, verifying: this.#verifyingBytes, untaken: this.#untakenBytes }
   }
 
+  /** Of all wants, whether they were asked for or not. */
+  get wantedBytes(): number { return this.#wants.bytes }
+
   /** Wants of each urgency, as in URGENCIES. */
   get wantCounts(): readonly number[] { return this.#wants.counts }
 

@@ -227,7 +227,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   /** Small ones that are new pass what is large, and was wanted before. */
   #hurrySmall(): void {
-    const wants = this.#small.next(this.#exchange.bytes.asked)
+    const wants = this.#small.next(this.#exchange.wantedBytes)
     if (wants.length > 0) this.#do(this.#exchange.wantAll(this.#now(), wants.map((want) => ({ ...want, urgency: 'reader' })), this.#now() + SMALL_WAIT_MS))
   }
 

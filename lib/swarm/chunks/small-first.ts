@@ -19,7 +19,7 @@ const MAX_UNDER_WAY = 64
 const MAX_UNDER_WAY_BYTES = 256 * 1024
 /** The oldest chunks beyond this number take their normal turn. */
 const MAX_QUEUED = 32_768
-/** With fewer bytes requested than this, nothing is in the way. */
+/** With fewer bytes wanted than this, nothing is in the way. */
 const BUSY_BYTES = 256 * 1024
 
 export class SmallFirst {
@@ -52,11 +52,12 @@ export class SmallFirst {
   }
 
   /**
-   * Returns the chunks to request now. `askedBytes` is the total of all open requests. Call it before the same chunks
-   * are requested in the background: a peer that has queued them behind large ones cannot take that back.
+   * Returns the chunks to request now. `wantedBytes` is the total of all chunks that are requested or wait for their
+   * turn. Call it before the same chunks are requested in the background: a peer that has queued them behind large ones
+   * cannot take that back.
    */
-  next(askedBytes: number): WantedChunk[] {
-    if (!this.#hasLarge && askedBytes < BUSY_BYTES) this.#queued.clear()
+  next(wantedBytes: number): WantedChunk[] {
+    if (!this.#hasLarge && wantedBytes < BUSY_BYTES) this.#queued.clear()
     const out: WantedChunk[] = []
     for (const [key, bytes] of this.#queued) {
       if (this.#underWay.size >= MAX_UNDER_WAY || this.#underWayBytes >= MAX_UNDER_WAY_BYTES) return out

@@ -40,6 +40,8 @@ export class Wants {
   readonly waiting: Map<string, Want>[] = URGENCIES.map(() => new Map())
   readonly parked = new Map<string, Want>()
   readonly counts = [0, 0, 0, 0]
+  /** The sum of `roomBytes`. */
+  bytes = 0
 
   get size(): number { return this.#all.size }
   all(): Iterable<Want> { return this.#all.values() }
@@ -55,6 +57,7 @@ export class Wants {
     }
     this.#all.set(want.key, want)
     this.counts[rank]!++
+    this.bytes += roomBytes
     this.waiting[rank]!.set(want.key, want)
     return want
   }
@@ -78,6 +81,7 @@ export class Wants {
   remove(want: Want): void {
     this.move(want, 'asked')
     this.#all.delete(want.key)
+    this.bytes -= want.roomBytes
     this.counts[want.rank]!--
   }
 
