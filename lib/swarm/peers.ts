@@ -396,7 +396,7 @@ export class Peers {
 
   async #deliver(peer: Peer, log: LogName, from: number, entries: SignedEntry[]): Promise<void> {
     this.#lost.coming(peer, log, from, entries)
-    const verdict = await (this.#anew.replaces(peer)
+    const verdict = await (this.#anew.isImminent
       ? { accepted: from - 1, then: 'later' as const }
       : this.#drive.inbox.deliver(log, from, entries, this.#peers.get(peer)?.giver))
     if (this.#isClosed) return

@@ -62,13 +62,15 @@ export class AnewWatch {
   get isServed(): boolean { return this.#taking !== null && [...this.#p.peers.keys()].some((peer) => this.#mayGive(peer)) }
 
   /**
-   * Whether this device is about to take the metadata of `peer`, which has ended its log. Then it takes no entries from
-   * there: merged into the former index, they would hide which changes were made apart (join/rebase.ts).
+   * Whether this device is about to take the metadata of a connected peer that has ended its log. Then it takes no
+   * entries from anybody: merged into the former index, they would hide which changes were made apart (join/rebase.ts).
    */
-  replaces(peer: Peer): boolean {
+  get isImminent(): boolean {
     const { keys, replica, mayBeginResync } = this.#p.drive
-    if (!keys.canWrite || replica.isAnother || !this.#p.peers.has(peer) || !this.#goesOnWithoutUs(peer)) return false
-    return this.#taking ? this.#mayGive(peer) : mayBeginResync === true
+    if (!keys.canWrite || replica.isAnother) return false
+    return [...this.#p.peers.keys()].some((peer) => {
+      return this.#goesOnWithoutUs(peer) && (this.#taking ? this.#mayGive(peer) : mayBeginResync === true)
+    })
   }
 
   up(peer: Peer): void {
