@@ -185,7 +185,7 @@ export class FormerContent implements ReplacedFiles {
     cache.pins.changed()
     if (cache.roomBytes === 0) return
     for (const [ino, old] of changes.inodes) {
-      // Its number was given to a file of a time that this store did not know of.
+      // A stand-in that an older dfs made has a number from the counter, which a lost tail may have used.
       if (this.#fileOf.has(ino)) this.#untrack(this.#fileOf.get(ino)!)
       const file = old && (old.mode & S_IFMT) === S_IFREG ? tree.get(ino) : undefined
       if (!old || file?.ino !== ino) continue
@@ -484,7 +484,7 @@ export class FormerContent implements ReplacedFiles {
       return false
     }
     const { mode, uid, gid } = inode
-    const standIn = tree.createUnlinked({ ino: journal.newIno(), mode, uid, gid, rdev: 0, time: then.mtime })
+    const standIn = tree.createUnlinked({ ino: journal.spareIno(), mode, uid, gid, rdev: 0, time: then.mtime })
     rows.touch(standIn)
     standIn.size = then.size
     for (const e of then.extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)

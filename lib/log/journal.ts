@@ -27,6 +27,7 @@ import type { EntrySealer, Log } from './log.js'
 import { decodeOp, encodeOp, INO_HIGH, type InodeCodec, type Op } from './ops.js'
 import { noteRecovered } from './recovered.js'
 import { RedoTail } from './redo-tail.js'
+import { isSpare, SpareNumbers } from './spare-numbers.js'
 
 /** A commit comes at the latest this long after the first change in it. */
 const COMMIT_AFTER_MS = 1000
@@ -43,7 +44,7 @@ const COMMIT_BYTES = 2 << 20
 /** A program is making a file just when the batch is to end: it is looked again so soon, if the file is not closed before. */
 const LOOK_AGAIN_MS = 2
 /** What is to be committed for another reason waits so long for that. */
-const WHOLE_MS = 100
+export const WHOLE_MS = 100
 /** ...until the batch has so many times the ops that an entry is to have. */
 const OVERFULL_TIMES = 4
 /** A batch looks for its end when this many times its size would not fit the disk. */
@@ -67,6 +68,8 @@ export interface EntryPlace { log: number; seq: number }
 export interface WrittenBehind {
   readonly dirtyCount: number
   flush(): void
+  /** The inode with this number, if there is one. */
+  get?(ino: number): unknown
 }
 
 /** Ops that belong to some in the batch, and are not submitted yet. */
@@ -94,6 +97,7 @@ export class Journal {
 
   #nextOp: number
   #nextIno: number
+  readonly #spare: SpareNumbers
   #changed = false
   #isForced = false
   /** More ops come that belong to those in the batch. */
@@ -173,6 +177,7 @@ export class Journal {
     this.#incarnation = o.incarnation
     this.#heads = o.log.heads()
     this.#size = new CommitSize(o.db)
+    this.#spare = new SpareNumbers(o.clock, (ino) => o.rows.get?.(ino) !== undefined)
     this.#redo = new RedoTail(o.db, () => ({ sealer: o.sealer, drive: o.drive, incarnation: o.log.incarnationId(this.incarnation) }))
     const row = o.db.sql.prepare('SELECT next_op, next_ino FROM counter WHERE inc = ?').get(o.incarnation) as { next_op: number; next_ino: number } | undefined
     this.#nextOp = row?.next_op ?? 1
@@ -203,10 +208,15 @@ export class Journal {
 
   /** A new inode number of our own. */
   newIno(): number {
+    if (this.#held) return this.spareIno()
     const counter = this.#nextIno++
     if (counter >= INO_HIGH) throw fail('ENOSPC', 'this incarnation has no inode numbers left')
-    return this.incarnation * INO_HIGH + counter
+    const ino = this.incarnation * INO_HIGH + counter
+    return this.#spare.isTaken(ino) ? this.newIno() : ino
   }
+
+  /** A new inode number that is also safe if the counter is out of date. For inodes that dfs makes for itself. */
+  spareIno(): number { return this.#spare.next(this.incarnation) }
 
   /** The id of the op that comes next; `append` it right after it was applied. */
   newOpId(): number {
@@ -676,7 +686,9 @@ export class Journal {
     const redo = (op: Op) => {
       const outcome = apply(op, this.newOpId())
       if (outcome !== '') throw fail('STORE_DAMAGED', `the redo file ${path} does not fit the index (${op.type}: ${outcome}); restore the store from a copy`)
-      if (op.type === 'create' && Math.floor(op.ino / INO_HIGH) === this.incarnation) this.#nextIno = Math.max(this.#nextIno, op.ino % INO_HIGH + 1)
+      if (op.type === 'create' && Math.floor(op.ino / INO_HIGH) === this.incarnation && !isSpare(op.ino)) {
+        this.#nextIno = Math.max(this.#nextIno, op.ino % INO_HIGH + 1)
+      }
       this.append(op)
     }
     lost.ops.forEach(redo)

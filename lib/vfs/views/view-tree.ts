@@ -107,7 +107,7 @@ export class ViewTree {
     const { inode, size, mtime } = snapshot
     const { tree, journal } = this.#host.replica
     const { mode, uid, gid } = inode
-    const clone = tree.createUnlinked({ ino: journal.newIno(), mode, uid, gid, rdev: 0, time: mtime })
+    const clone = tree.createUnlinked({ ino: journal.spareIno(), mode, uid, gid, rdev: 0, time: mtime })
     clone.size = size
     for (const e of slice(this.#extentsOf(snapshot), 0, size)) tree.rows.addExtent(clone, e.off, e.len, e.chunk, e.coff)
     for (const name of tree.xattrNames(inode)) tree.putXattr(clone, name, tree.getXattr(inode, name)!)
@@ -121,6 +121,15 @@ export class ViewTree {
     files.move(from, to)
     this.nodes.swap(from.ino, to.ino)
     for (const { ino } of [from, to]) tree.rows.contentChanges(ino)
+  }
+
+  /** Makes this device the last writer of a file, without changing it. */
+  takeOver(inode: Inode): void {
+    const { size, mtime } = this.snapshot(inode, false)
+    const { ino, version: base } = inode
+    const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
+    // While the log is held, it waits in front of the caller's own op.
+    void this.#engine.submit({ type: 'content', ino, base, cut: Infinity, size, chunks: [], pieces: [], mtime, ctime })
   }
 
   /** Makes a clone known to other devices, under a free name beside `place`. */
