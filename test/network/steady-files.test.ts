@@ -1,6 +1,6 @@
 /** A file that a program has locked, or has open for writing, is not changed under it. Real mounts and programs. */
 import test, { type Assert } from 'brittle'
-import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
+import { MountedDevices, Program, type MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/run.js'
 
 const LONG = { timeout: 300_000 }
@@ -198,6 +198,41 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
         t.alike(await databases(t, devices, stem), ['b'], `${mode}: the journal goes with the version that is not kept`)
       }
     }
+  }
+  await checkStores(t, devices)
+})
+
+test('a rollback that a conflict interrupts leaves whole databases', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  for (const first of ['commit', 'rollback']) {
+    const file = `${first}.db`
+    await a.sql(file, create('delete'))
+    await devices.settle()
+    // It takes the steps of SQLite's rollback, and can be stopped between them.
+    const reader = new Program(t, 'python3', ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'], (mark) => `print('${mark}')`)
+    await reader.ask(`import fcntl, os; path = '${b.path(file)}'; f = open(path, 'rb'); before = f.read(); f.close()`)
+    const writer = a.database(file)
+    await writer.ask(`pragma cache_size = 5; begin; ${add('a', 300)}`)
+    await devices.part()
+    const steps = [
+      async () => {
+        await writer.ask('commit;')
+        await writer.end()
+        await a.drive.journal.entered()
+      },
+      async () => {
+        await reader.ask('fd = os.open(path, os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX, 1, 1 << 30); fcntl.lockf(fd, fcntl.LOCK_EX, 510, (1 << 30) + 2)')
+        await reader.ask('os.pwrite(fd, before[:4096], 0); os.fsync(fd)')
+        await b.drive.journal.entered()
+      },
+    ]
+    for (const step of first === 'commit' ? steps : steps.reverse()) await step()
+    await devices.meet()
+    t.is(await reader.ask("os.pwrite(fd, before, 0); os.ftruncate(fd, len(before)); os.fsync(fd); os.unlink(path + '-journal'); os.close(fd)"), '')
+    await reader.end()
+    t.alike((await databases(t, devices, first)).filter((who) => who !== 'ok'), ['a'], `the ${first} comes first`)
   }
   await checkStores(t, devices)
 })

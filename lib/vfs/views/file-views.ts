@@ -172,7 +172,13 @@ export class FileViews {
     const found = this.#cloneOf(inode.ino)
     if (!found) {
       const view = this.#byNode.get(this.nodes.nodeOf(inode.ino))
-      if (!view?.isDatabase || !view.isLocked || !this.#replaysForeignJournal(view)) return undefined
+      const journals = view?.isDatabase && view.isLocked ? this.#foreignJournals(view) : []
+      if (!view || journals.length === 0) return undefined
+      if (!journals.some((journal) => this.mayBeUsing(this.#tree.authorOf(journal)))) {
+        // Half a replay needs its journal, even if the journal's writer has finished with it meanwhile.
+        for (const journal of journals) this.#tree.takeOver(journal)
+        return undefined
+      }
       // The journal's writer may be in the middle of its transaction, so the replay must not reach it.
       this.#freeze(view, view.members())
       this.#update(view)
@@ -210,12 +216,11 @@ export class FileViews {
     return this.written(clone, { ...op, ino: clone.ino })
   }
 
-  #replaysForeignJournal(view: FileView): boolean {
+  /** The journals of other devices that a write to the main file replays. */
+  #foreignJournals(view: FileView): Inode[] {
     const members = view.members()
-    return JOURNALS.some((suffix) => {
-      const journal = members.get(suffix)
-      return journal && !this.#tree.isOwn(journal) && this.mayBeUsing(this.#tree.authorOf(journal)) && isReplayable(journal, this.#host)
-    })
+    return JOURNALS.flatMap((suffix) => members.get(suffix) ?? [])
+      .filter((journal) => !this.#tree.isOwn(journal) && isReplayable(journal, this.#host))
   }
 
   /** Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log. */
