@@ -404,9 +404,10 @@ export class FlushEngine implements Flusher {
     const { inode } = flush.file
     const end = (inode.pending ?? inode).size
     op.appends = true
-    // A quorum orders all appends as one file system would. While the log is held, the end is not known yet.
-    if (!engine.hasOwnLog || engine.isHeld || this.#lines.areIn(flush, end)) return op
-    return { ...writtenAt(op, end), isRaw: true }
+    // A quorum orders all appends as one file system would.
+    if (!engine.hasOwnLog || this.#lines.areIn(flush, end)) return op
+    // While the log is held, the end is not known yet (replica/local-log.ts).
+    return { ...(engine.isHeld ? op : writtenAt(op, end)), isRaw: true }
   }
 
   /** Makes chunks of all ranges and brings them to the disk. */

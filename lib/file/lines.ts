@@ -5,6 +5,7 @@
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Rows } from '../tree/rows.js'
+import type { DirtyRange } from './dirty.js'
 import type { FileFlush, OpenFile } from './file.js'
 import type { ReadEngine } from './read.js'
 
@@ -13,6 +14,23 @@ const NEWLINE = 0x0a
 export interface LinesHost {
   readonly tree: { readonly rows: Rows }
   readonly reader: Pick<ReadEngine, 'readThen'>
+}
+
+/** The number of bytes in the ranges; undefined unless they end a line and have no NUL byte. */
+function lengthOfLines(ranges: readonly DirtyRange<FileFlush>[]): number | undefined {
+  let [last, length] = [NEWLINE, 0]
+  for (const { slab, pos, len } of ranges) {
+    const bytes = slab?.bytes.subarray(pos, pos + len)
+    if (!bytes || bytes.includes(0)) return undefined
+    last = bytes[len - 1]
+    length += len
+  }
+  return last === NEWLINE ? length : undefined
+}
+
+/** Whether everything that the tree lacks of the file is appended lines. */
+export function hasOnlyLines(file: OpenFile): boolean {
+  return file.isOnlyAppended && lengthOfLines(file.dirty.ranges) !== undefined
 }
 
 export class Lines {
@@ -28,15 +46,9 @@ export class Lines {
   areIn({ file, ranges }: FileFlush, end: number): boolean {
     const isAtLineStart = this.#lineEnds.get(file) === end
     this.#lineEnds.delete(file)
-    let [last, size] = [NEWLINE, end]
-    for (const { slab, pos, len } of ranges) {
-      const bytes = slab?.bytes.subarray(pos, pos + len)
-      if (!bytes || bytes.includes(0)) return false
-      last = bytes[len - 1]
-      size += len
-    }
-    if (last !== NEWLINE) return false
-    this.#lineEnds.set(file, size)
+    const length = lengthOfLines(ranges)
+    if (length === undefined) return false
+    this.#lineEnds.set(file, end + length)
     return isAtLineStart || this.#endsLine(file.inode, end)
   }
 

@@ -125,12 +125,6 @@ export function writtenAt(op: ContentOp, end: number): ContentOp {
   return appends ? { ...rest, size: end + op.size, pieces: op.pieces.map((p) => ({ ...p, off: p.off + end })) } : op
 }
 
-/** The same the other way round, of a write to a file of `end` bytes; undefined if it does more than to continue the file. */
-export function asAppend(op: ContentOp, end: number): ContentOp | undefined {
-  if (op.appends || op.cut < end || op.size <= end || op.pieces.some((p) => p.off < end)) return undefined
-  return { ...op, appends: true, cut: Infinity, size: op.size - end, pieces: op.pieces.map((p) => ({ ...p, off: p.off - end })) }
-}
-
 /** The name of the device that writes this log; the first op of each. */
 export interface AuthorOp { type: 'author'; name: Buffer }
 

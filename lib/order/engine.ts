@@ -102,6 +102,8 @@ export interface LocalOps {
   readonly isHeld: boolean
   /** So many ops wait. */
   readonly waiting: number
+  /** The ops that wait for `goOn`. */
+  waitingOps?(): Op[]
   /** Ends `hold`; `submit` is called for each op in the order in which they came. */
   goOn(submit: (op: Op) => Outcome): void
 }

@@ -14,6 +14,7 @@
 import type { Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
+import { hasOnlyLines } from '../file/lines.js'
 import type { EntryHeader } from '../log/entry.js'
 import { entryHash } from '../log/entry.js'
 import type { Op } from '../log/ops.js'
@@ -34,7 +35,7 @@ const NO_ROOM_MS = 1000
 export interface InboxHost {
   readonly keys: { readonly driveId: Buffer }
   readonly replica: Replica
-  readonly files: Pick<Files, 'dirtyBytes' | 'find' | 'flush' | 'flushSmall'>
+  readonly files: Pick<Files, 'dirtyFiles' | 'find' | 'flush' | 'flushSmall'>
   readonly timers: Timers
   readonly posix: {
     /** Ops of others are about to be applied. What it returns is called right after. */
@@ -291,18 +292,21 @@ export class Inbox {
 
   /** What was written here to the files that these ops concern becomes ops first. If nothing was, all is done before anything else happens. */
   async #take(slice: Waiting[]): Promise<void> {
-    const { files, replica: { tree, journal, engine } } = this.#p
+    const { files, replica: { tree, journal, engine, localLog } } = this.#p
     const waits: Promise<unknown>[] = []
     const seen = new Set<number>()
+    const rewritten = localLog.rewritten()
+    const isClean = rewritten.size === 0 && files.dirtyFiles().next().done
     // Where a quorum decides, it is later than these entries, and has no part in them.
-    for (const { arrived } of files.dirtyBytes === 0 || !engine.hasOwnLog ? [] : slice) {
+    for (const { arrived } of isClean || !engine.hasOwnLog ? [] : slice) {
       for (const op of arrived.ops) {
         for (const ino of this.#touched(op)) {
           if (ino === 0 || seen.has(ino)) continue
           seen.add(ino)
           const file = files.find(tree.rows.resolve(ino))
-          // No flush ends while the log is held, which may be waiting for these entries. Appends can follow them.
-          if (engine.isHeld && file?.isOnlyAppended) continue
+          if (rewritten.has(ino)) waits.push(new Promise<void>((resolve) => localLog.whenReady(resolve)))
+          // No flush ends while the log is held, which may be waiting for these entries. Lines can follow them.
+          if (engine.isHeld && file && hasOnlyLines(file)) continue
           // What fails is told to whoever has the file open.
           if (file?.isDirty) waits.push(files.flush(file).catch(() => {}))
         }

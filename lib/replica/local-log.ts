@@ -11,18 +11,19 @@
  * An entry made too early would have a number that is taken, or would not have
  * seen what this device has said that it has. What programs want waits meanwhile,
  * and is done upon what has come: a file that was removed meanwhile comes back
- * with what was written to it.
+ * with what was appended to it. Entries that touch a file which was written in
+ * place wait until the hold is over (inbox.ts), so both versions stay whole.
  */
-import type { Time, Timers } from '../clock.js'
+import type { Timers } from '../clock.js'
 import { newIncarnation } from '../keys/device.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
-import { asAppend, INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op } from '../log/ops.js'
+import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op } from '../log/ops.js'
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { authorOf, HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
+import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
 import { isCopyNumber } from '../tree/merge-steps.js'
 import type { Outcome, Tree } from '../tree/tree.js'
@@ -162,23 +163,17 @@ export class LocalLog {
     this.#held = journal.hold()
     engine.hold()
     if (this.#held.ops.some((op) => op.type === 'author')) tree.rows.removeAuthor(journal.incarnation)
-    this.#keepAtEnd(this.#held.ops)
     journal.commit()
   }
 
-  /** Writes that `#keepAtEnd` has turned into appends. They enter the log as writes: they may be a database's. */
-  readonly #movedWrites = new WeakSet<Op>()
-
-  /** What programs have added to files comes behind what others add meanwhile. */
-  #keepAtEnd(ops: Op[]): void {
-    const sizes = new Map<number, number>()
-    ops.forEach((op, i) => {
-      if (op.type !== 'content') return
-      const end = sizes.get(op.ino) ?? this.#p.tree.get(op.ino)?.size ?? 0
-      sizes.set(op.ino, op.appends ? end + op.size : op.size)
-      const moved = asAppend(op, end)
-      if (moved) this.#movedWrites.add((ops[i] = moved))
-    })
+  /** The files whose waiting ops do more than append lines, and so fit only the version that is in the tree now. */
+  rewritten(): Set<number> {
+    const inos = new Set<number>()
+    if (!this.#held) return inos
+    const ops = [...this.#held.ops, ...this.#p.engine.waitingOps?.() ?? []]
+    for (const op of ops) if (op.type === 'content' && (!op.appends || op.isRaw)) inos.add(op.ino)
+    for (const op of ops) if (op.type === 'create') inos.delete(op.ino)
+    return inos
   }
 
   /** Whether the file with this number was made just before the log was held: it will be there again when that is over. */
@@ -211,10 +206,8 @@ export class LocalLog {
     this.#endCatchUp()
     // What was numbered as the old incarnation's, as the new one's; and what came back, as what it came back as.
     const inos = new Map<number, number>()
-    const firstAgain = inc * INO_HIGH + journal.nextOpCounter
     const versions = new Map<number, number>()
     const ino = (n: number) => inos.get(n) ?? (versions.has(n - COPY_INO) ? versions.get(n - COPY_INO)! + COPY_INO : n)
-    const written = new Set<number>()
     const again = (op: Op): Op => {
       if (op.type === 'create' && inc !== old && Math.floor(op.ino / INO_HIGH) === old) inos.set(op.ino, journal.newIno())
       if ((op.type === 'content' || op.type === 'link') && this.#isGone(ino(op.ino), op)) {
@@ -228,14 +221,9 @@ export class LocalLog {
       let now = renumber(op, ino)
       if (now.type === 'content') {
         const inode = tree.get(now.ino)
-        const isWrite = this.#movedWrites.has(op) || !mayAppend()
-        // The version that came meanwhile was unknown to the program, and must survive a write that replaces bytes.
-        if (inode && !now.appends && !written.has(inode.ino)) {
-          written.add(inode.ino)
-          const isOwn = Math.floor(inode.version / INO_HIGH) === inc && inode.version >= firstAgain
-          if (inode.version !== now.base && !isOwn && inode.size > 0) this.#keepBeside(inode, now.ctime)
+        if (now.appends && (now.isRaw || !mayAppend())) {
+          now = { ...writtenAt(now, (inode?.pending ?? inode)?.size ?? 0), appends: false }
         }
-        if (now.appends && isWrite) now = { ...writtenAt(now, (inode?.pending ?? inode)?.size ?? 0), appends: false }
         // What came meanwhile is seen by now.
         now.base = inode?.version ?? now.base
       }
@@ -297,7 +285,7 @@ export class LocalLog {
   #bringBack(ino: number, time: { sec: number; nsec: number }): number | undefined {
     // Where the removal is final, an op on the removed file would find nothing. So the file is created again with its
     // former content.
-    const { tree } = this.#p
+    const { tree, engine, journal } = this.#p
     const was = tree.get(ino)
     const grave = tree.rows.orphan(ino)
     const dir = grave && grave.name.length > 0 ? tree.get(grave.parent) : undefined
@@ -306,23 +294,6 @@ export class LocalLog {
     const wanted = isThere ? tree.openName(grave!.key, grave!.name) : Buffer.from('recovered')
     const isTaken = (name: Buffer) => tree.lookup(parent, name) !== 0
     const name = isTaken(wanted) ? conflictName(wanted, this.#p.deviceName(), time.sec, isTaken) : wanted
-    return this.#createAs(was, parent, name, time)
-  }
-
-  /** Makes a conflict copy of a file's present content. */
-  #keepBeside(file: Inode, time: Time): void {
-    const { tree } = this.#p
-    const place = tree.rows.findName(file.parent, file.ino)
-    if (!place) return
-    const parent = tree.get(place.parent)!
-    const isTaken = (name: Buffer): boolean => tree.lookup(parent, name) !== 0
-    const wanted = tree.openName(place.key, place.name)
-    this.#createAs(file, parent, conflictName(wanted, tree.rows.author(authorOf(file)), time.sec, isTaken), time)
-  }
-
-  /** Creates a file with the content and attributes of `was`, or an empty one. Gives its number. */
-  #createAs(was: Inode | undefined, parent: Inode, name: Buffer, time: Time): number | undefined {
-    const { tree, engine, journal } = this.#p
     const back = journal.newIno()
     const { uid, gid } = was ?? parent
     const made = engine.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: 0, time })

@@ -1,12 +1,13 @@
 /** Adds the basis (lib/log/basis.ts) to the ops of this device, just before they are applied. */
 import { MAX_KEPT, type Basis } from '../log/basis.js'
 import type { ContentOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
+import { writing } from './clone-content.js'
 import { splitSuffix } from './companions.js'
 import { isConflictName, plainName } from './conflict-name.js'
 import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
 import { copyOf } from './merge-steps.js'
 import type { Rows } from './rows.js'
-import { describe } from './seen-file.js'
+import { describe, extentsOf } from './seen-file.js'
 import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
@@ -25,6 +26,7 @@ export class BasisNotes {
   /** By the name that has become free; after an exchange, which frees none, by the inode. Two generations. */
   #moved = new Map<string | number, Moved>()
   #movedEarlier = new Map<string | number, Moved>()
+  readonly #followers = new WeakSet<Op>()
 
   constructor(tree: Tree) {
     this.#tree = tree
@@ -45,6 +47,28 @@ export class BasisNotes {
     const { conflicts } = this.#rows
     const isResolved = record.some((im) => im.t === 'orphan' && !im.old && conflicts.get(im.ino)?.of === op.ino)
     if (isResolved) op.basis.keeps = [{ ino: op.ino, version: id }]
+  }
+
+  /**
+   * The ops that must follow an applied write whose basis has left out the appended lines that it keeps. They write
+   * these lines where they are. That changes nothing here, and completes the file where a merge had to rebuild it.
+   */
+  followers(op: Op): Iterable<ContentOp> {
+    const file = op.type === 'content' ? op.basis?.file : undefined
+    return file?.appended?.tail.length === 0 ? this.#completing(op as ContentOp, file.appended.from, file.size) : []
+  }
+
+  *#completing(op: ContentOp, from: number, to: number): Generator<ContentOp> {
+    const inode = this.#rows.get(op.ino)!
+    const { ino, size, mtime, ctime } = op
+    const followers = writing({
+      ino, size, mtime, ctime, base: () => inode.version, chunk: (num) => ({ ...this.#rows.chunks.identity(num)!, num }),
+      extents: extentsOf(this.#rows, inode, from, Math.min(to, op.cut, size)),
+    })
+    for (const follower of followers) {
+      this.#followers.add(follower)
+      yield follower
+    }
   }
 
   /** The ids of recent ops are no longer valid. */
@@ -75,6 +99,8 @@ export class BasisNotes {
 
   #ofContent(op: ContentOp): Basis | undefined {
     if (op.appends) return {}
+    // Without a digest, which a file that lacks these lines would not match.
+    if (this.#followers.has(op)) return { file: { root: op.base, size: op.size } }
     // A write may continue the version of a conflict copy.
     const source = [op.ino, copyOf(op.base)].map((ino) => this.#rows.get(ino)).find((i) => i?.version === op.base)
     const file = source && describe(this.#rows, source, op.cut)
@@ -109,7 +135,7 @@ export class BasisNotes {
   }
 
   #removing(inode: Inode): Basis {
-    return inode.isFile ? { file: describe(this.#rows, inode, 0)! } : {}
+    return inode.isFile ? { file: describe(this.#rows, inode, 0) } : {}
   }
 
   /** If `copy` is a conflict copy: the other side, as `dfs conflicts` shows it. */

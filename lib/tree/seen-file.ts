@@ -46,16 +46,18 @@ export function slice(extents: readonly Extent[], from: number, to: number, at =
   return out
 }
 
-/** The file as it is now, for an op that keeps its first `keptBytes`. Undefined if that is too much for one op. */
-export function describe(rows: Rows, inode: Inode, keptBytes: number): SeenFile | undefined {
+/**
+ * The file as it is now, for an op that keeps its first `keptBytes`. A tail that is too long for one op is left out, and
+ * further ops have to write it (BasisNotes.followers).
+ */
+export function describe(rows: Rows, inode: Inode, keptBytes: number): SeenFile {
   const size = sizeOf(inode)
   const root = rootOf(rows, inode)
   if (!(inode.flags & WAS_APPENDED_TO)) return { root, size }
   const from = rows.appended.of(inode.ino)[0]?.off ?? size
   const extents = extentsOf(rows, inode, digestStart(from), size)
   const kept = slice(extents, from, Math.min(size, keptBytes))
-  if (kept.length > MAX_TAIL_EXTENTS) return undefined
-  const tail = kept.map(({ off, len, coff, chunk }) => {
+  const tail = (kept.length > MAX_TAIL_EXTENTS ? [] : kept).map(({ off, len, coff, chunk }) => {
     const { id, h, len: chunkLen } = rows.chunks.identity(chunk)!
     return { off, len, coff, chunk: { id, h, len: chunkLen } }
   })

@@ -2,8 +2,10 @@
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import type { Drive } from '../../lib/drive.js'
+import { MAX_TAIL_EXTENTS } from '../../lib/log/basis.js'
 import { until } from '../helpers/devices.js'
 import { Group } from '../helpers/group.js'
+import { sleep } from '../helpers/run.js'
 import { bytesOf, filesIn, get, put } from '../helpers/saving.js'
 
 const LONG = { timeout: 240_000 }
@@ -104,27 +106,60 @@ test('a log that both devices started and keep open loses no line', LONG, async 
   t.alike((await get(anna, '/log')).split('\n').sort(), ['', '0 apart', '0 together', '1 apart', '1 together'])
 })
 
-test('a write that is taken back when the log is held keeps the version that arrives meanwhile', LONG, async (t) => {
+const WHILE_HELD: Record<string, { flags: string; isTakenBack: boolean; ends: string }> = {
+  'a write that is taken back': { flags: 'r+', isTakenBack: true, ends: 'annase\n' },
+  'a write that waits': { flags: 'r+', isTakenBack: false, ends: 'annase\n' },
+  'an append of other data than lines': { flags: 'a', isTakenBack: false, ends: 'a base\nanna' },
+}
+
+for (const [title, { flags, isTakenBack, ends }] of Object.entries(WHILE_HELD)) {
+  test(`while the log is held, ${title} stays apart from the version that arrives`, LONG, async (t) => {
+    const group = await pair(t)
+    const [anna, bert] = group.drives
+    await put(anna, '/f', 'a base\n')
+    await group.endEntry(anna)
+    await group.settled()
+    const file = await anna.open('/f', flags)
+    const open = anna.files.find((await file.stat()).ino)!
+    if (!isTakenBack) anna.replica.localLog.hold()
+    await file.write(0, Buffer.from('anna'))
+    if (isTakenBack) void anna.files.flushSmall(open, Infinity)
+    anna.replica.localLog.hold()
+    await file.close()
+    await put(bert, '/f', 'BERT HAS WRITTEN\n')
+    await group.endEntry(bert)
+    // Time for the entry to arrive.
+    await sleep(300)
+    anna.replica.localLog.resume()
+    await group.endEntry(anna)
+    await group.settled()
+    t.alike(Object.values(await filesIn(bert, '/')).sort(), ['BERT HAS WRITTEN\n', ends])
+    t.is((await bert.conflicts()).length, 1)
+  })
+}
+
+test('a write to a log with more unsettled lines than one op can describe keeps all of them', LONG, async (t) => {
   const group = await pair(t)
   const [anna, bert] = group.drives
-  for (const name of ['/both', '/mine']) await put(anna, name, 'base')
+  await put(anna, '/log', 'base\n')
   await group.endEntry(anna)
   await group.settled()
-  const files = [await anna.open('/both', 'r+'), await anna.open('/mine', 'r+')]
-  const inos = await Promise.all(files.map(async (file) => (await file.stat()).ino))
-  for (const file of files) await file.write(0, Buffer.from('anna'))
-  for (const ino of inos) void anna.files.flushSmall(anna.files.find(ino)!, Infinity)
-  anna.replica.localLog.hold()
-  await put(bert, '/both', 'BERT')
-  const { version } = anna.tree.get(inos[0])!
-  await group.endEntry(bert)
-  await until('it has arrived', () => anna.tree.get(inos[0])!.version !== version)
-  anna.replica.localLog.resume()
-  for (const file of files) await file.close()
-  await group.endEntry(anna)
-  await group.settled()
-  t.alike(Object.values(await filesIn(bert, '/')), ['anna', 'BERT', 'anna'])
-  t.is((await bert.conflicts()).length, 1)
+  const lines = Array.from({ length: MAX_TAIL_EXTENTS + 100 }, (_, i) => `line ${i}\n`)
+  await group.write((drive) => put(drive, '/log', 'anna\n'), async (drive) => {
+    const file = await drive.open('/log', 'a')
+    const open = drive.files.find((await file.stat()).ino)!
+    for (const line of lines) {
+      await drive.files.append(open.inode, Buffer.from(line))
+      await drive.files.flushSmall(open, Infinity)
+    }
+    await drive.files.write(open.inode, 0, Buffer.from('BERT'))
+    await file.close()
+  })
+  const [file, ...copies] = Object.values(await filesIn(anna, '/'))
+  t.ok(file === `BERT\n${lines.join('')}`)
+  t.is(copies.length, 1)
+  t.ok(copies[0].startsWith('anna\n'))
+  t.ok(file === await get(bert, '/log'))
 })
 
 test('writes that extend a database never merge as appends, also if the log was held meanwhile', LONG, async (t) => {

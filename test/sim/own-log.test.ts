@@ -49,7 +49,7 @@ for (const isFinal of [false, true]) {
       late.push(bob.s.replica.engine.submit({ ...content(bob, ROOT_INO, 'third', 200), ino: there, base } as Op) as Promise<unknown>)
       if (!isFinal) ada.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from('file'), ino, dir: false, time: ada.clock.now() })
       await wait(2_000)
-      t.is(bob.lookup(ROOT_INO, 'file'), 0, 'the removal is known')
+      t.is(bob.lookup(ROOT_INO, 'file'), isFinal ? 0 : there, 'a removal that comes later waits')
       bob.s.replica.localLog.resume()
       t.alike(await Promise.all(late), ['', ''])
       await wait(150_000)

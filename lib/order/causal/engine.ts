@@ -177,6 +177,8 @@ export class CausalEngine implements DriveEngine {
   /** So many ops do. */
   get waiting(): number { return this.#waiting?.length ?? 0 }
 
+  waitingOps(): Op[] { return this.#waiting?.map(({ op }) => op) ?? [] }
+
   /** At once, unless held: then when that is over. */
   submit(op: Op): Outcome | Promise<Outcome> {
     if (this.#waiting) return new Promise((done) => this.#waiting!.push({ op, done }))
@@ -197,8 +199,10 @@ export class CausalEngine implements DriveEngine {
     const recorder = new UndoRecorder()
     const outcome = this.#record(recorder, () => this.#host.applier.apply(op, id, this.#chunk))
     this.#host.applier.notes.complete(op, id, recorder.images)
-    if (outcome === '') this.#keep(op, id, recorder.images)
-    else if (recorder.images.length > 0) throw new Error(`invariant: a refused ${op.type} has changed rows`)
+    if (outcome === '') {
+      this.#keep(op, id, recorder.images)
+      for (const follower of this.#host.applier.notes.followers(op)) this.submitNow(follower)
+    } else if (recorder.images.length > 0) throw new Error(`invariant: a refused ${op.type} has changed rows`)
     return outcome
   }
 

@@ -187,7 +187,7 @@ export class SimDevice {
       onEntry(e)
       world.entryMade(this, e)
     }
-    const files = drive?.files ?? { dirtyBytes: 0, isLive: false, find: () => undefined, flush: () => Promise.resolve(), flushSmall: () => undefined }
+    const files = drive?.files ?? { dirtyBytes: 0, *dirtyFiles() {}, isLive: false, find: () => undefined, flush: () => Promise.resolve(), flushSmall: () => undefined }
     const inbox = new Inbox({ keys: this.keys, replica, files, timers, posix: drive?.posix ?? { received: () => {} } })
     const arrivals = drive?.arrivals ?? new Arrivals({ chunks, store, journal, timers, files, flusher: { guard: () => () => {} }, space: { take: () => {} } })
     const stand = world.isPlaced ? new SimPlacing({ device: this, db, timers, chunks, store: simple, replica }) : undefined
