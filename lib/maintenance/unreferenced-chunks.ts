@@ -18,9 +18,16 @@ export interface DeadChunksHost {
   readonly keys: { readonly canWrite: boolean }
 }
 
+/**
+ * 'ended': no later entry of the log will ever be applied. Its device may still reapply them at a resync, and need their
+ * chunks for that. 'replaced': it has done so, and the result is applied here.
+ */
+export const LOG_ENDS = ['open', 'ended', 'replaced'] as const
+export interface AnsweredLog extends AppliedLog { end?: typeof LOG_ENDS[number] }
+
 export interface DeadChunks {
   /** What is applied here of each log. */
-  logs: AppliedLog[]
+  logs: AnsweredLog[]
   ids: Buffer[]
 }
 

@@ -14,6 +14,9 @@
  * what the snapshot rests on that is here, and no entry behind them names the chunk:
  * then who joins from this device alone knows that it is not needed.
  *
+ * This device also takes entries behind the end of a log, which no writer applies. Their chunks are not waited for, and
+ * those that are here stay until their device has resynced.
+ *
  * Marks are in the index (refs = 0), so that a restart goes on with them.
  *
  * Asking about 1,000 ids costs 32 KiB and some milliseconds of lookups, so going through all chunks every few minutes
@@ -21,13 +24,13 @@
  */
 import type { GcReport, OnProgress } from '../api.js'
 import type { Timers } from '../clock.js'
-import type { DeadChunks } from '../maintenance/unreferenced-chunks.js'
+import type { AnsweredLog, DeadChunks } from '../maintenance/unreferenced-chunks.js'
 import { fail } from '../errors.js'
 import type { Journal } from '../log/journal.js'
 import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import type { VerifiedHead } from '../replica/snapshot/manifest.js'
-import type { ChunkTable } from '../store/chunk-table.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { keyOf, MAX_IDS } from '../swarm/messages.js'
 import { RELEASE_AFTER_MS } from '../limits.js'
 
@@ -248,12 +251,14 @@ export class GarbageCollector {
 
   /** Chunks that entries name which the answer does not rest on; undefined: not all is here that it rests on, or it is too far behind. */
   #namedBehind({ logs }: DeadChunks): Set<string> | undefined {
-    const { log } = this.#p
+    const { log, chunks } = this.#p
     const applied = new Map<number, number>()
-    for (const { incarnation, device, seq } of logs) {
+    const ends = new Map<number, AnsweredLog['end']>()
+    for (const { incarnation, device, seq, end } of logs) {
       const inc = log.find(incarnation)
       if (inc < 0 || !log.deviceOf(inc).equals(device) || log.head(inc).seq < seq) return undefined
       applied.set(inc, seq)
+      ends.set(inc, end)
     }
     for (const l of this.#p.head()?.logs ?? []) {
       const inc = log.find(l.incarnation)
@@ -262,6 +267,8 @@ export class GarbageCollector {
     const named = new Set<string>()
     let bytes = 0
     for (const [inc, last] of log.heads()) {
+      if (ends.get(inc) === 'replaced') continue
+      const counts = (id: Buffer): boolean => ends.get(inc) !== 'ended' || (chunks.get(chunks.findById(id))?.seg ?? ELSEWHERE) !== ELSEWHERE
       let seq = (applied.get(inc) ?? 0) + 1
       if (seq <= last && log.head(inc).first > seq) return undefined
       while (seq <= last) {
@@ -269,7 +276,7 @@ export class GarbageCollector {
         if (entries.length === 0) return undefined
         for (const { signed } of entries) {
           bytes += signed.length
-          for (const id of headerIn(signed).chunks) named.add(keyOf(id))
+          for (const id of headerIn(signed).chunks) if (counts(id)) named.add(keyOf(id))
         }
         if (bytes > MAX_BEHIND_BYTES) return undefined
         seq += entries.length

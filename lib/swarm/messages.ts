@@ -7,8 +7,9 @@
  * things, and what somebody waits for) overtakes 'bulk'. Order is kept within a
  * lane only, so no message may rely on one sent in the other lane before it.
  */
+import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
 import { MAX_CHUNK_BYTES, MAX_ENTRY_OPS_BYTES } from '../limits.js'
-import type { AppliedLog, LogName } from '../log/log.js'
+import type { LogName } from '../log/log.js'
 import type { PieceKind } from '../replica/snapshot/snapshot.js'
 import type { LockMessage } from '../vfs/locks/delegations.js'
 import type { StreamMessage } from './net/stream-messages.js'
@@ -195,7 +196,7 @@ export interface Proof { type: 'proof'; id: Buffer; mac: Buffer }
 /** From a device that cannot read the drive's state to one with the full key: which of these does nobody need? Answered by one `releases`; none before that is asked again. */
 export interface AskReleases { type: 'askReleases'; ids: Buffer[] }
 /** Of those that were asked about: to which nothing refers that is in these logs, nor can refer again. No logs: the sender cannot say. */
-export interface Releases { type: 'releases'; logs: AppliedLog[]; ids: Buffer[] }
+export interface Releases { type: 'releases'; logs: AnsweredLog[]; ids: Buffer[] }
 
 // --- the peer itself: the host ---
 

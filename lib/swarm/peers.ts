@@ -163,7 +163,10 @@ export class Peers {
       chunks: drive.chunks, timers: drive.timers, ownShare: drive.ownShare, reports: drive.reports, heads: () => headsHere(drive), areHere: (logs) => areHere(drive, logs), random: drive.random ?? Math.random, connected: () => [...this.#peers.keys()],
       ask: (peer, id) => this.chunks.audit(peer, id), isUnlinked: async (num) => (await drive.cache?.pins?.open?.has(num)) ?? false, doubted: (peer) => drive.fleet!.doubt(Buffer.from(peer, 'hex')),
     })
-    this.#garbageCollector = new ReleaseLink({ drive, peers: this.#peers, isReplaced: () => this.#anew.taking !== null, send: (peer, m) => this.#send(peer, m, 'bulk') })
+    this.#garbageCollector = new ReleaseLink({
+      drive, peers: this.#peers, isReplaced: () => this.#anew.taking !== null, send: (peer, m) => this.#send(peer, m, 'bulk'),
+      holds: (peer, log, seq) => this.#sync.holds(peer, log, seq),
+    })
     this.#factors = new FactorLink({ drive, peers: this.#peers, nowMs: () => this.#now(), send: (peer, m) => this.#send(peer, m, 'bulk') })
     this.#streams = drive.raft ? new Streams({
       host: drive.raft, send: (peer, m) => this.#send(peer, m, 'now'), lying: (peer, why) => this.#lying(peer, why),

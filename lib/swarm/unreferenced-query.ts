@@ -3,6 +3,9 @@
  * asks one that may write after the other, and answers where the drive's state can be read.
  */
 import type { Certificate } from '../keys/certificate.js'
+import type { AppliedLog, LogName } from '../log/log.js'
+import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
+import type { Hello } from './hello.js'
 import type { SwarmHost } from './host.js'
 import type { Peer, ReleaseMessage, Releases } from './messages.js'
 
@@ -11,7 +14,9 @@ const ANSWER_MS = 30_000
 
 export interface ReleaseLinkHost {
   drive: SwarmHost
-  peers: ReadonlyMap<Peer, { certificate: Certificate | undefined }>
+  peers: ReadonlyMap<Peer, { certificate: Certificate | undefined; hello?: Pick<Hello, 'features'> }>
+  /** Whether a peer says that it holds a log up to an entry. */
+  holds(peer: Peer, log: LogName, seq: number): boolean
   /** What this device has is about to be replaced: it says nothing more. */
   isReplaced(): boolean
   send(peer: Peer, m: ReleaseMessage): void
@@ -77,8 +82,21 @@ export class ReleaseLink {
       this.#waiting.delete(peer)
       if (this.#isClosed || !this.#p.peers.has(peer)) return
       const dead = drive.journal.stopped || this.#p.isReplaced() ? undefined : drive.deadChunks?.(ids)
-      send(peer, { type: 'releases', logs: dead?.logs ?? [], ids: dead?.ids ?? [] })
+      const logs = dead?.logs ?? []
+      // An older dfs would take the ends for a malformed message.
+      const knowsEnds = this.#p.peers.get(peer)!.hello?.features?.includes('saves')
+      send(peer, { type: 'releases', logs: knowsEnds ? logs.map((log) => ({ ...log, end: this.#endOf(log, logs) })) : logs, ids: dead?.ids ?? [] })
     })
+  }
+
+  #endOf({ incarnation, device, seq }: AppliedLog, all: AppliedLog[]): NonNullable<AnsweredLog['end']> {
+    const { log, replica: { fencing }, device: self } = this.#p.drive
+    if (fencing?.limit(log.find(incarnation)) !== seq) return 'open'
+    // A device has finished its resync before it connects with a new log.
+    const author = device.toString('hex')
+    const isWhole = (next: AppliedLog): boolean => this.#p.holds(author, next, next.seq) && !this.#p.holds(author, next, next.seq + 1)
+    const isBack = all.some((next) => next.device.equals(device) && !fencing.isEnded(log.find(next.incarnation)) && isWhole(next))
+    return isBack || device.equals(self.publicKey) ? 'replaced' : 'ended'
   }
 
   down(peer: Peer): void {

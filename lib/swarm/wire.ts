@@ -7,6 +7,7 @@
  * EIO for anything that `encode` does not write, allocates no more than a small
  * multiple of the bytes that it was given, and checks every length first.
  */
+import { LOG_ENDS } from '../maintenance/unreferenced-chunks.js'
 import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES, MAX_REPORT_BYTES } from '../limits.js'
 import { Writer } from '../util/codec.js'
 import { encodeStreamMessage, readStreamMessage, STREAM_TYPES } from './net/stream-messages.js'
@@ -116,6 +117,7 @@ export function encode(m: Message): Buffer {
         w.uint(log.seq)
       }
       writeIds(w, m.ids)
+      if (m.logs.some(({ end }) => end)) for (const { end = 'open' } of m.logs) w.byte(LOG_ENDS.indexOf(end))
       break
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return encodeStreamMessage(m)
     case 'lockAsk': case 'lockAnswer': writeLockMessage(w, m); break
@@ -198,7 +200,8 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'factors': return { type, buckets: r.list(0, FACTOR_BUCKETS, 2, () => readBucket(r)) }
     case 'releases': {
       const logs = r.list(0, MAX_HAVE_LOGS, INCARNATION_BYTES + DEVICE_BYTES + 1, () => ({ ...readName(r), seq: r.atLeast(1) }))
-      return { type, logs, ids: readIds(r, 0) }
+      const ids = readIds(r, 0)
+      return { type, logs: r.left > 0 ? logs.map((log) => ({ ...log, end: r.oneOf(LOG_ENDS) })) : logs, ids }
     }
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return readStreamMessage(type, r)
     case 'lockAsk': case 'lockAnswer': return readLockMessage(type, r)

@@ -48,6 +48,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('plan'), plan: bytes(0, 200) }),
   fc.record({ type: type('report'), report: bytes(1, 200) }),
   fc.record({ type: type('askReleases'), ids }),
+  fc.record({ type: type('releases'), logs: fc.array(fc.record({ ...name, seq, end: fc.constantFrom('open', 'ended', 'replaced') }), { maxLength: 10 }), ids: fc.array(bytes(32, 32), { maxLength: 20 }) }),
   fc.record({ type: type('releases'), logs: fc.array(fc.record({ ...name, seq }), { maxLength: 10 }), ids: fc.array(bytes(32, 32), { maxLength: 20 }) }),
   fc.record({ type: type('streamOpen'), stream: seq, end: fc.constantFrom(...STREAM_ENDS) }),
   fc.record({ type: type('streamData'), stream: seq, isOpener: fc.boolean(), bytes: bytes(1, 200) }),

@@ -181,7 +181,7 @@ test('only devices with the full key are asked, each in turn; what others say, a
   const of = (role: 'full' | 'storage') => ({ certificate: { role } as Certificate })
   const peers = new Map<Peer, { certificate: Certificate | undefined }>([['shed', of('storage')], ['one', of('full')], ['two', of('full')], ['guest', { certificate: undefined }]])
   const garbageCollector: Pick<GarbageCollector, 'ask' | 'counted'> = { ask: null, counted: () => {} }
-  const link = new ReleaseLink({ drive: { timers: s.timers, journal: s.journal, garbageCollector } as unknown as SwarmHost, peers, isReplaced: () => false, send: (peer, m) => sent.push({ peer, m }) })
+  const link = new ReleaseLink({ drive: { timers: s.timers, journal: s.journal, garbageCollector } as unknown as SwarmHost, peers, isReplaced: () => false, holds: () => false, send: (peer, m) => sent.push({ peer, m }) })
   const [id, other] = [randomBytes(32), randomBytes(32)] as [Buffer, Buffer]
   const logs = [{ incarnation: randomBytes(16), device: randomBytes(32), seq: 1 }]
   const answer = garbageCollector.ask!([id])
