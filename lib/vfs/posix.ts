@@ -105,6 +105,7 @@ export interface StandIns {
 /** Keeps open files steady while others change them (views/file-views.ts). */
 export interface OpenViews {
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined
+  received(changes: ChangeSet): void
   written(inode: Inode, op: ContentOp): Soon<Outcome> | undefined
   originalOf(ino: number): Inode | undefined
   released(ino: number): void
@@ -141,6 +142,7 @@ export class Posix {
     this.redundant?.received(changes)
     this.copies.received(changes)
     this.tellChanges(changes)
+    this.views?.received(changes)
   }
 
   /** Tells all watchers what ops of other devices have changed. */

@@ -202,6 +202,46 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
   await checkStores(t, devices)
 })
 
+test('a database that loses its name between the open and the first lock keeps its journals', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  const connect = async (device: MountedDevice, file: string) => {
+    const program = new Program(t, 'python3', ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'], (mark) => `print('${mark}')`)
+    await program.ask(`import os, sqlite3; db = sqlite3.connect('${device.path(file)}', isolation_level=None)`)
+    return program
+  }
+  const write = (program: Program, who: string) => program.ask(`db.execute("${add(who, 40)}")`)
+
+  for (const mode of MODES) {
+    await devices.part()
+    for (const [device, who] of [[a, 'a'], [b, 'b']] as const) await device.sql(`twice-${mode}.db`, create(mode) + add(who))
+    const programs = [await connect(a, `twice-${mode}.db`), await connect(b, `twice-${mode}.db`)]
+    await devices.meet()
+    for (const round of [2, 3]) {
+      t.is(await write(programs[0], `a${round}`), '')
+      await devices.settle()
+      t.is(await write(programs[1], `b${round}`), '')
+      await devices.settle()
+    }
+    for (const one of programs) await one.kill()
+    t.alike((await databases(t, devices, `twice-${mode}`)).sort(), ['a+a2+a3', 'b+b2+b3'], `${mode}: created on both`)
+
+    const file = `replaced-${mode}.db`
+    await a.sql(file, create(mode))
+    await devices.settle()
+    const program = await connect(a, file)
+    await b.sql('new.db', create(mode) + add('b'))
+    await b.sh(`mv new.db ${file}`)
+    await devices.settle()
+    t.is(await write(program, 'a'), '')
+    await devices.settle()
+    await program.kill()
+    t.alike((await databases(t, devices, `replaced-${mode}`)).sort(), ['a', 'b'], `${mode}: replaced by the other device`)
+  }
+  await checkStores(t, devices)
+})
+
 test('a rollback that a conflict interrupts leaves whole databases', LONG, async (t) => {
   need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
   const devices = await MountedDevices.start(t, ['a', 'b'])

@@ -118,6 +118,14 @@ export class FileView {
     this.freeze(new Map([['', snapshot]]))
   }
 
+  /** Shows the file and its companions under a name that it had when it was opened. */
+  showAt(shown: Place): void {
+    const home = this.names?.home
+    if (!home || isSamePlace(shown, home)) return
+    this.#names = { shown, home }
+    this.tellNames()
+  }
+
   /** A merge may have moved the main file. Moves this device's companions beside it; `before` are the members as they were. */
   follow(before: Members<Snapshot>): void {
     const { main } = this

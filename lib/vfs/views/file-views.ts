@@ -11,11 +11,13 @@ import type { Timers } from '../../clock.js'
 import type { ContentOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
+import type { ChangeSet } from '../../tree/changes.js'
 import { JOURNALS, SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
 import { plainName } from '../../tree/conflict-name.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
+import { DisplacedFiles } from './displaced-files.js'
 import { beside, FileView, type Clone } from './file-view.js'
 import { isReplayable, repaired, type PairingHost } from './journal-pairing.js'
 import { guard } from './merge-guard.js'
@@ -48,11 +50,13 @@ export class FileViews {
   readonly #stored = new Map<FileView, number>()
   /** Where files were that another device has removed or replaced while they were open for writing here. */
   readonly #removedFrom = new Map<number, Place>()
+  readonly #displaced: DisplacedFiles
 
   constructor(host: FileViewsHost, engine: CausalEngine) {
     this.#host = host
     this.#engine = engine
     this.#tree = new ViewTree(host, engine)
+    this.#displaced = new DisplacedFiles(host)
     host.posix.holders.add((ino) => this.#cloneOf(ino) !== undefined)
     host.posix.holders.add((ino) => this.#removedFrom.has(ino) && host.files.find(ino)?.isDirty === true)
     const { sql } = host.replica.db
@@ -87,8 +91,21 @@ export class FileViews {
 
   /** SQLite has locked the file. */
   lockedBySqlite(view: FileView): void {
+    if (!view.isDatabase && !view.isFrozen && !view.isRedirected) this.#showWhereOpened(view)
     view.isDatabase = true
     this.#databases.add(view)
+  }
+
+  /** If the file has lost its name since SQLite opened it, its journals must not land beside the file that has the name now. */
+  #showWhereOpened(view: FileView): void {
+    const main = view.main!
+    const displacedFrom = this.#displaced.take(main.ino)
+    const place = main.nlink === 0 ? this.#removedFrom.get(main.ino) : displacedFrom
+    // The name cannot mean two databases, and one that is in use under it goes first.
+    if (!place || [...this.#databases].some((other) => other.isOpen && this.#suffixOf(other, place.dir, place.name) === '')) return
+    if (this.#removedFrom.delete(main.ino) && main.nlink === 0) view.freezeRemoved(this.#tree.snapshot(main), place)
+    else view.showAt(place)
+    this.#update(view)
   }
 
   /** The file gets its first lock. */
@@ -111,6 +128,7 @@ export class FileViews {
   /** A handle of the inode was closed. */
   released(ino: number): void {
     if (!this.#host.files.find(ino)) this.#removedFrom.delete(ino)
+    this.#displaced.released(ino)
     const view = this.#byNode.size === 0 ? undefined : this.#byNode.get(this.nodes.nodeOf(ino))
     if (view) this.#update(view)
   }
@@ -157,6 +175,9 @@ export class FileViews {
       for (const { view } of guards) this.#update(view)
     }
   }
+
+  /** Ops of other devices were applied, and the mounts have been sent the changes. */
+  received(changes: ChangeSet): void { this.#displaced.received(changes) }
 
   // --- writing --------------------------------------------------------------
 
