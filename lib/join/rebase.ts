@@ -99,6 +99,8 @@ class Rebase {
   readonly #recovered: readonly Recovered[]
   /** Files that other devices wrote to in entries that only the former index has. */
   readonly #others = new Set<number>()
+  /** Files with lines from another device's refused history. That device may have been restored again, and lost them. */
+  readonly #withRefusedLines = new Set<number>()
   /** Versions, as numbered now, that only the former index had turned into conflict copies. */
   readonly #displaced = new Set<number>()
   /** The named files of before that hold appended lines, by op. */
@@ -196,17 +198,21 @@ class Rebase {
       const head = this.#log.head(inc)
       const common = this.#splits.get(inc)?.seq ?? (known < 0 ? 0 : this.#m.log.head(known).seq)
       for (let s = Math.max(head.first, common + 1); s <= seq; s++) {
-        const ops = this.#log.ops(inc, s)
-        if (this.#isOwn(inc)) {
-          const { firstOp } = headerIn(this.#log.stored(inc, s, 1)[0]!.signed)
-          ops.forEach((op, i) => this.#gatherOp(op, inc * INO_HIGH + firstOp + i))
-        } else for (const op of ops) if (op.type === 'content') this.#others.add(this.#tree.rows.resolve(op.ino))
+        const { firstOp } = headerIn(this.#log.stored(inc, s, 1)[0]!.signed)
+        this.#log.ops(inc, s).forEach((op, i) => {
+          const id = inc * INO_HIGH + firstOp + i
+          if (this.#isOwn(inc)) return this.#gatherOp(op, id)
+          if (op.type !== 'content') return
+          const ino = this.#tree.rows.resolve(op.appends ? this.#holderOf(op.ino, id) : op.ino)
+          this.#others.add(ino)
+          if (op.appends && this.#splits.has(inc)) this.#withRefusedLines.add(ino)
+        })
       }
     }
     // Also what others have written whom nobody else has heard, if it has come.
     for (const [ino, version] of this.#db.sql.prepare('SELECT ino, version FROM inode WHERE nlink > 0 AND version != 0').raw(true).iterate() as Iterable<[number, number]>) {
-      if (this.#isThere(version)) continue
-      const isOwn = this.#isOwn(Math.floor(version / INO_HIGH))
+      if (this.#isThere(version) && !this.#withRefusedLines.has(ino)) continue
+      const isOwn = !this.#isThere(version) && this.#isOwn(Math.floor(version / INO_HIGH))
       if (isOwn || this.#tree.rows.allExtents(ino).every((e) => this.#chunks.get(e.chunk)!.seg !== ELSEWHERE)) this.#touch(ino)
     }
   }
@@ -440,7 +446,7 @@ class Rebase {
    * by their version, the write is in a conflict copy, and their version may be half of a transaction.
    */
   #isChangedHere(was: Inode): boolean {
-    if (!this.#isThere(was.version)) return true
+    if (!this.#isThere(was.version) || this.#withRefusedLines.has(was.ino)) return true
     const isTheirs = was.version !== 0 && !this.#isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
     return this.#touched.get(was.ino)?.base !== undefined && !isTheirs
   }

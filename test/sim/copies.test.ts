@@ -16,8 +16,9 @@ test('devices that are put back to older states, or run twice, have one tree in 
 test('each line that a program has fsynced is there, once, whatever was copied', async (t) => {
   t.timeout(600_000)
   // A copied device told others of what it wrote (11); the last common entry was dropped (148), or what comes next (220); an old state was written
-  // over appended lines (153); two copies of a device did the same again (114, 121).
+  // over appended lines (153); two copies of a device did the same again (114, 121); only a third device
+  // had a line, in a log that was merged with another (49).
   // In 220 a restored device also appends to a log that its lost entries join with another.
-  for (const seed of [1, 2, 3, 11, 114, 121, 148, 153, 220]) await runLines(seed)
+  for (const seed of [1, 2, 3, 11, 49, 114, 121, 148, 153, 220]) await runLines(seed)
   t.pass()
 })
