@@ -202,8 +202,10 @@ export class FormerContent implements ReplacedFiles {
     this.#replaced(this.#names.find(changes, timers.nowMs()))
     for (const { main, since } of this.#tracked.size > 0 ? finishedJournals(changes, tree) : []) {
       const source = this.#tracked.get(main)?.source
-      const version = source && (source.kind === 'version' ? source.version : tree.get(source.ino)?.version)
-      if (version && (since === 0 || applier.merge.compare(version, since) > 0)) this.#end(main)
+      if (!source) continue
+      // After a restart, it is not known which version a stand-in holds.
+      const version = source.kind === 'version' ? source.version : tree.get(source.ino)?.version
+      if (!version || since === 0 || applier.merge.compare(version, since) > 0) this.#end(main)
     }
   }
 

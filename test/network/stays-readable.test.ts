@@ -227,6 +227,21 @@ test('half a transaction is never shown as the former version of a database', LO
   t.ok(shown === 'EIO' || old.get('/half')!.equals(shown as Buffer))
 })
 
+test('half a transaction is not shown after a restart either', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  await share(writer, reader, new Map([['/db-journal', Buffer.from('pages')], ['/db', randomBytes(BYTES)]]))
+  writer.serves = 'none'
+  await written(writer, '/db')
+  await reader.hears(writer)
+  await makeFinal(reader)
+  t.is(standIns(reader), 1)
+  await reader.restart()
+  await writer.drive.rm('/db-journal')
+  await reader.connect(writer)
+  await reader.hears(writer)
+  t.is(standIns(reader), 0)
+})
+
 test('a former version follows hard links, and never meets a journal of another version', LONG, async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const paths = ['/db', '/db-wal', '/replaced', '/linked', '/shown']
