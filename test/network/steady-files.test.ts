@@ -242,6 +242,32 @@ test('a database that loses its name between the open and the first lock keeps i
   await checkStores(t, devices)
 })
 
+test('a rollback that fails before its first fsync keeps its journal', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  for (const writerIs of ['away', 'connected']) {
+    const file = `${writerIs}.db`
+    await a.sql(file, create('delete'))
+    await devices.settle()
+    const reader = new Program(t, 'python3', ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'], (mark) => `print('${mark}')`)
+    await reader.ask(`import fcntl, os; path = '${b.path(file)}'; f = open(path, 'rb'); before = f.read(); f.close()`)
+    const writer = a.database(file)
+    await writer.ask(`pragma cache_size = 5; begin; ${add('a', 300)}`)
+    await (writerIs === 'away' ? devices.part() : devices.settle())
+    // As SQLite does if it cannot read the rest of the journal.
+    await reader.ask('fd = os.open(path, os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX, 510, (1 << 30) + 2)')
+    await reader.ask('os.pwrite(fd, before[:16384], 0); fcntl.lockf(fd, fcntl.LOCK_UN); os.close(fd)')
+    await reader.end()
+    await b.drive.sync()
+    await writer.ask('commit;')
+    await writer.end()
+    await devices.meet()
+    t.alike((await databases(t, devices, writerIs)).filter((who) => who !== 'ok'), ['a'], `the writer is ${writerIs}`)
+  }
+  await checkStores(t, devices)
+})
+
 test('a rollback that a conflict interrupts leaves whole databases', LONG, async (t) => {
   need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
   const devices = await MountedDevices.start(t, ['a', 'b'])

@@ -119,9 +119,13 @@ export class FileViews {
 
   /** The file has no lock, so it may show what other devices have changed. */
   unlocked(view: FileView): void {
+    const { files, replica: { journal } } = this.#host
+    // A replay that has failed gives up its lock without an fsync, so its writes reach `written` later.
+    const isUnflushed = !view.isFrozen && files.find(this.nodes.inodeOf(view.node))?.isDirty
+    if (isUnflushed && this.#engine.isShared && !journal.stopped) this.#guardReplay(view)
     view.isLocked = false
-    if (!view.isFrozen || this.#host.replica.journal.stopped) return
-    if (!this.#host.replica.journal.isHeld) view.thaw()
+    if (!view.isFrozen || journal.stopped) return
+    if (!journal.isHeld) view.thaw()
     this.#update(view)
   }
 
@@ -193,17 +197,7 @@ export class FileViews {
     const found = this.#cloneOf(inode.ino)
     if (!found) {
       const view = this.#byNode.get(this.nodes.nodeOf(inode.ino))
-      const journals = view?.isDatabase && view.isLocked ? this.#foreignJournals(view) : []
-      if (!view || journals.length === 0) return undefined
-      if (!journals.some((journal) => this.mayBeUsing(this.#tree.authorOf(journal)))) {
-        // Half a replay needs its journal, even if the journal's writer has finished with it meanwhile.
-        for (const journal of journals) this.#tree.takeOver(journal)
-        return undefined
-      }
-      // The journal's writer may be in the middle of its transaction, so the replay must not reach it.
-      this.#freeze(view, view.members())
-      this.#update(view)
-      return replica.applyLocal({ ...op, ino: view.main!.ino })
+      return view?.isLocked && this.#guardReplay(view) ? replica.applyLocal({ ...op, ino: view.main!.ino }) : undefined
     }
     const { view, suffix, clone } = found
     if (suffix === SHARED_MEMORY || (suffix === '' ? this.#replaysClone(view) : op.size === 0)) return undefined
@@ -235,6 +229,20 @@ export class FileViews {
     this.#special.add(view)
     const clone = view.main!
     return this.written(clone, { ...op, ino: clone.ino })
+  }
+
+  /** The main file is written to, which may replay another device's journal. Returns whether that has frozen the view. */
+  #guardReplay(view: FileView): boolean {
+    const journals = view.isDatabase ? this.#foreignJournals(view) : []
+    if (!journals.some((journal) => this.mayBeUsing(this.#tree.authorOf(journal)))) {
+      // Half a replay needs its journal, even if the journal's writer has finished with it meanwhile.
+      for (const journal of journals) this.#tree.takeOver(journal)
+      return false
+    }
+    // The journal's writer may be in the middle of its transaction, so the replay must not reach it.
+    this.#freeze(view, view.members())
+    this.#update(view)
+    return true
   }
 
   /** The journals of other devices that a write to the main file replays. */
