@@ -43,7 +43,8 @@ ${EXIT_TEXT}
 Settings, also from a .env file in the current directory: DFS_STORE, DFS_PASSPHRASE_FILE, DFS_KEY_FILE (of a drive to join),
 NODE_ID (this device's name), NODE_PORT and NODE_HOST (where it listens), HTTP_PORT (for dfs serve --http), DFS_PEERS (other devices),
 DFS_DISCOVERY (dht,lan or none), DFS_BOOTSTRAP (nodes of a private DHT).
-From the environment alone: DFS_NODE (as --node) and DFS_TOKEN, the token for that node.`)
+From the environment alone: DFS_NODE (as --node), DFS_TOKEN (the token for that node) and
+DFS_FINGERPRINT (that of its certificate, if it uses --tls).`)
 
 process.argv.splice(2, Infinity, ...asOptions((await ofMount(process.argv.slice(2))) ?? process.argv.slice(2)))
 const wanted = commandOf(process.argv.slice(2))

@@ -77,6 +77,7 @@ export class Context {
 
   /** The daemon, for commands that cannot do without. */
   async daemon(): Promise<Client | undefined> {
+    if (this.#opened instanceof Client && !this.config.node) return this.#opened
     const client = await Client.connect(this.config.store)
     if (client) this.#opened ??= client
     return client

@@ -1,20 +1,27 @@
-/** The HTTP server of a store's daemon, as commands that lead to it need it: started where it is off. */
+/** The HTTP server of a store's daemon, as commands that lead to it need it. */
 import type { Client } from '../lib/client/client.js'
+import type { ServerSettings } from '../lib/client/http-request.js'
 import { fail } from '../lib/errors.js'
+import type { AccessFile } from '../lib/gateway/access-file.js'
 import { reachOf } from '../lib/gateway/reach.js'
 import type { Context } from './context.js'
 import { httpRequest } from './http-options.js'
 
 /** `local`: its address for this machine; `outer`: for others, null while it serves this one alone. */
-export interface HttpBase { daemon: Client; local: string; outer: string | null }
+export interface HttpBase { local: string; outer: string | null }
 
-export async function httpBase(context: Context): Promise<HttpBase> {
+/** Starts the server if it is off. */
+export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { daemon: Client }> {
   const daemon = await context.daemon()
   if (!daemon) throw fail('DAEMON_UNREACHABLE', 'no daemon runs for this store; start one with dfs mount DIR, or dfs serve')
   const address = (await daemon.status()).http ?? (await daemon.http(httpRequest(undefined, context.config))).address!
-  const { local, outer } = reachOf(address)
-  return { daemon, local, outer: outer[0] ?? null }
+  return { daemon, ...baseOf(address, access.read().http) }
+}
+
+export function baseOf(address: string, settings: ServerSettings = {}): HttpBase {
+  const { local, outer } = reachOf(address, settings)
+  return { local, outer: outer[0] ?? null }
 }
 
 /** Why others cannot come, and what to do about it. */
-export const OPEN_NETWORK = 'only this machine is served; dfs http on 0.0.0.0:4000 opens it to your network'
+export const OPEN_NETWORK = 'only this machine is served; dfs http on 0.0.0.0:4000 --tls opens it to your network'

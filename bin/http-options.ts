@@ -1,25 +1,65 @@
 /** Where HTTP is served, as commands and settings say it. */
-import { Option } from 'commander'
-import { DEFAULT_HTTP_HOST, DEFAULT_HTTP_PORT, DEFAULT_PORTS, SERVER_TITLES, type HttpRequest, type ServerKind } from '../lib/client/http-request.js'
+import { resolve } from 'node:path'
+import { Option, type Command } from 'commander'
+import { DEFAULT_HTTP_HOST, DEFAULT_HTTP_PORT, DEFAULT_PORTS, SERVER_TITLES, type HttpRequest, type ServerKind, type ServerSettings } from '../lib/client/http-request.js'
 import type { Config } from '../lib/config.js'
 import { formatAddress } from '../lib/swarm/net/address.js'
 import { usage } from './context.js'
 
-export function allowHostOption(): Option {
-  return new Option('--allow-host <name>', 'a name by which others reach the HTTP server, as behind a proxy; may be given again')
-    .argParser((value, all: string[] | undefined) => [...(all ?? []), value])
+export interface ServerOptions { allowHost?: string[]; publicUrl?: string; tls?: boolean; tlsCert?: string; tlsKey?: string; cors?: string[] }
+
+const collect = (value: string, all: string[] | undefined): string[] => [...(all ?? []), value]
+
+export function addServerOptions(command: Command): Command {
+  return command
+    .option('--allow-host <name>', 'a name by which others reach the server; may be given again', collect)
+    .option('--public-url <url>', 'the address of a proxy or tunnel in front of it; every request then needs a token')
+    .option('--tls', 'use HTTPS, with a certificate that dfs makes; its fingerprint is printed')
+    .option('--tls-cert <file>', 'use HTTPS with this certificate (PEM), which is read again when it changes')
+    .option('--tls-key <file>', 'the key of that certificate (PEM)')
+}
+
+export function corsOption(): Option {
+  return new Option('--cors <origin>', 'let web pages from this origin use WebDAV, as https://app.example; may be given again').argParser(collect)
+}
+
+/** Has only what the options say. USAGE. */
+export function serverSettings({ allowHost, publicUrl, tls, tlsCert, tlsKey, cors }: ServerOptions): ServerSettings {
+  if ((tlsCert === undefined) !== (tlsKey === undefined)) throw usage('--tls-cert and --tls-key go together')
+  const files = tlsCert !== undefined && { cert: resolve(tlsCert), key: resolve(tlsKey!) }
+  return {
+    ...(allowHost && { allowHosts: allowHost }),
+    ...(publicUrl !== undefined && { publicUrl: publicUrlIn(publicUrl, '--public-url') }),
+    ...((files || tls) && { tls: files || 'own' }),
+    ...(cors && { corsOrigins: cors.map(originIn) }),
+  }
+}
+
+/** Without a slash at its end. USAGE. */
+export function publicUrlIn(text: string, option: string): string {
+  const url = URL.canParse(text) ? new URL(text) : undefined
+  // The path ends up in cookies and in the page.
+  const isPlain = url && /^https?:$/.test(url.protocol) && /^(\/[\w.~-]+)*\/?$/.test(url.pathname) && url.href === url.origin + url.pathname
+  if (!isPlain) throw usage(`${option} wants an address like https://nas.example or https://nas.example/dfs, without a user or a query`)
+  return url.href.replace(/\/$/, '')
+}
+
+function originIn(text: string): string {
+  const url = publicUrlIn(text, '--cors')
+  if (url !== new URL(url).origin) throw usage('--cors wants an origin, which has no path, like https://app.example')
+  return url
 }
 
 /** `given`: PORT or HOST:PORT; else HTTP_PORT says it, and a node has it on the port of the devices. USAGE if it is neither. */
-export function httpRequest(given: string | undefined, config: Config, allowHosts: string[] = []): HttpRequest & { address: string } {
+export function httpRequest(given: string | undefined, config: Config, settings: ServerSettings = {}): HttpRequest & { address: string } {
   const { host = DEFAULT_HTTP_HOST, port } = config.network
   const text = given ?? config.http ?? (config.isNode && port ? formatAddress({ host, port }) : DEFAULT_HTTP_PORT)
-  return { address: addressIn(text, given === undefined ? 'HTTP_PORT' : 'HTTP'), allowHosts }
+  return { ...settings, address: addressIn(text, given === undefined ? 'HTTP_PORT' : 'HTTP') }
 }
 
 /** The same for S3 and WebDAV, which have ports of their own. */
-export function gatewayRequest(kind: Exclude<ServerKind, 'http'>, given = DEFAULT_PORTS[kind], allowHosts: string[] = []): HttpRequest & { address: string } {
-  return { kind, address: addressIn(given, SERVER_TITLES[kind]), allowHosts }
+export function gatewayRequest(kind: Exclude<ServerKind, 'http'>, given = DEFAULT_PORTS[kind], settings: ServerSettings = {}): HttpRequest & { address: string } {
+  return { ...settings, kind, address: addressIn(given, SERVER_TITLES[kind]) }
 }
 
 function addressIn(text: string, what: string): string {

@@ -41,7 +41,8 @@ export async function tellNode(context: Context, created: boolean): Promise<void
   try {
     const status = await client.status()
     if (created) context.say('Its drive was made just now. dfs key > FILE writes its key; a node with DFS_KEY_FILE=FILE joins it.')
-    if (status.http) context.say(`HTTP: http://${status.http}, for example curl -F 'file=@photo.jpg' http://${status.http.replace(/^127\.0\.0\.1:/, 'localhost:')}/upload`)
+    const url = status.servers?.http?.url
+    if (url) context.say(`HTTP: ${url}, for example curl -F 'file=@photo.jpg' ${url.replace('//127.0.0.1:', '//localhost:')}/upload`)
     if (deviceName !== undefined && deviceName !== status.deviceName) context.notice(`this node is called ${status.deviceName}, and NODE_ID says ${deviceName}: a device keeps the name that it began with`)
     const current = (await client.config()).find(({ name }) => name === 'replication')
     const copies = current?.value ?? current?.default

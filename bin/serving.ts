@@ -6,6 +6,7 @@ import { httpSocketPath, logPath, socketPath } from '../lib/config.js'
 import { Drive, type OpenOptions } from '../lib/drive.js'
 import { fail } from '../lib/errors.js'
 import type { ServerKind } from '../lib/client/http-request.js'
+import { AccessFile } from '../lib/gateway/access-file.js'
 import type { HttpOptions } from '../lib/gateway/server.js'
 import { ASIDE_UP_MS } from '../lib/limits.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
@@ -19,6 +20,7 @@ import { notifierOf, SILENT } from '../lib/service/systemd/notify.js'
 import { onlooker } from '../lib/service/onlooker.js'
 import { isProgramReplaced } from '../lib/util/program.js'
 import { foreground } from './leave-progress.js'
+import { LinkServer } from './link-server.js'
 import { mounterOf } from './mounter.js'
 import { preload } from './preload.js'
 
@@ -70,6 +72,9 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))
   let current: Drive | StoragePeer = drive
   const served = new Set<ServerKind>()
+  const access = new AccessFile(order.store, drive.keys.accessKey)
+  const links = new LinkServer(access, (what, error) => log.fault(what, error))
+  try { access.migrate() } catch (error) { log.fault('sealing the tokens and links', error) }
   // From the moment on at which it has a socket, which it would leave behind.
   let signalled: string | undefined
   let stop = (signal: string): void => { signalled ??= signal }
@@ -85,16 +90,20 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
       await ServedNetwork.start(current, network, { onNotice, anyPort: true, httpSocket: relayedTo }).catch((error: unknown) => log.fault('connecting to the other devices again', error))
       return { drive: current, mounter: mounterFor(current) }
     },
-    startHttp: async (host, address, allowHosts, kind) => {
+    startHttp: async (host, address, settings, kind) => {
       // What was not loaded yet would be of another version than the rest.
       if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was updated since this daemon (process ${process.pid}) was started; run dfs stop, then dfs mount again (a service: dfs service restart)`)
-      const options = { host, store: order.store, address, allowHosts, onFault: (what: string, error: unknown) => log.fault(what, error) }
+      const options = { ...settings, host, access, address, onFault: (what: string, error: unknown) => log.fault(what, error) }
       const start = await STARTERS[kind]()
       served.add(kind)
       if (kind !== 'http') return start(options)
       const isShared = (await current.network?.status())?.port === Number(/\d+$/.exec(address)![0])
-      return start({ ...options, ...(isShared && { relayedTo }) })
+      const server = await start({ ...options, ...(isShared && { relayedTo }) })
+      links.started(server.address, settings)
+      return server
     },
+    onHttpOff: (kind) => { if (kind === 'http') links.turnedOff() },
+    warnings: () => links.warnings,
     onMounts: () => notifier.status(status()),
     onStopping: () => notifier.stopping(busyWatch()),
   })
@@ -117,7 +126,11 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   try {
     const network = ServedNetwork.start(drive, order.network, { onNotice, httpSocket: relayedTo })
     // HTTP may share the port of the devices.
-    await Promise.all([network.then(async () => { for (const request of [...(order.http ? [order.http] : []), ...order.gateways ?? []]) await daemon.http(request) }), order.mount && daemon.mount(order.mount)])
+    const servers = network.then(async () => {
+      for (const request of [...(order.http ? [order.http] : []), ...order.gateways ?? []]) await daemon.http(request)
+      if (!order.http) await links.resume((request) => daemon.http(request))
+    })
+    await Promise.all([servers, order.mount && daemon.mount(order.mount)])
     starter.started({ created })
     notifier.ready(status())
     setInterval(() => notifier.status(status()), STATUS_MS).unref()

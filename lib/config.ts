@@ -32,7 +32,7 @@ export interface Config {
   store: string
   storeFrom: 'option' | 'environment' | '.env' | 'default'
   /** The node of another machine, whose drive is meant instead of the store's; and what lets in there. */
-  node?: { url: string; token?: string; from: 'option' | 'environment' }
+  node?: { url: string; token?: string; fingerprint?: string; from: 'option' | 'environment' }
   /** NODE_ID and NODE_PORT are set: `dfs serve` makes or joins the drive if there is none, and serves HTTP on that port. */
   isNode: boolean
   /** The `.env` here names a node, and yet the default store is used, since that was there before. */
@@ -143,11 +143,11 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
 }
 
 /** Never from a `.env` file: that of a folder of somebody else would have the token sent to where it says. */
-function nodeIn({ node, store }: ConfigOptions, { DFS_NODE, DFS_TOKEN }: NodeJS.ProcessEnv): Config['node'] {
+function nodeIn({ node, store }: ConfigOptions, { DFS_NODE, DFS_TOKEN, DFS_FINGERPRINT }: NodeJS.ProcessEnv): Config['node'] {
   if (node === '') throw fail('USAGE', 'the address of the node is empty; name one with --node http://HOST:PORT')
   if (node !== undefined && store !== undefined) throw fail('USAGE', '--node and --store name two drives; leave one out')
   const url = node ?? (store === undefined ? DFS_NODE : undefined)
-  return url ? { url, ...(DFS_TOKEN && { token: DFS_TOKEN }), from: node === undefined ? 'environment' : 'option' } : undefined
+  return url ? { url, ...(DFS_TOKEN && { token: DFS_TOKEN }), ...(DFS_FINGERPRINT && { fingerprint: DFS_FINGERPRINT }), from: node === undefined ? 'environment' : 'option' } : undefined
 }
 
 function namesNode({ NODE_ID, NODE_PORT }: EnvFile): boolean { return Boolean(NODE_ID && NODE_PORT) }

@@ -1,24 +1,25 @@
 import { rmdir } from 'node:fs/promises'
 import { Option, type Command } from 'commander'
 import { Client } from '../../lib/client/client.js'
+import type { HttpRequest, ServerSettings } from '../../lib/client/http-request.js'
 import type { MountRequest } from '../../lib/client/mounting.js'
 import { canonicalDir, makeMountpoint } from '../../lib/service/mountpoint.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { runsAlready, serveHere, startDaemon, waitForForeground } from '../launch.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { EXIT } from '../exit-codes.js'
-import { allowHostOption, gatewayRequest, httpRequest } from '../http-options.js'
+import { addServerOptions, corsOption, gatewayRequest, httpRequest, publicUrlIn, serverSettings, type ServerOptions } from '../http-options.js'
 import { tellNode } from '../node.js'
 import { addNetworkOptions } from '../network-options.js'
 
-interface Options extends GlobalOptions { cache?: string; mount?: string | false; options?: string[]; fork: boolean; http?: string | true; s3?: string | true; webdav?: string | true; allowHost?: string[] }
+interface Options extends GlobalOptions, ServerOptions { cache?: string; mount?: string | false; options?: string[]; fork: boolean; http?: string | true; s3?: string | true; webdav?: string | true; s3PublicUrl?: string; webdavPublicUrl?: string }
 
 export function mountOption(): Option {
   return new Option('-o, --options <options>', 'its mount options, as those of dfs mount').argParser((value, all: string[] | undefined) => [...(all ?? []), ...value.split(',').filter(Boolean)])
 }
 
 export function define(command: Command): void {
-  addNetworkOptions(command)
+  addServerOptions(addNetworkOptions(command))
     .description(`Runs the daemon in the foreground until ctrl-C, SIGTERM or dfs stop. It stays when nothing is
 mounted; dfs mount and the other commands use it, and the other devices of the drive reach this
 one. For service managers (dfs service install writes systemd's unit), and for a device that keeps
@@ -30,7 +31,9 @@ the drive for others.`)
     .option('--http [host:port]', 'serve HTTP there, too (default: HTTP_PORT, else 127.0.0.1:4000); see dfs http --help')
     .option('--s3 [host:port]', 'serve S3 there (default: 127.0.0.1:4001); see dfs s3 --help')
     .option('--webdav [host:port]', 'serve WebDAV there (default: 127.0.0.1:4002); see dfs webdav --help')
-    .addOption(allowHostOption())
+    .option('--s3-public-url <url>', 'as --public-url, for S3 beside other servers')
+    .option('--webdav-public-url <url>', 'as --public-url, for WebDAV beside other servers')
+    .addOption(corsOption())
     // V8's flags and libuv's thread pool are fixed when a process starts, so `dfs serve` starts the daemon as another
     // process. A systemd unit sets both itself, which saves the waiting process and its 55 MB.
     .option('--no-fork', 'be the daemon, not its parent; it then tells systemd how it goes, if that has started it')
@@ -50,13 +53,9 @@ async function serve(context: Context, options: Options): Promise<number> {
   const running = await Client.connect(config.store).catch(() => undefined)
   await running?.close()
   if (running) throw runsAlready(config.store, running.pid)
-  const { http, allowHost } = options
-  const wantsHttp = http !== undefined || config.http !== undefined || config.isNode
-  const gateways = (['s3', 'webdav'] as const).flatMap((kind) => (options[kind] === undefined ? [] : [gatewayRequest(kind, options[kind] === true ? undefined : options[kind], allowHost)]))
-  if (allowHost && !wantsHttp && gateways.length === 0) throw usage('--allow-host is about the HTTP servers; add --http, --s3 or --webdav')
-  const request = wantsHttp ? { http: httpRequest(http === true ? undefined : http, context.config, allowHost) } : {}
+  const servers = serversOf(options, config)
   const mount = await requestOf(options)
-  const wishes = { create: config.isNode, ...request, gateways, ...(mount && { mount: mount.request }), refuseMounts: options.mount === false, cache: parseCache(options.cache) }
+  const wishes = { create: config.isNode, ...servers, ...(mount && { mount: mount.request }), refuseMounts: options.mount === false, cache: parseCache(options.cache) }
   try {
     if (!options.fork) return (await serveHere(context, wishes)) ? EXIT.ok : EXIT.failure
     const reached = await startDaemon(context, options, { ...wishes, lifetime: 'until-stopped', foreground: true, wantsPassphrase: false })
@@ -66,11 +65,38 @@ async function serve(context: Context, options: Options): Promise<number> {
     }
     context.say(`The daemon of ${config.store} runs (process ${reached.pid}).`)
     await tellNode(context, reached.created)
+    if (options.tls) await tellFingerprint(context)
     return await waitForForeground(context, reached.child)
   } catch (error) {
     if (mount?.isNewFolder) await rmdir(mount.request.dir).catch(() => {})
     throw error
   }
+}
+
+async function tellFingerprint(context: Context): Promise<void> {
+  const client = await Client.connect(context.config.store)
+  const { servers = {} } = await client?.status().finally(() => client.close()) ?? {}
+  const [{ fingerprint } = {}] = Object.values(servers)
+  if (fingerprint) context.say(`The SHA-256 fingerprint of its certificate is ${fingerprint}`)
+}
+
+function serversOf(options: Options, config: Context['config']): { http?: HttpRequest; gateways: HttpRequest[] } {
+  const { corsOrigins, ...settings } = serverSettings(options)
+  const wantsHttp = options.http !== undefined || config.http !== undefined || config.isNode
+  const kinds = (['s3', 'webdav'] as const).filter((kind) => options[kind] !== undefined)
+  const count = kinds.length + Number(wantsHttp)
+  if (count === 0 && Object.keys(settings).length > 0) throw usage('--allow-host, --public-url and --tls are about the HTTP servers; add --http, --s3 or --webdav')
+  if (!kinds.includes('webdav') && (corsOrigins || options.webdavPublicUrl !== undefined)) throw usage('--cors and --webdav-public-url are about WebDAV; add --webdav')
+  if (!kinds.includes('s3') && options.s3PublicUrl !== undefined) throw usage('--s3-public-url is about S3; add --s3')
+  const gateways = kinds.map((kind) => {
+    const own = options[`${kind}PublicUrl`]
+    // One path cannot be that of several servers, but none of them may trust the local user.
+    const shared = settings.publicUrl && count > 1 ? new URL(settings.publicUrl).origin : settings.publicUrl
+    const publicUrl = own === undefined ? shared : publicUrlIn(own, `--${kind}-public-url`)
+    const its: ServerSettings = { ...settings, ...(publicUrl && { publicUrl }), ...(kind === 'webdav' && corsOrigins && { corsOrigins }) }
+    return gatewayRequest(kind, options[kind] === true ? undefined : options[kind], its)
+  })
+  return { gateways, ...(wantsHttp && { http: httpRequest(options.http === true ? undefined : options.http, config, settings) }) }
 }
 
 async function requestOf({ mount, options }: Options): Promise<{ request: MountRequest; isNewFolder: boolean } | undefined> {

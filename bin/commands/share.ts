@@ -1,11 +1,14 @@
 import type { Command } from 'commander'
 import { fail } from '../../lib/errors.js'
+import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { idOf, Shares, type Share } from '../../lib/gateway/shares.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { rooted } from '../../lib/node-fs/paths.js'
+import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { parseSpan } from '../amounts.js'
-import { httpBase, OPEN_NETWORK } from '../http-base.js'
+import { baseOf, httpBase, OPEN_NETWORK } from '../http-base.js'
+import { httpRequest } from '../http-options.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
@@ -15,11 +18,11 @@ export function define(command: Command): void {
   command
     .description(`Shares a file or folder by a link: whoever has it can look at it in a browser and download it, and
 change nothing. The link leads to this device, which has to be on. Its address is printed, on a
-terminal as a QR code, too.`)
+terminal as a QR code, too. It ends when the file or folder is removed or renamed.`)
     .option('--expires <time>', 'it works for so long: 30m, 12h, 7d, 4w, or never', '7d')
     .option('--password', 'whoever opens it has to give a password, which is asked for')
     .option('--password-file <file>', 'the same, from a file; - is standard input')
-    .option('--list', 'show all links that work')
+    .option('--list', 'show the links, and whether they work')
     .option('--end <id>', 'end a link; --list shows the ids')
     .option('--json', 'print JSON')
     .addHelpText('after', `
@@ -29,11 +32,12 @@ Examples:
   dfs share --list
   dfs share --end 3f09ab`)
     .action((path: string | undefined, options: Options) => run(command, async (context) => {
-      const shares = new Shares(context.config.store)
       if ([path, options.list, options.end].filter((one) => one !== undefined).length !== 1) throw usage('share wants one path, --list, or --end ID')
-      if (options.list) return list(context, shares, options)
+      const access = await openAccess(context)
+      const shares = new Shares(access)
+      if (options.list) return list(context, access, options)
       if (options.end !== undefined) return context.say(`The link to ${visible(shares.end(options.end).path)} does not work any more.`)
-      const { daemon, local, outer } = await httpBase(context)
+      const { daemon, local, outer } = await httpBase(context, access)
       const meant = rooted(await context.path(path!, 'followed'))
       const { type } = await daemon.stat(meant)
       if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `${path} is a ${type}, which cannot be shared`)
@@ -48,13 +52,21 @@ Examples:
     }))
 }
 
-async function list(context: Context, shares: Shares, { json }: Options): Promise<void> {
-  const all = shares.list()
-  const base = all.length > 0 ? await httpBase(context) : undefined
-  const rows = all.map((share) => ({ id: idOf(share), path: share.path, url: addressOf(share, base!.outer ?? base!.local), expiresMs: share.expiresMs, hasPassword: share.password !== undefined }))
+async function list(context: Context, access: AccessFile, { json }: Options): Promise<void> {
+  const served = (await (await context.daemon())?.status())?.http
+  const { http } = access.read()
+  const { local, outer } = baseOf(served ?? http?.address ?? httpRequest(undefined, context.config).address, http)
+  const rows = new Shares(access).list().map((share) => ({
+    id: idOf(share), path: share.path, url: addressOf(share, outer ?? local), expiresMs: share.expiresMs,
+    hasPassword: share.password !== undefined, endedMs: share.endedMs ?? null, isServed: Boolean(served),
+  }))
+  if (!served && rows.some(({ endedMs }) => endedMs === null)) context.notice('HTTP is off, so no link works; dfs http on starts it')
   if (json) return writeJson(rows)
   if (rows.length === 0) return context.say('Nothing is shared.')
-  await writeTable([['ID', 'PATH', 'ENDS', 'ADDRESS'], ...rows.map(({ id, path, url, expiresMs }) => [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), url])])
+  await writeTable([['ID', 'PATH', 'ENDS', 'ADDRESS'], ...rows.map(({ id, path, url, expiresMs, endedMs }) => {
+    if (endedMs !== null) return [id, visible(path), 'ended', 'what was shared has been removed or renamed']
+    return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), url]
+  })])
 }
 
 function addressOf({ secret }: Share, base: string): string { return `${base}/s/${secret}` }

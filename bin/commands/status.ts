@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { SERVER_TITLES, SERVERS } from '../../lib/client/http-request.js'
 import type { DriveStatus, Locality, QuorumStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { run, usage, type GlobalOptions } from '../context.js'
@@ -108,9 +109,10 @@ function formatStatus(s: DriveStatus, isRunning: boolean, nameOf: NameOf): strin
     ['store', s.store],
     ['daemon', isRunning ? `process ${s.pid}, ${formatBytes(s.rssBytes)} of memory` : 'not running'],
     ['mounted on', s.mountpoints.map(({ dir, driver }) => `${dir} (${driver})`).join(', ') || 'nowhere'],
-    ...(s.http ? [['HTTP', `http://${s.http}`]] : []),
-    ...(s.s3 ? [['S3', `http://${s.s3}`]] : []),
-    ...(s.webdav ? [['WebDAV', `http://${s.webdav}`]] : []),
+    ...SERVERS.flatMap((kind) => {
+      const { url = s[kind] && `http://${s[kind]}`, publicUrl, fingerprint } = s.servers?.[kind] ?? {}
+      return url ? [[SERVER_TITLES[kind], `${url}${publicUrl ? `, as ${visible(publicUrl)}` : ''}`], ...(fingerprint ? [['fingerprint', fingerprint]] : [])] : []
+    }),
     ['key', s.keyKind],
     ['order', s.order || 'not known: it is sealed'],
     ...(s.quorum ? [['voters', votersText(s.quorum)]] : []),

@@ -1,8 +1,6 @@
 import type { Command } from 'commander'
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
-import { storeMissing } from '../../lib/service/launch.js'
 import { createToken, listTokens, revokeToken, type Token } from '../../lib/gateway/tokens.js'
+import { openAccess } from '../access.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { parseSpan } from '../amounts.js'
 import { writeJson, writeLine } from '../output.js'
@@ -29,26 +27,25 @@ Examples:
   dfs token list
   dfs token revoke phone`)
     .action((action: string, name: string | undefined, options: Options) => run(command, async (context) => {
-      const { store } = context.config
-      if (!existsSync(join(store, 'keys'))) throw storeMissing(store)
+      const access = await openAccess(context)
       const isCreating = action === 'create'
       if (!isCreating && (options.write || options.folder !== undefined || options.expires !== undefined || options.s3)) throw usage('--write, --folder, --expires and --s3 go with create')
       if (isCreating) {
         const expiresMs = options.expires === undefined ? null : Date.now() + parseSpan('--expires', options.expires)
-        const { token, secret } = createToken(store, { name: name ?? '', mayWrite: options.write ?? false, folder: options.folder ?? '/', expiresMs, ...(options.s3 && { kind: 's3' as const }) })
+        const { token, secret } = createToken(access, { name: name ?? '', mayWrite: options.write ?? false, folder: options.folder ?? '/', expiresMs, ...(options.s3 && { kind: 's3' as const }) })
         if (options.s3) return options.json ? writeJson({ ...token, secretAccessKey: secret }) : writeLine(`AWS_ACCESS_KEY_ID=${token.accessKeyId}\nAWS_SECRET_ACCESS_KEY=${secret}`)
         return options.json ? writeJson({ ...token, token: secret }) : writeLine(secret)
       }
       if (action === 'list') {
         if (name !== undefined) throw usage('token list takes no name')
-        const tokens = listTokens(store)
+        const tokens = listTokens(access)
         if (options.json) return writeJson(tokens)
         return tokens.length > 0 ? writeTable([['ID', 'NAME', 'MAY', 'FOLDER', 'EXPIRES'], ...tokens.map(row)]) : context.say('There are no tokens.')
       }
       if (action !== 'revoke') throw usage(`token wants create, list or revoke, not '${action}'`)
       if (name === undefined) throw usage('token revoke wants the id or the name of a token')
-      const token = revokeToken(store, name)
-      context.say(`${token.name || token.id} is not valid any more.`)
+      const token = revokeToken(access, name)
+      context.say(`${token.name || token.id} is not valid any more, and neither are the links and logins that were made with it.`)
     }))
 }
 

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { spawn } from 'node:child_process'
 import { createToken, LOGIN_MS } from '../../lib/gateway/tokens.js'
+import { openAccess } from '../access.js'
 import { run, type GlobalOptions } from '../context.js'
 import { httpBase } from '../http-base.js'
 import { writeJson } from '../output.js'
@@ -19,9 +20,10 @@ Examples:
   dfs web
   dfs http on 0.0.0.0:4000 && dfs web --no-open`)
     .action((options: Options) => run(command, async (context) => {
-      const { local, outer } = await httpBase(context)
+      const access = await openAccess(context)
+      const { local, outer } = await httpBase(context, access)
       const expiresMs = Date.now() + LOGIN_MS
-      const { secret } = createToken(context.config.store, { name: 'dfs web', mayWrite: true, kind: 'login', expiresMs })
+      const { secret } = createToken(access, { name: 'dfs web', mayWrite: true, kind: 'login', expiresMs })
       const url = `${local}/#login=${secret}`
       if (options.json) return writeJson({ url, expiresMs, ...(outer && { outerUrl: `${outer}/#login=${secret}` }) })
       // Whoever cannot see a browser here needs the address; a program that reads it gets nothing else.

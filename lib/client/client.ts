@@ -325,8 +325,8 @@ export class Client implements DriveApi, TakesFiles {
   // --- the daemon -----------------------------------------------------------
 
   /** USAGE if the address cannot be had. */
-  async http({ address, allowHosts = [], kind = 'http' }: HttpRequest): Promise<HttpAnswer> {
-    return (await this.#value(kind === 'http' ? 'http' : 'gateway', { address, allowHosts, ...(kind !== 'http' && { kind }) })) as HttpAnswer
+  async http({ allowHosts = [], kind = 'http', ...request }: HttpRequest): Promise<HttpAnswer> {
+    return (await this.#value(kind === 'http' ? 'http' : 'gateway', { ...request, allowHosts, ...(kind !== 'http' && { kind }) })) as HttpAnswer
   }
 
   /** `dir` absolute and without symlinks. `already`: it was mounted there before. MOUNTPOINT_BUSY if that has other options. */
@@ -365,6 +365,9 @@ export class Client implements DriveApi, TakesFiles {
     this.#socket.destroy()
     await this.closed
   }
+
+  /** Whether the daemon keeps tokens and links in the sealed file. */
+  get sealsAccess(): boolean { return this.#calls >= 2 }
 
   // --- calls ----------------------------------------------------------------
 

@@ -5,11 +5,24 @@ export const SERVERS = ['http', 's3', 'webdav'] as const
 export type ServerKind = typeof SERVERS[number]
 export const SERVER_TITLES: Record<ServerKind, string> = { http: 'HTTP', s3: 'S3', webdav: 'WebDAV' }
 
-/** `address`: HOST:PORT; null: no server any more. */
-export interface HttpRequest { address: string | null; /** Names by which it is reached, besides those of this machine. */ allowHosts?: string[]; /** Default 'http'. */ kind?: ServerKind }
+/** 'own': a certificate that dfs makes. Otherwise the absolute paths of a certificate and its key. */
+export type TlsSettings = 'own' | { cert: string; key: string }
 
-/** null: HTTP is off. */
-export interface HttpAnswer { address: string | null }
+export interface ServerSettings {
+  /** Names by which it is reached, besides those of this machine. */
+  allowHosts?: string[]
+  /** The address of a proxy or tunnel that leads to it. With one, every request needs a token. */
+  publicUrl?: string
+  tls?: TlsSettings
+  /** Of WebDAV: the origins of web pages that may use it. */
+  corsOrigins?: string[]
+}
+
+/** `address`: HOST:PORT; null: no server any more. `kind` is 'http' by default. */
+export interface HttpRequest extends ServerSettings { address: string | null; kind?: ServerKind }
+
+/** `address` is null if the server is off. `fingerprint` is that of its certificate, if it uses TLS. */
+export interface HttpAnswer { address: string | null; fingerprint?: string }
 
 /** Where it listens if nothing is said. */
 export const DEFAULT_HTTP_HOST = '127.0.0.1'

@@ -3,15 +3,18 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { fail, type DfsError } from '../errors.js'
 import { greeting, type Connection } from './connection.js'
+import { unreachable } from './unreachable.js'
 
 const ANSWER_TIMEOUT_MS = 10_000
 const MAX_REFUSAL_BYTES = 64 * 1024
 
 export interface NodeAddress {
-  /** `http://HOST:PORT`, or https through a proxy. */
+  /** `http://HOST:PORT` or `https://HOST:PORT`, with a path if a proxy has one. */
   url: string
   /** A secret of `dfs token create`; without one only programs of the daemon's own user are let in. */
   token?: string
+  /** The SHA-256 fingerprint of the node's certificate. With it, only that certificate is accepted, whoever has signed it. */
+  fingerprint?: string
   /** Of this machine, from which it is reached; default: as the system chooses. */
   localAddress?: string
 }
@@ -32,14 +35,17 @@ export function parseNodeUrl(text: string): URL {
 }
 
 /** USAGE; EACCES if the node refuses; DAEMON_UNREACHABLE. */
-export async function connectNode({ url: text, token, localAddress }: NodeAddress): Promise<Connection> {
+export async function connectNode({ url: text, token, fingerprint, localAddress }: NodeAddress): Promise<Connection> {
   const url = parseNodeUrl(text)
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw fail('USAGE', 'the token is none: it is one word, as dfs token create has printed it')
   // Loaded for this alone: every command goes through here at its start.
   const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'))
   const headers = { connection: 'Upgrade', upgrade: 'dfs', ...(token !== undefined && { authorization: `Bearer ${token}` }) }
+  const local = localAddress === undefined ? {} : { localAddress }
+  const pinned = fingerprint === undefined ? undefined : await (await import('./pinned.js')).connectPinned(url, fingerprint, { ...local, timeout: ANSWER_TIMEOUT_MS })
+  const way = pinned ? { createConnection: () => pinned } : { agent: false, ...local }
   const socket = await new Promise<Socket>((resolve, reject) => {
-    const sent = request(new URL(`${url.pathname.replace(/\/+$/, '')}/control`, url), { agent: false, headers, timeout: ANSWER_TIMEOUT_MS, ...(localAddress !== undefined && { localAddress }) })
+    const sent = request(new URL(`${url.pathname.replace(/\/+$/, '')}/control`, url), { ...way, headers, timeout: ANSWER_TIMEOUT_MS })
     sent.on('upgrade', (_: IncomingMessage, upgraded: Socket, head: Buffer) => {
       upgraded.setTimeout(0)
       upgraded.setKeepAlive(true, 60_000)
@@ -48,7 +54,7 @@ export async function connectNode({ url: text, token, localAddress }: NodeAddres
     })
     sent.on('response', (answer) => void refusal(answer, url).then(reject, reject))
     sent.on('timeout', () => sent.destroy(new Error(`no answer within ${ANSWER_TIMEOUT_MS / 1000} s`)))
-    sent.on('error', (error: NodeJS.ErrnoException) => reject(fail('DAEMON_UNREACHABLE', `no node answers at ${url.origin} (${error.code ?? error.message}); dfs http on starts its HTTP server there`, error)))
+    sent.on('error', (error: NodeJS.ErrnoException) => reject(unreachable(url, error)))
     sent.end()
   })
   return { socket, ...await greeting(socket, url.origin), node: url.origin }

@@ -5,13 +5,15 @@
 import { DfsError, fail } from '../errors.js'
 
 /** Told in the greeting; released daemons that say nothing have 0. Grows when ADDED does. */
-export const CALLS_VERSION = 1
+export const CALLS_VERSION = 2
 
 /** Arguments that change what a call does, and the version that brought them. */
 const ADDED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   opendir: { after: 1 },
   rm: { isEmptyDirectory: 1 },
   setDevice: { name: 1 },
+  http: { publicUrl: 2, tls: 2 },
+  gateway: { publicUrl: 2, tls: 2, corsOrigins: 2 },
 }
 
 /** Whether a daemon with calls of `version` does what `args` say. */

@@ -42,19 +42,22 @@ export class FileMaxLenReachedError extends Error {
 }
 
 /** `token`: as `dfs token create` gives it; a node on this machine needs none for its own user. */
-export interface InitializeOptions { token?: string }
+export interface InitializeOptions { token?: string; /** Of the certificate of a node with `--tls`. */ fingerprint?: string }
 
 /**
  * Connects to a node. `localAddr`: the IP address of this machine to come from; '': any. `minerAddr`: the node's URL,
  * as http://localhost:4000. Throws DisconnectedError, and EACCES for a bad token.
  */
 export async function Initialize(
-  localAddr: string, minerAddr: string, { token }: InitializeOptions = {}
+  localAddr: string, minerAddr: string, { token, fingerprint }: InitializeOptions = {}
 ): Promise<RFS> {
   try {
     return new RFS(
       await Client.connectNode(
-        { url: minerAddr, ...(token !== undefined && { token }), ...(localAddr !== '' && { localAddress: localAddr }) }
+        {
+          url: minerAddr, ...(token !== undefined && { token }), ...(fingerprint !== undefined && { fingerprint }),
+          ...(localAddr !== '' && { localAddress: localAddr }),
+        }
       ),
       minerAddr
     )

@@ -35,8 +35,8 @@ export function pathFrom(args: Record<string, unknown>, name: string): Path {
   return path
 }
 
-export function entryFields(folder: Buffer, { name, stats }: Dirent): Record<string, unknown> {
-  return { ...nameFields(name), ...statsFields(stats), url: urlOf(join(folder, name)) }
+export function entryFields(base: string, folder: Buffer, { name, stats }: Dirent): Record<string, unknown> {
+  return { ...nameFields(name), ...statsFields(stats), url: base + urlOf(join(folder, name)) }
 }
 
 export function statsFields({ type, size, mode, mtimeMs }: Stats): Record<string, unknown> { return { type, size, mode: mode & 0o7777, mtimeMs } }

@@ -5,12 +5,13 @@ import { fail } from '../errors.js'
 import { absolute, checkScope } from './address.js'
 import { pathFrom } from './answers.js'
 import { Events } from './events.js'
+import type { Guard } from './guard.js'
 import { scopedTo } from './scoped-drive.js'
 
 /** Many files that come one after the other are one change. */
 const GATHER_MS = 250
 
-export function addChanges(app: FastifyInstance, drive: () => DriveApi): void {
+export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: Guard): void {
   app.get<{ Querystring: { path?: string; pathBase64?: string } }>('/changes', {
     schema: {
       summary: 'Hear when a folder changes', description: 'Server-sent events: `changed` after names, attributes or content in the folder have changed.',
@@ -25,7 +26,8 @@ export function addChanges(app: FastifyInstance, drive: () => DriveApi): void {
     let timer: NodeJS.Timeout | undefined
     const stop = served.onChange(path, () => { timer ??= setTimeout(() => {
       timer = undefined
-      events.send('changed', {})
+      // The token may have ended since.
+      guard.judge(request.raw).then((verdict) => ('scope' in verdict ? events.send('changed', {}) : reply.raw.end()), () => reply.raw.end())
     }, GATHER_MS) })
     const events = new Events(reply)
     reply.raw.once('close', () => {

@@ -4,6 +4,7 @@
  */
 import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 import { fail } from '../errors.js'
 import type { ServiceApi } from '../service/calls.js'
 import { Connections } from '../service/connections.js'
@@ -11,6 +12,7 @@ import type { Guard, Verdict } from './guard.js'
 import type { Host } from './host.js'
 import { permit } from './permit.js'
 import { scopedTo } from './scoped-drive.js'
+import type { Site } from './site.js'
 import type { Scope } from './tokens.js'
 
 /** Programs and command lines of others, at one time. */
@@ -18,7 +20,7 @@ const MAX_CONNECTIONS = 256
 /** A quiet connection is in order; one whose other end has gone is found by the kernel. */
 const KEEP_ALIVE_MS = 60_000
 
-export interface ControlGateOptions { server: Server; guard: Guard; host: Host; onFault(what: string, error: unknown): void }
+export interface ControlGateOptions { server: Server; site: Site; guard: Guard; host: Host; onFault(what: string, error: unknown): void }
 
 export class ControlGate {
   readonly #options: ControlGateOptions
@@ -37,7 +39,8 @@ export class ControlGate {
 
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy())
-    if (request.headers.upgrade?.toLowerCase() !== 'dfs' || request.url?.split('?', 1)[0] !== '/control') return this.#asUsual(request, socket, head)
+    const [path] = this.#options.site.targetOf(request.url ?? '/', request.headers).split('?', 1)
+    if (request.headers.upgrade?.toLowerCase() !== 'dfs' || path !== '/control') return this.#asUsual(request, socket, head)
     const verdict = await this.#judge(request)
     if (!('scope' in verdict)) return refuse(socket, verdict.status, verdict.message)
     if (this.#connections.count >= MAX_CONNECTIONS) return refuse(socket, 503, `${MAX_CONNECTIONS} programs are connected already`)
@@ -76,7 +79,7 @@ export class ControlGate {
     const lines = [`${method} ${url} HTTP/${httpVersion}`]
     for (let i = 0; i < rawHeaders.length; i += 2) if (rawHeaders[i].toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
     socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
-    this.#options.server.emit('connection', socket)
+    this.#options.server.emit(socket instanceof TLSSocket ? 'secureConnection' : 'connection', socket)
   }
 }
 

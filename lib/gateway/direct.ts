@@ -4,6 +4,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 import type { FileHandle } from '../api.js'
 import { addon } from '../util/addon.js'
 
@@ -21,7 +22,8 @@ let active = 0
 /** Sends from `from` on, and gives how far it came: the rest goes the usual way. All that was written before is out. */
 export async function sendDirectly(file: FileHandle, out: ServerResponse, from: number, to: number): Promise<number> {
   const { socket } = out
-  if (!file.sendTo || !socket || active >= MAX_DIRECT) return from
+  // The descriptor of a TLS socket lies below the encryption.
+  if (!file.sendTo || !socket || socket instanceof TLSSocket || active >= MAX_DIRECT) return from
   const found = descriptorOf(socket)
   if (found === undefined) return from
   const descriptors = descriptorCalls()

@@ -6,6 +6,9 @@ const PROGRESS_INTERVAL_MS = 100
 /** So that nothing on the way takes a quiet connection for a dead one. */
 const ALIVE_MS = 15_000
 
+/** Headers of a response whose parts are to arrive as they are written, also through nginx. */
+export const UNBUFFERED = { 'cache-control': 'no-store', 'x-accel-buffering': 'no' }
+
 export class Events {
   readonly #reply: FastifyReply
   readonly #timer: NodeJS.Timeout
@@ -13,7 +16,7 @@ export class Events {
 
   constructor(reply: FastifyReply) {
     this.#reply = reply.hijack()
-    reply.raw.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' })
+    reply.raw.writeHead(200, { ...UNBUFFERED, 'content-type': 'text/event-stream', 'x-content-type-options': 'nosniff' })
     reply.raw.flushHeaders()
     this.#timer = setInterval(() => reply.raw.write(':\n\n'), ALIVE_MS).unref()
     reply.raw.once('close', () => clearInterval(this.#timer))

@@ -35,6 +35,7 @@ export function routeOf(url: string): string {
 const parameters = { type: 'object', properties: { path: { type: 'string', description: 'from the root of the drive; names percent-encoded, byte by byte' } } }
 
 export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
+  const { base } = app.site
   /** What a request is about, and the drive as it may use it. */
   const target = async (request: FastifyRequest): Promise<{ path: Buffer; drive: () => DriveApi }> => {
     const path = pathIn(request.originalUrl.slice(PREFIX.length))
@@ -59,7 +60,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
         return send(await drive().openThen!(path, atMs), path, request, reply, { hash: async () => null })
       }
       const stats = await drive().stat(path)
-      if (stats.type === 'directory') return list(drive(), path, { after, limit, fieldsOf: async (entry) => ({ ...entryFields(path, entry), ...(locality && entry.type === 'file' && await localityFields(drive(), join(path, entry.name))) }) })
+      if (stats.type === 'directory') return list(drive(), path, { after, limit, fieldsOf: async (entry) => ({ ...entryFields(base, path, entry), ...(locality && entry.type === 'file' && await localityFields(drive(), join(path, entry.name))) }) })
       if (stats.type !== 'file') throw fail('EOPNOTSUPP', `${path.toString()} is a ${stats.type}`)
       return send(await drive().open(path), path, request, reply, { hash: async () => (await drive().chunksOf(path, { limit: 1 })).hash ?? null })
     },
@@ -79,7 +80,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     if (isFolder) {
       await drive().mkdir(path)
       await settle(drive(), 'names')
-      return reply.code(201).send({ ...pathFields(path), url: urlOf(path) })
+      return reply.code(201).send({ ...pathFields(path), url: base + urlOf(path) })
     }
     const before = await ifThere(drive().stat(path))
     if (conditionOf(request.headers, before && etagOf(before), before?.mtimeMs ?? 0, false)) return reply.code(412).send(changed(path))
@@ -92,7 +93,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     })
     await settle(drive(), 'names')
     const stats = await drive().stat(path)
-    return reply.code(before ? 200 : 201).header('etag', etagOf(stats)).send({ ...pathFields(path), size, hash, url: urlOf(path), hashUrl: hashUrlOf(hash) })
+    return reply.code(before ? 200 : 201).header('etag', etagOf(stats)).send({ ...pathFields(path), size, hash, url: base + urlOf(path), hashUrl: base + hashUrlOf(hash) })
   })
 
   app.delete<{ Querystring: { recursive?: boolean } }>(`${PREFIX}/:path`, {
@@ -120,7 +121,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
         if (method === 'MOVE') await drive().rename(from, to)
         else await copyWithin(drive(), from, to)
         await settle(drive(), method === 'MOVE' ? 'names' : 'content')
-        return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: urlOf(to) })
+        return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })
       },
     })
   }
@@ -142,7 +143,7 @@ export async function copyWithin(drive: DriveApi, from: Path, to: Path, signal: 
 async function destination(drive: DriveApi, request: FastifyRequest): Promise<Buffer> {
   const text = request.headers['destination']
   if (typeof text !== 'string') throw fail('EINVAL', 'the header Destination is missing; it says where to, as /files/PATH')
-  const url = text.replace(/^https?:\/\/[^/]*/i, '')
+  const url = request.server.site.targetIn(text.replace(/^https?:\/\/[^/]*/i, ''), request.headers)!
   if (!url.startsWith(`${PREFIX}/`)) throw fail('EINVAL', 'Destination wants /files/PATH')
   const path = pathIn(url.slice(PREFIX.length))
   await checkScope(drive, request.scope, path)

@@ -7,6 +7,7 @@ import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
 import { absolute, checkScope } from './address.js'
 import { entryFields, pathFrom } from './answers.js'
+import { UNBUFFERED } from './events.js'
 import { scopedTo } from './scoped-drive.js'
 
 const MAX_FOUND = 1000
@@ -24,11 +25,11 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
     const { words, limit = 200 } = request.query
     const folder = absolute(pathFrom(request.query, 'path'))
     await checkScope(drive(), request.scope, folder)
-    return reply.type('application/x-ndjson').header('cache-control', 'no-store').send(Readable.from(find(scopedTo(drive(), request.scope), folder, plain(words).split(/\s+/).filter(Boolean), limit)))
+    return reply.type('application/x-ndjson').headers(UNBUFFERED).send(Readable.from(find(scopedTo(drive(), request.scope), folder, plain(words).split(/\s+/).filter(Boolean), limit, app.site.base)))
   })
 }
 
-async function* find(drive: DriveApi, top: Buffer, words: readonly string[], limit: number): AsyncGenerator<string> {
+async function* find(drive: DriveApi, top: Buffer, words: readonly string[], limit: number, base: string): AsyncGenerator<string> {
   let searched = 0
   let found = 0
   // The nearest first.
@@ -44,7 +45,7 @@ async function* find(drive: DriveApi, top: Buffer, words: readonly string[], lim
         yield `${JSON.stringify({ searched, isAll: false })}\n`
         return
       }
-      yield `${JSON.stringify({ ...entryFields(folder, entry), ...pathFields(path) })}\n`
+      yield `${JSON.stringify({ ...entryFields(base, folder, entry), ...pathFields(path) })}\n`
     }
   }
   yield `${JSON.stringify({ searched, isAll: true })}\n`

@@ -9,35 +9,34 @@
  *   server on this machine sees it, too. So one that was given to this user of this machine is good for that user's programs alone.
  * - The page itself, and what is shared by a link, is for everybody who may come here: a link on another site leads there, too.
  * - Without a token only programs of the daemon's own user are served, over loopback, and changes only where no browser is involved.
+ *   A proxy may run as that user, so this does not hold for a request that may have come through one (site.ts).
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import { userAt } from './peer-user.js'
-import type { Scope, TokenBook } from './tokens.js'
+import type { Site } from './site.js'
+import type { Grant, Scope, TokenBook } from './tokens.js'
 
 export interface GuardOptions {
-  /** Names of this server besides the local ones. */
-  hosts: readonly string[]
+  site: Site
   tokens: Pick<TokenBook, 'find'>
   /** Of the daemon. */
   uid: number
 }
 
 export interface Refusal { status: 401 | 403 | 421; message: string }
-export type Verdict = { scope: Scope } | Refusal
+export type Verdict = { scope: Grant } | Refusal
 
 type Asking = Pick<IncomingMessage, 'method' | 'headers' | 'socket'>
 
 const ALL: Scope = { mayWrite: true, folder: '/' }
 const READING: Scope = { mayWrite: false, folder: '/' }
-const LOCAL = ['localhost', '127.0.0.1', '[::1]']
 
 /** Whether a request with this method leaves everything as it is. */
 export function isReading(method: string): boolean { return ['GET', 'HEAD', 'OPTIONS'].includes(method) }
 
 export class Guard {
   readonly #options: GuardOptions
-  readonly #hosts: ReadonlySet<string>
   /** Who is at the other end does not change. */
   readonly #isOwn = new WeakMap<Socket, boolean>()
   /** One that requests named, with its port. */
@@ -45,32 +44,37 @@ export class Guard {
 
   constructor(options: GuardOptions) {
     this.#options = options
-    this.#hosts = new Set([...LOCAL, ...options.hosts].map((host) => host.toLowerCase()))
   }
 
   /** What a request may; or why it may not. */
   async judge(request: Asking): Promise<Verdict> {
-    const { method = 'GET', headers, socket } = request
+    const { method = 'GET', headers } = request
     const refusal = this.#refuse(request, false)
     if (refusal) return refusal
     const { origin, authorization } = headers
     const site = headers['sec-fetch-site']
     if (authorization !== undefined) {
       const secret = secretIn(authorization)
-      const scope = secret && this.#options.tokens.find(secret)
+      const scope = secret && await this.#grantOf(secret, request)
       return scope ? { scope } : { status: 401, message: 'this token is not valid, or not any more; dfs token create makes one' }
     }
     const cookie = cookieIn(headers)
-    const session = cookie === undefined ? undefined : this.#options.tokens.find(cookie)
-    if (session?.kind === 'session' && (!session.isLocal || await this.isOwnUser(socket))) {
+    const session = cookie === undefined ? undefined : await this.#grantOf(cookie, request)
+    if (session?.token?.kind === 'session') {
       // What sends no Sec-Fetch-Site is old, and tells the origin of all that changes something.
-      const isOwnPage = isReading(method) || site === 'same-origin' || (site === undefined && origin !== undefined && hostOf(origin) === headers.host)
+      const isOwnOrigin = origin !== undefined && (hostOf(origin) === headers.host || origin === this.#options.site.publicUrl?.origin)
+      const isOwnPage = isReading(method) || site === 'same-origin' || (site === undefined && isOwnOrigin)
       return isOwnPage ? { scope: session } : { status: 403, message: 'only the page of this server may do this' }
     }
-    if (!(await this.isOwnUser(socket))) return { status: 401, message: 'a token is needed: Authorization: Bearer TOKEN; dfs token create makes one' }
+    if (!(await this.isOwnUser(request))) return { status: 401, message: 'a token is needed: Authorization: Bearer TOKEN; dfs token create makes one' }
     const isBrowser = origin !== undefined || site !== undefined
     if (!isReading(method) && isBrowser) return { status: 403, message: 'a browser has to log in to change something; dfs web opens the page so that it may' }
     return { scope: isBrowser ? READING : ALL }
+  }
+
+  async #grantOf(secret: string, request: Asking): Promise<Grant | undefined> {
+    const token = this.#options.tokens.find(secret)
+    return token && (!token.isLocal || await this.isOwnUser(request)) ? { mayWrite: token.mayWrite, folder: token.folder, token } : undefined
   }
 
   /** Of what is for everybody: why not even that. */
@@ -91,7 +95,7 @@ export class Guard {
   /** With whatever port: the server may be reached through another. */
   #isOurs(host: string): boolean {
     if (host === this.#knownHost) return true
-    const isOurs = this.#hosts.has(host.toLowerCase().replace(/:\d*$/, ''))
+    const isOurs = this.#options.site.names.has(host.toLowerCase().replace(/:\d*$/, ''))
     if (isOurs) this.#knownHost = host
     return isOurs
   }
@@ -102,7 +106,8 @@ export class Guard {
   }
 
   /** Whether the daemon's own user is at the other end, on this machine. */
-  async isOwnUser(socket: Socket): Promise<boolean> {
+  async isOwnUser({ headers, socket }: Asking): Promise<boolean> {
+    if (this.#options.site.mayBeProxied(headers)) return false
     let isOwn = this.#isOwn.get(socket)
     if (isOwn === undefined) this.#isOwn.set(socket, (isOwn = (await userAt(socket)) === this.#options.uid))
     return isOwn

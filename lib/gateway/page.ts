@@ -17,11 +17,14 @@ interface Asset { type: string; plain: Buffer; zipped: Buffer }
 
 export class Page {
   readonly #dir: string
+  readonly #base: string
   /** Read at the first request. */
   #assets: ReadonlyMap<string, Asset> | undefined
 
-  constructor(dir = join(fileURLToPath(new URL('.', import.meta.url)), 'page')) {
+  /** `base`: the path below which the server is reached. */
+  constructor(base: string, dir = join(fileURLToPath(new URL('.', import.meta.url)), 'page')) {
     this.#dir = dir
+    this.#base = base
   }
 
   /** Whether somebody looks, and no program. */
@@ -29,7 +32,7 @@ export class Page {
 
   send(reply: FastifyReply): FastifyReply {
     const page = this.#find('index.html')
-    return reply.headers({ ...HEADERS, 'cache-control': 'no-cache' }).type('text/html; charset=utf-8').send(page.plain)
+    return reply.headers({ ...HEADERS, 'cache-control': 'no-cache' }).type('text/html; charset=utf-8').send(page.plain.toString().replaceAll('="/page/', `="${this.#base}/page/`))
   }
 
   add(app: FastifyInstance): void {

@@ -24,13 +24,13 @@ export async function addResumable(app: FastifyInstance, { drive, onFault, expir
   const uploads = new DriveUploads(drive, expiryMs)
   const ids = new WeakMap<IncomingMessage, string>()
   const tus = new Server({
-    path: PATH, datastore: uploads, relativeLocation: true, lockDrainTimeout: TAKE_OVER_MS,
+    path: PATH, datastore: uploads, generateUrl: (_request, { id }) => `${app.site.base}${PATH}/${id}`, lockDrainTimeout: TAKE_OVER_MS,
     // The guard decides which pages may ask.
     allowedOrigins: () => false,
     namingFunction: (request) => ids.get(request.runtime!.node!.req as IncomingMessage)!,
     onUploadFinish: async (_request, { id }) => {
       const { path, size, hash } = await uploads.finish(id)
-      return { headers: { 'Content-Location': urlOf(path), 'Repr-Digest': digestField(hash), 'Upload-Offset': String(size) } }
+      return { headers: { 'Content-Location': app.site.base + urlOf(path), 'Repr-Digest': digestField(hash), 'Upload-Offset': String(size) } }
     },
     onResponseError: (_request, error) => {
       if ('status_code' in error) return { status_code: error.status_code, body: JSON.stringify({ code: 'USAGE', message: error.body.trim() }) }

@@ -6,6 +6,7 @@ import swagger from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
 import type { AddressInfo } from 'node:net'
 import type { DriveApi } from '../api.js'
+import { fail } from '../errors.js'
 import { formatAddress, parseAddress } from '../swarm/net/address.js'
 import { checkWhole } from './address.js'
 import { FAULT, failureOf } from './answers.js'
@@ -17,7 +18,8 @@ import { ControlGate } from './control.js'
 import { addFiles, Changed, routeOf } from './files.js'
 import { addFind } from './find.js'
 import { Guard, isReading, type Verdict } from './guard.js'
-import { checkTokens, hostNames, listen, makeApp, type Listening, type ListenOptions } from './listener.js'
+import { LinkWatch } from './link-watch.js'
+import { listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
 import { Metrics } from './metrics.js'
 import { Page } from './page.js'
 import { addPlots } from './plots.js'
@@ -25,15 +27,15 @@ import { reachOf, type Reach } from './reach.js'
 import { addResumable } from './resumable.js'
 import { listenRelayed } from './relayed.js'
 import { addSession } from './session.js'
-import { addShares } from './share-routes.js'
+import { addShares, linkMessage } from './share-routes.js'
 import { Shares } from './shares.js'
-import { TokenBook, type Scope } from './tokens.js'
+import { TokenBook, type Grant, type Scope } from './tokens.js'
 import { addUpload } from './upload.js'
 
 declare module 'fastify' {
-  interface FastifyRequest { scope: Scope }
-  /** `isPublic`: for everybody who may come here at all. */
-  interface FastifyContextConfig { isPublic?: boolean }
+  interface FastifyRequest { scope: Grant }
+  /** `isPublic`: for everybody who may come here at all. `isLink`: for the visitors of a link. */
+  interface FastifyContextConfig { isPublic?: boolean; isLink?: boolean }
 }
 
 export interface HttpOptions extends ListenOptions {
@@ -46,34 +48,34 @@ export interface HttpOptions extends ListenOptions {
 const NOTHING: Scope = { mayWrite: false, folder: '/nothing' }
 
 /**
- * USAGE if the address cannot be had, or is open to others while there is no token. `reset`: the drive is being replaced, and who has
+ * USAGE if the address or the certificate cannot be used. `reset`: the drive is being replaced, and who has
  * something open in it is cut off.
  */
 export async function serveHttp(options: HttpOptions): Promise<Listening & { reset(): void }> {
-  const { address, store, relayedTo } = options
-  // The port of the devices is open to others in any case.
-  if (relayedTo === undefined) checkTokens(address, store)
+  const { address, tls, relayedTo } = options
+  if (tls && relayedTo !== undefined) throw fail('USAGE', `${address} is the port of the devices, which cannot be used with TLS; name another port for HTTP`)
   const { app, control } = await build(options)
   if (relayedTo !== undefined) await listenRelayed(app, relayedTo)
-  const server = relayedTo === undefined ? await listen(app, address, 'HTTP') : { address, close: () => app.close() }
-  return {
-    address: server.address,
+  const server = relayedTo === undefined ? await listen(app, address, 'HTTP') : listening(app, address)
+  return Object.assign(server, {
     reset: () => control.reset(),
     async close() {
       await control.close()
-      await server.close()
+      await app.close()
     },
-  }
+  })
 }
 
-async function build({ host, store, address, relayedTo, allowHosts, idleMs, uploadExpiryMs, onFault }: HttpOptions): Promise<{ app: FastifyInstance; control: ControlGate }> {
-  const app = makeApp(idleMs, routeOf)
+async function build(options: HttpOptions): Promise<{ app: FastifyInstance; control: ControlGate }> {
+  const { host, access, address, relayedTo, uploadExpiryMs, onFault } = options
+  const app = await makeApp(options, routeOf)
+  const { site } = app
   const metrics = new Metrics()
-  const tokens = new TokenBook(store)
-  const guard = new Guard({ hosts: hostNames(address, allowHosts), tokens, uid: process.getuid!() })
+  const tokens = new TokenBook(access)
+  const guard = new Guard({ site, tokens, uid: process.getuid!() })
   const drive = (): DriveApi => host.drive
 
-  const control = new ControlGate({ server: app.server, guard, host, onFault })
+  const control = new ControlGate({ server: app.server, site, guard, host, onFault })
 
   app.decorateRequest('scope')
   app.addHook('onRequest', async (request, reply) => {
@@ -97,7 +99,7 @@ async function build({ host, store, address, relayedTo, allowHosts, idleMs, uplo
   app.setErrorHandler(async (error, request, reply) => {
     if (error instanceof Changed) return reply.code(412).send(error.body)
     const failure = failureOf(error)
-    if (failure) return reply.code(failure.status).send(failure.body)
+    if (failure) return reply.code(failure.status).send({ ...failure.body, ...(request.routeOptions.config.isLink && { message: linkMessage(error) }) })
     const { statusCode = 500, message } = error as { statusCode?: number; message: string }
     if (statusCode < 500) return reply.code(statusCode).send({ code: 'USAGE', message })
     if (!request.raw.aborted) onFault(`${request.method} ${request.routeOptions.url}`, error)
@@ -105,7 +107,7 @@ async function build({ host, store, address, relayedTo, allowHosts, idleMs, uplo
   })
   app.setNotFoundHandler(async (_request, reply) => reply.code(404).send({ code: 'ENOENT', message: 'there is nothing at this address; /openapi.json lists what there is' }))
 
-  await app.register(swagger, { openapi: { info: { title: 'dfs', description: 'A node of a dfs drive', version: '1' }, components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } }, security: [{ token: [] }] } })
+  await app.register(swagger, { openapi: { info: { title: 'dfs', description: 'A node of a dfs drive', version: '1' }, ...(site.base !== '' && { servers: [{ url: site.base }] }), components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } }, security: [{ token: [] }] } })
   await app.register(async (files) => {
     // Whatever its type says, a body is the file's.
     files.removeAllContentTypeParsers()
@@ -114,13 +116,15 @@ async function build({ host, store, address, relayedTo, allowHosts, idleMs, uplo
   })
   addByHash(app, drive)
   addFind(app, drive)
-  addChanges(app, drive)
+  addChanges(app, drive, guard)
   addPlots(app, host)
-  const reach = (): Reach => reachOf(relayedTo === undefined ? formatAddress({ host: parseAddress(address, 0).host, port: (app.server.address() as AddressInfo).port }) : address)
-  addSession(app, { guard, tokens, store, host, reach })
-  const page = new Page()
+  const reach = (): Reach => reachOf(relayedTo === undefined ? formatAddress({ host: parseAddress(address, 0).host, port: (app.server.address() as AddressInfo).port }) : address, options)
+  addSession(app, { guard, tokens, access, site, host, reach })
+  const page = new Page(site.base)
   page.add(app)
-  addShares(app, { host, shares: new Shares(store), page, reach })
+  const watch = new LinkWatch(host, access, onFault)
+  app.addHook('onClose', async () => { try { watch.close() } catch (error) { onFault('saving the state of the links', error) } })
+  addShares(app, { host, shares: new Shares(access), watch, site, page, reach })
   addArchive(app, drive)
   await app.register(async (upload) => addUpload(upload, drive))
   await app.register(async (resumable) => addResumable(resumable, { drive, onFault, ...(uploadExpiryMs && { expiryMs: uploadExpiryMs }) }))
@@ -131,7 +135,7 @@ async function build({ host, store, address, relayedTo, allowHosts, idleMs, uplo
   })
   app.get('/control', { schema: { hide: true } }, async (_request, reply) => reply.code(426).header('upgrade', 'dfs').send({ code: 'USAGE', message: 'this address is for dfs --node, and wants the header Upgrade: dfs, which a proxy on the way has to pass on' }))
   app.get('/openapi.json', { schema: { hide: true } }, async () => app.swagger())
-  app.get('/', { config: { isPublic: true }, schema: { hide: true } }, async (request, reply) => (page.isWanted(request) ? page.send(reply) : { files: '/files/', upload: '/upload', api: '/openapi.json', metrics: '/metrics' }))
+  app.get('/', { config: { isPublic: true }, schema: { hide: true } }, async (request, reply) => (page.isWanted(request) ? page.send(reply) : { files: `${site.base}/files/`, upload: `${site.base}/upload`, api: `${site.base}/openapi.json`, metrics: `${site.base}/metrics` }))
   await app.ready()
   return { app, control }
 }

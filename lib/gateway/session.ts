@@ -1,18 +1,20 @@
 /** /session: how a browser logs in, so that the page may do what its user may. `dfs web` gives it what it needs for that, once. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { fail } from '../errors.js'
+import type { AccessFile } from './access-file.js'
 import { checkWhole } from './address.js'
 import { cookieIn, cookieName, type Guard } from './guard.js'
 import type { Host } from './host.js'
 import type { Reach } from './reach.js'
-import { createToken, LOGIN_MS, revokeToken, type Token, type TokenBook } from './tokens.js'
+import type { Site } from './site.js'
+import { createToken, LOGIN_MS, type Token, type TokenBook } from './tokens.js'
 
-export interface SessionOptions { guard: Guard; tokens: TokenBook; store: string; host: Host; reach: () => Reach }
+export interface SessionOptions { guard: Guard; tokens: TokenBook; access: AccessFile; site: Site; host: Host; reach: () => Reach }
 
 /** Who guesses has 256 bits before him; this is for the disk, which the list of tokens is read from. */
 const MAX_SECRET_CHARS = 200
 
-export function addSession(app: FastifyInstance, { guard, tokens, store, host, reach }: SessionOptions): void {
+export function addSession(app: FastifyInstance, { guard, tokens, access, site, host, reach }: SessionOptions): void {
   const about = async ({ scope }: Pick<FastifyRequest, 'scope'>): Promise<object> => {
     const { name, deviceName, device, keyKind, store: path, cache, chunks } = await host.status()
     return { mayWrite: scope.mayWrite && keyKind === 'full', folder: scope.folder, drive: name, device, deviceName, isAllHere: cache.limitBytes === null && chunks.owed === 0, ...(scope.folder === '/' && { store: path }) }
@@ -26,33 +28,33 @@ export function addSession(app: FastifyInstance, { guard, tokens, store, host, r
       body: { type: 'object', required: ['secret'], properties: { secret: { type: 'string', maxLength: MAX_SECRET_CHARS } } },
     },
   }, async (request, reply) => {
-    const { socket, headers } = request.raw
-    const isLocal = await guard.isOwnUser(socket)
+    const { headers } = request
+    const isLocal = await guard.isOwnUser(request.raw)
     const session = tokens.logIn(request.body.secret, { name: browserOf(headers['user-agent']), ...(isLocal && { isLocal }) })
     if (!session) throw fail('EACCES', 'this link was used before, or is too old; dfs web gives another one')
-    setCookie(request, reply, session.secret, session.token)
+    setCookie(site, request, reply, session.secret, session.token)
     return about({ scope: session.token })
   })
 
   app.delete('/session', { config: { isPublic: true }, schema: { summary: 'Log out' } }, async (request, reply) => {
     const known = cookieIn(request.headers)
-    const token = known === undefined ? undefined : tokens.find(known)
-    if (token) revokeToken(store, token.id)
-    setCookie(request, reply, '', undefined)
+    if (known !== undefined) tokens.logOut(known)
+    setCookie(site, request, reply, '', undefined)
     return reply.code(204).send()
   })
 
   app.post('/session/invitation', { schema: { summary: 'A link that logs another browser in', description: '{urls, expiresMs}; it works once. `urls` is empty while only this machine is served.' } }, async (request) => {
     checkWhole(request.scope)
-    const expiresMs = Date.now() + LOGIN_MS
-    const { secret } = createToken(store, { name: 'invitation', mayWrite: request.scope.mayWrite, expiresMs, kind: 'login' })
+    const { mayWrite, token: maker } = request.scope
+    const { secret, token: { expiresMs } } = createToken(access, { name: 'invitation', mayWrite, expiresMs: Date.now() + LOGIN_MS, kind: 'login', maker })
     return { urls: reach().outer.map((url) => `${url}/#login=${secret}`), expiresMs }
   })
 }
 
-function setCookie(request: FastifyRequest, reply: FastifyReply, value: string, token: Pick<Token, 'expiresMs'> | undefined): void {
+function setCookie(site: Site, request: FastifyRequest, reply: FastifyReply, value: string, token: Pick<Token, 'expiresMs'> | undefined): void {
   const seconds = token ? Math.round(((token.expiresMs ?? 0) - Date.now()) / 1000) : 0
-  reply.header('set-cookie', `${cookieName(request.headers.host)}=${value}; Path=/; Max-Age=${seconds}; HttpOnly; SameSite=Strict`)
+  const attributes = `Path=${site.base || '/'}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${site.isSecure(request.headers) ? '; Secure' : ''}`
+  reply.header('set-cookie', `${cookieName(request.headers.host)}=${value}; ${attributes}`)
 }
 
 /** For the list of tokens: a person is to know which one it is. */

@@ -1,7 +1,7 @@
 /** /shares makes, lists and ends links; /s/SECRET is what is behind one, for whoever has it. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { DriveApi, Stats } from '../api.js'
-import { fail } from '../errors.js'
+import { fail, understood } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { nameFields, pathFields } from '../util/names.js'
 import { absolute, checkScope, encodePath, pathIn } from './address.js'
@@ -10,29 +10,37 @@ import { sendArchive } from './archive.js'
 import { DEFAULT_ENTRIES, list, MAX_ENTRIES } from './files.js'
 import { cookieIn } from './guard.js'
 import type { Host } from './host.js'
+import type { LinkWatch } from './link-watch.js'
 import { send } from './outgoing.js'
 import { scopedTo } from './scoped-drive.js'
 import type { Page } from './page.js'
 import type { Reach } from './reach.js'
-import { idOf, type Share, type Shares } from './shares.js'
+import { idOf, LinkError, type Share, type Shares } from './shares.js'
+import type { Site } from './site.js'
+import { holderOf, type Grant } from './tokens.js'
 
 const WEEK_MS = 7 * 86_400_000
 
-export interface ShareOptions { host: Host; shares: Shares; page: Page; reach: () => Reach }
+export interface ShareOptions { host: Host; shares: Shares; watch: LinkWatch; site: Site; page: Page; reach: () => Reach }
 
 export function addShares(app: FastifyInstance, options: ShareOptions): void {
-  const { host, shares, reach } = options
+  const { host, shares, watch, site, reach } = options
   const drive = (): DriveApi => host.drive
-  const told = (share: Share): object => {
+  const told = (share: Share, scope: Grant): object => {
     const path = absolute(pathFrom({ ...share }, 'path'))
     const [outer] = reach().outer
-    return { id: idOf(share), ...pathFields(path), createdMs: share.createdMs, expiresMs: share.expiresMs, hasPassword: share.password !== undefined, address: `/s/${share.secret}`, ...(outer && { url: `${outer}/s/${share.secret}` }) }
+    const { createdMs, expiresMs, endedMs = null, password, secret, makers } = share
+    // With the address of somebody else's link, a token would keep its access after it has ended.
+    const holder = holderOf(scope)
+    const addresses = (holder === undefined || makers?.includes(holder)) && { address: `${site.base}/s/${secret}`, ...(outer && { url: `${outer}/s/${secret}` }) }
+    return { id: idOf(share), ...pathFields(path), createdMs, expiresMs, endedMs, hasPassword: password !== undefined, ...addresses }
   }
 
-  app.get('/shares', { schema: { summary: 'Links that work' } }, async ({ scope }) => {
+  app.get('/shares', { schema: { summary: 'List the links', description: '`endedMs` is null for a link that works. A token gets the addresses of its own links only.' } }, async ({ scope }) => {
+    watch.check()
     const own: Share[] = []
     for (const share of shares.list()) if (await isWithin(drive(), scope, share)) own.push(share)
-    return own.map(told)
+    return own.map((share) => told(share, scope))
   })
   app.post<{ Body: Record<string, unknown> & { expiresMs?: number | null; password?: string } }>('/shares', {
     schema: {
@@ -47,7 +55,9 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
     const { type } = await drive().lstat(path)
     if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `a ${type} cannot be shared`)
     const { expiresMs = Date.now() + WEEK_MS, password } = request.body
-    return reply.code(201).send(told(await shares.create(path, { expiresMs, ...(password !== undefined && { password }) })))
+    const share = await shares.create(path, { expiresMs, maker: request.scope.token, ...(password !== undefined && { password }) })
+    watch.check([share])
+    return reply.code(201).send(told(share, request.scope))
   })
   app.delete<{ Params: { id: string } }>('/shares/:id', { schema: { summary: 'End a link' } }, async (request, reply) => {
     const share = shares.list().find((one) => idOf(one) === request.params.id)
@@ -63,12 +73,16 @@ interface Shared { share: Share; top: Buffer; path: Buffer; stats: Stats; /** As
 type Asked = FastifyRequest<{ Params: { secret: string } }>
 
 /** What is behind a link. Its paths begin at what is shared, and nothing above that is told. */
-function addShared(app: FastifyInstance, { host, shares, page }: ShareOptions): void {
-  const config = { isPublic: true }
+function addShared(app: FastifyInstance, { host, shares, watch, site, page }: ShareOptions): void {
+  const config = { isPublic: true, isLink: true }
+  const find = (request: Asked): Share => {
+    watch.check([shares.find(request.params.secret)])
+    return shares.find(request.params.secret)
+  }
   const locked = (request: Asked, share: Share): boolean => !shares.isUnlocked(share, cookieIn(request.headers, cookieOf(share)))
   const open = async (request: Asked, inner: Buffer = Buffer.from('/')): Promise<Shared> => {
-    const share = shares.find(request.params.secret)
-    if (locked(request, share)) throw fail('EACCES', 'this link has a password: POST {"password": "..."} to its address first, and keep the cookie')
+    const share = find(request)
+    if (locked(request, share)) throw new LinkError('EACCES', 'this link has a password: POST {"password": "..."} to its address first, and keep the cookie')
     const top = absolute(pathFrom({ ...share }, 'path'))
     const path = inner.length === 1 ? top : join(top, inner.subarray(1))
     const scope = { mayWrite: false, folder: top.toString() }
@@ -81,7 +95,7 @@ function addShared(app: FastifyInstance, { host, shares, page }: ShareOptions): 
     if (stats.type !== 'directory') throw fail('EOPNOTSUPP', `this is a ${stats.type}`)
     const { after = 0, limit = DEFAULT_ENTRIES } = request.query as { after?: number; limit?: number }
     const shown = path.length === top.length ? Buffer.from('/') : path.subarray(top.length === 1 ? 0 : top.length)
-    return list(drive, path, { after, limit, shown, fieldsOf: ({ name, stats: its }) => ({ ...nameFields(name), ...statsFields(its), url: `/s/${share.secret}/files${encodePath(join(shown, name))}` }) })
+    return list(drive, path, { after, limit, shown, fieldsOf: ({ name, stats: its }) => ({ ...nameFields(name), ...statsFields(its), url: `${site.base}/s/${share.secret}/files${encodePath(join(shown, name))}` }) })
   }
   const querystring = { type: 'object', properties: { after: { type: 'integer', minimum: 0 }, limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES } } }
 
@@ -90,7 +104,7 @@ function addShared(app: FastifyInstance, { host, shares, page }: ShareOptions): 
     return answer(await open(request), request, reply)
   })
   app.get<{ Params: { secret: string } }>('/s/:secret/about', { config, schema: { summary: 'What a link is for', description: '{name, type, size, expiresMs, isLocked}' } }, async (request) => {
-    const share = shares.find(request.params.secret)
+    const share = find(request)
     if (locked(request, share)) return { isLocked: true, expiresMs: share.expiresMs }
     const { path, stats } = await open(request)
     return { isLocked: false, expiresMs: share.expiresMs, ...nameFields(path.subarray(path.lastIndexOf('/') + 1)), ...statsFields(stats) }
@@ -98,9 +112,9 @@ function addShared(app: FastifyInstance, { host, shares, page }: ShareOptions): 
   app.post<{ Params: { secret: string }; Body: { password: string } }>('/s/:secret', {
     config, schema: { summary: 'Give the password of a link', body: { type: 'object', required: ['password'], properties: { password: { type: 'string' } } } },
   }, async (request, reply) => {
-    const share = shares.find(request.params.secret)
+    const share = find(request)
     const proof = await shares.unlock(share, request.body.password)
-    return reply.code(204).header('set-cookie', `${cookieOf(share)}=${proof}; Path=/s/${share.secret}; HttpOnly; SameSite=Lax`).send()
+    return reply.code(204).header('set-cookie', `${cookieOf(share)}=${proof}; Path=${site.base}/s/${share.secret}; HttpOnly; SameSite=Lax${site.isSecure(request.headers) ? '; Secure' : ''}`).send()
   })
   app.get<{ Params: { secret: string } }>('/s/:secret/files/:path', { config, schema: { summary: 'Read or list what is in a shared folder', querystring } }, async (request, reply) =>
     answer(await open(request, pathIn(request.originalUrl.replace(/^\/s\/[^/]+\/files/, ''))), request, reply))
@@ -108,6 +122,13 @@ function addShared(app: FastifyInstance, { host, shares, page }: ShareOptions): 
     const { path, drive } = await open(request, absolute(request.query.path ?? '/'))
     return sendArchive(drive, [path], path.subarray(path.lastIndexOf('/') + 1), reply)
   })
+}
+
+/** The message of an error for the visitor of a link. Errors of the drive name paths and devices, which are not shared. */
+export function linkMessage(error: unknown): string {
+  const { code, message } = understood(error)!
+  if (error instanceof LinkError) return message
+  return ['ENOENT', 'ENOTDIR', 'EACCES'].includes(code) ? 'there is no such file or folder behind this link' : `this cannot be read through the link (${code})`
 }
 
 async function isWithin(drive: DriveApi, scope: FastifyRequest['scope'], share: Share): Promise<boolean> {

@@ -1,28 +1,21 @@
-/**
- * What is shared by links: whoever has the link may read one file or folder, until it expires. The secrets lie readable in the store, as
- * the drive's own keys do, so that a link can be shown again.
- */
+/** Links: anyone who has one may read a file or folder until it expires. The access file keeps their secrets, so that a link can be shown again. */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { promisify } from 'node:util'
-import { fail } from '../errors.js'
+import { DfsError, fail } from '../errors.js'
 import { pathFields } from '../util/names.js'
-import { Records } from './records.js'
+import type { AccessFile } from './access-file.js'
+import type { Share, TokenRecord } from './access-records.js'
+import { earlier, originOf } from './tokens.js'
 
-export interface Share {
-  /** Of 128 bits: who knows it may read. */
-  secret: string
-  path: string
-  /** If that is not UTF-8. */
-  pathBase64?: string
-  createdMs: number
-  /** null: never. */
-  expiresMs: number | null
-  password?: { salt: string; hash: string }
-}
+export type { Share }
+
+export interface ShareOptions { expiresMs: number | null; password?: string; /** The token with which it is made. */ maker?: TokenRecord | undefined }
 
 const SECRET_BYTES = 16
 const ID_CHARS = 6
 const MAX_SHARES = 10_000
+/** A link that has ended stays in the list for so long, unless it expires earlier. */
+const ENDED_MS = 30 * 86_400_000
 const MAX_PASSWORD_CHARS = 200
 const HASH_BYTES = 32
 /** Wrong passwords after which a link rests, and how long. */
@@ -30,44 +23,54 @@ const MAX_WRONG = 5
 const REST_MS = 30_000
 const hashOf = promisify<string, string, number, Buffer>(scrypt)
 
+/** An error about a link itself, which its visitor may read. */
+export class LinkError extends DfsError {}
+
 export class Shares {
-  readonly #records: Records<Share>
+  readonly #access: AccessFile
   readonly #wrong = new Map<string, { count: number; atMs: number }>()
 
-  constructor(store: string) {
-    this.#records = new Records(store, 'shares.json', 'remove it, and share anew')
+  constructor(access: AccessFile) {
+    this.#access = access
   }
 
   /** `path`: absolute. USAGE for a password that is none. */
-  async create(path: Buffer, { expiresMs, password }: { expiresMs: number | null; password?: string }): Promise<Share> {
+  async create(path: Buffer, { expiresMs, password, maker }: ShareOptions): Promise<Share> {
     if (password !== undefined && (password === '' || password.length > MAX_PASSWORD_CHARS)) throw fail('USAGE', `a password has 1 to ${MAX_PASSWORD_CHARS} characters`)
     const salt = randomBytes(SECRET_BYTES).toString('hex')
     const hashed = password === undefined ? undefined : { salt, hash: (await hashOf(password.normalize('NFC'), salt, HASH_BYTES)).toString('hex') }
-    const share: Share = { secret: randomBytes(SECRET_BYTES).toString('base64url'), ...pathFields(path), createdMs: Date.now(), expiresMs, ...(hashed && { password: hashed }) }
-    const all = this.list()
-    if (all.length >= MAX_SHARES) throw fail('USAGE', `there are ${MAX_SHARES} links already; end some first`)
-    this.#records.write([...all, share])
-    return share
+    return this.#access.update((records) => {
+      const { makers, limitMs } = originOf(records, maker)
+      const share: Share = {
+        secret: randomBytes(SECRET_BYTES).toString('base64url'), ...pathFields(path), createdMs: Date.now(),
+        expiresMs: earlier(expiresMs, limitMs), ...(hashed && { password: hashed }), ...(makers && { makers }),
+      }
+      const all = records.shares.filter(isListed)
+      if (all.length >= MAX_SHARES) throw fail('USAGE', `there are ${MAX_SHARES} links already; end some first`)
+      records.shares = [...all, share]
+      return share
+    })
   }
 
-  /** Those that work, the newest last. */
-  list(): Share[] { return this.#records.read().filter(({ expiresMs }) => expiresMs === null || expiresMs > Date.now()) }
+  /** Those that work or have ended lately, the newest last. */
+  list(): Share[] { return this.#access.read().shares.filter(isListed) }
 
-  /** ENOENT for what is none, or none any more. */
+  /** ENOENT unless the link works. */
   find(secret: string): Share {
     const given = Buffer.from(secret)
-    const found = this.list().find((share) => given.length === share.secret.length && timingSafeEqual(given, Buffer.from(share.secret)))
-    if (!found) throw fail('ENOENT', 'this link does not work any more; ask for another one')
+    const found = this.#access.read().shares.find((share) => given.length === share.secret.length && timingSafeEqual(given, Buffer.from(share.secret)))
+    if (!found || !isWorking(found)) throw new LinkError('ENOENT', 'this link does not work any more; ask for another one')
     return found
   }
 
   /** By its id, or the whole secret. */
   end(id: string): Share {
-    const all = this.list()
-    const ended = all.find((share) => idOf(share) === id || share.secret === id)
-    if (!ended) throw fail('ENOENT', `there is no link ${id}; dfs share --list shows them`)
-    this.#records.write(all.filter((share) => share !== ended))
-    return ended
+    return this.#access.update((records) => {
+      const ended = records.shares.find((share) => isListed(share) && (idOf(share) === id || share.secret === id))
+      if (!ended) throw fail('ENOENT', `there is no link ${id}; dfs share --list shows them`)
+      records.shares = records.shares.filter((share) => share !== ended)
+      return ended
+    })
   }
 
   /** What shows from then on that the password is known. EACCES if it is wrong; EBUSY for a while after some. */
@@ -76,11 +79,11 @@ export class Shares {
     if (!hashed) return ''
     const before = this.#wrong.get(secret)
     const isFresh = before !== undefined && Date.now() - before.atMs < REST_MS
-    if (isFresh && before.count >= MAX_WRONG) throw fail('EBUSY', 'too many wrong passwords; try again in half a minute')
+    if (isFresh && before.count >= MAX_WRONG) throw new LinkError('EBUSY', 'too many wrong passwords; try again in half a minute')
     // Counted before it is known, so that many at once count, too.
     this.#wrong.set(secret, { count: (isFresh ? before.count : 0) + 1, atMs: Date.now() })
     const hash = await hashOf(password.slice(0, MAX_PASSWORD_CHARS).normalize('NFC'), hashed.salt, HASH_BYTES)
-    if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex'))) throw fail('EACCES', 'this is not the password')
+    if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex'))) throw new LinkError('EACCES', 'this is not the password')
     this.#wrong.delete(secret)
     return proofOf(share)
   }
@@ -91,6 +94,12 @@ export class Shares {
     const given = Buffer.from(proof ?? '')
     return given.length === expected.length && timingSafeEqual(given, expected)
   }
+}
+
+export function isWorking(share: Share): boolean { return share.endedMs === undefined && isListed(share) }
+
+function isListed({ expiresMs, endedMs = Infinity }: Share): boolean {
+  return Math.min(expiresMs ?? Infinity, endedMs + ENDED_MS) > Date.now()
 }
 
 /** Names a link in lists, without opening it. */

@@ -39,7 +39,7 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
     const { to = '/', replace = false } = request.query
     const drive = (): DriveApi => scopedTo(whole(), request.scope)
     const folder = await folderFor(whole(), request.scope, to)
-    const here = `${request.protocol}://${request.headers.host}`
+    const here = app.site.urlFor(request.headers)
     const stored: object[] = []
     for await (const part of request.files()) {
       const wanted = join(folder, nameIn(part.filename))

@@ -50,6 +50,8 @@ export class DriveKeys {
   readonly proofKey: Buffer
   /** Seals what opens a back end, in the index of this device alone. */
   readonly backendKey: Buffer
+  /** Seals the tokens and links of this device. It comes from the strongest secret that the device holds. */
+  readonly accessKey: Buffer
 
   readonly #secrets: Secrets
   readonly #content: Buffer | undefined
@@ -75,6 +77,7 @@ export class DriveKeys {
     this.topic = subkey(secrets.storage, 'dfstopic')
     this.proofKey = subkey(secrets.storage, 'dfsproof')
     this.backendKey = subkey(secrets.storage, 'dfs-back')
+    this.accessKey = subkey(secrets.root ?? secrets.read ?? secrets.storage, 'dfs-accs')
   }
 
   /** A new drive: 32 random bytes as its root secret. */

@@ -441,13 +441,13 @@ const CALLS: Record<string, (session: Session, args: Args, context: CallContext)
     return nothing
   },
   async http({ service }, args) {
-    return { value: await service.http({ address: args.address === null ? null : text(args, 'address'), allowHosts: texts(args, 'allowHosts', MAX_ADDRESS_CHARS) }) }
+    return { value: await service.http(serverRequest(args)) }
   },
   /** As http: a daemon that is older than this call must not take it for that. */
   async gateway({ service }, args) {
     const kind = SERVERS.find((one) => one === args.kind)
     if (!kind) throw fail('USAGE', 'this daemon has no such gateway')
-    return { value: await service.http({ kind, address: args.address === null ? null : text(args, 'address'), allowHosts: texts(args, 'allowHosts', MAX_ADDRESS_CHARS) }) }
+    return { value: await service.http({ ...serverRequest(args), kind }) }
   },
   async stop({ service }, args, context) {
     return { json: packLeft(await service.stop({ lazy: flag(args, 'lazy'), ...leaveOptions(args, context) })) }
@@ -491,6 +491,16 @@ function count(args: Args, name: string): number {
   const value = args[name]
   if (!Number.isSafeInteger(value) || (value as number) < 0) throw fail('EINVAL', `'${name}' of a call is out of range`)
   return value as number
+}
+
+function serverRequest(args: Args): HttpRequest {
+  const files = args.tls as Args
+  return {
+    address: args.address === null ? null : text(args, 'address'), allowHosts: texts(args, 'allowHosts', MAX_ADDRESS_CHARS),
+    ...(args.publicUrl !== undefined && { publicUrl: text(args, 'publicUrl') }),
+    ...(args.corsOrigins !== undefined && { corsOrigins: texts(args, 'corsOrigins', MAX_ADDRESS_CHARS) }),
+    ...(Boolean(args.tls) && { tls: args.tls === 'own' ? 'own' : { cert: text(files, 'cert'), key: text(files, 'key') } }),
+  }
 }
 
 function text(args: Args, name: string): string {

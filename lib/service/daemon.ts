@@ -14,7 +14,7 @@
 import type { DriveApi, DriveStatus, OnProgress } from '../api.js'
 import { fail } from '../errors.js'
 import type { ServiceApi } from './calls.js'
-import { SERVER_TITLES, type HttpAnswer, type HttpRequest, type ServerKind } from '../client/http-request.js'
+import { SERVER_TITLES, type HttpAnswer, type HttpRequest, type ServerKind, type ServerSettings } from '../client/http-request.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
 import { ControlServer } from './control-server.js'
 import { runningProgram } from '../util/program.js'
@@ -27,7 +27,15 @@ import type { MountAnswer } from '../client/mounting.js'
 export type { Mounted, Mounter } from './mounts.js'
 
 /** A server beside the control socket. */
-export interface SideServer { readonly address: string; /** The drive is being replaced. */ reset?(): void; close(): Promise<void> }
+export interface SideServer {
+  readonly address: string
+  readonly publicUrl?: string | undefined
+  /** Of its certificate, if it uses TLS. */
+  readonly fingerprint?: string | undefined
+  /** The drive is being replaced. */
+  reset?(): void
+  close(): Promise<void>
+}
 
 export interface DaemonOptions {
   drive: DriveApi
@@ -42,12 +50,16 @@ export interface DaemonOptions {
   dirtyBytes?: () => number
   /** While it ends without a command that waits for it. */
   onProgress?: OnProgress
+  /** Further warnings for the status. */
+  warnings?: () => string[]
   /** Something was mounted or unmounted. */
   onMounts?: () => void
   /** It ends from now on. */
   onStopping?: () => void
   /** Starts the HTTP server; without it there is none to be had. */
-  startHttp?: (daemon: Daemon, address: string, allowHosts: readonly string[], kind: ServerKind) => Promise<SideServer>
+  startHttp?: (daemon: Daemon, address: string, settings: ServerSettings, kind: ServerKind) => Promise<SideServer>
+  /** A command has turned a server off. */
+  onHttpOff?: (kind: ServerKind) => void
   /** Milliseconds, monotonic. */
   now?: () => number
 }
@@ -113,17 +125,20 @@ export class Daemon implements ServiceApi {
   }
 
   warnings(): string[] {
-    return this.#mounts.warnings.all
+    return [...this.#mounts.warnings.all, ...this.#options.warnings?.() ?? []]
   }
 
   async status(): Promise<DriveStatus> {
     const [status, program] = await Promise.all([this.drive.status(), runningProgram(), this.look()])
     const warnings = [...(status.warnings ?? []), ...this.warnings()]
-    return { ...status, program, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
+    const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint }]) => {
+      return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint }]
+    }))
+    return { ...status, program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
   }
 
   /** A server that runs already is replaced when the new one does. */
-  async http({ address, allowHosts = [], kind = 'http' }: HttpRequest): Promise<HttpAnswer> {
+  async http({ address, kind = 'http', ...settings }: HttpRequest): Promise<HttpAnswer> {
     this.#check()
     const change = async (): Promise<HttpAnswer> => {
       const { startHttp, log } = this.#options
@@ -132,12 +147,13 @@ export class Daemon implements ServiceApi {
       // The same address is free only then.
       if (before && (address === null || before.address === address)) await this.#endHttp(kind)
       if (address !== null) {
-        const server = await startHttp!(this, address, allowHosts, kind)
+        const server = await startHttp!(this, address, settings, kind)
         this.#servers.set(kind, server)
         if (before && before.address !== address) await before.close()
         log.line(`${SERVER_TITLES[kind]} is served on ${server.address}`)
-      }
-      return { address: this.#servers.get(kind)?.address ?? null }
+      } else this.#options.onHttpOff?.(kind)
+      const { address: served = null, fingerprint } = this.#servers.get(kind) ?? {}
+      return { address: served, ...(fingerprint && { fingerprint }) }
     }
     const turn = this.#httpTurn.then(change)
     this.#httpTurn = turn.catch(() => {})

@@ -16,6 +16,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { pathToFileURL } from 'node:url'
 import { createToken } from '../../lib/gateway/tokens.js'
+import { accessOf } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { hasProgram, must, need, REPOSITORY } from '../helpers/run.js'
 import { presigned, type Keys } from '../helpers/s3-gateway.js'
@@ -56,7 +57,7 @@ async function main(): Promise<void> {
     const mount = await makeMount({ parent: scratch, ...(v.profile && { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: v.profile } }) })
     closers.push(() => mount.close())
     const pid = await mount.pid()
-    const { token, secret } = createToken(mount.store!, { kind: 's3', mayWrite: true })
+    const { token, secret } = createToken(await accessOf(mount.store!), { kind: 's3', mayWrite: true })
     const turnOn = async (kind: 's3' | 'webdav'): Promise<WebServer> => {
       const address = `127.0.0.1:${await freePort()}`
       const { code, stderr } = await mount.dfs(kind, 'on', address)

@@ -126,7 +126,7 @@ test('a token for one folder gets the hashes of its files alone', async (t) => {
   await node.drive.mkdir('/in')
   const inside = await upload(node, 'a', 'inside', '?to=/in')
   const outside = await upload(node, 'b', 'outside')
-  const { secret } = createToken(node.store, { folder: '/in' })
+  const { secret } = createToken(node.access, { folder: '/in' })
   const headers = { authorization: `Bearer ${secret}` }
   t.is((await node.ask('GET', `/hash/${inside.hash}`, { headers })).body.toString(), 'inside')
   t.is((await node.ask('GET', `/hash/${outside.hash}`, { headers })).status, 404, 'as if there were none')

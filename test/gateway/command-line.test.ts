@@ -14,7 +14,7 @@ test('the commands on files work on the drive of a node, with a token', LONG, as
   const node = await httpNode(t)
   const cli = makeCli(t)
   const url = `http://${node.server.address}`
-  const { secret } = createToken(node.store, { mayWrite: true })
+  const { secret } = createToken(node.access, { mayWrite: true })
   const far = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await cli.dfs(args, { env: { DFS_NODE: url, DFS_TOKEN: secret, DFS_STORE: '' } })
     if (code !== 0 || stderr !== '') throw new Error(`dfs ${args.join(' ')}: ${code} ${stderr}`)
@@ -57,7 +57,7 @@ test('commands about this machine refuse a node, and all others take one', LONG,
 test('a token that may not, an address that is none', LONG, async (t) => {
   const node = await httpNode(t)
   const cli = makeCli(t)
-  const env = { DFS_NODE: `http://${node.server.address}`, DFS_TOKEN: createToken(node.store, { folder: '/in' }).secret, DFS_STORE: '' }
+  const env = { DFS_NODE: `http://${node.server.address}`, DFS_TOKEN: createToken(node.access, { folder: '/in' }).secret, DFS_STORE: '' }
   const refused = await cli.dfs(['ls', '/'], { env })
   t.is(refused.code, 1)
   t.is(refused.stderr, 'dfs: the token is for another folder\n')

@@ -13,8 +13,8 @@ import { ask, httpNode, type Node } from '../helpers/http.js'
 import { codeOf } from '../helpers/scratch.js'
 
 /** By a token, or as a program of the same user. */
-async function reach(t: { teardown(close: () => Promise<void>): void }, { server, store }: Node, options?: TokenOptions): Promise<Client> {
-  const drive = await connect(`http://${server.address}`, options && { token: createToken(store, options).secret })
+async function reach(t: { teardown(close: () => Promise<void>): void }, { server, access }: Node, options?: TokenOptions): Promise<Client> {
+  const drive = await connect(`http://${server.address}`, options && { token: createToken(access, options).secret })
   t.teardown(() => drive.close())
   return drive as Client
 }
@@ -139,11 +139,11 @@ test('a token for a folder sees only what is in it, and follows no symlinks', as
 
 test('a token that is revoked ends at the next call', async (t) => {
   const node = await httpNode(t)
-  const { token, secret } = createToken(node.store, {})
+  const { token, secret } = createToken(node.access, {})
   const drive = await connect(`http://${node.server.address}`, { token: secret })
   t.teardown(() => drive.close())
   t.is((await drive.stat('/')).type, 'directory')
-  revokeToken(node.store, token.id)
+  revokeToken(node.access, token.id)
   t.is(await codeOf(() => drive.stat('/')), 'EACCES')
 })
 

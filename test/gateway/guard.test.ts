@@ -4,12 +4,10 @@ import { spawn, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { createToken, revokeToken, type TokenOptions } from '../../lib/gateway/tokens.js'
-import { serveHttp } from '../../lib/gateway/server.js'
 import { form, httpNode, type Node } from '../helpers/http.js'
-import { codeOf } from '../helpers/scratch.js'
 
 const bearer = (secret: string): { headers: Record<string, string> } => ({ headers: { authorization: `Bearer ${secret}` } })
-const secretOf = ({ store }: Node, options: TokenOptions): string => createToken(store, options).secret
+const secretOf = ({ access }: Node, options: TokenOptions): string => createToken(access, options).secret
 
 test('a name that is not the server\'s is refused, for reading too: a page whose own name leads here after DNS rebinding', async (t) => {
   const node = await httpNode(t, ['nas.local'])
@@ -17,7 +15,8 @@ test('a name that is not the server\'s is refused, for reading too: a page whose
     for (const path of ['/files/', '/metrics', '/api/status', '/']) t.is((await node.ask('GET', path, { headers: { host } })).status, 421, `${host} ${path}`)
     t.is((await node.ask('GET', '/files/', { headers: { host, origin: `http://${host}` } })).status, 421, `${host} as its own origin`)
   }
-  for (const host of ['localhost:4000', '127.0.0.1', '[::1]:4000', 'NAS.local']) t.is((await node.ask('GET', '/files/', { headers: { host } })).status, 200, host)
+  for (const host of ['localhost:4000', '127.0.0.1', '[::1]:4000']) t.is((await node.ask('GET', '/files/', { headers: { host } })).status, 200, host)
+  t.is((await node.ask('GET', '/files/', { headers: { host: 'NAS.local', ...bearer(secretOf(node, {})).headers } })).status, 200)
 })
 
 test('pages of other sites can neither read nor send a form', async (t) => {
@@ -89,19 +88,11 @@ test('a token for reading, for one folder, for a time', async (t) => {
   t.is((await readFile(drive, '/secret')).toString(), 'not yours')
 
   t.is((await node.ask('GET', '/files/', bearer(secretOf(node, { expiresMs: Date.now() - 1 })))).status, 401, 'expired')
-  const { token, secret } = createToken(node.store, { name: 'phone' })
+  const { token, secret } = createToken(node.access, { name: 'phone' })
   t.is((await node.ask('GET', '/files/', bearer(secret))).status, 200)
   t.is((await node.ask('GET', `/files/?token=${secret}`, { headers: { authorization: 'Bearer wrong' } })).status, 401, 'not in the address')
-  revokeToken(node.store, token.id)
+  revokeToken(node.access, token.id)
   t.is((await node.ask('GET', '/files/', bearer(secret))).status, 401, 'revoked, at once')
-})
-
-test('an address that others can reach wants a token first', async (t) => {
-  const { drive, store } = await httpNode(t)
-  const options = { host: { drive, status: () => drive.status() }, store, address: '0.0.0.0:0', onFault: () => {} }
-  t.is(await codeOf(() => serveHttp(options)), 'USAGE')
-  createToken(store, {})
-  await (await serveHttp(options)).close()
 })
 
 test('what a file holds runs nothing in a browser, and its name stays text', async (t) => {

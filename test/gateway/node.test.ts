@@ -55,10 +55,10 @@ test('long work tells how it goes', async (t) => {
 })
 
 test('a fault in long work is noted, and ends the events', async (t) => {
-  const { drive, store } = await httpNode(t)
+  const { drive, access } = await httpNode(t)
   const faults: unknown[] = []
   const fault = new Error('of the test')
-  const server = await serveHttp({ host: { drive, status: () => Promise.reject(fault) }, store, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
+  const server = await serveHttp({ host: { drive, status: () => Promise.reject(fault) }, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
   t.teardown(() => server.close(), { order: 1 })
   const { body } = await ask(server.address, 'GET', '/api/status', { headers: { accept: 'text/event-stream' } })
   t.ok(body.toString().startsWith('event: failed\ndata: {"code":"DAEMON_FAILED"'))
@@ -93,10 +93,9 @@ test('commands turn it on and off, and make tokens', { timeout: 120_000 }, async
   t.ok((await cli.ok('status')).includes(`http://${address}`))
   t.is((await ask(address, 'GET', '/api/status')).json<{ http: string }>().http, address)
 
-  t.is((await cli.fails('http', 'on', '0.0.0.0:0'))[0], 2, 'open to others, without a token')
   const secret = (await cli.ok('token', 'create', 'phone', '--folder', '/photos', '--expires', '7d')).trim()
   t.is((await ask(address, 'GET', '/files/', { headers: { authorization: `Bearer ${secret}` } })).status, 403)
-  t.absent(readFileSync(join(cli.store, 'tokens.json'), 'utf8').includes(secret))
+  t.absent(readFileSync(join(cli.store, 'access'), 'utf8').includes(secret))
   t.ok(/phone +read +\/photos/.test(await cli.ok('token', 'list')))
   await cli.ok('token', 'revoke', 'phone')
   t.is((await cli.fails('token', 'revoke', 'phone'))[0], 3)

@@ -98,7 +98,7 @@ test('what is given up, or silent for too long, leaves nothing', async (t) => {
 
 test('uploads go on at the next server of the drive', async (t) => {
   const node = await httpNode(t)
-  const { drive, store } = node
+  const { drive } = node
   const data = randomBytes(3_000_000)
   const digest = `sha-256=:${createHash('sha256').update(data).digest('base64')}:`
   const half = await begin(node, data.length, { 'repr-digest': digest })
@@ -108,7 +108,7 @@ test('uploads go on at the next server of the drive', async (t) => {
   // As if the daemon had ended between the last byte and the name.
   await writeFile(drive, `/.dfs-uploads/${arrived.split('/').at(-1)!}`, 'whole')
 
-  const options = { host: { drive, status: () => drive.status() }, store, address: '127.0.0.1:0', onFault: (_: string, error: unknown) => node.faults.push(error) }
+  const options = { host: { drive, status: () => drive.status() }, access: node.access, address: '127.0.0.1:0', onFault: (_: string, error: unknown) => node.faults.push(error) }
   const server = await serveHttp(options)
   t.teardown(() => server.close(), { order: 1 })
   const next: Node = { ...node, server, ask: (method, path, question) => ask(server.address, method, path, question) }
@@ -128,7 +128,7 @@ test('a token for a folder uploads there alone', async (t) => {
   const node = await httpNode(t)
   await node.drive.mkdir('/in')
   await writeFile(node.drive, '/x', '')
-  const headers = (mayWrite: boolean): Record<string, string> => ({ authorization: `Bearer ${createToken(node.store, { folder: '/in', mayWrite }).secret}` })
+  const headers = (mayWrite: boolean): Record<string, string> => ({ authorization: `Bearer ${createToken(node.access, { folder: '/in', mayWrite }).secret}` })
   const writer = headers(true)
   t.is(await upload(node, Buffer.from('x'), { headers: writer }, '?to=/in'), '/files/in/photo.jpg')
   t.is((await node.ask('POST', '/uploads', { headers: { ...named('a'), 'upload-length': '1', ...writer } })).status, 403)

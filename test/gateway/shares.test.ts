@@ -61,11 +61,11 @@ test('a password, an end, and no guessing', async (t) => {
 
 test('a browser logs in with what works once, and writes from the page alone', async (t) => {
   const node = await httpNode(t)
-  const { secret, token } = createToken(node.store, { mayWrite: true, kind: 'login', expiresMs: Date.now() + 60_000 })
+  const { secret, token } = createToken(node.access, { mayWrite: true, kind: 'login', expiresMs: Date.now() + 60_000 })
   t.is((await node.ask('GET', '/files/', { headers: { authorization: `Bearer ${secret}` } })).status, 401, 'it opens nothing itself')
   const entered = await node.ask('POST', '/session', { headers: own, body: { secret } })
   t.is(entered.status, 200)
-  t.absent(listTokens(node.store).some(({ id }) => id === token.id))
+  t.absent(listTokens(node.access).some(({ id }) => id === token.id))
   t.is((await node.ask('POST', '/session', { headers: own, body: { secret } })).status, 403, 'not again')
   const [cookie, ...attributes] = entered.headers['set-cookie']![0].split('; ')
   t.ok(['HttpOnly', 'SameSite=Strict', 'Path=/'].every((one) => attributes.includes(one)))
@@ -85,11 +85,11 @@ test('a browser logs in with what works once, and writes from the page alone', a
 test('a session ends with the token that it was begun with', async (t) => {
   const node = await httpNode(t)
   await node.drive.mkdir('/in')
-  const { secret, token } = createToken(node.store, { mayWrite: true, folder: '/in' })
+  const { secret, token } = createToken(node.access, { mayWrite: true, folder: '/in' })
   const cookie = (await node.ask('POST', '/session', { headers: own, body: { secret } })).headers['set-cookie']![0].split(';')[0]
   const put = (path: string): Promise<number> => node.ask('PUT', `/files${path}`, { headers: { cookie, ...own }, body: 'x' }).then(({ status }) => status)
   t.alike([await put('/in/a'), await put('/a')], [201, 403])
-  revokeToken(node.store, token.id)
+  revokeToken(node.access, token.id)
   t.is(await put('/in/b'), 403)
 })
 

@@ -24,10 +24,10 @@ async function swap({ drive }: Node): Promise<void> {
 
 test('what is swapped after the check leads nowhere', async (t) => {
   const node = await httpNode(t)
-  const { drive, store } = node
+  const { drive, access } = node
   await drive.mkdir('/secret')
   await writeFile(drive, '/secret/a', 'secret')
-  const { secret } = createToken(store, { folder: '/in', mayWrite: true })
+  const { secret } = createToken(access, { folder: '/in', mayWrite: true })
   const headers = { authorization: `Bearer ${secret}` }
   const named = { 'upload-metadata': `filename ${Buffer.from('new').toString('base64')}` }
   const tus = { ...headers, ...named, 'tus-resumable': '1.0.0', 'upload-length': '0' }
@@ -69,11 +69,11 @@ test('what is swapped after the check leads nowhere', async (t) => {
 
 test('within its folder a token does all that it may', async (t) => {
   const node = await httpNode(t)
-  const { drive, store } = node
+  const { drive, access } = node
   await drive.mkdir('/in/d', { recursive: true })
   await writeFile(drive, '/in/d/a', 'a')
   await drive.symlink('a', '/in/d/link')
-  const { secret } = createToken(store, { folder: '/in', mayWrite: true })
+  const { secret } = createToken(access, { folder: '/in', mayWrite: true })
   const headers = { authorization: `Bearer ${secret}` }
   const to = (destination: string) => ({ headers: { ...headers, destination } })
   t.is((await node.ask('PUT', '/files/in/x/y/new?parents=true', { headers, body: 'new' })).status, 201)

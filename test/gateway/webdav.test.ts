@@ -50,7 +50,7 @@ test('davfs2', { ...lacks('mount.davfs', 'davfs2'), ...(process.getuid!() !== 0 
   writeFileSync(join(dir, 'src/d/big'), randomBytes(3_000_000))
   writeFileSync(join(dir, 'src/ü'), 'x')
   // It connects as a user of its own.
-  writeFileSync(join(dir, 'secrets'), `http://${node.server.address}/ anybody ${createToken(node.store, { mayWrite: true }).secret}`, { mode: 0o600 })
+  writeFileSync(join(dir, 'secrets'), `http://${node.server.address}/ anybody ${createToken(node.access, { mayWrite: true }).secret}`, { mode: 0o600 })
   writeFileSync(join(dir, 'conf'), `delay_upload 0\nask_auth 0\nsecrets ${dir}/secrets\n`, { mode: 0o600 })
   t.teardown(async () => {
     await run('umount', ['-l', join(dir, 'mnt')])
@@ -126,7 +126,7 @@ test('a file is refused where it cannot be, small or large, and comes as it is a
 test('a token is the password, and holds for its folder', async (t) => {
   const node = await davNode(t)
   for (const path of ['/a/in', '/a/out', '/b']) await node.drive.mkdir(path, { recursive: true })
-  const { secret } = createToken(node.store, { folder: '/a/in' })
+  const { secret } = createToken(node.access, { folder: '/a/in' })
   const ask = async (method: string, path: string, headers = {}): Promise<number> => (await node.ask(method, path, { headers: { authorization: basic(secret), ...headers } })).status
   t.is((await node.ask('GET', '/', { headers: { authorization: basic('wrong') } })).headers['www-authenticate'], 'Basic realm="dfs", charset="UTF-8"')
   const root = (await node.ask('PROPFIND', '/', { headers: { authorization: basic(secret) } })).body.toString()

@@ -4,7 +4,9 @@ import { request, type IncomingHttpHeaders } from 'node:http'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { Drive } from '../../lib/drive.js'
+import { AccessFile } from '../../lib/gateway/access-file.js'
 import { serveHttp, type HttpOptions } from '../../lib/gateway/server.js'
+import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { scratchDir } from './scratch.js'
 
 export interface Answer { status: number; headers: IncomingHttpHeaders; body: Buffer; json: <T = unknown>() => T }
@@ -13,13 +15,14 @@ export interface Question { headers?: Record<string, string>; body?: Buffer | st
 export interface Node {
   drive: Drive
   store: string
+  access: AccessFile
   server: Awaited<ReturnType<typeof serveHttp>>
   faults: unknown[]
   ask(method: string, path: string, question?: Question): Promise<Answer>
 }
 
-export async function httpNode(t: Pick<Assert, 'teardown'>, allowHosts: string[] = [], limits: Pick<HttpOptions, 'idleMs' | 'uploadExpiryMs'> = {}): Promise<Node> {
-  return served(t, (options) => serveHttp({ ...options, allowHosts, ...limits }))
+export async function httpNode(t: Pick<Assert, 'teardown'>, allowHosts: string[] = [], more: Partial<HttpOptions> = {}): Promise<Node> {
+  return served(t, (options) => serveHttp({ ...options, allowHosts, ...more }))
 }
 
 /** A drive of its own behind any of the gateway's servers. */
@@ -29,9 +32,15 @@ export async function served<S extends { address: string; close(): Promise<void>
   t.teardown(() => drive.close(), { order: 2 })
   const faults: unknown[] = []
   const host = { drive, status: () => drive.status() }
-  const server = await start({ host, store, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
+  const access = new AccessFile(store, drive.keys.accessKey)
+  const server = await start({ host, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
   t.teardown(() => server.close(), { order: 1 })
-  return { drive, store, server, faults, ask: (method, path, question) => ask(server.address, method, path, question) }
+  return { drive, store, access, server, faults, ask: (method, path, question) => ask(server.address, method, path, question) }
+}
+
+/** The tokens and links of a store that has no passphrase. */
+export async function accessOf(store: string): Promise<AccessFile> {
+  return new AccessFile(store, (await openKeyFile(join(store, 'keys'))).keys.accessKey)
 }
 
 export async function namesIn({ drive }: Pick<Node, 'drive'>, path = '/'): Promise<string[]> {

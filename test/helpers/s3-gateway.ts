@@ -1,5 +1,6 @@
 /** A drive behind the S3 gateway, and requests that are signed, each part of which a test may choose. */
 import type { Assert } from 'brittle'
+import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { createToken, type TokenOptions } from '../../lib/gateway/tokens.js'
 import { serveS3 } from '../../lib/gateway/s3/server.js'
 import { ALGORITHM, authorizationOf, scopeText, sha256, signatureOf, signingKey, timeText } from '../../lib/util/sigv4.js'
@@ -19,7 +20,7 @@ const REGION = { region: 'us-east-1', service: 's3' }
 
 export async function s3Node(t: Pick<Assert, 'teardown'>): Promise<S3Node> {
   const node = await served(t, serveS3)
-  const keys = keysFor(node.store, { mayWrite: true })
+  const keys = keysFor(node.access, { mayWrite: true })
   const s3: S3Node['s3'] = (method, path, { keys: own = keys, timeMs, payload, ...question } = {}) => {
     const headers = signed(method, path, { host: node.server.address, ...question.headers }, payload ?? sha256(question.body ?? ''), own, timeMs)
     return ask(node.server.address, method, path, { ...question, headers })
@@ -32,8 +33,8 @@ export async function s3Node(t: Pick<Assert, 'teardown'>): Promise<S3Node> {
   return { ...node, keys, s3, ok }
 }
 
-export function keysFor(store: string, options: TokenOptions): Keys {
-  const { token, secret } = createToken(store, { ...options, kind: 's3' })
+export function keysFor(access: AccessFile, options: TokenOptions): Keys {
+  const { token, secret } = createToken(access, { ...options, kind: 's3' })
   return { accessKeyId: token.accessKeyId!, secretAccessKey: secret }
 }
 

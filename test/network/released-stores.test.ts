@@ -6,10 +6,11 @@
  * All but `laptop` have the tokens and links in credentials.json, which never expire.
  */
 import test, { type Assert } from 'brittle'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readFile, writeFile } from '../../lib/client/index.js'
 import { Drive } from '../../lib/drive.js'
+import { AccessFile } from '../../lib/gateway/access-file.js'
 import { serveS3 } from '../../lib/gateway/s3/server.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { sha256 } from '../../lib/util/sigv4.js'
@@ -52,9 +53,11 @@ async function open(t: Assert, dir: string, name: string): Promise<Drive> {
 async function checkCredentials(t: Assert, drive: Drive, dir: string, name: string): Promise<void> {
   const { writer, reader, revoked, s3, link, lockedLink } = CREDENTIALS[name]
   const options = {
-    host: { drive, status: () => drive.status() }, store: join(dir, name), address: '127.0.0.1:0',
+    host: { drive, status: () => drive.status() }, access: new AccessFile(join(dir, name), drive.keys.accessKey), address: '127.0.0.1:0',
     onFault: (_: unknown, error: unknown) => t.fail(String(error)),
   }
+  options.access.migrate()
+  t.absent(['tokens.json', 'shares.json'].some((file) => existsSync(join(dir, name, file))), 'the plain files are gone')
   const [http, gateway] = [await serveHttp(options), await serveS3(options)]
   t.teardown(() => Promise.all([http.close(), gateway.close()]), { force: true, order: -2 })
   const statusOf = async (token: string, method: string, path: string): Promise<number> => {

@@ -22,7 +22,7 @@ test('the programs of docs/examples do what they say, over the network', { timeo
   const options = ['--noEmit', '--allowJs', '--checkJs', '--strict', '--skipLibCheck', '--module', 'nodenext', '--target', 'es2022', '--types', 'node', '--typeRoots', join(REPOSITORY, 'node_modules/@types'), '--preserveSymlinks']
   await must(process.execPath, [join(REPOSITORY, 'node_modules/typescript/bin/tsc'), ...options, ...names.map((name) => join(dir, name))])
 
-  const env = { PATH: process.env.PATH, HOME: dir, DFS_NODE: `http://${node.server.address}`, DFS_TOKEN: createToken(node.store, { mayWrite: true }).secret }
+  const env = { PATH: process.env.PATH, HOME: dir, DFS_NODE: `http://${node.server.address}`, DFS_TOKEN: createToken(node.access, { mayWrite: true }).secret }
   const example = (name: string, ...args: string[]): Promise<string> => must(process.execPath, [join(dir, name), ...args], { cwd: dir, env })
   const folder = join(dir, 'documents')
   mkdirSync(join(folder, 'letters'), { recursive: true })

@@ -1,5 +1,5 @@
 /** What is done to files here, each with the way back. */
-import { ask, below, call, nameOf, parentOf, pathArg, urlOf } from './api.js'
+import { addressOf, ask, below, call, nameOf, parentOf, pathArg, urlOf } from './api.js'
 import { plural } from './format.js'
 import type { Item } from './listing.js'
 import { mayLose } from './losing.js'
@@ -43,7 +43,7 @@ export async function makeFolder(folder: string, name: string): Promise<void> { 
 export function downloadUrl(items: readonly Item[]): string {
   const [first] = items
   if (items.length === 1 && first.type === 'file') return first.url
-  return `/archive?${items.map(({ place }) => `path=/${place}`).join('&')}`
+  return addressOf(`/archive?${items.map(({ place }) => `path=/${place}`).join('&')}`)
 }
 
 export function download(url: string, name = ''): void {

@@ -1,5 +1,14 @@
 /** Requests to the server that the page came from: the published API, and nothing else. */
 
+/** The path below which the server is reached; empty at the root. The scripts lie in its folder `page`. */
+const BASE = new URL('..', import.meta.url).pathname.replace(/\/$/, '')
+
+/** The address of a route, such as '/session'. Addresses that come from the server are complete already. */
+export function addressOf(route: string): string { return BASE + route }
+
+/** The other way round. */
+export function routeOf(url: string): string { return url.startsWith(`${BASE}/`) ? url.slice(BASE.length) : url }
+
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
 /** `url` names a file whatever bytes its name has. */
@@ -26,7 +35,7 @@ export interface Version { timeMs: number; what: string; path: string; pathBase6
 export interface VersionLog { fromMs: number | null; retentionMs: number; events: Version[] }
 export interface Side { path: string; pathBase64?: string; type: FileType; size: number; mtimeMs: number; deviceName: string; isThisDevice: boolean }
 export interface Conflict { aside: Side; plain: Side | null }
-export interface Share { id: string; path: string; createdMs: number; expiresMs: number | null; hasPassword: boolean; address: string; url?: string }
+export interface Share { id: string; path: string; createdMs: number; expiresMs: number | null; endedMs: number | null; hasPassword: boolean; address?: string; url?: string }
 export interface Setting { name: string; path?: string; value: string | null; default: string; about: string }
 export interface Member { device: string; name: string; isThisDevice: boolean }
 export interface ChainView {
@@ -61,11 +70,11 @@ export async function ask(method: string, url: string, body?: unknown, headers: 
 
 export async function get<T>(url: string): Promise<T> { return (await ask('GET', url)).json() as Promise<T> }
 
-export async function call<T>(name: string, args: object = {}): Promise<T> { return (await ask('POST', `/api/${name}`, args)).json() as Promise<T> }
+export async function call<T>(name: string, args: object = {}): Promise<T> { return (await ask('POST', addressOf(`/api/${name}`), args)).json() as Promise<T> }
 
 /** Long work, with its progress. */
 export async function work(name: string, args: object, onProgress: (p: Progress) => void, signal?: AbortSignal): Promise<unknown> {
-  const answer = await fetch(`/api/${name}`, { method: 'POST', headers: { 'content-type': 'application/json', accept: 'text/event-stream' }, body: JSON.stringify(args), ...(signal && { signal }) })
+  const answer = await fetch(addressOf(`/api/${name}`), { method: 'POST', headers: { 'content-type': 'application/json', accept: 'text/event-stream' }, body: JSON.stringify(args), ...(signal && { signal }) })
   if (!answer.ok || !answer.body) throw new ApiError(answer.status, 'FAILED', ((await answer.json().catch(() => ({}))) as { message?: string }).message ?? answer.statusText)
   let event = ''
   for await (const line of lines(answer.body)) {
@@ -95,9 +104,9 @@ export async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<s
 // --- paths: percent-encoded, byte by byte, as in the addresses of the server; names need not be UTF-8 -------------
 
 /** '/files/a%20b' to 'a%20b'; '' is the root. */
-export function placeOf(url: string): string { return url.replace(/^(\/s\/[^/]+)?\/files\/?/, '').replace(/\/$/, '') }
+export function placeOf(url: string): string { return routeOf(url).replace(/^(\/s\/[^/]+)?\/files\/?/, '').replace(/\/$/, '') }
 
-export function urlOf(place: string): string { return `/files/${place}` }
+export function urlOf(place: string, base = addressOf('')): string { return `${base}/files/${place}` }
 
 export function below(place: string, name: string): string { return `${place ? `${place}/` : ''}${encodeURIComponent(name)}` }
 

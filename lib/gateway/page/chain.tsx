@@ -1,7 +1,7 @@
 /** The last blocks of a drive with a chain, and who has how many coins. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { get, type ChainView, type Member } from './api.js'
+import { addressOf, get, type ChainView, type Member } from './api.js'
 import { ago, number, plural } from './format.js'
 
 const LOOK_MS = 5000
@@ -10,7 +10,7 @@ export function Chain(): JSX.Element {
   const [chain, setChain] = useState<ChainView>()
   useEffect(() => {
     // Who may see one folder alone is not told of it.
-    const look = (): void => { get<ChainView>('/api/chain?blocks=10').then(setChain, () => { /* asked again */ }) }
+    const look = (): void => { get<ChainView>(addressOf('/api/chain?blocks=10')).then(setChain, () => { /* asked again */ }) }
     look()
     const timer = setInterval(look, LOOK_MS)
     return () => { clearInterval(timer) }

@@ -1,7 +1,7 @@
 /** What was changed on two devices at once: both sides, and a choice that can be taken back. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, nameOf, parentOf, pathArg, placeOfPath, textOf, urlOf, type Conflict, type Session, type Side } from './api.js'
+import { addressOf, call, get, nameOf, parentOf, pathArg, placeOfPath, textOf, urlOf, type Conflict, type Session, type Side } from './api.js'
 import { bringBack } from './actions.js'
 import { Pair, type Half } from './compare.js'
 import { bytes, exactly } from './format.js'
@@ -12,7 +12,7 @@ import { attempt, notify } from './notices.js'
 export function Conflicts({ session, onChanged }: { session: Session; onChanged(): void }): JSX.Element {
   const [all, set] = useState<Conflict[]>()
   const load = async (): Promise<void> => {
-    set(await get('/api/conflicts'))
+    set(await get(addressOf('/api/conflicts')))
     onChanged()
   }
   useEffect(() => attempt(load), [])

@@ -1,7 +1,7 @@
 /** How other devices get here: a phone by its browser, a computer as a member of the drive. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { ask, type Session } from './api.js'
+import { addressOf, ask, type Session } from './api.js'
 import { time } from './format.js'
 import { Icon } from './icons.js'
 import { attempt } from './notices.js'
@@ -9,7 +9,7 @@ import { Address, OpenNetwork, Qr } from './share.js'
 
 export function Connect({ session }: { session: Session }): JSX.Element {
   const [invitation, set] = useState<{ urls: string[]; expiresMs: number }>()
-  const invite = (): void => attempt(async () => set(await (await ask('POST', '/session/invitation')).json() as { urls: string[]; expiresMs: number }))
+  const invite = (): void => attempt(async () => set(await (await ask('POST', addressOf('/session/invitation'))).json() as { urls: string[]; expiresMs: number }))
   const [url] = invitation?.urls ?? []
   return (
     <main class="sheet">

@@ -1,7 +1,7 @@
 /** What is known of one file: where its content is, how it was before, and what can be done about both. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, pathArg, placeOfPath, work, type Session, type Version, type VersionLog } from './api.js'
+import { addressOf, call, get, pathArg, placeOfPath, work, type Session, type Version, type VersionLog } from './api.js'
 import { bringBack } from './actions.js'
 import { bytes, day, exactly, time } from './format.js'
 import { Icon } from './icons.js'
@@ -37,7 +37,7 @@ export function Details({ item, session, keepsAll, onClose, onShare, onView, onC
 function Place({ item, session, keepsAll, onChanged }: { item: Item; session: Session; keepsAll: boolean; onChanged(): void }): JSX.Element | null {
   const [place, set] = useState<Locality>()
   const [doing, setDoing] = useState('')
-  const load = (): Promise<void> => get<Locality>(`/api/locality?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}`).then(set)
+  const load = (): Promise<void> => get<Locality>(addressOf(`/api/locality?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}`)).then(set)
   useEffect(() => { void load().catch(() => {}) }, [item.place, item.here])
   const isComing = place !== undefined && place.pinned !== 'no' && place.bytesElsewhere > 0
   useEffect(() => {
@@ -101,7 +101,7 @@ function Versions({ item, session, onChanged }: { item: Item; session: Session; 
   const [compared, compare] = useState<Version>()
   useEffect(() => {
     let isOver = false
-    get<VersionLog>(`/api/versions?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}&limit=100`).then((got) => { if (!isOver) set(got) }, () => { if (!isOver) set(undefined) })
+    get<VersionLog>(addressOf(`/api/versions?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}&limit=100`)).then((got) => { if (!isOver) set(got) }, () => { if (!isOver) set(undefined) })
     return () => { isOver = true }
   }, [item.place, item.mtimeMs, item.size, item.deletedMs])
   if (!log) return null

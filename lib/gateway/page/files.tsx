@@ -1,7 +1,7 @@
 /** The files: one folder at a time, and what can be done with what is selected. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { below, lines, nameOf, parentOf, pathArg, placeOf, textOf, type Entry, type Session } from './api.js'
+import { addressOf, below, lines, nameOf, parentOf, pathArg, placeOf, textOf, type Entry, type Session } from './api.js'
 import { download, downloadUrl, makeFolder, moveInto, remove, rename } from './actions.js'
 import { Details } from './details.js'
 import { Prompt } from './dialog.js'
@@ -86,7 +86,7 @@ export function Files({ place, session, keepsAll, isAllHere }: { place: string; 
   return (
     <main class={detailedItem ? 'files with-details' : 'files'} onDragOver={(event) => { if (mayWrite) event.preventDefault() }} onDrop={(event) => { event.preventDefault(); if (mayWrite) onDrop(place, event) }}>
       <div class="bar">
-        <Crumbs place={place} name={session.drive || 'All files'} top={placeOf(`/files${session.folder}`)} />
+        <Crumbs place={place} name={session.drive || 'All files'} top={placeOf(addressOf(`/files${session.folder}`))} />
         <div class="search"><Icon name="search" /><input ref={search} type="search" placeholder="Search by name" aria-label="Search by name" value={words} onInput={(event) => setWords(event.currentTarget.value)} onKeyDown={(event) => { if (event.key === 'Escape') setWords('') }} /></div>
       </div>
       {chosen.length > 0 ? (
@@ -189,7 +189,7 @@ function useFound(place: string, words: string): { items: Item[]; isWhole: boole
     const leaving = new AbortController()
     const timer = setTimeout(() => {
       const run = async (): Promise<void> => {
-        const answer = await fetch(`/find?words=${encodeURIComponent(wanted)}&${new URLSearchParams(pathArg(place))}`, { signal: leaving.signal })
+        const answer = await fetch(addressOf(`/find?words=${encodeURIComponent(wanted)}&${new URLSearchParams(pathArg(place))}`), { signal: leaving.signal })
         const items: Item[] = []
         for await (const line of lines(answer.body!)) {
           const one = JSON.parse(line) as Entry | { searched: number }

@@ -1,6 +1,6 @@
 /** What a folder holds, as it is now: comes in pages, and again whenever somebody changes it. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { get, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf, type Entry, type Listing, type VersionLog } from './api.js'
+import { addressOf, get, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf, type Entry, type Listing, type VersionLog } from './api.js'
 
 export interface Item extends Entry {
   place: string
@@ -22,8 +22,8 @@ const MAX_EVENTS = 1000
 
 export interface Folder { items: Item[]; isWhole: boolean; error: unknown; reload: () => void }
 
-/** `base`: '' or '/s/SECRET' for what is shared by a link. `withPlaces`: some content may be elsewhere, and each file says whether. */
-export function useFolder(place: string, { base = '', withPlaces = false } = {}): Folder {
+/** `base`: the address of a link, for what is shared by a link. `withPlaces`: some content may be elsewhere, and each file says whether. */
+export function useFolder(place: string, { base = addressOf(''), withPlaces = false } = {}): Folder {
   const [state, set] = useState<{ place: string; items: Item[]; isWhole: boolean; error: unknown }>({ place, items: [], isWhole: false, error: undefined })
   const [turn, setTurn] = useState(0)
   const shown = useRef('')
@@ -32,7 +32,7 @@ export function useFolder(place: string, { base = '', withPlaces = false } = {})
     const load = async (): Promise<void> => {
       let items: Item[] = []
       for (let after: number | null = 0; after !== null && !leaving.signal.aborted;) {
-        const page: Listing = await get(`${base}${urlOf(place)}?limit=${after === 0 ? FIRST_ENTRIES : PAGE_ENTRIES}&after=${after}${withPlaces ? '&locality=true' : ''}`)
+        const page: Listing = await get(`${urlOf(place, base)}?limit=${after === 0 ? FIRST_ENTRIES : PAGE_ENTRIES}&after=${after}${withPlaces ? '&locality=true' : ''}`)
         items = [...items, ...page.entries.filter(({ name }) => !IN_MAKING.test(name)).map((entry) => ({ ...entry, place: placeOf(entry.url), key: keyOf(entry.name) }))]
         after = page.next
         // What is shown already stays until all of the new is here.
@@ -45,7 +45,7 @@ export function useFolder(place: string, { base = '', withPlaces = false } = {})
   }, [place, turn, base, withPlaces])
   useEffect(() => {
     if (base) return undefined
-    const changes = new EventSource(`/changes?${new URLSearchParams(pathArg(place))}`)
+    const changes = new EventSource(addressOf(`/changes?${new URLSearchParams(pathArg(place))}`))
     changes.addEventListener('changed', () => setTurn((n) => n + 1))
     // Whatever happened while it was away.
     let wasLost = false
@@ -63,7 +63,7 @@ export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'item
   useEffect(() => {
     if (!isWhole) return undefined
     let isOver = false
-    get<VersionLog>(`/api/versions?${new URLSearchParams(pathArg(place))}&limit=${MAX_EVENTS}`)
+    get<VersionLog>(addressOf(`/api/versions?${new URLSearchParams(pathArg(place))}&limit=${MAX_EVENTS}`))
       .then(({ events }) => { if (!isOver) set({ place, events }) }, () => { /* nothing is kept, or it is not for this token */ })
     return () => { isOver = true }
   }, [place, items, isWhole])

@@ -1,7 +1,7 @@
 /** Before something goes that nobody could bring back: the drive can be told to keep it from now on. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, type Setting } from './api.js'
+import { addressOf, call, get, type Setting } from './api.js'
 import { Dialog } from './dialog.js'
 
 const KEPT = '30d'
@@ -11,7 +11,7 @@ let put: (question: Question | undefined) => void = () => {}
 
 /** Whether to go on. `action`: for the button, as 'Delete'. */
 export async function mayLose(action: string): Promise<boolean> {
-  const settings = await get<Setting[]>('/api/config')
+  const settings = await get<Setting[]>(addressOf('/api/config'))
   const { value, default: usual } = settings.find(({ name }) => name === 'retention')!
   if (!/^0\D*$/.test(value ?? usual)) return true
   return new Promise((answer) => put({ action, answer }))

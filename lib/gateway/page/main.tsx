@@ -1,7 +1,7 @@
 /** The page: who is here, what is shown, and whether everything is safe. */
 import { render, type JSX } from 'preact'
 import { useCallback, useEffect, useState } from 'preact/hooks'
-import { ApiError, ask, get, placeOf, type Conflict, type Device, type Session, type Status } from './api.js'
+import { addressOf, ApiError, ask, get, placeOf, routeOf, type Conflict, type Device, type Session, type Status } from './api.js'
 import { Conflicts } from './conflicts.js'
 import { Connect } from './connect.js'
 import { typed } from './dialog.js'
@@ -33,9 +33,9 @@ function useHash(): string {
 
 function App(): JSX.Element {
   const hash = useHash()
-  const shared = /^\/s\/[\w-]+/.exec(location.pathname)?.[0]
+  const shared = /^\/s\/[\w-]+/.exec(routeOf(location.pathname))?.[0]
   const place = hash.startsWith('#/') ? hash.slice(2).replace(/\/+$/, '') : ''
-  return <>{shared ? <Shared base={shared} place={place} /> : <Own hash={hash} place={place} />}<Losing /><Notices /></>
+  return <>{shared ? <Shared base={addressOf(shared)} place={place} /> : <Own hash={hash} place={place} />}<Losing /><Notices /></>
 }
 
 function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
@@ -43,7 +43,7 @@ function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
   const [why, setWhy] = useState<string>()
   const enter = useCallback(async (secret?: string) => {
     try {
-      setSession(secret === undefined ? await get<Session>('/session') : await (await ask('POST', '/session', { secret })).json() as Session)
+      setSession(secret === undefined ? await get<Session>(addressOf('/session')) : await (await ask('POST', addressOf('/session'), { secret })).json() as Session)
       setWhy(undefined)
     } catch (error) {
       setWhy(error instanceof ApiError && error.status === 401 ? '' : (error as Error).message)
@@ -52,7 +52,7 @@ function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
   useEffect(() => {
     const secret = /^#login=(\S+)$/.exec(location.hash)?.[1]
     // It works once, and is no matter for the history.
-    if (secret) history.replaceState(null, '', '/')
+    if (secret) history.replaceState(null, '', location.pathname)
     void enter(secret).then(() => { if (secret) window.dispatchEvent(new HashChangeEvent('hashchange')) })
   }, [])
   if (session) return <Frame hash={hash} place={place} session={session} />
@@ -85,11 +85,11 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
     if (document.hidden) return
     try {
       if (isWhole) {
-        const [now, all, open] = await Promise.all([get<Status>('/api/status'), get<Device[]>('/api/devices'), get<Conflict[]>('/api/conflicts')])
+        const [now, all, open] = await Promise.all([get<Status>(addressOf('/api/status')), get<Device[]>(addressOf('/api/devices')), get<Conflict[]>(addressOf('/api/conflicts'))])
         setStatus(now)
         setDevices(all)
         setConflicts(open.length)
-      } else await get('/session')
+      } else await get(addressOf('/session'))
       setAway(false)
     } catch (error) { setAway(error instanceof ApiError && error.status === 0) }
   }, [isWhole])
@@ -108,7 +108,7 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
     }
   }, [look])
   const safety = status && safetyOf(status, devices)
-  const home = isWhole ? '' : placeOf(`/files${session.folder}`)
+  const home = isWhole ? '' : placeOf(addressOf(`/files${session.folder}`))
   const link = (to: string, icon: IconName, text: string, count = 0): JSX.Element => {
     const isHere = to.startsWith('#/') ? !/^#[a-z]/.test(hash) : hash === to
     return <li><a href={to} {...(isHere && { 'aria-current': 'page' })}><Icon name={icon} /><span>{text}</span>{count > 0 && <span class="badge">{count}</span>}</a></li>

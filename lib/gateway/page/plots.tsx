@@ -2,7 +2,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
-import { get, type Sample } from './api.js'
+import { addressOf, get, type Sample } from './api.js'
 import { bytes, plural } from './format.js'
 
 interface Recent { everyMs: number; hour: Sample[]; day: Sample[] }
@@ -15,7 +15,7 @@ export default function Plots(): JSX.Element {
   const [recent, set] = useState<Recent>()
   const [span, setSpan] = useState<'hour' | 'day'>('hour')
   useEffect(() => {
-    const load = (): void => { void get<Recent>('/history').then(set, () => {}) }
+    const load = (): void => { void get<Recent>(addressOf('/history')).then(set, () => {}) }
     load()
     const timer = setInterval(load, 10_000)
     return () => clearInterval(timer)

@@ -1,7 +1,7 @@
 /** Links: made for a file or folder, and all of them in one list. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { ask, get, nameOf, pathArg, placeOfPath, type Share } from './api.js'
+import { addressOf, ask, get, nameOf, pathArg, placeOfPath, type Share } from './api.js'
 import { Dialog, typed } from './dialog.js'
 import { ago, exactly, when } from './format.js'
 import { Icon } from './icons.js'
@@ -15,7 +15,7 @@ export function ShareDialog({ place, onClose }: { place: string; onClose(): void
   const make = (event: SubmitEvent): void => {
     const lasts = TIMES[Number(typed(event, 'time'))][1]
     const password = typed(event, 'password')
-    attempt(async () => { set(await (await ask('POST', '/shares', { ...pathArg(place), expiresMs: lasts === null ? null : Date.now() + lasts, ...(password && { password }) })).json() as Share) })
+    attempt(async () => { set(await (await ask('POST', addressOf('/shares'), { ...pathArg(place), expiresMs: lasts === null ? null : Date.now() + lasts, ...(password && { password }) })).json() as Share) })
   }
   return (
     <Dialog title={`Share “${nameOf(place) || 'all files'}”`} onClose={onClose}>
@@ -47,8 +47,8 @@ export function OpenNetwork(): JSX.Element {
   return (
     <div class="hint"><Icon name="info" /><div>
       <p>Only this computer is served so far, so the address leads nowhere on other devices. To open it to your network, type here:</p>
-      <pre>dfs http on 0.0.0.0:{location.port || '80'}</pre>
-      <p>It is then not encrypted on its way: outside of a network that you trust, put a proxy with TLS in front.</p>
+      <pre>dfs http on 0.0.0.0:{location.port || '80'} --tls</pre>
+      <p>Browsers then ask once whether to trust its certificate. Without <code>--tls</code>, nothing is encrypted on its way.</p>
     </div></div>
   )
 }
@@ -64,11 +64,16 @@ export function Qr({ text }: { text: string }): JSX.Element | null {
   return image ? <img class="qr" src={image} alt="QR code of the address" /> : null
 }
 
+function endOf({ endedMs, expiresMs }: Share): string {
+  if (endedMs !== null) return `ended ${ago(endedMs)}, because what was shared was removed or renamed`
+  return expiresMs === null ? 'works for ever' : `ends ${ago(expiresMs)}`
+}
+
 export function Links(): JSX.Element {
   const [shares, set] = useState<Share[]>()
-  const load = (): void => attempt(async () => set(await get('/shares')))
+  const load = (): void => attempt(async () => set(await get(addressOf('/shares'))))
   useEffect(load, [])
-  const end = ({ id, path }: Share): void => attempt(async () => { await ask('DELETE', `/shares/${id}`); notify(`The link to “${nameOf(placeOfPath({ path })) || 'all files'}” does not work any more.`); load() })
+  const end = ({ id, path }: Share): void => attempt(async () => { await ask('DELETE', addressOf(`/shares/${id}`)); notify(`The link to “${nameOf(placeOfPath({ path })) || 'all files'}” does not work any more.`); load() })
   return (
     <main class="sheet">
       <h1>Links</h1>
@@ -77,9 +82,9 @@ export function Links(): JSX.Element {
         {shares?.map((share) => (
           <li key={share.id}>
             <div><strong><a href={`#/${placeOfPath(share)}`}>{share.path}</a></strong>
-              <span class="quiet">Made {when(share.createdMs)}{share.hasPassword ? ', with a password' : ''}; {share.expiresMs === null ? 'works for ever' : `ends ${ago(share.expiresMs)}`}</span>
-              <Address url={share.url ?? `${location.origin}${share.address}`} /></div>
-            <button type="button" onClick={() => end(share)}>End</button>
+              <span class="quiet">Made {when(share.createdMs)}{share.hasPassword ? ', with a password' : ''}; {endOf(share)}</span>
+              {share.address && share.endedMs === null && <Address url={share.url ?? `${location.origin}${share.address}`} />}</div>
+            <button type="button" onClick={() => end(share)}>{share.endedMs === null ? 'End' : 'Remove'}</button>
           </li>
         ))}
       </ul>

@@ -1,7 +1,7 @@
 /** Whether everything is safe, and what is done about it: devices, traffic, repair, settings. */
 import type { ComponentType, JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { call, get, work, type Device, type Progress, type Session, type Setting, type Status } from './api.js'
+import { addressOf, call, get, work, type Device, type Progress, type Session, type Setting, type Status } from './api.js'
 import { Chain } from './chain.js'
 import { typed } from './dialog.js'
 import { ago, bytes, number } from './format.js'
@@ -112,7 +112,7 @@ function Care({ status }: { status: Status }): JSX.Element {
 
 function Settings(): JSX.Element {
   const [all, set] = useState<Setting[]>([])
-  const load = async (): Promise<void> => set(await get('/api/config'))
+  const load = async (): Promise<void> => set(await get(addressOf('/api/config')))
   useEffect(() => attempt(load), [])
   const save = (event: SubmitEvent, setting: Setting): void => {
     const value = typed(event, 'value').trim()

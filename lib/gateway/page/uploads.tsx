@@ -1,7 +1,7 @@
 /** Files on their way into the drive: each appears when it is whole, and goes on where it was after a break. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { below, call, pathArg } from './api.js'
+import { addressOf, below, call, pathArg } from './api.js'
 import { bytes, plural } from './format.js'
 import { Icon } from './icons.js'
 import { complain, notify } from './notices.js'
@@ -10,6 +10,10 @@ interface Task { file: File; folder: string; sent: number; state: 'waiting' | 's
 
 const AT_ONCE = 3
 const RETRY_MS = [0, 1000, 3000, 5000, 10_000, 20_000, 30_000, 60_000]
+/** Below the limit that nginx puts on a request by default. */
+const SMALL_REQUEST_BYTES = 1_000_000
+/** Lowered once a proxy has refused a request for its size. */
+let chunkSize = Infinity
 let tasks: Task[] = []
 let tell: () => void = () => {}
 const folders = new Map<string, Promise<void>>()
@@ -56,11 +60,20 @@ async function send(task: Task): Promise<void> {
   }
   await new Promise<void>((resolve, reject) => {
     const one = new Upload(file, {
-      endpoint: `/uploads?to=${encodeURIComponent(`/${decodeURIComponent(folder)}`)}`, retryDelays: RETRY_MS, metadata: { filename: file.name }, removeFingerprintOnSuccess: true,
+      endpoint: addressOf(`/uploads?to=${encodeURIComponent(`/${decodeURIComponent(folder)}`)}`), chunkSize, retryDelays: RETRY_MS, metadata: { filename: file.name }, removeFingerprintOnSuccess: true,
       onProgress: (sent) => { task.sent = sent; tell() },
       onSuccess: () => resolve(),
       onError: (error) => reject(new Error(reasonOf(error))),
-      onShouldRetry: (error) => { const status = statusOf(error); return status === 0 || status === 423 || status >= 502 },
+      onShouldRetry: (error) => {
+        const status = statusOf(error)
+        // A proxy that refuses a large request may close the connection before the browser has read its answer.
+        if ((status === 413 || status === 0) && one.options.chunkSize === Infinity) {
+          one.options.chunkSize = SMALL_REQUEST_BYTES
+          if (status === 413) chunkSize = SMALL_REQUEST_BYTES
+          return true
+        }
+        return status === 0 || status === 423 || status >= 502
+      },
     })
     task.abort = () => { void one.abort(true); reject(new Error('stopped')) }
     // The same file, begun before a break or another day.

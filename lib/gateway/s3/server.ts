@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { isReading } from '../guard.js'
-import { checkTokens, goOn, hostNames, leaveBody, listen, makeGateway, type Listening, type ListenOptions } from '../listener.js'
+import { checkTokens, goOn, leaveBody, listen, makeGateway, type Listening, type ListenOptions } from '../listener.js'
 import { TokenBook } from '../tokens.js'
 import { authorize } from './authorize.js'
 import { ACL, checkIsThere, createBucket, deleteBucket, listBuckets, subresource, SUBRESOURCES } from './buckets.js'
@@ -29,13 +29,14 @@ const REFUSED: Record<string, RegExp> = {
 const OBJECT_SUBRESOURCES = ['tagging', 'acl', 'attributes', 'retention', 'legal-hold', 'torrent', 'restore', 'select']
 
 /** USAGE if the address cannot be had, or is open to others while there is no token. `reset`: the drive is being replaced. */
-export async function serveS3({ host, store, address, allowHosts, idleMs, onFault }: ListenOptions): Promise<Listening & { reset(): void }> {
-  checkTokens(address, store)
+export async function serveS3(options: ListenOptions): Promise<Listening & { reset(): void }> {
+  const { host, access, address, onFault } = options
+  checkTokens(options)
   treeOf({ host })
-  const app = makeGateway(idleMs)
+  const app = await makeGateway(options)
   const gateway: Gateway = { host, folders: new Folders(), digests: new Digests(), uploads: new Uploads(host, onFault) }
-  const tokens = new TokenBook(store)
-  const names = ['localhost', ...hostNames(address, allowHosts)].filter((name) => !/^[\d.:[\]]+$/.test(name))
+  const tokens = new TokenBook(access)
+  const names = [...app.site.names].filter((name) => !/^[\d.:[\]]+$/.test(name))
 
   app.addHook('onClose', async () => {
     gateway.uploads.close()
@@ -63,7 +64,7 @@ export async function serveS3({ host, store, address, allowHosts, idleMs, onFaul
     },
   })
   await app.ready()
-  return { ...await listen(app, address, 'S3'), reset: () => gateway.folders.close() }
+  return Object.assign(await listen(app, address, 'S3'), { reset: () => gateway.folders.close() })
 }
 
 function answer(gateway: Gateway, tokens: TokenBook, names: readonly string[], request: FastifyRequest, reply: FastifyReply): FastifyReply | Promise<FastifyReply> {

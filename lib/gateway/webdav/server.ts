@@ -3,7 +3,7 @@ import type { FastifyReply } from 'fastify'
 import { checkScope } from '../address.js'
 import { failureOf } from '../answers.js'
 import { Guard, isReading } from '../guard.js'
-import { checkTokens, goOn, hostNames, leaveBody, listen, makeGateway, streamOf, type Listening, type ListenOptions } from '../listener.js'
+import { checkTokens, goOn, leaveBody, listen, makeGateway, streamOf, type Listening, type ListenOptions } from '../listener.js'
 import { TokenBook } from '../tokens.js'
 import { settle } from '../settle.js'
 import { bodyText, escapeXml, parseXml } from '../xml.js'
@@ -21,10 +21,11 @@ const ALLOW = ['OPTIONS', ...Object.keys(METHODS)].join(', ')
 const MAX_LOCK_BYTES = 64 << 10
 
 /** USAGE if the address cannot be had, or is open to others while there is no token. */
-export async function serveWebDav({ host, store, address, allowHosts, idleMs, onFault }: ListenOptions): Promise<Listening> {
-  checkTokens(address, store)
-  const app = makeGateway(idleMs)
-  const guard = new Guard({ hosts: hostNames(address, allowHosts), tokens: new TokenBook(store), uid: process.getuid!() })
+export async function serveWebDav(options: ListenOptions): Promise<Listening> {
+  const { host, access, address, onFault } = options
+  checkTokens(options)
+  const app = await makeGateway(options)
+  const guard = new Guard({ site: app.site, tokens: new TokenBook(access), uid: process.getuid!() })
   const locks = new Locks()
   for (const method of Object.keys(METHODS)) if (!app.supportedMethods.includes(method)) app.addHttpMethod(method, { hasBody: true })
   app.addHook('onRequest', (_request, reply, done) => {

@@ -1,0 +1,137 @@
+/**
+ * The file `access` of a store: tokens, links and the key for TLS, sealed with a key of the drive. Commands change it with
+ * or without a daemon, and a daemon sees each change at its next request.
+ */
+import Sqlite from 'better-sqlite3'
+import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fail, isDfsError } from '../errors.js'
+import { openRandom, sealRandom } from '../seal/random-nonce.js'
+import type { AccessRecords, Share, TokenRecord } from './access-records.js'
+
+const FILE = 'access'
+const VERSION = 1
+const LABEL = Buffer.from('dfs access file')
+/** Writers take turns by a lock on this file, which ends with its process (store/lock.ts). */
+const LOCK = 'access-lock.db'
+const LOCK_WAIT_MS = 5000
+/** Release 2c43fe2 kept the two lists in the clear. */
+const PLAIN = { tokens: 'tokens.json', shares: 'shares.json' } as const
+const ADVICE = 'remove it, then create tokens and links again'
+
+export class AccessFile {
+  readonly store: string
+  readonly #key: Buffer | undefined
+  #records: AccessRecords = { tokens: [], shares: [] }
+  #stamp: string | undefined
+
+  /** `key` is `DriveKeys.accessKey`. Without one, the plain files are used, as a daemon of release 2c43fe2 expects. */
+  constructor(store: string, key: Buffer | undefined) {
+    this.store = store
+    this.#key = key
+  }
+
+  /** The caller must not change the result. STORE_DAMAGED, STORE_NEWER. */
+  read(): AccessRecords {
+    const stamp = this.#stampOf(FILE)
+    if (stamp === this.#stamp) return this.#records
+    this.#records = this.#load()
+    this.#stamp = stamp
+    return this.#records
+  }
+
+  /** Applies `change` to the current records, and saves them durably. Nothing is saved if it throws. */
+  update<T>(change: (records: AccessRecords) => T): T {
+    const lock = new Sqlite(join(this.store, LOCK), { timeout: LOCK_WAIT_MS })
+    try {
+      lock.pragma('journal_mode = memory')
+      lock.exec('BEGIN EXCLUSIVE')
+      const records = this.#load()
+      const result = change(records)
+      this.#save(records)
+      return result
+    } finally {
+      this.#stamp = undefined
+      lock.close()
+    }
+  }
+
+  /** Seals the plain files of release 2c43fe2, if there are any. */
+  migrate(): void {
+    if (this.#key && Object.values(PLAIN).some((name) => this.#stampOf(name) !== '')) this.update(() => {})
+  }
+
+  #load(): AccessRecords {
+    const records = this.#loadSealed() ?? { tokens: [], shares: [] }
+    // Both forms exist after a crash during the migration.
+    const tokens = this.#loadPlain<TokenRecord>(PLAIN.tokens).filter(({ id }) => !records.tokens.some((t) => t.id === id))
+    const shares = this.#loadPlain<Share>(PLAIN.shares).filter(({ secret }) => !records.shares.some((s) => s.secret === secret))
+    return { ...records, tokens: [...records.tokens, ...withMakers(tokens)], shares: [...records.shares, ...shares] }
+  }
+
+  #loadSealed(): AccessRecords | undefined {
+    const key = this.#key
+    return key && this.#parse(FILE, (bytes) => {
+      if (bytes[0] > VERSION) throw fail('STORE_NEWER', `the file ${FILE} of the store is from a newer dfs; upgrade this one`)
+      return JSON.parse(openRandom(key, bytes.subarray(1), Buffer.concat([LABEL, bytes.subarray(0, 1)])).toString()) as AccessRecords
+    })
+  }
+
+  #loadPlain<T>(name: string): T[] { return this.#parse(name, (bytes) => [...JSON.parse(bytes.toString()) as T[]]) ?? [] }
+
+  #parse<T>(name: string, parse: (bytes: Buffer) => T): T | undefined {
+    try {
+      return parse(readFileSync(join(this.store, name)))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+      if (isDfsError(error)) throw error
+      throw fail('STORE_DAMAGED', `the file ${name} of the store cannot be read; ${ADVICE}`, error)
+    }
+  }
+
+  #save(records: AccessRecords): void {
+    if (!this.#key) {
+      for (const list of ['tokens', 'shares'] as const) this.#replace(PLAIN[list], Buffer.from(JSON.stringify(records[list])))
+      return
+    }
+    const version = Buffer.of(VERSION)
+    const sealed = sealRandom(this.#key, Buffer.from(JSON.stringify(records)), Buffer.concat([LABEL, version]))
+    this.#replace(FILE, Buffer.concat([version, sealed]))
+    for (const name of Object.values(PLAIN)) {
+      if (this.#stampOf(name) === '') continue
+      for (const file of [name, `${name}.new`]) rmSync(join(this.store, file), { force: true })
+      // If it came back after a power cut, so would tokens that have been revoked since.
+      sync(this.store)
+    }
+  }
+
+  #replace(name: string, bytes: Buffer): void {
+    const path = join(this.store, name)
+    writeFileSync(`${path}.new`, bytes, { mode: 0o600 })
+    sync(`${path}.new`)
+    renameSync(`${path}.new`, path)
+    sync(this.store)
+  }
+
+  /** Differs after each replacement of the file; empty if there is none. */
+  #stampOf(name: string): string {
+    const stats = statSync(join(this.store, name), { throwIfNoEntry: false })
+    return stats ? `${stats.ctimeMs} ${stats.ino} ${stats.size}` : ''
+  }
+}
+
+/** Release 2c43fe2 noted only the token that a session was begun with. */
+function withMakers(tokens: TokenRecord[]): TokenRecord[] {
+  const originOf = ({ from, makers, limitMs }: TokenRecord): Pick<TokenRecord, 'makers' | 'limitMs'> => {
+    const maker = tokens.find(({ id }) => id === from)
+    if (makers || !maker) return { ...(makers && { makers }), ...(limitMs !== undefined && { limitMs }) }
+    const above = maker.kind ? originOf(maker) : { limitMs: maker.expiresMs }
+    return { ...above, makers: [...above.makers ?? [], maker.id] }
+  }
+  return tokens.map((token) => ({ ...token, ...originOf(token) }))
+}
+
+function sync(path: string): void {
+  const fd = openSync(path, 'r')
+  try { fsyncSync(fd) } finally { closeSync(fd) }
+}

@@ -1,0 +1,194 @@
+/**
+ * Ends links whose file or folder has gone, so that a link never opens something else that gets the name later.
+ *
+ * A link is bound to its path, because editors save by replacing the file. It also notes the inodes that the path led
+ * through, and how long the logs were then. If the inodes are others now, the ops since then tell for how long the path
+ * was empty. That also holds for changes that were made while the server was off, or arrive from another device in one go.
+ */
+import { toMs } from '../clock.js'
+import { Drive } from '../drive.js'
+import type { Op } from '../log/ops.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { split } from '../vfs/path-api.js'
+import type { AccessFile } from './access-file.js'
+import type { LinkTarget, Share } from './access-records.js'
+import { pathFrom } from './answers.js'
+import type { Host, OnFault } from './host.js'
+import { isWorking } from './shares.js'
+
+/** The longest that a path may be empty. An editor needs milliseconds. */
+export const MAX_EMPTY_MS = 2000
+const CHECK_MS = 1000
+
+/** A name was taken away, or given. A rename over a file does both at once. */
+interface Event { timeMs: number; isGiven: boolean }
+
+export class LinkWatch {
+  readonly #host: Host
+  readonly #access: AccessFile
+  readonly #timer: NodeJS.Timeout
+  /** By secret: later log heads than the stored ones, at which the link's target was still the same. */
+  readonly #heads = new Map<string, LinkTarget['heads']>()
+  /** By secret: since when the path has been seen to be empty. */
+  readonly #emptySinceMs = new Map<string, number>()
+  /** The state of the drive and the links at the last periodic check. */
+  #checked: { state: string; shares: Share[] } | undefined
+
+  constructor(host: Host, access: AccessFile, onFault: OnFault) {
+    this.#host = host
+    this.#access = access
+    let hasFailed = false
+    this.#timer = setInterval(() => {
+      try {
+        if (!host.ready?.()) this.#tick()
+        hasFailed = false
+      } catch (error) {
+        if (!hasFailed) onFault('checking the links', error)
+        hasFailed = true
+      }
+    }, CHECK_MS).unref()
+  }
+
+  /** Brings these links up to date in the access file; by default all that work. */
+  check(shares: readonly Share[] = this.#access.read().shares): void {
+    const { drive } = this.#host
+    if (!(drive instanceof Drive) || drive.isClosing) return
+    const heads = headsOf(drive)
+    const changes = new Map<string, Pick<Share, 'target' | 'endedMs'>>()
+    const log = new OpsByName(drive)
+    for (const share of shares.filter(isWorking)) {
+      const change = this.#judge(share, drive, log, heads)
+      if (change) changes.set(share.secret, change)
+    }
+    this.#save(changes)
+  }
+
+  /** Stores the log heads, so that the next server need not read further back. May be called twice. */
+  close(): void {
+    clearInterval(this.#timer)
+    const changes = new Map<string, Pick<Share, 'target'>>()
+    for (const { secret, target } of this.#heads.size > 0 ? this.#access.read().shares : []) {
+      const heads = this.#heads.get(secret)
+      if (target && heads) changes.set(secret, { target: { ...target, heads } })
+    }
+    this.#heads.clear()
+    this.#save(changes)
+  }
+
+  #tick(): void {
+    const { drive } = this.#host
+    const { shares } = this.#access.read()
+    if (shares.length === 0 || !(drive instanceof Drive)) return
+    const state = `${[...drive.log.heads()].join()} ${drive.journal.nextOpCounter}`
+    if (this.#checked?.state === state && this.#checked.shares === shares && this.#emptySinceMs.size === 0) return
+    const known = new Set(shares.filter(isWorking).map(({ secret }) => secret))
+    for (const map of [this.#heads, this.#emptySinceMs]) for (const secret of map.keys()) if (!known.has(secret)) map.delete(secret)
+    this.check(shares)
+    this.#checked = { state, shares }
+  }
+
+  #judge(share: Share, drive: Drive, log: OpsByName, heads: LinkTarget['heads']): Pick<Share, 'target' | 'endedMs'> | undefined {
+    const { secret, target } = share
+    const nowMs = Date.now()
+    const names = split(pathFrom({ ...share }, 'path'))
+    const inodes = inodesAlong(drive, names)
+    const emptySinceMs = this.#emptySinceMs.get(secret) ?? nowMs
+    if (!inodes) {
+      this.#emptySinceMs.set(secret, emptySinceMs)
+      return nowMs - emptySinceMs > MAX_EMPTY_MS ? { endedMs: nowMs } : undefined
+    }
+    this.#emptySinceMs.delete(secret)
+    const ids = inodes.slice(1).map((inode) => drive.tree.globalId(inode).toString('hex'))
+    const isDirectory = inodes.at(-1)!.isDir
+    const since = this.#heads.get(secret) ?? target?.heads ?? {}
+    const changed = target ? ids.findIndex((id, i) => id !== target.inodes[i]) : -1
+    if (target && changed < 0) {
+      this.#heads.set(secret, heads)
+      return undefined
+    }
+    if (target) {
+      const events = names.slice(changed).map((name, i) => log.events(since, inodes[changed + i].ino, name))
+      if (isDirectory !== target.isDirectory || !isSave(events)) return { endedMs: nowMs }
+    }
+    this.#heads.delete(secret)
+    return { target: { inodes: ids, isDirectory, heads: headsOf(drive) } }
+  }
+
+  #save(changes: ReadonlyMap<string, Pick<Share, 'target' | 'endedMs'>>): void {
+    if (changes.size === 0) return
+    this.#access.update(({ shares }) => { for (const share of shares) Object.assign(share, changes.get(share.secret)) })
+  }
+}
+
+/**
+ * Whether a path was replaced without being empty for long. `events` has those of the first name that leads to another
+ * inode now, then those of the names below it. Without evidence it was not.
+ */
+function isSave([top, ...below]: Event[][]): boolean {
+  let emptiedMs: number | undefined
+  let isEmpty = false
+  for (const { timeMs, isGiven } of top) {
+    if (isEmpty && timeMs - emptiedMs! > MAX_EMPTY_MS) return false
+    if (!isEmpty) emptiedMs = timeMs
+    isEmpty = !isGiven
+  }
+  return emptiedMs !== undefined && below.every(([first]) => !first || first.timeMs - emptiedMs <= MAX_EMPTY_MS)
+}
+
+/** The root and each inode of a path; undefined if there is nothing at its end. */
+function inodesAlong({ tree }: Drive, names: readonly Buffer[]): Inode[] | undefined {
+  const inodes = [tree.get(ROOT_INO)!]
+  for (const name of names) {
+    const dir = inodes.at(-1)!
+    const inode = dir.isDir ? tree.get(tree.lookup(dir, name)) : undefined
+    if (!inode) return undefined
+    inodes.push(inode)
+  }
+  return inodes
+}
+
+function headsOf({ log }: Drive): LinkTarget['heads'] {
+  return Object.fromEntries([...log.heads()].map(([inc, seq]) => [log.incarnationId(inc).toString('hex'), seq]))
+}
+
+/** Reads the log once for all links that were last checked at the same heads. */
+class OpsByName {
+  readonly #drive: Drive
+  readonly #read = new Map<string, Map<string, Event[]>>()
+
+  constructor(drive: Drive) {
+    this.#drive = drive
+  }
+
+  /** What has happened to a name in a directory after these heads, the oldest first. */
+  events(since: LinkTarget['heads'], dir: number, name: Buffer): Event[] {
+    const key = JSON.stringify(since)
+    if (!this.#read.has(key)) this.#read.set(key, this.#readSince(since))
+    return (this.#read.get(key)!.get(`${dir}/${name.toString('latin1')}`) ?? []).sort((a, b) => a.timeMs - b.timeMs)
+  }
+
+  #readSince(since: LinkTarget['heads']): Map<string, Event[]> {
+    const { log, journal, tree } = this.#drive
+    const events = new Map<string, Event[]>()
+    // The latest ops of this device are in no entry yet.
+    journal.end()
+    for (const [inc, last] of log.heads()) {
+      const first = Math.max(log.head(inc).first, (since[log.incarnationId(inc).toString('hex')] ?? 0) + 1)
+      for (let seq = first; seq <= last; seq++) {
+        for (const { dir, name, ...event } of log.ops(inc, seq).flatMap(eventsOf)) {
+          const key = `${tree.rows.resolve(dir)}/${name.toString('latin1')}`
+          if (!events.get(key)?.push(event)) events.set(key, [event])
+        }
+      }
+    }
+    return events
+  }
+}
+
+function eventsOf(op: Op): (Event & { dir: number; name: Buffer })[] {
+  if (op.type !== 'create' && op.type !== 'link' && op.type !== 'unlink' && op.type !== 'rename') return []
+  const timeMs = toMs(op.time.sec, op.time.nsec)
+  const own = { dir: op.parent, name: op.name, timeMs }
+  if (op.type !== 'rename') return [{ ...own, isGiven: op.type !== 'unlink' }]
+  return [{ ...own, isGiven: op.exchange }, { dir: op.newParent, name: op.newName, timeMs, isGiven: true }]
+}

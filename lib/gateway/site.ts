@@ -1,0 +1,75 @@
+/** How clients see a server: under which names and path, whether through a proxy, and whether over TLS. */
+import type { IncomingHttpHeaders } from 'node:http'
+import type { ServerSettings } from '../client/http-request.js'
+import { parseAddress } from '../swarm/net/address.js'
+
+const LOCAL_NAMES = ['localhost', '127.0.0.1', '[::1]']
+/** Headers that only a proxy or a tunnel adds. */
+const FORWARDING = /^(forwarded|via|x-forwarded-.*|x-real-ip|x-original-.*|x-client-ip|true-client-ip|cf-connecting-ip)$/
+
+export class Site {
+  /** The path of the public URL, without a slash at its end; empty at the root. Paths in responses begin with it. */
+  readonly base: string
+  readonly publicUrl: URL | undefined
+  /** All names of the server, in lower case and without a port. */
+  readonly names: ReadonlySet<string>
+  readonly #isTls: boolean
+  /** The names that were given for other machines. */
+  readonly #outerNames: ReadonlySet<string>
+
+  /** `address` is HOST:PORT, where the server listens. */
+  constructor(address: string, { allowHosts = [], publicUrl, tls }: ServerSettings) {
+    this.publicUrl = publicUrl === undefined ? undefined : new URL(publicUrl)
+    this.base = this.publicUrl?.pathname.replace(/\/+$/, '') ?? ''
+    this.#isTls = tls !== undefined
+    const { host } = parseAddress(address, 0)
+    const outer = [...allowHosts, ...(this.publicUrl ? [this.publicUrl.hostname] : [])].map(nameIn)
+    this.#outerNames = new Set(outer.filter((name) => !LOCAL_NAMES.includes(name)))
+    this.names = new Set([...LOCAL_NAMES, ...outer, ...(/^(0\.0\.0\.0|\[?::\]?)$/.test(host) ? [] : [host.toLowerCase()])])
+  }
+
+  /** Whether a request may come from somebody else than the program that made the connection. */
+  mayBeProxied(headers: IncomingHttpHeaders): boolean {
+    if (this.publicUrl || (this.#outerNames.size > 0 && this.#outerNames.has(nameIn(headers.host ?? '')))) return true
+    for (const name in headers) if (FORWARDING.test(name)) return true
+    return false
+  }
+
+  /** Whether the client uses HTTPS. A client that lies about it only gets a cookie that it does not send back. */
+  isSecure(headers: IncomingHttpHeaders): boolean {
+    const proto = `${String(headers['x-forwarded-proto'])} ${/\bproto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1]}`
+    return this.#isTls || this.publicUrl?.protocol === 'https:' || /\bhttps\b/i.test(proto)
+  }
+
+  /** The address of the server's root for the client of a request, without a slash at its end. */
+  urlFor(headers: IncomingHttpHeaders): string {
+    return this.publicUrl ? this.publicUrl.origin + this.base : `${this.isSecure(headers) ? 'https' : 'http'}://${headers.host}`
+  }
+
+  /**
+   * The target of a request without `base`. Proxies either pass the path on or remove `base` from it. The two cannot be
+   * told apart where the rest begins like `base`, unless the proxy says by X-Forwarded-Prefix what it has removed.
+   */
+  targetOf(url: string, headers: IncomingHttpHeaders): string {
+    return this.base !== '' && String(headers['x-forwarded-prefix']).replace(/\/+$/, '') === this.base ? url : this.#withoutBase(url)
+  }
+
+  /**
+   * The target that a header such as Destination names, without `base`. Undefined if it is on another server. Proxies do not
+   * change such headers, and many drop the port from Host, so any name of this server will do.
+   */
+  targetIn(address: string, headers: IncomingHttpHeaders): string | undefined {
+    const [, host, rest] = /^https?:\/\/([^/?#]*)(.*)$/is.exec(address) ?? [address, undefined, address]
+    const isOurs = host === undefined || this.names.has(nameIn(host)) || nameIn(host) === nameIn(headers.host ?? '')
+    return isOurs ? this.#withoutBase(rest || '/') : undefined
+  }
+
+  #withoutBase(url: string): string {
+    if (this.base === '' || !url.startsWith(this.base)) return url
+    const rest = url.slice(this.base.length)
+    return rest.startsWith('/') ? rest : /^($|\?)/.test(rest) ? `/${rest}` : url
+  }
+}
+
+/** The name in a Host header. */
+export function nameIn(host: string): string { return host.toLowerCase().replace(/:\d*$/, '') }

@@ -1,0 +1,116 @@
+/** The certificate of a server: one that dfs makes for this store, or files that the user names. */
+import { KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { createSecureContext } from 'node:tls'
+import type { TlsSettings } from '../client/http-request.js'
+import { fail } from '../errors.js'
+import { ownAddresses } from '../swarm/net/address.js'
+import type { AccessFile } from './access-file.js'
+
+/** In the store, for clients such as `curl --cacert`. */
+export const CERTIFICATE_FILE = 'tls-cert.pem'
+const DAY_MS = 86_400_000
+/** Apple's systems refuse a certificate that is valid for more than 825 days. */
+const VALID_MS = 800 * DAY_MS
+const RENEW_BEFORE_MS = 30 * DAY_MS
+const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
+
+export interface Pem { cert: string; key: string }
+
+export class Certificate {
+  #pem: Pem
+  readonly #files: Pem | undefined
+  #stamp: string | undefined
+
+  private constructor(pem: Pem, files?: Pem, stamp?: string) {
+    this.#pem = pem
+    this.#files = files
+    this.#stamp = stamp
+  }
+
+  /** `names` are those of the server. USAGE for files that cannot be used. */
+  static async open(settings: TlsSettings, access: AccessFile, names: Iterable<string>): Promise<Certificate> {
+    if (settings === 'own') return new Certificate(await ownCertificate(access, names))
+    const stamp = stampOf(settings)
+    return new Certificate(readPem(settings), settings, stamp)
+  }
+
+  get pem(): Pem { return this.#pem }
+
+  /** SHA-256 of the certificate, as browsers show it. */
+  get fingerprint(): string { return new X509Certificate(this.#pem.cert).fingerprint256 }
+
+  /** Reads the files again if they have changed, and returns whether they have. USAGE, once for each change, if they cannot be used. */
+  reload(): boolean {
+    const stamp = this.#files && stampOf(this.#files)
+    if (stamp === this.#stamp) return false
+    this.#stamp = stamp
+    this.#pem = readPem(this.#files!)
+    return true
+  }
+}
+
+function stampOf({ cert, key }: Pem): string {
+  return [cert, key].map((path) => {
+    try {
+      const { ctimeMs, ino, size } = statSync(path)
+      return `${ctimeMs} ${ino} ${size}`
+    } catch {
+      return ''
+    }
+  }).join()
+}
+
+function readPem(files: Pem): Pem {
+  try {
+    const pem = { cert: readFileSync(files.cert, 'utf8'), key: readFileSync(files.key, 'utf8') }
+    createSecureContext(pem)
+    // An empty file passes the check above.
+    new X509Certificate(pem.cert)
+    if (!pem.key.includes('PRIVATE KEY')) throw new Error('there is no private key')
+    return pem
+  } catch (error) {
+    const why = (error as Error).message
+    throw fail('USAGE', `${files.cert} and ${files.key} cannot be used for TLS (${why}); name a certificate and its unencrypted key, both as PEM`, error)
+  }
+}
+
+/** The store keeps its certificate, because clients pin it. Only a new name or its expiry replaces it. */
+async function ownCertificate(access: AccessFile, given: Iterable<string>): Promise<Pem> {
+  const names = [...given].map((name) => name.replace(/^\[|\]$/g, ''))
+  const known = access.read().certificate
+  const old = known && new X509Certificate(known.cert)
+  const isCovered = (name: string): boolean => (isIP(name) ? old?.checkIP(name) : old?.checkHost(name)) !== undefined
+  const isGood = old && Date.parse(old.validTo) > Date.now() + RENEW_BEFORE_MS && names.every(isCovered)
+  const pem = isGood ? known : await selfSigned([...names, ...namesIn(old), hostname(), `${hostname()}.local`, ...ownAddresses('::')])
+  if (!isGood) access.update((records) => { records.certificate = pem })
+  writeFileSync(join(access.store, CERTIFICATE_FILE), pem.cert)
+  return pem
+}
+
+function namesIn(certificate: X509Certificate | undefined): string[] {
+  return certificate?.subjectAltName?.split(', ').map((entry) => entry.replace(/^(DNS|IP Address):/, '')) ?? []
+}
+
+async function selfSigned(names: string[]): Promise<Pem> {
+  // Loaded only here, since they take a while. The second needs the first.
+  await import('reflect-metadata')
+  const x509 = await import('@peculiar/x509')
+  const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
+  const alternatives = [...new Set(names)].map((value) => ({ type: isIP(value) ? 'ip' as const : 'dns' as const, value }))
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+    serialNumber: `01${randomBytes(15).toString('hex')}`, name: `CN=dfs ${randomBytes(4).toString('hex')}`,
+    notBefore: new Date(Date.now() - DAY_MS), notAfter: new Date(Date.now() + VALID_MS), signingAlgorithm: ALGORITHM, keys,
+    extensions: [
+      // It is no authority: a client that trusts it trusts this server alone.
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+      new x509.SubjectAlternativeNameExtension(alternatives),
+    ],
+  })
+  const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' }).toString()
+  return { cert: `${certificate.toString('pem')}\n`, key }
+}
