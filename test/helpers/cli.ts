@@ -19,7 +19,7 @@ export interface Cli {
   /** Its exit code and its one line of error, without the `dfs: `. */
   fails(...args: string[]): Promise<[code: number, message: string]>
   /** Runs `dfs serve` until the test is over. */
-  serve(): Promise<void>
+  serve(...args: string[]): Promise<void>
 }
 
 export function makeCli(t: Pick<Assert, 'teardown'>): Cli {
@@ -40,8 +40,8 @@ export function makeCli(t: Pick<Assert, 'teardown'>): Cli {
       if (code === 0 || stdout !== '' || !/^dfs: [^\n]+\n$/.test(stderr)) throw new Error(`dfs ${args.join(' ')}: exit code ${code}, not one line of error\n${stdout}${stderr}`)
       return [code, stderr.slice(5, -1)]
     },
-    async serve() {
-      const child = spawn(process.execPath, [DFS, 'serve'], { cwd: dir, env: environment, stdio: ['ignore', 'pipe', 'pipe'] })
+    async serve(...args) {
+      const child = spawn(process.execPath, [DFS, 'serve', ...args], { cwd: dir, env: environment, stdio: ['ignore', 'pipe', 'pipe'] })
       const ended = new Promise((resolve) => child.once('exit', resolve))
       t.teardown(async () => {
         child.kill('SIGTERM')

@@ -1,5 +1,5 @@
 /** What is done to files here, each with the way back. */
-import { addressOf, ask, below, call, nameOf, parentOf, pathArg, urlOf } from './api.js'
+import { addressOf, ask, below, call, homePlace, nameOf, parentOf, pathArg, urlOf } from './api.js'
 import { plural } from './format.js'
 import type { Item } from './listing.js'
 import { mayLose } from './losing.js'
@@ -9,7 +9,7 @@ export async function remove(items: readonly Item[]): Promise<void> {
   if (!(await mayLose('Delete'))) return
   const atMs = Date.now()
   for (const { url } of items) await ask('DELETE', `${url}?recursive=true`)
-  notify(items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`, () => bringBack(items, atMs))
+  notify(items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`, homePlace() === '' ? () => bringBack(items, atMs) : undefined)
 }
 
 /** As they were at that time. */

@@ -108,6 +108,13 @@ export function placeOf(url: string): string { return routeOf(url).replace(/^(\/
 
 export function urlOf(place: string, base = addressOf('')): string { return `${base}/files/${place}` }
 
+let home = ''
+
+/** The folder of the session's token; '' for the whole drive. History and settings belong to the whole drive. */
+export function homePlace(): string { return home }
+
+export function setHome({ folder }: Session): void { home = placeOfPath({ path: folder }) }
+
 export function below(place: string, name: string): string { return `${place ? `${place}/` : ''}${encodeURIComponent(name)}` }
 
 export function parentOf(place: string): string { return place.includes('/') ? place.slice(0, place.lastIndexOf('/')) : '' }

@@ -29,7 +29,7 @@ export function Details({ item, session, keepsAll, onClose, onShare, onView, onC
       </dl>
       {!isGone && session.mayWrite && <p class="actions"><button type="button" onClick={onShare}><Icon name="link" />Share…</button></p>}
       {!isGone && <Place item={item} session={session} keepsAll={keepsAll} onChanged={onChanged} />}
-      <Versions item={item} session={session} onChanged={onChanged} />
+      {session.folder === '/' && <Versions item={item} session={session} onChanged={onChanged} />}
     </aside>
   )
 }

@@ -1,7 +1,7 @@
 /** The files: one folder at a time, and what can be done with what is selected. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { addressOf, below, lines, nameOf, parentOf, pathArg, placeOf, textOf, type Entry, type Session } from './api.js'
+import { addressOf, below, homePlace, lines, nameOf, parentOf, pathArg, placeOf, textOf, type Entry, type Session } from './api.js'
 import { download, downloadUrl, makeFolder, moveInto, remove, rename } from './actions.js'
 import { Details } from './details.js'
 import { Prompt } from './dialog.js'
@@ -68,7 +68,7 @@ export function Files({ place, session, keepsAll, isAllHere }: { place: string; 
   })
   const onKey = (event: KeyboardEvent, item: Item | undefined): void => {
     const those = alive.length > 0 ? alive : item && item.deletedMs === undefined ? [item] : []
-    if (event.key === 'Backspace' && place) location.hash = `#/${parentOf(place)}`
+    if (event.key === 'Backspace' && place !== homePlace()) location.hash = `#/${parentOf(place)}`
     else if (!mayWrite || those.length === 0) return
     else if (event.key === 'Delete') removeThem(those)
     else if (event.key === 'F2') { select(new Set([those[0].place])); ask({ what: 'name' }) }
@@ -86,7 +86,7 @@ export function Files({ place, session, keepsAll, isAllHere }: { place: string; 
   return (
     <main class={detailedItem ? 'files with-details' : 'files'} onDragOver={(event) => { if (mayWrite) event.preventDefault() }} onDrop={(event) => { event.preventDefault(); if (mayWrite) onDrop(place, event) }}>
       <div class="bar">
-        <Crumbs place={place} name={session.drive || 'All files'} top={placeOf(addressOf(`/files${session.folder}`))} />
+        <Crumbs place={place} name={session.drive || 'All files'} top={homePlace()} />
         <div class="search"><Icon name="search" /><input ref={search} type="search" placeholder="Search by name" aria-label="Search by name" value={words} onInput={(event) => setWords(event.currentTarget.value)} onKeyDown={(event) => { if (event.key === 'Escape') setWords('') }} /></div>
       </div>
       {chosen.length > 0 ? (

@@ -1,6 +1,6 @@
 /** What a folder holds, as it is now: comes in pages, and again whenever somebody changes it. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { addressOf, get, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf, type Entry, type Listing, type VersionLog } from './api.js'
+import { addressOf, get, homePlace, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf, type Entry, type Listing, type VersionLog } from './api.js'
 
 export interface Item extends Entry {
   place: string
@@ -23,7 +23,7 @@ const MAX_EVENTS = 1000
 export interface Folder { items: Item[]; isWhole: boolean; error: unknown; reload: () => void }
 
 /** `base`: the address of a link, for what is shared by a link. `withPlaces`: some content may be elsewhere, and each file says whether. */
-export function useFolder(place: string, { base = addressOf(''), withPlaces = false } = {}): Folder {
+export function useFolder(place: string, { base = '', withPlaces = false } = {}): Folder {
   const [state, set] = useState<{ place: string; items: Item[]; isWhole: boolean; error: unknown }>({ place, items: [], isWhole: false, error: undefined })
   const [turn, setTurn] = useState(0)
   const shown = useRef('')
@@ -32,7 +32,7 @@ export function useFolder(place: string, { base = addressOf(''), withPlaces = fa
     const load = async (): Promise<void> => {
       let items: Item[] = []
       for (let after: number | null = 0; after !== null && !leaving.signal.aborted;) {
-        const page: Listing = await get(`${urlOf(place, base)}?limit=${after === 0 ? FIRST_ENTRIES : PAGE_ENTRIES}&after=${after}${withPlaces ? '&locality=true' : ''}`)
+        const page: Listing = await get(`${urlOf(place, base || undefined)}?limit=${after === 0 ? FIRST_ENTRIES : PAGE_ENTRIES}&after=${after}${withPlaces ? '&locality=true' : ''}`)
         items = [...items, ...page.entries.filter(({ name }) => !IN_MAKING.test(name)).map((entry) => ({ ...entry, place: placeOf(entry.url), key: keyOf(entry.name) }))]
         after = page.next
         // What is shown already stays until all of the new is here.
@@ -61,10 +61,10 @@ export function useFolder(place: string, { base = addressOf(''), withPlaces = fa
 export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'items' | 'isWhole'>): Item[] {
   const [log, set] = useState<{ place: string; events: VersionLog['events'] }>({ place, events: [] })
   useEffect(() => {
-    if (!isWhole) return undefined
+    if (!isWhole || homePlace() !== '') return undefined
     let isOver = false
     get<VersionLog>(addressOf(`/api/versions?${new URLSearchParams(pathArg(place))}&limit=${MAX_EVENTS}`))
-      .then(({ events }) => { if (!isOver) set({ place, events }) }, () => { /* nothing is kept, or it is not for this token */ })
+      .then(({ events }) => { if (!isOver) set({ place, events }) }, () => { /* nothing is kept */ })
     return () => { isOver = true }
   }, [place, items, isWhole])
   return useMemo(() => {

@@ -1,7 +1,7 @@
 /** Before something goes that nobody could bring back: the drive can be told to keep it from now on. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { addressOf, call, get, type Setting } from './api.js'
+import { addressOf, call, get, homePlace, type Setting } from './api.js'
 import { Dialog } from './dialog.js'
 
 const KEPT = '30d'
@@ -11,6 +11,7 @@ let put: (question: Question | undefined) => void = () => {}
 
 /** Whether to go on. `action`: for the button, as 'Delete'. */
 export async function mayLose(action: string): Promise<boolean> {
+  if (homePlace() !== '') return new Promise((answer) => put({ action, answer }))
   const settings = await get<Setting[]>(addressOf('/api/config'))
   const { value, default: usual } = settings.find(({ name }) => name === 'retention')!
   if (!/^0\D*$/.test(value ?? usual)) return true
@@ -29,11 +30,13 @@ export function Losing(): JSX.Element | null {
     question.answer(may)
   }
   const keep = (): void => void call('setConfig', { name: 'retention', value: KEPT }).then(() => answer(true), () => answer(false))
+  const mayKeep = homePlace() === ''
   return (
     <Dialog title="This could not be undone" onClose={() => answer(false)}>
-      <p>The drive keeps nothing of what is deleted or replaced. It can do so from now on, for 30 days: then you get back what you need. That takes space until they are over.</p>
+      {mayKeep ? <p>The drive keeps nothing of what is deleted or replaced. It can do so from now on, for 30 days: then you get back what you need. That takes space until they are over.</p>
+        : <p>You are logged in for one folder, so you cannot restore anything from here.</p>}
       <footer class="stack">
-        <button type="button" class="primary" onClick={keep}>Keep such things for 30 days, and go on</button>
+        {mayKeep && <button type="button" class="primary" onClick={keep}>Keep such things for 30 days, and go on</button>}
         <button type="button" onClick={() => answer(true)}>{question.action} for good</button>
         <button type="button" onClick={() => answer(false)}>Cancel</button>
       </footer>

@@ -1,7 +1,7 @@
 /** The page: who is here, what is shown, and whether everything is safe. */
 import { render, type JSX } from 'preact'
 import { useCallback, useEffect, useState } from 'preact/hooks'
-import { addressOf, ApiError, ask, get, placeOf, routeOf, type Conflict, type Device, type Session, type Status } from './api.js'
+import { addressOf, ApiError, ask, get, homePlace, routeOf, setHome, type Conflict, type Device, type Session, type Status } from './api.js'
 import { Conflicts } from './conflicts.js'
 import { Connect } from './connect.js'
 import { typed } from './dialog.js'
@@ -43,7 +43,9 @@ function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
   const [why, setWhy] = useState<string>()
   const enter = useCallback(async (secret?: string) => {
     try {
-      setSession(secret === undefined ? await get<Session>(addressOf('/session')) : await (await ask('POST', addressOf('/session'), { secret })).json() as Session)
+      const begun = await (await (secret === undefined ? ask('GET', addressOf('/session')) : ask('POST', addressOf('/session'), { secret }))).json() as Session
+      setHome(begun)
+      setSession(begun)
       setWhy(undefined)
     } catch (error) {
       setWhy(error instanceof ApiError && error.status === 401 ? '' : (error as Error).message)
@@ -108,7 +110,6 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
     }
   }, [look])
   const safety = status && safetyOf(status, devices)
-  const home = isWhole ? '' : placeOf(addressOf(`/files${session.folder}`))
   const link = (to: string, icon: IconName, text: string, count = 0): JSX.Element => {
     const isHere = to.startsWith('#/') ? !/^#[a-z]/.test(hash) : hash === to
     return <li><a href={to} {...(isHere && { 'aria-current': 'page' })}><Icon name={icon} /><span>{text}</span>{count > 0 && <span class="badge">{count}</span>}</a></li>
@@ -131,7 +132,7 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
         {!session.mayWrite && <p class="quiet wide-only">You may look, and change nothing. <code>dfs web</code> opens the page so that you may.</p>}
       </nav>
       {hash === '#conflicts' ? <Conflicts session={session} onChanged={() => void look()} /> : hash === '#links' ? <Links /> : hash === '#status' ? <StatusView status={status} devices={devices} session={session} />
-        : hash === '#connect' ? <Connect session={session} /> : <Files place={place || home} session={session} keepsAll={status !== undefined && status.cache.limitBytes === null} isAllHere={status ? status.cache.limitBytes === null && status.chunks.owed === 0 : session.isAllHere} />}
+        : hash === '#connect' ? <Connect session={session} /> : <Files place={place || homePlace()} session={session} keepsAll={status !== undefined && status.cache.limitBytes === null} isAllHere={status ? status.cache.limitBytes === null && status.chunks.owed === 0 : session.isAllHere} />}
       <Uploads />
     </div>
   )

@@ -1,7 +1,7 @@
 /** Where to: goes through the folders of the drive. */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { nameOf, parentOf } from './api.js'
+import { homePlace, nameOf, parentOf } from './api.js'
 import { Dialog } from './dialog.js'
 import { Icon } from './icons.js'
 import { sorted, useFolder, type Item } from './listing.js'
@@ -14,7 +14,7 @@ export function PickFolder({ without, start, onDone, onClose }: { without: reado
   const name = nameOf(place) || 'All files'
   return (
     <Dialog title="Move to" onClose={onClose}>
-      <p class="where">{place && <button type="button" class="icon-only" aria-label="To the folder above" onClick={() => go(parentOf(place))}><Icon name="back" /></button>}<strong>{name}</strong></p>
+      <p class="where">{place !== homePlace() && <button type="button" class="icon-only" aria-label="To the folder above" onClick={() => go(parentOf(place))}><Icon name="back" /></button>}<strong>{name}</strong></p>
       <ul class="folders">
         {folders.map((folder) => <li key={folder.place}><button type="button" class="plain" onClick={() => go(folder.place)}><Icon name="folder" />{folder.name}<Icon name="next" size={16} /></button></li>)}
         {isWhole && folders.length === 0 && <li class="quiet">There are no folders in it.</li>}
