@@ -19,6 +19,17 @@ export interface Element {
 const MAX_XML_BYTES = 8 << 20
 const MAX_DEPTH = 32
 const MAX_ELEMENTS = 100_000
+/**
+ * A namespace is declared once, but `outer` and responses repeat it for each name. All repetitions together may be this
+ * many times as long as the document, plus a fixed allowance.
+ */
+const MAX_EXPANSION = 8
+const EXPANSION_ALLOWANCE_CHARS = 64 << 10
+const MAX_MESSAGE_CHARS = 200
+const XML_SPACE = 'http://www.w3.org/XML/1998/namespace'
+const XMLNS_SPACE = 'http://www.w3.org/2000/xmlns/'
+/** sax checks the characters of a name, but not where its colons are, or how the part after one begins. */
+const QUALIFIED_NAME = /^(?:[^:]+:)?[^\u0300-\u036f:\d.\u00b7\u203f\u2040-][^:]*$/u
 
 /** A whole body, which is then XML or nothing. E2BIG past the limit. */
 export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitBytes = MAX_XML_BYTES): Promise<Buffer> {
@@ -32,7 +43,7 @@ export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitByte
   return Buffer.concat(parts)
 }
 
-/** The root; undefined for an empty body. EINVAL if it is no XML, has a DTD, or is nested too deeply. */
+/** The root; undefined for an empty body. EINVAL if it is no XML, has a DTD, or exceeds a limit. */
 export function parseXml(body: Buffer): Element | undefined {
   const text = decode(body)
   if (text.trim() === '') return undefined
@@ -40,18 +51,27 @@ export function parseXml(body: Buffer): Element | undefined {
   const open: Element[] = []
   let root: Element | undefined
   let count = 0
+  let spareChars = MAX_EXPANSION * text.length + EXPANSION_ALLOWANCE_CHARS
+  const quoteSpace = (uri: string): string => {
+    const quoted = escapeAttribute(uri)
+    spareChars -= quoted.length
+    if (spareChars < 0) throw fail('EINVAL', 'XML that uses such long namespaces so often is refused')
+    return quoted
+  }
   const takeText = (part: string): void => {
     const last = open.at(-1)
     if (!last) return
     last.text += part
     last.outer += escapeXml(part)
   }
-  parser.onerror = (error) => { throw fail('EINVAL', `the body is not valid XML: ${error.message.split('\n')[0]}`) }
+  parser.onerror = (error) => { throw invalid(error.message.split('\n')[0]) }
   parser.ondoctype = () => { throw fail('EINVAL', 'XML with a DOCTYPE is refused') }
   parser.onopentag = (node) => {
-    const { local, uri, attributes } = node as sax.QualifiedTag
+    const tag = node as sax.QualifiedTag
+    if (root && open.length === 0) throw invalid('it has more than one root element')
     if (open.length >= MAX_DEPTH || ++count > MAX_ELEMENTS) throw fail('EINVAL', `XML with more than ${MAX_DEPTH} levels or ${MAX_ELEMENTS} elements is refused`)
-    const element: Element = { name: local, space: uri, children: [], text: '', outer: startTag(local, uri, attributes) }
+    const outer = startTag(tag, quoteSpace)
+    const element: Element = { name: tag.local, space: tag.uri, children: [], text: '', outer }
     if (open.length > 0) open.at(-1)!.children.push(element)
     else root = element
     open.push(element)
@@ -71,16 +91,45 @@ export function parseXml(body: Buffer): Element | undefined {
 }
 
 /** Each tag names its own namespace, so that what is kept of a document stands by itself. */
-function startTag(local: string, uri: string, attributes: Record<string, sax.QualifiedAttribute>): string {
-  // A prefix cannot stand for no namespace (XML Names, 5).
-  if (Object.values(attributes).some(({ prefix, name, value }) => prefix === 'xmlns' && name !== 'xmlns' && value === '')) throw fail('EINVAL', 'the body is not valid XML: a prefix has an empty namespace')
-  const own = Object.values(attributes).filter(({ prefix, name }) => prefix !== 'xmlns' && name !== 'xmlns')
-  return `<${local} xmlns="${escapeXml(uri)}"${own.map(({ local: name, prefix, value }) => ` ${prefix === 'xml' ? 'xml:' : ''}${name}="${escapeXml(value)}"`).join('')}>`
+function startTag(tag: sax.QualifiedTag, quoteSpace: (uri: string) => string): string {
+  checkName(tag)
+  if (tag.uri === XML_SPACE || tag.uri === XMLNS_SPACE) throw invalid(`the namespace of ${tag.name} is reserved`)
+  let text = `<${tag.local} xmlns="${quoteSpace(tag.uri)}"`
+  const declared = new Set(['', 'xml'])
+  for (const attribute of Object.values(tag.attributes)) {
+    const { name, prefix, uri, value } = attribute
+    checkName(attribute)
+    if (prefix === 'xmlns') {
+      // A prefix cannot stand for no namespace (XML Names, 5).
+      if (name !== 'xmlns' && value === '') throw invalid('a prefix has an empty namespace')
+      continue
+    }
+    if (!declared.has(prefix)) text += ` xmlns:${prefix}="${quoteSpace(uri)}"`
+    declared.add(prefix)
+    text += ` ${name}="${escapeAttribute(value)}"`
+  }
+  return `${text}>`
+}
+
+function checkName({ name, uri }: { name: string; uri: unknown }): void {
+  if (!QUALIFIED_NAME.test(name)) throw invalid(`${name} is not a name`)
+  // sax looks prefixes up in a plain object, where it finds `constructor` and the like.
+  if (typeof uri !== 'string') throw invalid(`the prefix of ${name} is not declared`)
+}
+
+function invalid(why: string): Error {
+  return fail('EINVAL', `the body is not valid XML: ${why.slice(0, MAX_MESSAGE_CHARS)}`)
 }
 
 function decode(body: Buffer): string {
   if (body[0] === 0xff && body[1] === 0xfe) return body.toString('utf16le', 2)
+  if (body[0] === 0xfe && body[1] === 0xff && body.length % 2 === 0) return decode(Buffer.from(body).swap16())
   return body.toString('utf8').replace(/^\ufeff/, '')
+}
+
+/** A parser turns a tab or a newline in an attribute into a space, unless it is escaped. */
+function escapeAttribute(text: string): string {
+  return escapeXml(text).replace(/[\t\n]/g, (char) => `&#${char.charCodeAt(0)};`)
 }
 
 /** What XML cannot hold becomes U+FFFD. */
