@@ -11,6 +11,10 @@ const SLASH = 0x2f
 export function pathIn(encoded: string): Buffer {
   const bytes = percentDecode(encoded.split(/[?#]/, 1)[0])
   if (!bytes) throw fail('EINVAL', 'a % in the address is not followed by two hexadecimal digits')
+  return checked(bytes)
+}
+
+function checked(bytes: Buffer): Buffer {
   if (bytes.includes(0) || bytes.length > MAX_PATH_BYTES) throw fail('EINVAL', 'not a path of the drive')
   return absolute(bytes)
 }
@@ -31,18 +35,61 @@ export function absolute(path: Path): Buffer {
 /** `pathIn` the other way round. */
 export function encodePath(path: Buffer): string { return percentEncode(path, true) }
 
+/** The paths that a parameter of a URL's query names, byte by byte: the usual parsers accept only UTF-8. */
+export function pathsInQuery(url: string, name: string): Buffer[] {
+  const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
+  return query.replaceAll('+', ' ').split('&').flatMap((pair) => {
+    const [key, ...rest] = pair.split('=')
+    const value = rest.join('=')
+    if (percentDecode(key)?.toString() !== name) return []
+    return [checked(percentDecode(value) ?? Buffer.from(value))]
+  })
+}
+
+/** As `pathIn`, for the target in a header such as Destination. Some clients send UTF-8 there without encoding it. */
+export function pathInHeader(target: string): Buffer {
+  // To cut the fragment off would name another file, which the request might then replace.
+  if (target.includes('#')) throw fail('EINVAL', 'an address with a fragment names no file; write # as %23')
+  return pathIn(target.replace(/[\x80-\xff]/g, (char) => percentEncode(Buffer.from(char, 'latin1'))))
+}
+
+export function parentOf(path: Buffer): Buffer { return path.subarray(0, Math.max(1, path.lastIndexOf(SLASH))) }
+
+/** The last name of a path; empty for the root. */
+export function nameOf(path: Buffer): Buffer { return path.subarray(path.lastIndexOf(SLASH) + 1) }
+
+/** Whether `path` is `folder` or lies below it. Symlinks are not resolved. */
+export function contains(folder: Buffer, path: Buffer): boolean {
+  if (folder.length === 1) return true
+  return path.subarray(0, folder.length).equals(folder) && (path[folder.length] ?? SLASH) === SLASH
+}
+
+/** The folder of a token, or of a link. A Buffer can hold names that are not UTF-8. */
+export interface Confinement extends Partial<Omit<Scope, 'folder'>> { folder: Path }
+
+/** Whether a path is one of the folders above that of a token. */
+export function isAbove({ folder }: Confinement, path: Buffer): boolean {
+  if (folder === '/') return false
+  const top = absolute(folder)
+  return path.length < top.length && contains(path, top)
+}
+
 /** EACCES for a token that is for one folder. */
 export function checkWhole({ folder }: Scope): void {
   if (folder !== '/') throw fail('EACCES', 'the token is for one folder, and this is about the whole drive')
 }
 
-/** EACCES unless the path lies in the folder of a token. Symlinks on the way could lead out of it: they are not followed then. */
-export async function checkScope(drive: DriveApi, { folder }: Scope, path: Buffer): Promise<void> {
+/**
+ * EACCES unless the path lies in the folder of a token. Symlinks on the way could lead out of it, and are refused.
+ * `isItself`: the last name may be a symlink, because the request does not follow it.
+ */
+export async function checkScope(
+  drive: DriveApi, { folder }: Confinement, path: Buffer, { isItself = false }: { isItself?: boolean } = {},
+): Promise<void> {
   if (folder === '/') return
-  const top = Buffer.from(folder)
-  const isWithin = path.equals(top) || (path.subarray(0, top.length).equals(top) && path[top.length] === SLASH)
-  if (!isWithin) throw fail('EACCES', 'the token is for another folder')
+  if (!contains(absolute(folder), path)) throw fail('EACCES', 'the token is for another folder')
   for (let at = path.indexOf(SLASH, 1); ; at = path.indexOf(SLASH, at + 1)) {
+    if (at < 0 && isItself) return
     const part = at < 0 ? path : path.subarray(0, at)
     const stats = await ifThere(drive.lstat(part))
     if (stats?.type === 'symlink') throw fail('EACCES', 'a token for one folder follows no symlinks')

@@ -1,97 +1,118 @@
-/** Several files, or a folder, as one download: a zip archive that is made while it is sent. What is in it is not compressed. */
+/** Several files, or a folder, as one download: a zip archive that is made while it is sent. */
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import type { Readable } from 'node:stream'
-import { ZipFile } from 'yazl'
-import type { DriveApi, Stats } from '../api.js'
-import { turn } from '../clock.js'
-import { fsOf } from '../node-fs/drive-fs.js'
+import { isUtf8 } from 'node:buffer'
+import type { DriveApi, FileHandle, Stats } from '../api.js'
+import { ifThere } from '../errors.js'
 import { join } from '../transfer/host.js'
-import { absolute, checkScope } from './address.js'
+import { percentEncode } from '../util/percent.js'
+import { checkScope, nameOf, parentOf, pathsInQuery } from './address.js'
 import { contentHeaders } from './content.js'
 import { scopedTo } from './scoped-drive.js'
+import { sendStreamed } from './streamed.js'
+import { entriesOf } from './walk.js'
+import { zip, type ZipEntry } from './zip.js'
 
-/** Entries between two turns for others on the loop. */
-const ENTRIES_A_TURN = 200
-/** So many names wait to be sent; the walk goes on when there are fewer. */
-const MAX_AHEAD = 1000
+const BLOCK_BYTES = 256 << 10
+/** The type of a file and its permissions, without setuid, setgid and sticky. */
+const MODE_MASK = 0o170777
 
 export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
-  app.get<{ Querystring: { path: string | string[] } }>('/archive', {
+  const path = {
+    anyOf: [{ type: 'string' }, { type: 'array', items: { type: 'string' } }], description: 'may be given again',
+  }
+  app.get('/archive', {
     schema: {
-      summary: 'Files and folders as one zip archive', querystring: { type: 'object', required: ['path'], additionalProperties: false, properties: { path: { anyOf: [{ type: 'string' }, { type: 'array', items: { type: 'string' } }], description: 'may be given again' } } },
+      summary: 'Files and folders as one zip archive',
+      querystring: { type: 'object', required: ['path'], additionalProperties: false, properties: { path } },
     },
   }, async (request, reply) => {
     const drive = scopedTo(whole(), request.scope)
-    const paths = [request.query.path].flat().map((path) => absolute(path))
-    for (const path of paths) {
-      await checkScope(drive, request.scope, path)
-      await drive.lstat(path)
+    const paths = pathsInQuery(request.originalUrl, 'path')
+    for (const one of paths) {
+      await checkScope(whole(), request.scope, one, { isItself: true })
+      await drive.lstat(one)
     }
-    const named = paths.length === 1 ? paths[0] : paths[0].subarray(0, paths[0].lastIndexOf('/'))
-    return sendArchive(drive, paths, named.length > 1 ? named.subarray(named.lastIndexOf('/') + 1) : Buffer.from('files'), reply)
+    return sendArchive(drive, paths, nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply)
   })
 }
 
-/** `name`: of the archive, without .zip. Symlinks go as symlinks. */
-export function sendArchive(drive: DriveApi, paths: readonly Buffer[], name: Buffer, reply: FastifyReply): FastifyReply {
-  const zip = new ZipFile()
-  const output = zip.outputStream as Readable
-  const stop = (error: Error): void => { output.destroy(error) }
-  zip.on('error', stop)
-  const walk = new Walk(drive, zip, stop)
-  reply.raw.once('close', () => walk.end())
-  void walk.run(paths).catch(stop)
-  return reply.headers({ ...contentHeaders(Buffer.concat([name, Buffer.from('.zip')])), 'cache-control': 'no-store' }).send(output)
+/** `name` is that of the archive, without .zip. Symlinks are stored as symlinks. */
+export function sendArchive(
+  drive: DriveApi, paths: readonly Buffer[], name: Buffer, reply: FastifyReply,
+): Promise<FastifyReply> {
+  const fileName = Buffer.concat([name.length > 0 ? name : Buffer.from('files'), Buffer.from('.zip')])
+  const headers = { ...contentHeaders(fileName), 'cache-control': 'no-store' }
+  return sendStreamed(reply, headers, () => zip(selection(drive, paths)))
 }
 
-class Walk {
-  readonly #drive: DriveApi
-  readonly #zip: ZipFile
-  readonly #stop: (error: Error) => void
-  #isOver = false
-  #ahead = 0
-  #count = 0
-  #goOn: () => void = () => {}
+/** A folder of the archive: its path with a closing slash (empty at the top), and the names that it has so far. */
+interface Folder { prefix: string; names: Set<string> }
 
-  constructor(drive: DriveApi, zip: ZipFile, stop: (error: Error) => void) {
-    this.#drive = drive
-    this.#zip = zip
-    this.#stop = stop
+async function* selection(drive: DriveApi, paths: readonly Buffer[]): AsyncGenerator<ZipEntry> {
+  const top: Folder = { prefix: '', names: new Set() }
+  for (const path of new Map(paths.map((one) => [one.toString('latin1'), one])).values()) {
+    // The root of the drive has no name.
+    if (path.length === 1) yield* children(drive, path, top)
+    else yield* tree(drive, path, await drive.lstat(path), top)
   }
+}
 
-  end(): void {
-    this.#isOver = true
-    this.#goOn()
-  }
+async function* children(drive: DriveApi, path: Buffer, into: Folder): AsyncGenerator<ZipEntry> {
+  for await (const { name, stats } of entriesOf(drive, path)) yield* tree(drive, join(path, name), stats, into)
+}
 
-  async run(paths: readonly Buffer[]): Promise<void> {
-    for (const path of paths) await this.#add(path, nameOf(path.subarray(path.lastIndexOf('/') + 1)), await this.#drive.lstat(path))
-    this.#zip.end()
-  }
-
-  async #add(path: Buffer, name: string, stats: Stats): Promise<void> {
-    if (this.#isOver) return
-    if (++this.#count % ENTRIES_A_TURN === 0) await turn()
-    const about = { mtime: new Date(stats.mtimeMs), mode: (stats.type === 'directory' ? 0o040000 : stats.type === 'symlink' ? 0o120000 : 0o100000) | (stats.mode & 0o777) }
-    if (stats.type === 'directory') {
-      // The root of the drive has no name.
-      if (name !== '') this.#zip.addEmptyDirectory(name, about)
-      for await (const entry of this.#drive.opendir(path)) await this.#add(join(path, entry.name), name === '' ? nameOf(entry.name) : `${name}/${nameOf(entry.name)}`, entry.stats)
-    } else if (stats.type === 'symlink') {
-      this.#zip.addBuffer(await this.#drive.readlink(path), name, { ...about, compress: false })
-    } else if (stats.type === 'file') {
-      this.#ahead++
-      this.#zip.addReadStreamLazy(name, { ...about, compress: false }, (take) => {
-        this.#ahead--
-        this.#goOn()
-        const content = fsOf(this.#drive).createReadStream(path)
-        content.on('error', this.#stop)
-        take(null, content)
-      })
-      while (this.#ahead >= MAX_AHEAD && !this.#isOver) await new Promise<void>((go) => { this.#goOn = go })
+/** Leaves out sockets, pipes and devices, and files that are deleted before their turn comes. */
+async function* tree(drive: DriveApi, path: Buffer, stats: Stats, into: Folder): AsyncGenerator<ZipEntry> {
+  const name = into.prefix + await freeName(drive, path, into)
+  const about = { name, mode: stats.mode & MODE_MASK, mtimeMs: stats.mtimeMs }
+  if (stats.type === 'directory') {
+    yield { ...about, name: `${name}/`, content: Buffer.alloc(0) }
+    yield* children(drive, path, { prefix: `${name}/`, names: new Set() })
+  } else if (stats.type === 'symlink') {
+    const content = await ifThere(drive.readlink(path))
+    if (content) yield { ...about, content }
+  } else if (stats.type === 'file') {
+    const file = await ifThere(drive.open(path))
+    if (!file) return
+    try {
+      const { size, mtimeMs } = await file.stat()
+      const content = size <= BLOCK_BYTES ? await file.read(0, size) : { maxBytes: size, blocks: blocks(file, size) }
+      yield { ...about, mtimeMs, content }
+    } finally {
+      await file.close()
     }
   }
 }
 
-/** Windows takes a backslash for a slash. */
-function nameOf(name: Buffer): string { return name.toString().replaceAll('\\', '_') }
+async function* blocks(file: FileHandle, size: number): AsyncGenerator<Buffer> {
+  for (let at = 0; at < size;) {
+    const block = await file.read(at, Math.min(BLOCK_BYTES, size - at))
+    if (block.length === 0) return
+    at += block.length
+    yield block
+  }
+}
+
+/** A name that nothing else in the folder has: `a.txt`, then `a (1).txt`, and so on. */
+async function freeName(drive: DriveApi, path: Buffer, { prefix, names }: Folder): Promise<string> {
+  const own = nameOf(path)
+  const wanted = portable(own, prefix === '')
+  const dot = wanted.lastIndexOf('.')
+  const end = dot > 0 ? dot : wanted.length
+  for (let n = 0; ; n++) {
+    const name = n === 0 ? wanted : `${wanted.slice(0, end)} (${n})${wanted.slice(end)}`
+    if (names.has(name)) continue
+    // A file that has this name in the drive keeps it, even if it comes later.
+    const isChanged = !own.equals(Buffer.from(name))
+    if (isChanged && await drive.lstat(join(parentOf(path), name)).then(() => true, () => false)) continue
+    names.add(name)
+    return name
+  }
+}
+
+/** Names in an archive are UTF-8. Windows takes a backslash for a separator, and a leading `A:` for a drive. */
+function portable(name: Buffer, isAtTop: boolean): string {
+  const escaped = (char: string): string => percentEncode(Buffer.from(char, 'latin1'))
+  const text = isUtf8(name) ? name.toString() : name.toString('latin1').replace(/[\x80-\xff]/g, escaped)
+  return (isAtTop ? text.replace(/^([a-z]):/i, '$1_') : text).replaceAll('\\', '_')
+}

@@ -16,6 +16,7 @@ export const FIRST_BLOCK_BYTES = 2 * SMALL_BYTES
 /** All of one that is known to be small. */
 export function wholeBody(stream: Readable): Promise<Buffer> {
   return new Promise((resolve, reject) => {
+    if (stream.destroyed) return reject(fail('EINTR', 'the connection ended before the body'))
     const parts: Buffer[] = []
     stream.on('data', (part: Buffer) => { parts.push(part) })
     stream.once('end', () => resolve(parts.length === 1 ? parts[0] : Buffer.concat(parts)))

@@ -4,6 +4,7 @@
  */
 import { extname } from 'node:path'
 import type { Stats } from '../api.js'
+import { fail } from '../errors.js'
 
 /** What browsers show without running it. */
 const TYPES: Record<string, string> = {
@@ -34,6 +35,14 @@ export function contentHeaders(name: Buffer): Record<string, string> {
 /** Another one for another content: a change moves ctime. */
 export function etagOf({ ino, size, ctimeMs }: Stats): string { return `"${ino.toString(36)}-${size.toString(36)}-${Math.round(ctimeMs * 1e3).toString(36)}"` }
 
+const FIRST_DATE_MS = Date.parse('0001-01-01T00:00:00Z')
+const LAST_DATE_MS = Date.parse('9999-12-31T23:59:59Z')
+
+/** The nearest date with a year of four digits, as HTTP and XML require. A file's time can lie far outside of that. */
+export function dateOf(timeMs: number): Date {
+  return new Date(Math.min(LAST_DATE_MS, Math.max(FIRST_DATE_MS, timeMs)))
+}
+
 export type Range = { from: number; to: number }
 
 /** Of one range (RFC 9110, 14.2); undefined: all of it, also for several or what is none. 'none': there is nothing of that. */
@@ -57,4 +66,11 @@ export function conditionOf(headers: Record<string, string | string[] | undefine
   if (known) return has(known) ? (isReading ? 304 : 412) : undefined
   const since = Date.parse(String(headers['if-modified-since'] ?? ''))
   return isReading && etag !== undefined && Math.floor(mtimeMs / 1000) * 1000 <= since ? 304 : undefined
+}
+
+/** The header Overwrite of COPY and MOVE (RFC 4918, 10.6). EINVAL for other values than T and F. */
+export function mayOverwriteIn({ overwrite = 'T' }: Record<string, string | string[] | undefined>): boolean {
+  const value = String(overwrite).toUpperCase()
+  if (value !== 'T' && value !== 'F') throw fail('EINVAL', 'the header Overwrite must be T or F')
+  return value === 'T'
 }

@@ -1,14 +1,16 @@
 /** GET /find: files by words of their names, told as they are found. Names are sealed in the index, so that a search goes through all. */
 import type { FastifyInstance } from 'fastify'
-import { Readable } from 'node:stream'
 import type { DriveApi } from '../api.js'
 import { turn } from '../clock.js'
+import { fail } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
-import { absolute, checkScope } from './address.js'
+import { absolute, checkScope, pathsInQuery } from './address.js'
 import { entryFields, pathFrom } from './answers.js'
 import { UNBUFFERED } from './events.js'
 import { scopedTo } from './scoped-drive.js'
+import { sendStreamed } from './streamed.js'
+import { entriesOf } from './walk.js'
 
 const MAX_FOUND = 1000
 const ENTRIES_A_TURN = 500
@@ -23,19 +25,28 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
     },
   }, async (request, reply) => {
     const { words, limit = 200 } = request.query
-    const folder = absolute(pathFrom(request.query, 'path'))
+    const [given] = request.query.pathBase64 === undefined ? pathsInQuery(request.originalUrl, 'path') : []
+    const folder = given ?? absolute(pathFrom(request.query, 'path'))
     await checkScope(drive(), request.scope, folder)
-    return reply.type('application/x-ndjson').headers(UNBUFFERED).send(Readable.from(find(scopedTo(drive(), request.scope), folder, plain(words).split(/\s+/).filter(Boolean), limit, app.site.base)))
+    const scoped = scopedTo(drive(), request.scope)
+    if ((await scoped.stat(folder)).type !== 'directory') throw fail('ENOTDIR', `${folder.toString()} is not a folder`)
+    const search = { words: plain(words).split(/\s+/).filter(Boolean), limit, base: app.site.base }
+    const headers = { ...UNBUFFERED, 'content-type': 'application/x-ndjson' }
+    return sendStreamed(reply, headers, (signal) => find(scoped, folder, search, signal))
   })
 }
 
-async function* find(drive: DriveApi, top: Buffer, words: readonly string[], limit: number, base: string): AsyncGenerator<string> {
+interface Search { words: readonly string[]; limit: number; base: string }
+
+async function* find(drive: DriveApi, top: Buffer, search: Search, signal: AbortSignal): AsyncGenerator<string> {
+  const { words, limit, base } = search
   let searched = 0
   let found = 0
   // The nearest first.
   const folders = [top]
   for (let folder = folders.shift(); folder; folder = folders.shift()) {
-    for await (const entry of drive.opendir(folder)) {
+    for await (const entry of entriesOf(drive, folder)) {
+      signal.throwIfAborted()
       if (++searched % ENTRIES_A_TURN === 0) await turn()
       const path = join(folder, entry.name)
       if (entry.type === 'directory') folders.push(path)

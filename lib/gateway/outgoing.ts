@@ -7,7 +7,8 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ServerResponse } from 'node:http'
 import type { FileHandle } from '../api.js'
 import { fail, type DfsError } from '../errors.js'
-import { conditionOf, contentHeaders, etagOf, rangeIn } from './content.js'
+import { onClosed } from './cancellation.js'
+import { conditionOf, contentHeaders, dateOf, etagOf, rangeIn } from './content.js'
 import { MIN_DIRECT_BYTES, sendDirectly } from './direct.js'
 import { digestField, wantsDigest } from './incoming.js'
 import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
@@ -64,13 +65,14 @@ function nextReads(): void {
 /** Closes the file, whatever happens. The connection ends early where the rest cannot be read: the client was told the length. */
 async function pump(file: FileHandle, out: ServerResponse, from: number, to: number, first: Piece): Promise<void> {
   active++
-  let isGone = out.destroyed
+  let isGone = false
   let settle = (_isSent: boolean): void => {}
-  out.once('close', () => {
+  onClosed(out, () => {
     isGone = true
     settle(false)
   })
   const write = ({ block, bytes }: Piece): Promise<boolean> => new Promise((resolve) => {
+    if (isGone) return resolve(false)
     settle = resolve
     out.write(bytes, (error) => {
       // Until then the kernel may read it.
@@ -138,7 +140,7 @@ export async function send(file: FileHandle, path: Buffer, request: FastifyReque
     // Set one by one: to spread objects into others takes as long as reading a small file.
     const headers: Record<string, string | number> = own ?? contentHeaders(path.subarray(path.lastIndexOf('/') + 1))
     headers.etag = etag
-    headers['last-modified'] = new Date(stats.mtimeMs).toUTCString()
+    headers['last-modified'] = dateOf(stats.mtimeMs).toUTCString()
     headers['accept-ranges'] = 'bytes'
     headers['cache-control'] ??= 'private, no-cache'
     if (isSame) headers['repr-digest'] = digestField(digest)
@@ -161,10 +163,12 @@ export async function send(file: FileHandle, path: Buffer, request: FastifyReque
       return await begin().send(content)
     }
     const first = await readPiece(file, from, to, 0)
-    isPumped = true
-    begin().hijack()
+    begin()
     reply.raw.writeHead(reply.statusCode, reply.getHeaders() as Record<string, string>)
-    void pump(file, reply.raw, from, to, first)
+    reply.hijack()
+    isPumped = true
+    // Only closing the file can still fail, and the response is over by then.
+    pump(file, reply.raw, from, to, first).catch(() => {})
     return reply
   } finally {
     if (!isPumped) await file.close()

@@ -7,7 +7,7 @@ import type { DriveApi, Path, PlaceCheck, Placing } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { PathApi, split } from '../vfs/path-api.js'
-import type { Scope } from './tokens.js'
+import type { Confinement } from './address.js'
 
 /** Which arguments are paths. `isItself`: the last name may be a symlink, for the call does not follow it. */
 interface Rule { paths: readonly number[]; isItself?: true }
@@ -18,18 +18,28 @@ const two: Rule = { paths: [0, 1], isItself: true }
 const RULES: Readonly<Record<string, Rule>> = {
   stat: one, open: one, chmod: one, listXattrs: one, getXattr: one, keepHash: one,
   locality: one, chunksOf: one, prove: one, pin: one, unpin: one, evict: one,
-  lstat: itself, rm: itself, readlink: itself, chown: itself, utimes: itself, setXattr: itself, temporary: itself, placeWhole: itself,
+  rm: itself, readlink: itself, chown: itself, utimes: itself, setXattr: itself, temporary: itself, placeWhole: itself,
   rename: two, link: two, symlink: { paths: [1], isItself: true },
 }
 
 /** The drive itself for a token of the whole drive. `also`: a folder of the root that may be used, too. */
-export function scopedTo(drive: DriveApi, { folder }: Pick<Scope, 'folder'>, also?: string): DriveApi {
+export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string): DriveApi {
   if (folder === '/') return drive
   if (!(drive instanceof PathApi)) throw new Error('invariant: a drive that is no PathApi cannot be scoped')
   const check = (path: Path, isItself = false): void => {
     if (!also || !Buffer.from(path).toString('latin1').startsWith(`${also}/`)) checkNow(drive, folder, path, isItself)
   }
+  const isAbove = (path: Path): boolean => {
+    const [names, top] = [split(path), split(folder)]
+    return names.length < top.length && names.every((name, i) => name.equals(top[i]))
+  }
   const own: Partial<DriveApi> = {
+    async lstat(path) {
+      // Resolving a path, as realpath does, looks at each folder above the token's own.
+      if (isAbove(path)) checkNow(drive, '/', path, true)
+      else check(path, true)
+      return drive.lstat(path)
+    },
     async *opendir(path, options) {
       check(path)
       yield* drive.opendir(path, options)
@@ -60,7 +70,7 @@ export function scopedTo(drive: DriveApi, { folder }: Pick<Scope, 'folder'>, als
       }
       // One by one: the drive itself finds each when the one before is made.
       const names = split(path)
-      for (let n = split(folder).length + 1; n <= names.length; n++) {
+      for (let n = Math.max(1, split(folder).length); n <= names.length; n++) {
         const part = Buffer.concat(names.slice(0, n).flatMap((name) => [Buffer.from('/'), name]))
         check(part)
         await drive.mkdir(part, { ...options, recursive: false }).catch((error: unknown) => {
@@ -86,7 +96,7 @@ export function scopedTo(drive: DriveApi, { folder }: Pick<Scope, 'folder'>, als
 }
 
 /** EACCES unless a path lies in the folder, and leads through no symlink. */
-function checkNow({ tree }: PathApi, folder: string, path: Path, isItself: boolean): void {
+function checkNow({ tree }: PathApi, folder: Path, path: Path, isItself: boolean): void {
   const names = split(path)
   const top = split(folder)
   const isWithin = top.every((name, i) => names[i]?.equals(name)) && !names.some((name) => name.equals(PARENT))
