@@ -5,28 +5,31 @@
  * Long work answers when it is done, or tells how it goes to clients that accept text/event-stream: `progress`, then `done` or `failed`.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { ConflictSide, DriveApi, FileChunksOptions, Keep, OnProgress, Path } from '../api.js'
+import type { ConflictSide, DriveApi, FileChunksOptions, Keep, OnProgress } from '../api.js'
 import { fail } from '../errors.js'
 import { MAX_FILE_CHUNKS } from '../limits.js'
 import { absolute, checkScope, checkWhole } from './address.js'
 import { pathFields } from '../util/names.js'
 import { recordRequest } from '../service/record-request.js'
 import { FAULT, failureOf, pathFrom, statsFields } from './answers.js'
-import { copyWithin } from './files.js'
+import { whileConnected } from './cancellation.js'
 import { Events } from './events.js'
 import type { Host, OnFault } from './host.js'
+import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 
 type Args = Record<string, unknown>
-interface Work { args: Args; path: (name: string) => Path; onProgress: OnProgress; signal: AbortSignal }
+interface Work { args: Args; path: (name: string) => Buffer; onProgress: OnProgress; signal: AbortSignal }
 
 interface Call {
   name: string
   about: string
   /** GET. */
   isReading?: true
-  /** Arguments that are paths; the others are in `takes`. Without any, the call is about the whole drive. */
+  /** Arguments that are paths; the others are in `takes`. Absent: the call is about the whole drive. */
   paths?: readonly string[]
+  /** Those of `paths` that may be symlinks for a token of one folder, because the call does not follow them. */
+  itself?: readonly string[]
   takes?: Record<string, object>
   needs?: readonly string[]
   /** What was there before may lie outside of a token's folder by now, or have been there: not for a token of one folder. */
@@ -39,11 +42,11 @@ const flag = { type: 'boolean' }
 const count = { type: 'integer', minimum: 0 }
 
 const CALLS: readonly Call[] = [
-  { name: 'stat', about: 'What a path is', isReading: true, paths: ['path'], run: async (drive, { path }) => ({ ...pathFields(path('path')), ...statsFields(await drive.lstat(path('path'))) }) },
+  { name: 'stat', about: 'What a path is', isReading: true, paths: ['path'], itself: ['path'], run: async (drive, { path }) => ({ ...pathFields(path('path')), ...statsFields(await drive.lstat(path('path'))) }) },
   { name: 'mkdir', about: 'Make a folder', paths: ['path'], takes: { parents: flag }, run: (drive, { args, path }) => drive.mkdir(path('path'), { recursive: args.parents === true }) },
-  { name: 'remove', about: 'Remove a file, or a folder', paths: ['path'], takes: { recursive: flag }, run: (drive, { args, path }) => drive.rm(path('path'), { recursive: args.recursive === true }) },
-  { name: 'rename', about: 'Rename or move; a file that is there is replaced', paths: ['from', 'to'], run: (drive, { path }) => drive.rename(path('from'), path('to')) },
-  { name: 'copy', about: 'Copy a file, or a folder with all that is in it', paths: ['from', 'to'], run: (drive, { path, signal }) => copyWithin(drive, path('from'), path('to'), signal) },
+  { name: 'remove', about: 'Remove a file, or a folder', paths: ['path'], itself: ['path'], takes: { recursive: flag }, run: (drive, { args, path }) => drive.rm(path('path'), { recursive: args.recursive === true }) },
+  { name: 'rename', about: 'Rename or move; a file that is there is replaced', paths: ['from', 'to'], itself: ['to'], run: (drive, { path }) => moveWithin(drive, path('from'), path('to')) },
+  { name: 'copy', about: 'Copy a file, or a folder with all that is in it', paths: ['from', 'to'], run: (drive, { path, signal }) => copyWithin(drive, path('from'), path('to'), { signal }) },
   { name: 'versions', about: 'What happened to a file, or in a folder', isReading: true, isPast: true, paths: ['path'], takes: { limit: count }, run: async (drive, { args, path }) => {
     const { events, ...rest } = await drive.versions(path('path'), args.limit === undefined ? {} : { limit: args.limit as number })
     return { ...rest, events: events.map(({ path: at, from, ...event }) => ({ ...event, ...pathFields(at), from: from && pathFields(from) })) }
@@ -76,7 +79,7 @@ const CALLS: readonly Call[] = [
     return (await drive.conflicts()).map(({ aside, plain }) => ({ aside: side(aside), plain: side(plain) }))
   } },
   { name: 'resolveConflict', about: 'Choose between the two sides', paths: ['path'], needs: ['keep'], takes: { keep: { enum: ['mine', 'theirs', 'both'] } }, run: async (drive, { args, path }) => (await drive.resolveConflict(path('path'), args.keep as Keep)).map(pathFields) },
-  { name: 'sync', about: 'Make sure that everything survives a power cut', run: (drive, { signal }) => drive.sync({ signal }) },
+  { name: 'sync', about: 'Make sure that everything survives a power cut', paths: [], run: (drive, { signal }) => drive.sync({ signal }) },
   { name: 'waitPlaced', about: 'Wait until everything is on all devices that are to hold it', run: (drive, { onProgress }) => drive.waitPlaced(onProgress) },
   { name: 'fsck', about: 'Check the drive', takes: { data: flag, repair: flag }, run: (drive, { args, onProgress }) => drive.fsck({ data: args.data === true, repair: args.repair === true }, onProgress) },
   { name: 'scrub', about: 'Verify all that this device holds, and mend it', takes: { restart: flag }, run: (drive, { args, onProgress }) => drive.scrub({ restart: args.restart === true }, onProgress) },
@@ -111,23 +114,19 @@ async function answer(drive: DriveApi, call: Call, request: FastifyRequest, repl
   const args = (call.isReading ? request.query : request.body) as Args
   if (!call.paths || call.isPast) checkWhole(request.scope)
   for (const name of call.paths ?? []) {
-    if ((args[name] ?? args[`${name}Base64`]) !== undefined) await checkScope(drive, request.scope, absolute(pathFrom(args, name)))
+    if ((args[name] ?? args[`${name}Base64`]) === undefined) continue
+    const isItself = call.itself?.includes(name) ?? false
+    await checkScope(drive, request.scope, absolute(pathFrom(args, name)), { isItself })
   }
-  const ending = new AbortController()
-  reply.raw.on('close', () => ending.abort())
   const events = request.headers.accept?.includes('text/event-stream') ? new Events(reply) : undefined
-  // Long work may say nothing for long.
-  const { socket } = request
-  const idleMs = socket.timeout ?? 0
-  socket.setTimeout(0)
   try {
-    const value = await call.run(scopedTo(drive, request.scope), {
-      args, path: (name) => absolute(pathFrom(args, name)), signal: ending.signal,
+    const value = await whileConnected(reply.raw, (signal) => call.run(scopedTo(drive, request.scope), {
+      args, path: (name) => absolute(pathFrom(args, name)), signal,
       onProgress: (progress) => {
-        if (ending.signal.aborted) throw fail('EINTR', 'nobody waits any more')
+        if (signal.aborted) throw fail('EINTR', 'nobody waits any more')
         events?.progress(progress)
       },
-    })
+    }))
     if (!call.isReading) await drive.told?.()
     if (!events) return value ?? {}
     events.end('done', value ?? {})
@@ -136,8 +135,6 @@ async function answer(drive: DriveApi, call: Call, request: FastifyRequest, repl
     const failure = failureOf(error)
     if (!failure) onFault(`the call ${call.name}`, error)
     events.end('failed', failure?.body ?? FAULT)
-  } finally {
-    socket.setTimeout(idleMs)
   }
   return reply
 }

@@ -17,6 +17,7 @@ import { fail, ifThere, isDfsError } from '../errors.js'
 import { contentOf } from '../transfer/content.js'
 import { bodyBlocks, bodyParts } from './body.js'
 import { checkDigest, place, type Received } from './incoming.js'
+import { writtenAt } from './locate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
 import { placeFreely } from './upload.js'
@@ -226,7 +227,7 @@ export class DriveUploads extends DataStore {
     const content = contentAt(id)
     await drive.keepHash?.(content, hash)
     let { path } = wish
-    if (wish.replace) await place(drive, content, path, 'replace')
+    if (wish.replace) await place(drive, content, await writtenAt(drive, path), 'replace')
     else path = await placeFreely(drive, content, path, size, hash)
     entry.stored = { path, size, hash }
     await this.#clear(id)

@@ -4,15 +4,16 @@ import { Readable } from 'node:stream'
 import type { Dirent, DriveApi, Path, Placing } from '../api.js'
 import { turn } from '../clock.js'
 import { fail, ifThere } from '../errors.js'
-import { Copier } from '../transfer/copy.js'
 import { join } from '../transfer/host.js'
-import { checkScope, checkWhole, pathIn } from './address.js'
+import { checkScope, checkWhole, isAbove, parentOf, pathIn, pathInHeader } from './address.js'
 import { pathFields } from '../util/names.js'
 import { entryFields, hashUrlOf, urlOf } from './answers.js'
-import { conditionOf, etagOf } from './content.js'
-import { hashing } from './hashed-copy.js'
+import { whileConnected } from './cancellation.js'
+import { conditionOf, etagOf, mayOverwriteIn } from './content.js'
 import { digestIn, place, receive } from './incoming.js'
+import { shownStats, writtenAt } from './locate.js'
 import { send } from './outgoing.js'
+import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
 
@@ -34,12 +35,14 @@ export function routeOf(url: string): string {
 
 const parameters = { type: 'object', properties: { path: { type: 'string', description: 'from the root of the drive; names percent-encoded, byte by byte' } } }
 
+interface Target { path: Buffer; drive: () => DriveApi }
+
 export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   const { base } = app.site
-  /** What a request is about, and the drive as it may use it. */
-  const target = async (request: FastifyRequest): Promise<{ path: Buffer; drive: () => DriveApi }> => {
+  /** What a request is about, and the drive as it may use it. `isItself`: the request does not follow a symlink. */
+  const target = async (request: FastifyRequest, isItself = false): Promise<Target> => {
     const path = pathIn(request.originalUrl.slice(PREFIX.length))
-    await checkScope(whole(), request.scope, path)
+    await checkScope(whole(), request.scope, path, { isItself })
     return { path, drive: () => scopedTo(whole(), request.scope) }
   }
 
@@ -75,8 +78,8 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     const { path, drive } = await target(request)
     if (request.headers['content-range'] !== undefined) throw fail('EINVAL', 'a file is written as a whole; leave out Content-Range')
     const isFolder = /\/$/.test(request.originalUrl.split(/[?#]/, 1)[0])
-    const parent = path.subarray(0, Math.max(1, path.lastIndexOf('/')))
-    if (request.query.parents) await drive().mkdir(parent, { recursive: true })
+    const parent = parentOf(path)
+    if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
     if (isFolder) {
       await drive().mkdir(path)
       await settle(drive(), 'names')
@@ -84,12 +87,14 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     }
     const before = await ifThere(drive().stat(path))
     if (conditionOf(request.headers, before && etagOf(before), before?.mtimeMs ?? 0, false)) return reply.code(412).send(changed(path))
-    const placing: Placing = request.headers['if-none-match'] === undefined ? 'replace' : 'create'
-    const { size, hash } = await receive(drive(), path, request.body ?? Readable.from([]), digestIn(request.headers), async (temporary) => {
+    const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
+    const real = await writtenAt(drive(), path)
+    const body = request.body ?? Readable.from([])
+    const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), async (temporary) => {
       // What the client meant may be gone by now.
-      const now = await ifThere(drive().stat(path))
-      if (conditionOf(request.headers, now && etagOf(now), 0, false)) throw new Changed(path)
-      await place(drive(), temporary, path, placing)
+      const now = await ifThere(drive().stat(real))
+      if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
+      await place(drive(), temporary, real, placing)
     })
     await settle(drive(), 'names')
     const stats = await drive().stat(path)
@@ -99,10 +104,10 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   app.delete<{ Querystring: { recursive?: boolean } }>(`${PREFIX}/:path`, {
     schema: { summary: 'Remove a file, or a folder', params: parameters, querystring: { type: 'object', additionalProperties: false, properties: { recursive: { type: 'boolean', default: false, description: 'with all that is in the folder' } } } },
   }, async (request, reply) => {
-    const { path, drive } = await target(request)
+    const { path, drive } = await target(request, true)
     if (path.length === 1) throw fail('EBUSY', 'the root of the drive cannot be removed')
     const stats = await drive().lstat(path)
-    if (conditionOf(request.headers, etagOf(stats), stats.mtimeMs, false)) return reply.code(412).send(changed(path))
+    await checkConditions(drive(), path, request)
     if (stats.type === 'directory' && !request.query.recursive) throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it with all that is in it`)
     await drive().rm(path, { recursive: request.query.recursive ?? false })
     await settle(drive(), 'names')
@@ -115,11 +120,18 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     app.route({
       method, url: `${PREFIX}/:path`, schema: { hide: true }, handler: async (request, reply) => {
         const { path: from, drive } = await target(request)
-        const to = await destination(drive(), request)
-        const isThere = (await ifThere(drive().lstat(to))) !== undefined
-        if (isThere && request.headers['overwrite'] === 'F') return reply.code(412).send(changed(to))
-        if (method === 'MOVE') await drive().rename(from, to)
-        else await copyWithin(drive(), from, to)
+        const to = destination(request)
+        await checkScope(whole(), request.scope, to, { isItself: method === 'MOVE' })
+        await checkConditions(drive(), from, request)
+        const mayOverwrite = mayOverwriteIn(request.headers)
+        let isThere = false
+        const check = async (): Promise<void> => {
+          isThere = (await ifThere(drive().lstat(to))) !== undefined
+          if (isThere && !mayOverwrite) throw new Changed(to)
+        }
+        await check()
+        if (method === 'MOVE') await moveWithin(drive(), from, to)
+        else await whileConnected(reply.raw, (signal) => copyWithin(drive(), from, to, { signal, check }))
         await settle(drive(), method === 'MOVE' ? 'names' : 'content')
         return reply.code(isThere ? 200 : 201).send({ ...pathFields(to), url: base + urlOf(to) })
       },
@@ -127,27 +139,19 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   }
 }
 
-/** To `to` itself, and into the place of a file that is there. */
-export async function copyWithin(drive: DriveApi, from: Path, to: Path, signal: AbortSignal = new AbortController().signal): Promise<void> {
-  const source = await drive.lstat(from)
-  const there = await ifThere(drive.lstat(to))
-  if (there?.type === 'directory') throw fail('EEXIST', `${to.toString()} is a folder that is there already; name the copy in full, or remove it first`)
-  const copier = new Copier(drive, hashing(drive), {
-    isRecursive: true, keepOwners: true, modeMask: 0o7777, keepsXattr: () => true, onXattrsLost: () => {}, onSkip: () => {}, onProgress: () => {}, signal,
-  })
-  if (source.type === 'directory' && Buffer.from(to).toString('latin1').startsWith(`${Buffer.from(from).toString('latin1')}/`)) throw fail('EINVAL', 'a folder cannot be copied into itself')
-  await copier.copy([from], to)
+/** Throws `Changed` unless If-Match and its like hold for what a GET of the path shows. */
+async function checkConditions(drive: DriveApi, path: Buffer, { headers }: FastifyRequest): Promise<void> {
+  const stats = await shownStats(drive, path)
+  if (conditionOf(headers, etagOf(stats), stats.mtimeMs, false)) throw new Changed(path)
 }
 
 /** The path in the header Destination, which may be a whole address of this server (RFC 4918, 10.3). */
-async function destination(drive: DriveApi, request: FastifyRequest): Promise<Buffer> {
+function destination(request: FastifyRequest): Buffer {
   const text = request.headers['destination']
   if (typeof text !== 'string') throw fail('EINVAL', 'the header Destination is missing; it says where to, as /files/PATH')
-  const url = request.server.site.targetIn(text.replace(/^https?:\/\/[^/]*/i, ''), request.headers)!
-  if (!url.startsWith(`${PREFIX}/`)) throw fail('EINVAL', 'Destination wants /files/PATH')
-  const path = pathIn(url.slice(PREFIX.length))
-  await checkScope(drive, request.scope, path)
-  return path
+  const url = request.server.site.targetIn(text.replace(/^https?:\/\/[^/]*/i, ''), request.headers)
+  if (!url?.startsWith(`${PREFIX}/`)) throw fail('EINVAL', 'Destination wants /files/PATH')
+  return pathInHeader(url.slice(PREFIX.length))
 }
 
 export interface Listing { after: number; limit: number; /** What is told of an entry. */ fieldsOf(entry: Dirent): object | Promise<object>; /** The path that is told, if it is another. */ shown?: Buffer }

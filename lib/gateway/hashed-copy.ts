@@ -1,14 +1,15 @@
 /** A drive as the target of a copy: files that are made get their hash on the way, so that by-hash.ts finds them. */
 import { createHash } from 'node:crypto'
 import type { DriveApi, FileHandle } from '../api.js'
-import { isDfsError } from '../errors.js'
+import { turn } from '../clock.js'
+import { fail, isDfsError } from '../errors.js'
 
-const ZEROS = Buffer.alloc(64 << 10)
+const ZEROS = Buffer.alloc(1 << 20)
 
-export function hashing(drive: DriveApi): DriveApi {
+export function hashing(drive: DriveApi, signal: AbortSignal): DriveApi {
   const open: DriveApi['open'] = async (path, flags, mode) => {
     const file = await drive.open(path, flags, mode)
-    return flags === 'wx' ? hashed(file, (hash) => drive.keepHash?.(path, hash)) : file
+    return flags === 'wx' ? hashed(file, signal, (hash) => drive.keepHash?.(path, hash)) : file
   }
   return new Proxy(drive, {
     get(target, name) {
@@ -20,25 +21,32 @@ export function hashing(drive: DriveApi): DriveApi {
 }
 
 /** A new file that is written from its start to its end, with holes. */
-function hashed(file: FileHandle, keep: (hash: string) => Promise<void> | undefined): FileHandle {
+function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => Promise<void> | undefined): FileHandle {
   const hash = createHash('sha256')
   let at = 0
   let isClosed = false
-  const skipTo = (offset: number): void => {
-    for (; at < offset; at += Math.min(ZEROS.length, offset - at)) hash.update(ZEROS.subarray(0, offset - at))
+  // A hole may be terabytes long.
+  const skipTo = async (offset: number): Promise<void> => {
+    while (at < offset) {
+      const zeros = ZEROS.subarray(0, offset - at)
+      hash.update(zeros)
+      at += zeros.length
+      if (at < offset) await turn()
+      if (signal.aborted) throw fail('EINTR', 'the copy was cancelled')
+    }
   }
   return {
     stat: () => file.stat(),
     read: (offset, length) => file.read(offset, length),
     sync: (options) => file.sync(options),
     async write(offset, data) {
-      skipTo(offset)
+      await skipTo(offset)
       hash.update(data)
       at += data.length
       await file.write(offset, data)
     },
     async truncate(size) {
-      skipTo(size)
+      await skipTo(size)
       await file.truncate(size)
     },
     async close() {

@@ -49,15 +49,21 @@ export async function addResumable(app: FastifyInstance, { drive, onFault, expir
   app.addContentTypeParser('*', (_request, _payload, done) => done(null))
   const hand = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
     reply.hijack()
-    await tus.handle(request.raw, reply.raw)
+    try {
+      await tus.handle(request.raw, reply.raw)
+    } catch (error) {
+      // Fastify does not answer a request that was taken from it.
+      if (!reply.raw.destroyed) onFault('a resumable upload', error)
+      reply.raw.destroy()
+    }
   }
 
   app.post<{ Querystring: Target }>(PATH, {
     schema: { summary: 'Begin a resumable upload (tus 1.0)', description: 'Upload-Metadata has the `filename`. Repr-Digest (sha-256) has the whole content checked. The last answer names the file in Content-Location.', querystring: targetOptions },
   }, async (request, reply) => {
     if (request.headers['upload-checksum'] !== undefined) throw fail('EINVAL', 'Upload-Checksum is not understood; send the SHA-256 of the whole file as Repr-Digest with the first request')
-    const { to = '/', replace = false } = request.query
-    const folder = await folderFor(drive(), request.scope, to)
+    const { replace = false } = request.query
+    const folder = await folderFor(drive(), request)
     const path = join(folder, nameIn(metadataOf(request)['filename'] ?? undefined))
     const id = randomUUID()
     await uploads.expect(id, { path, scope: request.scope.folder, replace, expected: digestIn({ 'repr-digest': request.headers['repr-digest'] }) })
@@ -70,7 +76,7 @@ export async function addResumable(app: FastifyInstance, { drive, onFault, expir
       method, url: `${PATH}/:id`, schema: { summary, params: { type: 'object', properties: { id: { type: 'string' } } } },
       handler: async (request, reply) => {
         if (request.headers['upload-checksum'] !== undefined) throw fail('EINVAL', 'Upload-Checksum is not understood; send Repr-Digest with the first request')
-        await checkScope(drive(), request.scope, await uploads.pathOf(request.params.id))
+        await checkScope(drive(), request.scope, await uploads.pathOf(request.params.id), { isItself: true })
         return hand(request, reply)
       },
     })

@@ -1,16 +1,16 @@
 /** POST /upload: a form with files, as browsers and `curl -F` send it. */
 import multipart from '@fastify/multipart'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { DriveApi } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
-import { checkScope, pathIn } from './address.js'
+import { checkScope, pathsInQuery } from './address.js'
 import { join } from '../transfer/host.js'
 import { pathFields } from '../util/names.js'
 import { hashUrlOf, urlOf } from './answers.js'
 import { hashOf, place, receive } from './incoming.js'
+import { writtenAt } from './locate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
-import type { Scope } from './tokens.js'
 
 /** `a.jpg`, then `a (1).jpg`, and so on. */
 const MAX_TRIES = 10_000
@@ -36,16 +36,17 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
     },
   }, async (request, reply) => {
     if (!request.isMultipart()) throw fail('USAGE', "a form is wanted: curl -F 'file=@photo.jpg'")
-    const { to = '/', replace = false } = request.query
+    const { replace = false } = request.query
     const drive = (): DriveApi => scopedTo(whole(), request.scope)
-    const folder = await folderFor(whole(), request.scope, to)
+    const folder = await folderFor(whole(), request)
     const here = app.site.urlFor(request.headers)
     const stored: object[] = []
-    for await (const part of request.files()) {
+    for await (const part of refusingMalformed(() => request.files())) {
       const wanted = join(folder, nameIn(part.filename))
       let path = wanted
-      const { size, hash } = await receive(drive(), wanted, part.file, undefined, async (temporary, received) => {
-        if (replace) await place(drive(), temporary, wanted, 'replace')
+      const content = refusingMalformed(() => part.file)
+      const { size, hash } = await receive(drive(), wanted, content, undefined, async (temporary, received) => {
+        if (replace) await place(drive(), temporary, await writtenAt(drive(), wanted), 'replace')
         else path = await placeFreely(drive(), temporary, wanted, received.size, received.hash)
       })
       stored.push({ ...pathFields(path), size, hash, url: `${here}${urlOf(path)}`, hashUrl: `${here}${hashUrlOf(hash)}` })
@@ -56,8 +57,19 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
   })
 }
 
-export async function folderFor(drive: DriveApi, scope: Scope, to: string): Promise<Buffer> {
-  const folder = pathIn(encodeURI(to).replace(/[?#]/g, encodeURIComponent))
+/** The parser of forms throws plain errors for a malformed one, which would count as faults of the daemon. */
+async function* refusingMalformed<T>(read: () => AsyncIterable<T>): AsyncGenerator<T> {
+  try {
+    yield* read()
+  } catch (error) {
+    if ((error as { statusCode?: number }).statusCode !== undefined) throw error
+    throw fail('EINVAL', `the form is malformed or incomplete: ${(error as Error).message}`, error)
+  }
+}
+
+/** The folder that `to` names. */
+export async function folderFor(drive: DriveApi, { originalUrl, scope }: FastifyRequest): Promise<Buffer> {
+  const [folder = Buffer.from('/')] = pathsInQuery(originalUrl, 'to')
   await checkScope(drive, scope, folder)
   if ((await drive.stat(folder)).type !== 'directory') throw fail('ENOTDIR', `${folder.toString()} is no folder`)
   return folder

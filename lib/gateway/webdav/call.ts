@@ -1,16 +1,17 @@
 /** One request of WebDAV, and what has to hold before it may change something. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { DriveApi } from '../../api.js'
-import { ifThere } from '../../errors.js'
-import { checkScope, pathIn } from '../address.js'
-import { etagOf } from '../content.js'
+import type { DriveApi, Stats } from '../../api.js'
+import { ifThere, isDfsError } from '../../errors.js'
+import { checkScope, isAbove, parentOf } from '../address.js'
+import { conditionOf, etagOf } from '../content.js'
 import type { Host } from '../host.js'
+import { locate, shownStats, type Location } from '../locate.js'
 import { scopedTo } from '../scoped-drive.js'
 import type { Scope } from '../tokens.js'
-import { escapeXml, XML_HEAD } from '../xml.js'
-import { encodePath } from '../address.js'
+import { XML_HEAD } from '../xml.js'
+import { hrefOf, pathAt, pathOf } from './addresses.js'
 import { parseIf } from './if-header.js'
-import type { Locks } from './locks.js'
+import type { Lock, Locks } from './locks.js'
 
 export interface Call {
   request: FastifyRequest
@@ -19,6 +20,8 @@ export interface Call {
   locks: Locks
   scope: Scope
   path: Buffer
+  /** Every href begins with it. */
+  base: string
   /** As the token may use it. */
   drive: DriveApi
   /** Tokens of locks that the client named in the header If. */
@@ -37,36 +40,51 @@ export class DavError extends Error {
 }
 
 export async function callOf(host: Host, locks: Locks, scope: Scope, request: FastifyRequest, reply: FastifyReply): Promise<Call> {
-  const path = pathIn(request.originalUrl)
+  const path = pathOf(request)
   const drive = scopedTo(host.drive, scope)
-  const call = { request, reply, host, locks, scope, path, drive, tokens: new Set<string>() }
+  const { base } = request.server.site
+  const call = { request, reply, host, locks, scope, path, base, drive, tokens: new Set<string>() }
   await checkIf(call, call.tokens)
   return call
 }
 
 export function keyOf(path: Buffer): string { return path.toString('latin1') }
 
-export function parentOf(path: Buffer): Buffer { return path.subarray(0, Math.max(1, path.lastIndexOf('/'))) }
+/** The locks that cover a file, by whichever of its paths they were taken. */
+export function locksOn(locks: Locks, { path, entry, real }: Pick<Location, 'path' | 'entry' | 'real'>): Lock[] {
+  if (path.equals(real)) return locks.on(keyOf(path))
+  return [...new Set([path, entry, real].flatMap((one) => locks.on(keyOf(one))))]
+}
 
-/** Whether a path leads to the folder of a token: it is shown, with nothing else in it. */
-export function isOnTheWay({ folder }: Scope, path: Buffer): boolean {
-  const text = keyOf(path)
-  const own = Buffer.from(folder).toString('latin1')
-  return own !== '/' && own !== text && own.startsWith(text === '/' ? '/' : `${text}/`)
+/** 412 unless If-Match and its like hold. `stats`: undefined if there is no file. */
+export function checkConditions({ request }: Call, stats: Stats | undefined): void {
+  if (conditionOf(request.headers, stats && etagOf(stats), stats?.mtimeMs ?? 0, false)) {
+    throw new DavError(412, 'the file is not as the request expects it')
+  }
+}
+
+/** 409 unless the folder exists in which `path` would be. */
+export async function checkParent({ host, drive, scope }: Call, path: Buffer): Promise<void> {
+  const folder = parentOf(path)
+  const stats = await (isAbove(scope, folder) ? host.drive : drive).stat(folder).catch((error: unknown) => {
+    if (!isDfsError(error, 'ENOENT') && !isDfsError(error, 'ENOTDIR')) throw error
+  })
+  if (stats?.type !== 'directory') throw new DavError(409, 'the folder that it would be in does not exist')
 }
 
 /** 412 unless one of the lists of the header If holds. */
-async function checkIf({ request, host, locks, scope, path }: Omit<Call, 'tokens'>, tokens: Set<string>): Promise<void> {
+async function checkIf({ request, host, drive, locks, scope, path }: Call, tokens: Set<string>): Promise<void> {
   const header = request.headers['if']
   if (typeof header !== 'string') return
   const lists = parseIf(header)
   if (!lists) throw new DavError(400, 'the header If is malformed')
   let isAny = false
   for (const { resource, conditions } of lists) {
-    const at = resource === undefined ? path : pathIn(resource.replace(/^https?:\/\/[^/]*/i, '') || '/')
-    await checkScope(host.drive, scope, at)
-    const stats = await ifThere(host.drive.stat(at))
-    const held = new Set(locks.on(keyOf(at)).map(({ token }) => token))
+    // A resource of another server has neither an ETag nor locks here (RFC 4918, 10.4.4).
+    const at = resource === undefined ? path : pathAt(request, resource)
+    if (at && !isAbove(scope, at)) await checkScope(host.drive, scope, at, { isItself: true })
+    const stats = at && await ifThere(shownStats(drive, at))
+    const held = new Set(at && locksOn(locks, await locate(drive, at)).map(({ token }) => token))
     let isMet = true
     for (const { isNot, token, etag } of conditions) {
       if (token !== undefined && !isNot) tokens.add(token)
@@ -79,14 +97,19 @@ async function checkIf({ request, host, locks, scope, path }: Omit<Call, 'tokens
 }
 
 /** 423 unless the client named a lock of each that stands in the way. `isTree`: what is in the folder, too. `isNamed`: names change in the parent. */
-export function checkLocks({ locks, tokens }: Call, path: Buffer, { isTree = false, isNamed = false } = {}): void {
-  const groups = [locks.on(keyOf(path))]
-  if (isNamed && path.length > 1) groups.push(locks.on(keyOf(parentOf(path))))
-  if (isTree) for (const lock of locks.below(keyOf(path))) groups.push([lock])
+export function checkLocks(
+  { locks, tokens, base }: Call, location: Location, { isTree = false, isNamed = false } = {},
+): void {
+  const { path, entry } = location
+  const groups = [locksOn(locks, location)]
+  if (isNamed && path.length > 1) {
+    groups.push(locksOn(locks, { path: parentOf(path), entry: parentOf(entry), real: parentOf(entry) }))
+  }
+  if (isTree) for (const lock of locks.below(keyOf(entry))) groups.push([lock])
   for (const group of groups) {
     // Of several shared ones, one's own is enough.
     if (group.length === 0 || group.some(({ token }) => tokens.has(token))) continue
-    const href = escapeXml(encodePath(Buffer.from(group[0].path, 'latin1')))
+    const href = hrefOf(base, Buffer.from(group[0].root ?? group[0].path, 'latin1'))
     throw new DavError(423, 'it is locked by another client', `<D:lock-token-submitted><D:href>${href}</D:href></D:lock-token-submitted>`)
   }
 }

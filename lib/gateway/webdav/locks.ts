@@ -8,8 +8,10 @@ import { randomUUID } from 'node:crypto'
 export interface Lock {
   /** An URI. */
   token: string
-  /** From the root of the drive, as latin1, without a closing slash. */
+  /** From the root of the drive, as latin1, without a closing slash. Symlinks are resolved. */
   path: string
+  /** The path by which the client took the lock, if that is another. */
+  root?: string
   /** With all that is in the folder. */
   isDeep: boolean
   isShared: boolean
@@ -20,6 +22,8 @@ export interface Lock {
 }
 
 const MAX_LOCKS = 10_000
+/** Of one file: PROPFIND lists them all. */
+const MAX_SHARED = 100
 const MAX_TIMEOUT_S = 7 * 86_400
 const DEFAULT_TIMEOUT_S = 600
 
@@ -32,7 +36,7 @@ export class Locks {
   /** Undefined: there are too many. The caller has looked for `conflicts`. */
   add(wanted: Omit<Lock, 'token' | 'endsMs'>): Lock | undefined {
     this.#clear()
-    if (this.#all.size >= MAX_LOCKS) return undefined
+    if (this.#all.size >= MAX_LOCKS || this.on(wanted.path).length >= MAX_SHARED) return undefined
     const lock = { ...wanted, token: `urn:uuid:${randomUUID()}`, endsMs: this.#nowMs() + wanted.timeoutS * 1000 }
     this.#all.set(lock.token, lock)
     return lock
@@ -43,7 +47,16 @@ export class Locks {
   remove(token: string): void { this.#all.delete(token) }
 
   /** Of a file or folder that is gone, with what was in it. */
-  removeBelow(path: string): void { for (const lock of this.#all.values()) if (isWithin(path, lock.path)) this.#all.delete(lock.token) }
+  removeBelow(path: string): void {
+    for (const lock of this.#all.values()) {
+      if (isWithin(path, lock.path) || isWithin(path, lock.root ?? lock.path)) this.#all.delete(lock.token)
+    }
+  }
+
+  /** Moves the locks that were taken by the path `root` to `path`, where it leads now. */
+  rebind(root: string, path: string): void {
+    for (const lock of this.#all.values()) if (lock.root === root) lock.path = path
+  }
 
   /** Those under which a path is. */
   on(path: string): Lock[] { return this.#current((lock) => lock.path === path || (lock.isDeep && isWithin(lock.path, path))) }

@@ -4,33 +4,36 @@
  */
 import type { DriveApi, Path, Stats } from '../../api.js'
 import { fail, isDfsError } from '../../errors.js'
-import { encodePath } from '../address.js'
-import { contentHeaders, etagOf } from '../content.js'
+import { MAX_XATTR_VALUE_BYTES } from '../../limits.js'
+import { contentHeaders, dateOf, etagOf } from '../content.js'
 import { escapeXml, parseXml, type Element } from '../xml.js'
+import { hrefOf } from './addresses.js'
 import type { Lock } from './locks.js'
+import { EXECUTABLE, SETTABLE, type Attributes } from './settable.js'
 
 /** By namespace and name: the whole element, as XML. */
 export type Dead = Record<string, string>
 export interface Name { space: string; name: string }
 export interface Quota { usedBytes: number; freeBytes: number }
-export interface Subject { path: Buffer; stats: Stats; dead: Dead; locks: readonly Lock[]; quota?: Quota | undefined }
+export interface Subject {
+  base: string; path: Buffer; stats: Stats; dead: Dead; locks: readonly Lock[]; quota?: Quota | undefined
+}
 
 export const DAV = 'DAV:'
-const WINDOWS = 'urn:schemas-microsoft-com:'
 const NOTE = Buffer.from('user.webdav')
 const SUPPORTED_LOCKS = ['exclusive', 'shared'].map((scope) => `<D:lockentry><D:lockscope><D:${scope}/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>`).join('')
 
 /** Undefined: it has none. */
 const LIVE: Record<string, (subject: Subject) => string | undefined> = {
-  creationdate: ({ stats }) => `${new Date(Math.min(stats.mtimeMs, stats.ctimeMs)).toISOString().slice(0, 19)}Z`,
+  creationdate: ({ stats }) => `${dateOf(Math.min(stats.mtimeMs, stats.ctimeMs)).toISOString().slice(0, 19)}Z`,
   displayname: ({ path }) => escapeXml(path.subarray(path.lastIndexOf('/') + 1).toString()),
   getcontentlength: ({ stats }) => (stats.type === 'directory' ? undefined : String(stats.size)),
   getcontenttype: ({ path, stats }) => (stats.type === 'directory' ? undefined : contentHeaders(path.subarray(path.lastIndexOf('/') + 1))['content-type']),
   getetag: ({ stats }) => escapeXml(etagOf(stats)),
-  getlastmodified: ({ stats }) => new Date(stats.mtimeMs).toUTCString(),
+  getlastmodified: ({ stats }) => dateOf(stats.mtimeMs).toUTCString(),
   resourcetype: ({ stats }) => (stats.type === 'directory' ? '<D:collection/>' : ''),
   supportedlock: () => SUPPORTED_LOCKS,
-  lockdiscovery: ({ locks }) => locks.map(activeLock).join(''),
+  lockdiscovery: ({ base, locks }) => locks.map((lock) => activeLock(base, lock)).join(''),
 }
 /** Only for who asks for them (RFC 4331). */
 const QUOTA: typeof LIVE = {
@@ -39,9 +42,14 @@ const QUOTA: typeof LIVE = {
 }
 export const QUOTA_NAMES = Object.keys(QUOTA)
 
-export function activeLock({ token, path, isDeep, isShared, owner, timeoutS }: Lock): string {
+/** The properties of DAV: that the drive computes and clients cannot set, by `{namespace}name`. */
+const PROTECTED = new Map(Object.entries({ ...LIVE, ...QUOTA }).map(([name, valueOf]) => [`{${DAV}}${name}`, valueOf]))
+
+export function activeLock(base: string, lock: Lock): string {
+  const { token, path, root = path, isDeep, isShared, owner, timeoutS } = lock
   return `<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:${isShared ? 'shared' : 'exclusive'}/></D:lockscope><D:depth>${isDeep ? 'infinity' : '0'}</D:depth>${owner}<D:timeout>Second-${timeoutS}</D:timeout>`
-    + `<D:locktoken><D:href>${token}</D:href></D:locktoken><D:lockroot><D:href>${escapeXml(encodePath(Buffer.from(path, 'latin1')))}</D:href></D:lockroot></D:activelock>`
+    + `<D:locktoken><D:href>${token}</D:href></D:locktoken>`
+    + `<D:lockroot><D:href>${hrefOf(base, Buffer.from(root, 'latin1'))}</D:href></D:lockroot></D:activelock>`
 }
 
 export async function deadOf(drive: DriveApi, path: Path, stats: Stats): Promise<Dead> {
@@ -49,48 +57,57 @@ export async function deadOf(drive: DriveApi, path: Path, stats: Stats): Promise
   try {
     // Programs can write it, too.
     const found = JSON.parse((await drive.getXattr(path, NOTE)).toString()) as Dead
-    return Object.fromEntries(Object.entries(found).filter(([name, xml]) => isStored(name, xml)))
+    const properties = Object.entries(found).flatMap(([key, xml]) => storedAs(key, xml) ?? [])
+    return Object.fromEntries(properties.map((property) => [keyOf(property), property.outer]))
   } catch (error) {
-    if (isDfsError(error, 'ENODATA') || error instanceof SyntaxError || error instanceof TypeError) return {}
+    const isGone = isDfsError(error, 'ENODATA') || isDfsError(error, 'ENOENT')
+    if (isGone || error instanceof SyntaxError || error instanceof TypeError) return {}
     throw error
   }
 }
 
-/** Anything else could end the document that it is put into. */
-function isStored(name: string, xml: unknown): boolean {
-  if (typeof xml !== 'string') return false
+/** Undefined for what is malformed, and for a stored copy of a live property, which would be out of date. */
+function storedAs(key: string, xml: unknown): Element | undefined {
+  // A stored `executable` is the only record of a flag that was set without changing the mode.
+  if (typeof xml !== 'string' || PROTECTED.has(key) || (SETTABLE.has(key) && key !== EXECUTABLE)) return undefined
   try {
     const root = parseXml(Buffer.from(xml))
-    return root !== undefined && keyOf(root) === name
+    return root && keyOf(root) === key ? root : undefined
   } catch {
-    return false
+    return undefined
   }
 }
 
 function keyOf({ space, name }: Name): string { return `{${space}}${name}` }
 
-/** All of them, or only their names. */
-export function allProperties(subject: Subject, isNames: boolean): string {
+/** All of them, or only their names. `included`: others that the client wants too (RFC 4918, 14.8). */
+export function allProperties(subject: Subject, isNames: boolean, included: readonly Name[] = []): string {
   const live = Object.entries(LIVE).flatMap(([name, valueOf]) => {
     const value = valueOf(subject)
     return value === undefined ? [] : [isNames || value === '' ? `<D:${name}/>` : `<D:${name}>${value}</D:${name}>`]
   })
   const dead = Object.entries(subject.dead).map(([key, xml]) => (isNames ? emptyTag(nameIn(key)) : xml))
-  return propstat([...live, ...dead].join(''), '200 OK')
+  const isListed = (name: Name): boolean =>
+    keyOf(name) in subject.dead || (name.space === DAV && Object.hasOwn(LIVE, name.name))
+  return someProperties(subject, included.filter((name) => !isListed(name)), [...live, ...dead].join(''))
 }
 
-export function someProperties(subject: Subject, wanted: readonly Name[]): string {
-  let found = ''
+/** `found`: properties that are reported in any case. */
+export function someProperties(subject: Subject, wanted: readonly Name[], found = ''): string {
   let missing = ''
   for (const name of wanted) {
-    const live = name.space === DAV ? LIVE[name.name] ?? QUOTA[name.name] : undefined
-    const value = live?.(subject)
-    const dead = live ? undefined : subject.dead[keyOf(name)]
-    if (value !== undefined) found += `<D:${name.name}>${value}</D:${name.name}>`
-    else if (dead !== undefined) found += dead
-    else missing += emptyTag(name)
+    const xml = subject.dead[keyOf(name)] ?? liveProperty(subject, name)
+    if (xml === undefined) missing += emptyTag(name)
+    else found += xml
   }
   return (found || !missing ? propstat(found, '200 OK') : '') + (missing ? propstat(missing, '404 Not Found') : '')
+}
+
+function liveProperty(subject: Subject, { space, name }: Name): string | undefined {
+  const key = keyOf({ space, name })
+  const value = PROTECTED.get(key)?.(subject) ?? SETTABLE.get(key)?.read(subject.stats)
+  if (value === undefined) return undefined
+  return space === DAV ? `<D:${name}>${value}</D:${name}>` : `<${name} xmlns="${space}">${value}</${name}>`
 }
 
 export function propstat(properties: string, status: string, more = ''): string {
@@ -113,24 +130,45 @@ export function changesIn(root: Element | undefined): Change[] {
     children.filter((one) => one.space === DAV && one.name === 'prop').flatMap((prop) => prop.children.map((property) => ({ property, isRemoved: name === 'remove' }))))
 }
 
-/** All of the changes or none: gives the body of a response. */
+/** Makes all of the changes or none, and returns the body of a response. `path` is not a symlink. */
 export async function change(drive: DriveApi, path: Path, stats: Stats, changes: readonly Change[]): Promise<string> {
-  const isProtected = ({ property: { space, name } }: Change): boolean => space === DAV && (Object.hasOwn(LIVE, name) || Object.hasOwn(QUOTA, name)) && name !== 'displayname'
-  const refused = changes.filter(isProtected)
-  const tags = (some: readonly Change[]): string => some.map(({ property }) => emptyTag(property)).join('')
-  if (refused.length > 0) {
-    const others = changes.filter((one) => !isProtected(one))
-    return propstat(tags(refused), '403 Forbidden', '<D:error><D:cannot-modify-protected-property/></D:error>') + (others.length > 0 ? propstat(tags(others), '424 Failed Dependency') : '')
-  }
   const dead = await deadOf(drive, path, stats)
-  for (const { property, isRemoved } of changes) {
-    if (isRemoved) delete dead[keyOf(property)]
-    else dead[keyOf(property)] = property.outer
+  const before = JSON.stringify(dead)
+  const attributes: Partial<Attributes> = {}
+  const forbidden = new Set<Change>()
+  const invalid = new Set<Change>()
+  const stored = new Set<Change>()
+  for (const one of changes) {
+    const key = keyOf(one.property)
+    const settable = SETTABLE.get(key)
+    delete dead[key]
+    if (PROTECTED.has(key) || (settable && one.isRemoved)) forbidden.add(one)
+    else if (settable) {
+      const parsed = settable.parse(one.property.text.trim(), stats)
+      if (parsed) Object.assign(attributes, parsed)
+      else invalid.add(one)
+    } else if (!one.isRemoved) {
+      dead[key] = one.property.outer
+      stored.add(one)
+    }
   }
-  await drive.setXattr(path, NOTE, Buffer.from(JSON.stringify(dead)))
-  // Windows tells the times of what it copies in this way.
-  const time = changes.find(({ property: { space, name }, isRemoved }) => space === WINDOWS && name === 'Win32LastModifiedTime' && !isRemoved)
-  const timeMs = Date.parse(time?.property.text ?? '')
-  if (!Number.isNaN(timeMs)) await drive.utimes(path, timeMs, timeMs)
-  return propstat(tags(changes), '200 OK')
+  const protectedError = '<D:error><D:cannot-modify-protected-property/></D:error>'
+  if (forbidden.size > 0) return refusal(changes, forbidden, '403 Forbidden', protectedError)
+  if (invalid.size > 0) return refusal(changes, invalid, '409 Conflict')
+  const note = JSON.stringify(dead)
+  if (Buffer.byteLength(note) > MAX_XATTR_VALUE_BYTES) return refusal(changes, stored, '507 Insufficient Storage')
+  if (note !== before) await drive.setXattr(path, NOTE, Buffer.from(note))
+  const { mode, atimeMs, mtimeMs } = attributes
+  if (mode !== undefined) await drive.chmod(path, mode)
+  if ((atimeMs ?? mtimeMs) !== undefined) await drive.utimes(path, atimeMs ?? stats.atimeMs, mtimeMs ?? stats.mtimeMs)
+  return propstat(tagsOf(changes), '200 OK')
+}
+
+function refusal(changes: readonly Change[], refused: ReadonlySet<Change>, status: string, error = ''): string {
+  const others = tagsOf(changes.filter((one) => !refused.has(one)))
+  return propstat(tagsOf([...refused]), status, error) + (others && propstat(others, '424 Failed Dependency'))
+}
+
+function tagsOf(changes: readonly Change[]): string {
+  return changes.map(({ property }) => emptyTag(property)).join('')
 }

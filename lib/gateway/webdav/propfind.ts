@@ -1,16 +1,20 @@
 /** PROPFIND, and PROPPATCH. What a folder holds is sent as it is read: there may be millions. */
 import type { FastifyReply } from 'fastify'
-import { Readable } from 'node:stream'
 import type { Stats } from '../../api.js'
 import { fail } from '../../errors.js'
 import { join } from '../../transfer/host.js'
+import { split } from '../../vfs/paths.js'
 import { TEMPORARY } from '../../vfs/temporary-names.js'
-import { checkScope, encodePath } from '../address.js'
+import { isAbove } from '../address.js'
 import { FOLDER as UPLOADS } from '../drive-uploads.js'
 import { streamOf } from '../listener.js'
+import { locate, lstatIfAny, writtenAt, type Location } from '../locate.js'
 import { settle } from '../settle.js'
-import { bodyText, escapeXml, parseXml, XML_HEAD } from '../xml.js'
-import { checkLocks, DavError, isOnTheWay, keyOf, xml, type Call } from './call.js'
+import { sendStreamed } from '../streamed.js'
+import { entriesOf } from '../walk.js'
+import { bodyText, parseXml, XML_HEAD, type Element } from '../xml.js'
+import { hrefOf } from './addresses.js'
+import { checkConditions, checkLocks, DavError, keyOf, locksOn, xml, type Call } from './call.js'
 import { allProperties, change, changesIn, DAV, deadOf, QUOTA_NAMES, someProperties, type Name, type Quota } from './properties.js'
 
 const MAX_XML_BYTES = 1 << 20
@@ -18,21 +22,22 @@ const PIECE_CHARS = 32 << 10
 /** Clients ask for it with each look at a folder. */
 const QUOTA_MS = 5000
 
-type Wanted = Name[] | 'all' | 'names'
+/** `names`: the properties that the request lists. */
+interface Wanted { kind: 'prop' | 'allprop' | 'propname'; names: Name[] }
+type Paths = Pick<Location, 'path' | 'entry' | 'real'>
 
 let quota: { atMs: number; value: Promise<Quota> } | undefined
 
 export async function propfind(call: Call): Promise<FastifyReply> {
-  const { request, reply, path, scope, drive, host } = call
+  const { request, reply, path, scope, drive } = call
   const { depth = 'infinity' } = request.headers
   if (!/^(0|1|infinity)$/i.test(String(depth))) throw new DavError(400, 'Depth wants 0, 1 or infinity')
-  const isWay = isOnTheWay(scope, path)
-  if (!isWay) await checkScope(host.drive, scope, path)
   const wanted = wantedIn(await bodyText(streamOf(request), MAX_XML_BYTES))
-  const stats = await (isWay ? host.drive : drive).stat(path)
+  const stats = await (isAbove(scope, path) ? drive.lstat(path) : drive.stat(path))
+  const location = await locate(drive, path)
   const pieces = async function* (): AsyncGenerator<string> {
     let piece = `${XML_HEAD}<D:multistatus xmlns:D="DAV:">`
-    for await (const [at, of] of tree(call, path, stats, depth === '0' ? 0 : depth === '1' ? 1 : Infinity)) {
+    for await (const [at, of] of tree(call, location, stats, depth === '0' ? 0 : depth === '1' ? 1 : Infinity)) {
       piece += await response(call, at, of, wanted)
       if (piece.length < PIECE_CHARS) continue
       yield piece
@@ -40,22 +45,35 @@ export async function propfind(call: Call): Promise<FastifyReply> {
     }
     yield `${piece}</D:multistatus>`
   }
-  return reply.code(207).type('application/xml; charset=utf-8').send(Readable.from(pieces(), { objectMode: false }))
+  return sendStreamed(reply.code(207), { 'content-type': 'application/xml; charset=utf-8' }, pieces)
 }
 
-/** `depth` levels of a folder. Symlinks show as what they lead to, and are not gone through further down: they may lead back. */
-async function* tree(call: Call, path: Buffer, stats: Stats, depth: number): AsyncGenerator<[Buffer, Stats]> {
-  yield [path, stats]
+/**
+ * `depth` levels of a folder. A symlink shows as its target, but is not descended into, because it may lead back.
+ * Above the folder of a token only the way to it shows.
+ */
+async function* tree(call: Call, paths: Paths, stats: Stats, depth: number): AsyncGenerator<[Paths, Stats]> {
+  yield [paths, stats]
   if (stats.type !== 'directory' || depth === 0) return
-  const isWay = isOnTheWay(call.scope, path)
-  for await (const entry of (isWay ? call.host.drive : call.drive).opendir(path)) {
-    const at = join(path, entry.name)
-    if (isHidden(at) || (isWay && keyOf(at) !== Buffer.from(call.scope.folder).toString('latin1') && !isOnTheWay(call.scope, at))) continue
+  const { drive, scope } = call
+  const below = (name: Buffer): Paths => {
+    const entry = join(paths.real, name)
+    return { path: join(paths.path, name), entry, real: entry }
+  }
+  if (isAbove(scope, paths.path)) {
+    const next = below(split(scope.folder)[split(paths.path).length])
+    const found = await lstatIfAny(drive, next.path)
+    if (found && found.type !== 'symlink') yield* tree(call, next, found, depth - 1)
+    return
+  }
+  for await (const entry of entriesOf(drive, paths.path)) {
+    const at = below(entry.name)
+    if (isHidden(at.entry)) continue
     if (entry.type === 'directory') yield* tree(call, at, entry.stats, depth - 1)
     else if (entry.type === 'file') yield [at, entry.stats]
-    else if (entry.type === 'symlink' && call.scope.folder === '/') {
-      const target = await call.drive.stat(at).catch(() => undefined)
-      if (target) yield [at, target]
+    else if (entry.type === 'symlink' && scope.folder === '/') {
+      const target = await drive.stat(at.path).catch(() => undefined)
+      if (target?.type === 'file' || target?.type === 'directory') yield [await locate(drive, at.path), target]
     }
   }
 }
@@ -66,17 +84,20 @@ export function isHidden(path: Buffer): boolean {
   return text === UPLOADS || text.slice(text.lastIndexOf('/') + 1).startsWith(TEMPORARY)
 }
 
-async function response({ drive, host, locks, scope }: Call, path: Buffer, stats: Stats, wanted: Wanted): Promise<string> {
-  const isWay = isOnTheWay(scope, path)
-  const dead = isWay ? {} : await deadOf(drive, path, stats)
-  const wantsQuota = Array.isArray(wanted) && wanted.some(({ space, name }) => space === DAV && QUOTA_NAMES.includes(name))
-  const subject = { path, stats, dead, locks: locks.on(keyOf(path)), quota: wantsQuota && stats.type === 'directory' ? await quotaOf(host) : undefined }
-  const found = Array.isArray(wanted) ? someProperties(subject, wanted) : allProperties(subject, wanted === 'names')
-  return `<D:response><D:href>${escapeXml(hrefOf(path, stats))}</D:href>${found}</D:response>`
+async function response(call: Call, paths: Paths, stats: Stats, { kind, names }: Wanted): Promise<string> {
+  const { drive, host, locks, scope, base } = call
+  const { path } = paths
+  const isOutside = isAbove(scope, path)
+  const wantsQuota = names.some(({ space, name }) => space === DAV && QUOTA_NAMES.includes(name))
+  const subject = {
+    base, path, stats,
+    dead: isOutside ? {} : await deadOf(drive, path, stats),
+    locks: isOutside ? [] : locksOn(locks, paths),
+    quota: wantsQuota && stats.type === 'directory' ? await quotaOf(host) : undefined,
+  }
+  const found = kind === 'prop' ? someProperties(subject, names) : allProperties(subject, kind === 'propname', names)
+  return `<D:response><D:href>${hrefOf(base, path, stats)}</D:href>${found}</D:response>`
 }
-
-/** Folders with a closing slash: some clients tell them by it. */
-export function hrefOf(path: Buffer, { type }: Pick<Stats, 'type'>): string { return `${encodePath(path)}${type === 'directory' && path.length > 1 ? '/' : ''}` }
 
 function quotaOf(host: Call['host']): Promise<Quota> {
   if (!quota || performance.now() - quota.atMs > QUOTA_MS) {
@@ -88,23 +109,31 @@ function quotaOf(host: Call['host']): Promise<Quota> {
 
 function wantedIn(body: Buffer): Wanted {
   const root = parseXml(body)
-  if (!root) return 'all'
-  const kinds = root.children.filter(({ space }) => space === DAV)
-  const prop = kinds.find(({ name }) => name === 'prop')
+  if (!root) return { kind: 'allprop', names: [] }
+  const child = (wanted: string): Element | undefined =>
+    root.children.find(({ space, name }) => space === DAV && name === wanted)
+  const namesIn = (list: string): Name[] => child(list)?.children.map(({ space, name }) => ({ space, name })) ?? []
   if (root.space === DAV && root.name === 'propfind') {
-    if (prop) return prop.children.map(({ space, name }) => ({ space, name }))
-    if (kinds.some(({ name }) => name === 'allprop')) return 'all'
-    if (kinds.some(({ name }) => name === 'propname')) return 'names'
+    // A name that is repeated would multiply the value of its property.
+    if (child('prop')) return { kind: 'prop', names: distinct(namesIn('prop')) }
+    if (child('allprop')) return { kind: 'allprop', names: distinct(namesIn('include')) }
+    if (child('propname')) return { kind: 'propname', names: [] }
   }
   throw fail('EINVAL', 'the body wants a propfind of DAV: with prop, allprop or propname')
+}
+
+function distinct(names: readonly Name[]): Name[] {
+  return [...new Map(names.map((one) => [`${one.name} ${one.space}`, one])).values()]
 }
 
 export async function proppatch(call: Call): Promise<FastifyReply> {
   const { request, reply, path, drive } = call
   const changes = changesIn(parseXml(await bodyText(streamOf(request), MAX_XML_BYTES)))
   const stats = await drive.stat(path)
-  checkLocks(call, path)
-  const done = await change(drive, path, stats, changes)
+  checkConditions(call, stats)
+  checkLocks(call, await locate(drive, path))
+  const done = await change(drive, await writtenAt(drive, path), stats, changes)
   await settle(call.host.drive, 'names')
-  return xml(reply, 207, 'multistatus', `<D:response><D:href>${escapeXml(hrefOf(path, stats))}</D:href>${done}</D:response>`)
+  const href = hrefOf(call.base, path, stats)
+  return xml(reply, 207, 'multistatus', `<D:response><D:href>${href}</D:href>${done}</D:response>`)
 }

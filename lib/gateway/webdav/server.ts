@@ -1,13 +1,16 @@
 /** The drive as a network folder, for file managers, phones and programs: WebDAV classes 1 and 2 (RFC 4918). docs/gateways.md is its manual. */
 import type { FastifyReply } from 'fastify'
-import { checkScope } from '../address.js'
+import { checkScope, isAbove } from '../address.js'
 import { failureOf } from '../answers.js'
 import { Guard, isReading } from '../guard.js'
 import { checkTokens, goOn, leaveBody, listen, makeGateway, streamOf, type Listening, type ListenOptions } from '../listener.js'
+import { locate, writtenAt } from '../locate.js'
 import { TokenBook } from '../tokens.js'
 import { settle } from '../settle.js'
 import { bodyText, escapeXml, parseXml } from '../xml.js'
-import { callOf, checkLocks, DavError, isOnTheWay, keyOf, parentOf, xml, type Call } from './call.js'
+import { checkUnambiguous } from './addresses.js'
+import { callOf, checkLocks, checkParent, DavError, keyOf, locksOn, xml, type Call } from './call.js'
+import { Cors } from './cors.js'
 import { copyOrMove, get, makeFolder, put, remove } from './files.js'
 import { Locks, timeoutIn } from './locks.js'
 import { propfind, proppatch } from './propfind.js'
@@ -19,6 +22,8 @@ const METHODS: Record<string, (call: Call) => Promise<FastifyReply>> = {
 }
 const ALLOW = ['OPTIONS', ...Object.keys(METHODS)].join(', ')
 const MAX_LOCK_BYTES = 64 << 10
+/** The owner stays in memory for as long as its lock. */
+const MAX_OWNER_BYTES = 4 << 10
 
 /** USAGE if the address cannot be had, or is open to others while there is no token. */
 export async function serveWebDav(options: ListenOptions): Promise<Listening> {
@@ -27,8 +32,12 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
   const app = await makeGateway(options)
   const guard = new Guard({ site: app.site, tokens: new TokenBook(access), uid: process.getuid!() })
   const locks = new Locks()
+  const cors = new Cors(options.corsOrigins ?? [], ALLOW)
   for (const method of Object.keys(METHODS)) if (!app.supportedMethods.includes(method)) app.addHttpMethod(method, { hasBody: true })
-  app.addHook('onRequest', (_request, reply, done) => {
+  app.addHook('onRequest', (request, reply, done) => {
+    // No method looks at the type of a body, and Fastify would refuse one that is malformed or empty.
+    if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = undefined
+    cors.addHeaders(request, reply)
     reply.header('x-content-type-options', 'nosniff')
     done()
   })
@@ -45,8 +54,7 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
     method: ['OPTIONS', ...Object.keys(METHODS)], url: '/', handler: async (request, reply) => {
       reply.headers({ dav: '1, 2', 'ms-author-via': 'DAV' })
       const { method } = request
-      // Windows gives up if this needs a login.
-      const verdict = method === 'OPTIONS' ? guard.refusePublic(request.raw) : await guard.judge(request.raw)
+      const verdict = await cors.judge(guard, request)
       if (verdict && !('scope' in verdict)) {
         if (verdict.status === 401) reply.header('www-authenticate', 'Basic realm="dfs", charset="UTF-8"')
         throw new DavError(verdict.status, verdict.message)
@@ -55,8 +63,12 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
       const { scope } = verdict
       if (!isReading(method) && method !== 'PROPFIND' && !scope.mayWrite) throw new DavError(403, 'the token is for reading only')
       await host.ready?.()
+      if (app.site.base !== '') await checkUnambiguous(host.drive, request)
       const call = await callOf(host, locks, scope, request, reply)
-      if (method !== 'PROPFIND' || !isOnTheWay(scope, call.path)) await checkScope(host.drive, scope, call.path)
+      // Clients list the folders above that of their token, and try to create them before an upload.
+      if (!((method === 'PROPFIND' || method === 'MKCOL') && isAbove(scope, call.path))) {
+        await checkScope(host.drive, scope, call.path, { isItself: method === 'DELETE' })
+      }
       goOn(request, reply)
       return METHODS[method](call)
     },
@@ -66,14 +78,15 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
 }
 
 async function lock(call: Call): Promise<FastifyReply> {
-  const { request, reply, path, drive, locks, tokens } = call
+  const { request, reply, path, drive, locks, tokens, base } = call
   const timeoutS = timeoutIn(request.headers.timeout as string | undefined)
   const root = parseXml(await bodyText(streamOf(request), MAX_LOCK_BYTES))
+  const location = await locate(drive, path)
   if (!root) {
-    const known = locks.on(keyOf(path)).find(({ token }) => tokens.has(token))
+    const known = locksOn(locks, location).find(({ token }) => tokens.has(token))
     if (!known) throw new DavError(412, 'to refresh a lock, name it in the header If')
     locks.refresh(known, timeoutS)
-    return xml(reply, 200, 'prop', `<D:lockdiscovery>${activeLock(known)}</D:lockdiscovery>`)
+    return xml(reply, 200, 'prop', `<D:lockdiscovery>${activeLock(base, known)}</D:lockdiscovery>`)
   }
   const has = (parent: string, name: string): boolean => root.children.some((one) => one.space === DAV && one.name === parent && one.children.some((child) => child.space === DAV && child.name === name))
   const isShared = has('lockscope', 'shared')
@@ -81,27 +94,33 @@ async function lock(call: Call): Promise<FastifyReply> {
   if (root.space !== DAV || root.name !== 'lockinfo' || !has('locktype', 'write') || !(isShared || has('lockscope', 'exclusive')) || !['0', 'infinity'].includes(depth)) {
     throw new DavError(400, 'LOCK wants a lockinfo of DAV: for writing, exclusive or shared, and Depth 0 or infinity')
   }
-  const wanted = { path: keyOf(path), isDeep: depth === 'infinity', isShared }
+  const owner = Buffer.from(root.children.find(({ space, name }) => space === DAV && name === 'owner')?.outer ?? '')
+  if (owner.length > MAX_OWNER_BYTES) throw new DavError(413, `a lock's owner is limited to ${MAX_OWNER_BYTES} bytes`)
+  const wanted = { path: keyOf(location.real), root: keyOf(path), isDeep: depth === 'infinity', isShared }
   if (locks.conflicts(wanted).length > 0) throw new DavError(423, 'it is locked already', '<D:no-conflicting-lock/>')
-  const isNew = !(await ifThere(drive.lstat(path)))
+  const isNew = !(await ifThere(drive.stat(path)))
   if (isNew) {
-    if (!(await ifThere(drive.stat(parentOf(path))))) throw new DavError(409, 'the folder that it would be in does not exist')
-    checkLocks(call, path, { isNamed: true })
+    const real = await writtenAt(drive, path)
+    await checkParent(call, real)
+    checkLocks(call, location, { isNamed: true })
     // A name that is locked is an empty file until something is written to it.
-    await (await drive.open(path, 'wx', 0o644)).close()
+    await (await drive.open(real, 'wx', 0o644)).close()
     await settle(call.host.drive, 'names')
   }
   // Others may have come first meanwhile.
-  const made = locks.conflicts(wanted).length > 0 ? undefined : locks.add({ ...wanted, owner: root.children.find(({ space, name }) => space === DAV && name === 'owner')?.outer ?? '', timeoutS })
+  const isTaken = locks.conflicts(wanted).length > 0
+  const made = isTaken ? undefined : locks.add({ ...wanted, owner: owner.toString(), timeoutS })
   if (!made) throw new DavError(423, 'it is locked already, or there are too many locks', '<D:no-conflicting-lock/>')
   reply.header('lock-token', `<${made.token}>`)
-  return xml(reply, isNew ? 201 : 200, 'prop', `<D:lockdiscovery>${activeLock(made)}</D:lockdiscovery>`)
+  return xml(reply, isNew ? 201 : 200, 'prop', `<D:lockdiscovery>${activeLock(base, made)}</D:lockdiscovery>`)
 }
 
-async function unlock({ request, reply, path, locks }: Call): Promise<FastifyReply> {
+async function unlock({ request, reply, path, drive, locks }: Call): Promise<FastifyReply> {
   const token = /^<([^>]+)>$/.exec(String(request.headers['lock-token'] ?? ''))?.[1]
   if (token === undefined) throw new DavError(400, 'the header Lock-Token is missing')
-  if (!locks.on(keyOf(path)).some((one) => one.token === token)) throw new DavError(409, 'there is no such lock here', '<D:lock-token-matches-request-uri/>')
+  if (!locksOn(locks, await locate(drive, path)).some((one) => one.token === token)) {
+    throw new DavError(409, 'there is no such lock here', '<D:lock-token-matches-request-uri/>')
+  }
   locks.remove(token)
   return reply.code(204).send()
 }

@@ -1,0 +1,109 @@
+/**
+ * Moves and copies within a drive. Symlinks count as they do for mv and cp, and the destination stays as it is unless
+ * the whole operation succeeds.
+ */
+import { randomBytes } from 'node:crypto'
+import type { DriveApi, Path, Stats } from '../api.js'
+import { fail, ifThere } from '../errors.js'
+import { Copier } from '../transfer/copy.js'
+import { join } from '../transfer/host.js'
+import { contains, parentOf } from './address.js'
+import { hashing } from './hashed-copy.js'
+import { locate, shownStats, writtenAt, type Location } from './locate.js'
+
+export interface MoveOptions {
+  /** Replaces whatever is at the destination, as WebDAV does. Otherwise the rules of rename(2) apply. */
+  replacesAnything?: boolean
+}
+
+export interface CopyOptions extends MoveOptions {
+  signal: AbortSignal
+  /** Copies a folder without its entries. */
+  isShallow?: boolean
+  /** Called when the copy is complete, just before it gets its name. It may throw. */
+  check?(): Promise<void>
+}
+
+/** Whether one is, contains or links to the other, so that replacing the destination would damage the source. */
+export function overlaps(source: Location, destination: Buffer): boolean {
+  const { entry, real } = source
+  return contains(entry, destination) || contains(destination, entry) || contains(destination, real)
+}
+
+/** Throws as rename(2) does, and EINVAL if a symlink would replace its own target. */
+export async function moveWithin(drive: DriveApi, from: Buffer, to: Buffer, options: MoveOptions = {}): Promise<void> {
+  const stats = await drive.lstat(from)
+  const there = await ifThere(drive.lstat(to))
+  const source = await locate(drive, from)
+  const { entry } = await locate(drive, to)
+  if (entry.equals(source.entry)) return
+  if ((source.isLink || options.replacesAnything) && overlaps(source, entry)) throw overlapping(from, to)
+  // Between two hard links of one file, rename(2) does nothing and leaves both.
+  if (there?.ino === stats.ino && stats.nlink > 1) await drive.rm(source.entry)
+  else await replace(drive, source.entry, entry, options)
+}
+
+/**
+ * Copies to `to` itself, never into it. A symlink is copied as a symlink, and a file is written through a symlink at
+ * the destination. EEXIST if a folder is there, EINVAL if the two overlap, EINTR if the signal is aborted.
+ */
+export async function copyWithin(drive: DriveApi, from: Buffer, to: Buffer, options: CopyOptions): Promise<void> {
+  const { type } = await drive.lstat(from)
+  if (type !== 'file' && type !== 'directory' && type !== 'symlink') {
+    throw fail('EOPNOTSUPP', `${from.toString()} is a ${type}, which cannot be copied`)
+  }
+  const isOntoFolder = (await ifThere(shownStats(drive, to)))?.type === 'directory'
+  if (isOntoFolder && !options.replacesAnything) {
+    throw fail('EEXIST', `${to.toString()} is an existing folder; name the copy in full, or remove the folder first`)
+  }
+  const source = await locate(drive, from)
+  const { entry } = await locate(drive, type === 'file' && !isOntoFolder ? await writtenAt(drive, to) : to)
+  if (entry.equals(source.entry)) return
+  if (overlaps(source, entry)) throw overlapping(from, to)
+  const temporary = await drive.temporary(entry)
+  try {
+    if (type === 'directory' && options.isShallow) await copyFolderAlone(drive, from, temporary)
+    else await copier(drive, options.signal).copy([from], temporary)
+    await options.check?.()
+    await replace(drive, temporary, entry, options)
+  } catch (error) {
+    await drive.rm(temporary, { recursive: true, force: true }).catch(() => {})
+    throw error
+  }
+}
+
+function overlapping(from: Buffer, to: Buffer): Error {
+  return fail('EINVAL', `${from.toString()} and ${to.toString()} are the same, or one is inside the other`)
+}
+
+function copier(drive: DriveApi, signal: AbortSignal): Copier {
+  return new Copier(drive, hashing(drive, signal), {
+    isRecursive: true, keepOwners: true, modeMask: 0o7777, signal,
+    keepsXattr: () => true, onXattrsLost: () => {}, onSkip: () => {}, onProgress: () => {},
+  })
+}
+
+async function copyFolderAlone(drive: DriveApi, from: Path, to: Path): Promise<void> {
+  await drive.mkdir(to)
+  for (const name of await drive.listXattrs(from)) await drive.setXattr(to, name, await drive.getXattr(from, name))
+}
+
+/** A rename cannot replace a folder, nor a file by a folder. So the destination is put aside until it has succeeded. */
+async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnything }: MoveOptions): Promise<void> {
+  const there = replacesAnything ? await ifThere(drive.lstat(to)) : undefined
+  if (!there || !(isFolder(there) || isFolder(await drive.lstat(from)))) return drive.rename(from, to)
+  // Not a temporary name: those are deleted after a crash.
+  const aside = join(parentOf(to), `.dfs-replaced-${randomBytes(8).toString('hex')}`)
+  await drive.rename(to, aside)
+  try {
+    await drive.rename(from, to)
+  } catch (error) {
+    await drive.rename(aside, to)
+    throw error
+  }
+  const obsolete = await drive.temporary(to)
+  await drive.rename(aside, obsolete)
+  await drive.rm(obsolete, { recursive: true })
+}
+
+function isFolder({ type }: Stats): boolean { return type === 'directory' }

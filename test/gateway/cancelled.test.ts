@@ -1,0 +1,134 @@
+/** A request that is cancelled or malformed fails alone, and releases all that it held. */
+import test from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { connect, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { FileHandle } from '../../lib/api.js'
+import { writeFile } from '../../lib/client/whole-file.js'
+import { fail } from '../../lib/errors.js'
+import { form, httpNode, namesIn } from '../helpers/http.js'
+import { contents, davNode, fill, type AnyNode } from '../helpers/webdav.js'
+
+/** More than the buffers of a loopback connection hold. */
+const LARGE = Buffer.concat(Array<Buffer>(24).fill(randomBytes(1 << 20)))
+
+/** The files that are open from now on. `beforeRead` can hold their reads up. */
+function watchFiles({ drive }: AnyNode, beforeRead = async (): Promise<void> => {}): Set<FileHandle> {
+  const files = new Set<FileHandle>()
+  const watched = <F extends FileHandle>(file: F): F => {
+    const [read, close] = [file.read.bind(file), file.close.bind(file)]
+    files.add(file)
+    return Object.assign(file, {
+      read: (offset: number, length: number) => beforeRead().then(() => read(offset, length)),
+      close: () => close().then(() => void files.delete(file)),
+    })
+  }
+  const [open, createUnnamed] = [drive.open.bind(drive), drive.createUnnamed.bind(drive)]
+  drive.open = async (...args) => watched(await open(...args))
+  drive.createUnnamed = async (...args) => watched(await createUnnamed(...args))
+  return files
+}
+
+/** Sends requests and reads no response. */
+function send({ server }: AnyNode, requests: string[], body: Buffer | string = ''): Socket {
+  const socket = connect(Number(server.address.split(':')[1]), '127.0.0.1').on('error', () => {})
+  for (const request of requests) {
+    const [line, ...headers] = request.split('\n')
+    socket.write([`${line} HTTP/1.1`, `Host: ${server.address}`, ...headers, '', ''].join('\r\n'))
+  }
+  socket.write(body)
+  return socket
+}
+
+/** The test's timeout ends the wait. */
+async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await isSo())) await sleep(5, undefined, { ref: false })
+}
+
+test('cancelled downloads and archives close their files, also those that wait in a pipeline', async (t) => {
+  const node = await httpNode(t)
+  await writeFile(node.drive, '/large', LARGE)
+  const files = watchFiles(node)
+  const [file, archive] = ['GET /files/large', 'GET /archive?path=/']
+  for (const requests of [[file], [archive], [file, file, archive]]) {
+    const socket = send(node, requests)
+    await until(() => files.size === requests.length)
+    socket.destroy()
+    await until(() => files.size === 0)
+  }
+  node.drive.open = () => Promise.reject(new Error('HEAD reads nothing'))
+  t.is((await node.ask('HEAD', '/archive?path=/')).status, 200)
+  t.alike(node.faults, [])
+})
+
+test('cancelled uploads close their files and leave nothing', async (t) => {
+  const [http, dav] = [await httpNode(t), await davNode(t)]
+  const length = `Content-Length: ${LARGE.length}`
+  const { headers, body } = form([{ name: 'f', data: LARGE }])
+  const tus = ['Tus-Resumable: 1.0.0', `Upload-Length: ${LARGE.length}`, 'Upload-Metadata: filename Zg==']
+  const uploads = [
+    [dav, `PUT /f\n${length}`], [http, `PUT /files/f\n${length}`],
+    [http, `POST /upload\n${length}\nContent-Type: ${headers!['content-type']}`],
+    [http, ['POST /uploads', length, ...tus, 'Content-Type: application/offset+octet-stream'].join('\n')],
+  ] as const
+  for (const [node, request] of uploads) {
+    const files = watchFiles(node)
+    const socket = send(node, [request], (body as Buffer).subarray(0, 500_000))
+    await until(() => files.size > 0)
+    await sleep(50)
+    socket.destroy()
+    // A resumable upload stays, to be continued.
+    await until(async () => files.size === 0 && (await namesIn(node)).every((name) => name === '.dfs-uploads'))
+    t.alike(node.faults, [], request.split('\n')[0])
+  }
+})
+
+test('a cancelled copy stops and keeps the destination', async (t) => {
+  const json = JSON.stringify({ from: '/large', to: '/to' })
+  const copies = [
+    [davNode, 'COPY /large\nDestination: /to', ''], [httpNode, 'COPY /files/large\nDestination: /files/to', ''],
+    [httpNode, `POST /api/copy\nContent-Type: application/json\nContent-Length: ${json.length}`, json],
+  ] as const
+  for (const [start, request, body] of copies) {
+    const node = await start(t)
+    await fill(node.drive, { '/large': 'x'.repeat(2 << 20), '/to': 'kept' })
+    let held = Promise.resolve()
+    const files = watchFiles(node, () => held)
+    const socket = send(node, [request], body).resume()
+    held = once(socket, 'close').then(() => sleep(20))
+    await until(() => files.size > 0)
+    socket.end()
+    await until(async () => files.size === 0 && (await namesIn(node)).length === 2)
+    t.ok((await contents(node.drive))['/to'] === 'kept', request.split('\n')[0])
+  }
+})
+
+test('a file that cannot be read fails its archive: by an error if nothing was sent, else by a cut', async (t) => {
+  const node = await httpNode(t)
+  await writeFile(node.drive, '/large', LARGE.subarray(0, 1 << 20))
+  let readsLeft = 0
+  const files = watchFiles(node, async () => { if (readsLeft-- <= 0) throw fail('EIO', 'damaged') })
+  const { headers, json } = await node.ask('GET', '/archive?path=/')
+  t.alike([json<{ code: string }>().code, headers['content-disposition']], ['EIO', undefined])
+  readsLeft = 2
+  await t.exception(node.ask('GET', '/archive?path=/'))
+  t.is(files.size, 0)
+})
+
+test('a form that is cut short or malformed is refused, and stores no part of a file', async (t) => {
+  const node = await httpNode(t)
+  const { headers, body } = form([{ name: 'a', data: 'first file' }, { name: 'b', data: 'second file' }])
+  const whole = body as Buffer
+  for (let length = 0; length < whole.length - 4; length += 7) {
+    const { status } = await node.ask('POST', '/upload', { headers: headers!, body: whole.subarray(0, length) })
+    t.ok(status === 400 || status === 201, `${length} bytes: ${status}`)
+  }
+  const types = ['', '; boundary=', `; boundary=${'b'.repeat(999)}`].map((rest) => `multipart/form-data${rest}`)
+  for (const type of types) {
+    const { status } = await node.ask('POST', '/upload', { headers: { 'content-type': type }, body: whole })
+    t.ok(status >= 400 && status < 500, `${type.slice(0, 40)}: ${status}`)
+  }
+  t.alike(Object.values(await contents(node.drive)).filter((content) => !content.endsWith(' file')), [])
+  t.alike(node.faults, [])
+})
