@@ -83,7 +83,7 @@ test('a WebDAV response is bounded by the size of its request', async (t) => {
   const requests = [
     ['PROPFIND', `<D:propfind xmlns:D="DAV:" ${long}><D:prop>${names}</D:prop></D:propfind>`],
     ['PROPPATCH', setting(`<a ${long}>${names}</a>`)], ['PROPPATCH', setting(`<a>${'x'.repeat(50_000)}</a>`)],
-    ['PROPFIND', `<propfind xmlns="DAV:"><prop>${'<a/>'.repeat(9000)}</prop></propfind>`],
+    ['PROPFIND', `<propfind xmlns="DAV:"><prop>${'<a/>'.repeat(20_000)}</prop></propfind>`],
     ['LOCK', LOCK.replace('</lockinfo>', `<owner ${long}>${'<a/>'.repeat(999)}</owner></lockinfo>`)],
   ]
   for (const [method, body] of requests) t.ok((await node.ask(method, '/', { body })).body.length < body.length, method)

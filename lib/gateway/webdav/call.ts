@@ -28,6 +28,9 @@ export interface Call {
   tokens: ReadonlySet<string>
 }
 
+/** The paths by which one file can be named. */
+export type Paths = Pick<Location, 'path' | 'entry' | 'real'>
+
 /** With a status that errors of the drive have not. `body`: of DAV:error. */
 export class DavError extends Error {
   readonly status: number
@@ -51,7 +54,7 @@ export async function callOf(host: Host, locks: Locks, scope: Scope, request: Fa
 export function keyOf(path: Buffer): string { return path.toString('latin1') }
 
 /** The locks that cover a file, by whichever of its paths they were taken. */
-export function locksOn(locks: Locks, { path, entry, real }: Pick<Location, 'path' | 'entry' | 'real'>): Lock[] {
+export function locksOn(locks: Locks, { path, entry, real }: Paths): Lock[] {
   if (path.equals(real)) return locks.on(keyOf(path))
   return [...new Set([path, entry, real].flatMap((one) => locks.on(keyOf(one))))]
 }
@@ -98,7 +101,7 @@ async function checkIf({ request, host, drive, locks, scope, path }: Call, token
 
 /** 423 unless the client named a lock of each that stands in the way. `isTree`: what is in the folder, too. `isNamed`: names change in the parent. */
 export function checkLocks(
-  { locks, tokens, base }: Call, location: Location, { isTree = false, isNamed = false } = {},
+  { locks, tokens, base }: Call, location: Paths, { isTree = false, isNamed = false } = {},
 ): void {
   const { path, entry } = location
   const groups = [locksOn(locks, location)]

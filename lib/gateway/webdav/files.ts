@@ -53,8 +53,12 @@ export async function put(call: Call): Promise<FastifyReply> {
   const time = request.headers['x-oc-mtime']
   const timeMs = time === undefined ? undefined : timeIn(String(time))
   if (time !== undefined && timeMs === undefined) throw new DavError(400, 'X-OC-Mtime must be seconds since 1970')
-  const location = await locate(drive, call.path)
-  const path = location.isLink ? await writtenAt(drive, call.path) : call.path
+  const body = streamOf(request)
+  const small = Number(request.headers['content-length']) <= SMALL_BYTES ? await wholeBody(body) : undefined
+  const path = await writtenAt(drive, call.path)
+  // Only locks need the folders resolved, which would slow down small uploads.
+  const isPlain = small !== undefined && call.locks.isEmpty
+  const location = isPlain ? { path: call.path, entry: path, real: path } : await locate(drive, call.path)
   let before: Stats | undefined
   const check = (there: Stats | undefined): void => {
     if (there?.type === 'directory') throw new DavError(405, 'it is a folder')
@@ -62,14 +66,12 @@ export async function put(call: Call): Promise<FastifyReply> {
     checkConditions(call, there)
     before = there
   }
-  const body = streamOf(request)
   // What takes long to come is refused before it does.
-  const isLong = !(Number(request.headers['content-length']) <= SMALL_BYTES)
-  if (isLong) {
+  if (!small) {
     await checkParent(call, path)
     check(await ifThere(drive.stat(path)))
   }
-  let made = await compose(drive, path, isLong ? bodyParts(body) : await wholeBody(body), () => {}, async (file) => {
+  let made = await compose(drive, path, small ?? bodyParts(body), () => {}, async (file) => {
     try {
       // What the client meant may be gone by now.
       return await file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check)

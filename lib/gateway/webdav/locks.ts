@@ -33,6 +33,8 @@ export class Locks {
 
   constructor(nowMs: () => number = Date.now) { this.#nowMs = nowMs }
 
+  get isEmpty(): boolean { return this.#all.size === 0 }
+
   /** Undefined: there are too many. The caller has looked for `conflicts`. */
   add(wanted: Omit<Lock, 'token' | 'endsMs'>): Lock | undefined {
     this.#clear()

@@ -8,13 +8,13 @@ import { TEMPORARY } from '../../vfs/temporary-names.js'
 import { isAbove } from '../address.js'
 import { FOLDER as UPLOADS } from '../drive-uploads.js'
 import { streamOf } from '../listener.js'
-import { locate, lstatIfAny, writtenAt, type Location } from '../locate.js'
+import { locate, lstatIfAny, writtenAt } from '../locate.js'
 import { settle } from '../settle.js'
 import { sendStreamed } from '../streamed.js'
 import { entriesOf } from '../walk.js'
 import { bodyText, parseXml, XML_HEAD, type Element } from '../xml.js'
 import { hrefOf } from './addresses.js'
-import { checkConditions, checkLocks, DavError, keyOf, locksOn, xml, type Call } from './call.js'
+import { checkConditions, checkLocks, DavError, keyOf, locksOn, xml, type Call, type Paths } from './call.js'
 import { allProperties, change, changesIn, DAV, deadOf, QUOTA_NAMES, someProperties, type Name, type Quota } from './properties.js'
 
 const MAX_XML_BYTES = 1 << 20
@@ -24,7 +24,6 @@ const QUOTA_MS = 5000
 
 /** `names`: the properties that the request lists. */
 interface Wanted { kind: 'prop' | 'allprop' | 'propname'; names: Name[] }
-type Paths = Pick<Location, 'path' | 'entry' | 'real'>
 
 let quota: { atMs: number; value: Promise<Quota> } | undefined
 
