@@ -1,6 +1,8 @@
 /** Several files, or a folder, as one download: a zip archive that is made while it is sent. */
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { isUtf8 } from 'node:buffer'
+import { constants } from 'node:fs'
+import { posix } from 'node:path'
 import type { DriveApi, FileHandle, Stats } from '../api.js'
 import { ifThere } from '../errors.js'
 import { join } from '../transfer/host.js'
@@ -32,17 +34,29 @@ export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
       await checkScope(whole(), request.scope, one, { isItself: true })
       await drive.lstat(one)
     }
-    return sendArchive(drive, paths, nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply)
+    return sendArchive(nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply, () => selection(drive, paths))
   })
 }
 
-/** `name` is that of the archive, without .zip. Symlinks are stored as symlinks. */
-export function sendArchive(
-  drive: DriveApi, paths: readonly Buffer[], name: Buffer, reply: FastifyReply,
-): Promise<FastifyReply> {
+/** For the visitor of a link. Leaves out symlinks that lead out of the folder: their targets name what is not shared. */
+export function sendSharedArchive(drive: DriveApi, path: Buffer, reply: FastifyReply): Promise<FastifyReply> {
+  const leadsOut = ({ name, mode, content }: ZipEntry): boolean => {
+    if ((mode & constants.S_IFMT) !== constants.S_IFLNK) return false
+    const target = (content as Buffer).toString('latin1')
+    // All names begin with that of the folder, unless it is the root.
+    const folders = name.split('/').slice(path.length === 1 ? 0 : 1, -1)
+    return posix.isAbsolute(target) || posix.join(...folders, target).split('/')[0] === '..'
+  }
+  return sendArchive(nameOf(path), reply, async function* () {
+    for await (const entry of selection(drive, [path])) if (!leadsOut(entry)) yield entry
+  })
+}
+
+/** `name` is that of the archive, without .zip. */
+function sendArchive(name: Buffer, reply: FastifyReply, entries: () => AsyncGenerator<ZipEntry>): Promise<FastifyReply> {
   const fileName = Buffer.concat([name.length > 0 ? name : Buffer.from('files'), Buffer.from('.zip')])
   const headers = { ...contentHeaders(fileName), 'cache-control': 'no-store' }
-  return sendStreamed(reply, headers, () => zip(selection(drive, paths)))
+  return sendStreamed(reply, headers, () => zip(entries()))
 }
 
 /** A folder of the archive: its path with a closing slash (empty at the top), and the names that it has so far. */

@@ -4,6 +4,7 @@ import type { DriveApi } from '../api.js'
 import { fail } from '../errors.js'
 import { absolute, checkScope } from './address.js'
 import { pathFrom } from './answers.js'
+import { onClosed } from './cancellation.js'
 import { Events } from './events.js'
 import type { Guard } from './guard.js'
 import { scopedTo } from './scoped-drive.js'
@@ -30,7 +31,7 @@ export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: G
       guard.judge(request.raw).then((verdict) => ('scope' in verdict ? events.send('changed', {}) : reply.raw.end()), () => reply.raw.end())
     }, GATHER_MS) })
     const events = new Events(reply)
-    reply.raw.once('close', () => {
+    onClosed(reply.raw, () => {
       stop()
       clearTimeout(timer)
     })

@@ -1,5 +1,6 @@
 /** Server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
 import type { FastifyReply } from 'fastify'
+import { onClosed } from './cancellation.js'
 
 /** Progress is for eyes. */
 const PROGRESS_INTERVAL_MS = 100
@@ -19,7 +20,7 @@ export class Events {
     reply.raw.writeHead(200, { ...UNBUFFERED, 'content-type': 'text/event-stream', 'x-content-type-options': 'nosniff' })
     reply.raw.flushHeaders()
     this.#timer = setInterval(() => reply.raw.write(':\n\n'), ALIVE_MS).unref()
-    reply.raw.once('close', () => clearInterval(this.#timer))
+    onClosed(reply.raw, () => clearInterval(this.#timer))
   }
 
   progress(progress: object): void {

@@ -4,9 +4,9 @@ import type { DriveApi, Stats } from '../api.js'
 import { fail, understood } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { nameFields, pathFields } from '../util/names.js'
-import { absolute, checkScope, encodePath, pathIn } from './address.js'
+import { absolute, checkScope, encodePath, pathIn, pathsInQuery } from './address.js'
 import { pathFrom, statsFields } from './answers.js'
-import { sendArchive } from './archive.js'
+import { sendSharedArchive } from './archive.js'
 import { DEFAULT_ENTRIES, list, MAX_ENTRIES } from './files.js'
 import { cookieIn } from './guard.js'
 import type { Host } from './host.js'
@@ -85,7 +85,7 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     if (locked(request, share)) throw new LinkError('EACCES', 'this link has a password: POST {"password": "..."} to its address first, and keep the cookie')
     const top = absolute(pathFrom({ ...share }, 'path'))
     const path = inner.length === 1 ? top : join(top, inner.subarray(1))
-    const scope = { mayWrite: false, folder: top.toString() }
+    const scope = { mayWrite: false, folder: top }
     await checkScope(host.drive, scope, path)
     const drive = scopedTo(host.drive, scope)
     return { share, top, path, drive, stats: await drive.lstat(path) }
@@ -119,8 +119,8 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
   app.get<{ Params: { secret: string } }>('/s/:secret/files/:path', { config, schema: { summary: 'Read or list what is in a shared folder', querystring } }, async (request, reply) =>
     answer(await open(request, pathIn(request.originalUrl.replace(/^\/s\/[^/]+\/files/, ''))), request, reply))
   app.get<{ Params: { secret: string }; Querystring: { path?: string } }>('/s/:secret/archive', { config, schema: { summary: 'A shared folder as a zip archive' } }, async (request, reply) => {
-    const { path, drive } = await open(request, absolute(request.query.path ?? '/'))
-    return sendArchive(drive, [path], path.subarray(path.lastIndexOf('/') + 1), reply)
+    const { path, drive } = await open(request, pathsInQuery(request.originalUrl, 'path')[0])
+    return sendSharedArchive(drive, path, reply)
   })
 }
 

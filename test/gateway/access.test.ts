@@ -1,14 +1,21 @@
 /** Nobody gets in by accident: proxies, what a token has made, and secrets at rest. */
 import test from 'brittle'
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Client } from '../../lib/client/client.js'
 import { connect } from '../../lib/client/connect.js'
 import { writeFile } from '../../lib/client/whole-file.js'
+import { AccessFile } from '../../lib/gateway/access-file.js'
 import { createToken, listTokens, revokeToken } from '../../lib/gateway/tokens.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { makeCli } from '../helpers/cli.js'
+import { until } from '../helpers/devices.js'
 import { ask, httpNode, served, type Node } from '../helpers/http.js'
-import { codeOf } from '../helpers/scratch.js'
+import { fixtureOf, releasedDfs } from '../helpers/released.js'
+import { must } from '../helpers/run.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const PUBLIC = { publicUrl: 'https://nas.example/drive' }
 const HOUR_MS = 3_600_000
@@ -95,6 +102,32 @@ test('the cookie of a browser on this machine is of no use to others', async (t)
   t.is(await statusOf(node, '/session', { cookie, ...afar }), 401)
   t.is(await statusOf(node, '/session', { ...bearer(secret), ...afar }), 401, 'nor as a token')
   t.is((await logIn(node, secret, afar)).cookie, '', 'nor to log in')
+})
+
+test('an access file of version 1 opens', (t) => {
+  const store = scratchDir(t)
+  copyFileSync(fixtureOf('access-1', 'access'), join(store, 'access'))
+  const access = new AccessFile(store, Buffer.alloc(32, 1))
+  t.alike(listTokens(access).map(({ name, folder, mayWrite }) => [name, folder, mayWrite]), [['phone', '/photos', true]])
+  t.alike(access.read().shares.map(({ path }) => path), ['/photos/summer'])
+})
+
+test('commands revoke a token of a daemon of 2c43fe2 that still runs', { timeout: 120_000 }, async (t) => {
+  const cli = makeCli(t)
+  const program = await releasedDfs(t, '2c43fe2')
+  const store = join(cli.dir, 'released')
+  const env = { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' }
+  await must(process.execPath, [program, 'create'], { env })
+  const daemon = spawn(process.execPath, [program, 'serve'], { env, stdio: 'ignore' })
+  const ended = once(daemon, 'exit')
+  t.teardown(() => { daemon.kill(); return ended }, { force: true, order: -1 })
+  await until('the daemon runs', async () => Boolean(await Client.connect(store).then((client) => client?.close().then(() => true))))
+  const address = /http:\/\/([^\s/]+)/.exec(await cli.ok('--store', store, 'http', 'on', '127.0.0.1:0'))![1]
+  const secret = (await cli.ok('--store', store, 'token', 'create', 'phone')).trim()
+  const node = { ask: (method: string, path: string, question?: { headers?: Headers }) => ask(address, method, path, question) }
+  t.is(await statusOf(node, '/files/', bearer(secret)), 200)
+  await cli.ok('--store', store, 'token', 'revoke', 'phone')
+  t.is(await statusOf(node, '/files/', bearer(secret)), 401)
 })
 
 test('no secret and no name is readable in a store with a passphrase', { timeout: 120_000 }, async (t) => {

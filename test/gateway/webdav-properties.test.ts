@@ -1,5 +1,6 @@
 /** A WebDAV property that is answered with 200 has taken effect; all others are refused. */
 import test from 'brittle'
+import { createHash } from 'node:crypto'
 import { davNode, fill, hrefsIn, setting, type AnyNode } from '../helpers/webdav.js'
 
 const TIME_MS = Date.UTC(2018, 10, 6, 11, 7, 3)
@@ -55,6 +56,25 @@ test('X-OC-Mtime is honoured or refused', async (t) => {
   for (const time of ['Infinity', '1e300', 'now']) {
     t.is((await node.ask('PUT', '/f', { headers: { 'x-oc-mtime': time }, body: 'x' })).status, 400)
   }
+})
+
+test('a PUT that does not match its checksum changes nothing', async (t) => {
+  const node = await davNode(t)
+  const sum = (algorithm: string, body: string, encoding: 'hex' | 'base64') => createHash(algorithm).update(body).digest(encoding)
+  for (const body of ['small', 'large'.repeat(400_000)]) {
+    const forms = [
+      (of: string) => ({ 'content-md5': sum('md5', of, 'base64') }),
+      (of: string) => ({ 'oc-checksum': `SHA1:${sum('sha1', of, 'hex')}` }),
+      (of: string) => ({ 'repr-digest': `sha-256=:${sum('sha256', of, 'base64')}:` }),
+    ]
+    for (const headersOf of forms) {
+      await node.ask('PUT', '/f', { body: 'x' })
+      t.is((await node.ask('PUT', '/f', { headers: headersOf('other'), body })).status, 400)
+      t.is((await node.drive.stat('/f')).size, 1)
+      t.is((await node.ask('PUT', '/f', { headers: headersOf(body), body })).status, 204)
+    }
+  }
+  t.is((await node.ask('PUT', '/f', { headers: { 'oc-checksum': 'ADLER32:00790079' }, body: 'x' })).status, 400)
 })
 
 test('attributes keep their namespaces, and allprop includes what is asked for', async (t) => {

@@ -60,7 +60,7 @@ async function send(task: Task): Promise<void> {
   }
   await new Promise<void>((resolve, reject) => {
     const one = new Upload(file, {
-      endpoint: addressOf(`/uploads?to=${encodeURIComponent(`/${decodeURIComponent(folder)}`)}`), chunkSize, retryDelays: RETRY_MS, metadata: { filename: file.name }, removeFingerprintOnSuccess: true,
+      endpoint: addressOf(`/uploads?to=/${folder.replace(/[&+#]/g, encodeURIComponent)}`), chunkSize, retryDelays: RETRY_MS, metadata: { filename: file.name }, removeFingerprintOnSuccess: true,
       onProgress: (sent) => { task.sent = sent; tell() },
       onSuccess: () => resolve(),
       onError: (error) => reject(new Error(reasonOf(error))),

@@ -16,6 +16,7 @@ import { settle } from '../settle.js'
 import { bodyText, escapeXml } from '../xml.js'
 import { hrefOf, pathAt } from './addresses.js'
 import { checkConditions, checkLocks, checkParent, DavError, keyOf, type Call } from './call.js'
+import { Checksums } from './checksums.js'
 import { isHidden } from './propfind.js'
 import { timeIn } from './settable.js'
 
@@ -53,6 +54,7 @@ export async function put(call: Call): Promise<FastifyReply> {
   const time = request.headers['x-oc-mtime']
   const timeMs = time === undefined ? undefined : timeIn(String(time))
   if (time !== undefined && timeMs === undefined) throw new DavError(400, 'X-OC-Mtime must be seconds since 1970')
+  const checksums = new Checksums(request.headers)
   const body = streamOf(request)
   const small = Number(request.headers['content-length']) <= SMALL_BYTES ? await wholeBody(body) : undefined
   const path = await writtenAt(drive, call.path)
@@ -71,7 +73,8 @@ export async function put(call: Call): Promise<FastifyReply> {
     await checkParent(call, path)
     check(await ifThere(drive.stat(path)))
   }
-  let made = await compose(drive, path, small ?? bodyParts(body), () => {}, async (file) => {
+  let made = await compose(drive, path, small ?? bodyParts(body), (block) => checksums.update(block), async (file) => {
+    checksums.check()
     try {
       // What the client meant may be gone by now.
       return await file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check)
