@@ -77,7 +77,7 @@ for (const where of ['here', 'on another device']) {
     for (const [i, [, change]] of cases.entries()) await change(writer.drive, `/${i}`, () => { nowMs += 2 * MAX_EMPTY_MS })
     await writer.drive.sync()
     await arrived('/changed')
-    await until('the content has arrived', async () => await get(drive, '/0/f') === 'new')
+    for (const i of Object.keys(SAVES).keys()) await until('the content has arrived', async () => await get(drive, `/${i}/f`) === 'new')
     server = await serveHttp(options)
     for (const [i, [title]] of cases.entries()) {
       const { status, body } = await ask(server.address, 'GET', links[i])

@@ -16,7 +16,10 @@ export async function unpacked(t: Assert, release: string, name: string): Promis
   return dir
 }
 
-/** Unpacks a release, and gives the path of its command line. It has its own addon, and shares today's packages. */
+/**
+ * Unpacks a release, and gives the path of its command line. It has its own addon, and shares today's packages. yazl is
+ * among the development dependencies for its sake.
+ */
 export async function releasedDfs(t: Assert, release = 'c1b247c'): Promise<string> {
   const dir = await unpacked(t, release, 'dfs.tar.xz')
   symlinkSync(join(REPOSITORY, 'node_modules'), join(dir, 'node_modules'))
