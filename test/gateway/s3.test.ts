@@ -176,7 +176,7 @@ test('parts become one object, also after a restart, and what is aborted is gone
   const complete = (body: string): Promise<{ body: Buffer }> => node.s3('POST', `/bucket/big?uploadId=${id}`, { body })
   t.is(codeOf((await complete(list([etags[0], etags[0], etags[2]]))).body), 'InvalidPart')
   t.is(codeOf((await complete(list(etags, [2, 1]))).body), 'InvalidPartOrder')
-  t.is(codeOf((await complete('<CompleteMultipartUpload>')).body), 'InvalidArgument')
+  t.is(codeOf((await complete('<CompleteMultipartUpload>')).body), 'MalformedXML')
   t.is(codeOf((await node.s3('POST', `/bucket/big?uploadId=${id}`)).body), 'MalformedXML')
   const joined = `${createHash('md5').update(Buffer.concat(etags.map((etag) => Buffer.from(etag, 'hex')))).digest('hex')}-3`
   for (let n = 0; n < 2; n++) t.is(textsOf((await complete(list(etags))).body.toString(), 'ETag')[0], `&quot;${joined}&quot;`, 'also for who asks again')

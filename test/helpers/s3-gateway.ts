@@ -1,10 +1,13 @@
 /** A drive behind the S3 gateway, and requests that are signed, each part of which a test may choose. */
 import type { Assert } from 'brittle'
-import type { AccessFile } from '../../lib/gateway/access-file.js'
+import type { Drive } from '../../lib/drive.js'
+import { AccessFile } from '../../lib/gateway/access-file.js'
+import type { ListenOptions } from '../../lib/gateway/listener.js'
 import { createToken, type TokenOptions } from '../../lib/gateway/tokens.js'
 import { serveS3 } from '../../lib/gateway/s3/server.js'
 import { ALGORITHM, authorizationOf, scopeText, sha256, signatureOf, signingKey, timeText } from '../../lib/util/sigv4.js'
 import { ask, served, type Answer, type Node } from './http.js'
+import { scratchDir } from './scratch.js'
 
 export interface Keys { accessKeyId: string; secretAccessKey: string }
 export interface Asked { headers?: Record<string, string>; body?: Buffer | string; keys?: Keys; timeMs?: number; /** What is signed in place of the body's hash. */ payload?: string }
@@ -18,8 +21,22 @@ export interface S3Node extends Omit<Node, 'server'> {
 
 const REGION = { region: 'us-east-1', service: 's3' }
 
-export async function s3Node(t: Pick<Assert, 'teardown'>): Promise<S3Node> {
-  const node = await served(t, serveS3)
+export async function s3Node(t: Pick<Assert, 'teardown'>, more: Partial<ListenOptions> = {}): Promise<S3Node> {
+  return withClient(await served(t, (options) => serveS3({ ...options, ...more })))
+}
+
+/** A gateway for a drive that the test has opened itself. */
+export async function s3NodeFor(t: Pick<Assert, 'teardown'>, drive: Drive): Promise<S3Node> {
+  const store = scratchDir(t)
+  const access = new AccessFile(store, drive.keys.accessKey)
+  const faults: unknown[] = []
+  const host = { drive, status: () => drive.status() }
+  const server = await serveS3({ host, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
+  t.teardown(() => server.close(), { order: -1, force: true })
+  return withClient({ drive, store, access, server, faults, ask: (...question) => ask(server.address, ...question) })
+}
+
+function withClient(node: Omit<S3Node, 'keys' | 's3' | 'ok'>): S3Node {
   const keys = keysFor(node.access, { mayWrite: true })
   const s3: S3Node['s3'] = (method, path, { keys: own = keys, timeMs, payload, ...question } = {}) => {
     const headers = signed(method, path, { host: node.server.address, ...question.headers }, payload ?? sha256(question.body ?? ''), own, timeMs)
@@ -48,11 +65,31 @@ export function signed(method: string, url: string, given: Record<string, string
 /** The texts of all elements with a name. */
 export function textsOf(xml: string, name: string): string[] { return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) => text) }
 
+/** The code of an error, or else the status. */
+export function outcomeOf({ status, body }: Answer): string | number {
+  return (status >= 400 && textsOf(body.toString(), 'Code')[0]) || status
+}
+
+/** Uploads the parts, and returns the request that completes the upload. `headers` are those that begin it. */
+export async function uploadParts(
+  node: S3Node, path: string, parts: readonly (string | Buffer)[], { headers = {}, keys = node.keys }: Asked = {},
+): Promise<(headers?: Record<string, string>) => Promise<Answer>> {
+  const [id] = textsOf(await node.ok('POST', `${path}?uploads`, { headers, keys }), 'UploadId')
+  let list = ''
+  for (const [i, body] of parts.entries()) {
+    const { etag } = (await node.s3('PUT', `${path}?uploadId=${id}&partNumber=${i + 1}`, { body, keys })).headers
+    list += `<Part><PartNumber>${i + 1}</PartNumber><ETag>${etag}</ETag></Part>`
+  }
+  const body = `<CompleteMultipartUpload>${list}</CompleteMultipartUpload>`
+  return (last = {}) => node.s3('POST', `${path}?uploadId=${id}`, { body, headers: last, keys })
+}
+
 /** An address that anybody may use for an hour. `base`: without a slash at its end. */
-export function presigned(method: string, base: string, path: string, { accessKeyId, secretAccessKey }: Keys, timeMs = Date.now()): string {
+export function presigned(method: string, base: string, url: string, { accessKeyId, secretAccessKey }: Keys, timeMs = Date.now()): string {
+  const [path, own] = url.split('?') as [string, string?]
   const time = timeText(timeMs)
   const scope = { date: time.slice(0, 8), ...REGION }
-  const query = `X-Amz-Algorithm=${ALGORITHM}&X-Amz-Credential=${encodeURIComponent(`${accessKeyId}/${scopeText(scope)}`)}&X-Amz-Date=${time}&X-Amz-Expires=3600&X-Amz-SignedHeaders=host`
+  const query = `${own ? `${own}&` : ''}X-Amz-Algorithm=${ALGORITHM}&X-Amz-Credential=${encodeURIComponent(`${accessKeyId}/${scopeText(scope)}`)}&X-Amz-Date=${time}&X-Amz-Expires=3600&X-Amz-SignedHeaders=host`
   const signature = signatureOf(signingKey(secretAccessKey, scope), time, scope, { method, path, query, headers: [['host', new URL(base).host]], payload: 'UNSIGNED-PAYLOAD' })
   return `${base}${path}?${query}&X-Amz-Signature=${signature}`
 }

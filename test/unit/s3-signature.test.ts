@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { Readable } from 'node:stream'
 import { authorize as check, type Asked } from '../../lib/gateway/s3/authorize.js'
-import { queryOf } from '../../lib/gateway/s3/call.js'
+import { queryOf } from '../../lib/gateway/s3/query.js'
 import { bodyOf } from '../../lib/gateway/s3/body.js'
 import { Crc } from '../../lib/gateway/s3/crc.js'
 import { S3Error } from '../../lib/gateway/s3/errors.js'

@@ -5,12 +5,26 @@ import { RecentMap } from '../../util/recent-map.js'
 import { ALGORITHM, scopeText, sha256, sign, signatureOf, signingKey, timeText, type SigningScope } from '../../util/sigv4.js'
 import type { Token, TokenBook } from '../tokens.js'
 import { S3Error } from './errors.js'
+import { textOf } from './names.js'
 
-export interface Asked { method: string; /** As it came. */ url: string; /** Of its query. */ fields: ReadonlyMap<string, string>; headers: IncomingHttpHeaders }
+/** The host and the percent-encoded path that a signature covers. */
+export interface Address { host: string; path: string }
+
+export interface Asked {
+  method: string
+  /** As it arrived. */
+  url: string
+  /** The parameters of `url`. */
+  fields: ReadonlyMap<string, string>
+  headers: IncomingHttpHeaders
+  /** The client signed one of these. By default it is the address that arrived. */
+  addresses?: readonly Address[]
+}
 
 /** Of a request whose signature is good. */
 export interface Signed {
   token: Token
+  address: Address
   /** What stands for the body in the signature: its SHA-256 in hex, or a word. */
   payload: string
   /** Signs each chunk of the body, the first on top of the signature of the request. */
@@ -20,6 +34,9 @@ export interface Signed {
 const MAX_SKEW_MS = 15 * 60_000
 const MAX_EXPIRY_S = 7 * 86_400
 export const UNSIGNED = 'UNSIGNED-PAYLOAD'
+const USE_VERSION_4 = 'Signature Version 2 is not supported; use Version 4 (AWS4-HMAC-SHA256). '
+  + "In boto3, create the client with config=botocore.config.Config(signature_version='s3v4'). "
+  + 'For the aws command, run: aws configure set default.s3.signature_version s3v4'
 const MAX_SIGNING_KEYS = 1000
 const signingKeys = new RecentMap<string, Buffer>(MAX_SIGNING_KEYS)
 /** Say nothing that S3 acts upon, and some clients add them when the request is signed. */
@@ -59,17 +76,29 @@ export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs
   const [path, query] = at < 0 ? [url, ''] : [url.slice(0, at), url.slice(at + 1)]
   const claim = headers.authorization === undefined ? presigned(query, fields, headers, nowMs) : signedHeader(headers, query, nowMs)
   const { accessKeyId, scope, signedHeaders, signature, time, payload } = claim
+  // Each repetition of a name would add the header's value to the canonical request once more.
+  if (new Set(signedHeaders).size < signedHeaders.length) {
+    throw new S3Error('AuthorizationHeaderMalformed', 'SignedHeaders names a header twice')
+  }
   if (!signedHeaders.includes('host')) throw new S3Error('SignatureDoesNotMatch', 'the header Host is not signed')
   const unsigned = Object.keys(headers).find((name) => name.startsWith('x-amz-') && !NEED_NO_SIGNATURE.has(name) && !signedHeaders.includes(name))
   if (unsigned !== undefined) throw new S3Error('AccessDenied', 'There were headers present in the request which were not signed', { HeadersNotSigned: unsigned })
   const known = tokens.findS3(accessKeyId)
   if (!known) throw new S3Error('InvalidAccessKeyId', 'this access key does not exist, or not any more; dfs token create --s3 makes one', { AWSAccessKeyId: accessKeyId })
   const key = keyFor(known.secretAccessKey, scope)
-  const signable = { method, path, query: claim.query, headers: signedHeaders.map((name) => [name, String(headers[name] ?? '')] as const), payload }
-  if (!isSame(signatureOf(key, time, scope, signable), signature)) {
+  const isSignedAs = (address: Address, decode: (value: string) => string): boolean => {
+    const valueOf = (name: string): string => (name === 'host' ? address.host : decode(String(headers[name] ?? '')))
+    const signed = signedHeaders.map((name) => [name, valueOf(name)] as const)
+    const signable = { method, path: address.path, query: claim.query, headers: signed, payload }
+    return isSame(signatureOf(key, time, scope, signable), signature)
+  }
+  const { addresses = [{ host: headers.host ?? '', path }] } = asked
+  // Node reads header values as latin1. Python sends text that way and signs it as UTF-8; others sign what they send.
+  const address = addresses.find((one) => isSignedAs(one, String)) ?? addresses.find((one) => isSignedAs(one, textOf))
+  if (!address) {
     throw new S3Error('SignatureDoesNotMatch', 'the signature does not match: check the secret key, and that nothing on the way changes the request', { AWSAccessKeyId: accessKeyId })
   }
-  return { token: known.token, payload, chunks: new ChunkSigner(key, time, scopeText(scope), signature) }
+  return { token: known.token, address, payload, chunks: new ChunkSigner(key, time, scopeText(scope), signature) }
 }
 
 /** A key is the same for a whole day. */
@@ -83,7 +112,7 @@ function keyFor(secret: string, scope: SigningScope): Buffer {
 function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number): Claim {
   const text = headers.authorization!
   if (!text.startsWith(ALGORITHM)) {
-    throw new S3Error('InvalidRequest', text.startsWith('AWS ') ? 'signatures of version 2 are not supported; set the client to version 4' : 'Authorization wants AWS4-HMAC-SHA256')
+    throw new S3Error('InvalidRequest', text.startsWith('AWS ') ? USE_VERSION_4 : 'Authorization wants AWS4-HMAC-SHA256')
   }
   const part = (name: string): string => new RegExp(`[\\s,]${name}=([^,\\s]+)`).exec(text)?.[1] ?? ''
   const credential = credentialIn(part('Credential'))
@@ -108,7 +137,7 @@ function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number
 function presigned(query: string, fields: ReadonlyMap<string, string>, headers: IncomingHttpHeaders, nowMs: number): Claim {
   const field = (name: string): string => fields.get(`X-Amz-${name}`) ?? ''
   if (!fields.has('X-Amz-Signature')) {
-    throw new S3Error('AccessDenied', fields.has('Signature') ? 'signatures of version 2 are not supported; set the client to version 4' : 'the request is not signed; dfs token create --s3 makes a key')
+    throw new S3Error('AccessDenied', fields.has('Signature') ? USE_VERSION_4 : 'the request is not signed; dfs token create --s3 makes a key')
   }
   const credential = credentialIn(field('Credential'))
   const timeMs = timeOf(field('Date'))

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { UNSIGNED, type ChunkSigner, type Signed } from './authorize.js'
+import { algorithmIn, type StoredChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
 import { CHECKSUMS, type Algorithm, type Checksum, type Sums } from './hashers.js'
 
@@ -14,50 +15,82 @@ export interface Body {
   size: number | undefined
   /** What has to be found out of it. */
   algorithms: Algorithm[]
-  /** Throws unless it is what the client said. Gives the checksum that it named, for the answer. */
-  check(size: number, sums: Sums): { algorithm: Checksum; value: string } | undefined
+  /** Throws unless the body is what the client said. Returns the checksum to store with it. */
+  check(size: number, sums: Sums): StoredChecksum | undefined
 }
 
 /** A line between two chunks: a size and a signature. */
 const MAX_LINE_BYTES = 1024
 const MAX_TRAILER_LINES = 16
 const CRLF = Buffer.from('\r\n')
+const HEADERS = Object.fromEntries(CHECKSUMS.map((name) => [name, `x-amz-checksum-${name}`]))
 const HEX = /^[0-9a-f]{64}$/
 
-/** `stream`: parts that are good until the next is asked for; so are those of the body. */
-export function bodyOf(stream: AsyncIterable<Buffer>, headers: IncomingHttpHeaders, { payload, chunks }: Pick<Signed, 'payload' | 'chunks'>): Body {
+/**
+ * `stream` yields parts that are valid until the next is asked for, and so does the body. `kept` is the algorithm of
+ * the checksum to store; by default it is the one that the client names.
+ */
+export function bodyOf(
+  stream: AsyncIterable<Buffer>, headers: IncomingHttpHeaders, { payload, chunks }: Pick<Signed, 'payload' | 'chunks'>,
+  kept?: Checksum,
+): Body {
   const isChunked = payload.startsWith('STREAMING-')
   const isSigned = payload.startsWith('STREAMING-AWS4-HMAC-SHA256-PAYLOAD')
   if (isChunked && !isSigned && payload !== 'STREAMING-UNSIGNED-PAYLOAD-TRAILER') throw new S3Error('NotImplemented', `bodies of the kind ${payload} are not supported`)
   if (!isChunked && payload !== UNSIGNED && !HEX.test(payload)) throw new S3Error('InvalidArgument', 'x-amz-content-sha256 wants UNSIGNED-PAYLOAD, STREAMING-..., or a SHA-256 in hex')
   const said = new Map<Checksum, string>()
-  const note = (name: string, value: string): void => {
-    const checksum = CHECKSUMS.find((one) => name === `x-amz-checksum-${one}`)
-    if (checksum) said.set(checksum, value.trim())
+  for (const name of CHECKSUMS) {
+    const value = headers[HEADERS[name]]
+    if (value !== undefined) said.set(name, String(value).trim())
   }
-  for (const [name, value] of Object.entries(headers)) note(name, String(value))
-  const trailer = String(headers['x-amz-trailer'] ?? '').toLowerCase()
-  const algorithms = new Set<Algorithm>(['md5', ...said.keys(), ...CHECKSUMS.filter((one) => trailer.includes(`x-amz-checksum-${one}`))])
+  const trailing = trailersIn(headers, payload)
+  const onTrailer = (name: string, value: string): void => {
+    const checksum = trailing.find((one) => name === HEADERS[one])
+    if (!checksum) throw new S3Error('InvalidRequest', 'the body has a trailer that x-amz-trailer does not announce')
+    if ((said.get(checksum) ?? value) !== value) throw new S3Error('BadDigest', `${name} has two different values`)
+    said.set(checksum, value)
+  }
+  const named = [
+    kept, ...said.keys(), ...trailing, algorithmIn(headers, 'x-amz-sdk-checksum-algorithm'),
+    algorithmIn(headers, 'x-amz-checksum-algorithm'),
+  ].filter((one) => one !== undefined)
+  const algorithms = new Set<Algorithm>(['md5', ...named])
   if (HEX.test(payload)) algorithms.add('sha256')
   const md5 = md5In(headers)
   const length = headers[isChunked ? 'x-amz-decoded-content-length' : 'content-length']
   const size = length === undefined ? undefined : Number(length)
   if (size !== undefined && !(Number.isSafeInteger(size) && size >= 0)) throw new S3Error('InvalidArgument', 'the length of the body is no number')
   return {
-    stream: isChunked ? chunked(stream, isSigned ? chunks : undefined, payload.endsWith('-TRAILER') ? note : undefined) : stream,
+    stream: isChunked ? chunked(stream, isSigned ? chunks : undefined, payload.endsWith('-TRAILER') ? onTrailer : undefined) : stream,
     size, algorithms: [...algorithms],
     check(got, sums) {
       if (size !== undefined && got !== size) throw new S3Error('IncompleteBody', `${got} bytes came, and ${size} were announced`)
       if (HEX.test(payload) && sums.sha256!.toString('hex') !== payload) throw new S3Error('XAmzContentSHA256Mismatch', 'the body is not what x-amz-content-sha256 says', { ClientComputedContentSHA256: payload, S3ComputedContentSHA256: sums.sha256!.toString('hex') })
       if (md5 && !sums.md5!.equals(md5)) throw new S3Error('BadDigest', 'the Content-MD5 you specified did not match what we received')
+      const missing = trailing.find((one) => !said.has(one))
+      if (missing) throw new S3Error('IncompleteBody', `the body ended without the trailer ${HEADERS[missing]}`)
       for (const [name, value] of said) {
-        const found = sums[name]?.toString('base64')
-        if (found !== value) throw new S3Error('BadDigest', `the ${name.toUpperCase()} you specified did not match the calculated checksum: ${found ?? 'it was not announced in x-amz-trailer'}`)
+        const found = sums[name]!.toString('base64')
+        if (found === value) continue
+        throw new S3Error('BadDigest', `the ${name.toUpperCase()} you specified did not match the calculated ${found}`)
       }
-      const [named] = said
-      return named && { algorithm: named[0], value: named[1] }
+      return named.length > 0 ? { algorithm: named[0], value: sums[named[0]]!.toString('base64') } : undefined
     },
   }
+}
+
+/** The checksums that x-amz-trailer announces. */
+function trailersIn(headers: IncomingHttpHeaders, payload: string): Checksum[] {
+  const names = headers['x-amz-trailer']
+  if (!names) return []
+  if (!payload.endsWith('-TRAILER')) {
+    throw new S3Error('InvalidRequest', 'x-amz-trailer needs an x-amz-content-sha256 that ends with -TRAILER')
+  }
+  return String(names).toLowerCase().split(',').map((name) => {
+    const checksum = CHECKSUMS.find((one) => name.trim() === HEADERS[one])
+    if (!checksum) throw new S3Error('NotImplemented', `the trailer ${name} is not supported`)
+    return checksum
+  })
 }
 
 function md5In(headers: IncomingHttpHeaders): Buffer | undefined {
@@ -92,12 +125,12 @@ async function* chunked(stream: AsyncIterable<Buffer>, signer: ChunkSigner | und
     const line = await input.line(true)
     if (line === undefined) break
     // Some clients end the last chunk with a line of its own, and some do not.
-    if (line === '') continue
+    if (line.trim() === '') continue
     const [name, value = ''] = line.split(/:(.*)/s)
     if (name.toLowerCase() === 'x-amz-trailer-signature') signature = value.trim()
     else {
       signed += `${name.toLowerCase()}:${value.trim()}\n`
-      onTrailer(name.toLowerCase(), value)
+      onTrailer(name.toLowerCase(), value.trim())
     }
   }
   if (signer && onTrailer) signer.checkTrailer(createHash('sha256').update(signed).digest('hex'), signature ?? '')
@@ -137,7 +170,15 @@ class Input {
     }
   }
 
-  async drain(): Promise<void> { while (await this.#more()) this.#rest = Buffer.alloc(0) }
+  /** Only line ends may follow the last chunk and its trailers. */
+  async drain(): Promise<void> {
+    do {
+      if (/[^\r\n]/.test(this.#rest.toString('latin1'))) {
+        throw new S3Error('IncompleteBody', 'the body goes on after its last chunk')
+      }
+      this.#rest = Buffer.alloc(0)
+    } while (await this.#more())
+  }
 
   async #more(): Promise<boolean> {
     const rest = Buffer.from(this.#rest)

@@ -1,87 +1,124 @@
-/** Buckets: the folders at the top of the drive. What they cannot do is answered so that clients go on. */
+/** Buckets: the folders at the top of the drive. Questions about missing features get answers that let clients go on. */
 import type { FastifyReply } from 'fastify'
-import type { DriveApi } from '../../api.js'
 import { isDfsError } from '../../errors.js'
-import { ROOT_INO } from '../../tree/inode.js'
+import { ROOT_INO, type Inode } from '../../tree/inode.js'
 import { statsOf } from '../../vfs/path-api.js'
 import { settle } from '../settle.js'
 import { element } from '../xml.js'
-import { checkBucket, sendXml, timeText, treeOf, type Call } from './call.js'
+import { checkBucket, checkFolder, fromToken, numberIn, sendXml, timeText, toToken, treeOf, type Call } from './call.js'
 import { S3Error, type S3Code } from './errors.js'
 import { inodeOf } from './folders.js'
 import { checkNewBucket, latin1Of, pathOf, textOf } from './names.js'
-import { encodeNote, NOTE } from './notes.js'
-import { folderAt, noteAt } from './walk.js'
+import { encodeNote, NOTE, noteAt } from './notes.js'
+import { checkNames, xmlBody } from './small-body.js'
+import { folderAt } from './walk.js'
 
-/** Of what there is none, and says so. */
+/** Settings that no bucket has, and the errors that say so. */
 const NONE: Record<string, S3Code> = {
-  policy: 'NoSuchBucketPolicy', policyStatus: 'NoSuchBucketPolicy', lifecycle: 'NoSuchLifecycleConfiguration', cors: 'NoSuchCORSConfiguration', website: 'NoSuchWebsiteConfiguration', tagging: 'NoSuchTagSet',
-  encryption: 'ServerSideEncryptionConfigurationNotFoundError', 'object-lock': 'ObjectLockConfigurationNotFoundError', replication: 'ReplicationConfigurationNotFoundError',
+  policy: 'NoSuchBucketPolicy', policyStatus: 'NoSuchBucketPolicy', lifecycle: 'NoSuchLifecycleConfiguration',
+  website: 'NoSuchWebsiteConfiguration', tagging: 'NoSuchTagSet', replication: 'ReplicationConfigurationNotFoundError',
+  encryption: 'ServerSideEncryptionConfigurationNotFoundError', 'object-lock': 'ObjectLockConfigurationNotFoundError',
   publicAccessBlock: 'NoSuchPublicAccessBlockConfiguration', ownershipControls: 'OwnershipControlsNotFoundError',
 }
-/** What is off. */
-const OFF: Record<string, [root: string, content: string]> = {
-  location: ['LocationConstraint', ''], versioning: ['VersioningConfiguration', ''], logging: ['BucketLoggingStatus', ''], notification: ['NotificationConfiguration', ''],
-  accelerate: ['AccelerateConfiguration', ''], requestPayment: ['RequestPaymentConfiguration', '<Payer>BucketOwner</Payer>'],
+
+export const OWNER_ID = 'dfs'
+const USER = `<ID>${OWNER_ID}</ID><DisplayName>${OWNER_ID}</DisplayName>`
+export const OWNER = `<Owner>${USER}</Owner>`
+export const INITIATOR = `<Initiator>${USER}</Initiator>`
+export const ACL = `${OWNER}<AccessControlList><Grant>`
+  + `<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser">${USER}</Grantee>`
+  + '<Permission>FULL_CONTROL</Permission></Grant></AccessControlList>'
+
+/** Settings that are the same for all buckets. */
+const FIXED: Record<string, [root: string, content: string]> = {
+  location: ['LocationConstraint', ''], versioning: ['VersioningConfiguration', ''],
+  logging: ['BucketLoggingStatus', ''], notification: ['NotificationConfiguration', ''],
+  accelerate: ['AccelerateConfiguration', ''], acl: ['AccessControlPolicy', ACL],
+  requestPayment: ['RequestPaymentConfiguration', '<Payer>BucketOwner</Payer>'],
 }
-export const SUBRESOURCES = [...Object.keys(NONE), ...Object.keys(OFF), 'acl', 'versions', 'analytics', 'inventory', 'metrics', 'intelligent-tiering']
+export const SETTINGS = [...Object.keys(NONE), ...Object.keys(FIXED)]
 
-const OWNER = '<Owner><ID>dfs</ID><DisplayName>dfs</DisplayName></Owner>'
-export const ACL = `${OWNER}<AccessControlList><Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser"><ID>dfs</ID><DisplayName>dfs</DisplayName></Grantee><Permission>FULL_CONTROL</Permission></Grant></AccessControlList>`
-
+/** A bucket is in every region, so `bucket-region` filters nothing out. */
 export async function listBuckets(call: Call): Promise<FastifyReply> {
-  const drive = treeOf(call.gateway)
-  const { names, inos } = await call.gateway.folders.of(drive, drive.tree.get(ROOT_INO)!)
-  const [, own] = latin1Of(call.signed.token.folder).split('/')
-  const buckets = names.filter((name) => !name.startsWith('.') && (own === '' || name === own)).flatMap((name) => {
-    const inode = inodeOf(drive, inos.get(name))
-    return inode?.isDir ? [`<Bucket>${element('Name', textOf(name))}${element('CreationDate', timeText(statsOf(inode).mtimeMs))}</Bucket>`] : []
-  })
-  return sendXml(call, 'ListAllMyBucketsResult', `${OWNER}<Buckets>${buckets.join('')}</Buckets>`)
+  const { gateway, query, signed } = call
+  const drive = treeOf(gateway)
+  const prefix = query.get('prefix') ?? ''
+  const after = fromToken(query.get('continuation-token') ?? '')
+  const limit = numberIn(query, 'max-buckets', Infinity)
+  if (limit === 0) throw new S3Error('InvalidArgument', 'max-buckets must be at least 1')
+  const { names, inos } = await gateway.folders.of(drive, drive.tree.get(ROOT_INO)!)
+  const [, own] = latin1Of(signed.token.folder).split('/')
+  const buckets = names
+    .filter((name) => !name.startsWith('.') && (own === '' || name === own) && name.startsWith(prefix) && name > after)
+    .sort()
+    .flatMap((name) => {
+      const inode = inodeOf(drive, inos.get(name))
+      return inode?.isDir ? [{ name, created: timeText(statsOf(inode).mtimeMs) }] : []
+    })
+  const page = buckets.slice(0, limit).map(({ name, created }) =>
+    `<Bucket>${element('Name', textOf(name))}${element('CreationDate', created)}</Bucket>`)
+  return sendXml(call, 'ListAllMyBucketsResult', `${OWNER}<Buckets>${page.join('')}</Buckets>`
+    + (buckets.length > limit ? element('ContinuationToken', toToken(buckets[limit - 1].name)) : '')
+    + (prefix === '' ? '' : element('Prefix', textOf(prefix))))
 }
 
-/** A question about a bucket that is no listing. */
-export function subresource(call: Call, bucket: string, name: string): FastifyReply {
+/** `name` is one of SETTINGS. */
+export function getBucketSetting(call: Call, bucket: string, name: string): FastifyReply {
   checkIsThere(call, bucket)
-  if (name === 'acl') return sendXml(call, 'AccessControlPolicy', ACL)
-  if (Object.hasOwn(NONE, name)) throw new S3Error(NONE[name], 'there is none', { BucketName: textOf(bucket) })
-  if (Object.hasOwn(OFF, name)) return sendXml(call, ...OFF[name])
-  throw new S3Error('NotImplemented', `this server has no ${name}`)
+  if (Object.hasOwn(FIXED, name)) return sendXml(call, ...FIXED[name])
+  throw new S3Error(NONE[name], `the bucket has no setting ${name}`, { BucketName: textOf(bucket) })
 }
 
-export function checkIsThere(call: Call, bucket: string): void {
+export function headBucket(call: Call, bucket: string): FastifyReply {
+  checkIsThere(call, bucket)
+  return call.reply.header('x-amz-bucket-region', 'us-east-1').send()
+}
+
+/** Returns the bucket's folder. Throws AccessDenied or NoSuchBucket. */
+export function checkIsThere(call: Call, bucket: string): Inode {
   checkBucket(call.signed.token, bucket)
-  if (!folderAt(treeOf(call.gateway), [bucket])) throw new S3Error('NoSuchBucket', 'the bucket does not exist', { BucketName: textOf(bucket) })
+  const dir = folderAt(treeOf(call.gateway), [bucket])
+  if (!dir) throw new S3Error('NoSuchBucket', 'the bucket does not exist', { BucketName: textOf(bucket) })
+  return dir
 }
 
+/** A key for a folder inside the bucket may do this, too: clients such as rclone try it before they upload. */
 export async function createBucket(call: Call, bucket: string): Promise<FastifyReply> {
-  checkNewBucket(bucket)
+  const drive = treeOf(call.gateway)
+  checkBucket(call.signed.token, bucket)
+  checkNames(await xmlBody(call, 'CreateBucketConfiguration'), ['LocationConstraint'])
+  // A folder that was created on a mount is a bucket, whatever its name is.
+  if (!folderAt(drive, [bucket])) checkNewBucket(bucket)
   const path = pathOf(bucket)
-  const drive: DriveApi = treeOf(call.gateway)
-  if (![ '/', `/${bucket}`].includes(latin1Of(call.signed.token.folder))) throw new S3Error('AccessDenied', 'the key is for another folder')
   try {
     await drive.mkdir(path)
   } catch (error) {
-    if (isDfsError(error, 'EEXIST')) throw new S3Error('BucketAlreadyOwnedByYou', 'the bucket is there already', { BucketName: textOf(bucket) })
-    throw error
+    if (!isDfsError(error, 'EEXIST')) throw error
+    const fields = { BucketName: textOf(bucket) }
+    if (folderAt(drive, [bucket])) throw new S3Error('BucketAlreadyOwnedByYou', 'the bucket exists already', fields)
+    throw new S3Error('BucketAlreadyExists', 'a file or symlink at the top of the drive has this name', fields)
   }
   await drive.setXattr(path, NOTE, encodeNote({ folder: 'bucket' }))
-  await settle(call.gateway.host.drive, 'names')
+  await settle(drive, 'names')
   return call.reply.header('location', `/${bucket}`).send()
 }
 
 export async function deleteBucket(call: Call, bucket: string): Promise<FastifyReply> {
-  checkIsThere(call, bucket)
+  const dir = checkIsThere(call, bucket)
   const drive = treeOf(call.gateway)
-  const dir = folderAt(drive, [bucket])!
-  if (![ '/', `/${bucket}`].includes(latin1Of(call.signed.token.folder))) throw new S3Error('AccessDenied', 'the key is for another folder')
-  if (noteAt(drive, dir).folder !== 'bucket') throw new S3Error('AccessDenied', 'S3 did not make this folder, and does not remove it; remove it on a mount, or with dfs rm', { BucketName: textOf(bucket) })
+  const path = pathOf(bucket)
+  checkFolder(call.signed.token, path)
+  if (noteAt(drive, dir).folder === undefined) throw notMadeByS3()
   try {
-    await drive.rm(pathOf(bucket), { isEmptyDirectory: true })
+    await drive.rm(path, { isEmptyDirectory: true })
   } catch (error) {
-    if (isDfsError(error, 'ENOTEMPTY')) throw new S3Error('BucketNotEmpty', 'the bucket is not empty', { BucketName: textOf(bucket) })
-    throw error
+    if (!isDfsError(error, 'ENOTEMPTY')) throw error
+    throw new S3Error('BucketNotEmpty', 'the bucket is not empty', { BucketName: textOf(bucket) })
   }
-  await settle(call.gateway.host.drive, 'names')
+  await settle(drive, 'names')
   return call.reply.code(204).send()
+}
+
+export function notMadeByS3(): S3Error {
+  return new S3Error('AccessDenied', 'S3 removes only folders that it created; remove this one on a mount or with dfs rm')
 }

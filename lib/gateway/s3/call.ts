@@ -3,25 +3,34 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { DriveApi } from '../../api.js'
 import { fail } from '../../errors.js'
-import { percentDecode } from '../../util/percent.js'
 import { PathApi } from '../../vfs/path-api.js'
 import type { Host } from '../host.js'
 import { scopedTo } from '../scoped-drive.js'
+import type { Site } from '../site.js'
 import type { Scope } from '../tokens.js'
 import { XML_HEAD } from '../xml.js'
 import type { Signed } from './authorize.js'
 import type { Digests } from './digests.js'
 import { S3Error } from './errors.js'
 import type { Folders } from './folders.js'
+import type { KeyLocks } from './key-locks.js'
 import { latin1Of, textOf } from './names.js'
 import type { Uploads } from './uploads.js'
 
-export interface Gateway { host: Host; folders: Folders; digests: Digests; uploads: Uploads }
+export interface Gateway {
+  host: Host
+  site: Site
+  folders: Folders
+  digests: Digests
+  uploads: Uploads
+  keyLocks: KeyLocks
+}
 
 export interface Call {
   gateway: Gateway
   request: FastifyRequest
   reply: FastifyReply
+  /** Including those that a presigned URL carries as parameters. */
   headers: IncomingHttpHeaders
   /** Values as latin1. */
   query: ReadonlyMap<string, string>
@@ -29,18 +38,8 @@ export interface Call {
 }
 
 const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/'
-const MAX_FIELDS = 100
-
-export function queryOf(url: string): Map<string, string> {
-  const at = url.indexOf('?')
-  const fields = new Map<string, string>()
-  for (const pair of at < 0 ? [] : url.slice(at + 1).split('&', MAX_FIELDS)) {
-    const [name, value = ''] = pair.split(/=(.*)/s).map((part) => percentDecode(part.replaceAll('+', ' '))?.toString('latin1'))
-    if (name === undefined) throw new S3Error('InvalidURI', 'a % in the address is not followed by two hexadecimal digits')
-    if (name !== '') fields.set(name, value)
-  }
-  return fields
-}
+/** Clients cannot parse a year of more than four digits. */
+const [MIN_TIME_MS, MAX_TIME_MS] = ['0001-01-01T00:00:00Z', '9999-12-31T23:59:59Z'].map((text) => Date.parse(text))
 
 /** The drive, whose names are read directly. */
 export function treeOf({ host }: Pick<Gateway, 'host'>): PathApi {
@@ -49,10 +48,13 @@ export function treeOf({ host }: Pick<Gateway, 'host'>): PathApi {
   return drive
 }
 
-/** The drive as a call about one bucket may use it: nothing outside, and no symlinks; `also`: one more folder. AccessDenied for a token of another folder. */
-export function driveFor({ gateway, signed }: Pick<Call, 'gateway' | 'signed'>, bucket: string, path: Buffer, also?: string): DriveApi {
+/**
+ * The drive as a call about one bucket may use it: nothing outside the bucket, and no symlinks. AccessDenied if `path`
+ * is outside the folder of the token.
+ */
+export function driveFor({ gateway, signed }: Pick<Call, 'gateway' | 'signed'>, bucket: string, path: Buffer): DriveApi {
   checkFolder(signed.token, path)
-  return scopedTo(treeOf(gateway), { folder: `/${textOf(bucket)}` }, also)
+  return scopedTo(treeOf(gateway), { folder: `/${textOf(bucket)}` })
 }
 
 export function checkFolder({ folder }: Scope, path: Buffer): void {
@@ -70,4 +72,30 @@ export function sendXml({ reply }: Pick<Call, 'reply'>, name: string, content: s
   return reply.type('application/xml').send(`${XML_HEAD}<${name} xmlns="${NAMESPACE}">${content}</${name}>`)
 }
 
-export function timeText(ms: number): string { return new Date(ms).toISOString() }
+export function dateOf(ms: number): Date { return new Date(Math.min(MAX_TIME_MS, Math.max(MIN_TIME_MS, ms))) }
+
+export function timeText(ms: number): string { return dateOf(ms).toISOString() }
+
+export function numberIn(query: Call['query'], name: string, otherwise: number): number {
+  return numberOf(name, query.get(name), otherwise)
+}
+
+/** `text` is the value of the parameter or header `name`. */
+export function numberOf(name: string, text: string | undefined, otherwise: number): number {
+  if (text === undefined || text === '') return otherwise
+  if (/^\d{1,10}$/.test(text)) return Number(text)
+  throw new S3Error('InvalidArgument', `${name} must be a whole number`, { ArgumentName: name })
+}
+
+/** In a bucket without versioning, the only version of an object has the id `null`. */
+export function checkVersion(id: string | undefined): void {
+  if (!id || id === 'null') return
+  throw new S3Error('NotImplemented', 'objects have no versions here; dfs log shows the history of a file')
+}
+
+/** A continuation token holds the last name of the previous page. */
+export function toToken(name: string): string { return Buffer.from(name, 'latin1').toString('base64url') }
+
+export function fromToken(token: string): string { return Buffer.from(token, 'base64url').toString('latin1') }
+
+export function isCancelled({ reply }: Pick<Call, 'reply'>): boolean { return reply.raw.destroyed }

@@ -82,3 +82,49 @@ export class Crc {
     return out.subarray(8 - this.#bytes)
   }
 }
+
+export function isCrc(name: string): name is keyof typeof KINDS { return Object.hasOwn(KINDS, name) }
+
+/**
+ * Computes the CRC of a concatenation from the CRCs and lengths of its pieces, like zlib's crc32_combine: appending n
+ * bytes multiplies the CRC so far by x^(8n), modulo the polynomial. The highest bit of a value stands for x^0.
+ */
+export class CrcJoiner {
+  readonly #bytes: number
+  readonly #polynomial: bigint
+  readonly #one: bigint
+  #value = 0n
+  /** Most pieces have the same length. */
+  #last = { length: -1, factor: 0n }
+
+  constructor(kind: keyof typeof KINDS) {
+    this.#bytes = KINDS[kind].bytes
+    this.#polynomial = KINDS[kind].polynomial
+    this.#one = 1n << BigInt(this.#bytes * 8 - 1)
+  }
+
+  append(crc: Buffer, length: number): void {
+    if (length !== this.#last.length) this.#last = { length, factor: this.#factorFor(length) }
+    this.#value = this.#multiply(this.#value, this.#last.factor) ^ BigInt(`0x0${crc.toString('hex')}`)
+  }
+
+  digest(): Buffer { return Buffer.from(this.#value.toString(16).padStart(2 * this.#bytes, '0'), 'hex') }
+
+  #factorFor(length: number): bigint {
+    let factor = this.#one
+    for (let left = length, square = this.#one >> 8n; left > 0; left = Math.floor(left / 2)) {
+      if (left % 2 === 1) factor = this.#multiply(factor, square)
+      square = this.#multiply(square, square)
+    }
+    return factor
+  }
+
+  #multiply(a: bigint, b: bigint): bigint {
+    let product = 0n
+    for (let bit = this.#one, term = b; bit > 0n; bit >>= 1n) {
+      if (a & bit) product ^= term
+      term = term & 1n ? (term >> 1n) ^ this.#polynomial : term >> 1n
+    }
+    return product
+  }
+}

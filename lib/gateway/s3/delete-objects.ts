@@ -1,45 +1,95 @@
-/** DeleteObjects: many keys in one request. */
+/** DeleteObject, and DeleteObjects for many keys in one request. */
 import type { FastifyReply } from 'fastify'
-import { streamOf } from '../listener.js'
+import type { IncomingHttpHeaders } from 'node:http'
+import type { DriveApi } from '../../api.js'
+import { slicer } from '../../clock.js'
+import { isDfsError } from '../../errors.js'
 import { settle } from '../settle.js'
-import { bodyText, element, parseXml } from '../xml.js'
-import { bodyOf } from './body.js'
-import { checkIsThere } from './buckets.js'
-import { sendXml, type Call } from './call.js'
+import { element, type Element } from '../xml.js'
+import { checkIsThere, notMadeByS3 } from './buckets.js'
+import { checkVersion, driveFor, sendXml, treeOf, type Call } from './call.js'
+import { checkConditions, isConditional, quoted } from './conditions.js'
 import { S3Error, s3ErrorOf } from './errors.js'
-import { Hashers } from './hashers.js'
-import { latin1Of } from './names.js'
-import { remove } from './objects.js'
+import { latin1Of, pathOf } from './names.js'
+import { encodeNote, NOTE, type Note } from './notes.js'
+import { checkNames, textIn, xmlBody } from './small-body.js'
+import { objectAt } from './walk.js'
+import { prune } from './ways.js'
 
 const MAX_KEYS = 1000
+/** The elements that are conditions, and the headers that mean the same. */
+const CONDITION_ELEMENTS = {
+  ETag: 'if-match', Size: 'x-amz-if-match-size', LastModifiedTime: 'x-amz-if-match-last-modified-time',
+}
+
+export async function deleteObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
+  checkIsThere(call, bucket)
+  await remove(call, bucket, key, call.headers)
+  await settle(call.gateway.host.drive, 'names')
+  return call.reply.code(204).send()
+}
 
 export async function deleteObjects(call: Call, bucket: string): Promise<FastifyReply> {
-  const { headers, signed } = call
   checkIsThere(call, bucket)
-  const body = bodyOf(streamOf(call.request), headers, signed)
-  const text = await bodyText(body.stream)
-  const hashers = new Hashers(body.algorithms)
-  hashers.update(text)
-  body.check(text.length, hashers.digest())
-  const root = parseXml(text)
-  const isQuiet = root?.children.some(({ name, text: said }) => name === 'Quiet' && said.trim() === 'true')
-  const wanted = (root?.children ?? []).filter(({ name }) => name === 'Object').map(({ children }) => children)
-  if (root?.name !== 'Delete' || wanted.length === 0 || wanted.length > MAX_KEYS) throw new S3Error('MalformedXML', `the body wants Delete with 1 to ${MAX_KEYS} Object`)
+  const children = await xmlBody(call, 'Delete')
+  checkNames(children, ['Quiet', 'Object'])
+  const isQuiet = textIn(children, 'Quiet')?.trim() === 'true'
+  const objects = children.filter(({ name }) => name === 'Object').map((object) => object.children)
+  if (objects.length === 0 || objects.length > MAX_KEYS) {
+    throw new S3Error('MalformedXML', `Delete must contain 1 to ${MAX_KEYS} Object elements`)
+  }
+  for (const fields of objects) checkNames(fields, ['Key', 'VersionId', ...Object.keys(CONDITION_ELEMENTS)])
+  const pause = slicer()
   let answer = ''
-  for (const fields of wanted) {
-    const key = fields.find(({ name }) => name === 'Key')?.text ?? ''
-    const etag = fields.find(({ name }) => name === 'ETag')?.text
+  for (const fields of objects) {
+    const key = textIn(fields, 'Key') ?? ''
+    const version = textIn(fields, 'VersionId')?.trim()
+    const named = element('Key', key) + (version ? element('VersionId', version) : '')
     try {
       if (key === '') throw new S3Error('InvalidArgument', 'the key is missing')
-      // The conditions of the request are those of each object here.
-      await remove({ ...call, headers: etag === undefined ? {} : { 'if-match': etag } }, bucket, latin1Of(key))
-      if (!isQuiet) answer += `<Deleted>${element('Key', key)}</Deleted>`
+      checkVersion(version)
+      await remove(call, bucket, latin1Of(key), conditionsIn(fields))
+      if (!isQuiet) answer += `<Deleted>${named}</Deleted>`
     } catch (error) {
       const known = s3ErrorOf(error)
       if (!known) throw error
-      answer += `<Error>${element('Key', key)}${element('Code', known.code)}${element('Message', known.message)}</Error>`
+      answer += `<Error>${named}${element('Code', known.code)}${element('Message', known.message)}</Error>`
     }
+    await pause()
   }
   await settle(call.gateway.host.drive, 'names')
   return sendXml(call, 'DeleteResult', answer)
+}
+
+function conditionsIn(fields: readonly Element[]): IncomingHttpHeaders {
+  return Object.fromEntries(Object.entries(CONDITION_ELEMENTS).map(([name, header]) => {
+    const value = textIn(fields, name)?.trim()
+    return [header, name === 'ETag' && value !== undefined ? quoted(value) : value]
+  }))
+}
+
+/** Deleting a key that does not exist succeeds, whatever the conditions are. */
+async function remove(call: Call, bucket: string, key: string, conditions: IncomingHttpHeaders): Promise<void> {
+  const path = pathOf(bucket, key)
+  const drive = driveFor(call, bucket, path)
+  const tree = treeOf(call.gateway)
+  const wasThere = await call.gateway.keyLocks.hold(tree, path, isConditional(conditions), async () => {
+    const object = objectAt(tree, path, key.endsWith('/'))
+    if (!object) return false
+    checkConditions(conditions, object)
+    await (object.inode.isFile ? drive.rm(path, { force: true }) : removeFolder(drive, path, object.note))
+    return true
+  })
+  if (wasThere) await prune(tree, drive, bucket, key)
+}
+
+async function removeFolder(drive: DriveApi, path: Buffer, { folder }: Note): Promise<void> {
+  if (folder === undefined) throw notMadeByS3()
+  try {
+    await drive.rm(path, { isEmptyDirectory: true })
+  } catch (error) {
+    if (!isDfsError(error, 'ENOTEMPTY')) throw error
+    // The folder stays for its content, but is no longer an object itself.
+    await drive.setXattr(path, NOTE, encodeNote({ folder: 'way' }))
+  }
 }

@@ -3,6 +3,7 @@ import { understood, type DfsErrorCode } from '../../errors.js'
 import { element, XML_HEAD } from '../xml.js'
 
 const STATUS = {
+  AccessForbidden: 403, BadRequest: 400, BucketAlreadyExists: 409,
   AccessDenied: 403, AuthorizationHeaderMalformed: 400, AuthorizationQueryParametersError: 400, BadDigest: 400, BucketAlreadyOwnedByYou: 409, BucketNotEmpty: 409,
   EntityTooLarge: 400, EntityTooSmall: 400, IncompleteBody: 400, InternalError: 500, InvalidAccessKeyId: 403, InvalidArgument: 400, InvalidBucketName: 400, InvalidDigest: 400,
   InvalidPart: 400, InvalidPartOrder: 400, InvalidRange: 416, InvalidRequest: 400, InvalidURI: 400, KeyTooLongError: 400, MalformedXML: 400, MetadataTooLarge: 400, MethodNotAllowed: 405,

@@ -1,11 +1,11 @@
 /** The checksums that S3 knows, all of one body at once. */
 import { createHash } from 'node:crypto'
 import zlib from 'node:zlib'
-import { Crc } from './crc.js'
+import { Crc, isCrc } from './crc.js'
 
-export const CHECKSUMS = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256'] as const
+export const CHECKSUMS = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256', 'sha512', 'md5'] as const
 export type Checksum = typeof CHECKSUMS[number]
-export type Algorithm = Checksum | 'md5'
+export type Algorithm = Checksum
 export type Sums = Partial<Record<Algorithm, Buffer>>
 
 interface Hasher { update(data: Uint8Array): unknown; digest(): Buffer }
@@ -24,7 +24,7 @@ export class Hashers {
 
 function hasherFor(name: Algorithm): Hasher {
   if (name === 'crc32' && 'crc32' in zlib) return new Crc32()
-  return name === 'crc32' || name === 'crc32c' || name === 'crc64nvme' ? new Crc(name) : createHash(name)
+  return isCrc(name) ? new Crc(name) : createHash(name)
 }
 
 /** Many times as fast as Crc. */

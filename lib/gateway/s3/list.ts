@@ -1,60 +1,106 @@
-/** ListObjects, both versions. */
+/** ListObjects in both versions, and ListObjectVersions. */
 import type { FastifyReply } from 'fastify'
 import { turn } from '../../clock.js'
 import { percentEncode } from '../../util/percent.js'
 import { element } from '../xml.js'
-import { checkBucket, sendXml, timeText, treeOf, type Call } from './call.js'
+import { checkIsThere, OWNER } from './buckets.js'
+import { checkVersion, fromToken, numberIn, sendXml, timeText, toToken, treeOf, type Call } from './call.js'
+import { checksumTypeOf } from './checksums.js'
+import { sizeOf } from './conditions.js'
 import { S3Error } from './errors.js'
 import { latin1Of, textOf } from './names.js'
-import { etagFor } from './notes.js'
-import { folderAt, foundAt, walk, type Step } from './walk.js'
+import { describe } from './notes.js'
+import { walk, type Step } from './walk.js'
+import { isAwaited } from './ways.js'
 
 const MAX_KEYS = 1000
 const STEPS_A_TURN = 10_000
-const OWNER = '<Owner><ID>dfs</ID><DisplayName>dfs</DisplayName></Owner>'
 
-interface Page { items: Step[]; /** Behind which the next page begins; undefined: there is none. */ next: string | undefined }
+interface Asked { prefix: string; delimiter: string; after: string; limit: number }
+/** `next`: the key behind which the next page begins; undefined on the last page. */
+interface Page { items: Step[]; next: string | undefined }
+/** `shown` encodes a key for the response, and `encoding` is the element that says how. */
+interface KeyFormat { shown(key: string): string; encoding: string }
 
 export async function listObjects(call: Call, bucket: string): Promise<FastifyReply> {
-  const { query, signed: { token } } = call
-  const isSecond = query.get('list-type') === '2'
-  const prefix = query.get('prefix') ?? ''
-  const delimiter = query.get('delimiter') ?? ''
-  const limit = Math.min(MAX_KEYS, numberIn(query, 'max-keys', MAX_KEYS))
-  const given = query.get('continuation-token')
-  const after = isSecond ? (given === undefined ? query.get('start-after') ?? '' : fromToken(given)) : query.get('marker') ?? ''
-  const isEncoded = encodingIn(query)
-  const shown = (text: string): string => (isEncoded ? percentEncode(Buffer.from(text, 'latin1'), true) : textOf(text))
-
-  checkBucket(token, bucket)
-  const own = latin1Of(token.folder).slice(bucket.length + 2)
-  const ownPrefix = token.folder === '/' || own === '' ? '' : `${own}/`
-  const { items, next } = limit === 0 ? { items: [], next: undefined } : await pageOf(call, bucket, { prefix, ownPrefix, delimiter, after, limit })
-
-  const drive = treeOf(call.gateway)
-  const withOwner = !isSecond || query.get('fetch-owner') === 'true'
-  let contents = ''
-  let prefixes = ''
-  for (const item of items) {
-    if (item.isWhole) {
-      prefixes += `<CommonPrefixes>${element('Prefix', shown(item.key))}</CommonPrefixes>`
-      continue
-    }
-    const { key, stats, note } = foundAt(drive, item)
-    const size = stats.type === 'directory' ? 0 : stats.size
-    contents += `<Contents>${element('Key', shown(key))}${element('LastModified', timeText(stats.mtimeMs))}${element('ETag', `"${etagFor(stats, note)}"`)}${element('Size', size)}${withOwner ? OWNER : ''}<StorageClass>STANDARD</StorageClass></Contents>`
-  }
-  const head = element('Name', textOf(bucket)) + element('Prefix', shown(prefix)) + (isSecond
-    ? element('KeyCount', items.length) + (given === undefined ? '' : element('ContinuationToken', textOf(given))) + (query.has('start-after') ? element('StartAfter', shown(query.get('start-after')!)) : '')
+  const { query } = call
+  const type = query.get('list-type') ?? '1'
+  if (type !== '1' && type !== '2') throw new S3Error('InvalidArgument', 'list-type must be 2')
+  const { shown } = keyFormatOf(query)
+  const token = query.get('continuation-token')
+  const startAfter = query.get('start-after')
+  const asked = askedIn(call, token ? fromToken(token) : startAfter ?? query.get('marker') ?? '')
+  const page = await pageOf(call, bucket, asked)
+  const { items, next } = page
+  const position = type === '1'
+    ? element('Marker', shown(asked.after)) + (next === undefined ? '' : element('NextMarker', shown(next)))
+    : element('KeyCount', items.length) + (token === undefined ? '' : element('ContinuationToken', textOf(token)))
+      + (startAfter === undefined ? '' : element('StartAfter', shown(startAfter)))
       + (next === undefined ? '' : element('NextContinuationToken', toToken(next)))
-    : element('Marker', shown(after)) + (next === undefined ? '' : element('NextMarker', shown(next))))
-  return sendXml(call, 'ListBucketResult', `${head}${element('MaxKeys', limit)}${delimiter === '' ? '' : element('Delimiter', shown(delimiter))}${isEncoded ? '<EncodingType>url</EncodingType>' : ''}${element('IsTruncated', next !== undefined)}${contents}${prefixes}`)
+  const owner = type === '1' || query.get('fetch-owner') === 'true' ? OWNER : ''
+  const entry = (fields: string): string => `<Contents>${fields}${owner}</Contents>`
+  return sendXml(call, 'ListBucketResult', listingOf(call, bucket, asked, page, position, entry))
 }
 
-async function pageOf({ gateway }: Call, bucket: string, { prefix, ownPrefix, delimiter, after, limit }: { prefix: string; ownPrefix: string; delimiter: string; after: string; limit: number }): Promise<Page> {
+/** As in an S3 bucket that never had versioning, each object has one version with the id `null`. */
+export async function listObjectVersions(call: Call, bucket: string): Promise<FastifyReply> {
+  const { query } = call
+  const { shown } = keyFormatOf(query)
+  const version = query.get('version-id-marker') ?? ''
+  checkVersion(version)
+  const asked = askedIn(call, query.get('key-marker') ?? '')
+  const page = await pageOf(call, bucket, asked)
+  const position = element('KeyMarker', shown(asked.after)) + element('VersionIdMarker', version)
+    + (page.next === undefined ? '' : element('NextKeyMarker', shown(page.next)) + element('NextVersionIdMarker', 'null'))
+  const entry = (fields: string): string =>
+    `<Version>${fields}<VersionId>null</VersionId><IsLatest>true</IsLatest>${OWNER}</Version>`
+  return sendXml(call, 'ListVersionsResult', listingOf(call, bucket, asked, page, position, entry))
+}
+
+function askedIn({ query }: Call, after: string): Asked {
+  const limit = Math.min(MAX_KEYS, numberIn(query, 'max-keys', MAX_KEYS))
+  return { prefix: query.get('prefix') ?? '', delimiter: query.get('delimiter') ?? '', after, limit }
+}
+
+/** `position`: the elements that say where the page lies. `entry` wraps the elements that describe one object. */
+function listingOf(
+  call: Call, bucket: string, { prefix, delimiter, limit }: Asked, { items, next }: Page, position: string,
+  entry: (fields: string) => string,
+): string {
+  const drive = treeOf(call.gateway)
+  const { shown, encoding } = keyFormatOf(call.query)
+  let entries = ''
+  let prefixes = ''
+  for (const { key, inode, isWhole } of items) {
+    if (isWhole) {
+      prefixes += `<CommonPrefixes>${element('Prefix', shown(key))}</CommonPrefixes>`
+      continue
+    }
+    const object = describe(drive, inode)
+    const { stats, etag, note: { checksum } } = object
+    const summed = checksum
+      ? element('ChecksumAlgorithm', checksum.algorithm.toUpperCase()) + element('ChecksumType', checksumTypeOf(checksum))
+      : ''
+    entries += entry(element('Key', shown(key)) + element('LastModified', timeText(stats.mtimeMs))
+      + element('ETag', `"${etag}"`) + summed + element('Size', sizeOf(object)) + '<StorageClass>STANDARD</StorageClass>')
+  }
+  return element('Name', textOf(bucket)) + element('Prefix', shown(prefix)) + position + element('MaxKeys', limit)
+    + (delimiter === '' ? '' : element('Delimiter', shown(delimiter))) + encoding
+    + element('IsTruncated', next !== undefined) + entries + prefixes
+}
+
+/** The prefix of all keys that the token of a call may see in a bucket. */
+export function ownPrefixOf({ signed: { token } }: Call, bucket: string): string {
+  const own = latin1Of(token.folder).slice(bucket.length + 2)
+  return own === '' ? '' : `${own}/`
+}
+
+async function pageOf(call: Call, bucket: string, { prefix, delimiter, after, limit }: Asked): Promise<Page> {
+  const { gateway } = call
   const drive = treeOf(gateway)
-  const dir = folderAt(drive, [bucket])
-  if (!dir) throw new S3Error('NoSuchBucket', 'the bucket does not exist', { BucketName: textOf(bucket) })
+  const dir = checkIsThere(call, bucket)
+  const ownPrefix = ownPrefixOf(call, bucket)
+  if (limit === 0) return { items: [], next: undefined }
   // Of a token for a folder: what is beside it does not show.
   if (!prefix.startsWith(ownPrefix) && !ownPrefix.startsWith(prefix)) return { items: [], next: undefined }
   const items: Step[] = []
@@ -66,7 +112,11 @@ async function pageOf({ gateway }: Call, bucket: string, { prefix, ownPrefix, de
   }
   // With the usual delimiter a folder need not be looked into. One on the way to what the token is for has to be.
   const isWhole = (key: string): boolean => delimiter === '/' && key.length > prefix.length && key.startsWith(ownPrefix)
-  for await (const step of walk(drive, gateway.folders, dir, '', { prefix: prefix.length > ownPrefix.length ? prefix : ownPrefix, after, isWhole })) {
+  const wanted = {
+    prefix: prefix.length > ownPrefix.length ? prefix : ownPrefix, after, isWhole,
+    isAwaited: (key: string): boolean => isAwaited(bucket, key),
+  }
+  for await (const step of walk(drive, gateway.folders, dir, '', wanted)) {
     if (++steps % STEPS_A_TURN === 0) await turn()
     const group = common(step.key)
     if (group !== undefined && (group === last || after === group)) continue
@@ -77,20 +127,10 @@ async function pageOf({ gateway }: Call, bucket: string, { prefix, ownPrefix, de
   return { items, next: undefined }
 }
 
-export function numberIn(query: ReadonlyMap<string, string>, name: string, otherwise: number): number {
-  const text = query.get(name)
-  if (text === undefined || text === '') return otherwise
-  if (!/^\d{1,9}$/.test(text)) throw new S3Error('InvalidArgument', `${name} wants a whole number`, { ArgumentName: name })
-  return Number(text)
-}
-
-/** Whether keys are to be percent-encoded: XML cannot hold all of them. */
-export function encodingIn(query: ReadonlyMap<string, string>): boolean {
+/** Clients ask for percent-encoded keys because XML cannot hold every key. */
+export function keyFormatOf(query: Call['query']): KeyFormat {
   const encoding = query.get('encoding-type')
-  if (encoding !== undefined && encoding !== 'url') throw new S3Error('InvalidArgument', 'encoding-type wants url')
-  return encoding === 'url'
+  if (encoding === undefined) return { shown: textOf, encoding: '' }
+  if (encoding !== 'url') throw new S3Error('InvalidArgument', 'encoding-type must be url')
+  return { shown: (key) => percentEncode(Buffer.from(key, 'latin1'), true), encoding: element('EncodingType', 'url') }
 }
-
-function toToken(key: string): string { return Buffer.from(key, 'latin1').toString('base64url') }
-
-function fromToken(token: string): string { return Buffer.from(token, 'base64url').toString('latin1') }

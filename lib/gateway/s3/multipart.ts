@@ -1,148 +1,158 @@
-/** The requests of a multipart upload. */
+/** The requests of a multipart upload, except for the one that completes it (complete-upload.ts). */
 import type { FastifyReply } from 'fastify'
 import { createHash } from 'node:crypto'
-import type { UnnamedFile } from '../../api.js'
-import { percentEncode } from '../../util/percent.js'
-import { FOLDER } from '../drive-uploads.js'
-import { streamOf } from '../listener.js'
-import { settle } from '../settle.js'
-import { bodyText, element, parseXml } from '../xml.js'
-import { checkIsThere } from './buckets.js'
-import { checkFolder, driveFor, sendXml, timeText, treeOf, type Call } from './call.js'
+import { element } from '../xml.js'
+import { checkIsThere, INITIATOR, OWNER } from './buckets.js'
+import { checkFolder, isCancelled, numberIn, sendXml, timeText, treeOf, type Call } from './call.js'
+import { algorithmIn, checksumElement, checksumOfFile, planFor } from './checksums.js'
+import { checkTime, CONDITIONS, sizeOf } from './conditions.js'
+import { cloneSource, sourceOf } from './copy.js'
 import { S3Error } from './errors.js'
-import { encodingIn, numberIn } from './list.js'
-import { latin1Of, pathOf, textOf } from './names.js'
+import { keyFormatOf, ownPrefixOf } from './list.js'
+import { pathOf, textOf } from './names.js'
 import { headersToKeep } from './notes.js'
-import { sourceOf } from './objects.js'
-import { checkConditions, placeObject, storeBody, storeClone } from './store.js'
-import { joinedEtag, MAX_PARTS, type Part } from './uploads.js'
-import { onTheWay } from './ways.js'
+import { folderWithContent } from './put-object.js'
+import { checkConditionsEarly, storeBody, storeClone } from './store.js'
+import { MAX_PARTS, type Upload } from './uploads.js'
 
 const MAX_LISTED = 1000
+const OWNERSHIP = `${INITIATOR}${OWNER}<StorageClass>STANDARD</StorageClass>`
 
 export async function createUpload(call: Call, bucket: string, key: string): Promise<FastifyReply> {
-  checkFolder(call.signed.token, pathOf(bucket, key))
+  const { headers, reply } = call
+  const path = pathOf(bucket, key)
+  checkFolder(call.signed.token, path)
   checkIsThere(call, bucket)
-  if (key.endsWith('/')) throw new S3Error('InvalidArgument', 'a key that ends with a slash is a folder, and holds nothing itself')
-  const { id } = await call.gateway.uploads.begin({ bucket, key, headers: headersToKeep(call.headers) })
-  return sendXml(call, 'InitiateMultipartUploadResult', element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('UploadId', id))
+  if (key.endsWith('/')) throw folderWithContent()
+  checkConditionsEarly(call, path)
+  const algorithm = algorithmIn(headers, 'x-amz-checksum-algorithm')
+    ?? algorithmIn(headers, 'x-amz-sdk-checksum-algorithm')
+  const type = headers['x-amz-checksum-type']?.toString()
+  if (type && !algorithm) throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm')
+  const checksum = algorithm && planFor(algorithm, type)
+  const conditions = Object.fromEntries(Object.entries(headers).filter(([name]) => CONDITIONS.includes(name)))
+  const { id } = await call.gateway.uploads.begin({
+    bucket, key, headers: headersToKeep(headers), conditions, ...(checksum && { checksum }),
+  })
+  if (checksum) {
+    reply.headers({ 'x-amz-checksum-algorithm': checksum.algorithm.toUpperCase(), 'x-amz-checksum-type': checksum.type })
+  }
+  const content = element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('UploadId', id)
+  return sendXml(call, 'InitiateMultipartUploadResult', content)
+}
+
+function findUpload({ gateway, query, signed }: Call, bucket: string, key: string): Promise<Upload> {
+  checkFolder(signed.token, pathOf(bucket, key))
+  return gateway.uploads.find(query.get('uploadId') ?? '', bucket, key)
+}
+
+function partPathOf({ gateway, query }: Call, { id }: Upload): Buffer {
+  const number = numberIn(query, 'partNumber', 0)
+  if (number >= 1 && number <= MAX_PARTS) return gateway.uploads.pathOf(id, number)
+  throw new S3Error('InvalidArgument', `partNumber must be from 1 to ${MAX_PARTS}`, { ArgumentName: 'partNumber' })
 }
 
 export async function uploadPart(call: Call, bucket: string, key: string): Promise<FastifyReply> {
-  const { gateway, query, reply, headers } = call
-  checkFolder(call.signed.token, pathOf(bucket, key))
-  const number = numberIn(query, 'partNumber', 0)
-  if (number < 1 || number > MAX_PARTS) throw new S3Error('InvalidArgument', `partNumber is from 1 to ${MAX_PARTS}`, { ArgumentName: 'partNumber' })
-  const { id } = await gateway.uploads.find(query.get('uploadId') ?? '', bucket, key)
-  const drive = treeOf(gateway)
-  const path = gateway.uploads.pathOf(id, number)
-  if (headers['x-amz-copy-source'] !== undefined) return copyPart(call, path)
-  const { etag, checksum } = await storeBody(call, drive, path, {}, (file) => file.place('replace'))
-  // On mounts it is seen when the upload is completed.
-  await drive.syncNames()
+  const { gateway, reply } = call
+  const upload = await findUpload(call, bucket, key)
+  checkConditionsEarly(call, pathOf(bucket, key))
+  const path = partPathOf(call, upload)
+  const algorithm = upload.checksum?.algorithm
+  const { etag, checksum } = await storeBody(call, path, {}, (file) => file.place('replace'), algorithm)
+  // Mounts need not show a part, so this does not wait for them.
+  await treeOf(gateway).syncNames()
   if (checksum) reply.header(`x-amz-checksum-${checksum.algorithm}`, checksum.value)
   return reply.header('etag', `"${etag}"`).send()
 }
 
-async function copyPart(call: Call, path: Buffer): Promise<FastifyReply> {
-  const { path: from, stats } = await sourceOf(call)
+export async function copyPart(call: Call, bucket: string, key: string): Promise<FastifyReply> {
+  const upload = await findUpload(call, bucket, key)
+  const path = partPathOf(call, upload)
+  const source = sourceOf(call)
   const drive = treeOf(call.gateway)
-  const range = call.headers['x-amz-copy-source-range']
-  const match = /^bytes=(\d+)-(\d+)$/.exec(String(range ?? `bytes=0-${Math.max(0, stats.size - 1)}`))
-  const [first, last] = match ? [Number(match[1]), Number(match[2])] : [1, 0]
-  if (stats.type !== 'file' || first > last || (last >= stats.size && range !== undefined)) throw new S3Error('InvalidRange', 'x-amz-copy-source-range wants bytes=FIRST-LAST within the object')
-  const length = Math.min(stats.size, last + 1) - first
+  const { offset, length } = sourceRangeOf(call, sizeOf(source))
+  if (!source.inode.isFile) throw new S3Error('InvalidRequest', 'a folder cannot be the source of a part')
   // No client can know the MD5 of a part that it did not send.
-  const etag = createHash('md5').update(`${stats.ino} ${stats.ctimeMs} ${first} ${last}`).digest('hex')
-  await storeClone(drive, path, { etag }, (file) => file.cloneFrom(from, first, 0, length), (file) => file.place('replace'))
+  const etag = createHash('md5').update(`${source.etag} ${offset} ${length}`).digest('hex')
+  await storeClone(
+    drive, path, { etag }, (file) => cloneSource(call, source, file, offset, length), (file) => file.place('replace'))
   await drive.syncNames()
-  return sendXml(call, 'CopyPartResult', element('LastModified', timeText(Date.now())) + element('ETag', `"${etag}"`))
+  const algorithm = upload.checksum?.algorithm
+  const checksum = algorithm && await checksumOfFile(drive, path, algorithm, () => isCancelled(call))
+  if (checksum) await call.gateway.uploads.keepChecksum(path, etag, checksum)
+  const content = element('LastModified', timeText(Date.now())) + element('ETag', `"${etag}"`)
+  return sendXml(call, 'CopyPartResult', content + checksumElement(checksum))
 }
 
-export async function completeUpload(call: Call, bucket: string, key: string): Promise<FastifyReply> {
-  const { gateway, query, headers } = call
-  const { uploads } = gateway
-  const path = pathOf(bucket, key)
-  // The parts lie outside of the bucket.
-  const drive = driveFor(call, bucket, path, FOLDER)
-  const id = query.get('uploadId') ?? ''
-  const wanted = partsIn(await bodyText(streamOf(call.request)))
-  const answer = (etag: string): FastifyReply => sendXml(call, 'CompleteMultipartUploadResult',
-    element('Location', `http://${headers.host}/${percentEncode(path.subarray(1), true)}`) + element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('ETag', `"${etag}"`))
-  const known = uploads.completed(id)
-  if (known !== undefined) return answer(known)
-  const upload = await uploads.find(id, bucket, key)
-  const there = new Map((await uploads.parts(id)).map((part) => [part.number, part]))
-  const parts = wanted.map(({ number, etag }, i): Part => {
-    if (i > 0 && wanted[i - 1].number >= number) throw new S3Error('InvalidPartOrder', 'the parts are not in the order of their numbers')
-    const part = there.get(number)
-    if (!part || part.etag !== etag) throw new S3Error('InvalidPart', `part ${number} did not come, or has another ETag`, { PartNumber: String(number) })
-    return part
-  })
-  const etag = await uploads.complete(id, async () => {
-    const joined = joinedEtag(parts)
-    await checkConditions(headers, drive, path)
-    const join = async (file: UnnamedFile): Promise<void> => {
-      let at = 0
-      for (const { number, size } of parts) {
-        await file.cloneFrom(uploads.pathOf(id, number), 0, at, size)
-        at += size
-      }
-    }
-    await onTheWay(drive, bucket, key, () => storeClone(drive, path, { headers: upload.headers, etag: joined }, join, (file) => placeObject(call, drive, file, path)))
-    return joined
-  })
-  await settle(gateway.host.drive, 'names')
-  return answer(etag)
-}
-
-function partsIn(body: Buffer): { number: number; etag: string }[] {
-  const root = parseXml(body)
-  const parts = (root?.children ?? []).filter(({ name }) => name === 'Part').map(({ children }) => {
-    const text = (name: string): string => children.find((one) => one.name === name)?.text.trim() ?? ''
-    return { number: Number(text('PartNumber')), etag: text('ETag').replace(/^"|"$/g, '') }
-  })
-  if (root?.name !== 'CompleteMultipartUpload' || parts.length === 0 || parts.some(({ number }) => !Number.isInteger(number))) throw new S3Error('MalformedXML', 'the body wants CompleteMultipartUpload with at least one Part')
-  return parts
+function sourceRangeOf({ headers }: Call, size: number): { offset: number; length: number } {
+  const range = headers['x-amz-copy-source-range']
+  if (range === undefined) return { offset: 0, length: size }
+  const match = /^bytes=(\d+)-(\d+)$/.exec(String(range))
+  if (!match) throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must have the form bytes=FIRST-LAST')
+  const [first, last] = [Number(match[1]), Number(match[2])]
+  if (first > last || last >= size) throw new S3Error('InvalidRange', `the source has ${size} bytes`)
+  return { offset: first, length: last + 1 - first }
 }
 
 export async function abortUpload(call: Call, bucket: string, key: string): Promise<FastifyReply> {
-  const { gateway, query } = call
-  checkFolder(call.signed.token, pathOf(bucket, key))
-  const { id } = await gateway.uploads.find(query.get('uploadId') ?? '', bucket, key)
-  await gateway.uploads.remove(id)
+  const { id, startedMs } = await findUpload(call, bucket, key)
+  checkTime(call.headers, 'x-amz-if-match-initiated-time', startedMs)
+  await call.gateway.uploads.remove(id)
   return call.reply.code(204).send()
 }
 
 export async function listParts(call: Call, bucket: string, key: string): Promise<FastifyReply> {
   const { gateway, query } = call
-  checkFolder(call.signed.token, pathOf(bucket, key))
-  const { id } = await gateway.uploads.find(query.get('uploadId') ?? '', bucket, key)
+  const upload = await findUpload(call, bucket, key)
+  const { shown, encoding } = keyFormatOf(query)
   const after = numberIn(query, 'part-number-marker', 0)
   const limit = Math.min(MAX_LISTED, numberIn(query, 'max-parts', MAX_LISTED))
-  const rest = (await gateway.uploads.parts(id)).filter(({ number }) => number > after)
-  const shown = rest.slice(0, limit)
-  return sendXml(call, 'ListPartsResult', element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('UploadId', id) + element('PartNumberMarker', after)
-    + element('NextPartNumberMarker', shown.at(-1)?.number ?? 0) + element('MaxParts', limit) + element('IsTruncated', rest.length > shown.length)
-    + shown.map(({ number, etag, size, mtimeMs }) => `<Part>${element('PartNumber', number)}${element('LastModified', timeText(mtimeMs))}${element('ETag', `"${etag}"`)}${element('Size', size)}</Part>`).join(''))
+  const rest = (await gateway.uploads.parts(upload.id)).filter(({ number }) => number > after)
+  const page = rest.slice(0, limit)
+  const parts = page.map(({ number, etag, size, mtimeMs, checksum }) => '<Part>' + element('PartNumber', number)
+    + element('LastModified', timeText(mtimeMs)) + element('ETag', `"${etag}"`) + element('Size', size)
+    + `${checksumElement(checksum)}</Part>`)
+  return sendXml(call, 'ListPartsResult', element('Bucket', textOf(bucket)) + element('Key', shown(key)) + encoding
+    + element('UploadId', upload.id) + element('PartNumberMarker', after)
+    + element('NextPartNumberMarker', page.at(-1)?.number ?? after) + element('MaxParts', limit)
+    + element('IsTruncated', rest.length > page.length) + OWNERSHIP + planElements(upload) + parts.join(''))
 }
 
 export async function listUploads(call: Call, bucket: string): Promise<FastifyReply> {
-  const { gateway, query, signed: { token } } = call
+  const { gateway, query } = call
   checkIsThere(call, bucket)
-  const isEncoded = encodingIn(query)
-  const shown = (text: string): string => (isEncoded ? percentEncode(Buffer.from(text, 'latin1'), true) : textOf(text))
-  const prefix = query.get('prefix') ?? ''
+  const { shown, encoding } = keyFormatOf(query)
+  const [prefix, delimiter, keyMarker, idMarker] = ['prefix', 'delimiter', 'key-marker', 'upload-id-marker']
+    .map((name) => query.get(name) ?? '')
   const limit = Math.min(MAX_LISTED, numberIn(query, 'max-uploads', MAX_LISTED))
-  const [keyMarker, idMarker] = [query.get('key-marker') ?? '', query.get('upload-id-marker') ?? '']
-  const own = latin1Of(token.folder === '/' ? '' : token.folder)
-  const all = (await gateway.uploads.list(bucket)).filter(({ key }) => key.startsWith(prefix) && (own === '' || `/${bucket}/${key}`.startsWith(`${own}/`)))
-  const marked = all.findIndex(({ key, id }) => key === keyMarker && id === idMarker)
-  const rest = marked >= 0 ? all.slice(marked + 1) : all.filter(({ key }) => key > keyMarker)
+  const ownPrefix = ownPrefixOf(call, bucket)
+  const entries: { key: string; upload?: Upload }[] = []
+  for (const upload of await gateway.uploads.list(bucket)) {
+    const { key } = upload
+    if (!key.startsWith(prefix) || !key.startsWith(ownPrefix)) continue
+    const at = delimiter === '' ? -1 : key.indexOf(delimiter, prefix.length)
+    const group = key.slice(0, at + delimiter.length)
+    if (at < 0) entries.push({ key, upload })
+    else if (entries.at(-1)?.key !== group) entries.push({ key: group })
+  }
+  const marked = entries.findIndex(({ key, upload }) => key === keyMarker && upload?.id === idMarker)
+  const rest = marked >= 0 ? entries.slice(marked + 1) : entries.filter(({ key }) => key > keyMarker)
   const page = rest.slice(0, limit)
-  const isMore = rest.length > page.length
-  return sendXml(call, 'ListMultipartUploadsResult', element('Bucket', textOf(bucket)) + element('KeyMarker', shown(keyMarker)) + element('UploadIdMarker', idMarker)
-    + (isMore ? element('NextKeyMarker', shown(page.at(-1)!.key)) + element('NextUploadIdMarker', page.at(-1)!.id) : '') + element('Prefix', shown(prefix)) + element('MaxUploads', limit)
-    + (isEncoded ? '<EncodingType>url</EncodingType>' : '') + element('IsTruncated', isMore)
-    + page.map(({ key, id, startedMs }) => `<Upload>${element('Key', shown(key))}${element('UploadId', id)}<StorageClass>STANDARD</StorageClass>${element('Initiated', timeText(startedMs))}</Upload>`).join(''))
+  const last = rest.length > page.length ? page.at(-1) : undefined
+  const uploads = page.map(({ upload }) => (upload ? `<Upload>${element('Key', shown(upload.key))}`
+    + element('UploadId', upload.id) + OWNERSHIP + element('Initiated', timeText(upload.startedMs))
+    + `${planElements(upload)}</Upload>` : ''))
+  const groups = page.filter(({ upload }) => !upload)
+    .map(({ key }) => `<CommonPrefixes>${element('Prefix', shown(key))}</CommonPrefixes>`)
+  return sendXml(call, 'ListMultipartUploadsResult', element('Bucket', textOf(bucket))
+    + element('KeyMarker', shown(keyMarker)) + element('UploadIdMarker', idMarker)
+    + (last ? element('NextKeyMarker', shown(last.key)) + element('NextUploadIdMarker', last.upload?.id ?? '') : '')
+    + element('Prefix', shown(prefix)) + (delimiter === '' ? '' : element('Delimiter', shown(delimiter)))
+    + element('MaxUploads', limit) + encoding + element('IsTruncated', last !== undefined)
+    + uploads.join('') + groups.join(''))
+}
+
+function planElements({ checksum }: Upload): string {
+  if (!checksum) return ''
+  return element('ChecksumAlgorithm', checksum.algorithm.toUpperCase()) + element('ChecksumType', checksum.type)
 }

@@ -2,7 +2,6 @@
  * Buckets and keys, and the paths that they are. Keys are bytes, kept as latin1 text: so they compare as S3 orders them, and need not be UTF-8.
  * A key that ends with a slash is a folder.
  */
-import type { IncomingHttpHeaders } from 'node:http'
 import { MAX_NAME_BYTES } from '../../limits.js'
 import { percentDecode } from '../../util/percent.js'
 import { S3Error } from './errors.js'
@@ -19,9 +18,10 @@ const MAX_KEY_BYTES = 1024
 const NEW_BUCKET = /^[a-z0-9][\w.-]{1,61}[a-z0-9]$/i
 
 /** `http://HOST/BUCKET/KEY`, or `http://BUCKET.HOST/KEY` for a host that goes by one of `names`. */
-export function targetOf(path: string, { host = '' }: IncomingHttpHeaders, names: readonly string[]): Target {
+export function targetOf(path: string, host: string, names: readonly string[]): Target {
   const name = host.replace(/:\d*$/, '').toLowerCase()
-  const own = names.find((one) => name.endsWith(`.${one.toLowerCase()}`))
+  const own = names.includes(name) ? undefined : names.find((one) => name.endsWith(`.${one.toLowerCase()}`))
+  if (!path.startsWith('/')) throw new S3Error('InvalidURI', 'the address must be a path that begins with a slash')
   const full = own === undefined ? path.slice(1) : `${name.slice(0, -own.length - 1)}/${path.slice(1)}`
   const bytes = percentDecode(full)
   if (!bytes) throw new S3Error('InvalidURI', 'a % in the address is not followed by two hexadecimal digits')
@@ -40,7 +40,9 @@ export function split(text: string): Target {
 }
 
 export function checkNewBucket(name: string): void {
-  if (!NEW_BUCKET.test(name)) throw new S3Error('InvalidBucketName', 'the name of a bucket has 3 to 63 letters, digits, dots and hyphens', { BucketName: textOf(name) })
+  if (NEW_BUCKET.test(name)) return
+  const message = 'the name of a bucket has 3 to 63 letters, digits, dots and hyphens'
+  throw new S3Error('InvalidBucketName', message, { BucketName: textOf(name) })
 }
 
 /** Throws for a key that no file can have. */

@@ -1,84 +1,140 @@
 /**
- * What S3 knows of an object beside its content: in the extended attribute `user.s3` of the file or folder, as JSON. A file that was changed
- * otherwise has another time, and its ETag counts no more.
+ * What S3 knows about an object besides its content. It is stored as JSON in the extended attribute `user.s3` of the
+ * file or folder. The attribute survives edits on a mount, so a note records which content it describes.
  */
 import { createHash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import type { DriveApi, Path, Stats } from '../../api.js'
-import { isDfsError } from '../../errors.js'
+import type { Stats } from '../../api.js'
+import { INO_HIGH, type Inode } from '../../tree/inode.js'
+import { statsOf, type PathApi } from '../../vfs/path-api.js'
 import { contentHeaders, etagOf } from '../content.js'
+import { isStoredChecksum, type StoredChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
 
 export interface Note {
-  /** Without quotes: the MD5 of the content, or of those of its parts and their number. */
+  /** Without quotes: the MD5 of the content, or the MD5 of its parts' MD5s followed by their number. */
   etag?: string
+  /** Of the content that the note describes. */
   size?: number
   mtimeMs?: number
-  /** Headers that a client set, as content-type and x-amz-meta-NAME. */
+  /** See `stampOf`. */
+  stamp?: Stamp
+  /** Headers that a client set, such as content-type and x-amz-meta-NAME. */
   headers?: Record<string, string>
+  checksum?: StoredChecksum
+  /** The object was uploaded in parts, which part-table.ts lists. */
+  hasParts?: true
   /**
-   * Of a folder that S3 made. 'way': on the way to an object; it goes with the last one in it. 'object': itself one, whose key ends with a
-   * slash. 'bucket'.
+   * Marks a folder that S3 created. 'way': it leads to an object, and is removed with the last object in it.
+   * 'object': it is itself an object, whose key ends with a slash. 'bucket': it is a bucket.
    */
   folder?: 'way' | 'object' | 'bucket'
 }
 
+type Stamp = [inode: number, contentVersion: number]
+
+/** A file or folder as S3 sees it. `etag` has no quotes. */
+export interface Described { inode: Inode; stats: Stats; note: Note; etag: string }
+
 export const NOTE = Buffer.from('user.s3')
 export const FOLDER_TYPE = 'application/x-directory'
-const KEPT_HEADERS = ['content-type', 'cache-control', 'content-disposition', 'content-encoding', 'content-language', 'expires']
+/** The MD5 of no bytes. */
+export const FOLDER_ETAG = 'd41d8cd98f00b204e9800998ecf8427e'
+/** These say how to present a file, and stay true when its content is edited. */
+const PRESENTATION = ['content-type', 'cache-control', 'content-disposition', 'content-language', 'expires']
+export const KEPT_HEADERS = [...PRESENTATION, 'content-encoding']
+const METADATA = /^x-amz-meta-[\w.~!#$&'*+^`|%-]*$/
 const MAX_METADATA_BYTES = 2048
-/** With these a browser runs nothing of what it is shown. */
-const SANDBOX = { 'content-security-policy': 'sandbox', 'cross-origin-resource-policy': 'same-origin' }
+const MAX_HEADER_BYTES = 8192
 
 export function encodeNote(note: Note): Buffer { return Buffer.from(JSON.stringify(note)) }
 
-export function decodeNote(value: Buffer | undefined): Note {
+/** Any program can write the attribute, so fields that are not well-formed are dropped. */
+function decodeNote(value: Buffer | undefined): Note {
   if (!value) return {}
-  // Programs can write it, too.
+  let note: Note | null
   try {
-    const note = JSON.parse(value.toString()) as Note | null
-    return typeof note === 'object' && note !== null ? note : {}
+    note = JSON.parse(value.toString()) as Note | null
   } catch {
     return {}
   }
+  if (typeof note !== 'object' || note === null) return {}
+  const { etag, headers, checksum, stamp } = note
+  if (etag !== undefined && !(typeof etag === 'string' && /^[\w-]+$/.test(etag))) delete note.etag
+  if (headers !== undefined && (typeof headers !== 'object' || headers === null)) delete note.headers
+  if (checksum !== undefined && !isStoredChecksum(checksum)) delete note.checksum
+  if (stamp !== undefined && !Array.isArray(stamp)) delete note.stamp
+  return note
 }
 
-export async function noteOf(drive: DriveApi, path: Path, stats: Stats): Promise<Note> {
-  if (stats.hasXattrs === false) return {}
-  try {
-    return decodeNote(await drive.getXattr(path, NOTE))
-  } catch (error) {
-    if (isDfsError(error, 'ENODATA')) return {}
-    throw error
-  }
+/** The note as it is stored, whether or not it still describes the content. */
+export function noteAt({ tree }: PathApi, inode: Inode): Note { return decodeNote(tree.getXattr(inode, NOTE)) }
+
+/**
+ * Identifies the content of a file on every device, even if an editor keeps its size and modification time. The high
+ * parts of both numbers are local to a device.
+ */
+export function stampOf({ ino, version }: Inode): Stamp { return [ino % INO_HIGH, version % INO_HIGH] }
+
+/** If the file was edited after its upload, the note keeps only the headers that do not depend on the content. */
+export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): Described {
+  const note = noteAt(drive, inode)
+  if (inode.isDir) return { inode, stats, note, etag: FOLDER_ETAG }
+  if (note.etag !== undefined && isCurrent(note, inode, stats)) return { inode, stats, note, etag: note.etag }
+  const kept = Object.entries(note.headers ?? {})
+  // A note without a size was written by hand, and is not tied to any content.
+  const headers = Object.fromEntries(kept.filter(([name]) => note.size === undefined || PRESENTATION.includes(name)))
+  // The suffix tells clients that this is not an MD5 of the content.
+  const etag = `${createHash('md5').update(etagOf({ ...stats, ino: stats.ino % INO_HIGH })).digest('hex')}-1`
+  return { inode, stats, note: { headers }, etag }
 }
 
-/** Without quotes. Of what did not come through S3 it is no MD5, and does not look like one. */
-export function etagFor(stats: Stats, { etag, size, mtimeMs }: Note): string {
-  if (stats.type === 'directory') return 'd41d8cd98f00b204e9800998ecf8427e'
-  if (typeof etag === 'string' && /^[\w-]+$/.test(etag) && size === stats.size && mtimeMs === stats.mtimeMs) return etag
-  return `${createHash('md5').update(etagOf(stats)).digest('hex')}-1`
+function isCurrent({ size, mtimeMs, stamp }: Note, inode: Inode, stats: Stats): boolean {
+  if (size !== stats.size || mtimeMs !== stats.mtimeMs) return false
+  const [ino, version] = stampOf(inode)
+  // A copy that preserved the attribute and the time (cp -a) has another inode.
+  return stamp?.[0] !== ino || (stamp[1] === version && !inode.pending)
 }
 
-/** What a client wants to have kept with an object. */
+/** The headers of an upload that are stored with the object. */
 export function headersToKeep(headers: IncomingHttpHeaders): Record<string, string> {
   const kept: Record<string, string> = {}
-  let bytes = 0
+  let metadataBytes = 0
+  let otherBytes = 0
   for (const [name, value] of Object.entries(headers)) {
     const isMeta = name.startsWith('x-amz-meta-')
     if (!isMeta && !KEPT_HEADERS.includes(name)) continue
-    let text = String(value)
-    if (name === 'content-encoding') text = text.split(',').map((one) => one.trim()).filter((one) => one !== 'aws-chunked' && one !== '').join(',')
+    const text = name === 'content-encoding' ? withoutChunked(String(value)) : String(value)
     if (text === '' && !isMeta) continue
-    if (isMeta) bytes += name.length - 'x-amz-meta-'.length + text.length
+    if (isMeta) metadataBytes += name.length - 'x-amz-meta-'.length + text.length
+    else otherBytes += text.length
     kept[name] = text
   }
-  if (bytes > MAX_METADATA_BYTES) throw new S3Error('MetadataTooLarge', `metadata of more than ${MAX_METADATA_BYTES} bytes is refused`)
+  if (metadataBytes > MAX_METADATA_BYTES || otherBytes > MAX_HEADER_BYTES) {
+    throw new S3Error('MetadataTooLarge',
+      `an object can have ${MAX_METADATA_BYTES} bytes of metadata and ${MAX_HEADER_BYTES} bytes of other headers`)
+  }
   return kept
 }
 
-export function headersFor(name: Buffer, stats: Stats, { headers = {} }: Note): Record<string, string> {
-  const type = stats.type === 'directory' ? FOLDER_TYPE : contentHeaders(name)['content-type']
-  const own = Object.entries(headers).filter(([field, value]) => typeof value === 'string' && (KEPT_HEADERS.includes(field) || /^x-amz-meta-[\w.~!#$&'*+^`|%-]*$/.test(field)) && /^[\t\x20-\x7e\x80-\xff]*$/.test(value))
-  return { 'content-type': type, ...Object.fromEntries(own), ...SANDBOX }
+function withoutChunked(encodings: string): string {
+  return encodings.split(',').filter((one) => one.trim() !== 'aws-chunked').join(',').trim()
+}
+
+export function isHeaderValue(value: unknown): value is string {
+  return typeof value === 'string' && /^[\t\x20-\x7e\x80-\xff]*$/.test(value)
+}
+
+/** The headers with which an object is served. */
+export function headersFor(name: Buffer, { stats, note }: Described): Record<string, string> {
+  const headers: Record<string, string> = {
+    // A browser runs no scripts in the object, but pages of other sites may embed it by a presigned URL.
+    'content-security-policy': 'sandbox',
+    'cross-origin-resource-policy': 'cross-origin',
+  }
+  for (const [field, value] of Object.entries(note.headers ?? {})) {
+    if ((KEPT_HEADERS.includes(field) || METADATA.test(field)) && isHeaderValue(value)) headers[field] = value
+  }
+  headers['content-type'] ??= stats.type === 'directory' ? FOLDER_TYPE : contentHeaders(name)['content-type']
+  return headers
 }

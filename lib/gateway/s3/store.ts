@@ -1,28 +1,37 @@
-/** How an object gets its content and its name: at once, when all of it is here and is what the client said. */
-import type { DriveApi, UnnamedFile } from '../../api.js'
-import { ifThere, isDfsError } from '../../errors.js'
+/** How an object gets its content and its name: in one step, once all of it has arrived and has been verified. */
+import type { Stats, UnnamedFile } from '../../api.js'
+import { isDfsError } from '../../errors.js'
+import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
-import { conditionOf } from '../content.js'
 import { compose, type Composed } from '../incoming.js'
-import { streamOf } from '../listener.js'
-import { bodyOf, type Body } from './body.js'
-import type { Call } from './call.js'
+import { bodyOf } from './body.js'
+import { treeOf, type Call } from './call.js'
+import type { StoredChecksum } from './checksums.js'
+import { checkConditions, isConditional, preconditionFailed } from './conditions.js'
 import { S3Error } from './errors.js'
-import { encodeNote, etagFor, NOTE, noteOf, type Note } from './notes.js'
+import type { Checksum } from './hashers.js'
+import { quorumLocksOf } from './key-locks.js'
+import { describe, encodeNote, NOTE, stampOf, type Note } from './notes.js'
+import { entryAt, objectAt } from './walk.js'
 
-export interface Stored { etag: string; checksum: ReturnType<Body['check']> }
+/** Gives a complete file its name. `note` is the one that the file has. */
+type Finish<T> = (file: Composed, note: Note) => Promise<T>
 
-/** The body of the request, for `path`. `note`: what is kept with it. */
-export async function storeBody({ request, headers, signed, gateway }: Call, drive: DriveApi, path: Buffer, note: Note, finish: (file: Composed) => Promise<unknown>): Promise<Stored> {
-  const body = bodyOf(bodyParts(streamOf(request)), headers, signed)
+/**
+ * Receives the body of the request into a file for `path`. `note` is stored with it, together with its ETag and its
+ * checksum: the one by `algorithm` if that is given, otherwise the one that the client sent.
+ */
+export async function storeBody(
+  { request, headers, signed, gateway }: Call, path: Buffer, note: Note, finish: Finish<unknown>, algorithm?: Checksum,
+): Promise<{ etag: string; checksum: StoredChecksum | undefined }> {
+  const body = bodyOf(bodyParts(request.raw), headers, signed, algorithm)
   const digest = gateway.digests.begin(body.algorithms, body.size ?? 0)
   try {
-    return await compose(drive, path, body.stream, (block) => digest.update(block), async (file, size) => {
+    return await compose(treeOf(gateway), path, body.stream, (block) => digest.update(block), async (file, size) => {
       const sums = await digest.end()
       const checksum = body.check(size, sums)
       const etag = sums.md5!.toString('hex')
-      await annotate(file, { ...note, etag })
-      await finish(file)
+      await finish(file, await annotate(file, { ...note, etag, ...(checksum && { checksum }) }))
       return { etag, checksum }
     })
   } finally {
@@ -30,44 +39,66 @@ export async function storeBody({ request, headers, signed, gateway }: Call, dri
   }
 }
 
-/** What `fill` puts into it, for `path`. */
-export async function storeClone(drive: DriveApi, path: Buffer, note: Note, fill: (file: UnnamedFile) => Promise<void>, finish: (file: Composed) => Promise<unknown>): Promise<void> {
-  const file = await drive.createUnnamed!(path)
+/** Builds a file for `path` from what `fill` puts into it. */
+export async function storeClone<T>(
+  drive: PathApi, path: Buffer, note: Note, fill: (file: UnnamedFile) => Promise<void>, finish: Finish<T>,
+): Promise<T> {
+  const file = await drive.createUnnamed(path)
   try {
     await fill(file)
-    await annotate(file, note)
-    await finish(file)
+    return await finish(file, await annotate(file, note))
   } finally {
     await file.close()
   }
 }
 
-/** With the size and time that the ETag counts for. */
-async function annotate(file: Composed, note: Note): Promise<void> {
+async function annotate(file: Composed, note: Note): Promise<Note> {
   const { size, mtimeMs } = await file.stat()
-  await file.setXattr(NOTE, encodeNote({ ...note, size, mtimeMs }))
+  const whole = { ...note, size, mtimeMs }
+  await file.setXattr(NOTE, encodeNote(whole))
+  return whole
 }
 
-/** Puts what is complete in its place, if the conditions of the request hold there. */
-export async function placeObject({ headers }: Pick<Call, 'headers'>, drive: DriveApi, file: Composed, path: Buffer): Promise<void> {
-  await checkConditions(headers, drive, path)
-  const isNew = headers['if-none-match'] !== undefined
+/** Gives a complete file its key, if the conditions of the request hold at that moment. */
+export function placeObject(
+  { gateway, headers }: Pick<Call, 'gateway' | 'headers'>, path: Buffer, file: Composed, note: Note,
+): Promise<Stats> {
+  const drive = treeOf(gateway)
+  const hasConditions = isConditional(headers)
+  const check = (): void => {
+    const there = entryAt(drive, path)
+    if (there === 'unreachable') throw new S3Error('SlowDown', 'a folder of this key was moved during the upload')
+    if (there?.isDir) throw new S3Error('InvalidRequest', 'this key is a folder, and cannot be an object, too')
+    if (there && !there.isFile) {
+      throw new S3Error('InvalidRequest', 'this key is a symlink or a special file, which S3 does not replace')
+    }
+    if (hasConditions) checkConditions(headers, there && describe(drive, there))
+  }
+  return gateway.keyLocks.hold(drive, path, hasConditions, async () => {
+    try {
+      // 'create' also loses against an unconditional writer on another device of a quorum.
+      const stats = await file.place(headers['if-none-match'] === '*' ? 'create' : 'replace', check)
+      await stamp(drive, stats.ino, note)
+      return stats
+    } catch (error) {
+      throw isDfsError(error, 'EEXIST') && hasConditions ? preconditionFailed('If-None-Match') : error
+    }
+  })
+}
+
+/** A file's content gets its version only with its name. The object is complete without a stamp, so this may fail. */
+async function stamp({ tree, posix }: PathApi, ino: number, note: Note): Promise<void> {
+  const inode = tree.get(ino)
+  if (!inode || inode.pending) return
   try {
-    await file.place(isNew ? 'create' : 'replace')
+    await posix.setXattr(ino, NOTE, encodeNote({ ...note, stamp: stampOf(inode) }), 0, false)
   } catch (error) {
-    if (isNew && isDfsError(error, 'EEXIST')) throw changed('If-None-Match')
-    if (isDfsError(error, 'EISDIR')) throw new S3Error('InvalidRequest', 'this key is a folder, and cannot be an object, too')
-    throw error
+    if (!isDfsError(error, 'ENOSPC')) throw error
   }
 }
 
-/** Of a request that changes the object. */
-export async function checkConditions(headers: Call['headers'], drive: DriveApi, path: Buffer): Promise<void> {
-  if (headers['if-match'] === undefined && headers['if-none-match'] === undefined) return
-  const stats = await ifThere(drive.lstat(path))
-  if (!stats && headers['if-match'] !== undefined) throw new S3Error('NoSuchKey', 'the object does not exist')
-  const etag = stats && `"${etagFor(stats, await noteOf(drive, path, stats))}"`
-  if (conditionOf(headers, etag, stats?.mtimeMs ?? 0, false)) throw changed(headers['if-match'] === undefined ? 'If-None-Match' : 'If-Match')
+/** Saves the client from sending a body in vain. A member of a quorum may lag behind, so it decides only at the end. */
+export function checkConditionsEarly({ gateway, headers }: Pick<Call, 'gateway' | 'headers'>, path: Buffer): void {
+  const drive = treeOf(gateway)
+  if (isConditional(headers) && !quorumLocksOf(drive)) checkConditions(headers, objectAt(drive, path, false))
 }
-
-export function changed(condition: string): S3Error { return new S3Error('PreconditionFailed', 'at least one of the conditions of the request does not hold', { Condition: condition }) }

@@ -6,17 +6,41 @@
  *   FOLDER/s3-ID/00001    a part; `user.s3` has its ETag
  */
 import { createHash, randomBytes } from 'node:crypto'
+import type { IncomingHttpHeaders } from 'node:http'
 import { Readable } from 'node:stream'
 import { readFile } from '../../client/whole-file.js'
 import { ifThere, isDfsError } from '../../errors.js'
 import type { Host, OnFault } from '../host.js'
 import { FOLDER } from '../drive-uploads.js'
 import { compose } from '../incoming.js'
+import { treeOf } from './call.js'
+import type { ChecksumPlan, StoredChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
-import { etagFor, noteOf } from './notes.js'
+import { encodeNote, NOTE } from './notes.js'
+import { objectAt } from './walk.js'
 
-export interface Upload { id: string; bucket: string; key: string; /** To keep with the object. */ headers: Record<string, string>; startedMs: number }
-export interface Part { number: number; etag: string; size: number; mtimeMs: number }
+export interface Upload {
+  id: string
+  bucket: string
+  key: string
+  /** To store with the object. */
+  headers: Record<string, string>
+  startedMs: number
+  checksum?: ChecksumPlan
+  /** Conditional headers of the request that began the upload. They are checked when it is completed. */
+  conditions?: IncomingHttpHeaders
+}
+
+export interface Part {
+  number: number
+  path: Buffer
+  etag: string
+  size: number
+  mtimeMs: number
+  checksum: StoredChecksum | undefined
+}
+
+export interface Completed { etag: string; checksum: StoredChecksum | undefined }
 
 const PREFIX = 's3-'
 const ID = /^[0-9a-f]{32}$/
@@ -29,7 +53,7 @@ const MAX_REMEMBERED = 1000
 
 export class Uploads {
   readonly #host: Host
-  readonly #done = new Map<string, string>()
+  readonly #done = new Map<string, Completed & Pick<Upload, 'bucket' | 'key'>>()
   readonly #completing = new Set<string>()
   readonly #timer: NodeJS.Timeout
 
@@ -42,10 +66,10 @@ export class Uploads {
 
   close(): void { clearInterval(this.#timer) }
 
-  async begin({ bucket, key, headers }: Pick<Upload, 'bucket' | 'key' | 'headers'>): Promise<Upload> {
+  async begin(wish: Omit<Upload, 'id' | 'startedMs'>): Promise<Upload> {
     if ((await this.#ids()).length >= MAX_UPLOADS) throw new S3Error('SlowDown', `${MAX_UPLOADS} multipart uploads have begun and not ended; end some`)
     const drive = this.#host.drive
-    const upload: Upload = { id: randomBytes(16).toString('hex'), bucket, key, headers, startedMs: Date.now() }
+    const upload: Upload = { id: randomBytes(16).toString('hex'), ...wish, startedMs: Date.now() }
     await drive.mkdir(FOLDER, { recursive: true, mode: 0o700 })
     await drive.mkdir(folderOf(upload.id), { recursive: true, mode: 0o700 })
     // Whole from its first moment: others list uploads meanwhile.
@@ -67,31 +91,48 @@ export class Uploads {
   /** By their numbers. */
   async parts(id: string): Promise<Part[]> {
     const parts: Part[] = []
-    for await (const { name, stats } of this.#host.drive.opendir(folderOf(id))) {
+    for await (const { name } of this.#host.drive.opendir(folderOf(id))) {
       if (!/^\d{5}$/.test(name.toString('latin1'))) continue
       const number = Number(name.toString())
-      parts.push({ number, size: stats.size, mtimeMs: stats.mtimeMs, etag: etagFor(stats, await noteOf(this.#host.drive, this.pathOf(id, number), stats)) })
+      const path = this.pathOf(id, number)
+      const part = objectAt(treeOf({ host: this.#host }), path, false)
+      if (!part) continue
+      const { etag, stats: { size, mtimeMs }, note: { checksum } } = part
+      parts.push({ number, path, etag, size, mtimeMs, checksum })
     }
     return parts.sort((a, b) => a.number - b.number)
   }
 
-  /** `work` makes the object; the parts go then. Gives the ETag, also to who asks again. */
-  async complete(id: string, work: () => Promise<string>): Promise<string> {
+  /** Stores the checksum of a part, unless the part was replaced by one with another ETag. */
+  async keepChecksum(path: Buffer, etag: string, checksum: StoredChecksum): Promise<void> {
+    const drive = treeOf({ host: this.#host })
+    const part = objectAt(drive, path, false)
+    if (part?.etag === etag) await drive.setXattr(path, NOTE, encodeNote({ ...part.note, checksum }))
+  }
+
+  /** `work` creates the object, and then the parts are removed. NoSuchUpload as from `find`. */
+  async complete(
+    id: string, bucket: string, key: string, work: (upload: Upload) => Promise<Completed>,
+  ): Promise<Completed> {
+    const upload = await this.find(id, bucket, key)
     if (this.#completing.has(id)) throw new S3Error('SlowDown', 'this upload is being completed')
     this.#completing.add(id)
     try {
-      const etag = await work()
-      this.#done.set(id, etag)
+      const completed = await work(upload)
+      this.#done.set(id, { ...completed, bucket, key })
       if (this.#done.size > MAX_REMEMBERED) this.#done.delete(this.#done.keys().next().value!)
       await this.remove(id)
-      return etag
+      return completed
     } finally {
       this.#completing.delete(id)
     }
   }
 
   /** Of one that was completed since the start. */
-  completed(id: string): string | undefined { return this.#done.get(id) }
+  completed(id: string, bucket: string, key: string): Completed | undefined {
+    const done = this.#done.get(id)
+    return done?.bucket === bucket && done.key === key ? done : undefined
+  }
 
   async remove(id: string): Promise<void> {
     const drive = this.#host.drive
@@ -112,7 +153,13 @@ export class Uploads {
   async #read(id: string): Promise<Upload | undefined> {
     if (!ID.test(id)) return undefined
     const text = await ifThere(readFile(this.#host.drive, noteAt(id)))
-    return text && (JSON.parse(text.toString()) as Upload)
+    try {
+      const upload = text && (JSON.parse(text.toString()) as Upload)
+      return typeof upload?.key === 'string' && Number.isFinite(upload.startedMs) ? { ...upload, id } : undefined
+    } catch {
+      // A note that was damaged on a mount must not break the listing of the other uploads.
+      return undefined
+    }
   }
 
   async #ids(): Promise<{ id: string; changedMs: number }[]> {

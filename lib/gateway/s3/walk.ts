@@ -1,12 +1,10 @@
 /** The objects of a bucket in S3's order, from any key on. */
-import type { Stats } from '../../api.js'
+import { fail } from '../../errors.js'
 import type { Inode } from '../../tree/inode.js'
 import { ROOT_INO } from '../../tree/inode.js'
-import { statsOf, type PathApi } from '../../vfs/path-api.js'
+import type { PathApi } from '../../vfs/path-api.js'
 import { inodeOf, placeOf, type Folders } from './folders.js'
-import { decodeNote, NOTE, type Note } from './notes.js'
-
-export interface Found { key: string; stats: Stats; note: Note }
+import { describe, noteAt, type Described } from './notes.js'
 
 /** `isWhole`: a folder that is told as one, with all that is in it. */
 export type Step = { key: string; inode: Inode; isWhole: boolean }
@@ -17,6 +15,8 @@ export interface Wanted {
   after: string
   /** Whether a folder is told as one. */
   isWhole(key: string): boolean
+  /** Whether an upload has created this folder and is about to put its object there. */
+  isAwaited(key: string): boolean
 }
 
 /** Undefined: there is no such folder. Symlinks are not followed. */
@@ -27,6 +27,23 @@ export function folderAt({ tree, posix }: PathApi, names: readonly string[]): In
     at = typeof found === 'string' ? undefined : found
   }
   return at?.isDir ? at : undefined
+}
+
+/** Symlinks are not followed. Undefined: the parent has no such entry. 'unreachable': the parent is not a folder. */
+export function entryAt(drive: PathApi, path: Buffer): Inode | undefined | 'unreachable' {
+  const names = path.toString('latin1').split('/').slice(1)
+  const name = Buffer.from(names.pop()!, 'latin1')
+  const parent = folderAt(drive, names)
+  if (!parent) return 'unreachable'
+  const found = drive.posix.lookup(parent.ino, name)
+  if (found === 'EIO') throw fail('EIO', 'the index of the store is damaged; run dfs fsck')
+  return typeof found === 'string' ? undefined : found
+}
+
+/** The regular file at `path`, or with `isFolder` the folder. Undefined if there is something else, or nothing. */
+export function objectAt(drive: PathApi, path: Buffer, isFolder: boolean): Described | undefined {
+  const inode = entryAt(drive, path)
+  return typeof inode === 'object' && (isFolder ? inode.isDir : inode.isFile) ? describe(drive, inode) : undefined
 }
 
 /** `base`: the key of `dir`, '' for the bucket. */
@@ -55,25 +72,23 @@ export async function* walk(drive: PathApi, folders: Folders, dir: Inode, base: 
     } else if (isWithin && isWhole(key)) {
       if (key > after || (after !== key && after.startsWith(key) && await isAnyBehind(drive, folders, inode, key, after))) yield { key, inode, isWhole: true }
     } else {
-      if (isWithin && key > after && await isObject(drive, folders, inode)) yield { key, inode, isWhole: false }
+      if (isWithin && key > after && await isObject(drive, folders, inode, wanted.isAwaited(key))) {
+        yield { key, inode, isWhole: false }
+      }
       if (key > after || after.startsWith(key)) yield* walk(drive, folders, inode, key, wanted)
     }
   }
 }
 
 async function isAnyBehind(drive: PathApi, folders: Folders, dir: Inode, key: string, after: string): Promise<boolean> {
-  for await (const _ of walk(drive, folders, dir, key, { prefix: key, after, isWhole: () => false })) return true
+  const wanted = { prefix: key, after, isWhole: () => false, isAwaited: () => false }
+  for await (const _ of walk(drive, folders, dir, key, wanted)) return true
   return false
 }
 
 /** Whether a folder is an object itself: a client made it one, or it would not be seen otherwise. */
-async function isObject(drive: PathApi, folders: Folders, dir: Inode): Promise<boolean> {
+async function isObject(drive: PathApi, folders: Folders, dir: Inode, isAwaited: boolean): Promise<boolean> {
   const { folder } = noteAt(drive, dir)
-  return folder === 'object' || (folder === undefined && (await folders.of(drive, dir)).names.length === 0)
+  if (folder === 'object') return true
+  return !(folder === 'way' && isAwaited) && (await folders.of(drive, dir)).names.length === 0
 }
-
-export function noteAt({ tree }: PathApi, inode: Inode): Note {
-  return statsOf(inode).hasXattrs ? decodeNote(tree.getXattr(inode, NOTE)) : {}
-}
-
-export function foundAt(drive: PathApi, { key, inode }: Step): Found { return { key, stats: statsOf(inode), note: noteAt(drive, inode) } }

@@ -1,0 +1,58 @@
+/** PutObject: a file, or a folder where the key ends with a slash. */
+import type { FastifyReply } from 'fastify'
+import { isDfsError } from '../../errors.js'
+import { settle } from '../settle.js'
+import { driveFor, treeOf, type Call } from './call.js'
+import { checksumHeaders } from './checksums.js'
+import { checkConditions, isConditional } from './conditions.js'
+import { S3Error } from './errors.js'
+import { pathOf } from './names.js'
+import { encodeNote, FOLDER_ETAG, headersToKeep, NOTE } from './notes.js'
+import { smallBody } from './small-body.js'
+import { checkConditionsEarly, placeObject, storeBody } from './store.js'
+import { objectAt } from './walk.js'
+import { onTheWay } from './ways.js'
+
+export async function putObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
+  const { headers, reply } = call
+  const path = pathOf(bucket, key)
+  const drive = driveFor(call, bucket, path)
+  const note = { headers: headersToKeep(headers) }
+  if (key.endsWith('/')) {
+    if ((await smallBody(call)).length > 0) throw folderWithContent()
+    await putFolder(call, bucket, key, note.headers)
+    return reply.header('etag', `"${FOLDER_ETAG}"`).send()
+  }
+  checkConditionsEarly(call, path)
+  const { etag, checksum } = await onTheWay(treeOf(call.gateway), drive, bucket, key, () =>
+    storeBody(call, path, note, (file, whole) => placeObject(call, path, file, whole)))
+  await settle(call.gateway.host.drive, 'names')
+  if (checksum) reply.headers(checksumHeaders(checksum))
+  return reply.header('etag', `"${etag}"`).send()
+}
+
+/** `kept`: the headers to store with the folder. */
+export async function putFolder(call: Call, bucket: string, key: string, kept: Record<string, string>): Promise<void> {
+  const { gateway, headers } = call
+  const path = pathOf(bucket, key)
+  const drive = driveFor(call, bucket, path)
+  const tree = treeOf(gateway)
+  await onTheWay(tree, drive, bucket, key, () => gateway.keyLocks.hold(tree, path, isConditional(headers), async () => {
+    const there = objectAt(tree, path, true)
+    checkConditions(headers, there)
+    try {
+      if (!there) await drive.mkdir(path)
+    } catch (error) {
+      if (!isDfsError(error, 'EEXIST')) throw error
+      if (!objectAt(tree, path, true)) throw new S3Error('InvalidRequest', 'this key is an object, and not a folder')
+    }
+    // A folder that was created on a mount does not become one that S3 may remove.
+    const isOwn = !there || there.note.folder !== undefined
+    await drive.setXattr(path, NOTE, encodeNote({ ...(isOwn && { folder: 'object' }), headers: kept }))
+  }))
+  await settle(gateway.host.drive, 'names')
+}
+
+export function folderWithContent(): S3Error {
+  return new S3Error('InvalidArgument', 'a key that ends with a slash is a folder, and cannot have content')
+}
