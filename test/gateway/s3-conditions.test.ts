@@ -48,11 +48,14 @@ test('a conditional write has one winner on all gateways of a quorum drive', { t
   const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 4 }))
   const [a, b] = [await s3NodeFor(t, drives[0]), await s3NodeFor(t, drives[1])]
   await race(t, [a, b])
+  const { headers } = await a.s3('PUT', '/bucket/large', { body: Buffer.alloc(200_000, 1) })
+  while ((await b.s3('HEAD', '/bucket/large')).status !== 200) await sleep(5)
+  await b.ok('PUT', '/bucket/large', { headers: { 'if-match': headers.etag! } })
 
   await writeFile(b.drive, '/bucket/mounted', 'from a mount')
   await b.drive.sync()
   const { etag } = (await b.s3('HEAD', '/bucket/mounted')).headers
-  t.is((await a.s3('PUT', '/bucket/mounted', { headers: { 'if-match': etag! } })).status, 200, 'ETags are the same')
+  t.is((await a.s3('PUT', '/bucket/mounted', { headers: { 'if-match': etag! } })).status, 200, 'written on a mount')
 })
 
 test('a delete honours its conditions', async (t) => {

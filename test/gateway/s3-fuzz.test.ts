@@ -15,10 +15,12 @@ import { namesIn } from '../helpers/http.js'
 import { presigned, s3Node, signed, textsOf } from '../helpers/s3-gateway.js'
 import { random } from '../helpers/tree.js'
 
-const ODD = ['', '%', '%00', '%ff', '\r\n', ';', ',', '=', '&', '/', ' ', '-1', '0', 'f'.repeat(13), '\xff', '__proto__',
-  '9'.repeat(30), 'a'.repeat(3000)]
+const ODD = ['', '%', '%00', '%ff', '\r\n', ';', ',', '=', '&', '/', ' ', '-1', '0', 'f'.repeat(13), '\xff',
+  '__proto__', '9'.repeat(30), 'a'.repeat(3000)]
 
-function dice(seed: number): { below(limit: number): number; pick<T>(all: readonly T[]): T; damage(text: string): string } {
+interface Dice { below(limit: number): number; pick<T>(all: readonly T[]): T; damage(text: string): string }
+
+function dice(seed: number): Dice {
   const next = random(seed)
   const below = (limit: number): number => Math.floor(next() * limit)
   const pick = <T>(all: readonly T[]): T => all[below(all.length)]
@@ -34,8 +36,9 @@ test('a damaged signature is refused with an S3 error, and never authorizes anot
   const keys = { accessKeyId: 'id', secretAccessKey: 'secret' }
   const tokens = { findS3: (id: string) => (id === 'id' ? { token: {} as Token, ...keys } : undefined) }
   const nowMs = Date.UTC(2030, 0)
+  const given = { host: 'h', 'x-amz-meta-a': 'b' }
   const good = [
-    { url: '/b/k?a=1', headers: signed('GET', '/b/k?a=1', { host: 'h', 'x-amz-meta-a': 'b' }, sha256(''), keys, nowMs) },
+    { url: '/b/k?a=1', headers: signed('GET', '/b/k?a=1', given, sha256(''), keys, nowMs) },
     { url: presigned('GET', 'http://h', '/b/k?a=1', keys, nowMs).slice('http://h'.length), headers: { host: 'h' } },
   ]
   const wrong: unknown[] = []
@@ -75,7 +78,8 @@ test('a chunked body gives its content however it is cut, and a damaged one an S
     const isDamaged = n % 5 !== 0
     const bytes = Buffer.from(isDamaged ? damage(whole) : whole, 'latin1')
     const step = 1 + below(100)
-    const pieces = Array.from({ length: Math.ceil(bytes.length / step) }, (_, i) => bytes.subarray(i * step, (i + 1) * step))
+    const pieces: Buffer[] = []
+    for (let at = 0; at < bytes.length; at += step) pieces.push(bytes.subarray(at, at + step))
     try {
       const body = bodyOf(Readable.from(pieces), isSigned ? {} : { 'x-amz-trailer': 'x-amz-checksum-sha256' }, {
         payload: isSigned ? 'STREAMING-AWS4-HMAC-SHA256-PAYLOAD' : 'STREAMING-UNSIGNED-PAYLOAD-TRAILER',
@@ -144,7 +148,8 @@ test('a cancelled upload releases its file, its folders and its key', async (t) 
   const given = { host: address, 'content-length': '9000000', 'if-none-match': '*' }
   const headers = signed('PUT', '/bucket/a/b/c', given, 'UNSIGNED-PAYLOAD', node.keys)
   const socket = connect(Number(address.split(':')[1]), '127.0.0.1')
-  socket.write(`PUT /bucket/a/b/c HTTP/1.1\r\n${Object.entries(headers).map((one) => `${one.join(': ')}\r\n`).join('')}\r\n`)
+  const lines = ['PUT /bucket/a/b/c HTTP/1.1', ...Object.entries(headers).map((one) => one.join(': '))]
+  socket.write(`${lines.join('\r\n')}\r\n\r\n`)
   socket.write(Buffer.alloc(1_000_000))
   while (opened.length === 0) await sleep(5)
   t.alike(textsOf(await node.ok('GET', '/bucket'), 'Key'), [], 'the folders of an upload are no objects')

@@ -9,6 +9,7 @@ import { outcomeOf, s3Node, textsOf, uploadParts, type S3Node } from '../helpers
 const UPLOADED = {
   'content-type': 'text/own', 'content-encoding': 'gzip', 'x-amz-meta-mtime': '1', 'x-amz-checksum-algorithm': 'CRC32',
 }
+const OF_CONTENT = ['content-encoding', 'x-amz-meta-mtime', 'x-amz-checksum-crc32']
 
 async function factsOf(node: S3Node, path: string): Promise<Record<string, unknown>> {
   const { headers } = await node.s3('HEAD', path, { headers: { 'x-amz-checksum-mode': 'ENABLED' } })
@@ -16,7 +17,7 @@ async function factsOf(node: S3Node, path: string): Promise<Record<string, unkno
   return {
     etag: headers.etag, isListedSo: textsOf(listing, 'ETag')[0].replaceAll('&quot;', '"') === headers.etag,
     type: headers['content-type'],
-    ofContent: ['content-encoding', 'x-amz-meta-mtime', 'x-amz-checksum-crc32'].filter((name) => name in headers).length,
+    ofContent: OF_CONTENT.filter((name) => name in headers).length,
   }
 }
 
@@ -104,7 +105,8 @@ test('S3 neither follows nor replaces a symlink', async (t) => {
     await node.ok('DELETE', path)
   }
   for (const [name, target] of Object.entries(links)) t.is((await drive.readlink(`/bucket/${name}`)).toString(), target)
-  t.alike([await namesIn(node, '/.private'), (await readFile(drive, '/.private/file')).toString()], [['file'], 'secret'])
+  t.alike(await namesIn(node, '/.private'), ['file'])
+  t.is((await readFile(drive, '/.private/file')).toString(), 'secret')
   t.alike(node.faults, [])
 })
 

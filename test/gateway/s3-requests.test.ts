@@ -59,8 +59,11 @@ test('an unknown subresource or header is refused with every method, and changes
   t.is(await node.ok('GET', '/bucket/key?v=2&x-id=GetObject'), 'precious')
   t.alike(await namesIn(node), ['bucket', 'empty'])
 
-  const harmless = { 'x-amz-acl': 'private', 'x-amz-storage-class': 'GLACIER', 'x-amz-server-side-encryption': 'AES256' }
+  const harmless = {
+    'x-amz-acl': 'private', 'x-amz-storage-class': 'GLACIER', 'x-amz-server-side-encryption': 'AES256', expect: '',
+  }
   t.is((await node.s3('PUT', '/bucket/key?x-id=PutObject', { headers: harmless, body: 'x' })).status, 200)
+  t.is((await node.s3('HEAD', '/bucket/key')).headers['x-amz-server-side-encryption'], 'AES256')
   t.alike(node.faults, [])
 })
 
@@ -104,6 +107,8 @@ test('checksums are stored, and those of parts are combined and verified', async
   t.is(outcomeOf(await late({ 'x-amz-checksum-crc32': sumOf('crc32', ...parts).toString('base64') })), 200)
   const ranged = await node.s3('GET', '/bucket/late', { headers: { ...WITH_CHECKSUM, range: 'bytes=0-1' } })
   t.absent(ranged.headers['x-amz-checksum-crc32'], 'a client would compare it with the range')
+  const cached = await node.s3('GET', '/bucket/late', { headers: { ...WITH_CHECKSUM, 'if-none-match': '*' } })
+  t.alike([cached.status, cached.headers['x-amz-checksum-crc32']], [304, undefined])
 
   await node.ok('PUT', '/bucket/copy', { headers: { 'x-amz-copy-source': '/bucket/big' } })
   const second = await node.s3('GET', '/bucket/copy?partNumber=2', { headers: WITH_CHECKSUM })
@@ -165,7 +170,8 @@ test('pages of any origin can use presigned URLs, until the bucket has CORS rule
   }
   t.alike(await preflight('https://a.example'), [200, '*', 'content-type'])
   const { headers } = await node.s3('GET', '/bucket/key', { headers: { origin: 'https://a.example' } })
-  t.alike([headers['access-control-expose-headers'], headers['cross-origin-resource-policy']], ['ETag, *', 'cross-origin'])
+  t.is(headers['access-control-expose-headers'], 'ETag, *')
+  t.is(headers['cross-origin-resource-policy'], 'cross-origin')
   t.is((await node.ask('GET', '/bucket/key', { headers: { origin: 'https://a.example' } })).status, 403)
 
   const rule = '<AllowedOrigin>https://*.example</AllowedOrigin><AllowedMethod>PUT</AllowedMethod>'

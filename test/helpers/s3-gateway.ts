@@ -85,11 +85,15 @@ export async function uploadParts(
 }
 
 /** An address that anybody may use for an hour. `base`: without a slash at its end. */
-export function presigned(method: string, base: string, url: string, { accessKeyId, secretAccessKey }: Keys, timeMs = Date.now()): string {
+export function presigned(
+  method: string, base: string, url: string, { accessKeyId, secretAccessKey }: Keys, timeMs = Date.now(),
+): string {
   const [path, own] = url.split('?') as [string, string?]
   const time = timeText(timeMs)
   const scope = { date: time.slice(0, 8), ...REGION }
-  const query = `${own ? `${own}&` : ''}X-Amz-Algorithm=${ALGORITHM}&X-Amz-Credential=${encodeURIComponent(`${accessKeyId}/${scopeText(scope)}`)}&X-Amz-Date=${time}&X-Amz-Expires=3600&X-Amz-SignedHeaders=host`
+  const query = `${own ? `${own}&` : ''}X-Amz-Algorithm=${ALGORITHM}`
+    + `&X-Amz-Credential=${encodeURIComponent(`${accessKeyId}/${scopeText(scope)}`)}`
+    + `&X-Amz-Date=${time}&X-Amz-Expires=3600&X-Amz-SignedHeaders=host`
   const signature = signatureOf(signingKey(secretAccessKey, scope), time, scope, { method, path, query, headers: [['host', new URL(base).host]], payload: 'UNSIGNED-PAYLOAD' })
   return `${base}${path}?${query}&X-Amz-Signature=${signature}`
 }

@@ -112,7 +112,7 @@ function keyFor(secret: string, scope: SigningScope): Buffer {
 function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number): Claim {
   const text = headers.authorization!
   if (!text.startsWith(ALGORITHM)) {
-    throw new S3Error('InvalidRequest', text.startsWith('AWS ') ? USE_VERSION_4 : 'Authorization wants AWS4-HMAC-SHA256')
+    throw new S3Error('InvalidRequest', text.startsWith('AWS ') ? USE_VERSION_4 : `Authorization must use ${ALGORITHM}`)
   }
   const part = (name: string): string => new RegExp(`[\\s,]${name}=([^,\\s]+)`).exec(text)?.[1] ?? ''
   const credential = credentialIn(part('Credential'))
@@ -137,16 +137,21 @@ function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number
 function presigned(query: string, fields: ReadonlyMap<string, string>, headers: IncomingHttpHeaders, nowMs: number): Claim {
   const field = (name: string): string => fields.get(`X-Amz-${name}`) ?? ''
   if (!fields.has('X-Amz-Signature')) {
-    throw new S3Error('AccessDenied', fields.has('Signature') ? USE_VERSION_4 : 'the request is not signed; dfs token create --s3 makes a key')
+    if (fields.has('Signature')) throw new S3Error('AccessDenied', USE_VERSION_4)
+    throw new S3Error('AccessDenied', 'the request is not signed; dfs token create --s3 makes a key')
   }
   const credential = credentialIn(field('Credential'))
   const timeMs = timeOf(field('Date'))
   const expiresS = Number(field('Expires') || NaN)
-  if (!credential || timeMs === undefined || field('Algorithm') !== ALGORITHM || !(expiresS > 0 && expiresS <= MAX_EXPIRY_S)) {
+  if (!credential || timeMs === undefined || field('Algorithm') !== ALGORITHM || !(expiresS <= MAX_EXPIRY_S)) {
     throw new S3Error('AuthorizationQueryParametersError', 'a presigned URL wants X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires of at most a week')
   }
   if (timeMs - nowMs > MAX_SKEW_MS) throw new S3Error('AccessDenied', 'the URL is not valid yet: the clock of the client that made it is ahead', { ServerTime: new Date(nowMs).toISOString() })
-  if (nowMs > timeMs + expiresS * 1000) throw new S3Error('AccessDenied', 'Request has expired', { Expires: new Date(timeMs + expiresS * 1000).toISOString(), ServerTime: new Date(nowMs).toISOString() })
+  const expiresMs = timeMs + Math.max(0, expiresS) * 1000
+  if (expiresS <= 0 || nowMs > expiresMs) {
+    const times = { Expires: new Date(expiresMs).toISOString(), ServerTime: new Date(nowMs).toISOString() }
+    throw new S3Error('AccessDenied', 'Request has expired', times)
+  }
   const payload = fields.get('X-Amz-Content-Sha256') ?? (headers['x-amz-content-sha256'] as string | undefined) ?? UNSIGNED
   return {
     ...credential, signedHeaders: field('SignedHeaders').toLowerCase().split(';'), signature: field('Signature'), time: field('Date'), payload,

@@ -60,8 +60,9 @@ export function bodyOf(
   const length = headers[isChunked ? 'x-amz-decoded-content-length' : 'content-length']
   const size = length === undefined ? undefined : Number(length)
   if (size !== undefined && !(Number.isSafeInteger(size) && size >= 0)) throw new S3Error('InvalidArgument', 'the length of the body is no number')
+  const hasTrailer = payload.endsWith('-TRAILER')
   return {
-    stream: isChunked ? chunked(stream, isSigned ? chunks : undefined, payload.endsWith('-TRAILER') ? onTrailer : undefined) : stream,
+    stream: isChunked ? chunked(stream, isSigned ? chunks : undefined, hasTrailer ? onTrailer : undefined) : stream,
     size, algorithms: [...algorithms],
     check(got, sums) {
       if (size !== undefined && got !== size) throw new S3Error('IncompleteBody', `${got} bytes came, and ${size} were announced`)

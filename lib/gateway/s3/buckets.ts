@@ -1,17 +1,17 @@
-/** Buckets: the folders at the top of the drive. Questions about missing features get answers that let clients go on. */
+/** Buckets: the folders at the top of the drive. Clients can read the settings of missing features. */
 import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
 import { ROOT_INO, type Inode } from '../../tree/inode.js'
 import { statsOf } from '../../vfs/path-api.js'
 import { settle } from '../settle.js'
 import { element } from '../xml.js'
-import { checkBucket, checkFolder, fromToken, numberIn, sendXml, timeText, toToken, treeOf, type Call } from './call.js'
+import { checkBucket, checkFolder, fromToken, numberIn, sendXml, timeText, toToken, type Call } from './call.js'
 import { S3Error, type S3Code } from './errors.js'
 import { inodeOf } from './folders.js'
 import { checkNewBucket, latin1Of, pathOf, textOf } from './names.js'
 import { encodeNote, NOTE, noteAt } from './notes.js'
 import { checkNames, xmlBody } from './small-body.js'
-import { folderAt } from './walk.js'
+import { folderAt, treeOf } from './walk.js'
 
 /** Settings that no bucket has, and the errors that say so. */
 const NONE: Record<string, S3Code> = {
@@ -120,5 +120,5 @@ export async function deleteBucket(call: Call, bucket: string): Promise<FastifyR
 }
 
 export function notMadeByS3(): S3Error {
-  return new S3Error('AccessDenied', 'S3 removes only folders that it created; remove this one on a mount or with dfs rm')
+  return new S3Error('AccessDenied', 'S3 removes only folders that it created; use a mount or dfs rm for this one')
 }

@@ -2,8 +2,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { DriveApi } from '../../api.js'
-import { fail } from '../../errors.js'
-import { PathApi } from '../../vfs/path-api.js'
 import type { Host } from '../host.js'
 import { scopedTo } from '../scoped-drive.js'
 import type { Site } from '../site.js'
@@ -16,6 +14,7 @@ import type { Folders } from './folders.js'
 import type { KeyLocks } from './key-locks.js'
 import { latin1Of, textOf } from './names.js'
 import type { Uploads } from './uploads.js'
+import { treeOf } from './walk.js'
 
 export interface Gateway {
   host: Host
@@ -41,18 +40,11 @@ const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/'
 /** Clients cannot parse a year of more than four digits. */
 const [MIN_TIME_MS, MAX_TIME_MS] = ['0001-01-01T00:00:00Z', '9999-12-31T23:59:59Z'].map((text) => Date.parse(text))
 
-/** The drive, whose names are read directly. */
-export function treeOf({ host }: Pick<Gateway, 'host'>): PathApi {
-  const { drive } = host
-  if (!(drive instanceof PathApi)) throw fail('KEY_KIND', 'this device cannot read the drive')
-  return drive
-}
-
 /**
  * The drive as a call about one bucket may use it: nothing outside the bucket, and no symlinks. AccessDenied if `path`
  * is outside the folder of the token.
  */
-export function driveFor({ gateway, signed }: Pick<Call, 'gateway' | 'signed'>, bucket: string, path: Buffer): DriveApi {
+export function driveFor({ gateway, signed }: Call, bucket: string, path: Buffer): DriveApi {
   checkFolder(signed.token, path)
   return scopedTo(treeOf(gateway), { folder: `/${textOf(bucket)}` })
 }

@@ -85,3 +85,7 @@ export function checksumElement(checksum: StoredChecksum | undefined): string {
 export function checksumElements(checksum: StoredChecksum | undefined): string {
   return checksum ? checksumElement(checksum) + element('ChecksumType', checksumTypeOf(checksum)) : ''
 }
+
+export function planElements(plan: ChecksumPlan | undefined): string {
+  return plan ? element('ChecksumAlgorithm', plan.algorithm.toUpperCase()) + element('ChecksumType', plan.type) : ''
+}

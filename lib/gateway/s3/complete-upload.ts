@@ -5,7 +5,7 @@ import type { UnnamedFile } from '../../api.js'
 import { percentEncode } from '../../util/percent.js'
 import { settle } from '../settle.js'
 import { element } from '../xml.js'
-import { driveFor, isCancelled, sendXml, treeOf, type Call } from './call.js'
+import { driveFor, isCancelled, sendXml, type Call } from './call.js'
 import {
   algorithmIn, checksumElements, checksumOfFile, checksumTypeOf, joinChecksums, planFor, type ChecksumPlan,
   type StoredChecksum,
@@ -13,12 +13,12 @@ import {
 import { S3Error } from './errors.js'
 import { CHECKSUMS, type Checksum } from './hashers.js'
 import { pathOf, textOf } from './names.js'
-import type { Note } from './notes.js'
+import { ENCRYPTION, type Note } from './notes.js'
 import { encodePartTable, PART_TABLE } from './part-table.js'
 import { checkNames, textIn, xmlBody } from './small-body.js'
 import { placeObject, storeClone } from './store.js'
 import { joinedEtag, type Completed, type Part, type Upload } from './uploads.js'
-import { objectAt } from './walk.js'
+import { objectAt, treeOf } from './walk.js'
 import { onTheWay } from './ways.js'
 
 /** A part as the request names it. */
@@ -39,14 +39,15 @@ export async function completeUpload(call: Call, bucket: string, key: string): P
     onTheWay(treeOf(gateway), drive, bucket, key, () => join(call, upload, wanted)))
   await settle(gateway.host.drive, 'names')
   const location = gateway.site.urlFor(headers) + percentEncode(path, true)
-  return sendXml(call, 'CompleteMultipartUploadResult', element('Location', location) + element('Bucket', textOf(bucket))
-    + element('Key', textOf(key)) + element('ETag', `"${etag}"`) + checksumElements(checksum))
+  return sendXml(call, 'CompleteMultipartUploadResult', element('Location', location)
+    + element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('ETag', `"${etag}"`)
+    + checksumElements(checksum))
 }
 
 async function partsIn(call: Call): Promise<WantedPart[]> {
   // The checksums in the headers of this request are those of the object, not of the body.
-  const headers = Object.fromEntries(Object.entries(call.headers).filter(([name]) => !name.startsWith('x-amz-checksum')))
-  const elements = await xmlBody({ ...call, headers }, 'CompleteMultipartUpload')
+  const ofBody = Object.entries(call.headers).filter(([name]) => !name.startsWith('x-amz-checksum-'))
+  const elements = await xmlBody({ ...call, headers: Object.fromEntries(ofBody) }, 'CompleteMultipartUpload')
   checkNames(elements, ['Part'])
   const parts = elements.map(({ children }): WantedPart => {
     checkNames(children, PART_FIELDS)
@@ -77,8 +78,8 @@ async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): 
   }
   const checksum = plan && await joinChecksums(plan, parts.map((part) => ({ size: part.size, sum: part.sum! })))
   // Clients send a composite checksum with or without the number of parts.
-  const given = checksum && headers[`x-amz-checksum-${checksum.algorithm}`]
-  if (checksum && given !== undefined && given !== checksum.value && `${String(given)}-${parts.length}` !== checksum.value) {
+  const given = checksum && headers[`x-amz-checksum-${checksum.algorithm}`]?.toString()
+  if (checksum && given !== undefined && ![given, `${given}-${parts.length}`].includes(checksum.value)) {
     throw new S3Error('BadDigest', `the checksum of the object does not match: it is ${checksum.value}`)
   }
   const etag = joinedEtag(parts)
@@ -96,6 +97,7 @@ async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): 
   const path = pathOf(upload.bucket, upload.key)
   const placing = { gateway, headers: { ...upload.conditions, ...headers } }
   await storeClone(drive, path, note, fill, (file, whole) => placeObject(placing, path, file, whole))
+  if (upload.headers[ENCRYPTION]) call.reply.header(ENCRYPTION, 'AES256')
   return { etag, checksum }
 }
 

@@ -5,17 +5,17 @@ import { percentDecode } from '../../util/percent.js'
 import { conditionOf } from '../content.js'
 import { settle } from '../settle.js'
 import { element } from '../xml.js'
-import { checkVersion, driveFor, isCancelled, sendXml, timeText, treeOf, type Call } from './call.js'
+import { checkVersion, driveFor, isCancelled, sendXml, timeText, type Call } from './call.js'
 import { algorithmIn, checksumElements, checksumOfFile } from './checksums.js'
 import { preconditionFailed, quoted } from './conditions.js'
 import { S3Error } from './errors.js'
 import { findObject } from './get-object.js'
 import { pathOf, split } from './names.js'
-import { FOLDER_ETAG, headersToKeep, type Described, type Note } from './notes.js'
+import { ENCRYPTION, FOLDER_ETAG, headersToKeep, type Described, type Note } from './notes.js'
 import { PART_TABLE } from './part-table.js'
 import { folderWithContent, putFolder } from './put-object.js'
 import { placeObject, storeClone } from './store.js'
-import { objectAt } from './walk.js'
+import { objectAt, treeOf } from './walk.js'
 import { onTheWay } from './ways.js'
 
 export type Source = Described & { path: Buffer }
@@ -71,7 +71,7 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
   const source = sourceOf(call)
   const algorithm = algorithmIn(headers, 'x-amz-checksum-algorithm')
   const isReplaced = String(headers['x-amz-metadata-directive']).toUpperCase() === 'REPLACE'
-  const kept = isReplaced ? headersToKeep(headers) : source.note.headers ?? {}
+  const kept = headersToKeep(isReplaced ? headers : { ...source.note.headers, [ENCRYPTION]: headers[ENCRYPTION] ?? '' })
   if (!isReplaced && !algorithm && source.path.equals(path)) {
     throw new S3Error('InvalidRequest', 'an object can be copied to itself only with new metadata or a new checksum')
   }

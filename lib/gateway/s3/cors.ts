@@ -11,11 +11,11 @@ import type { PathApi } from '../../vfs/path-api.js'
 import { settle } from '../settle.js'
 import { element } from '../xml.js'
 import { checkIsThere } from './buckets.js'
-import { checkFolder, sendXml, treeOf, type Call } from './call.js'
+import { checkFolder, sendXml, type Call } from './call.js'
 import { S3Error } from './errors.js'
 import { pathOf, textOf } from './names.js'
 import { checkNames, xmlBody } from './small-body.js'
-import { folderAt } from './walk.js'
+import { folderAt, treeOf } from './walk.js'
 
 const FIELDS = ['ID', 'AllowedOrigin', 'AllowedMethod', 'AllowedHeader', 'ExposeHeader', 'MaxAgeSeconds'] as const
 /** The texts of the elements of a CORSRule. */
@@ -109,7 +109,8 @@ export async function putBucketCors(call: Call, bucket: string): Promise<Fastify
   checkNames(elements, ['CORSRule'])
   const rules = elements.map(({ children }) => {
     checkNames(children, FIELDS)
-    const textsOf = (name: string): string[] => children.filter((one) => one.name === name).map((one) => one.text.trim())
+    const textsOf = (name: string): string[] =>
+      children.filter((one) => one.name === name).map((one) => one.text.trim())
     return Object.fromEntries(FIELDS.map((name) => [name, textsOf(name)])) as Rule
   })
   const value = Buffer.from(JSON.stringify(rules))

@@ -4,14 +4,14 @@ import { conditionOf, rangeIn } from '../content.js'
 import { send } from '../outgoing.js'
 import { element } from '../xml.js'
 import { ACL, checkIsThere } from './buckets.js'
-import { checkFolder, dateOf, numberIn, numberOf, sendXml, treeOf, type Call } from './call.js'
+import { checkFolder, dateOf, numberIn, numberOf, sendXml, type Call } from './call.js'
 import { checksumElement, checksumElements, checksumHeaders, checksumTypeOf } from './checksums.js'
 import { preconditionFailed, sizeOf } from './conditions.js'
 import { S3Error } from './errors.js'
 import { pathOf } from './names.js'
 import { describe, headersFor, isHeaderValue, KEPT_HEADERS, type Described } from './notes.js'
 import { partsOf, type ObjectPart } from './part-table.js'
-import { objectAt } from './walk.js'
+import { objectAt, treeOf } from './walk.js'
 
 const MAX_LISTED_PARTS = 1000
 const ATTRIBUTES = ['ETag', 'Checksum', 'ObjectParts', 'StorageClass', 'ObjectSize']
@@ -56,7 +56,8 @@ export async function getObject(call: Call, bucket: string, key: string): Promis
     const part = partAskedFor(call, object, own)
     const { checksum } = object.note
     const shown = part ? part.checksum : headers.range === undefined ? checksum : undefined
-    if (checksum && shown && headers['x-amz-checksum-mode'] !== undefined) {
+    // boto3 fails on a checksum in a 304 response.
+    if (checksum && shown && !refusal && headers['x-amz-checksum-mode'] !== undefined) {
       Object.assign(own, checksumHeaders(shown, checksumTypeOf(checksum)))
     }
     if (!file || part?.size === 0) {

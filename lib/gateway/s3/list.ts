@@ -4,13 +4,13 @@ import { turn } from '../../clock.js'
 import { percentEncode } from '../../util/percent.js'
 import { element } from '../xml.js'
 import { checkIsThere, OWNER } from './buckets.js'
-import { checkVersion, fromToken, numberIn, sendXml, timeText, toToken, treeOf, type Call } from './call.js'
-import { checksumTypeOf } from './checksums.js'
+import { checkVersion, fromToken, numberIn, sendXml, timeText, toToken, type Call } from './call.js'
+import { checksumTypeOf, planElements } from './checksums.js'
 import { sizeOf } from './conditions.js'
 import { S3Error } from './errors.js'
 import { latin1Of, textOf } from './names.js'
 import { describe } from './notes.js'
-import { walk, type Step } from './walk.js'
+import { treeOf, walk, type Step } from './walk.js'
 import { isAwaited } from './ways.js'
 
 const MAX_KEYS = 1000
@@ -51,7 +51,8 @@ export async function listObjectVersions(call: Call, bucket: string): Promise<Fa
   const asked = askedIn(call, query.get('key-marker') ?? '')
   const page = await pageOf(call, bucket, asked)
   const position = element('KeyMarker', shown(asked.after)) + element('VersionIdMarker', version)
-    + (page.next === undefined ? '' : element('NextKeyMarker', shown(page.next)) + element('NextVersionIdMarker', 'null'))
+    + (page.next === undefined ? '' : element('NextKeyMarker', shown(page.next)))
+    + (page.next === undefined ? '' : element('NextVersionIdMarker', 'null'))
   const entry = (fields: string): string =>
     `<Version>${fields}<VersionId>null</VersionId><IsLatest>true</IsLatest>${OWNER}</Version>`
   return sendXml(call, 'ListVersionsResult', listingOf(call, bucket, asked, page, position, entry))
@@ -78,11 +79,9 @@ function listingOf(
     }
     const object = describe(drive, inode)
     const { stats, etag, note: { checksum } } = object
-    const summed = checksum
-      ? element('ChecksumAlgorithm', checksum.algorithm.toUpperCase()) + element('ChecksumType', checksumTypeOf(checksum))
-      : ''
     entries += entry(element('Key', shown(key)) + element('LastModified', timeText(stats.mtimeMs))
-      + element('ETag', `"${etag}"`) + summed + element('Size', sizeOf(object)) + '<StorageClass>STANDARD</StorageClass>')
+      + element('ETag', `"${etag}"`) + (checksum ? planElements({ ...checksum, type: checksumTypeOf(checksum) }) : '')
+      + element('Size', sizeOf(object)) + '<StorageClass>STANDARD</StorageClass>')
   }
   return element('Name', textOf(bucket)) + element('Prefix', shown(prefix)) + position + element('MaxKeys', limit)
     + (delimiter === '' ? '' : element('Delimiter', shown(delimiter))) + encoding

@@ -3,17 +3,18 @@ import type { FastifyReply } from 'fastify'
 import { createHash } from 'node:crypto'
 import { element } from '../xml.js'
 import { checkIsThere, INITIATOR, OWNER } from './buckets.js'
-import { checkFolder, isCancelled, numberIn, sendXml, timeText, treeOf, type Call } from './call.js'
-import { algorithmIn, checksumElement, checksumOfFile, planFor } from './checksums.js'
+import { checkFolder, isCancelled, numberIn, sendXml, timeText, type Call } from './call.js'
+import { algorithmIn, checksumElement, checksumOfFile, planElements, planFor } from './checksums.js'
 import { checkTime, CONDITIONS, sizeOf } from './conditions.js'
 import { cloneSource, sourceOf } from './copy.js'
 import { S3Error } from './errors.js'
 import { keyFormatOf, ownPrefixOf } from './list.js'
 import { pathOf, textOf } from './names.js'
-import { headersToKeep } from './notes.js'
+import { ENCRYPTION, headersToKeep } from './notes.js'
 import { folderWithContent } from './put-object.js'
 import { checkConditionsEarly, storeBody, storeClone } from './store.js'
 import { MAX_PARTS, type Upload } from './uploads.js'
+import { treeOf } from './walk.js'
 
 const MAX_LISTED = 1000
 const OWNERSHIP = `${INITIATOR}${OWNER}<StorageClass>STANDARD</StorageClass>`
@@ -35,15 +36,18 @@ export async function createUpload(call: Call, bucket: string, key: string): Pro
     bucket, key, headers: headersToKeep(headers), conditions, ...(checksum && { checksum }),
   })
   if (checksum) {
-    reply.headers({ 'x-amz-checksum-algorithm': checksum.algorithm.toUpperCase(), 'x-amz-checksum-type': checksum.type })
+    reply.header('x-amz-checksum-algorithm', checksum.algorithm.toUpperCase())
+    reply.header('x-amz-checksum-type', checksum.type)
   }
   const content = element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('UploadId', id)
   return sendXml(call, 'InitiateMultipartUploadResult', content)
 }
 
-function findUpload({ gateway, query, signed }: Call, bucket: string, key: string): Promise<Upload> {
+async function findUpload({ gateway, query, signed, reply }: Call, bucket: string, key: string): Promise<Upload> {
   checkFolder(signed.token, pathOf(bucket, key))
-  return gateway.uploads.find(query.get('uploadId') ?? '', bucket, key)
+  const upload = await gateway.uploads.find(query.get('uploadId') ?? '', bucket, key)
+  if (upload.headers[ENCRYPTION]) reply.header(ENCRYPTION, 'AES256')
+  return upload
 }
 
 function partPathOf({ gateway, query }: Call, { id }: Upload): Buffer {
@@ -115,7 +119,8 @@ export async function listParts(call: Call, bucket: string, key: string): Promis
   return sendXml(call, 'ListPartsResult', element('Bucket', textOf(bucket)) + element('Key', shown(key)) + encoding
     + element('UploadId', upload.id) + element('PartNumberMarker', after)
     + element('NextPartNumberMarker', page.at(-1)?.number ?? after) + element('MaxParts', limit)
-    + element('IsTruncated', rest.length > page.length) + OWNERSHIP + planElements(upload) + parts.join(''))
+    + element('IsTruncated', rest.length > page.length) + OWNERSHIP + planElements(upload.checksum)
+    + parts.join(''))
 }
 
 export async function listUploads(call: Call, bucket: string): Promise<FastifyReply> {
@@ -141,7 +146,7 @@ export async function listUploads(call: Call, bucket: string): Promise<FastifyRe
   const last = rest.length > page.length ? page.at(-1) : undefined
   const uploads = page.map(({ upload }) => (upload ? `<Upload>${element('Key', shown(upload.key))}`
     + element('UploadId', upload.id) + OWNERSHIP + element('Initiated', timeText(upload.startedMs))
-    + `${planElements(upload)}</Upload>` : ''))
+    + `${planElements(upload.checksum)}</Upload>` : ''))
   const groups = page.filter(({ upload }) => !upload)
     .map(({ key }) => `<CommonPrefixes>${element('Prefix', shown(key))}</CommonPrefixes>`)
   return sendXml(call, 'ListMultipartUploadsResult', element('Bucket', textOf(bucket))
@@ -150,9 +155,4 @@ export async function listUploads(call: Call, bucket: string): Promise<FastifyRe
     + element('Prefix', shown(prefix)) + (delimiter === '' ? '' : element('Delimiter', shown(delimiter)))
     + element('MaxUploads', limit) + encoding + element('IsTruncated', last !== undefined)
     + uploads.join('') + groups.join(''))
-}
-
-function planElements({ checksum }: Upload): string {
-  if (!checksum) return ''
-  return element('ChecksumAlgorithm', checksum.algorithm.toUpperCase()) + element('ChecksumType', checksum.type)
 }

@@ -31,7 +31,7 @@ export interface Note {
   folder?: 'way' | 'object' | 'bucket'
 }
 
-type Stamp = [inode: number, contentVersion: number]
+type Stamp = [inode: string, contentVersion: number]
 
 /** A file or folder as S3 sees it. `etag` has no quotes. */
 export interface Described { inode: Inode; stats: Stats; note: Note; etag: string }
@@ -43,6 +43,8 @@ export const FOLDER_ETAG = 'd41d8cd98f00b204e9800998ecf8427e'
 /** These say how to present a file, and stay true when its content is edited. */
 const PRESENTATION = ['content-type', 'cache-control', 'content-disposition', 'content-language', 'expires']
 export const KEPT_HEADERS = [...PRESENTATION, 'content-encoding']
+/** All content of a drive is encrypted. A client that asked for that expects this header in the responses. */
+export const ENCRYPTION = 'x-amz-server-side-encryption'
 const METADATA = /^x-amz-meta-[\w.~!#$&'*+^`|%-]*$/
 const MAX_METADATA_BYTES = 2048
 const MAX_HEADER_BYTES = 8192
@@ -72,15 +74,19 @@ export function noteAt({ tree }: PathApi, inode: Inode): Note { return decodeNot
 
 /**
  * Identifies the content of a file on every device, even if an editor keeps its size and modification time. The high
- * parts of both numbers are local to a device.
+ * part of a version is local to a device.
  */
-export function stampOf({ ino, version }: Inode): Stamp { return [ino % INO_HIGH, version % INO_HIGH] }
+export function stampOf({ tree }: PathApi, inode: Inode): Stamp {
+  return [tree.globalId(inode).toString('base64url'), inode.version % INO_HIGH]
+}
 
 /** If the file was edited after its upload, the note keeps only the headers that do not depend on the content. */
 export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): Described {
   const note = noteAt(drive, inode)
   if (inode.isDir) return { inode, stats, note, etag: FOLDER_ETAG }
-  if (note.etag !== undefined && isCurrent(note, inode, stats)) return { inode, stats, note, etag: note.etag }
+  if (note.etag !== undefined && isCurrent(drive, note, inode, stats)) {
+    return { inode, stats, note, etag: note.etag }
+  }
   const kept = Object.entries(note.headers ?? {})
   // A note without a size was written by hand, and is not tied to any content.
   const headers = Object.fromEntries(kept.filter(([name]) => note.size === undefined || PRESENTATION.includes(name)))
@@ -89,9 +95,9 @@ export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): 
   return { inode, stats, note: { headers }, etag }
 }
 
-function isCurrent({ size, mtimeMs, stamp }: Note, inode: Inode, stats: Stats): boolean {
+function isCurrent(drive: PathApi, { size, mtimeMs, stamp }: Note, inode: Inode, stats: Stats): boolean {
   if (size !== stats.size || mtimeMs !== stats.mtimeMs) return false
-  const [ino, version] = stampOf(inode)
+  const [ino, version] = stampOf(drive, inode)
   // A copy that preserved the attribute and the time (cp -a) has another inode.
   return stamp?.[0] !== ino || (stamp[1] === version && !inode.pending)
 }
@@ -103,7 +109,7 @@ export function headersToKeep(headers: IncomingHttpHeaders): Record<string, stri
   let otherBytes = 0
   for (const [name, value] of Object.entries(headers)) {
     const isMeta = name.startsWith('x-amz-meta-')
-    if (!isMeta && !KEPT_HEADERS.includes(name)) continue
+    if (!isMeta && !KEPT_HEADERS.includes(name) && name !== ENCRYPTION) continue
     const text = name === 'content-encoding' ? withoutChunked(String(value)) : String(value)
     if (text === '' && !isMeta) continue
     if (isMeta) metadataBytes += name.length - 'x-amz-meta-'.length + text.length
@@ -133,7 +139,8 @@ export function headersFor(name: Buffer, { stats, note }: Described): Record<str
     'cross-origin-resource-policy': 'cross-origin',
   }
   for (const [field, value] of Object.entries(note.headers ?? {})) {
-    if ((KEPT_HEADERS.includes(field) || METADATA.test(field)) && isHeaderValue(value)) headers[field] = value
+    const isKnown = KEPT_HEADERS.includes(field) || METADATA.test(field) || field === ENCRYPTION
+    if (isKnown && isHeaderValue(value)) headers[field] = value
   }
   headers['content-type'] ??= stats.type === 'directory' ? FOLDER_TYPE : contentHeaders(name)['content-type']
   return headers

@@ -140,21 +140,21 @@ const OWNER_HEADERS = ['x-amz-expected-bucket-owner', 'x-amz-source-expected-buc
 /** Headers of HTTP that limit a write. */
 const LIMITING = [...WRITE, 'content-range']
 
-/** Runs the operation that a request asks for. NotImplemented if any part of the request would be ignored. */
-export function runOperation(call: Call, { bucket, key }: Target): FastifyReply | Promise<FastifyReply> {
+/** The operation that a request asks for. NotImplemented if any part of the request would be ignored. */
+export function operationFor(call: Call, { bucket, key }: Target): Pick<Operation, 'run'> {
   const { request: { method }, query, headers } = call
   const operations = bucket === undefined ? ON_SERVICE : key === undefined ? ON_BUCKET : ON_OBJECT
   const operation = operations.find((one) => one.method === method
     && (one.subresource === undefined || query.has(one.subresource))
     && (!one.isCopy || headers['x-amz-copy-source'] !== undefined))
   if (!operation) {
-    if (method !== 'POST' || bucket === undefined) throw new S3Error('MethodNotAllowed', `${method} is not allowed here`)
+    if (bucket === undefined) throw new S3Error('MethodNotAllowed', 'only GET, which lists buckets, is allowed here')
     throw new S3Error('NotImplemented', 'POST is supported only for multipart uploads and DeleteObjects')
   }
   checkParameters(operation, query)
   checkHeaders(operation, call)
   checkVersion(query.get('versionId'))
-  return operation.run(call, bucket ?? '', key ?? '')
+  return operation
 }
 
 function checkParameters({ subresource, parameters, run }: Operation, query: Call['query']): void {

@@ -2,7 +2,7 @@
 import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
 import { settle } from '../settle.js'
-import { driveFor, treeOf, type Call } from './call.js'
+import { driveFor, type Call } from './call.js'
 import { checksumHeaders } from './checksums.js'
 import { checkConditions, isConditional } from './conditions.js'
 import { S3Error } from './errors.js'
@@ -10,7 +10,7 @@ import { pathOf } from './names.js'
 import { encodeNote, FOLDER_ETAG, headersToKeep, NOTE } from './notes.js'
 import { smallBody } from './small-body.js'
 import { checkConditionsEarly, placeObject, storeBody } from './store.js'
-import { objectAt } from './walk.js'
+import { objectAt, treeOf } from './walk.js'
 import { onTheWay } from './ways.js'
 
 export async function putObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {

@@ -10,7 +10,7 @@ import {
 } from '../listener.js'
 import { TokenBook } from '../tokens.js'
 import { authorize, type Signed } from './authorize.js'
-import { treeOf, type Gateway } from './call.js'
+import type { Gateway } from './call.js'
 import { quoted } from './conditions.js'
 import { allowOrigin, preflight } from './cors.js'
 import { Digests } from './digests.js'
@@ -19,11 +19,12 @@ import { Folders } from './folders.js'
 import { restoreContentType } from './get-object.js'
 import { KeyLocks } from './key-locks.js'
 import { targetOf } from './names.js'
-import { runOperation } from './operations.js'
+import { ENCRYPTION } from './notes.js'
+import { operationFor } from './operations.js'
 import { addressesFor, pathBehind } from './proxied.js'
 import { moveToHeaders, queryOf } from './query.js'
 import { Uploads } from './uploads.js'
-import { folderAt } from './walk.js'
+import { folderAt, treeOf } from './walk.js'
 
 const FAULT = 'the daemon failed at this request; its log daemon.log in the store says where'
 
@@ -42,6 +43,8 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
 
   // Operations read the body themselves. Fastify would refuse one whose Content-Type is not a media type.
   for (const method of ['PUT', 'POST', 'DELETE', 'OPTIONS']) app.addHttpMethod(method, { overrideExisting: true })
+  // Like AWS, and unlike Node, the gateway serves a request whose Expect header is empty or unknown.
+  app.server.on('checkExpectation', (request, response) => app.server.emit('request', request, response))
   app.addHook('onClose', async () => {
     gateway.uploads.close()
     gateway.folders.close()
@@ -116,6 +119,9 @@ function answer(
     const etag = headers[name]
     if (etag !== undefined) headers[name] = quoted(etag)
   }
+  const call = { gateway, request, reply, headers, query, signed }
+  const { run } = operationFor(call, target)
+  if (headers[ENCRYPTION] === 'AES256') reply.header(ENCRYPTION, 'AES256')
   goOn(request, reply)
-  return runOperation({ gateway, request, reply, headers, query, signed }, target)
+  return run(call, target.bucket ?? '', target.key ?? '')
 }

@@ -5,14 +5,14 @@ import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
 import { compose, type Composed } from '../incoming.js'
 import { bodyOf } from './body.js'
-import { treeOf, type Call } from './call.js'
+import type { Call } from './call.js'
 import type { StoredChecksum } from './checksums.js'
 import { checkConditions, isConditional, preconditionFailed } from './conditions.js'
 import { S3Error } from './errors.js'
 import type { Checksum } from './hashers.js'
 import { quorumLocksOf } from './key-locks.js'
 import { describe, encodeNote, NOTE, stampOf, type Note } from './notes.js'
-import { entryAt, objectAt } from './walk.js'
+import { entryAt, objectAt, treeOf } from './walk.js'
 
 /** Gives a complete file its name. `note` is the one that the file has. */
 type Finish<T> = (file: Composed, note: Note) => Promise<T>
@@ -87,11 +87,11 @@ export function placeObject(
 }
 
 /** A file's content gets its version only with its name. The object is complete without a stamp, so this may fail. */
-async function stamp({ tree, posix }: PathApi, ino: number, note: Note): Promise<void> {
-  const inode = tree.get(ino)
+async function stamp(drive: PathApi, ino: number, note: Note): Promise<void> {
+  const inode = drive.tree.get(ino)
   if (!inode || inode.pending) return
   try {
-    await posix.setXattr(ino, NOTE, encodeNote({ ...note, stamp: stampOf(inode) }), 0, false)
+    await drive.posix.setXattr(ino, NOTE, encodeNote({ ...note, stamp: stampOf(drive, inode) }), 0, false)
   } catch (error) {
     if (!isDfsError(error, 'ENOSPC')) throw error
   }

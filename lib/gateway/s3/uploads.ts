@@ -13,11 +13,10 @@ import { ifThere, isDfsError } from '../../errors.js'
 import type { Host, OnFault } from '../host.js'
 import { FOLDER } from '../drive-uploads.js'
 import { compose } from '../incoming.js'
-import { treeOf } from './call.js'
 import type { ChecksumPlan, StoredChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
 import { encodeNote, NOTE } from './notes.js'
-import { objectAt } from './walk.js'
+import { objectAt, treeOf } from './walk.js'
 
 export interface Upload {
   id: string
@@ -155,7 +154,9 @@ export class Uploads {
     const text = await ifThere(readFile(this.#host.drive, noteAt(id)))
     try {
       const upload = text && (JSON.parse(text.toString()) as Upload)
-      return typeof upload?.key === 'string' && Number.isFinite(upload.startedMs) ? { ...upload, id } : undefined
+      return typeof upload?.key === 'string' && Number.isFinite(upload.startedMs)
+        ? { ...upload, id, headers: upload.headers ?? {} }
+        : undefined
     } catch {
       // A note that was damaged on a mount must not break the listing of the other uploads.
       return undefined

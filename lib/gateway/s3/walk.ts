@@ -2,7 +2,8 @@
 import { fail } from '../../errors.js'
 import type { Inode } from '../../tree/inode.js'
 import { ROOT_INO } from '../../tree/inode.js'
-import type { PathApi } from '../../vfs/path-api.js'
+import { PathApi } from '../../vfs/path-api.js'
+import type { Host } from '../host.js'
 import { inodeOf, placeOf, type Folders } from './folders.js'
 import { describe, noteAt, type Described } from './notes.js'
 
@@ -17,6 +18,12 @@ export interface Wanted {
   isWhole(key: string): boolean
   /** Whether an upload has created this folder and is about to put its object there. */
   isAwaited(key: string): boolean
+}
+
+/** The drive, with direct access to its names and inodes. KEY_KIND on a device that only stores. */
+export function treeOf({ host: { drive } }: { host: Host }): PathApi {
+  if (!(drive instanceof PathApi)) throw fail('KEY_KIND', 'this device cannot read the drive')
+  return drive
 }
 
 /** Undefined: there is no such folder. Symlinks are not followed. */
