@@ -13,7 +13,7 @@ import { makeCli } from '../helpers/cli.js'
 import { until } from '../helpers/devices.js'
 import { ask, httpNode } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
-import { get, put, Saver } from '../helpers/saving.js'
+import { put, Saver } from '../helpers/saving.js'
 import { first, joined } from '../helpers/storing.js'
 
 /** `wait` lets more time pass than a path may be empty. */
@@ -77,10 +77,13 @@ for (const where of ['here', 'on another device']) {
     for (const [i, [, change]] of cases.entries()) await change(writer.drive, `/${i}`, () => { nowMs += 2 * MAX_EMPTY_MS })
     await writer.drive.sync()
     await arrived('/changed')
-    for (const i of Object.keys(SAVES).keys()) await until('the content has arrived', async () => await get(drive, `/${i}/f`) === 'new')
     server = await serveHttp(options)
     for (const [i, [title]] of cases.entries()) {
-      const { status, body } = await ask(server.address, 'GET', links[i])
+      // The former content may show until the new one has arrived.
+      const { status, body } = await until('the content has arrived', async () => {
+        const answer = await ask(server.address, 'GET', links[i])
+        return answer.body.toString() !== 'old' && answer
+      })
       t.is(title in SAVES ? body.toString() : status, title in SAVES ? 'new' : 404, title)
     }
     const listed = (await ask(server.address, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
