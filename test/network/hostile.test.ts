@@ -14,6 +14,7 @@ import { encodeGreeting, gateMac, GATE_NONCE_BYTES, MAC_BYTES, NO_LINK, proofPac
 import { relayUser } from '../../lib/swarm/net/relay.js'
 import { credit, KIND, numbered } from '../../lib/swarm/net/packet.js'
 import { attack, Attacker, proudDevice } from '../helpers/attacker.js'
+import { until } from '../helpers/devices.js'
 import { addressOf, eventually, HOST, place, type Node, type Place } from '../helpers/net.js'
 
 const LONG = { timeout: 120_000 }
@@ -159,7 +160,10 @@ test('frames that are longer than they may be are not even begun', LONG, async (
   const flood = await attack(t, a, here.keys)
   for (let i = 0; i < 100; i++) flood.raw(Buffer.alloc(3 * 1000))
   await flood.closed()
-  t.is((await a.net.status())!.refused['frames that are too long'], 4)
+  // A refusal is counted when the stream has closed, which its other end may see first.
+  const refusals = async () => (await a.net.status())!.refused['frames that are too long']
+  await until('all refusals are counted', async () => await refusals() >= 4)
+  t.is(await refusals(), 4)
   await stillServes(here, a)
 })
 
