@@ -42,10 +42,12 @@ test('every kind of message is among those tried', (t) => {
 test('a message that was cut anywhere is refused', (t) => {
   fc.assert(fc.property(anyMessage, (m) => {
     const whole = encode(m)
+    // Without the ends of its logs, it is the message that an older device sends.
+    const olderBytes = m.type === 'releases' && m.logs.some(({ end }) => end) ? whole.length - m.logs.length : -1
     for (let n = 0; n < whole.length; n++) {
       const cut = outcome(whole.subarray(0, n))
       // A shorter chunk is a chunk: its id tells.
-      if (cut === 'read' && m.type !== 'chunk') return false
+      if (cut === 'read' && m.type !== 'chunk' && n !== olderBytes) return false
     }
     return true
   }), { numRuns: 300 })
