@@ -160,7 +160,7 @@ class OpsByName {
     this.#drive = drive
   }
 
-  /** What has happened to a name in a directory after these heads, the oldest first. */
+  /** The changes to a name in a directory after these heads, oldest first. */
   events(since: LinkTarget['heads'], dir: number, name: Buffer): Event[] {
     const key = JSON.stringify(since)
     if (!this.#read.has(key)) this.#read.set(key, this.#readSince(since))
