@@ -57,6 +57,8 @@ const LONGEST = [
 ]
 /** Of a file's output, its end: where a failure is explained. */
 const KEPT_OUTPUT_CHARS = 200_000
+const REASON_LINES = 12
+const REASON_CHARS = 300
 /** Time for a file's own teardowns after SIGTERM. */
 const GRACE_MS = 5000
 const DRAIN_MS = 2000
@@ -64,6 +66,8 @@ const DRAIN_MS = 2000
 interface Outcome { passed: number; failed: number; skipped: number; trouble: string | undefined; output: string; tookMs: number }
 
 const running = new Set<ChildProcess>()
+/** For each file that failed, its result and the lines that say why. They are repeated at the end of a long run. */
+const failures: string[] = []
 const totals = { passed: 0, failed: 0, skipped: 0 }
 let isInterrupted = false
 
@@ -109,6 +113,7 @@ async function main(): Promise<void> {
   }
   clearInterval(look)
   await Promise.all(under)
+  if (files > 1 && failures.length > 0) console.log(`\n${failures.join('\n')}`)
   if (files === 0) console.log(words.length ? `no test file has ${words.join(' or ')} in its path` : 'there are no test files: run npm run build')
   console.log(`\n${files} files, ${((performance.now() - started) / 1000).toFixed(0)} s${totals.skipped ? `, ${totals.skipped} tests skipped` : ''}${isInterrupted ? ', interrupted' : ''}`)
   process.exitCode = isInterrupted ? 130 : totals.failed > 0 || totals.passed === 0 ? 1 : 0
@@ -224,10 +229,20 @@ function show(file: string, { passed, failed, skipped, trouble, output, tookMs }
   totals.skipped += skipped
   const counts = [`${passed} passed`, failed && `${failed} failed`, skipped && `${skipped} skipped`].filter(Boolean).join(', ')
   const line = `${failed ? 'FAIL' : 'ok  '} ${file.replace(/\.test\.js$/, '')}: ${counts} (${(tookMs / 1000).toFixed(1)} s)${trouble ? `: ${trouble}` : ''}`
-  if (failed) console.log(`\n${output.slice(-KEPT_OUTPUT_CHARS).trimEnd()}\n`)
+  if (failed) {
+    console.log(`\n${output.slice(-KEPT_OUTPUT_CHARS).trimEnd()}\n`)
+    failures.push(line, ...reasonsIn(output))
+  }
   console.log(line)
   // A file that is skipped says why.
   if (skipped) for (const why of output.match(/^# skipped: .*$/gm) ?? []) console.log(`     ${why.slice(2)}`)
+}
+
+/** The first failed assertion or uncaught error in a file's output, with the lines that follow it. */
+function reasonsIn(output: string): string[] {
+  const lines = output.split('\n')
+  const first = lines.findIndex((line) => /^\s*not ok |^\w*Error\b/.test(line))
+  return first < 0 ? [] : lines.slice(first, first + REASON_LINES).map((line) => `     ${line.slice(0, REASON_CHARS)}`)
 }
 
 /** Of a file that has ended. */
