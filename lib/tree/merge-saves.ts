@@ -86,7 +86,8 @@ export class MergeSaves {
   unfinishedExchange(op: UnlinkOp, view: View): RenameOp | undefined {
     const { replaces, file } = op.basis ?? {}
     const exchange = replaces && this.#steps.unsettled().opOf(replaces.since)
-    if (exchange?.type !== 'rename') return undefined
+    // An exchange of two names of one file moves nothing, so there is nothing to complete.
+    if (exchange?.type !== 'rename' || exchange.ino === exchange.over) return undefined
     const move: RenameOp = exchange.over === op.ino ? exchange : {
       ...exchange, ino: exchange.over, parent: exchange.newParent, name: exchange.newName,
       over: exchange.ino, newParent: exchange.parent, newName: exchange.name,

@@ -8,7 +8,7 @@ import { isConflictName, plainName } from '../../lib/tree/conflict-name.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { line, toldBy } from './appending.js'
 import { Programs, TestDevice } from './device.js'
-import { compareAll, exchangeAll } from './merging.js'
+import { compareAll, exchangeAll, Witnesses } from './merging.js'
 
 export interface EditCourse {
   devices: number
@@ -17,6 +17,8 @@ export interface EditCourse {
   settles: boolean
   /** The first device starts the feature `saves` at this step. Until they hear of it, the others state no basis. */
   beginsAt?: number
+  /** Each step is checked by a witness. */
+  witnessed?: boolean
 }
 
 const FILES = ['f', 'g']
@@ -117,6 +119,7 @@ export function runEdits(seed: number, course: EditCourse): void {
   const texts = { count: 0 }
   const pending = new Map<TestDevice, Call[]>(devices.map((d) => [d, []]))
   const removed = new Set<number>()
+  const witnesses = new Witnesses(course.witnessed ? devices : [])
   for (const d of devices) {
     d.engine.appliesInPlace = d.inc % 2 === 1
     d.statesBasis = course.beginsAt === undefined
@@ -133,6 +136,7 @@ export function runEdits(seed: number, course: EditCourse): void {
       }
       const before = textsOf(d)
       calls.shift()!(new Editor(d, texts))
+      witnesses.check(d)
       const after = textsOf(d)
       for (const [text, count] of before) if ((after.get(text) ?? 0) < count) removed.add(text)
       d.clockMs += p.below(50)
@@ -163,6 +167,6 @@ export function runEdits(seed: number, course: EditCourse): void {
     const logs = devices.map(toldBy).join('\n')
     throw new Error(`seed ${seed}, ${JSON.stringify(course)}: ${text}\n${logs}`, { cause: error })
   } finally {
-    for (const d of devices) d.close()
+    for (const d of [...devices, witnesses]) d.close()
   }
 }

@@ -20,6 +20,8 @@ export interface Course {
   distinct: boolean
   /** Programs get in each other's way more than they would. */
   crowded?: boolean
+  /** Each step is checked by a witness. */
+  witnessed?: boolean
 }
 
 /** What a seed stands for where nothing else is said. */
@@ -52,16 +54,37 @@ export function compareAll(devices: TestDevice[]): void {
   }
 }
 
+/**
+ * For each device, another that only reads. A device applies its own ops directly, and others apply them by the merge
+ * rules. A witness shows a difference between the two at once, before a later merge can hide it.
+ */
+export class Witnesses {
+  readonly #of: Map<TestDevice, TestDevice>
+
+  constructor(devices: TestDevice[]) {
+    this.#of = new Map(devices.map((d) => [d, new TestDevice(d.inc + devices.length)]))
+  }
+
+  check(device: TestDevice): void {
+    const witness = this.#of.get(device)
+    if (witness?.pull(device)) compareAll([device, witness])
+  }
+
+  close(): void { for (const witness of this.#of.values()) witness.close() }
+}
+
 /** Throws with the seed's trouble. */
 export function runCourse(seed: number, c: Course): void {
   const p = new Programs(seed, c.distinct, c.crowded)
   const devices = Array.from({ length: c.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(5000)))
   // Some apply in place what they can: the same comes of it.
   for (const d of devices) d.engine.appliesInPlace = d.inc % 2 === 1
+  const witnesses = new Witnesses(c.witnessed ? devices : [])
   try {
     for (let i = 0; i < c.steps; i++) {
       const d = p.pick(devices)
       p.step(d)
+      witnesses.check(d)
       if (p.below(4) === 0) d.commit()
       if (p.below(6) === 0) d.pull(p.pick(devices.filter((o) => o !== d)), 1 + p.below(3))
       if (c.crowded && i % 60 === 59) {
@@ -95,7 +118,7 @@ export function runCourse(seed: number, c: Course): void {
   } catch (e) {
     throw new Error(`seed ${seed}, ${JSON.stringify(c)}: ${e instanceof Error ? e.message : String(e)}`, { cause: e })
   } finally {
-    for (const d of devices) d.close()
+    for (const d of [...devices, witnesses]) d.close()
   }
 }
 

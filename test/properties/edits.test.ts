@@ -7,6 +7,11 @@ test('the trees are equal, and no text is lost that no program removed', (t) => 
   t.pass()
 })
 
+test('a save has the same effect on its own device as where it is merged', (t) => {
+  for (let seed = 1; seed <= 10; seed++) runEdits(seed, { devices: 3, steps: 60, settles: true, witnessed: true })
+  t.pass()
+})
+
 test('the trees are equal when the feature begins on the way, and ops with and without a basis meet', (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     runEdits(seed, { devices: 2 + seed % 3, steps: 60, settles: seed % 2 === 1, beginsAt: 2 * seed })

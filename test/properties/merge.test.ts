@@ -32,6 +32,12 @@ test('the same where devices get in each other\'s way as much as they can', (t) 
   t.pass()
 })
 
+test('an op has the same effect on its own device as where it is merged', (t) => {
+  const crowded = { devices: 3, steps: 60, settles: true, distinct: true, crowded: true, witnessed: true }
+  for (let seed = 1; seed <= 10; seed++) runCourse(seed, crowded)
+  t.pass()
+})
+
 /** Each found something once. */
 const SEEDS = [30, 59, 1763, 1869]
 /** 83: a link that took another name in place; 274: what was written to a copy that is not made. */
@@ -40,5 +46,7 @@ const CROWDED = [83, 274]
 test('seeds that once failed', (t) => {
   for (const seed of SEEDS) runCourse(seed, courseOf(seed))
   for (const seed of CROWDED) runCourse(seed, { ...courseOf(seed), crowded: true })
+  // Two names of one file are exchanged, and one of them is removed.
+  runCourse(2147483633, { devices: 2, steps: 45, settles: true, distinct: true, crowded: true })
   t.pass()
 })
