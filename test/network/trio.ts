@@ -200,6 +200,9 @@ class Writer {
       this.oracle.takes(await readFile(one))
       const content = this.#fresh()
       const temporary = join(dir, `.save-${this.member.name}`)
+      // A kill may have undone the last save's rename, which was not synced. This save overwrites what that left.
+      const left = await readFile(temporary).catch(() => undefined)
+      if (left) this.oracle.takes(left)
       await this.#write(temporary, content, 'w')
       await rename(temporary, one)
       this.oracle.promise(content, by(`save of ${one.slice(dir.length)} in`))
