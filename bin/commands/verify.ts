@@ -2,7 +2,7 @@ import blake from '@napi-rs/blake-hash'
 import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Command } from 'commander'
-import { verifyProof } from '../../lib/chain/proof.js'
+import { verifyProof, type Verified } from '../../lib/chain/proof.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { formatTime } from '../time.js'
@@ -39,11 +39,15 @@ Examples:
         throw usage(`the proof is of the drive ${found.drive}`)
       }
       if (options.json) return writeJson({ ...found, time: new Date(found.timeMs).toISOString() })
-      const names = (list: { name: string }[]) => list.map(({ name }) => visible(name)).join(', ')
       await writeLine(`This content stood in the drive ${found.drive} by ${formatTime(found.timeMs)}.`)
-      await writeLine(`${names([found.writer])} wrote it. Block ${found.height} has it, and ${found.confirms} follow.`)
-      await writeLine(
-        `Signed by ${names(found.signers)}: ${found.isMajority ? 'more than half' : 'not more than half'} of the devices that could write the drive.`
-      )
+      await writeLine(`Block ${found.height} has it, and ${found.confirms} follow.`)
+      for (const { name, timeMs } of found.signers) await writeLine(`Signed by ${visible(name)}, at ${formatTime(timeMs)} by its clock.`)
+      await writeLine(makersWord(found))
     }))
+}
+
+function makersWord({ maker, writer, isMajority }: Verified): string {
+  if (!maker) return 'Nobody has signed who wrote the content, or how many devices the drive has.'
+  const share = `${isMajority ? '' : 'not '}more than half of the ${maker.writers} that could write the drive`
+  return `${visible(maker.name)} made this proof, and states that ${visible(writer.name)} wrote it and that the signers are ${share}.`
 }

@@ -120,7 +120,7 @@ export class Notary {
 
   /** A proof of what a file holds now (proof.ts), when a block has its stamp. Waits as `confirmed`. */
   async prove(inode: Inode, name: string, signal?: AbortSignal): Promise<string> {
-    const { files, replica: { members, tree }, keys } = this.#p
+    const { files, replica: { members, tree }, keys, device } = this.#p
     const { tables, chain } = this.engine
     const file = files.find(inode.ino)
     if (file?.isDirty) await files.flush(file)
@@ -156,9 +156,11 @@ export class Notary {
     }
     const writer = this.stamper.writerOf(version)
     signers.set(writer.toString('hex'), writer)
+    const maker = members.get(device.publicKey)?.role === 'full' ? device : undefined
+    if (maker) signers.set(maker.publicKey.toString('hex'), maker.publicKey)
     return writeProof({
       drive: keys.driveId, name, size: content.size, writer, salt: this.stamper.salt(inode.ino, version), way, blocks, writers,
-      certificates: [...signers.values()].flatMap((key) => members.bytesOf(key) ?? []),
+      maker, certificates: [...signers.values()].flatMap((key) => members.bytesOf(key) ?? []),
     })
   }
 

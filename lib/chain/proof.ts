@@ -2,11 +2,14 @@
  * A proof that a file's content stood in a drive at a time, for somebody who has neither drive nor key. It holds
  * - the salt of the file's stamp, and the way from the stamp to the root that a block has;
  * - the headers of that block and of those that follow it, each signed by its miner;
- * - the certificates of these devices, signed by the drive.
+ * - the certificates of these devices, signed by the drive;
+ * - the signature of the device that made the proof, over the fields that no block covers.
  * It tells nothing of other files.
  */
+import sodium from 'sodium-native'
 import { fail, isDfsError } from '../errors.js'
 import { readCertificate } from '../keys/certificate.js'
+import type { Device } from '../keys/device.js'
 import { decodeZ32, encodeZ32 } from '../keys/zbase32.js'
 import { openHeader } from '../order/chain/block.js'
 import { climb, stampOf, type Step } from '../order/chain/stamps.js'
@@ -17,12 +20,14 @@ export const MAX_BLOCKS = 100_000
 /** More files than there can be. */
 const MAX_WAY = 64
 const SALT_BYTES = 32
+const SIGNATURE_BYTES = 64
+const STATEMENT_DOMAIN = 'dfs proof statement 1\0'
 
 export interface Proof {
   format: typeof PROOF_FORMAT
   version: number
   drive: string
-  /** For people; nothing vouches for it. */
+  /** The file's path when the proof was made. */
   name: string
   size: number
   writer: string
@@ -32,6 +37,8 @@ export interface Proof {
   certificates: string[]
   /** Devices that could write the drive when the proof was made, as its maker says. */
   writers: number
+  /** Absent in the proofs of commit 2c43fe2, and in those of a read-only device. */
+  maker?: { device: string; signature: string }
 }
 
 export interface ProofParts {
@@ -44,28 +51,46 @@ export interface ProofParts {
   blocks: Buffer[]
   certificates: Buffer[]
   writers: number
+  /** Its certificate must be among `certificates`. */
+  maker: Pick<Device, 'publicKey' | 'secretKey'> | undefined
 }
 
-export function writeProof({ drive, writer, salt, way, blocks, certificates, ...rest }: ProofParts): string {
+export function writeProof({ drive, writer, salt, way, blocks, certificates, maker, ...rest }: ProofParts): string {
   const text = (bytes: Buffer) => bytes.toString('base64')
   const proof: Proof = {
     format: PROOF_FORMAT, version: VERSION, drive: encodeZ32(drive), ...rest, writer: encodeZ32(writer),
     salt: text(salt), way: way.map(({ hash, isLeft }) => ({ hash: text(hash), isLeft })), blocks: blocks.map(text),
     certificates: certificates.map(text),
   }
+  if (maker) {
+    const signature = Buffer.alloc(SIGNATURE_BYTES)
+    sodium.crypto_sign_detached(signature, statementOf(proof), maker.secretKey)
+    proof.maker = { device: encodeZ32(maker.publicKey), signature: text(signature) }
+  }
   return `${JSON.stringify(proof, null, 1)}\n`
 }
 
+/** What the maker signs. The salt and the first block tie it to one stamp. */
+function statementOf({ drive, name, writer, writers, salt, blocks }: Proof): Buffer {
+  return Buffer.from(STATEMENT_DOMAIN + JSON.stringify([drive, name, writer, writers, salt, blocks[0]]))
+}
+
+interface Member { device: string; name: string }
+
 export interface Verified {
   drive: string
-  /** The content stood there by then. */
+  /** Every signer states that the content stood there by this time: the latest of their times. */
   timeMs: number
   height: number
-  writer: { device: string; name: string }
-  /** Who has signed that block, or one behind it. */
-  signers: { device: string; name: string }[]
+  /** The word of `maker`. Without one, no signature covers it: any member can put another's name into a stamp. */
+  writer: Member
+  /** The devices that signed the block or a later one, each with the time of the first block that it signed. */
+  signers: (Member & { timeMs: number })[]
   /** Blocks that follow. */
   confirms: number
+  /** The device that made and signed the proof, with the number of devices that could write by its account. */
+  maker: (Member & { writers: number }) | null
+  /** Whether the signers are more than half of `maker.writers`. */
   isMajority: boolean
 }
 
@@ -109,12 +134,26 @@ export function verifyProof(text: string, content: { size: number; hash: Buffer 
     if (before && !(h.previous.equals(before.hash) && h.height === before.height + 1 && h.timeMs > before.timeMs)) {
       throw wrong('its blocks do not follow each other')
     }
-    signers.set(h.miner.toString('hex'), member(h.miner))
+    if (Number.isNaN(new Date(h.timeMs).getTime())) throw wrong('a block in it has an impossible time')
+    const miner = h.miner.toString('hex')
+    if (!signers.has(miner)) signers.set(miner, { ...member(h.miner), timeMs: h.timeMs })
   })
+  const signed = [...signers.values()]
+  const maker = proof.maker ? { ...member(makerOf(proof, proof.maker)), writers: proof.writers } : null
   return {
-    drive: proof.drive, timeMs: first.timeMs, height: first.height, writer: member(writer),
-    signers: [...signers.values()], confirms: headers.length - 1, isMajority: signers.size > proof.writers / 2,
+    drive: encodeZ32(drive), timeMs: signed.at(-1)!.timeMs, height: first.height, writer: member(writer),
+    signers: signed, confirms: headers.length - 1, maker, isMajority: maker !== null && signed.length > maker.writers / 2,
   }
+}
+
+/** The key of the device that has signed the proof. */
+function makerOf(proof: Proof, maker: NonNullable<Proof['maker']>): Buffer {
+  const key = decode(maker.device)
+  const signature = Buffer.from(maker.signature, 'base64')
+  const isSigned = signature.length === SIGNATURE_BYTES &&
+    sodium.crypto_sign_verify_detached(signature, statementOf(proof), key)
+  if (!isSigned) throw wrong('it was changed after its maker signed it')
+  return key
 }
 
 function parse(text: string): Proof {
@@ -128,11 +167,12 @@ function parse(text: string): Proof {
   }
   const isText = (value: unknown) => typeof value === 'string'
   const areTexts = (list: unknown) => Array.isArray(list) && list.length <= MAX_BLOCKS && list.every(isText)
-  const { way } = proof
+  const { way, maker } = proof
   const isGood = [proof.drive, proof.writer, proof.salt].every(isText) &&
     [proof.size, proof.writers].every((n) => Number.isSafeInteger(n)) && areTexts(proof.blocks) &&
     areTexts(proof.certificates) && Array.isArray(way) && way.length <= MAX_WAY &&
-    way.every((step) => isText((step as { hash?: unknown } | null)?.hash))
+    way.every((step) => isText((step as { hash?: unknown } | null)?.hash)) &&
+    (maker === undefined || (isText(maker?.device) && isText(maker.signature)))
   if (!isGood) throw wrong('something in it is missing')
   return proof as Proof
 }

@@ -130,6 +130,9 @@ test(`a proof of ${RELEASE} holds for its file alone`, async (t) => {
     writeFileSync(file, content)
     t.is((await dfs(['verify', file, fixtureOf(RELEASE, 'numbers.proof')])).code, code)
   }
+  writeFileSync(file, NUMBERS)
+  const { stdout } = await dfs(['verify', file, fixtureOf(RELEASE, 'numbers.proof')])
+  t.ok(stdout.includes('Nobody has signed who wrote the content'), stdout)
 })
 
 /** A pinned file was saved by renaming it away, while the other device was off: its ops state their basis. */
