@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { BackendStatus, DriveApi } from '../../lib/api.js'
+import type { BackendStatus } from '../../lib/api.js'
 import { fail } from '../../lib/errors.js'
 import { readBackend } from '../backend-option.js'
 import { run, usage, type GlobalOptions } from '../context.js'
@@ -7,11 +7,15 @@ import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 
 type Options = GlobalOptions & { cache?: string; json?: boolean }
 
+const NO_BACKUP = 'This is not a backup: the content there cannot be read without this store. Keep a second device.'
+
 export function define(command: Command): void {
   command
     .description(`Where this device keeps the content that it holds: on the disk of its store, or, sealed, in a bucket
 of any S3 provider, in a folder of another file system, or where a plug-in puts it. The index and
-what was just written stay on the disk, with copies of what is read. Other devices notice nothing.`)
+what was just written stay on the disk, with copies of what is read. Other devices notice nothing.
+
+A back end is not a backup: its content cannot be read without this store's index.`)
     .option('--cache <size>', 'with set: what copies on the disk may take, as 50G (default: as before, 10G at first)')
     .option('--json', 'with status: print one JSON object')
     .addHelpText('after', `
@@ -21,8 +25,9 @@ Actions:
   move          waits until all of it has moved; ctrl-C ends the waiting alone
   status        what lies where (the default)
 
-Access keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the profile AWS_PROFILE in
-~/.aws/credentials, of whoever runs set. The store keeps them, sealed; set again gives it new ones.
+set finds access keys, the endpoint, certificate authorities and a proxy as the aws command does: in
+AWS_* variables and in the profile AWS_PROFILE. The store keeps them, sealed. Run set again when
+they change, or when the provider has a new address.
 
 Examples:
   AWS_PROFILE=backup dfs backend set 's3://my-bucket/laptop?region=eu-central-1'
@@ -35,27 +40,23 @@ Examples:
       if (action === 'set') {
         if (address === undefined) throw usage('backend set wants an address: s3://BUCKET/PREFIX?endpoint=URL, a folder, or disk')
         if (context.config.node) throw usage('a back end is set on the device itself')
-        const wanted = await readBackend(address, cache)
+        const wanted = await readBackend(context, address, cache)
         const drive = await context.drive()
         if (!drive.setBackend) throw fail('EOPNOTSUPP', 'this device has no back ends')
         await drive.setBackend(wanted)
-        return context.say(wanted.address === null ? 'Content comes back to the disk of the store. `dfs backend move` waits for it.' : `Content goes to ${visible(wanted.address)} from now on. \`dfs backend move\` waits until all is there.`)
+        return context.say(wanted.address === null ? 'Content comes back to the disk of the store. `dfs backend move` waits for it.' : `Content goes to ${visible(wanted.address)} from now on. \`dfs backend move\` waits until all is there.\n${NO_BACKUP}`)
       }
       const drive = await context.drive()
       if (action === 'move') {
         await context.working((onProgress) => drive.moveSegments?.(onProgress) ?? Promise.resolve())
-        return context.say(`All content is ${await place(drive)}.`)
+        const address = (await drive.status()).backend?.address
+        return context.say(address ? `All content is in ${visible(address)}.\n${NO_BACKUP}` : 'All content is on the disk of the store.')
       }
       if (action !== undefined && action !== 'status') throw usage(`backend wants set, move or status, not '${action}'`)
       const { backend } = await drive.status()
       if (json) return writeJson(backend ?? { address: null })
       for (const line of backend ? lines(backend) : ['Content is on the disk of the store.']) await writeLine(line)
     }))
-}
-
-async function place(drive: DriveApi): Promise<string> {
-  const { backend } = await drive.status()
-  return backend?.address ? `in ${visible(backend.address)}` : 'on the disk of the store'
 }
 
 function lines({ address, objects, storedBytes, waitingBytes, copyBytes, cacheBytes, trouble, requests }: BackendStatus): string[] {

@@ -40,7 +40,7 @@ Examples:
       const { store, deviceName, replication, keyFile } = context.config
       if (keyFile !== undefined) throw fail('USAGE', 'DFS_KEY_FILE names the key of a drive that exists; dfs serve or dfs mount joins it')
       const order = options.chain === undefined ? options.order : await chainOrderIn(context, options)
-      const backend = options.backend === undefined ? undefined : await readBackend(options.backend)
+      const backend = options.backend === undefined ? undefined : await readBackend(context, options.backend)
       // Before anybody has to type.
       if (Drive.exists(store)) throw fail('STORE_EXISTS', `there is already a drive in ${store}; use another --store`)
       const passphrase = await context.newPassphrase(options.passphrase ?? false)

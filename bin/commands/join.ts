@@ -45,7 +45,7 @@ Examples:
       const { store, deviceName, network } = context.config
       const cache = parseCache(options.cache)
       const capacity = options.capacity === undefined ? undefined : String(parseSize('--capacity', options.capacity))
-      const backend = options.backend === undefined ? undefined : await readBackend(options.backend)
+      const backend = options.backend === undefined ? undefined : await readBackend(context, options.backend)
       const { existsSync } = await import('node:fs')
       const { join } = await import('node:path')
       const isTaken = existsSync(join(store, 'keys'))

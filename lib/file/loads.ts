@@ -15,6 +15,9 @@ import type { ReadExtent } from '../tree/rows.js'
 import { Fetch, type ChunkSource, type Urgency } from './fetch.js'
 import { Plain, PlainMemory } from './plain.js'
 
+/** Other devices are asked, too, when a back end has not answered within this time. */
+const SLOW_BACKEND_MS = 5000
+
 export interface LoadHost {
   readonly chunks: ChunkTable
   readonly store: SegmentStore
@@ -152,15 +155,27 @@ export class Loads {
   }
 
   async #plain(load: Load, e: ReadExtent): Promise<Plain> {
-    const { chunks, source } = this.#host
+    const { chunks, source, store } = this.#host
     if (e.seg > 0 && !(source && chunks.bad.has(e.chunk))) {
-      try { return new Plain(await this.#open(e.chunk, e.seg, e.soff, e.clen, e.h)) } catch (error) {
+      const stored = this.#open(e.chunk, e.seg, e.soff, e.clen, e.h)
+      if (source && !store.isHere(e.seg) && await isSlow(stored)) return this.#raced(load, e, stored)
+      try { return new Plain(await stored) } catch (error) {
         if (!source) throw error
         // That others have it not either is not what a person needs to know then.
         if (isUnreachable(error)) return this.#fetched(load, e).catch(() => { throw error })
       }
     }
     return this.#fetched(load, e)
+  }
+
+  /** From a slow back end or from another device, whichever is first. */
+  async #raced(load: Load, e: ReadExtent, stored: Promise<Buffer>): Promise<Plain> {
+    const fetched = this.#fetched(load, e)
+    const first = await Promise.any([stored, fetched]).catch(() => stored)
+    if (first instanceof Plain) return first
+    load.giveUp()
+    fetched.then((late) => late.release(), () => {})
+    return new Plain(first)
   }
 
   async #open(num: number, seg: number, off: number, len: number, h: Buffer): Promise<Buffer> {
@@ -201,4 +216,15 @@ export class Loads {
     if (!source.isKept) void this.#host.arrivals.keep(chunk, sealed)
     return plain
   }
+}
+
+function isSlow(reading: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, SLOW_BACKEND_MS, true)
+    const ended = () => {
+      clearTimeout(timer)
+      resolve(false)
+    }
+    reading.then(ended, ended)
+  })
 }

@@ -107,7 +107,7 @@ test('S3: an answer without an end is given up; of an object that comes from its
   const block = randomBytes(1 << 20)
   let status = 206
   const server = createServer((_request, response) => {
-    response.writeHead(status)
+    response.writeHead(status, { etag: '"1"' })
     const more = () => { while (!response.destroyed && response.write(block)) { /* until it is full */ } }
     response.on('drain', more)
     more()
@@ -119,7 +119,7 @@ test('S3: an answer without an end is given up; of an object that comes from its
     server.closeAllConnections()
     server.close()
   })
-  t.is(await backend.read('aa/01', 0, 1000, signal).catch(faultOf), 'missing', 'more than was asked for')
+  t.is(await backend.read('aa/01', 0, 1000, signal).catch(faultOf), 'temporary', 'more than was asked for')
   status = 200
   t.ok((await backend.read('aa/01', 5 << 20, 1000, signal)).equals(block.subarray(0, 1000)))
   t.is(await backend.list('aa/', signal).next().catch(faultOf), 'refused', 'a list')

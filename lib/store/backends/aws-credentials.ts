@@ -1,45 +1,112 @@
 /**
- * Access keys as other S3 programs find them: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or else the profile AWS_PROFILE of
- * ~/.aws/credentials and ~/.aws/config (AWS_SHARED_CREDENTIALS_FILE and AWS_CONFIG_FILE name other files).
+ * Access keys as the `aws` command finds them, and their renewal.
+ *
+ * The daemon has another environment than the command that chose the back end. So the credentials that the store seals
+ * include the variables that matter, and renewal looks for keys again with these.
  */
-import { readFile } from 'node:fs/promises'
-import { homedir } from 'node:os'
-import { join } from 'node:path'
+import { execFile } from 'node:child_process'
+import { resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { fail } from '../../errors.js'
-import type { Credentials } from './backend.js'
+import { readProfile, type AwsProfile } from './aws-profile.js'
+import { BackendError, type Credentials } from './backend.js'
+import { routeOf } from './http-route.js'
 
-type Section = Record<string, string>
+/** `expires`: an ISO date. */
+export interface AwsKeys { accessKeyId: string; secretAccessKey: string; sessionToken?: string; expires?: string }
 
-/** USAGE if there are none. `region` where it is known. */
-export async function awsCredentials(environment: NodeJS.ProcessEnv): Promise<Credentials> {
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: token, AWS_PROFILE: named } = environment
-  const profile = named || environment.AWS_DEFAULT_PROFILE || 'default'
-  const config = await sections(environment.AWS_CONFIG_FILE || join(homedir(), '.aws', 'config'))
-  const settings = config.get(profile === 'default' ? 'default' : `profile ${profile}`) ?? {}
-  const region = environment.AWS_REGION || environment.AWS_DEFAULT_REGION || settings.region
-  const withRegion = (keys: Section) => ({ ...keys, ...(region && { region }) })
-  if (id && secret) return withRegion({ accessKeyId: id, secretAccessKey: secret, ...(token && { sessionToken: token }) })
-  const file = environment.AWS_SHARED_CREDENTIALS_FILE || join(homedir(), '.aws', 'credentials')
-  const keys = { ...settings, ...(await sections(file)).get(profile) }
-  if (keys.aws_access_key_id && keys.aws_secret_access_key) {
-    return withRegion({ accessKeyId: keys.aws_access_key_id, secretAccessKey: keys.aws_secret_access_key, ...(keys.aws_session_token && { sessionToken: keys.aws_session_token }) })
+const KEPT_VARIABLES = /^(AWS_\w+|HOME|PATH|NODE_EXTRA_CA_CERTS|(https?|no)_proxy|(HTTPS?|NO)_PROXY)$/
+const PATH_VARIABLES = /^(AWS_\w+_FILE|AWS_CA_BUNDLE|NODE_EXTRA_CA_CERTS)$/
+/** A `credential_process` may ask a person to touch a key. */
+const PROVIDER_MS = 60_000
+/** Keys are renewed so long before they expire: an upload that has begun is to finish with them. */
+const EARLY_MS = 5 * 60_000
+/** While keys are refused, new ones are looked for at most so often. */
+const RENEW_EVERY_MS = 5000
+
+/** Keys, and how to reach the provider. USAGE if there are no keys. */
+export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credentials> {
+  const environment = Object.fromEntries(Object.entries(given)
+    .filter(([name, value]) => value && KEPT_VARIABLES.test(name))
+    .map(([name, value]) => [name, PATH_VARIABLES.test(name) ? resolve(value!) : value]))
+  const profile = await readProfile(environment)
+  const { region, endpoint, addressing, caBundle } = profile
+  const all = {
+    ...await findKeys(environment, profile), region, endpoint, addressing, ...routeOf(environment, caBundle),
+    environment: JSON.stringify(environment),
   }
-  throw fail('USAGE', `no access key for the back end: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put the profile ${profile} into ${file}`)
+  return Object.fromEntries(Object.entries(all).filter((entry): entry is [string, string] => Boolean(entry[1])))
 }
 
-/** Of an INI file as the AWS programs write it; none if it is not there. */
-async function sections(path: string): Promise<Map<string, Section>> {
-  const found = new Map<string, Section>()
-  const text = await readFile(path, 'utf8').catch((e: NodeJS.ErrnoException) => {
-    if (e.code === 'ENOENT') return ''
-    throw fail('USAGE', `${path} cannot be read (${e.code ?? e.message})`, e)
-  })
-  let section: Section = {}
-  for (const line of text.replace(/^\uFEFF/, '').split(/\r?\n/)) {
-    const head = /^\s*\[\s*(.+?)\s*\]/.exec(line)
-    const setting = /^([A-Za-z0-9_]+)\s*=\s*(.*?)\s*$/.exec(line)
-    if (head) found.set(head[1], section = found.get(head[1]) ?? {})
-    else if (setting) section[setting[1].toLowerCase()] = setting[2]
+async function findKeys(environment: NodeJS.ProcessEnv, profile: AwsProfile): Promise<AwsKeys> {
+  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: token } = environment
+  if (id && secret) return { accessKeyId: id, secretAccessKey: secret, sessionToken: token }
+  const { aws_access_key_id: accessKeyId, aws_secret_access_key: secretAccessKey, ...settings } = profile.settings
+  if (accessKeyId && secretAccessKey && !settings.role_arn) {
+    return { accessKeyId, secretAccessKey, sessionToken: settings.aws_session_token }
   }
-  return found
+  return askProviders(environment, profile)
+}
+
+/** AWS's packages read the environment of their process, so they get a process of their own. */
+async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile): Promise<AwsKeys> {
+  const env = {
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !KEPT_VARIABLES.test(name))),
+    AWS_EC2_METADATA_DISABLED: 'true', AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
+    ...environment, AWS_PROFILE: profile.name,
+  }
+  const program = fileURLToPath(new URL('./aws-providers-main.js', import.meta.url))
+  const asked = promisify(execFile)(process.execPath, [program], { env, timeout: PROVIDER_MS })
+  const { stdout } = await asked.catch((e: Error & { stderr?: string; killed?: boolean }) => {
+    const why = e.killed ? `no answer within ${PROVIDER_MS / 1000} s` : e.stderr?.trim().slice(-500) || e.message
+    throw fail('USAGE', `no access key for the back end (${why}): set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, `
+      + `or put the profile ${profile.name} into ${profile.credentialsFile}`, e)
+  })
+  return JSON.parse(stdout) as AwsKeys
+}
+
+/** The keys of an open back end. */
+export class AccessKeys {
+  /** Undefined for keys that a program gave, or that commit 2c43fe2 sealed. */
+  readonly #environment: NodeJS.ProcessEnv | undefined
+  #keys: AwsKeys
+  #renewal: Promise<void> | undefined
+  #renewedMs = -Infinity
+
+  constructor({ accessKeyId = '', secretAccessKey = '', sessionToken, expires, environment }: Partial<Credentials>) {
+    this.#keys = { accessKeyId, secretAccessKey, sessionToken, expires }
+    this.#environment = environment === undefined ? undefined : JSON.parse(environment) as NodeJS.ProcessEnv
+  }
+
+  /** Renews keys that are about to expire. If that fails they are used until the provider refuses them. */
+  async current(): Promise<AwsKeys> {
+    if (Date.parse(this.#keys.expires ?? '') - Date.now() < EARLY_MS) await this.#renew().catch(() => {})
+    return this.#keys
+  }
+
+  /** The provider has refused these keys. Returns whether there are others now; rejects with 'denied' if looking fails. */
+  async replace(refused: AwsKeys): Promise<boolean> {
+    if (isSame(this.#keys, refused)) await this.#renew()
+    return !isSame(this.#keys, refused)
+  }
+
+  async #renew(): Promise<void> {
+    const environment = this.#environment
+    if (!environment) return
+    if (performance.now() - this.#renewedMs >= RENEW_EVERY_MS) {
+      // Requests that come meanwhile share this attempt.
+      this.#renewedMs = Infinity
+      this.#renewal = readProfile(environment).then((profile) => findKeys(environment, profile))
+        .then((keys) => { this.#keys = keys }, (e: Error) => {
+          throw new BackendError('denied', `the access keys were refused, and cannot be renewed: ${e.message}`, { cause: e })
+        })
+        .finally(() => { this.#renewedMs = performance.now() })
+    }
+    await this.#renewal
+  }
+}
+
+function isSame(a: AwsKeys, b: AwsKeys): boolean {
+  return a.accessKeyId === b.accessKeyId && a.secretAccessKey === b.secretAccessKey && a.sessionToken === b.sessionToken
 }

@@ -10,6 +10,8 @@ export const MAX_NAME_CHARS = 80
 export interface StoredObject { name: string; bytes: number }
 
 export interface Backend {
+  /** Something that the person who chooses this back end should know. It is read after a first object was put and removed. */
+  readonly notice?: string | undefined
   /**
    * Stores the first `bytes` of the file at `path` as a whole object. Once it resolves the object survives a crash of this machine and of
    * the provider, and `read` gives it. If it rejects, or the process dies, there is either nothing under the name or all of it. The same

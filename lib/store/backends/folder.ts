@@ -60,7 +60,11 @@ export class FolderBackend implements Backend {
   read(name: string, offset: number, length: number): Promise<Buffer> {
     return understood(async () => {
       await this.#check()
-      const file = await open(join(this.#dir, name))
+      const file = await open(join(this.#dir, name)).catch(async (error: unknown) => {
+        // It may have been unmounted since.
+        await this.#check()
+        throw error
+      })
       try {
         const out = Buffer.allocUnsafeSlow(length)
         for (let done = 0; done < length;) {

@@ -6,6 +6,7 @@ import { createReadStream } from 'node:fs'
 import http, { type IncomingHttpHeaders } from 'node:http'
 import https from 'node:https'
 import { BackendError } from './backend.js'
+import { agentFor, firstHop, type Route } from './http-route.js'
 
 /** `isCut`: its body is longer than was wanted, and ends there. */
 export interface Answer { status: number; headers: IncomingHttpHeaders; body: Buffer; isCut: boolean }
@@ -13,15 +14,21 @@ export interface Answer { status: number; headers: IncomingHttpHeaders; body: Bu
 /** A list of 1000 objects is shorter, and every error. */
 export const MAX_ANSWER_BYTES = 4 << 20
 
-/** Nothing came or went for so long: the connection is given up. A program may wait for what is read; what is stored may take a slow disk its time. */
-const IDLE_MS = 5000
+/** A connection is given up after so long without traffic, as by the `aws` command. Storing may take a slow disk longer. */
+const IDLE_MS = 60_000
 const STORING_IDLE_MS = 120_000
+const CONNECT_MS = 15_000
 /** A server that does not know 'Expect: 100-continue' gets the body after this. */
 const CONTINUE_MS = 1000
-const MAX_SOCKETS = 32
 
 export class HttpSender {
-  readonly #agents = { 'http:': new http.Agent({ keepAlive: true, maxSockets: MAX_SOCKETS }), 'https:': new https.Agent({ keepAlive: true, maxSockets: MAX_SOCKETS }) }
+  readonly #route: Route
+  /** By origin. */
+  readonly #agents = new Map<string, http.Agent>()
+
+  constructor(route: Route) {
+    this.#route = route
+  }
 
   /** `file`: its first bytes are the body. `maxBytes`: of the answer's. Whatever goes wrong on the way is 'temporary'. */
   async send(url: URL, method: string, headers: Record<string, string>, file: { path: string; bytes: number } | undefined, signal: AbortSignal, maxBytes = MAX_ANSWER_BYTES): Promise<Answer> {
@@ -32,19 +39,32 @@ export class HttpSender {
     }
   }
 
-  close(): void { for (const agent of Object.values(this.#agents)) agent.destroy() }
+  close(): void { for (const agent of this.#agents.values()) agent.destroy() }
 
   #once(url: URL, method: string, headers: Record<string, string>, file: { path: string; bytes: number } | undefined, signal: AbortSignal, maxBytes: number): Promise<Answer | 'stale'> {
     return new Promise((resolve, reject) => {
-      const isSecure = url.protocol === 'https:'
+      const { to, path, headers: forHop } = firstHop(url, this.#route)
+      const agent = this.#agents.get(to.origin) ?? agentFor(to, this.#route)
+      this.#agents.set(to.origin, agent)
       const timeout = file ? STORING_IDLE_MS : IDLE_MS
-      const request = (isSecure ? https : http).request(url, {
-        method, signal, agent: this.#agents[isSecure ? 'https:' : 'http:'], timeout,
-        headers: { ...headers, ...(file && { 'content-length': file.bytes, expect: '100-continue' }) },
+      const request = (to.protocol === 'https:' ? https : http).request(to, {
+        method, path, signal, agent,
+        headers: { ...headers, ...forHop, ...(file && { 'content-length': file.bytes, expect: '100-continue' }) },
       })
       let isAnswered = false
-      const lost = (e: Error) => reject(new BackendError('temporary', `${url.host} cannot be reached: ${(e as NodeJS.ErrnoException).code ?? e.message}`, { cause: e }))
-      request.on('timeout', () => request.destroy(new Error(`no answer for ${timeout / 1000} s`)))
+      const lost = (e: Error) => reject(new BackendError('temporary', `${to.host} cannot be reached: ${(e as NodeJS.ErrnoException).code ?? e.message}`, { cause: e }))
+      // A request without a socket, as behind a proxy that is silent, emits nothing when it is destroyed.
+      const giveUp = (error: Error) => {
+        request.destroy(error)
+        lost(error)
+      }
+      const connecting = setTimeout(() => giveUp(new Error(`no connection within ${CONNECT_MS / 1000} s`)), CONNECT_MS)
+      request.on('socket', (socket) => {
+        if (socket.connecting) socket.once('connect', () => clearTimeout(connecting))
+        else clearTimeout(connecting)
+      })
+      request.on('close', () => clearTimeout(connecting))
+      request.setTimeout(timeout, () => giveUp(new Error(`no answer for ${timeout / 1000} s`)))
       request.on('error', (e: NodeJS.ErrnoException) => {
         if (isAnswered) return
         if (request.reusedSocket && e.code === 'ECONNRESET') resolve('stale')

@@ -1,6 +1,6 @@
 /** Which objects a back end has lost, or holds in another length: a list for each back end, and a second look at what that lacks. */
 import type { SegmentObject } from '../object-table.js'
-import { faultOf } from './backend.js'
+import { faultOf, type Backend } from './backend.js'
 import type { Providers } from './providers.js'
 
 /** Rejects if a back end cannot be used. */
@@ -15,6 +15,16 @@ export async function missingObjects(providers: Providers, objects: readonly Seg
   const missing: SegmentObject[] = []
   for (const object of objects) if (found.get(`${object.backend} ${object.name}`) !== object.bytes && await isMissing(providers, object)) missing.push(object)
   return missing
+}
+
+/** The names of those `objects` that a back end holds in their full length. */
+export async function namesAt(backend: Backend, objects: readonly SegmentObject[], signal: AbortSignal): Promise<Set<string>> {
+  const lengths = new Map(objects.map(({ name, bytes }) => [name, bytes]))
+  const found = new Set<string>()
+  for (const prefix of new Set(objects.map(prefixOf))) {
+    for await (const { name, bytes } of backend.list(prefix, signal)) if (lengths.get(name) === bytes) found.add(name)
+  }
+  return found
 }
 
 function prefixOf({ name }: SegmentObject): string { return name.slice(0, name.indexOf('/') + 1) }

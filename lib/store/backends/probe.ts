@@ -4,15 +4,23 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fail } from '../../errors.js'
+import type { SegmentObject } from '../object-table.js'
 import { faultOf, type Credentials } from './backend.js'
 import { loadModule, parseAddress } from './load.js'
+import { namesAt } from './missing-objects.js'
 import { retrying } from './retry.js'
 
 /** A provider that is busy is asked for so long. */
 const TRY_MS = 10_000
 
+/** `notice`: as Backend.notice. `found`: the names of the objects that are there already. */
+export interface Probed { notice: string | undefined; found: Set<string> }
+
 /** USAGE for an address that makes no sense, EACCES if the credentials are not accepted, EIO if it does not work. */
-export async function tryBackend(address: string, credentials: Credentials, signal: AbortSignal = new AbortController().signal): Promise<void> {
+export async function tryBackend(
+  address: string, credentials: Credentials, objects: readonly SegmentObject[] = [],
+  signal: AbortSignal = new AbortController().signal,
+): Promise<Probed> {
   const url = parseAddress(address)
   const backend = await (await loadModule(url)).open(url, credentials)
   const dir = await mkdtemp(join(tmpdir(), 'dfs-probe-'))
@@ -26,6 +34,7 @@ export async function tryBackend(address: string, credentials: Credentials, sign
     const found = await persist(() => backend.read(name, 16, 48, signal))
     await persist(() => backend.remove(name, signal))
     if (!found.equals(bytes.subarray(16))) throw new Error('what it gives back is not what was stored')
+    return { notice: backend.notice, found: await persist(() => namesAt(backend, objects, signal)) }
   } catch (error) {
     throw fail(faultOf(error) === 'denied' ? 'EACCES' : 'EIO', `the back end cannot be used: ${(error as Error).message}`, error)
   } finally {

@@ -18,7 +18,7 @@ export async function retrying<T>(work: () => Promise<T>, forMs: number, signal:
     try { return await work() } catch (error) {
       const waitMs = backoffMs(failures, error)
       if (signal.aborted || faultOf(error) !== 'temporary' || performance.now() + waitMs > endMs) throw error
-      await sleep(waitMs, undefined, { signal, ref: false })
+      await sleep(waitMs, undefined, { signal })
     }
   }
 }

@@ -164,8 +164,8 @@ export class Tiering {
   async set({ address, credentials = {}, cacheBytes }: SetBackendOptions): Promise<void> {
     const { db, journal } = this.#p
     if (address === null && !this.#table) return
-    if (address !== null) {
-      await tryBackend(address, credentials, this.#providers.signal)
+    const probed = address === null ? undefined : await tryBackend(address, credentials, [...this.#stored.values()], this.#providers.signal)
+    if (probed) {
       this.#table ??= new ObjectTable(db)
       this.#remote ??= new RemoteSegments(join(this.#p.dir, 'backend-cache'), this.#providers)
       this.#begin()
@@ -175,12 +175,30 @@ export class Tiering {
     this.#cacheBytes = cacheBytes ?? this.#cacheBytes
     for (const backend of this.#table!.backends()) if (backend.id === target) this.#providers.know(backend)
     for (const object of this.#planned.values()) if (object.backend !== target) this.#drop(object)
+    if (probed) this.#adopt(probed.found)
     this.#retryAtMs = this.#failures = 0
     this.#providers.trouble = undefined
     this.#warn()
     journal.touched()
     await journal.durable()
     this.#work()
+  }
+
+  /**
+   * The target has these objects already: it is a provider under a new address, or a copy of one. They are read there from now on, and
+   * not removed at the former address, which may lead to the same place.
+   */
+  #adopt(names: ReadonlySet<string>): void {
+    const adopted = [...this.#stored.values()].filter(({ name }) => names.has(name))
+    const former = new Set(adopted.map(({ backend }) => backend))
+    const recovered = new Set(adopted.filter((o) => this.#lost.delete(o.segment) || o.backend !== this.#target).map((o) => o.segment))
+    for (const object of [...adopted, ...[...this.#dropped.values()].filter(({ backend }) => former.has(backend))]) {
+      object.backend = this.#target
+      this.#table!.set(object)
+    }
+    // Chunks that could not be read at the former address get another chance.
+    const { chunks } = this.#p
+    if (recovered.size > 0) for (const num of [...chunks.bad]) if (recovered.has(chunks.get(num)?.seg ?? 0)) chunks.bad.delete(num)
   }
 
   /** Resolves when all segments are where they should be, those too that are written to now. Rejects if that needs a person. */

@@ -1,0 +1,66 @@
+/**
+ * What an answer of S3 means. Only the provider's own word counts: a proxy or a maintenance page in front of it answers
+ * 200 and 404, too, and S3 itself may send an error with the status 200.
+ */
+import { BackendError, type Fault } from './backend.js'
+import type { Answer } from './http-sender.js'
+
+const FAULTS_BY_CODE: [Fault, string[]][] = [
+  ['missing', ['NoSuchKey', 'InvalidRange']],
+  ['refused', ['NoSuchBucket', 'InvalidObjectState']],
+  ['denied', ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired']],
+  ['full', [
+    'QuotaExceeded', 'InsufficientStorage', 'XMinioStorageFull', 'XMinioAdminBucketQuotaExceeded', 'StorageFull',
+    'AccountProblem',
+  ]],
+  ['temporary', [
+    'SlowDown', 'RequestTimeout', 'InternalError', 'ServiceUnavailable', 'OperationAborted', 'BadDigest', 'IncompleteBody',
+    'XAmzContentSHA256Mismatch', 'Throttling', 'TooManyRequests', 'RequestLimitExceeded',
+  ]],
+]
+/** Errors are short; so much of a body is searched for one. */
+const ERROR_BYTES = 4096
+
+/** Of an answer that is not the one that was hoped for. */
+export function faultIn(answer: Answer): Fault {
+  const { status } = answer
+  const code = errorIn(answer, 'Code') ?? ''
+  const known = FAULTS_BY_CODE.find(([, codes]) => codes.includes(code))
+  if (known) return known[0]
+  if (status === 507) return 'full'
+  if (status === 401 || status === 403) return 'denied'
+  return status < 300 || status >= 500 || [404, 408, 409, 416, 429].includes(status) ? 'temporary' : 'refused'
+}
+
+export function failure(answer: Answer, what: string): BackendError {
+  const said = [errorIn(answer, 'Code'), errorIn(answer, 'Message')].filter(Boolean).join(': ')
+  const why = said.replace(/[^\x20-\x7e]/g, '?').slice(0, 300) || 'not as S3 does'
+  const seconds = Number(answer.headers['retry-after'])
+  const waitMs = seconds > 0 && seconds < 3600 ? seconds * 1000 : 0
+  return new BackendError(faultIn(answer), `${what}: the provider answered ${answer.status} (${why})`, { waitMs })
+}
+
+/** A field of the error that the answer holds. */
+export function errorIn({ body }: Answer, tag: 'Code' | 'Message' | 'Region'): string | undefined {
+  return valueOf(body.toString('utf8', 0, ERROR_BYTES), tag)
+}
+
+export function isWebPage({ headers }: Answer): boolean { return /^text\/html\b/i.test(headers['content-type'] ?? '') }
+
+/** The bytes that a ranged GET asked for. Throws 'missing' only if the provider says that it does not have them. */
+export function rangeIn(answer: Answer, name: string, offset: number, length: number): Buffer {
+  const { status, headers, body } = answer
+  if ((status !== 206 && status !== 200) || isWebPage(answer)) throw failure(answer, 'reading an object')
+  const [, first, total] = /^bytes (\d+)-\d+\/(\d+|\*)$/.exec(headers['content-range'] ?? '') ?? []
+  // A server that knows no ranges sends the object from its beginning.
+  const isWhole = status === 200 && first === undefined && headers.etag !== undefined
+  const bytes = isWhole ? body.subarray(offset, offset + length) : body
+  if (bytes.length === length && (isWhole || Number(first) === offset)) return bytes
+  const isShort = isWhole || Number(total) < offset + length
+  throw isShort ? new BackendError('missing', `${name} ends before byte ${offset + length}`) : failure(answer, 'reading an object')
+}
+
+/** The answers are flat, and what is taken from them needs no unescaping: a parser of all XML would be more to trust. */
+export function valueOf(xml: string, tag: string): string | undefined {
+  return new RegExp(`<${tag}>([^<]*)</${tag}>`).exec(xml)?.[1]
+}
