@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { setHeapFlags } from '../lib/service/heap-flags.js'
 import { LOCKED_TIMEOUT_MS, orderOf, reachDaemon, RETRY_INTERVAL_MS, type LaunchOptions, type Reached } from '../lib/service/launch.js'
 import { Client } from '../lib/client/client.js'
 import { isKeyFileSealed } from '../lib/keys/keyfile.js'
@@ -54,6 +55,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
   // As daemon-process.ts.
   process.umask(0o077)
   process.chdir('/')
+  setHeapFlags()
   const { serve } = await import('./serving.js')
   for (let deadlineMs = performance.now() + LOCKED_TIMEOUT_MS; ;) {
     try {

@@ -16,23 +16,10 @@ import { logPath, type NetworkConfig } from '../config.js'
 import { DfsError, fail, isDfsError, type DfsErrorCode } from '../errors.js'
 import { explained, explainedText } from '../util/system-errors.js'
 import { isKeyFileSealed } from '../keys/keyfile.js'
+import { HEAP_FLAGS, knownFlags } from './heap-flags.js'
 import type { HttpRequest } from '../client/http-request.js'
 import type { MountRequest } from '../client/mounting.js'
 import type { MountAnswer } from '../client/mounting.js'
-
-/**
- * V8 collects late by default: a heap of 40 MB that lives took 117, and each thread up to 48 for new objects alone. With these the daemon takes a
- * quarter less memory, and no more time: bulk lies outside of the heap.
- *
- * The next two keep the hidden classes of objects that exist only while programs work, such as open files. V8 collects those
- * when the daemon is idle, and with them the optimized code of all writing: the next 5,000 files would take a third longer.
- *
- * With less inlining V8 compiles in two thirds of the time, which it takes from programs, and the code is as fast.
- */
-export const HEAP_FLAGS: readonly string[] = [
-  '--max-semi-space-size=4', '--heap-growing-percent=25', '--no-memory-reducer', '--retain-maps-for-n-gc=1000000',
-  '--max-inlined-bytecode-size-cumulative=150',
-]
 
 export interface Order {
   store: string
@@ -134,7 +121,7 @@ async function launch(options: LaunchOptions): Promise<{ pid: number; created: b
   const { order, passphrase } = await orderOf(options)
   const log = foreground ? 'inherit' : openLog(store)
   const saidBefore = typeof log === 'number' ? fstatSync(log).size : undefined
-  const child = spawn(process.execPath, [...process.execArgv, ...HEAP_FLAGS, options.script, store], {
+  const child = spawn(process.execPath, [...process.execArgv, ...knownFlags(HEAP_FLAGS), options.script, store], {
     // Its own session: ctrl-C reaches the command alone, which then ends the daemon in order.
     detached: true,
     stdio: ['pipe', foreground ? 'inherit' : log, log, 'pipe'],

@@ -4,6 +4,7 @@
  *
  *   (no option)     use prebuilds/linux-<arch>/dfs.node, or compile
  *   --from-source   compile always; the loader prefers that build
+ *   --sanitize      the same with AddressSanitizer, for .ci/asan
  *   --prebuilds     compile both committed builds (arm64 with the cross compiler
  *                   of Debian's crossbuild-essential-arm64)
  */
@@ -18,6 +19,7 @@ const root = join(here, '..', '..')
 const sources = ['session.c', 'notify.c', 'system.c', 'warm.c', 'seal.c', 'send.c', 'small-reads.c', 'large-reads.c', 'runs.c', 'trial.c',
   'polled-read.c', 'spin.c']
 const output = join(here, 'build', 'Release', 'dfs.node')
+const isSanitized = process.argv.includes('--sanitize')
 const require = createRequire(import.meta.url)
 
 function quit(message) {
@@ -44,7 +46,7 @@ function headers() {
 function compileDirectly(compiler, output) {
   mkdirSync(dirname(output), { recursive: true })
   execFileSync(compiler, ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Wno-unused-parameter', '-fPIC', '-fvisibility=hidden',
-    '-shared', '-s', `-I${headers()}`, '-o', output, ...sources.map(file => join(here, file))], { stdio: 'inherit' })
+    '-shared', ...(isSanitized ? ['-g', '-fsanitize=address', '-fno-omit-frame-pointer'] : ['-s']), `-I${headers()}`, '-o', output, ...sources.map(file => join(here, file))], { stdio: 'inherit' })
 }
 
 function compile() {
@@ -80,6 +82,7 @@ function removeOutdated() {
 if (process.platform === 'linux') {
   removeOutdated()
   if (process.argv.includes('--prebuilds')) prebuild()
+  else if (isSanitized) compileDirectly(process.env.CC || 'cc', output)
   else if (process.argv.includes('--from-source')) compile()
   else if (!loads(join(root, 'prebuilds', `linux-${process.arch}`, 'dfs.node'))) compile()
 }

@@ -47,7 +47,7 @@ test('a late clock does not backdate what another device signs', (t) => {
   t.ok(found.isMajority)
 })
 
-test('no field can be changed', (t) => {
+test('no field can be changed', async (t) => {
   const proof = JSON.parse(proofOf([[ada, TODAY_MS], [bob, TODAY_MS + 1]], bob)) as Required<Proof>
   const other = JSON.parse(proofOf([[eve, MONTH_AGO_MS]], eve)) as Required<Proof>
   const changes: { [Field in keyof Proof]-?: unknown[] } = {
@@ -58,7 +58,7 @@ test('no field can be changed', (t) => {
     maker: [null, other.maker, { ...proof.maker, device: other.maker.device }, { ...proof.maker, signature: '' }],
   }
   for (const [field, values] of Object.entries(changes)) {
-    for (const value of values) t.exception(() => verifyProof(JSON.stringify({ ...proof, [field]: value }), CONTENT), /the proof/, field)
+    for (const value of values) await t.exception(() => verifyProof(JSON.stringify({ ...proof, [field]: value }), CONTENT), /the proof/, field)
   }
 })
 
@@ -68,6 +68,6 @@ test('without its maker\'s signature a proof shows no majority', (t) => {
   t.alike({ maker, isMajority, timeMs }, { maker: null, isMajority: false, timeMs: TODAY_MS })
 })
 
-test('a block with a time that is no date is refused', (t) => {
-  t.exception(() => verifyProof(proofOf([[ada, 2 ** 53 - 1]], ada), CONTENT), /impossible time/)
+test('a block with a time that is no date is refused', async (t) => {
+  await t.exception(() => verifyProof(proofOf([[ada, 2 ** 53 - 1]], ada), CONTENT), /impossible time/)
 })

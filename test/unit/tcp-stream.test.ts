@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { createConnection, createServer, type AddressInfo, type Socket, type TcpNetConnectOpts } from 'node:net'
 import { createDevice } from '../../lib/keys/device.js'
 import { FrameGuard } from '../../lib/swarm/net/frame-guard.js'
+import { reading } from '../../lib/swarm/net/tcp.js'
 import { copyReads, TcpStream } from '../../lib/swarm/net/tcp-stream.js'
 
 /** Frames of all kinds of lengths: empty, small, a whole packet; more of them than one read takes. */
@@ -69,7 +70,8 @@ test('where a socket cannot read into its buffer, what comes is copied there', a
   const b = new TcpStream('answerer', guard())
   b.on('error', () => {})
   const theirs = await socket
-  copyReads(theirs, b)
+  const withoutHandle = { on: theirs.on.bind(theirs) } as Socket
+  t.is(reading(withoutHandle, b), withoutHandle, 'a Node without the private handle')
   b.attach(theirs)
   t.teardown(() => b.destroy())
   a.writeRaw(Buffer.from('gate'))

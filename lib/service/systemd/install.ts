@@ -5,7 +5,8 @@ import { Client } from '../../client/client.js'
 import { DISCOVERIES, type Config } from '../../config.js'
 import { fail } from '../../errors.js'
 import { isKeyFileSealed, openKeyFile } from '../../keys/keyfile.js'
-import { HEAP_FLAGS, POOL_THREADS, storeMissing } from '../launch.js'
+import { STABLE_HEAP_FLAG } from '../heap-flags.js'
+import { POOL_THREADS, storeMissing } from '../launch.js'
 import { nameOfUser, removeUnit, Systemd, unitsIn, writeUnit, type Unit, type UnitState } from './units.js'
 import { canonicalDir } from '../mountpoint.js'
 import { STOP_MS, unitName, unitText, type Limits, type Passphrase, type Scope } from './unit-file.js'
@@ -62,7 +63,7 @@ export async function planInstall(options: InstallOptions): Promise<Plan> {
   const mount = options.mount && (await canonicalDir(options.mount.dir))
   const text = unitText({
     scope, store, kind, limits,
-    command: [process.execPath, ...HEAP_FLAGS, options.script, `--store=${store}`, 'serve', '--no-fork', ...serveArguments(options, mount, kind)],
+    command: [process.execPath, STABLE_HEAP_FLAG, options.script, `--store=${store}`, 'serve', '--no-fork', ...serveArguments(options, mount, kind)],
     environment: {
       UV_THREADPOOL_SIZE: POOL_THREADS,
       ...(scope === 'user' && passphrase && { DFS_PASSPHRASE_FILE: passphrase.file }),

@@ -202,13 +202,15 @@ export class Tcp {
  * An accepted socket that reads into the stream's buffer. A server has no such option for the sockets that it makes, so the
  * connection goes over to one made here; should a version of Node not allow that, what comes is copied.
  */
-function reading(accepted: Socket, stream: TcpStream): Socket {
+export function reading(accepted: Socket, stream: TcpStream): Socket {
   const owner = accepted as Socket & { _handle?: object | null }
   const handle = owner._handle
-  if (handle) {
+  const options = { handle, onread: stream.onread, readable: true, writable: true, writableHighWaterMark: SOCKET_BYTES }
+  const made = handle && new Socket(options as SocketConstructorOpts) as typeof owner
+  if (made && made._handle === handle) {
     owner._handle = null
     accepted.destroy()
-    return new Socket({ handle, onread: stream.onread, readable: true, writable: true, writableHighWaterMark: SOCKET_BYTES } as SocketConstructorOpts)
+    return made
   }
   copyReads(accepted, stream)
   return accepted
