@@ -187,6 +187,9 @@ export interface BackendStatus {
 /** `address` null: the disk of the store. `credentials`: what opens it, from the environment of whoever asks. What is not given stays. */
 export interface SetBackendOptions { address: string | null; credentials?: Record<string, string>; cacheBytes?: number }
 
+/** `address`: as `dfs create --order` takes it; absent: the present one. */
+export interface MoveOrderOptions { address?: string; force?: boolean }
+
 export interface QuorumStatus {
   /** `isLearning`: it has no vote yet. */
   voters: { device: string; name: string; isConnected: boolean; isLeader: boolean; isLearning: boolean }[]
@@ -579,10 +582,15 @@ export interface DriveApi {
    */
   setVoters?(devices: string[], onProgress?: OnProgress): Promise<void>
   /**
-   * Most voters are gone for good: this device, which is one, decides alone from now on. The last changes may be missing. USAGE: it did not
-   * vote, or a majority is connected.
+   * The voters have no majority for good: this device decides alone from now on. The last changes may be missing. USAGE: a majority still
+   * answers, or this device has no etcd.
    */
   rebuildQuorum?(): Promise<void>
+  /**
+   * Makes the drive use another etcd cluster, a new address, or a cluster that was restored. False: the cluster works as it is. USAGE: changes
+   * of other devices might be given up, and `force` is not set. EEXIST: another drive has the name there. EIO: it does not answer.
+   */
+  moveOrder?(options?: MoveOrderOptions): Promise<boolean>
   /** Where this device keeps its segments from now on; what there is moves in the background. USAGE, EACCES, EIO: it cannot be used, and nothing has changed. */
   setBackend?(options: SetBackendOptions): Promise<void>
   /** Waits until all segments are where they should be, those too that are still written to. */

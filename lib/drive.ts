@@ -9,7 +9,7 @@
  */
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveStatus, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, HandOverOptions, Keep, MendReport, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, SyncOptions, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveStatus, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, SyncOptions, VersionLog } from './api.js'
 import { type AckOptions, ReplicatedSync } from './vfs/replicated-sync.js'
 import { Arrivals } from './swarm/chunks/received-chunks.js'
 import { Cache } from './cache/cache.js'
@@ -357,6 +357,8 @@ export class Drive extends PathApi {
     this.raft = raft ?? (this.engine.name === RAFT && keys.canWrite && !options.sequencer ? new RaftQuorum(this) : null)
     this.quorum = this.engine instanceof QuorumEngine && keys.canWrite ? new Quorum(this, this.engine, options.sequencer ?? this.raft?.sequencer) : null
     this.locks = this.quorum && this.engine instanceof QuorumEngine ? new FileLocks(this, this.engine, this.quorum.sequencer) : null
+    if (this.engine instanceof QuorumEngine) this.engine.submitWritten = () => this.flusher.submitWritten()
+    if (this.quorum) this.quorum.onEra = ({ cluster }) => void this.raft?.leaveUnless(cluster)
     this.notary = this.engine instanceof ChainEngine ? new Notary(this, this.engine) : null
     this.cache = new Cache(this)
     this.repair = new Repair(this)
@@ -458,7 +460,7 @@ export class Drive extends PathApi {
     if (this.#resync || this.#closing) return
     const { dir, keys, device, clock, timers } = this
     this.#resync = Resync.begin({
-      dir, keys, device, clock, timers, links, onNotice, incarnation: this.log.incarnationId(this.journal.incarnation), onReady: () => { if (!this.#closing) this.onResync() },
+      check: this.quorum?.historyCheck(), dir, keys, device, clock, timers, links, onNotice, incarnation: this.log.incarnationId(this.journal.incarnation), onReady: () => { if (!this.#closing) this.onResync() },
     })
   }
 
@@ -526,8 +528,16 @@ export class Drive extends PathApi {
   }
 
   async rebuildQuorum(): Promise<void> {
-    if (!this.raft || !(this.engine instanceof QuorumEngine)) throw fail('USAGE', `the order of this drive is ${this.engine.name}: no device votes in it`)
-    await this.raft.rebuild(this.engine.place)
+    if (!this.raft || !this.quorum) throw fail('USAGE', `the order of this drive is ${this.engine.name}: no device votes in it`)
+    await this.raft.rebuild()
+    // The member may lack calls that this device has applied.
+    await this.quorum.move(undefined, true)
+  }
+
+  async moveOrder({ address, force = false }: MoveOrderOptions = {}): Promise<boolean> {
+    if (!this.keys.canWrite) throw fail('KEY_KIND', 'a drive is moved on a device with the full key')
+    if (!this.quorum) throw fail('USAGE', `the order of this drive is ${this.engine.name}: it uses no cluster`)
+    return this.quorum.move(address, force)
   }
 
   waitPlaced(onProgress?: OnProgress): Promise<void> { return this.placement.wait(onProgress) }

@@ -22,6 +22,7 @@ import type { Cache } from './cache/cache.js'
 import type { DriveNetwork } from './swarm/host.js'
 import type { DrivePlacement } from './placement/drive-placement.js'
 import type { Features } from './replica/members/features.js'
+import { eraIn } from './order/quorum/era.js'
 import type { Repair } from './maintenance/repair.js'
 import type { SegmentStore } from './store/segments/segments.js'
 import type { SoleCopies } from './placement/sole-copies.js'
@@ -200,7 +201,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
     warnings: [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])],
     suggestions: suggestionsFor(d),
-    order: d.engine.name,
+    order: eraIn(d.replica.tree)?.order ?? d.engine.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),

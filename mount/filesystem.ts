@@ -25,9 +25,11 @@ import { MergedDirs } from './merged-directories.js'
 import { MovedDirs } from './moved-directories.js'
 import { OpenHandles } from './open-handles.js'
 import { READ_IN_ADDON } from './operations.js'
+import { OrderedCaches } from './ordered-caches.js'
 import { PendingReads } from './pending-reads.js'
 import { ShownNames } from './shown-names.js'
 import { ToldBlocks } from './told-blocks.js'
+import { within } from './within.js'
 import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
@@ -70,15 +72,20 @@ export class Filesystem implements Operations {
   readonly #merged = new MergedDirs((ino) => this.#drive.tree.rows.resolve(ino), (ino) => this.#held.has(ino))
   readonly #holder = (ino: number) => this.#nodes(ino).some((node) => this.#held.has(node))
   readonly #names: ShownNames
+  readonly #isCloseToOpen: boolean
+  /** Where a quorum decides. */
+  #ordered: OrderedCaches | undefined
 
-  /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`: as the mount options. */
-  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean } = {}) {
+  /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`, `cto`: as the mount options. */
+  constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean } = {}) {
     this.#drive = drive
     this.#names = new ShownNames(drive)
     this.locks = drive.locks ?? drive.deviceLocks?.forMount()
     this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
+    this.#isCloseToOpen = options.cto ?? false
+    if (options.cto && !drive.quorum) throw fail('USAGE', 'the mount option cto is for a device with the full key of a drive with strong order (dfs create --order raft)')
     if (options.confirms && !drive.notary) throw fail('USAGE', 'the mount option confirms is for a drive with a chain (dfs create --order chain)')
     if (options.acks || options.confirms) this.#wish = { acks: options.acks ?? 0, confirms: options.confirms, waitMs: this.#waitMs ?? READ_DEADLINE_MS }
   }
@@ -90,8 +97,10 @@ export class Filesystem implements Operations {
     if (!notifier) return
     this.#notifier = notifier
     if (notifier.addonReader) this.#addonReads = AddonReads.for(this.#drive, notifier.addonReader)
+    if (this.#drive.quorum) this.#ordered = new OrderedCaches(notifier, posix.watchers, (ino) => this.#held.has(ino))
     // What changes by anything but this mount's own requests: the command line, another mount.
     this.#unwatch = posix.watchers.add(this.#watcher = {
+      rebound: (was, is) => this.#ordered?.rebound(was, is),
       merged: (from, to) => this.#merged.merged(from, to),
       entryChanged: (parent, name, moved = 0) => {
         for (const dir of this.#merged.nodes(parent)) if (this.#knows(dir)) this.#renamed(notifier, dir, name, moved)
@@ -180,7 +189,13 @@ export class Filesystem implements Operations {
 
   // --- names --------------------------------------------------------------
 
-  lookup(parent: number, name: Buffer, _caller: Caller): Reply<Attr> {
+  lookup(parent: number, name: Buffer, { pid }: Caller): Reply<Attr> {
+    if (!this.#isCloseToOpen) return this.#lookup(parent, name, pid)
+    const copy = Buffer.from(name)
+    return this.#drive.quorum!.caughtUp().then(() => this.#ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
+  }
+
+  #lookup(parent: number, name: Buffer, pid: number): Reply<Attr> {
     if (name.length <= 2 && name[0] === 46) {
       if (name.length === 1) return this.#attr(parent)
       if (name[1] === 46) {
@@ -190,6 +205,7 @@ export class Filesystem implements Operations {
     }
     const found = this.#names.lookup(parent, name)
     const dropped = typeof found === 'string' ? undefined : this.#moved.asked(found.ino)
+    if (this.#ordered?.mustRetry(pid, typeof found === 'string' ? 0 : found.ino)) return E.ESTALE
     if (!dropped) return this.#entry(found)
     const copy = Buffer.from(name)
     return dropped.then(() => this.#entry(this.#names.lookup(parent, copy)))
@@ -202,6 +218,7 @@ export class Filesystem implements Operations {
     this.#ends.forget(node)
     this.#blocks.forget(ino)
     this.#moved.forget(node)
+    this.#ordered?.forget(node)
     this.#merged.forget(node)
     this.#drive.posix.forget(this.#drive.tree.rows.resolve(ino))
     this.#drive.views?.forgotten(ino)
@@ -209,46 +226,55 @@ export class Filesystem implements Operations {
 
   mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
     if ((mode & S_IFMT) === 0) mode |= S_IFREG
-    return this.#made(parent, name, this.#names.make(parent, name, mode, umask, caller, { rdev }))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.make(parent, name, mode, umask, caller, { rdev })))
   }
 
   mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#names.make(parent, name, S_IFDIR | (mode & 0o7777), umask, caller))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.make(parent, name, S_IFDIR | (mode & 0o7777), umask, caller)))
   }
 
   symlink(parent: number, name: Buffer, target: Buffer, caller: Caller): Reply<Attr> {
-    return this.#made(parent, name, this.#names.make(parent, name, S_IFLNK | 0o777, 0, caller, { target }))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.make(parent, name, S_IFLNK | 0o777, 0, caller, { target })))
   }
 
-  link(node: number, parent: number, name: Buffer, _caller: Caller): Reply<Attr> {
+  link(node: number, parent: number, name: Buffer, caller: Caller): Reply<Attr> {
     const ino = this.#names.inodeOf(node)
-    return this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true }), () => this.#changed(ino))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true }), () => this.#changed(ino)))
   }
 
-  unlink(parent: number, name: Buffer, _caller: Caller): Reply<0> {
+  unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
     const ino = this.#behind(parent, name)
-    return this.#unnamed(parent, name, this.#names.unlink(parent, name), () => this.#changed(ino))
+    return this.#inOrder(caller, this.#unnamed(parent, name, this.#names.unlink(parent, name), () => this.#changed(ino)))
   }
 
-  rmdir(parent: number, name: Buffer, _caller: Caller): Reply<0> {
-    return this.#unnamed(parent, name, this.#drive.posix.unlink(parent, name, true))
+  rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> {
+    return this.#inOrder(caller, this.#unnamed(parent, name, this.#drive.posix.unlink(parent, name, true)))
   }
 
   rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
     const inos = [this.#behind(parent, name), this.#behind(newParent, newName)]
     const outcome = this.#names.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#isWatched ? undefined : answer })
     if (outcome instanceof Promise) [name, newName] = [Buffer.from(name), Buffer.from(newName)]
-    return errno(outcome, () => {
+    return this.#inOrder(caller, errno(outcome, () => {
       const [moved, other] = inos.map((ino) => (ino !== 0 && this.#drive.tree.get(ino)?.isDir ? ino : 0))
       this.#named(parent, name, moved)
       this.#named(newParent, newName, flags & RENAME_EXCHANGE ? other : 0)
       for (const ino of inos) this.#changed(ino)
-    })
+    }))
+  }
+
+  /** A program whose change of a name has its place goes on to see all that came before it. */
+  #inOrder<T>({ pid }: Caller, reply: Reply<T>): Reply<T> {
+    const ordered = this.#ordered
+    if (!ordered || !(reply instanceof Promise)) return reply
+    return reply.then((result) => (typeof result === 'number' && result !== 0 ? result : ordered.changed(pid)?.then(() => result) ?? result))
   }
 
   // --- attributes ---------------------------------------------------------
 
-  getattr(node: number, _fh: number | undefined, _caller: Caller): Reply<Attr> {
+  getattr(node: number, fh: number | undefined, caller: Caller): Reply<Attr> {
+    const told = this.#ordered?.beforeWalk(caller.pid)
+    if (told) return told.then(() => this.getattr(node, fh, caller))
     if (!this.#drive.files.find(this.#names.inodeOf(node))?.writers) this.#ends.refreshed(node)
     return this.#attr(node)
   }
@@ -329,6 +355,13 @@ export class Filesystem implements Operations {
   // --- open files ---------------------------------------------------------
 
   open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
+    const told = this.#ordered?.beforeOpen(this.#isCloseToOpen)
+    if (!told) return this.#open(node, flags, killSuidGid, caller)
+    // If the file was replaced, the kernel has dropped its name by now, and looks that up again.
+    return told.then(() => (this.#inode(node)?.nlink || this.#drive.files.find(node)?.opens ? this.#open(node, flags, killSuidGid, caller) : E.ESTALE))
+  }
+
+  #open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
     const ino = this.#names.inodeOf(node)
     const inode = this.#drive.tree.get(ino)
     if (!inode) return E.ENOENT
@@ -364,7 +397,7 @@ export class Filesystem implements Operations {
     })
     // Another device, or another program while this one waited, has made the file. On ESTALE the kernel looks the name up again (fs/namei.c, do_filp_open).
     const again = (r: Created | Errno) => (r === E.EEXIST && (flags & O_EXCL) === 0 ? E.ESTALE : r)
-    return reply instanceof Promise ? reply.then(again) : again(reply)
+    return this.#inOrder(caller, reply instanceof Promise ? reply.then(again) : again(reply))
   }
 
   tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
@@ -464,9 +497,10 @@ export class Filesystem implements Operations {
     return this.#notifier && within(HOLD_MS, this.#notifier.drained())
   }
 
-  /** Sent with -o flush alone. */
+  /** Sent with -o flush or -o cto alone. */
   flush(_ino: number, fh: number): Reply<0> {
     const file = this.#handles.file(fh)
+    if (this.#isCloseToOpen && file?.writers) return this.#drive.posix.fsync(file.inode).then(() => 0)
     return file?.isDirty ? this.#drive.files.flush(file).then(() => 0) : 0
   }
 
@@ -542,8 +576,9 @@ export class Filesystem implements Operations {
       const inode = this.#names.listed(ino, name, stored)
       if (!inode) return true
       const node = this.#merged.shown(this.#names.nodeOf(inode.ino))
-      if (!sink.add(name, node, inode.mode, next + COOKIE_BASE, this.#seen(inode, node))) return false
-      if (sink.plus) this.#held.add(node)
+      const attr = this.#ordered?.isMoving(node) ? undefined : this.#seen(inode, node)
+      if (!sink.add(name, node, inode.mode, next + COOKIE_BASE, attr)) return false
+      if (sink.plus && attr) this.#held.add(node)
       return true
     })
     return 0
@@ -626,13 +661,6 @@ export class Filesystem implements Operations {
     // Field by field: to copy an object takes as long as all the rest of an open.
     return { fh, directIo, keepCache: true, endsQuietly }
   }
-}
-
-/** A page may be locked by a READ that waits for a peer, or by the request itself. */
-function within(ms: number, drained: Promise<void>): Promise<void> {
-  let timer: NodeJS.Timeout
-  const late = new Promise<void>((resolve) => { timer = setTimeout(resolve, ms) })
-  return Promise.race([drained, late]).finally(() => clearTimeout(timer))
 }
 
 /** Whether a caller may leave sgid on a file of this group. */

@@ -117,6 +117,7 @@ export async function mountFuseNative({ dir, below, operations, options, timeout
 /** Throws USAGE. */
 function libfuseOptions(options: MountOptions): string[] {
   if (options.writeback) throw fail('USAGE', 'mount option writeback needs the driver kernel')
+  if (options.cto) throw fail('USAGE', 'mount option cto needs the driver kernel')
   if (options.spin !== defaultMountOptions().spin) throw fail('USAGE', 'mount option spin needs the driver kernel')
   const list = [
     'fsname=dfs', 'subtype=dfs', 'default_permissions', 'use_ino', 'auto_cache', 'big_writes', `max_write=${MAX_WRITE}`,

@@ -13,6 +13,8 @@
  * known. A file's name is dropped at once: under an expired name, the content of a file that is removed next would stay
  * on the disk.
  */
+import { within } from './within.js'
+
 const HOLD_MS = 100
 /** Longer than the kernel keeps an old name (kernel/repeated-notifications.ts), and takes to drop it. */
 const KEEP_MS = 10_000
@@ -60,16 +62,6 @@ export class MovedDirs {
       const dropped = moved.state = moved.drop()
       void dropped.then(() => { if (this.#dirs.get(ino) === moved) this.#dirs.delete(ino) })
     }
-    return atMost(moved.state, HOLD_MS)
+    return within(HOLD_MS, moved.state)
   }
-}
-
-function atMost(until: Promise<void>, ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms)
-    void until.then(() => {
-      clearTimeout(timer)
-      resolve()
-    })
-  })
 }

@@ -16,6 +16,8 @@ export interface MountOptions {
   readahead: number
   /** Ask the kernel for a FLUSH at each close(2), which then waits for the content. */
   flush: boolean
+  /** Close-to-open consistency, on a drive that a quorum orders (ordered-caches.ts). */
+  cto: boolean
   /** A mount that is not root's shows the drive's creator as the mounting user (idmap.ts). */
   idMap: boolean
   /** How long a read waits for content that is on other devices, and a sync for their acknowledgements, seconds. */
@@ -69,6 +71,8 @@ export const mountOptionTable: readonly Option[] = [
   flag('writeback', 'the kernel gathers writes: fast small writes, but only when no other device writes to the drive', 'off', o => (o.writeback = true)),
   number('readahead', 'how far the kernel reads ahead, KiB; root alone', READAHEAD_KIB, [0, 1 << 20], (o, value) => (o.readahead = value)),
   flag('flush', 'close(2) waits until the content is in the store, and tells errors', 'off', o => (o.flush = true)),
+  flag('cto', 'with strong order: a file that one such mount has closed is up to date when another opens it; each name in a path then costs a round trip', 'off', o => (o.cto = true)),
+  flag('nocto', 'changes of other devices show some milliseconds later', 'on', o => (o.cto = false)),
   {
     name: 'idmap=on|off', meaning: "for others than root: the drive's creator and first group are shown as the mounting user's, and back", default: 'on',
     apply(options, value) {
@@ -86,7 +90,7 @@ export const mountOptionTable: readonly Option[] = [
 export function defaultMountOptions(uid = process.getuid?.() ?? 0): MountOptions {
   return {
     allowOther: uid === 0, suid: false, dev: false, readOnly: false, noExec: false, noAtime: false, writeback: false,
-    readahead: READAHEAD_KIB, flush: false, idMap: true, timeout: TIMEOUT_S, acks: 0, confirms: 0, spin: SPIN_US,
+    readahead: READAHEAD_KIB, flush: false, cto: false, idMap: true, timeout: TIMEOUT_S, acks: 0, confirms: 0, spin: SPIN_US,
   }
 }
 
@@ -105,6 +109,7 @@ export function parseMountOptions(values: string | readonly string[], uid?: numb
     if (value !== undefined && !option.name.includes('=')) throw fail('USAGE', `mount option ${name} takes no value`)
     option.apply(options, value)
   }
+  if (options.cto && options.writeback) throw fail('USAGE', 'the mount options cto and writeback exclude each other')
   // fusermount3 always mounts with both off for an ordinary user.
   if ((uid ?? process.getuid?.() ?? 0) !== 0 && (options.suid || options.dev)) throw fail('USAGE', 'mount options suid and dev are for root')
   return options

@@ -16,20 +16,26 @@ connected, and have the program etcd. The drive stays in use meanwhile.
 A majority of them must be connected for anything to be changed: three may lose one, five may lose two.
 Two are no better than one. Good ones are always on; a device with a storage key will do.
 
-\`rebuild\` is for when most voters are gone for good: the device on which it runs, which must be a voter, decides
-alone from then on. Changes of the last moment before the loss may be missing. Voters that come back after all
-do not vote any more.`)
-    .option('--force', 'of rebuild: the other voters are gone for good')
+\`rebuild\` is for when half of the voters or more are gone for good: the device on which it runs decides alone
+from then on. Changes of the last moment before the loss may be missing. Voters that come back after all do not
+vote any more.
+
+\`move [ADDRESS]\` makes a drive with --order etcd://... use another cluster or a new address. Without an address it
+makes any drive use its cluster again after that was restored or replaced. Run it on one device; the others follow
+when they connect to it. No files are copied.`)
+    .option('--force', 'with rebuild or move: give up changes that this device lacks')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
   dfs quorum
   dfs quorum laptop server attic
-  dfs quorum rebuild --force`)
+  dfs quorum rebuild --force
+  dfs quorum move etcd://db4:2379,db5:2379,db6:2379/family`)
     .action((names: string[], options: Options) => run(command, async (context) => {
       const drive = await context.drive()
       const isRebuilt = names.length === 1 && names[0] === 'rebuild'
-      if (options.force && !isRebuilt) throw usage('--force is for dfs quorum rebuild')
+      if (await isMove(drive, names)) return move(context, drive, names[1], options)
+      if (options.force && !isRebuilt) throw usage('--force is for dfs quorum rebuild and dfs quorum move')
       if (isRebuilt) await rebuild(drive, options.force ?? false)
       else if (names.length > 0) await change(context, drive, names)
       const { quorum, order } = await drive.status()
@@ -38,6 +44,21 @@ Examples:
       )
       return options.json ? writeJson(quorum) : show(quorum)
     }))
+}
+
+/** A device may be called "move". */
+async function isMove(drive: DriveApi, names: readonly string[]): Promise<boolean> {
+  return names[0] === 'move' && names.length <= 2 && (names[1]?.includes('://') || !(await drive.devices()).some(({ name }) => name === 'move'))
+}
+
+async function move(context: Context, drive: DriveApi, address: string | undefined, { force, json }: Options): Promise<void> {
+  if (!drive.moveOrder) throw usage('a drive is moved on a device with the full key')
+  const isMoved = await drive.moveOrder({ address, force })
+  const { order } = await drive.status()
+  if (json) return writeJson({ order, isMoved })
+  return context.say(isMoved
+    ? `The drive uses ${visible(order)} from now on. Other devices follow when they connect to this one.`
+    : 'The cluster has all changes of this device. Nothing was moved.')
 }
 
 async function rebuild(drive: DriveApi, isForced: boolean): Promise<void> {

@@ -6,7 +6,7 @@
  * DAEMON_UNREACHABLE, and files opened through it are closed by the daemon.
  */
 import type { Socket } from 'node:net'
-import type { ChainStatus, Conflict, ConflictSide, DeviceChange, DeviceStatus, Dirent, DriveApi, DriveStatus, EvictReport, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, Keep, Locality, MendReport, OnProgress, Path, PeerStatus, Progress, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, Stats, SyncOptions, VersionEvent, VersionLog } from '../api.js'
+import type { ChainStatus, Conflict, ConflictSide, DeviceChange, DeviceStatus, Dirent, DriveApi, DriveStatus, EvictReport, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, Keep, Locality, MendReport, MoveOrderOptions, OnProgress, Path, PeerStatus, Progress, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, Stats, SyncOptions, VersionEvent, VersionLog } from '../api.js'
 import { socketPath } from '../config.js'
 import { type DfsError, fail } from '../errors.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from './mounting.js'
@@ -213,6 +213,10 @@ export class Client implements DriveApi, TakesFiles {
   async prove(path: Path, signal?: AbortSignal): Promise<string> { return (await this.#value('prove', { path: packPath(path) }, undefined, signal)) as string }
 
   async record(request: RecordRequest, signal?: AbortSignal): Promise<RecordAnswer> { return (await this.#value('record', { ...request }, undefined, signal)) as RecordAnswer }
+
+  async moveOrder(options: MoveOrderOptions = {}): Promise<boolean> {
+    return await this.#value('moveOrder', { ...options }) as boolean
+  }
 
   async rebuildQuorum(): Promise<void> {
     await this.#value('rebuildQuorum')

@@ -129,6 +129,9 @@ export class Files {
     this.#drop(file)
   }
 
+  /** Files with writes that no flush has taken, in the order of the first of them. */
+  get freshFiles(): ReadonlySet<OpenFile> { return this.#schedule.fresh }
+
   /** All that has unflushed writes. */
   *dirtyFiles(): Generator<OpenFile> {
     for (const f of this.#open.values()) if (f.isDirty) yield f

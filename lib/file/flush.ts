@@ -30,7 +30,7 @@ import { RECORD_BYTES } from '../store/segments/record.js'
 import type { Inode } from '../tree/inode.js'
 import { pushed } from '../util/short-lists.js'
 import { OpenFile, type FileFlush } from './file.js'
-import { asError, type Files, type Flusher } from './files.js'
+import { asError, lockLost, type Files, type Flusher } from './files.js'
 import { HeldChunks, type HeldChunk } from './held-chunks.js'
 import { Lines, type LinesHost } from './lines.js'
 import { gather, isAlike, joined, plan, type Run } from './runs.js'
@@ -130,6 +130,8 @@ export class FlushEngine implements Flusher {
   readonly #waiting: (() => void)[] = []
   /** Whose op is being submitted: that may fill the batch, and end it. */
   #applying: FileFlush | undefined
+  /** Set while flushes have not submitted their ops to the quorum yet, until the last has. */
+  #submitting: Promise<void> | undefined
 
   constructor(host: FlushHost) {
     this.#host = host
@@ -139,6 +141,7 @@ export class FlushEngine implements Flusher {
   }
 
   start(files: OpenFile[]): FileFlush[] {
+    if (!this.#host.engine.hasOwnLog) return this.#startInOrder(files)
     const flushes: Flush[] = []
     for (const file of files) {
       if (!file.isFresh) continue
@@ -146,19 +149,16 @@ export class FlushEngine implements Flusher {
     }
     if (flushes.length === 0) return flushes
     const job = this.#begin(true)
-    const isSent = (flush: FileFlush) => !this.#host.engine.hasOwnLog && bytesOf(flush) <= CALL_CONTENT_BYTES
-    const bulk = flushes.filter((flush) => !isSent(flush))
-    const outs = this.#write(bulk, job)
+    const outs = this.#write(flushes, job)
     const first: Flush[] = []
     const endings: Promise<unknown>[] = []
     for (const flush of flushes) {
-      const before = flush.file.flushes.length > 1 ? flush.file.flushes[flush.file.flushes.indexOf(flush) - 1] : undefined
-      if (!before && !isSent(flush)) {
+      const before = predecessorOf(flush)
+      if (!before) {
         first.push(flush)
         continue
       }
-      const isNext = isSent(flush) && (!before || before.isSubmitted === true)
-      flush.ending = isNext ? this.#submit(flush) : this.#finish(flush, isSent(flush) ? this.#sealNow(flush) : outs, before?.done)
+      flush.ending = this.#finish(flush, outs, before.done)
       endings.push(flush.ending)
     }
     if (first.length > 0) {
@@ -167,6 +167,43 @@ export class FlushEngine implements Flusher {
       endings.push(ending)
     }
     void Promise.all(endings).then(() => this.#end(job))
+    return flushes
+  }
+
+  /** Where a quorum decides: submits all that programs have written so far. Undefined: that is done. */
+  submitWritten(): Promise<void> | undefined {
+    this.#startInOrder([])
+    return this.#submitting
+  }
+
+  /**
+   * Where a quorum decides, other devices must not see a write without those that came before it. So a flush takes all
+   * files, and their ops are submitted together, after those of the flush before.
+   */
+  #startInOrder(files: OpenFile[]): FileFlush[] {
+    const all = new Set([...this.#files.freshFiles].filter((file) => !file.error && file.inode.nlink > 0))
+    const flushes = [...files.reduce((set, file) => set.add(file), all)].filter((file) => file.isFresh).map((file) => this.#take(file))
+    if (flushes.length === 0) return flushes
+    const job = this.#begin(true)
+    const bulk = new Set(flushes.filter((flush) => !isSmall(flush)))
+    const before = new Map(flushes.map((flush) => [flush, predecessorOf(flush)]))
+    // A flush builds on its predecessor. The quorum refuses two small ones only together; a larger one may fail alone.
+    const awaited = [...before].flatMap(([flush, last]) => (last && (bulk.has(flush) || !last.isSubmitted) ? [last.done] : []))
+    if (bulk.size === 0 && awaited.length === 0 && !this.#submitting) {
+      for (const flush of flushes) flush.ending = this.#submit(flush)
+    } else {
+      const turn = Promise.allSettled([this.#write([...bulk], job), this.#submitting, ...awaited])
+      for (const flush of flushes) {
+        flush.ending = turn.then(([outs]) => {
+          if (bulk.has(flush) && outs.status === 'rejected') return this.#conclude(flush, undefined, asError(outs.reason))
+          return this.#submit(flush, outs.status === 'fulfilled' ? outs.value.get(flush) : undefined, before.get(flush)?.error)
+        })
+      }
+      const submitting: Promise<void> = this.#submitting = turn.then(() => {
+        if (this.#submitting === submitting) this.#submitting = undefined
+      })
+    }
+    void Promise.all(flushes.map(({ ending }) => ending)).then(() => this.#end(job))
     return flushes
   }
 
@@ -216,13 +253,6 @@ export class FlushEngine implements Flusher {
       }
     }
     return out
-  }
-
-  /** The same, as `#write` gives what is bulk. */
-  async #sealNow(flush: FileFlush): Promise<Outs> {
-    const out = this.#sealRanges(flush)
-    for (const c of out.chunks) this.#held.hold(c)
-    return new Map([[flush, out]])
   }
 
   /** Chunks `ranges` of a clean file anew; applied only if nothing changed until the chunks are durable. */
@@ -322,7 +352,7 @@ export class FlushEngine implements Flusher {
     try { this.#host.chunks.addMany(chunks) } catch { /* as said */ }
   }
 
-  async #finish(flush: Flush, making: Promise<Outs>, before: Promise<Error | null> | undefined): Promise<void> {
+  async #finish(flush: Flush, making: Promise<Outs>, before: Promise<Error | null>): Promise<void> {
     let out: Out | undefined
     let outcome: Outcome | Error
     try {
@@ -345,27 +375,23 @@ export class FlushEngine implements Flusher {
   }
 
   /**
-   * Small content for a quorum goes on its way before this returns: who names the file next, or lets go of a lock on it, need
-   * not wait for more.
+   * The op is with the engine before this returns. `out`: the chunks of content that is not small. `failure`: of the
+   * predecessor. After small content, a program that names the file or lets go of a lock on it need not wait for more.
    */
-  async #submit(flush: Flush): Promise<void> {
-    const held: LocalChunk[] = []
+  async #submit(flush: Flush, out?: Out, failure?: Error | null): Promise<void> {
+    let outcome: Outcome | Error
     try {
-      const out = this.#sealRanges(flush)
-      for (const c of out.chunks) {
-        this.#held.hold(c)
-        held.push(c)
-      }
-      const outcome = this.#apply(flush, out)
-      flush.isSubmitted = true
-      const known = await outcome
-      if (known !== '' && known !== 'ENOENT') throw refusedWith(known)
+      if (failure || flush.file.isFenced) throw failure ?? lockLost()
+      const isSealed = out !== undefined
+      out ??= this.#sealRanges(flush)
+      if (!isSealed) for (const c of out.chunks) this.#held.hold(c)
+      const submitted = this.#apply(flush, out)
+      flush.isSubmitted = !isSealed
+      outcome = await submitted
     } catch (e) {
-      flush.isSubmitted = false
-      flush.error = asError(e)
+      outcome = asError(e)
     }
-    for (const c of held) this.#held.letGo(c)
-    this.#files.ended(flush, flush.error)
+    this.#conclude(flush, out, outcome)
   }
 
   /** ENOENT where the file is gone meanwhile: then nobody misses its bytes. */
@@ -567,7 +593,11 @@ export class FlushEngine implements Flusher {
   }
 }
 
-function bytesOf(flush: FileFlush): number { return flush.ranges.reduce((n, r) => n + (r.slab ? r.len : 0), 0) }
+/** Whether its content travels in the call to a quorum. */
+function isSmall(flush: FileFlush): boolean { return flush.ranges.reduce((n, r) => n + (r.slab ? r.len : 0), 0) <= CALL_CONTENT_BYTES }
+
+/** Of a flush that was just taken. */
+function predecessorOf({ file }: Flush): Flush | undefined { return file.flushes.at(-2) as Flush | undefined }
 
 function refusedWith(outcome: DfsErrorCode): Error { return fail(outcome, outcome === 'EROFS' ? NO_MAJORITY : 'the content was refused') }
 

@@ -151,6 +151,8 @@ export interface TakingParts {
   /** The incarnation that ends. */
   incarnation: Buffer
   onNotice: (text: string) => void
+  /** Throws if what came must not take the place of this device's metadata. */
+  check?: (taken: Database) => void
   /** All of it is here: close the drive, and open it again. */
   onReady: () => void
 }
@@ -177,7 +179,7 @@ export class Resync {
     this.#p = parts
     this.#taken = taken
     const { links, keys, incarnation, timers, onNotice, onReady } = parts
-    this.#over = resync({ taken, links, keys, incarnation, timers, signal: this.#abort.signal, onNotice }).then(() => {
+    this.#over = resync({ taken, links, keys, incarnation, timers, signal: this.#abort.signal, onNotice }).then(() => parts.check?.(taken)).then(() => {
       this.#isReady = true
       onReady()
     }, (e: Error) => { if (!this.#abort.signal.aborted) onNotice(`the metadata of others can not be taken in: ${e.message}`) })

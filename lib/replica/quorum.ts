@@ -4,16 +4,22 @@
  *
  * A device that may only read has none: it follows the shared log, as others give it.
  */
-import type { Timers } from '../clock.js'
+import { createHash } from 'node:crypto'
+import type { Clock, Timers } from '../clock.js'
+import { fail } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import type { Device } from '../keys/device.js'
-import { parseEtcdAddress } from '../order/quorum/address.js'
+import { isEtcdAddress, parseEtcdAddress } from '../order/quorum/address.js'
+import { ERA_XATTR, eraIn, parseEra, type Era } from '../order/quorum/era.js'
 import { EtcdSequencer, type EtcdParts } from '../order/quorum/etcd.js'
 import type { QuorumEngine } from '../order/quorum/engine.js'
 import { QuorumIdentity } from '../order/quorum/identity.js'
+import { REFUSED_AFTER_MS, UNKNOWN_AFTER_MS } from '../order/quorum/proposer.js'
 import type { QuorumState, Sequencer } from '../order/quorum/sequencer.js'
 import { EntrySealer } from '../seal/entry.js'
 import type { Database } from '../store/index/database.js'
+import { ROOT_INO } from '../tree/inode.js'
+import type { Settings } from '../tree/settings.js'
 import type { Warnings } from '../util/warnings.js'
 import type { Inbox } from './inbox.js'
 import type { Replica } from './replica.js'
@@ -25,6 +31,9 @@ const HAVE_PLACES = 100
 
 /** In the index: which cluster it is. */
 const CLUSTER = 'quorum_cluster'
+/** In the index: an era that this device has begun. It counts until the tree has it. */
+const BEGUN = 'quorum_era'
+const AGAIN_MS = 50
 /** A leader that died is followed by the next within this: no reason to say anything. */
 const TELL_AFTER_MS = 3000
 
@@ -36,6 +45,8 @@ export interface QuorumHost {
   readonly keys: DriveKeys
   readonly device: Pick<Device, 'publicKey'>
   readonly timers: Timers
+  readonly clock: Pick<Clock, 'now'>
+  readonly settings: Pick<Settings, 'ofDevice'>
   readonly replica: Replica
   readonly inbox: Inbox
   readonly warnings: Warnings
@@ -63,6 +74,15 @@ export class Quorum {
   /** As the quorum was told. */
   #had = 0
   #downSinceMs: number | undefined
+  /** Undefined: the first. */
+  #era: Era | undefined
+  /** The op that brings it into the tree is on its way. */
+  #isAnnouncing = false
+  /** The last request of `caughtUp`, and the one that waits to be sent after it. */
+  #reading: Promise<unknown> = Promise.resolve()
+  #nextReading: Promise<void> | undefined
+  /** Another device has begun an era. */
+  onEra: (era: Era) => void = () => {}
 
   constructor(host: QuorumHost, engine: QuorumEngine, make = etcdAt(engine.name)) {
     this.#p = host
@@ -76,8 +96,9 @@ export class Quorum {
       changed: () => this.#look(),
       stuck: (why) => warnings.set('order', why),
     }, identity)
+    this.#era = this.#latestEra()
     this.#sequencer = make({
-      driveId: keys.driveId, timers, cluster: db.getMeta(CLUSTER) as string | undefined,
+      driveId: keys.driveId, timers, era: () => this.#era, cluster: db.getMeta(CLUSTER) as string | undefined,
       onCluster: (id) => {
         db.setMeta(CLUSTER, id)
         journal.touched()
@@ -107,12 +128,80 @@ export class Quorum {
 
   /** Says what this device has for good, so that the quorum need not keep it. */
   async tellHave(): Promise<void> {
-    const { replica: { journal }, device } = this.#p
-    if (journal.stopped || !this.#sequencer.state.isUp) return
+    const { replica: { journal, fencing }, device, settings } = this.#p
+    const isRetired = (key: Buffer) => settings.ofDevice(key, 'drained') !== undefined || fencing.isGone(key)
+    if (journal.stopped || !this.#sequencer.state.isUp || !this.#sharedLog.isConfirmed || isRetired(device.publicKey)) return
     const { place } = this.#engine
     await journal.settle()
-    await this.#sequencer.have(device.publicKey.toString('hex'), place)
+    await this.#sequencer.have(device.publicKey.toString('hex'), place, (other) => isRetired(Buffer.from(other, 'hex')))
     this.#had = place
+  }
+
+  /** Resolves when all that was decided before this call is applied here. EIO if the quorum does not answer. */
+  caughtUp(): Promise<void> {
+    // A request that is under way may have been answered before the change that this caller must see.
+    return (this.#nextReading ??= this.#reading.then(() => {
+      const reading = this.#read()
+      this.#reading = reading.catch(() => {})
+      this.#nextReading = undefined
+      return reading
+    }))
+  }
+
+  async #read(): Promise<void> {
+    const { proposer } = this.#engine
+    const untilMs = this.#p.timers.nowMs() + REFUSED_AFTER_MS
+    while (!proposer.isRefusing) {
+      if (proposer.isUp && await this.#sequencer.caughtUp().then(() => true, () => false)) return
+      if (this.#p.timers.nowMs() > untilMs) break
+      await this.#pause()
+    }
+    throw fail('EIO', 'the quorum of the drive does not answer')
+  }
+
+  /** As DriveApi.moveOrder. */
+  async move(address: string | undefined, isForced: boolean): Promise<boolean> {
+    const { db, replica: { journal, tree }, timers } = this.#p
+    const present = this.#era?.order ?? this.#engine.name
+    if (address !== undefined && !isEtcdAddress(present)) throw fail('USAGE', `the order of this drive is ${present}: it has no address`)
+    if (address !== undefined) parseEtcdAddress(address)
+    const order = address ?? present
+    const isMoved = await this.#sequencer.move({
+      order, isForced,
+      next: () => {
+        const number = (this.#era?.number ?? 0) + 1
+        const id = createHash('sha256').update(`dfs era ${number}\0`).update(this.#sharedLog.head.hash).digest('hex').slice(0, 16)
+        return { number, id, base: this.#engine.place, order }
+      },
+      begin: async (era) => {
+        db.setMeta(BEGUN, JSON.stringify(era))
+        journal.touched()
+        await journal.settle()
+        this.#enter(era)
+      },
+    })
+    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; eraIn(tree)?.id !== this.#era?.id; await this.#pause()) {
+      if (timers.nowMs() > untilMs) throw fail('EIO', 'the drive is moved, but the cluster takes no change yet; see `dfs status`')
+    }
+    return isMoved
+  }
+
+  /** Returns a function that throws if an index lacks calls which this device has now. They could not be applied again. */
+  historyCheck(): (taken: Database) => void {
+    this.#p.replica.tree.rows.flush()
+    const own = callCounts(this.#p.db)
+    return (taken) => {
+      const theirs = callCounts(taken)
+      if ([...own].every(([session, count]) => (theirs.get(session) ?? 0) >= count)) return
+      this.parted('another device')
+      throw fail('EIO', 'it lacks changes that this device has')
+    }
+  }
+
+  /** Another device has a history of the shared log that differs from this one's. */
+  parted(name: string): void {
+    this.#p.warnings.set('history', `${name} and this device have different changes, because the etcd cluster was put back to a backup. `
+      + 'Both keep what they have. Choose one, run `dfs quorum move --force` on it, copy what you need from the other, and join that one again')
   }
 
   /** Nothing that waits is brought there any more. */
@@ -125,7 +214,37 @@ export class Quorum {
     await this.#sequencer.close()
   }
 
+  #pause(): Promise<void> { return new Promise((go) => { this.#p.timers.after(AGAIN_MS, go) }) }
+
+  #latestEra(): Era | undefined {
+    const [known, begun] = [eraIn(this.#p.replica.tree), parseEra(this.#p.db.getMeta(BEGUN))]
+    return begun && begun.number > (known?.number ?? 0) ? begun : known
+  }
+
+  #enter(era: Era): void {
+    if (era.id === this.#era?.id) return
+    this.#era = era
+    this.#had = 0
+    this.#engine.eraBegan()
+  }
+
+  /** Follows an era that another device has begun, and tells the others of one that this device has. */
+  #lookAtEra(): void {
+    const { replica: { tree, journal }, clock } = this.#p
+    const known = journal.stopped ? this.#era : eraIn(tree)
+    const era = this.#era
+    if (known && known.number > (era?.number ?? 0)) {
+      this.#enter(known)
+      this.onEra(known)
+    } else if (era && era.number > (known?.number ?? 0) && this.#engine.proposer.isUp && !this.#isAnnouncing) {
+      this.#isAnnouncing = true
+      const op = { type: 'xattr', ino: ROOT_INO, name: ERA_XATTR, value: Buffer.from(JSON.stringify(era)), ctime: clock.now() } as const
+      void Promise.allSettled([this.#engine.submit(op)]).then(() => { this.#isAnnouncing = false })
+    }
+  }
+
   #look(): void {
+    this.#lookAtEra()
     const { state } = this.#sequencer
     if (state.isUp) {
       this.#downSinceMs = undefined
@@ -137,6 +256,12 @@ export class Quorum {
       'quorum', `the drive can be read here, and not changed: ${state.why}`
     )
   }
+}
+
+/** The number of the last call of each session. */
+function callCounts(db: Database): Map<string, number> {
+  const rows = db.sql.prepare('SELECT hex(i.id), s.final_op FROM seen s JOIN incarnation i ON i.idx = s.inc').raw(true).all()
+  return new Map(rows as [string, number][])
 }
 
 function etcdAt(order: string): MakeSequencer {

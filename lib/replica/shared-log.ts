@@ -13,7 +13,7 @@ import { encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } fr
 import { openCall, parseName, type Call, type CallSealer, type SessionTable } from '../order/quorum/call.js'
 import type { QuorumEngine } from '../order/quorum/engine.js'
 import { QUORUM_LOG, type QuorumIdentity } from '../order/quorum/identity.js'
-import type { Decided, Follower } from '../order/quorum/sequencer.js'
+import { PUT_BACK, type Decided, type Follower } from '../order/quorum/sequencer.js'
 import { chunkId } from '../seal/chunk.js'
 import { signEntry } from '../seal/entry.js'
 import { Writer } from '../util/codec.js'
@@ -47,6 +47,8 @@ export class SharedLog implements Follower {
   readonly #inc: number
   #isStuck = false
   #tookMs = -Infinity
+  /** The place of the last call that is both in the log and known to be the quorum's. */
+  #confirmed: number | undefined
   /** The entry of a call that has no place yet, should it come next; `before`: the one that it would follow. */
   #expected: { name: string; place: number; before: Head; entry: Waiting } | undefined
 
@@ -61,7 +63,11 @@ export class SharedLog implements Follower {
 
   get place(): number { return this.#p.engine.place }
 
-  get awaitsOthers(): boolean { return this.#p.engine.waitsForLock }
+  get isConfirmed(): boolean { return this.#confirmed === this.place || this.head.seq === 0 }
+
+  get head(): Head { return this.#p.log.head(this.#inc) }
+
+  confirm(place: number | undefined): void { this.#confirmed = place }
 
   /** Whether the quorum has brought calls a moment ago, and so will bring those that follow. */
   get isFlowing(): boolean { return this.#p.timers.nowMs() - this.#tookMs < FLOWING_MS }
@@ -71,7 +77,7 @@ export class SharedLog implements Follower {
     this.#p.changed()
   }
 
-  async take(calls: Decided[], _upTo: number): Promise<void> {
+  async take(calls: Decided[], upTo: number): Promise<void> {
     const { engine, timers } = this.#p
     let inTurn = 0
     for (const decided of calls) {
@@ -82,7 +88,14 @@ export class SharedLog implements Follower {
       inTurn = 0
       await new Promise<void>((go) => { timers.soon(go) })
     }
-    if (!this.#isStuck && !this.#p.isStopped()) this.#p.engine.caughtUp()
+    if (this.#isStuck || this.#p.isStopped()) return
+    if (upTo >= engine.place) this.#checkHistory()
+    engine.caughtUp()
+  }
+
+  /** The quorum's calls have passed the last one here. */
+  #checkHistory(): void {
+    if (!this.isConfirmed) throw new Error(`the etcd cluster lacks changes that this device has: ${PUT_BACK}`)
   }
 
   expect({ name, value, place }: Decided): void {
@@ -95,16 +108,21 @@ export class SharedLog implements Follower {
 
   #take({ name, value, place }: Decided): void {
     // Others may have given its entry already.
-    if (this.#isStuck || this.#p.isStopped() || place <= this.#p.engine.place) return
-    const id = parseName(name)
-    if (!id || !this.#p.engine.isNext(this.#sessions.index(id.session), id.number)) return
     const { log, engine, timers } = this.#p
+    if (this.#isStuck || this.#p.isStopped() || place < engine.place) return
+    const id = parseName(name)
+    if (place === engine.place) {
+      if (id && engine.isLast(this.#sessions.index(id.session), id.number)) this.#confirmed = place
+      return
+    }
+    this.#checkHistory()
+    if (!id || !engine.isNext(this.#sessions.index(id.session), id.number)) return
     this.#tookMs = timers.nowMs()
     const expected = this.#expected
     this.#expected = undefined
     // It may have been made while the one before was applied.
     const isNext = expected?.before === log.head(this.#inc) && expected.entry.arrived.first === engine.nextOp(this.#inc)
-    if (isNext && expected.name === name && expected.place === place) return this.#p.apply([expected.entry])
+    if (isNext && expected.name === name && expected.place === place) return this.#apply(expected.entry)
     let call: Call
     try {
       call = openCall(id, value, this.#p.driveId, this.#sessions, this.#p.sealer)
@@ -114,7 +132,12 @@ export class SharedLog implements Follower {
       this.#isStuck = true
       return this.#p.stuck(e.message)
     }
-    this.#p.apply([this.#entry(call, place)])
+    this.#apply(this.#entry(call, place))
+  }
+
+  #apply(entry: Waiting): void {
+    this.#p.apply([entry])
+    this.#confirmed = this.place
   }
 
   #entry(call: Call, place: number): Waiting {

@@ -167,7 +167,7 @@ function chainOf(drive: DriveApi): DriveApi {
 }
 
 /** Calls after which nothing about the drive's content is believed. */
-const ABOUT_MOUNTS = new Set(['http', 'gateway', 'mount', 'unmount', 'unmounted', 'stop', 'status', 'peers', 'addPeers', 'forgetPeer', 'devices', 'addDevice', 'setDevice', 'setVoters', 'rebuildQuorum', 'chain', 'config', 'setConfig', 'waitPlaced'])
+const ABOUT_MOUNTS = new Set(['http', 'gateway', 'mount', 'unmount', 'unmounted', 'stop', 'status', 'peers', 'addPeers', 'forgetPeer', 'devices', 'addDevice', 'setDevice', 'setVoters', 'rebuildQuorum', 'moveOrder', 'chain', 'config', 'setConfig', 'waitPlaced'])
 /** Calls after which who made them may look at the drive through its mount. */
 const CHANGING = new Set(['makeFiles', 'mkdir', 'rm', 'rename', 'link', 'symlink', 'chmod', 'chown', 'utimes', 'setXattr', 'resolveConflict', 'restore'])
 const nothing: Result = { value: null }
@@ -330,6 +330,10 @@ const CALLS: Record<string, (session: Session, args: Args, context: CallContext)
   },
   async record({ drive }, args, { signal }) {
     return { json: await chainOf(drive).record!(recordRequest(args), signal) }
+  },
+  async moveOrder({ drive }, args) {
+    if (!drive.moveOrder) throw fail('KEY_KIND', 'a drive is moved on a device with the full key')
+    return { value: await drive.moveOrder({ force: flag(args, 'force'), ...(args.address !== undefined && { address: text(args, 'address') }) }) }
   },
   async rebuildQuorum({ drive }) {
     if (!drive.rebuildQuorum) throw fail('KEY_KIND', 'a quorum is rebuilt on a device with the full key')

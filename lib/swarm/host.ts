@@ -86,7 +86,7 @@ export interface SwarmHost {
   /** Who is too old for what has begun in the drive. Absent: nothing begins here. */
   readonly features?: Pick<Features, 'refuses' | 'onBegun'>
   /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */
-  readonly quorum?: { readonly isFlowing: boolean } | null
+  readonly quorum?: { readonly isFlowing: boolean; parted(name: string): void } | null
   /** Of a device that may take part in a quorum that devices of the drive make up. */
   readonly raft?: StreamHost | null
   /** Others take part from now on. */

@@ -423,6 +423,8 @@ export class Peers {
     const connected = this.#peers.get(peer)
     if (!connected) return
     inbox.abandon?.(connected.giver)
+    // Calls cannot be applied again: a device that gave way would lose changes that programs were told are done.
+    if (this.#drive.quorum) return this.#drive.quorum.parted(connected.certificate?.name ?? connected.hello.name)
     if (!givesWay || this.#drive.replica.isAnother) return
     if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) this.#cutBack(log, seq) })
     // It can not say that this device begins anew: what it keeps is for one that is new.

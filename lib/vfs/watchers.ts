@@ -12,6 +12,8 @@ export interface Watcher {
   entryChanged(parent: number, name: Buffer, moved?: number): void
   /** Attributes, and content in [from, from + length); length 0: to the end; from < 0: attributes alone. `sizeBefore`: if it is known. */
   inodeChanged(ino: number, from: number, length: number, isShorter?: boolean, sizeBefore?: number): void
+  /** Another device has made a name of the inode `was` mean `is`; either may be 0. After `entryChanged`. */
+  rebound?(was: number, is: number): void
   /** The directory with the number `from` is one with `to` from now on, before anything else is told of it. */
   merged?(from: number, to: number): void
   /** All that programs wrote to the file is in the tree: from now on the room that it takes is exact. */
@@ -75,7 +77,10 @@ export class Watchers {
         const before = old && changes.inodes.get(old.ino)
         const dir = before && (before.mode & S_IFMT) === S_IFDIR ? tree.get(old.ino) : undefined
         const moved = dir && dir.nlink > 0 ? dir.ino : 0
-        this.tell(null, (w) => w.entryChanged(parent, name, moved))
+        this.tell(null, (w) => {
+          w.entryChanged(parent, name, moved)
+          w.rebound?.(old?.ino ?? 0, now?.ino ?? 0)
+        })
       }
     }
     for (const [ino, old] of changes.inodes) {

@@ -12,7 +12,7 @@ export interface Replies {
   /** The reply area. */
   readonly out: Uint32Array
   readonly outBytes: Buffer
-  readonly options: { ttlSeconds: number; noflush: boolean | 'reading' }
+  readonly options: { ttlSeconds: number; keepsNames: boolean; noflush: boolean | 'reading' }
   /** The reply hands out this inode, should it not be delivered. */
   given(ino: number): void
   /** Sends `length` bytes of the reply area and then `pieces`. Gives 0. */
@@ -32,13 +32,18 @@ function good(to: Replies, body: number): number {
   return OUT_HEADER + body
 }
 
+/** How long the kernel may believe a name, in seconds. */
+export function nameTtl({ options }: Replies): number {
+  return options.keepsNames ? options.ttlSeconds : 0
+}
+
 /** No result, only success. */
 export function done(to: Replies): number {
   return good(to, 0)
 }
 
 export function entry(to: Replies, attr: Attr): number {
-  putEntry(to.out, 4, attr, to.options.ttlSeconds, to.options.ttlSeconds)
+  putEntry(to.out, 4, attr, nameTtl(to), to.options.ttlSeconds)
   to.given(attr.ino)
   return good(to, ENTRY_OUT)
 }
@@ -133,7 +138,7 @@ export function xattr(to: Replies, value: Buffer, size: number): number {
 
 /** A LOOKUP that found nothing: the kernel remembers that, as long as a name. */
 export function missing(to: Replies): number {
-  putNegativeEntry(to.out, 4, to.options.ttlSeconds)
+  putNegativeEntry(to.out, 4, nameTtl(to))
   return good(to, ENTRY_OUT)
 }
 

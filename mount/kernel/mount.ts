@@ -71,7 +71,7 @@ export async function mountKernel({ dir, below, operations, options, session: se
   const device = (await mountAt(path))?.device ?? ''
 
   let notifier!: KernelNotifier
-  const session = new Session(operations, { writeback: opts.writeback, noflush: !opts.flush, ...sessionOptions }, () => notifier)
+  const session = new Session(operations, { writeback: opts.writeback, noflush: !opts.flush && !opts.cto, keepsNames: !opts.cto, ...sessionOptions }, () => notifier)
   let ended!: () => void
   const closed = new Promise<void>(resolve => (ended = resolve))
   let isOver = false

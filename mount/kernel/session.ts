@@ -16,7 +16,7 @@ import { Views } from '../../lib/util/views.js'
 import { EINTR, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOSYS, ERANGE, errnoOf } from '../errno.js'
 import { READ_IN_ADDON, type Caller, type Created, type Notifier, type Opened, type Operations, type Reply, type SetAttr } from '../operations.js'
 import { DirentSink } from './dirents.js'
-import { attributes, copied, copied64, created, data, done, entry, lookedUp, missing, opened, openedDir, passing, size32, sought, statfs, xattr, type Encode } from './encode.js'
+import { attributes, copied, copied64, created, data, done, entry, lookedUp, missing, nameTtl, opened, openedDir, passing, size32, sought, statfs, xattr, type Encode } from './encode.js'
 import { NEWEST, negotiate, type Agreed } from './init.js'
 import { flushed, getLock, lockFound, released, setLock, type Lockers } from './lock-requests.js'
 import { Waiting, type Asked } from './pending-requests.js'
@@ -36,6 +36,8 @@ export interface SessionOptions {
   noflush: boolean | 'reading'
   /** How long the kernel believes names, missing names and attributes without a notification, seconds. */
   ttlSeconds: number
+  /** False: it looks each name up whenever a program uses it. */
+  keepsNames: boolean
   /** Requests in flight that nobody waits for, such as read-ahead. 1..65535. */
   maxBackground: number
   /** Told of what an operation threw that was not a DfsError. */
@@ -43,7 +45,7 @@ export interface SessionOptions {
 }
 
 export const sessionDefaults: SessionOptions = {
-  writeback: false, noflush: true, ttlSeconds: 365 * 86_400, maxBackground: 64,
+  writeback: false, noflush: true, ttlSeconds: 365 * 86_400, keepsNames: true, maxBackground: 64,
   report: error => process.emitWarning(error instanceof Error ? error : new Error(String(error))),
 }
 
@@ -390,7 +392,7 @@ export class Session {
   #readdir(lo: number, hi: number, node: number, body: number, plus: boolean): number {
     const w = this.#in
     const sink = this.#sinks.pop() ?? new DirentSink(MAX_WRITE)
-    sink.begin(plus, w[body + 4]!, this.options.ttlSeconds, this.options.ttlSeconds)
+    sink.begin(plus, w[body + 4]!, nameTtl(this), this.options.ttlSeconds)
     let reply: Reply<0>
     try {
       reply = this.#operations.readdir(node, getU64(w, body + 2), sink)

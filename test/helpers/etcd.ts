@@ -1,6 +1,6 @@
 /** Real etcd members on loopback, ended by their process ids and gone with their folder, also when the test fails. */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
-import { readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
@@ -68,6 +68,27 @@ export class EtcdCluster {
     const ended = new Promise((resolve) => child.once('exit', resolve))
     child.kill('SIGKILL')
     await ended
+  }
+
+  /** Copies the data of a cluster of one member. The function that it returns puts the cluster back to that. */
+  async backUp(): Promise<() => Promise<void>> {
+    const [data, backup] = [join(this.dir, this.members[0].name), join(this.dir, 'backup')]
+    const whileDown = async (work: () => void) => {
+      await this.kill(0)
+      work()
+      this.run(0)
+      await until('etcd answers', () => this.api('/v3/kv/range', { key: 'AA==' }))
+    }
+    await whileDown(() => cpSync(data, backup, { recursive: true }))
+    return () => whileDown(() => {
+      rmSync(data, { recursive: true })
+      cpSync(backup, data, { recursive: true })
+    })
+  }
+
+  /** Other programs use the cluster so often. */
+  async advance(revisions: number): Promise<void> {
+    for (let i = 0; i < revisions; i++) await this.api('/v3/kv/put', { key: 'AQ==' })
   }
 
   /** A call of its JSON gateway, as /v3/kv/compaction. */

@@ -113,6 +113,14 @@ export class TestSequencer implements Sequencer {
     if (this.#isCut || this.#quorum.chance(mood.lost)) throw new Error('the answer was lost')
   }
 
+  async caughtUp(): Promise<void> {
+    const { place } = this.#quorum.calls.at(-1) ?? { place: 0 }
+    while (this.#isGiving && this.#follower!.place < place) await sleep(1)
+    if (this.#isCut) throw new Error('the question was lost')
+  }
+
+  async move(): Promise<boolean> { return false }
+
   async have(): Promise<void> { /* it keeps everything */ }
 
   async beat(session: string): Promise<void> {
@@ -156,6 +164,7 @@ export class TestSequencer implements Sequencer {
         news.forEach((c, i) => { news[i] = { ...c, place: places[i] } })
       }
       const some = news.slice(0, 1 + Math.floor(this.#quorum.random() * news.length))
+      this.#follower!.confirm(this.#follower!.place)
       await this.#follower!.take(some, some.at(-1)?.place ?? 0)
     } while (calls.some((c) => c.place > this.#follower!.place))
     this.#isGiving = false

@@ -26,7 +26,7 @@ import { AttributesAhead, MAX_AHEAD, type AttributeOp } from './attributes-ahead
 import { LockTable, type Lock } from './lock-table.js'
 import { nameOf, sealCall, type CallChunk } from './call.js'
 import { QUORUM_LOG } from './identity.js'
-import { Proposer } from './proposer.js'
+import { endsWithSession, Proposer } from './proposer.js'
 import type { Sequencer } from './sequencer.js'
 import { UndecidedChunks } from './undecided-chunks.js'
 
@@ -38,6 +38,8 @@ const LET_GO_MS = 1
 const LOCKS = 'locks'
 /** A call of a former session may come so long after this device has caught up: what it names is kept until then. */
 const LATE_CALL_MS = 60_000
+/** A change that waits for earlier content looks so often whether the quorum is still there. */
+const LOOK_MS = 100
 
 export class QuorumEngine implements DriveEngine {
   readonly name: string
@@ -54,8 +56,12 @@ export class QuorumEngine implements DriveEngine {
   readonly #calls: CallHost
   readonly #undecided: UndecidedChunks
   readonly #ahead = new AttributesAhead()
-  /** Of inodes with changes that wait to be submitted: what comes after them waits, too. */
-  readonly #turns = new Map<number, Promise<void>>()
+  /** Set while a change waits to be submitted, until the last of them is: what comes after it waits, too. */
+  #turn: Promise<void> | undefined
+  /** Changes that wait for earlier content, or for their turn. */
+  readonly #delayed = new Set<Promise<unknown>>()
+  /** Files that the last session had locked when it ended. */
+  #lostLast: readonly number[] = []
   readonly #setSeen: Statement
   /**
    * Of each session the last call that counted, and how many ops its calls had; of the shared log the counter of its
@@ -81,6 +87,8 @@ export class QuorumEngine implements DriveEngine {
   onGranted: (ask: number) => void = () => {}
   /** The session of this device has ended, and its locks on these files. */
   onSessionEnd: (inos: number[]) => void = () => {}
+  /** Submits all that programs have written so far. Undefined: that is done. */
+  submitWritten: () => Promise<void> | undefined = () => undefined
   /** Calls of this device that have come back. */
   answered = 0
   /** Entries that were applied since `settle`. */
@@ -165,6 +173,15 @@ export class QuorumEngine implements DriveEngine {
   /** Whether a call counts that has its place after all that is applied. */
   isNext(session: number, number: number): boolean { return number === (this.#counted.get(session)?.last ?? 0) + 1 }
 
+  /** Whether a call is the last of its session that has counted. */
+  isLast(session: number, number: number): boolean {
+    const last = this.#counted.get(session)?.last
+    return last === number || last === ENDED
+  }
+
+  /** Another era begins, in which no call counts that is on its way: what it wanted goes in another session. */
+  eraBegan(): void { if (this.proposer.hasSent) this.#renew(this.lockedFiles()) }
+
   /** The number space of this session, which begins with the first change. */
   beginSession(): number { return this.#session < 0 ? (this.#session = this.#calls.beginSession()) : this.#session }
 
@@ -181,8 +198,6 @@ export class QuorumEngine implements DriveEngine {
     return [...this.#locks.sessions()].filter((s) => s !== this.#session).map((s) => this.#host.incarnationId(s).toString('hex'))
   }
 
-  get waitsForLock(): boolean { return this.#locks.isWaiting(this.#session) }
-
   isLocked(ino: number): boolean { return this.#locks.isLocked(ino) }
 
   /** What stands against a lock of this device. */
@@ -194,11 +209,15 @@ export class QuorumEngine implements DriveEngine {
   /** '' when it is granted (`onGranted`), waits, or is free; else why not. */
   submitLock(op: LockOp): Promise<Outcome> {
     const isAnswered = op.mode === 'none' || op.mode === 'withdraw'
-    const done = this.proposer.submit([op], [], isAnswered).then(([outcome]) => outcome)
-    // Letting go goes with what the program does at once after it, unless somebody waits for it.
-    if (op.mode !== 'none' || this.#locks.isWaitedFor(op.ino)) this.proposer.hurry()
-    else this.#calls.timers.after(LET_GO_MS, () => this.proposer.hurry())
-    return done
+    const submit = () => {
+      const done = this.proposer.submit([op], [], isAnswered)
+      // Letting go goes with what the program does at once after it, unless somebody waits for it.
+      if (op.mode !== 'none' || this.#locks.isWaitedFor(op.ino)) this.proposer.hurry()
+      else this.#calls.timers.after(LET_GO_MS, () => this.proposer.hurry())
+      return done
+    }
+    // Without a limit on the wait: a later request of the same program must not overtake this one.
+    return this.#afterWritten(true, () => this.#inTurn([op], undefined, submit))
   }
 
   /** Ends a session, in hex; this device's own unless another is named. */
@@ -228,7 +247,34 @@ export class QuorumEngine implements DriveEngine {
       return this.#host.applier.apply(op, this.#host.newId(), this.#chunk)
     }
     if (op.type === 'setattr' || op.type === 'xattr') return this.#setAhead(op)
-    return this.#propose([op]).then(([outcome]) => outcome)
+    if (op.type === 'content') return this.#propose([op])
+    return this.#afterWritten(false, () => this.#propose([op]))
+  }
+
+  /**
+   * A change takes its place after all that was written before it, to whichever file: a program that releases a lock
+   * by `rmdir` counts on that. Unless `isPatient` it is refused when the quorum is gone meanwhile.
+   */
+  #afterWritten(isPatient: boolean, propose: () => Promise<Outcome>): Promise<Outcome> {
+    const written = this.submitWritten()
+    if (!written) return propose()
+    return this.#delay(new Promise<Outcome>((resolve, reject) => {
+      let isRefused = false
+      const stop = isPatient ? undefined : this.#calls.timers.every(LOOK_MS, () => {
+        isRefused ||= this.proposer.isRefusing
+        if (isRefused) resolve('EROFS')
+      })
+      written.then(() => {
+        stop?.()
+        if (!isRefused) resolve(propose())
+      }).catch(reject)
+    }))
+  }
+
+  #delay<T>(change: Promise<T>): Promise<T> {
+    const over: Promise<unknown> = change.catch(() => {}).then(() => this.#delayed.delete(over))
+    this.#delayed.add(over)
+    return change
   }
 
   /** The program need not wait: it sees what it has set, and others will, before whatever it does next. */
@@ -237,10 +283,10 @@ export class QuorumEngine implements DriveEngine {
     if (!inode) return 'ENOENT'
     // Who configures the drive wants to know that it is configured.
     const isSetting = op.type === 'xattr' && (op.ino === ROOT_INO || isReservedXattr(op.name))
-    if (isSetting) return this.#propose([op]).then(([outcome]) => outcome)
+    if (isSetting) return this.#afterWritten(false, () => this.#propose([op]))
     if (this.proposer.isRefusing) return 'EROFS'
     this.#ahead.add(inode, op)
-    const done = this.#propose([op], true).then(([outcome]) => {
+    const done = this.#afterWritten(true, () => this.#propose([op], true)).then((outcome) => {
       // It was not applied, and never will be.
       if (this.#ahead.has(op)) {
         this.#ahead.lower()
@@ -252,7 +298,7 @@ export class QuorumEngine implements DriveEngine {
     return this.#ahead.size < MAX_AHEAD ? '' : done
   }
 
-  async #propose(ops: Op[], isAnswered = false): Promise<Outcome[]> {
+  async #propose(ops: Op[], isAnswered = false): Promise<Outcome> {
     const chunks: CallChunk[] = []
     let room = CALL_CONTENT_BYTES
     for (const chunk of ops.flatMap((op) => (op.type === 'content' ? op.chunks as LocalChunk[] : []))) {
@@ -265,25 +311,25 @@ export class QuorumEngine implements DriveEngine {
       room -= chunk.len
     }
     const release = this.#undecided.keep(ops)
-    const turn = this.#turn(ops[0], release && this.#calls.durable())
-    if (turn) await turn
     try {
-      return await this.proposer.submit(ops, chunks, isAnswered)
+      return await this.#inTurn(ops, release && this.#calls.durable(), () => this.proposer.submit(ops, chunks, isAnswered))
     } finally {
       release?.()
     }
   }
 
-  /** What to wait for, so that changes of one inode are submitted in the order in which they were made. */
-  #turn(op: Op, ready: Promise<void> | undefined): Promise<void> | undefined {
-    const ino = 'ino' in op ? op.ino : 0
-    const before = this.#turns.get(ino)
-    if (ino === 0 || (!before && !ready)) return ready
-    const turn = Promise.all([before?.catch(() => { /* told to who made it */ }), ready]).then(() => {}).finally(() => {
-      if (this.#turns.get(ino) === turn) this.#turns.delete(ino)
+  /** Submits changes in the order in which they come here, each when it is `ready`. Returns the first op's outcome. */
+  async #inTurn(ops: Op[], ready: Promise<void> | undefined, submit: () => Promise<Outcome[]>): Promise<Outcome> {
+    if (!ready && !this.#turn) return (await submit())[0]
+    const session = this.#session
+    const submitted = Promise.allSettled([this.#turn, ready]).then(([, made]) => {
+      if (this.#turn === turn) this.#turn = undefined
+      if (made.status === 'rejected') throw made.reason
+      const isLost = session >= 0 && session !== this.#session && ops.some((op) => endsWithSession(op, this.#lostLast))
+      return { outcomes: isLost ? Promise.resolve<Outcome[]>(['EIO']) : submit() }
     })
-    this.#turns.set(ino, turn)
-    return turn
+    const turn: Promise<void> = this.#turn = submitted.then(() => {}, () => {})
+    return (await this.#delay(submitted.then(({ outcomes }) => outcomes)))[0]
   }
 
   /** Whether it changes a file that has no name, which nobody else knows. */
@@ -293,7 +339,11 @@ export class QuorumEngine implements DriveEngine {
   }
 
   /** The unnamed file keeps its number: where the call has its place it gets the name here, and is made elsewhere. */
-  async introduce(_apply: (id: number) => Outcome, ops: () => Iterable<Op>): Promise<Outcome> {
+  introduce(_apply: (id: number) => Outcome, ops: () => Iterable<Op>): Promise<Outcome> {
+    return this.#afterWritten(false, () => this.#introduce(ops))
+  }
+
+  async #introduce(ops: () => Iterable<Op>): Promise<Outcome> {
     const all: Op[] = []
     for (const op of ops()) {
       // It had a name, and has lost it: others have none of it any more.
@@ -303,12 +353,15 @@ export class QuorumEngine implements DriveEngine {
     const { ino } = all[0] as CreateOp
     // What is written to it from here on comes after that.
     this.#introduced.add(ino)
-    try { return (await this.#propose(all))[0] } finally { this.#introduced.delete(ino) }
+    try { return await this.#propose(all) } finally { this.#introduced.delete(ino) }
   }
 
   local(op: ContentOp, id: number): Outcome { return this.#host.applier.apply(op, id, this.#chunk) }
 
-  settled(): Promise<void> | undefined { return this.proposer.settled() }
+  settled(): Promise<void> | undefined {
+    const settled = this.proposer.settled()
+    return this.#delayed.size === 0 ? settled : Promise.all([settled, ...this.#delayed]).then(() => {})
+  }
 
   // --- calls in their places ------------------------------------------------
 
@@ -363,6 +416,7 @@ export class QuorumEngine implements DriveEngine {
   /** This device was taken for dead, or has given up its locks: it goes on as another session. */
   #renew(lost: number[]): void {
     this.#lost = null
+    this.#lostLast = lost
     this.#session = -1
     this.onSessionEnd(lost)
     this.proposer.renew(lost)

@@ -112,7 +112,7 @@ export interface MembersResponse { header: Header; members: Member[] }
 /** `leader`: '0' if there is none. */
 export interface StatusResponse { header: Header; version: string; leader: string }
 export interface KeyValue { key: Buffer; value: Buffer; modRevision: string }
-export interface RangeResponse { header: Header; kvs: KeyValue[]; more: boolean }
+export interface RangeResponse { header: Header; kvs: KeyValue[]; more: boolean; count: string }
 export interface TxnResponse {
   header: Pick<Header, 'revision'>
   succeeded: boolean

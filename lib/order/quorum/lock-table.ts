@@ -109,12 +109,6 @@ export class LockTable {
 
   isWaitedFor(ino: number): boolean { return (this.#files.get(ino)?.waiting.length ?? 0) > 0 }
 
-  /** Whether a session waits for any lock. */
-  isWaiting(session: number): boolean {
-    for (const { waiting } of this.#files.values()) if (waiting.some((w) => w.session === session)) return true
-    return false
-  }
-
   /** What stands against a lock; undefined: nothing. */
   conflict(ino: number, lock: Lock): Lock | undefined { return this.#files.get(ino)?.held.find((h) => excludes(h, lock)) }
 

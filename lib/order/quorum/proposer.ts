@@ -108,6 +108,9 @@ export class Proposer {
   /** So many changes wait. */
   get waiting(): number { return this.#queue.length + this.#sent.reduce((n, s) => n + s.wanted.length, 0) }
 
+  /** Whether a call is on its way. */
+  get hasSent(): boolean { return this.#sent.length > 0 }
+
   connect(sequencer: Sequencer): void { this.#sequencer = sequencer }
 
   /** The state of the sequencer has changed, or this device has what was decided before it was there. */
@@ -199,8 +202,7 @@ export class Proposer {
     this.#session = undefined
     this.#number = 0
     for (const w of waiting) {
-      const isLost = w.ops.some((op) => op.type === 'lock' || (op.type === 'content' && lost.includes(op.ino)))
-      if (isLost) refuse(w, 'EIO')
+      if (w.ops.some((op) => endsWithSession(op, lost))) refuse(w, 'EIO')
       else this.#queue.push(w)
     }
     this.hurry()
@@ -262,14 +264,13 @@ export class Proposer {
 
   /** Until it is there. The next call waits for that: a later one would count for nothing without it. */
   async #put(sent: Sent, name: string, value: Buffer): Promise<void> {
-    for (let pauseMs = AGAIN_MS; !this.#isClosed; pauseMs = Math.min(AGAIN_LONGEST_MS, pauseMs * 2)) {
+    // It may come back although its answer is lost.
+    for (let pauseMs = AGAIN_MS; this.#sent.includes(sent); pauseMs = Math.min(AGAIN_LONGEST_MS, pauseMs * 2)) {
       try {
         await this.#sequencer!.put(name, value)
         break
       } catch {
-        // It may have come back all the same.
-        if (!this.#sent.includes(sent)) break
-        await new Promise<void>((go) => { this.#p.timers.after(pauseMs, go) })
+        if (this.#sent.includes(sent)) await new Promise<void>((go) => { this.#p.timers.after(pauseMs, go) })
       }
     }
     sent.hasPlace = true
@@ -326,6 +327,11 @@ export class Proposer {
     this.#stopLooking?.()
     this.#stopLooking = null
   }
+}
+
+/** Whether an op must not go on in the next session. `lost`: the files that the last one had locked. */
+export function endsWithSession(op: Op, lost: readonly number[]): boolean {
+  return op.type === 'lock' || (op.type === 'content' && lost.includes(op.ino))
 }
 
 /** How many programs wait. */

@@ -4,6 +4,12 @@
  * A call is put under a name of its own, once. Every device gets every call, in the same order, with the place that it
  * has there.
  */
+import type { Era } from './era.js'
+
+/** Reasons for which a device does not follow a cluster, for people. */
+export const PUT_BACK = 'it was made anew, or put back to a backup. `dfs quorum move` makes the drive use it again'
+export const MOVED = 'the drive is being moved to another cluster. This device follows when it is connected to the one on '
+  + 'which `dfs quorum move` ran; if that was interrupted, run it again'
 
 /** A call that has its place. */
 export interface Decided {
@@ -21,14 +27,29 @@ export type QuorumState = { isUp: true } | { isUp: false; why: string }
 export interface Follower {
   /** The place of the last call that it has; asked each time when following begins. */
   readonly place: number
-  /** Whether a program here waits for a call of another device, such as one that frees a lock. */
-  readonly awaitsOthers: boolean
-  /** The calls behind that one. The next come when this has resolved. `upTo`: none is missing up to this place. */
+  /** Whether the quorum is known to have that call. Entries that other devices gave may be of another history. */
+  readonly isConfirmed: boolean
+  /** Following begins. `place`: the quorum counts as having this call; undefined: `take` has to bring the last one again. */
+  confirm(place: number | undefined): void
+  /**
+   * Calls in their order. The next come when this has resolved. `upTo`: none is missing up to this place. Rejects if they
+   * pass the follower's last call without having it.
+   */
   take(calls: Decided[], upTo: number): Promise<void>
   /** A call of this device is on its way. If no other comes before it, this is its place: all that hangs on that can be made meanwhile. */
   expect(call: Decided): void
   /** The state may have changed. */
   changed(): void
+}
+
+export interface MoveRequest {
+  /** As Era.order. */
+  order: string
+  isForced: boolean
+  /** The era that would begin after the follower's last call. */
+  next(): Omit<Era, 'cluster'>
+  /** Makes it this device's present one. */
+  begin(era: Era): Promise<void>
 }
 
 export interface Sequencer {
@@ -47,9 +68,13 @@ export interface Sequencer {
   put(name: string, value: Buffer): Promise<void>
   /**
    * This device, `device` in hex, has all calls up to `place` for good. What two devices have, or the only one, need
-   * not be kept for those who are away: they get it from others.
+   * not be kept for those who are away: they get it from others. A retired device does not count.
    */
-  have(device: string, place: number): Promise<void>
+  have(device: string, place: number, isRetired: (device: string) => boolean): Promise<void>
+  /** Resolves when the follower has all calls that had their places before. Rejects if the quorum does not answer. */
+  caughtUp(): Promise<void>
+  /** Begins another era (move.ts). False: there was no need. */
+  move(request: MoveRequest): Promise<boolean>
   /** A sign that a session goes on. Resolves when a majority has it. */
   beat(session: string): Promise<void>
   /** The last sign of each session that has given one: another number each time. */

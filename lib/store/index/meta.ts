@@ -43,6 +43,8 @@ export interface Meta {
   locks: Buffer
   /** The cluster that decides. */
   quorum_cluster: string
+  /** An era that this device has begun (lib/order/quorum/era.ts), JSON. */
+  quorum_era: string
 
   /** 1: history is kept; from which step and time (ms) on it is complete. */
   history_on: number

@@ -1,20 +1,20 @@
 /** Asks one member of an etcd cluster about the cluster, and changes who belongs to it. */
-import type { Member, MembersResponse, StatusResponse, TxnResponse } from '../etcd-api.js'
-import { GrpcClient } from '../grpc.js'
+import type { Member, MembersResponse, StatusResponse } from '../etcd-api.js'
+import { EtcdClient } from '../etcd-client.js'
 
 /** Changes of the members go through the log, as calls do. */
 const ANSWER_MS = 5000
 
 /** Rejects with a GrpcError: `details` says why, for people. */
 export class MemberAdmin {
-  readonly #client: GrpcClient
+  readonly #client: EtcdClient
 
-  private constructor(client: GrpcClient) {
+  private constructor(client: EtcdClient) {
     this.#client = client
   }
 
-  /** `target`: of a member, as GrpcClient takes it. */
-  static async at(target: string): Promise<MemberAdmin> { return new MemberAdmin(await GrpcClient.at(target)) }
+  /** `target`: of a member, as EtcdClient takes it. */
+  static async at(target: string): Promise<MemberAdmin> { return new MemberAdmin(await EtcdClient.at(target)) }
 
   status(): Promise<StatusResponse> { return this.#ask('Maintenance/Status', {}) }
 
@@ -33,12 +33,6 @@ export class MemberAdmin {
 
   /** Only of the member that leads. */
   async moveLeader(targetId: string): Promise<void> { await this.#ask('Maintenance/MoveLeader', { targetId }) }
-
-  /** Each change of a key gives the cluster its next revision, which is the place of a call. */
-  async pass(revision: number): Promise<void> {
-    const success = [{ requestPut: { key: Buffer.from('passed'), value: Buffer.alloc(0) } }]
-    while (Number((await this.#ask<TxnResponse>('KV/Txn', { success })).header.revision) < revision);
-  }
 
   close(): void { this.#client.close() }
 

@@ -15,7 +15,10 @@ import type { QuorumAnswer, QuorumRequest } from './request.js'
 const CATCH_UP_MS = 600_000
 /** A cluster refuses or drops changes while it elects a leader. */
 const ELECTION_MS = 15_000
+/** A new member ends if the others do not list it yet, and is started again. One that fails for longer is given up. */
+const FAILING_MS = 8000
 const POLL_MS = 200
+const REBUILD = 'if voters are gone for good, run dfs quorum rebuild --force'
 
 export interface ChangeParts {
   readonly own: string
@@ -30,25 +33,38 @@ export interface ChangeParts {
   onProgress(text: string, done: number): void
 }
 
+/** Whether a device says that its member runs. */
+export function isWorking(answer: QuorumAnswer | undefined): boolean { return answer?.isMember === true && !answer.failure }
+
 /** USAGE: so it cannot be, and nothing was changed. EIO: no majority answers, or one that was to vote does not begin. */
 export async function changeVoters(p: ChangeParts): Promise<void> {
-  const members = new Map((await using(p, undefined, (admin) => admin.members())).map((m) => [idOf(m), m]))
+  const listed = await using(p, undefined, (admin) => admin.members()).catch((e: Error) => {
+    throw fail('EIO', `${e.message}; ${REBUILD}`, e)
+  })
+  const members = new Map(listed.map((m) => [idOf(m), m]))
   const lost = await check(p, members)
+  // etcd allows one learner at a time, so one that an earlier attempt has left comes first.
+  const isLearner = (id: string) => members.get(id)?.isLearner === true
   const added = p.wanted.filter((id) => members.get(id)?.isLearner !== false || lost.includes(id))
+    .sort((a, b) => Number(isLearner(b)) - Number(isLearner(a)))
   const removed = [...members.keys()].filter((id) => !p.wanted.includes(id))
   // What does not answer weakens the majority while others are added; this device goes last, for it says what comes next.
-  const rank = (id: string) => (id === p.own ? 2 : p.isConnected(id) ? 1 : 0)
+  const rank = (id: string) => (isLearner(id) || !p.isConnected(id) || lost.includes(id) ? 0 : id === p.own ? 2 : 1)
   removed.sort((a, b) => rank(a) - rank(b))
   const dead = removed.filter((id) => rank(id) === 0)
-  const voting = new Set([...members.keys()].filter((id) => !members.get(id)!.isLearner && !lost.includes(id)))
+  const voting = new Set([...members.keys()].filter((id) => !isLearner(id) && !lost.includes(id)))
+  const leaving = (id: string) => ({ what: `${p.nameOf(id)} goes`, run: async () => {
+    await remove(p, members.get(id)!, voting)
+    voting.delete(id)
+  } })
   const steps = [
-    ...lost.map((id) => ({ what: `${p.nameOf(id)} begins anew`, run: () => remove(p, members.get(id)!, voting) })),
-    ...dead.map((id) => ({ what: `${p.nameOf(id)} goes`, run: () => remove(p, members.get(id)!, voting) })),
+    ...lost.filter((id) => p.wanted.includes(id)).map((id) => ({ ...leaving(id), what: `${p.nameOf(id)} begins anew` })),
+    ...dead.map(leaving),
     ...added.map((id) => ({ what: `${p.nameOf(id)} learns what was decided`, run: async (tell: () => void) => {
-      await add(p, id, lost.includes(id) ? members.get(id) : undefined, tell)
+      await add(p, id, lost.includes(id) ? members.get(id) : undefined, voting, tell)
       voting.add(id)
     } })),
-    ...removed.slice(dead.length).map((id) => ({ what: `${p.nameOf(id)} goes`, run: () => remove(p, members.get(id)!, voting) })),
+    ...removed.slice(dead.length).map(leaving),
   ]
   for (const [done, { what, run }] of steps.entries()) {
     const tell = () => p.onProgress(what, done)
@@ -57,20 +73,30 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
   }
 }
 
-/** Before anything is changed. Gives members that are wanted, and whose devices have nothing of them any more. */
+/** Before anything is changed. Returns the members whose devices are connected and do not run them any more. */
 async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Promise<string[]> {
-  const problems: string[] = []
-  const lost: string[] = []
-  for (const id of p.wanted) {
-    if (!p.isConnected(id)) {
-      if (!members.has(id)) problems.push(`${p.nameOf(id)} cannot vote: it is not connected, or its dfs is too old`)
-      continue
-    }
-    const { refused, isMember } = await p.request(id, { ask: 'able' })
-    if (refused !== undefined) problems.push(`${p.nameOf(id)} cannot vote: ${refused}`)
-    else if (members.has(id) && !isMember) lost.push(id)
-  }
-  const connected = p.wanted.filter((id) => p.isConnected(id)).length
+  const asked = [...new Set([...p.wanted, ...members.keys()])].filter((id) => p.isConnected(id))
+  const ask = (id: string) => p.request(id, { ask: 'able' }).catch((e: Error) => {
+    if (p.wanted.includes(id)) throw e
+    return {}
+  })
+  const answers = new Map<string, QuorumAnswer>(await Promise.all(asked.map(async (id) => [id, await ask(id)] as const)))
+  // A device that refuses has no etcd program any more, but its member may still run.
+  const lost = asked.filter((id) => members.has(id) && answers.get(id)!.refused === undefined && !isWorking(answers.get(id)))
+  const voters = [...members.keys()].filter((id) => !members.get(id)!.isLearner)
+  const missing = voters.filter((id) => !answers.has(id) || lost.includes(id))
+  if (missing.length >= voters.length / 2) throw fail(
+    'EIO', `the voters have no majority without ${missing.map((id) => p.nameOf(id)).join(', ')}; ${REBUILD}`
+  )
+  const oldest = await oldestVersion(p, voters.filter((id) => !missing.includes(id)))
+  const problems = p.wanted.flatMap((id) => {
+    const answer = answers.get(id)
+    const isNew = !voters.includes(id) || lost.includes(id)
+    const problem = !answer ? !members.has(id) && 'it is not connected, or its dfs is too old'
+      : answer.refused ?? (isNew && versionProblem(answer.version, oldest))
+    return problem ? [`${p.nameOf(id)} cannot vote: ${problem}`] : []
+  })
+  const connected = p.wanted.filter((id) => answers.has(id)).length
   if (problems.length === 0 && connected <= p.wanted.length / 2) problems.push(
     `only ${connected} of these ${p.wanted.length} devices are connected, which is no majority`
   )
@@ -78,14 +104,34 @@ async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Prom
   return lost
 }
 
+/** A cluster speaks the version of its oldest member. Undefined if a member does not say. */
+async function oldestVersion(p: ChangeParts, voters: readonly string[]): Promise<string | undefined> {
+  const all = await Promise.all(voters.map((id) => using(p, id, (admin) => admin.status()))).catch(() => [])
+  return all.map(({ version }) => version).sort((a, b) => minorOf(a) - minorOf(b))[0]
+}
+
+/** etcd joins a cluster of its own minor version, or of the one before ("Upgrading etcd clusters" in its manual). */
+function versionProblem(version: string | undefined, oldest: string | undefined): string | undefined {
+  if (version === undefined || oldest === undefined) return undefined
+  const ahead = minorOf(version) - minorOf(oldest)
+  if (ahead < 0) return `its etcd ${version} is older than version ${oldest} of the voters; upgrade etcd there`
+  if (ahead > 1) return `its etcd ${version} is more than one minor version newer than ${oldest} of the voters; upgrade theirs first`
+  return undefined
+}
+
+function minorOf(version: string): number {
+  const [major, minor] = version.split('.').map(Number)
+  return major * 1000 + minor
+}
+
 /**
  * A step whose answer was lost may be done all the same, so each attempt reads the members first. `removed`: the device's
  * former member, which a slow follower may still list.
  */
-async function add(p: ChangeParts, id: string, removed: Member | undefined, tell: () => void): Promise<void> {
+async function add(p: ChangeParts, id: string, removed: Member | undefined, voting: ReadonlySet<string>, tell: () => void): Promise<void> {
   const name = p.nameOf(id)
   const own = (members: Member[]) => members.find((m) => idOf(m) === id && m.id !== removed?.id)
-  const persist = async <T>(limitMs: number, failure: string, step: (admin: MemberAdmin) => Promise<T>): Promise<T> => {
+  const persist = async <T>(limitMs: number, failure: string, step: (admin: MemberAdmin) => Promise<T>, check?: () => Promise<void>): Promise<T> => {
     for (const untilMs = p.timers.nowMs() + limitMs; ;) {
       try {
         return await using(p, undefined, step)
@@ -93,6 +139,7 @@ async function add(p: ChangeParts, id: string, removed: Member | undefined, tell
         if (p.timers.nowMs() > untilMs || !p.isConnected(id)) throw fail('EIO', `${name} ${failure}: ${explain(e as Error)}`, e)
       }
       await new Promise<void>((go) => { p.timers.after(POLL_MS, go) })
+      await check?.()
       tell()
     }
   }
@@ -101,14 +148,22 @@ async function add(p: ChangeParts, id: string, removed: Member | undefined, tell
     return own(known) ? known : (await admin.addLearner(peerUrl(id))).members
   })
   const member = own(members)!
+  const orGiveUp = async (why: string | undefined) => {
+    if (why === undefined) return
+    await remove(p, member, voting).catch(() => { /* the next change of the voters removes it */ })
+    throw fail('EIO', `${name} cannot vote: ${why}`)
+  }
   // A member without a name has never started.
-  if (!member.name) {
-    const { refused } = await p.request(id, { ask: 'vote', ids: members.map(idOf).filter((one) => one !== id) })
-    if (refused !== undefined) throw fail('EIO', `${name} cannot vote: ${refused}`)
+  if (!member.name) await orGiveUp((await p.request(id, { ask: 'vote', ids: members.map(idOf).filter((one) => one !== id) })).refused)
+  let failingSinceMs: number | undefined
+  const checkMember = async () => {
+    const { failure } = await p.request(id, { ask: 'able' }).catch((): QuorumAnswer => ({}))
+    failingSinceMs = failure === undefined ? undefined : failingSinceMs ?? p.timers.nowMs()
+    if (failingSinceMs !== undefined && p.timers.nowMs() - failingSinceMs > FAILING_MS) await orGiveUp(failure)
   }
   await persist(CATCH_UP_MS, 'does not catch up', async (admin) => {
     if (own(await admin.members())?.isLearner !== false) await admin.promote(member.id)
-  })
+  }, checkMember)
 }
 
 /** `voting`: who can be asked for it. */

@@ -15,6 +15,8 @@ const POLL_MS = 100
 /** Of its log, where it says why it ended. */
 const LAST_WORDS_BYTES = 4096
 const REMOVED = 'permanently removed'
+/** The last error or message of a line in its log that tells why it ends. */
+const FATAL = /"level":"(?:fatal|panic)".*"(?:msg|error)":"([ -!#-[\]-~]{1,200})/g
 
 /**
  * Beyond etcd's defaults: what fits the calls of dfs, which go when devices have them. dfs itself sees to it that a change
@@ -43,6 +45,10 @@ export class OwnMember {
   #isForced = false
   /** Which it has started with; undefined: it has not. */
   pace: Pace | undefined
+  /** Why it has ended by itself, until it answers again. */
+  failure: string | undefined
+  /** The id of its cluster, once it has answered. */
+  clusterId: string | undefined
 
   constructor(parts: OwnMemberParts) {
     this.#p = parts
@@ -59,8 +65,11 @@ export class OwnMember {
       dir: folder.path, timers, prepare: () => this.#prepare(),
       onTrouble: (why) => {
         if (why === undefined) return warnings.clear('member')
-        if (this.#process === made && this.#lastWords(made.logPath).includes(REMOVED)) return void this.#p.onRemoved()
-        warnings.set('member', why)
+        const words = this.#lastWords(made.logPath)
+        if (this.#process === made && words.includes(REMOVED)) return void this.#p.onRemoved()
+        const reason = [...words.matchAll(FATAL)].at(-1)?.[1]
+        this.failure = reason ? `${why}: ${reason}` : why
+        warnings.set('member', this.failure)
       },
     })
     made.start()
@@ -72,7 +81,7 @@ export class OwnMember {
   async stop(): Promise<void> {
     const ending = this.#process
     this.#process = null
-    this.pace = undefined
+    this.pace = this.failure = this.clusterId = undefined
     this.#p.warnings.clear('member')
     const admin = this.#admin
     this.#admin = null
@@ -83,12 +92,12 @@ export class OwnMember {
 
   close(): Promise<void> { return this.stop() }
 
-  /** EIO if it has no leader after READY_MS. */
+  /** EIO if it ends, or has no leader after READY_MS. */
   async ready(): Promise<void> {
     const { timers, warnings } = this.#p
     const untilMs = timers.nowMs() + READY_MS
     while (!(await this.view())?.leader) {
-      if (timers.nowMs() > untilMs) throw fail(
+      if (this.failure || timers.nowMs() > untilMs) throw fail(
         'EIO', `the etcd member of this device does not begin to work: ${warnings.all.at(-1) ?? this.#process?.logPath}`
       )
       await new Promise<void>((go) => { timers.after(POLL_MS, go) })
@@ -100,7 +109,9 @@ export class OwnMember {
     if (!this.#process) return undefined
     try {
       const admin = await (this.#admin ??= MemberAdmin.at(`unix:${this.#p.folder.clientSocket()}`))
-      const [{ leader }, members] = await Promise.all([admin.status(), admin.members()])
+      const [{ leader, header }, members] = await Promise.all([admin.status(), admin.members()])
+      this.failure = undefined
+      this.clusterId = header.clusterId
       const leading = members.find((m) => m.id === leader)
       return {
         ids: members.filter((m) => !m.isLearner).map(idOf), learners: members.filter((m) => m.isLearner).map(idOf),
@@ -116,12 +127,8 @@ export class OwnMember {
     await this.stop()
     this.#isForced = true
     this.start()
-    await this.ready()
-    this.#isForced = false
+    await this.ready().finally(() => { this.#isForced = false })
   }
-
-  /** Makes the cluster's next place greater than this one. */
-  async pass(place: number): Promise<void> { await (await this.#admin)?.pass(place) }
 
   async handOver(next: string): Promise<void> {
     const admin = await this.#admin

@@ -12,7 +12,7 @@ import { decodeZ32, encodeZ32 } from '../../../keys/zbase32.js'
 import type { Warnings } from '../../../util/warnings.js'
 import { EtcdSequencer, type EtcdMember, type EtcdParts } from '../etcd.js'
 import { MemberAdmin } from './admin.js'
-import { changeVoters } from './change.js'
+import { changeVoters, isWorking } from './change.js'
 import { QuorumFolder, type QuorumView } from './folder.js'
 import { connectTo, Forwarders } from './forward.js'
 import type { DeviceLink, OpenedEnd, StreamHost } from './link.js'
@@ -59,6 +59,9 @@ export class RaftQuorum implements StreamHost {
   #stopLooking: (() => void) | undefined
   #cancelStart: (() => void) | undefined
   #isClosed = false
+  #isRebuilding = false
+  /** As `leaveUnless` was told, until this device is made a voter. */
+  #eraCluster: string | undefined
   #slowAnswers = 0
   #staysUntilMs = 0
   #listenFor: ((id: string, path: string) => void) | undefined
@@ -77,19 +80,25 @@ export class RaftQuorum implements StreamHost {
   static async found(host: RaftHost): Promise<RaftQuorum> {
     await findEtcd()
     const raft = new RaftQuorum(host)
-    // Of a `create` that did not get to its end.
-    raft.#folder.dropData()
-    const voters = { ids: [raft.#id], learners: [] }
-    raft.#folder.writeVoters({ ...voters, isFounder: true })
-    raft.#own.start()
     try {
-      await raft.#own.ready()
-      raft.#know({ ...voters, leader: raft.#id })
+      await raft.#found()
       return raft
     } catch (e) {
       await raft.close()
       throw e
     }
+  }
+
+  /** Starts a new cluster with this device as its only member. What a former member has left is dropped. */
+  async #found(): Promise<void> {
+    await this.#own.stop()
+    this.#folder.dropData()
+    const voters = { ids: [this.#id], learners: [] }
+    this.#view = { ...voters, isFounder: true, leader: '' }
+    this.#folder.writeVoters({ ...voters, isFounder: true })
+    this.#own.start()
+    await this.#own.ready()
+    this.#know({ ...voters, leader: this.#id })
   }
 
   get warnings(): Warnings { return this.#p.warnings }
@@ -130,16 +139,35 @@ export class RaftQuorum implements StreamHost {
     await this.look()
   }
 
-  /** Most voters are gone for good: this device is the only one from now on. `place`: of the last call that is applied here. */
-  async rebuild(place: number): Promise<void> {
-    if (!this.#folder.hasData) throw fail('USAGE', 'this device did not vote, and has nothing to go on with; choose one that did')
-    const gone = this.#view.ids.filter((id) => !this.isConnected(id)).length
-    if (gone <= this.#view.ids.length / 2) throw fail(
+  /** The voters have no majority for good: this device is the only one from now on. Without a member that works, its cluster is empty. */
+  async rebuild(): Promise<void> {
+    await findEtcd()
+    const { ids } = this.#view
+    const answers = await Promise.all(ids.map((id) => this.#request(id, { ask: 'able' }).catch(() => undefined)))
+    const working = ids.filter((_, i) => isWorking(answers[i]))
+    if (working.length > ids.length / 2) throw fail(
       'USAGE', 'a majority of the voters is connected, and can decide; dfs quorum DEVICE... chooses others'
     )
-    await this.#own.goOnAlone()
-    await this.#own.pass(place)
-    this.#know({ ids: [this.#id], learners: [], leader: this.#id })
+    const hasMember = ids.includes(this.#id) && this.#folder.hasData && !this.#own.failure
+    // A storage device cannot run this command.
+    const better = hasMember ? undefined : working.map((id) => this.#links.get(id)).find((link) => link?.role === 'full')
+    if (better) throw fail('USAGE', `${better.name} still votes, and may have later changes; run the command there`)
+    this.#isRebuilding = true
+    this.#eraCluster = undefined
+    try {
+      await this.#looking
+      await (hasMember ? this.#own.goOnAlone() : this.#found())
+      this.#know({ ids: [this.#id], learners: [], leader: this.#id })
+      this.#p.warnings.clear('voter')
+    } finally {
+      this.#isRebuilding = false
+    }
+  }
+
+  /** Another device has moved the drive to the cluster with this id. A member of another cluster is of no use any more. */
+  async leaveUnless(cluster: string): Promise<void> {
+    this.#eraCluster = cluster
+    await this.look()
   }
 
   /**
@@ -238,13 +266,14 @@ export class RaftQuorum implements StreamHost {
 
   async #obey(request: QuorumRequest): Promise<QuorumAnswer> {
     if (request.ask === 'able') {
-      await findEtcd()
-      return { isMember: this.#own.isOn }
+      const { version } = await findEtcd()
+      return { isMember: this.#own.isOn, version, failure: this.#own.failure }
     }
     if (request.ask === 'leave') await this.#leave()
     if (request.ask === 'vote') {
       await this.#own.stop()
       this.#folder.dropData()
+      this.#eraCluster = undefined
       this.#p.warnings.clear('voter')
       this.#know({ ids: request.ids, learners: [this.#id], leader: '' })
       this.#own.start()
@@ -298,9 +327,14 @@ export class RaftQuorum implements StreamHost {
   }
 
   async #look(): Promise<void> {
-    const seen = await this.#own.view() ?? await this.#askOthers()
+    if (this.#isRebuilding) return
+    const own = await this.#own.view()
+    const isOutdated = own !== undefined && this.#eraCluster !== undefined && this.#own.clusterId !== this.#eraCluster
+    if (isOutdated) await this.#leave()
+    const seen = own && !isOutdated ? own : await this.#askOthers()
     if (this.#isClosed) return
     if (seen) this.#know(seen)
+    else this.#view = { ...this.#view, leader: '' }
     this.#keepPace()
   }
 

@@ -18,6 +18,10 @@ export interface QuorumAnswer {
   refused?: string
   /** To `able`: it has a member that runs. */
   isMember?: boolean
+  /** To `able`: the version of its etcd program. */
+  version?: string
+  /** To `able`: why its member has ended, if that has not worked since. */
+  failure?: string
   /** To `voters`. `leader`: empty if it knows of none. */
   voters?: { ids: string[]; learners: string[]; leader: string }
 }

@@ -1,0 +1,78 @@
+/** Brings the calls of a cluster to the follower: in order, without a gap, and none after the seal of an era. */
+import type { Timers } from '../../clock.js'
+import { SEAL, type Cluster, type Page } from './cluster.js'
+import { isTimeout } from './etcd-client.js'
+import type { LinkPace } from './link-pace.js'
+import { MOVED, type Decided, type Follower } from './sequencer.js'
+
+const NEEDS_LINK = 'this device was away for so long that it needs a link to another one, which has what was changed meanwhile'
+
+/** All calls before the seal were applied. */
+export class Sealed extends Error {
+  constructor() {
+    super(MOVED)
+  }
+}
+
+/** Its methods reject with Sealed at the seal, and where the follower does. */
+export class CallFeed {
+  /** The follower was given all calls up to this place. */
+  givenTo = 0
+  readonly #cluster: Cluster
+  readonly #follower: Follower
+  readonly #pace: LinkPace
+  readonly #timers: Timers
+  #taken = Promise.resolve()
+
+  constructor(cluster: Cluster, follower: Follower, pace: LinkPace, timers: Timers) {
+    this.#cluster = cluster
+    this.#follower = follower
+    this.#pace = pace
+    this.#timers = timers
+  }
+
+  /** Until the follower has taken all that it was given. After one failure it takes nothing more from this feed. */
+  get taken(): Promise<void> { return this.#taken }
+
+  /** Gives all calls from the follower's last one on. That one shows whether the cluster has the same history. */
+  async begin(): Promise<void> {
+    const { place } = this.#follower
+    const page = await this.#page(place, place + 1)
+    const isDropped = page.first === place + 1 || place === this.#cluster.era?.base
+    this.#follower.confirm(isDropped ? place : undefined)
+    await this.give(page.calls, page.upTo)
+    if (page.isMore) await this.catchUp()
+  }
+
+  /** Gives all calls that the cluster has now. */
+  async catchUp(): Promise<void> {
+    for (let isMore = true; isMore;) {
+      const page = await this.#page(this.givenTo + 1, this.givenTo + 1)
+      isMore = page.isMore
+      await this.give(page.calls, page.upTo)
+    }
+  }
+
+  /** No call is missing up to `upTo`. Some may have been given before. */
+  give(calls: Decided[], upTo: number): Promise<void> {
+    const end = calls.findIndex(({ name }) => name === SEAL)
+    if (end >= 0) [calls, upTo] = [calls.slice(0, end), calls[end].place - 1]
+    this.givenTo = Math.max(this.givenTo, upTo)
+    return (this.#taken = this.#taken.then(async () => {
+      await this.#follower.take(calls, upTo)
+      if (end >= 0) throw new Sealed()
+    }))
+  }
+
+  /** `needed`: the first place that must not have been dropped. */
+  async #page(from: number, needed: number): Promise<Page> {
+    const askedMs = this.#timers.nowMs()
+    const page = await this.#cluster.page(from, this.#pace.pageKeys).catch((e: unknown) => {
+      if (isTimeout(e)) this.#pace.tooLarge()
+      throw e
+    })
+    if (page.first > needed) throw new Error(NEEDS_LINK)
+    if (page.isMore) this.#pace.paged(this.#timers.nowMs() - askedMs)
+    return page
+  }
+}

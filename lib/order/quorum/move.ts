@@ -1,0 +1,80 @@
+/**
+ * Moves a drive's order to another cluster, to another address, or to a cluster that was restored: ends the era, and
+ * begins the next one with what this device has (era.ts). An interrupted move can be repeated, on any device.
+ */
+import { fail } from '../../errors.js'
+import { Sealed, type CallFeed } from './call-feed.js'
+import type { Cluster, Found } from './cluster.js'
+import type { Era } from './era.js'
+
+export interface MoveParts {
+  /** Both are asked in the present era. `from` is undefined if it does not answer. */
+  readonly from: Cluster | undefined
+  readonly to: Cluster
+  readonly isSameAddress: boolean
+  /** The id of the cluster that has decided so far. */
+  readonly clusterId: string | undefined
+  /** Changes that only other devices have may be given up. */
+  readonly isForced: boolean
+  feedOf(cluster: Cluster): CallFeed
+  /** The place of the last call that is applied here. */
+  place(): number
+  /** The era that would begin after that call. */
+  next(): Omit<Era, 'cluster'>
+}
+
+/** A cluster with all of this device's history. This device has all of its calls, too. */
+interface Source { cluster: Cluster; feed: CallFeed; isSealed: boolean }
+
+/** Returns the new era, or undefined if the cluster works as it is. USAGE or EEXIST: nothing was changed. */
+export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
+  const { from, to } = p
+  const found = await to.find()
+  if (found.drive === 'other') throw to.taken()
+  const source = (from && await follow(p, from, p.clusterId)) ?? await follow(p, to, p.isForced ? undefined : p.clusterId)
+  if (source && source.cluster === from && p.isSameAddress && !source.isSealed) return undefined
+  // Another device has moved the drive here from the same state, or an earlier attempt has.
+  if (found.era?.id === p.next().id) return { ...p.next(), cluster: found.id }
+  if (await isAhead(to, found)) throw fail(
+    'USAGE', 'another device has moved the drive there already, with changes that this one lacks; connect the two, and this one follows',
+  )
+  if (!source && !p.isForced) throw fail(
+    'USAGE', 'no cluster has the whole order of this drive. Connect all devices that you can, and repeat the command with --force on '
+      + 'the one with the latest changes; a device that has changes which this one lacks cannot take part afterwards',
+  )
+  // First where the drive goes: if nothing can be written there, the drive stays in use.
+  await to.seal(found.era)
+  if (source) {
+    await source.cluster.seal(to.era)
+    await untilSealed(source.feed.catchUp())
+  }
+  // Other devices may still use it.
+  if (from && source?.cluster !== from) await from.seal(to.era).catch(() => {})
+  const era = { ...p.next(), cluster: found.id }
+  if (await to.begin(era, found) || (await to.find()).era?.id === era.id) return era
+  throw fail('EBUSY', 'another device is moving the drive at the same time; see `dfs status` in a moment')
+}
+
+/** Undefined if the cluster has another history, lacks a part of it, or does not answer. */
+async function follow(p: MoveParts, cluster: Cluster, id: string | undefined): Promise<Source | undefined> {
+  try {
+    await cluster.check(id, p.place())
+    const feed = p.feedOf(cluster)
+    return { cluster, feed, isSealed: await untilSealed(feed.begin()) }
+  } catch {
+    return undefined
+  }
+}
+
+/** Whether the cluster has an era in use that this device has not come to. */
+async function isAhead(cluster: Cluster, { era }: Found): Promise<boolean> {
+  return era !== undefined && era.id !== cluster.era?.id && era.number >= (cluster.era?.number ?? 0) && await cluster.isUsed(era)
+}
+
+/** Whether the calls ended with a seal. */
+function untilSealed(giving: Promise<void>): Promise<boolean> {
+  return giving.then(() => false, (e: unknown) => {
+    if (e instanceof Sealed) return true
+    throw e
+  })
+}
