@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { Transform } from 'node:stream'
 import { systemTimers } from '../../lib/clock.js'
 import { parseEtcdAddress } from '../../lib/order/quorum/address.js'
+import { Cluster } from '../../lib/order/quorum/cluster.js'
 import { EtcdSequencer } from '../../lib/order/quorum/etcd.js'
 import type { Follower } from '../../lib/order/quorum/sequencer.js'
 import { until } from '../helpers/devices.js'
@@ -62,6 +63,20 @@ test('a device notices that its connection is silent', WITH_ETCD, async (t) => {
   await other.put('other')
   await device.put('own')
   t.ok(await until('it has both', () => device.names.has('other') && device.names.has('own')))
+})
+
+test('a device notices that its watch is silent although the member answers', WITH_ETCD, async (t) => {
+  const { client } = (await EtcdCluster.start(t)).members[0]
+  const other = await deviceAt(t, client)
+  await other.put('first')
+  await until('it watches', () => other.names.has('first'))
+  const { watch } = Cluster.prototype
+  t.teardown(() => { Cluster.prototype.watch = watch })
+  Cluster.prototype.watch = () => new Promise(() => {})
+  const device = await deviceAt(t, client, other.first)
+  await until('it has caught up', () => device.sequencer.state.isUp)
+  await other.put('second')
+  t.ok(await until('it has the call', () => device.names.has('second')))
 })
 
 test('a slow link carries a backlog, and calls that take longer than a member may be silent', WITH_ETCD, async (t) => {

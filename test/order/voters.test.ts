@@ -38,14 +38,13 @@ test('a storage device votes; most voters are lost for good, and one that is lef
   t.alike((await a.json<QuorumStatus>('quorum')).voters.map((v) => v.name), ['anna'])
   t.is((await a.json<QuorumStatus>('quorum', 'anna', 'bert')).voters.length, 2, 'and may vote again')
 
-  // Looks for other members, and then is one.
+  // Looks for the other member, and then is one. The socket of the voter that is gone is still there, and leads nowhere.
   const program = join(b.scratch, 'etcd')
   writeFileSync(program, `#!/bin/sh
     [ "$1" = --version ] || "${process.execPath}" -e '
-      const { connect } = require("node:net"), { readdirSync, writeFileSync } = require("node:fs")
-      for (const path of readdirSync(".").filter((name) => name.startsWith("peer."))) {
-        connect(path).on("connect", () => process.exit(writeFileSync("found", "yes"))).on("error", () => writeFileSync("found", "no"))
-      }'
+      const { connect } = require("node:net"), { writeFileSync } = require("node:fs")
+      connect("peer.${(await a.status()).device}:1")
+        .on("connect", () => process.exit(writeFileSync("found", "yes"))).on("error", () => writeFileSync("found", "no"))'
     exec etcd "$@"\n`, { mode: 0o755 })
   b.env.DFS_ETCD = program
   await b.crash()

@@ -93,3 +93,17 @@ test('a redirect is followed', async (t) => {
   t.alike(await backend.read('aa/01', 0, CONTENT.length, signal), CONTENT)
   t.is(other.objects.size, 1)
 })
+
+test('a list goes on without a continuation token, and ends if the provider repeats itself', async (t) => {
+  const { provider, backend } = await setUp(t)
+  const page = (key: string, more: string) => ({ status: 200, body: `<ListBucketResult><Contents><Key>one/${key}</Key><Size>1</Size></Contents>${more}</ListBucketResult>` })
+  const names = async () => {
+    const all: string[] = []
+    for await (const { name } of backend.list('aa/', signal)) all.push(name)
+    return all
+  }
+  provider.behaviour = (_, { url }) => (url!.includes('marker=one%2Faa%2F01') ? page('aa/02', '') : page('aa/01', '<IsTruncated>true</IsTruncated>'))
+  t.alike(await names(), ['aa/01', 'aa/02'])
+  provider.behaviour = () => page('aa/01', '<IsTruncated>true</IsTruncated><NextContinuationToken>same</NextContinuationToken>')
+  t.is(await outcomeOf(names()), 'refused')
+})

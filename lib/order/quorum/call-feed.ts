@@ -44,13 +44,16 @@ export class CallFeed {
     if (page.isMore) await this.catchUp()
   }
 
-  /** Gives all calls that the cluster has now. */
-  async catchUp(): Promise<void> {
+  /** Gives all calls that the cluster has now, and returns their number. */
+  async catchUp(): Promise<number> {
+    let count = 0
     for (let isMore = true; isMore;) {
       const page = await this.#page(this.givenTo + 1, this.givenTo + 1)
       isMore = page.isMore
+      count += page.calls.length
       await this.give(page.calls, page.upTo)
     }
+    return count
   }
 
   /** No call is missing up to `upTo`. Some may have been given before. */

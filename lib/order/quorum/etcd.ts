@@ -33,6 +33,8 @@ const PAUSE_MS = 200
 const BEGIN_MS = 100
 /** The watch brings a call within this time, and costs the cluster less than a page. */
 const WATCH_LAG_MS = 2
+/** A watch can go silent on a connection that works, as behind etcd's gRPC proxy. After so many probes without a call, a page shows that. */
+const SILENT_PROBES = 10
 const MOVE_ANSWER_MS = 10_000
 
 /** `target`: as EtcdClient takes it. `name`: for people. `isOwn`: it runs on this device. */
@@ -258,19 +260,21 @@ export class EtcdSequencer implements Sequencer {
   /** Rejects when there is no majority, or the cluster is another. Resolves when the next round is to begin. */
   async #probe(round: number, { cluster, feed }: Round): Promise<void> {
     const follower = this.#follower!
-    for (;;) {
+    for (let [silent, givenTo] = [0, feed.givenTo]; ; givenTo = feed.givenTo) {
       await this.#pause(PROBE_MS)
       if (this.#isClosed || round !== this.#rounds || this.#preferred || cluster.era !== this.#p.era?.()) return
       const doubts = this.#doubts
       const askedMs = this.#p.timers.nowMs()
       const ask = () => cluster.check(this.#clusterId, Math.max(feed.givenTo, follower.place))
       // A new leader has it asked again. Behind a large call it may take as long as that, and a moment more.
-      await ask().catch((e: unknown) => {
+      const { place } = await ask().catch((e: unknown) => {
         if (!(e instanceof GrpcError) || (isTimeout(e) && this.#largePuts === 0)) throw e
         return ask()
       })
       const tookMs = this.#p.timers.nowMs() - askedMs
       await (follower.isConfirmed ? feed.taken : feed.catchUp())
+      silent = feed.givenTo === givenTo && place > givenTo ? silent + 1 : 0
+      if (silent >= SILENT_PROBES && await feed.catchUp() > 0) return
       // It may have been answered before.
       if (doubts !== this.#doubts || round !== this.#rounds) continue
       if (this.#largePuts === 0) this.#pace.probed(tookMs)

@@ -72,7 +72,7 @@ async function isAhead(cluster: Cluster, { era }: Found): Promise<boolean> {
 }
 
 /** Whether the calls ended with a seal. */
-function untilSealed(giving: Promise<void>): Promise<boolean> {
+function untilSealed(giving: Promise<unknown>): Promise<boolean> {
   return giving.then(() => false, (e: unknown) => {
     if (e instanceof Sealed) return true
     throw e

@@ -124,17 +124,24 @@ export class S3Backend implements Backend {
 
   async *list(prefix: string, signal: AbortSignal): AsyncGenerator<StoredObject> {
     const base = this.#place.prefix && `${this.#place.prefix}/`
-    for (let token: string | undefined; ;) {
-      const answer = await this.#send('GET', { query: { 'list-type': '2', prefix: base + prefix, ...(token !== undefined && { 'continuation-token': token }) } }, signal)
+    const asked = new Set<string>()
+    for (let next: Record<string, string> = {}; ;) {
+      if (asked.has(JSON.stringify(next))) throw new BackendError('refused', 'listing objects: the provider gives the same page again')
+      asked.add(JSON.stringify(next))
+      const answer = await this.#send('GET', { query: { 'list-type': '2', prefix: base + prefix, ...next } }, signal)
+      let last = ''
       if (answer.status === 200 && answer.isCut) throw new BackendError('refused', 'listing objects: the answer has no end')
       const xml = answer.body.toString()
       if (answer.status !== 200 || !xml.includes('<ListBucketResult')) throw failure(answer, 'listing objects')
       for (const [, entry] of xml.matchAll(/<Contents>(.*?)<\/Contents>/gs)) {
         const key = valueOf(entry, 'Key')
+        last = key ?? last
         if (key?.startsWith(base + prefix)) yield { name: key.slice(base.length), bytes: Number(valueOf(entry, 'Size')) }
       }
-      token = valueOf(xml, 'IsTruncated') === 'true' ? valueOf(xml, 'NextContinuationToken') : undefined
-      if (token === undefined) return
+      if (valueOf(xml, 'IsTruncated') !== 'true') return
+      const token = valueOf(xml, 'NextContinuationToken')
+      // A provider that knows only the first version of the request gives no token.
+      next = token ? { 'continuation-token': token } : { marker: last, 'start-after': last }
     }
   }
 
