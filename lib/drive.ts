@@ -357,7 +357,7 @@ export class Drive extends PathApi {
     this.raft = raft ?? (this.engine.name === RAFT && keys.canWrite && !options.sequencer ? new RaftQuorum(this) : null)
     this.quorum = this.engine instanceof QuorumEngine && keys.canWrite ? new Quorum(this, this.engine, options.sequencer ?? this.raft?.sequencer) : null
     this.locks = this.quorum && this.engine instanceof QuorumEngine ? new FileLocks(this, this.engine, this.quorum.sequencer) : null
-    if (this.engine instanceof QuorumEngine) this.engine.submitWritten = () => this.flusher.submitWritten()
+    if (this.engine instanceof QuorumEngine) this.engine.submissions.submitWritten = () => this.flusher.submitWritten()
     if (this.quorum) this.quorum.onEra = ({ cluster }) => void this.raft?.leaveUnless(cluster)
     this.notary = this.engine instanceof ChainEngine ? new Notary(this, this.engine) : null
     this.cache = new Cache(this)

@@ -1,5 +1,5 @@
 /**
- * Waits until the kernel has taken in notifications, but for `ms` at most: they may themselves wait for a lock that the
+ * Waits until the kernel has taken in notifications, for at most `ms`: they may themselves wait for a lock that the
  * request in hand holds, or for a READ that waits for a peer.
  */
 export function within(ms: number, drained: Promise<void>): Promise<void> {

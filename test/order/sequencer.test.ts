@@ -8,6 +8,7 @@ import { Transform } from 'node:stream'
 import { systemTimers } from '../../lib/clock.js'
 import { parseEtcdAddress } from '../../lib/order/quorum/address.js'
 import { Cluster } from '../../lib/order/quorum/cluster.js'
+import type { Era } from '../../lib/order/quorum/era.js'
 import { EtcdSequencer } from '../../lib/order/quorum/etcd.js'
 import type { Follower } from '../../lib/order/quorum/sequencer.js'
 import { until } from '../helpers/devices.js'
@@ -77,6 +78,26 @@ test('a device notices that its watch is silent although the member answers', WI
   await until('it has caught up', () => device.sequencer.state.isUp)
   await other.put('second')
   t.ok(await until('it has the call', () => device.names.has('second')))
+})
+
+test('a call that waits for a connection does not get into the next era', WITH_ETCD, async (t) => {
+  const { client } = (await EtcdCluster.start(t)).members[0]
+  const { sequencer, follower, put } = await deviceAt(t, client)
+  await put('first')
+  const address = `etcd://127.0.0.1:${client}/moved`
+  let era: Era | undefined
+  const next = () => ({ number: 1, id: '0123456789abcdef', base: follower.place, order: address })
+  await sequencer.move({ order: address, isForced: false, next, begin: async (begun) => { era = begun } })
+
+  let known: Era | undefined = undefined
+  const late = new EtcdSequencer({
+    address: parseEtcdAddress(address), era: () => known, driveId, timers: systemTimers, cluster: undefined, onCluster: () => {},
+  })
+  t.teardown(() => late.close(), { force: true })
+  late.follow(follower)
+  const waiting = late.put('of the first era', Buffer.alloc(1))
+  known = era
+  await t.exception(waiting, /another era/)
 })
 
 test('a slow link carries a backlog, and calls that take longer than a member may be silent', WITH_ETCD, async (t) => {

@@ -149,8 +149,9 @@ export class Cluster {
     const { responses } = await this.#ask<TxnResponse>('Txn', { success }, SCAN_MS)
     const [, have, { kvs: [first] }, { count }] = responses.map((r) => r.responseRange!)
     const others = have.kvs.filter(({ key }) => !key.equals(own) && !isRetired(key.toString('latin1', own.length - device.length)))
-    const isAlone = others.length === 0 || Number(count) > MAX_KEPT_CALLS
-    const upTo = isAlone ? place : Math.min(place, Math.max(...others.map(numberIn)))
+    const shared = Math.min(place, Math.max(0, ...others.map(numberIn)))
+    const isAlone = others.length === 0 || (Number(count) > MAX_KEPT_CALLS && numberIn(first) > shared)
+    const upTo = isAlone ? place : shared
     if (numberIn(first) > upTo) return
     // First it is said, then done: a device that reads meanwhile is not misled.
     const said = await this.#ask<TxnResponse>('Txn', {

@@ -26,8 +26,9 @@ import { AttributesAhead, MAX_AHEAD, type AttributeOp } from './attributes-ahead
 import { LockTable, type Lock } from './lock-table.js'
 import { nameOf, sealCall, type CallChunk } from './call.js'
 import { QUORUM_LOG } from './identity.js'
-import { endsWithSession, Proposer } from './proposer.js'
+import { Proposer } from './proposer.js'
 import type { Sequencer } from './sequencer.js'
+import { SubmissionOrder } from './submission-order.js'
 import { UndecidedChunks } from './undecided-chunks.js'
 
 /** Of a session that has ended, in place of its last call. */
@@ -38,8 +39,6 @@ const LET_GO_MS = 1
 const LOCKS = 'locks'
 /** A call of a former session may come so long after this device has caught up: what it names is kept until then. */
 const LATE_CALL_MS = 60_000
-/** A change that waits for earlier content looks so often whether the quorum is still there. */
-const LOOK_MS = 100
 
 export class QuorumEngine implements DriveEngine {
   readonly name: string
@@ -52,16 +51,11 @@ export class QuorumEngine implements DriveEngine {
   readonly redone = 0
   readonly unsettledMs = 0
   readonly proposer: Proposer
+  readonly submissions: SubmissionOrder
   readonly #host: EngineHost
   readonly #calls: CallHost
   readonly #undecided: UndecidedChunks
   readonly #ahead = new AttributesAhead()
-  /** Set while a change waits to be submitted, until the last of them is: what comes after it waits, too. */
-  #turn: Promise<void> | undefined
-  /** Changes that wait for earlier content, or for their turn. */
-  readonly #delayed = new Set<Promise<unknown>>()
-  /** Files that the last session had locked when it ended. */
-  #lostLast: readonly number[] = []
   readonly #setSeen: Statement
   /**
    * Of each session the last call that counted, and how many ops its calls had; of the shared log the counter of its
@@ -87,8 +81,6 @@ export class QuorumEngine implements DriveEngine {
   onGranted: (ask: number) => void = () => {}
   /** The session of this device has ended, and its locks on these files. */
   onSessionEnd: (inos: number[]) => void = () => {}
-  /** Submits all that programs have written so far. Undefined: that is done. */
-  submitWritten: () => Promise<void> | undefined = () => undefined
   /** Calls of this device that have come back. */
   answered = 0
   /** Entries that were applied since `settle`. */
@@ -138,6 +130,7 @@ export class QuorumEngine implements DriveEngine {
         }
       },
     })
+    this.submissions = new SubmissionOrder(this.proposer, calls.timers)
   }
 
   // --- the quorum -----------------------------------------------------------
@@ -217,7 +210,7 @@ export class QuorumEngine implements DriveEngine {
       return done
     }
     // Without a limit on the wait: a later request of the same program must not overtake this one.
-    return this.#afterWritten(true, () => this.#inTurn([op], undefined, submit))
+    return this.submissions.afterWritten(true, () => this.submissions.inTurn([op], undefined, submit))
   }
 
   /** Ends a session, in hex; this device's own unless another is named. */
@@ -248,33 +241,7 @@ export class QuorumEngine implements DriveEngine {
     }
     if (op.type === 'setattr' || op.type === 'xattr') return this.#setAhead(op)
     if (op.type === 'content') return this.#propose([op])
-    return this.#afterWritten(false, () => this.#propose([op]))
-  }
-
-  /**
-   * A change takes its place after all that was written before it, to whichever file: a program that releases a lock
-   * by `rmdir` counts on that. Unless `isPatient` it is refused when the quorum is gone meanwhile.
-   */
-  #afterWritten(isPatient: boolean, propose: () => Promise<Outcome>): Promise<Outcome> {
-    const written = this.submitWritten()
-    if (!written) return propose()
-    return this.#delay(new Promise<Outcome>((resolve, reject) => {
-      let isRefused = false
-      const stop = isPatient ? undefined : this.#calls.timers.every(LOOK_MS, () => {
-        isRefused ||= this.proposer.isRefusing
-        if (isRefused) resolve('EROFS')
-      })
-      written.then(() => {
-        stop?.()
-        if (!isRefused) resolve(propose())
-      }).catch(reject)
-    }))
-  }
-
-  #delay<T>(change: Promise<T>): Promise<T> {
-    const over: Promise<unknown> = change.catch(() => {}).then(() => this.#delayed.delete(over))
-    this.#delayed.add(over)
-    return change
+    return this.submissions.afterWritten(false, () => this.#propose([op]))
   }
 
   /** The program need not wait: it sees what it has set, and others will, before whatever it does next. */
@@ -283,10 +250,10 @@ export class QuorumEngine implements DriveEngine {
     if (!inode) return 'ENOENT'
     // Who configures the drive wants to know that it is configured.
     const isSetting = op.type === 'xattr' && (op.ino === ROOT_INO || isReservedXattr(op.name))
-    if (isSetting) return this.#afterWritten(false, () => this.#propose([op]))
+    if (isSetting) return this.submissions.afterWritten(false, () => this.#propose([op]))
     if (this.proposer.isRefusing) return 'EROFS'
     this.#ahead.add(inode, op)
-    const done = this.#afterWritten(true, () => this.#propose([op], true)).then((outcome) => {
+    const done = this.submissions.afterWritten(true, () => this.#propose([op], true)).then((outcome) => {
       // It was not applied, and never will be.
       if (this.#ahead.has(op)) {
         this.#ahead.lower()
@@ -312,24 +279,10 @@ export class QuorumEngine implements DriveEngine {
     }
     const release = this.#undecided.keep(ops)
     try {
-      return await this.#inTurn(ops, release && this.#calls.durable(), () => this.proposer.submit(ops, chunks, isAnswered))
+      return await this.submissions.inTurn(ops, release && this.#calls.durable(), () => this.proposer.submit(ops, chunks, isAnswered))
     } finally {
       release?.()
     }
-  }
-
-  /** Submits changes in the order in which they come here, each when it is `ready`. Returns the first op's outcome. */
-  async #inTurn(ops: Op[], ready: Promise<void> | undefined, submit: () => Promise<Outcome[]>): Promise<Outcome> {
-    if (!ready && !this.#turn) return (await submit())[0]
-    const session = this.#session
-    const submitted = Promise.allSettled([this.#turn, ready]).then(([, made]) => {
-      if (this.#turn === turn) this.#turn = undefined
-      if (made.status === 'rejected') throw made.reason
-      const isLost = session >= 0 && session !== this.#session && ops.some((op) => endsWithSession(op, this.#lostLast))
-      return { outcomes: isLost ? Promise.resolve<Outcome[]>(['EIO']) : submit() }
-    })
-    const turn: Promise<void> = this.#turn = submitted.then(() => {}, () => {})
-    return (await this.#delay(submitted.then(({ outcomes }) => outcomes)))[0]
   }
 
   /** Whether it changes a file that has no name, which nobody else knows. */
@@ -340,7 +293,7 @@ export class QuorumEngine implements DriveEngine {
 
   /** The unnamed file keeps its number: where the call has its place it gets the name here, and is made elsewhere. */
   introduce(_apply: (id: number) => Outcome, ops: () => Iterable<Op>): Promise<Outcome> {
-    return this.#afterWritten(false, () => this.#introduce(ops))
+    return this.submissions.afterWritten(false, () => this.#introduce(ops))
   }
 
   async #introduce(ops: () => Iterable<Op>): Promise<Outcome> {
@@ -358,10 +311,7 @@ export class QuorumEngine implements DriveEngine {
 
   local(op: ContentOp, id: number): Outcome { return this.#host.applier.apply(op, id, this.#chunk) }
 
-  settled(): Promise<void> | undefined {
-    const settled = this.proposer.settled()
-    return this.#delayed.size === 0 ? settled : Promise.all([settled, ...this.#delayed]).then(() => {})
-  }
+  settled(): Promise<void> | undefined { return this.submissions.settled() }
 
   // --- calls in their places ------------------------------------------------
 
@@ -416,7 +366,7 @@ export class QuorumEngine implements DriveEngine {
   /** This device was taken for dead, or has given up its locks: it goes on as another session. */
   #renew(lost: number[]): void {
     this.#lost = null
-    this.#lostLast = lost
+    this.submissions.sessionEnded(lost)
     this.#session = -1
     this.onSessionEnd(lost)
     this.proposer.renew(lost)

@@ -122,7 +122,10 @@ export class EtcdSequencer implements Sequencer {
   }
 
   async put(name: string, value: Buffer): Promise<void> {
+    const era = this.#p.era?.()
     const { cluster, feed } = await this.#round.promise
+    // What the call wanted is proposed again in the next era, and would be done twice.
+    if (cluster.era !== era) throw new Error('the call is of another era')
     const next = feed.givenTo + 1
     // When the request is written.
     if (this.#isAlone) this.#p.timers.soon(() => this.#follower?.expect({ name, value, place: next }))

@@ -72,6 +72,8 @@ export interface ProposerParts {
 }
 
 export class Proposer {
+  /** So often changes were refused because no majority answered. */
+  refusals = 0
   readonly #p: ProposerParts
   #sequencer: Sequencer | null = null
   #session: ReturnType<ProposerParts['begin']> | undefined
@@ -131,7 +133,10 @@ export class Proposer {
     if (bytes > MAX_CALL_BYTES) return Promise.resolve(ops.map(() => 'EFBIG'))
     // However long this device took to start, the first program waits until it has met the others.
     if (!this.#isReady) this.#downSinceMs ??= this.#p.timers.nowMs()
-    if (this.#isClosed || (this.isRefusing && !isAnswered)) return Promise.resolve(ops.map(() => 'EROFS'))
+    if (this.#isClosed || (this.isRefusing && !isAnswered)) {
+      this.refusals++
+      return Promise.resolve(ops.map(() => 'EROFS'))
+    }
     const done = new Promise<Outcome[]>((settle) => {
       this.#queue.push({ ops, chunks, bytes, sinceMs: this.#p.timers.nowMs(), isAnswered, settle })
       this.#look()
@@ -310,6 +315,7 @@ export class Proposer {
       const isStuck = !this.isUp || sent.some(isLate)
       // All of it: what is refused and tried again must not come after what was behind it.
       if (isStuck && this.#queue.some(isLate)) {
+        this.refusals++
         const refused = this.#queue.filter((w) => !w.isAnswered)
         this.#queue = this.#queue.filter((w) => w.isAnswered)
         for (const w of refused) refuse(w, 'EROFS')
