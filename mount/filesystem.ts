@@ -2,6 +2,7 @@
  * Every operation of a mount, by inode, over a drive. Translates codes to errno
  * and knows what the kernel holds; what the operations mean is in lib/vfs/posix.ts.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { AckOptions } from '../lib/vfs/replicated-sync.js'
 import type { Drive } from '../lib/drive.js'
 import type { DfsErrorCode } from '../lib/errors.js'
@@ -17,6 +18,7 @@ import type { AttrChange, Result, Soon } from '../lib/vfs/posix.js'
 import type { Watcher } from '../lib/vfs/watchers.js'
 import { HAS_XATTRS, Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../lib/tree/inode.js'
 import { BelievedEnds } from './believed-ends.js'
+import { DoubleRenames } from './double-renames.js'
 import * as E from './errno.js'
 import { GrownFiles, HOLD_MS } from './grown-files.js'
 import { isInGroup, isRoot } from './groups.js'
@@ -46,6 +48,8 @@ const COOKIE_BASE = 2
 const STATFS_BLOCK = 4096
 /** How long a program that appends waits for the kernel's cache, where its own request may be what that waits for. */
 const LOCKED_MS = 2
+/** For a FORGET that the kernel queued before a LOOKUP, and may deliver after it. */
+const FORGET_MS = 3
 
 export class Filesystem implements Operations {
   readonly locks: MountLocks | undefined
@@ -75,6 +79,7 @@ export class Filesystem implements Operations {
   readonly #isCloseToOpen: boolean
   /** Where a quorum decides. */
   #ordered: OrderedCaches | undefined
+  #renames: DoubleRenames | undefined
 
   /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`, `cto`: as the mount options. */
   constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean } = {}) {
@@ -97,10 +102,15 @@ export class Filesystem implements Operations {
     if (!notifier) return
     this.#notifier = notifier
     if (notifier.addonReader) this.#addonReads = AddonReads.for(this.#drive, notifier.addonReader)
-    if (this.#drive.quorum) this.#ordered = new OrderedCaches(notifier, posix.watchers, (ino) => this.#held.has(ino))
+    if (this.#drive.quorum) {
+      this.#ordered = new OrderedCaches(notifier, posix.watchers)
+      this.#renames = new DoubleRenames(() => notifier.drained(), (ino) => this.#held.has(ino))
+    }
     // What changes by anything but this mount's own requests: the command line, another mount.
     this.#unwatch = posix.watchers.add(this.#watcher = {
-      rebound: (was, is) => this.#ordered?.rebound(was, is),
+      rebound: (was, is) => {
+        if (this.#renames && !this.#drive.tree.get(was)?.isDir) this.#renames.rebound(was, is)
+      },
       merged: (from, to) => this.#merged.merged(from, to),
       entryChanged: (parent, name, moved = 0) => {
         for (const dir of this.#merged.nodes(parent)) if (this.#knows(dir)) this.#renamed(notifier, dir, name, moved)
@@ -195,7 +205,7 @@ export class Filesystem implements Operations {
     return this.#drive.quorum!.caughtUp().then(() => this.#ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
   }
 
-  #lookup(parent: number, name: Buffer, pid: number): Reply<Attr> {
+  #lookup(parent: number, name: Buffer, pid: number, hasWaited = false): Reply<Attr> {
     if (name.length <= 2 && name[0] === 46) {
       if (name.length === 1) return this.#attr(parent)
       if (name[1] === 46) {
@@ -204,11 +214,22 @@ export class Filesystem implements Operations {
       }
     }
     const found = this.#names.lookup(parent, name)
-    const dropped = typeof found === 'string' ? undefined : this.#moved.asked(found.ino)
-    if (this.#ordered?.mustRetry(pid, typeof found === 'string' ? 0 : found.ino)) return E.ESTALE
+    const ino = typeof found === 'string' ? 0 : found.ino
+    if (!hasWaited && this.#renames?.seemsRevalidation(pid, ino)) {
+      const kept = Buffer.from(name)
+      return sleep(FORGET_MS).then(() => this.#lookup(parent, kept, pid, true))
+    }
+    const dropped = ino === 0 ? undefined : this.#moved.asked(ino)
+    if (this.#renames?.mustRetry(pid, parent, name, ino)) return E.ESTALE
     if (!dropped) return this.#entry(found)
     const copy = Buffer.from(name)
     return dropped.then(() => this.#entry(this.#names.lookup(parent, copy)))
+  }
+
+  /** Makes the kernel repeat the system call without its cache. */
+  #stale({ pid }: Caller): Errno {
+    this.#renames?.retries(pid)
+    return E.ESTALE
   }
 
   forget(node: number, nlookup: number): void {
@@ -218,7 +239,7 @@ export class Filesystem implements Operations {
     this.#ends.forget(node)
     this.#blocks.forget(ino)
     this.#moved.forget(node)
-    this.#ordered?.forget(node)
+    this.#renames?.forget(node)
     this.#merged.forget(node)
     this.#drive.posix.forget(this.#drive.tree.rows.resolve(ino))
     this.#drive.views?.forgotten(ino)
@@ -295,7 +316,7 @@ export class Filesystem implements Operations {
     const mtime = time(set.mtime)
     const sized = size === undefined ? undefined : this.#drive.tree.get(ino)
     // As open does.
-    if (sized && this.#names.isStale(sized)) return E.ESTALE
+    if (sized && this.#names.isStale(sized)) return this.#stale(caller)
     const before = sized?.size ?? 0
     // With a new ctime the next read moves atime.
     this.#addonReads?.changes(ino)
@@ -356,21 +377,20 @@ export class Filesystem implements Operations {
 
   open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
     const told = this.#ordered?.beforeOpen(this.#isCloseToOpen)
-    if (!told) return this.#open(node, flags, killSuidGid, caller)
-    // If the file was replaced, the kernel has dropped its name by now, and looks that up again.
-    return told.then(() => (this.#inode(node)?.nlink || this.#drive.files.find(node)?.opens ? this.#open(node, flags, killSuidGid, caller) : E.ESTALE))
+    return told ? told.then(() => this.#open(node, flags, killSuidGid, caller)) : this.#open(node, flags, killSuidGid, caller)
   }
 
   #open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
     const ino = this.#names.inodeOf(node)
     const inode = this.#drive.tree.get(ino)
+    if (!inode?.nlink && this.#ordered?.mustLookAgain(caller.pid, node)) return this.#stale(caller)
     if (!inode) return E.ENOENT
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
-    if ((flags & O_ACCMODE) !== 0 && this.#names.isStale(inode)) return E.ESTALE
+    if ((flags & O_ACCMODE) !== 0 && this.#names.isStale(inode)) return this.#stale(caller)
     if ((flags & O_ACCMODE) !== 0) {
       const { standIns } = this.#drive.posix
-      if (flags & O_APPEND && standIns?.yieldToAppend(ino)) return E.ESTALE
+      if (flags & O_APPEND && standIns?.yieldToAppend(ino)) return this.#stale(caller)
       const ready = standIns?.ready(ino)
       if (ready) return ready.then(() => this.open(node, flags, killSuidGid, caller))
       standIns?.adopt(ino)
@@ -396,7 +416,7 @@ export class Filesystem implements Operations {
       return this.#created(i, flags)
     })
     // Another device, or another program while this one waited, has made the file. On ESTALE the kernel looks the name up again (fs/namei.c, do_filp_open).
-    const again = (r: Created | Errno) => (r === E.EEXIST && (flags & O_EXCL) === 0 ? E.ESTALE : r)
+    const again = (r: Created | Errno) => (r === E.EEXIST && (flags & O_EXCL) === 0 ? this.#stale(caller) : r)
     return this.#inOrder(caller, reply instanceof Promise ? reply.then(again) : again(reply))
   }
 
@@ -576,7 +596,7 @@ export class Filesystem implements Operations {
       const inode = this.#names.listed(ino, name, stored)
       if (!inode) return true
       const node = this.#merged.shown(this.#names.nodeOf(inode.ino))
-      const attr = this.#ordered?.isMoving(node) ? undefined : this.#seen(inode, node)
+      const attr = this.#renames?.isMoving(node) ? undefined : this.#seen(inode, node)
       if (!sink.add(name, node, inode.mode, next + COOKIE_BASE, attr)) return false
       if (sink.plus && attr) this.#held.add(node)
       return true

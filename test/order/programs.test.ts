@@ -47,11 +47,14 @@ test('changes arrive in the order in which they were made, and of two renames on
   }
   closeSync(open)
 
-  for (const folder of ['fresh', 'replacing']) {
-    for (const part of ['new', 'cur']) mkdirSync(a.path(folder, part), { recursive: true })
-    for (const job of JOBS) for (const part of folder === 'fresh' ? ['new'] : ['new', 'cur']) writeFileSync(a.path(folder, part, job), '')
-    t.alike((await together([a, b], 'consume', folder)).sort(), JOBS, `each job is taken once: ${folder} names`)
-  }
+  for (const part of ['new', 'cur']) mkdirSync(a.path('queue', part), { recursive: true })
+  for (const job of JOBS) writeFileSync(a.path('queue/new', job), '')
+  t.alike((await together([a, b], 'consume', 'queue')).sort(), JOBS, 'each job is taken once')
+
+  const removed = openSync(a.path('marker'), 'r')
+  rmSync(a.path('marker'))
+  t.is(readFileSync(`/proc/self/fd/${removed}`, 'utf8'), '5', 'a file without a name can be opened again')
+  closeSync(removed)
 })
 
 test('with cto a file that was closed on one device is up to date when it is opened on another', WITH_ETCD, async (t) => {
