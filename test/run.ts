@@ -168,6 +168,8 @@ function runFile(file: string, limitMs: number): Promise<Outcome> {
       kill(child, 'SIGKILL')
       // A process that waits for a daemon's answer dies when the daemon does: also one that was killed.
       killAll(mark)
+      // One that serves the mount itself dies when the connection is aborted.
+      for (const dir of mountsIn(scratch)) spawnSync('umount', ['--force', '--no-canonicalize', dir])
     }, GRACE_MS).unref()
   }, limitMs)
   return new Promise((resolve) => {

@@ -113,31 +113,23 @@ test('while the store is opened again, programs get errors and do not write into
   const store = join(scratchDir(t), 'store')
   const at = await mountpoint(t)
   let drive = await Drive.create(store)
+  const errors: string[] = []
+  // Only while the mount is dead. The helpers that a mount starts would inherit an open file, and closing it waits for this process.
+  const write = async () => { errors.push(await errnoOf(fs.writeFile(join(at, 'file'), 'x'))) }
   const daemon = await Daemon.start({
     drive, mounter: mounterOf(drive), socket: socketPath(store), log: new DaemonLog(logPath(store)), lifetime: 'until-stopped',
     reopen: async () => {
+      await write()
       drive = await drive.reopen()
+      await write()
       return { drive, mounter: mounterOf(drive) }
     },
   })
   t.teardown(() => daemon.shutdown('the test is over'), { force: true })
   await daemon.mount({ dir: at, driver: 'kernel', options: [] })
-  const errors = new Set<string>()
-  let isOver = false
-  const program = (async () => {
-    for (let n = 0; !isOver; n++) {
-      await fs.writeFile(join(at, `file-${n}`), 'x').catch((e: NodeJS.ErrnoException) => errors.add(e.code!))
-      await new Promise((resolve) => setTimeout(resolve, 2))
-    }
-  })()
-  const TIMES = 5
-  for (let n = 0; n < TIMES; n++) await daemon.renew('the test wants it')
-  isOver = true
-  await program
+  await daemon.renew('the test wants it')
+  await daemon.renew('the test wants it')
   await daemon.shutdown('the test is over')
-  t.ok(errors.has('ENOTCONN'), [...errors].join())
-  // The kernel has no way to replace a mount in one step for everybody; that moment is far shorter than the pause between two files.
-  const bare = await fs.readdir(at)
-  t.ok(bare.length <= TIMES, `${bare.length} files in the bare folder`)
-  for (const name of bare) await fs.rm(join(at, name))
+  t.alike(errors, Array(4).fill('ENOTCONN'))
+  t.alike(await fs.readdir(at), [])
 })
