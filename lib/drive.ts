@@ -602,17 +602,17 @@ export class Drive extends PathApi {
     let error: unknown
     const step = async (f: () => unknown) => { try { await f() } catch (e) { error ??= e } }
     const asked = this.quorum && this.timers.after(this.engine.answersSoon ? MAX_ASKED_MS : 0, () => this.quorum!.giveUp())
-    this.retention.close()
+    await step(() => this.retention.close())
     await step(() => this.notary?.close())
     await step(() => this.#former.close())
     await this.#clearing?.catch(() => {})
-    await this.placement.close()
-    await this.#resync?.end()
+    await step(() => this.placement.close())
+    await step(() => this.#resync?.end())
     // Only now: the last of the metadata may have come just then.
     const isReplaced = this.#isAnother || this.#resync?.isReady
     // The next index reapplies what is written from here on. Peers that had it already would have it twice.
     if (isReplaced) await step(() => this.network?.close())
-    else if (!this.journal.stopped) await this.replica.localLog.settled(this.files.dirtyBytes > 0, MAX_HELD_MS)
+    else if (!this.journal.stopped) await step(() => this.replica.localLog.settled(this.files.dirtyBytes > 0, MAX_HELD_MS))
     if (!this.journal.stopped) await step(() => this.replica.localLog.end(isReplaced || this.files.dirtyBytes > 0))
     // While others can still be told of it.
     if (this.network && !isReplaced && !this.journal.stopped) {
@@ -621,25 +621,25 @@ export class Drive extends PathApi {
       await step(() => this.raft?.retire())
     }
     if (!isReplaced) await step(() => this.network?.close())
-    this.receipts.close()
-    this.features.close()
-    this.replica.stop()
+    await step(() => this.receipts.close())
+    await step(() => this.features.close())
+    await step(() => this.replica.stop())
     await step(() => this.repair.close())
     await step(() => this.cache.close())
     await step(() => this.collector.stop())
     await step(() => this.tiering.close())
-    this.contentHashes.close()
-    this.reader.close()
+    await step(() => this.contentHashes.close())
+    await step(() => this.reader.close())
     await step(() => this.arrivals.close())
     if (!this.journal.stopped) await step(() => this.posix.sync())
     await step(() => this.locks?.close())
     asked?.()
-    this.files.close()
+    await step(() => this.files.close())
     await step(() => this.quorum?.close())
     await step(() => this.raft?.close())
     await step(() => this.engine.close())
     await step(() => this.#checkpointer.close())
-    await this.#noting
+    await step(() => this.#noting)
     await step(() => this.journal.close())
     await step(() => this.pool.close())
     await step(() => this.store.close())
