@@ -5,11 +5,12 @@ import { once } from 'node:events'
 import { createDevice } from '../../lib/keys/device.js'
 import { DFS, makeCli } from '../helpers/cli.js'
 import { HOST, place } from '../helpers/net.js'
+import { freePorts } from '../helpers/ports.js'
 
 const LONG = { timeout: 120_000 }
 
 test('devices that know nothing but its address meet, and go over to TCP', LONG, async (t) => {
-  const port = 20_000 + Math.floor(Math.random() * 20_000)
+  const [port] = await freePorts(4)
   const child = spawn(process.execPath, [DFS, 'bootstrap', '--json', '--host', HOST, '--port', String(port)], { stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => child.kill('SIGKILL'))
   const [line] = (await once(child.stdout, 'data')) as [Buffer]

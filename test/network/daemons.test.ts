@@ -8,6 +8,7 @@ import type { ConflictSide, DeviceStatus, NetworkStatus, PeerStatus } from '../.
 import { joinDrive, sameTree, TestDevice, twoDevices, until } from '../helpers/devices.js'
 import { cachedPages, knowsExpiry } from '../helpers/kernel.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
+import { freePorts } from '../helpers/ports.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must } from '../helpers/run.js'
 
@@ -289,7 +290,7 @@ test('kill -9 of a device that writes and takes: it goes on, and both are the sa
 })
 
 test('through a DHT of their own, without an address', LONG, async (t) => {
-  const port = 20_000 + Math.floor(Math.random() * 20_000)
+  const [port] = await freePorts(4)
   const env = { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
   const [a, b] = [new TestDevice(t, 'anna', env), new TestDevice(t, 'bert', env)]
   const dht = a.start('bootstrap', '--host', '127.0.0.1', '--port', String(port))
