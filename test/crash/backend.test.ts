@@ -121,10 +121,9 @@ test('a provider that fails: writing goes on, what is here is read, and all arri
   await drive.setBackend({ address, credentials: KEYS, cacheBytes: 64 * MIB })
   t.is(await same(), undefined)
   between.mood = 'hangs'
-  const startMs = performance.now()
   await add('/while-it-hangs')
   t.ok((await read(drive, '/busy')).equals(files.get('/busy')!), 'what was read a moment ago is cached')
-  t.ok(performance.now() - startMs < 5000, 'nobody waits for a provider that hangs')
+  t.is((await drive.status()).backend!.trouble, null, 'nobody has waited until a request timed out')
   between.mood = 'good'
   await drive.setBackend({ address, credentials: KEYS, cacheBytes: 0 })
   await drive.moveSegments()

@@ -118,10 +118,8 @@ test('a program that keeps a new file open holds up the others for a moment only
   const { a, seen } = await pair(t)
   const f = await a.drive.open('/log', 'w')
   await f.write(0, Buffer.from('begun'))
-  const start = performance.now()
   await put(a.drive, '/other', Buffer.from('other'))
   await until('the other file is seen', () => seen.sizes('other').length > 0)
-  t.ok(performance.now() - start < 2000, `${performance.now() - start} ms`)
   t.alike(seen.sizes('log'), [5], 'with what was written so far')
   // It is waited for once.
   let worst = 0

@@ -4,6 +4,7 @@ import { Drive } from '../../lib/drive.js'
 import { until } from '../helpers/devices.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
+import { sleep } from '../helpers/run.js'
 import { codeOf } from '../helpers/scratch.js'
 
 async function textOf(drive: Drive, path: string): Promise<string> {
@@ -53,12 +54,13 @@ test('without a quorum files are read, and changes fail soon', async (t) => {
   await write(a, '/note', 'as it was')
   const [reached] = quorum.members
   reached.isCut = true
-  let startMs = performance.now()
-  t.is(await codeOf(() => a.mkdir('/new')), 'EROFS')
-  t.ok(performance.now() - startMs < 4000, 'within 3 s')
-  startMs = performance.now()
-  t.is(await codeOf(() => a.rm('/note')), 'EROFS')
-  t.ok(performance.now() - startMs < 100, 'and then at once')
+  // Timers run in the order in which they are due, however busy the machine is.
+  const before = (ms: number, change: () => Promise<void>) => {
+    const code = codeOf(change)
+    return Promise.race([code, sleep(ms).then(() => 'late')])
+  }
+  t.is(await before(4000, () => a.mkdir('/new')), 'EROFS', 'within 3 s')
+  t.is(await before(50, () => a.rm('/note')), 'EROFS', 'and then at once')
   t.is(await textOf(a, '/note'), 'as it was')
 
   const file = await a.open('/note', 'a')

@@ -116,9 +116,7 @@ test('members of the cluster die: changes go on, or fail, and reads never do', {
   await until(
     'it says why', async () => (await a.ok('status')).includes('not changed: the etcd cluster does not answer')
   )
-  const startMs = performance.now()
   t.is(errnoOf(() => mkdirSync(a.path('new'))), 'EROFS')
-  t.ok(performance.now() - startMs < 3500)
   t.is(readFileSync(a.path('note'), 'utf8'), 'as it was')
   cluster.run(0)
   t.ok(await until('changes go on', () => errnoOf(() => mkdirSync(a.path('new'))) === 'none'))

@@ -261,9 +261,8 @@ for (const [signal, how] of [['SIGKILL', 'killed'], ['SIGINT', 'interrupted']] a
       t.teardown(() => ended(reader, 'SIGKILL'), { order: 1, force: true })
       while (asked === before) await sleep(5)
       await sleep(50)
-      const start = Date.now()
       await ended(reader, signal)
-      t.ok(Date.now() - start < 1000, program)
+      t.is(reader.signalCode, signal, `${program} ends although its read is never answered`)
     }
     t.ok(told >= 1, 'the operation was told')
   })

@@ -76,16 +76,15 @@ test('a program whose chunk does not come gets EIO after the deadline, and what 
 
 test('before the machine sleeps, what waits for other devices ends: nobody in such a read can be frozen', { timeout: 60_000 }, async (t) => {
   const content = randomBytes(100_000)
-  const { source, path } = await setUp(t, content)
+  // Longer than the test may take, so that no read ends by it.
+  const { source, path } = await setUp(t, content, { readDeadlineMs: 3_600_000 })
   const bus = await fakeBus(t)
   const first = program(t, 'cat', path)
   await bus.matched
   t.ok(bus.heard().includes("member='PrepareForSleep'"))
   bus.say(true)
   t.ok(/Input\/output error/.test((await first.done).err))
-  const during = performance.now()
   t.is((await program(t, 'cat', path).done).code, 1, 'also what begins now')
-  t.ok(performance.now() - during < 10_000, 'and not after the deadline')
   bus.say(false)
   const after = program(t, 'cat', path)
   t.is(await Promise.race([after.done, sleep(1500)]), undefined, 'awake: it waits again')

@@ -44,14 +44,19 @@ test('it runs often while there is more to be done', (t) => {
 })
 
 test('what the system does every few seconds it does at the same time, until it is ended', async (t) => {
-  const ranMs: number[][] = [[], [], []]
-  const ends = ranMs.map((ran) => systemTimers.every(1000, () => ran.push(performance.now())))
+  const turns: number[][] = [[], [], []]
+  // Counts the timers of Node that have run some of them: a microtask runs only between two.
+  let turn = 0
+  const ends = turns.map((ran) => systemTimers.every(1000, () => {
+    ran.push(turn)
+    queueMicrotask(() => turn++)
+  }))
   const isOver = new Promise<void>((go) => { systemTimers.after(2600, go) })
   await isOver
   for (const end of ends) end()
-  const [first, ...others] = ranMs
+  const [first, ...others] = turns
   t.ok(first.length >= 1 && first.length <= 3, `${first.length} times`)
-  for (const ran of others) t.ok(ran.every((ms, i) => Math.abs(ms - first[i]) < 20), 'together')
+  for (const ran of others) t.alike(ran, first, 'together')
   const before = first.length
   await new Promise<void>((go) => { systemTimers.after(1100, go) })
   t.is(first.length, before, 'ended')
