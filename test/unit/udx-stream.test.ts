@@ -7,6 +7,7 @@ import { once, type EventEmitter } from 'node:events'
 import { Bootstrap } from '../../lib/swarm/net/bootstrap.js'
 import { FrameGuard } from '../../lib/swarm/net/frame-guard.js'
 import { positionOf, UdxStream } from '../../lib/swarm/net/udx-stream.js'
+import { freePorts } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
 
 const HOST = '127.0.0.1'
@@ -18,7 +19,7 @@ type Raw = EventEmitter & { write(bytes: Uint8Array): boolean }
 
 /** Both ends of a stream over the loopback, as hyperdht gives them. */
 async function ends(t: Assert): Promise<[SecretStream, SecretStream]> {
-  const bootstrap = await Bootstrap.start({ host: HOST, port: 40_000 + Math.floor(Math.random() * 20_000) })
+  const bootstrap = await Bootstrap.start({ host: HOST, port: (await freePorts(4))[0] })
   t.teardown(() => bootstrap.close(), { order: 2 })
   const [one, other] = [new DHT({ bootstrap: [bootstrap.address], host: HOST }), new DHT({ bootstrap: [bootstrap.address], host: HOST })]
   for (const dht of [one, other]) t.teardown(() => dht.destroy(), { order: 1 })
