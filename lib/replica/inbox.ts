@@ -40,6 +40,8 @@ export interface InboxHost {
   readonly posix: {
     /** Ops of others are about to be applied. What it returns is called right after. */
     receiving?(slice: readonly Arrived[]): (() => void) | undefined
+    /** Whether a slice must not be applied before these ops of this device, for the sake of a file that programs have open. */
+    mustFollow?(slice: readonly Arrived[], waiting: readonly Op[]): boolean
     /** Ops of others were applied: before anything else happens. */
     received(changes: ChangeSet): void
   }
@@ -293,10 +295,12 @@ export class Inbox {
   /** What was written here to the files that these ops concern becomes ops first. If nothing was, all is done before anything else happens. */
   async #take(slice: Waiting[]): Promise<void> {
     const { files, replica: { tree, journal, engine, localLog } } = this.#p
+    // The turn lets the calls that waited finish: one that has created a file has yet to open it.
+    const released = () => new Promise<void>((resolve) => localLog.whenReady(resolve)).then(() => this.#turn())
+    while (this.#isHeldBack(slice)) await released()
     const waits: Promise<unknown>[] = []
     const seen = new Set<number>()
-    const rewritten = localLog.rewritten()
-    const isClean = rewritten.size === 0 && files.dirtyFiles().next().done
+    const isClean = files.dirtyFiles().next().done
     // Where a quorum decides, it is later than these entries, and has no part in them.
     for (const { arrived } of isClean || !engine.hasOwnLog ? [] : slice) {
       for (const op of arrived.ops) {
@@ -304,7 +308,6 @@ export class Inbox {
           if (ino === 0 || seen.has(ino)) continue
           seen.add(ino)
           const file = files.find(tree.rows.resolve(ino))
-          if (rewritten.has(ino)) waits.push(new Promise<void>((resolve) => localLog.whenReady(resolve)))
           // No flush ends while the log is held, which may be waiting for these entries. Lines can follow them.
           if (engine.isHeld && file && hasOnlyLines(file)) continue
           // What fails is told to whoever has the file open.
@@ -314,6 +317,7 @@ export class Inbox {
     }
     if (waits.length > 0) {
       await Promise.all(waits)
+      while (this.#isHeldBack(slice)) await released()
       // What a program has written while the disk worked: without waiting, as far as that goes.
       for (const ino of seen) {
         const file = files.find(tree.rows.resolve(ino))
@@ -322,6 +326,17 @@ export class Inbox {
       }
     }
     if (!journal.stopped) this.#apply(slice)
+  }
+
+  /** Whether the log is held, and ops wait that fit only the present version of a file which the slice would change. */
+  #isHeldBack(slice: Waiting[]): boolean {
+    const waiting = this.#p.replica.localLog.waitingOps()
+    if (waiting.length === 0) return false
+    const rewritten = new Set(waiting.flatMap((op) => (op.type === 'content' ? op.ino : [])))
+    for (const op of waiting) if (op.type === 'create') rewritten.delete(op.ino)
+    const arrived = slice.map((w) => w.arrived)
+    return arrived.some(({ ops }) => ops.some((op) => this.#touched(op).some((ino) => rewritten.has(ino)))) ||
+      this.#p.posix.mustFollow?.(arrived, waiting) === true
   }
 
   /** Inodes whose content the op may change, take away, or compare with another's. */

@@ -12,7 +12,8 @@
  * seen what this device has said that it has. What programs want waits meanwhile,
  * and is done upon what has come: a file that was removed meanwhile comes back
  * with what was appended to it. Entries that touch a file which was written in
- * place wait until the hold is over (inbox.ts), so both versions stay whole.
+ * place, or a database whose journal was changed, wait until the hold is over
+ * (inbox.ts), so both versions stay whole.
  */
 import type { Timers } from '../clock.js'
 import { newIncarnation } from '../keys/device.js'
@@ -166,14 +167,11 @@ export class LocalLog {
     journal.commit()
   }
 
-  /** The files whose waiting ops do more than append lines, and so fit only the version that is in the tree now. */
-  rewritten(): Set<number> {
-    const inos = new Set<number>()
-    if (!this.#held) return inos
+  /** The ops that wait for the end of the hold, except appended lines: those fit any version of their file. */
+  waitingOps(): Op[] {
+    if (!this.#held) return []
     const ops = [...this.#held.ops, ...this.#p.engine.waitingOps?.() ?? []]
-    for (const op of ops) if (op.type === 'content' && (!op.appends || op.isRaw)) inos.add(op.ino)
-    for (const op of ops) if (op.type === 'create') inos.delete(op.ino)
-    return inos
+    return ops.filter((op) => op.type !== 'content' || !op.appends || op.isRaw)
   }
 
   /** Whether the file with this number was made just before the log was held: it will be there again when that is over. */

@@ -105,6 +105,7 @@ export interface StandIns {
 /** Keeps open files steady while others change them (views/file-views.ts). */
 export interface OpenViews {
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined
+  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean
   received(changes: ChangeSet): void
   written(inode: Inode, op: ContentOp): Soon<Outcome> | undefined
   originalOf(ino: number): Inode | undefined
@@ -136,6 +137,9 @@ export class Posix {
 
   /** Ops of other devices are about to be applied. What it returns is called right after. */
   receiving(slice: readonly Arrived[]): (() => void) | undefined { return this.views?.beforeMerge(slice) }
+
+  /** Whether ops of other devices have to wait until these ops of this device are applied. */
+  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean { return this.views?.mustFollow(slice, waiting) ?? false }
 
   /** Ops of other devices were applied, just now. */
   received(changes: ChangeSet): void {

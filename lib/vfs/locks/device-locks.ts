@@ -22,6 +22,8 @@ import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from '.
 const MAX_LOCKS = 262_144
 /** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
 const TOLD_MS = 10_000
+/** The first lock on a file waits so long at most for a device that is catching up, as its changes do. */
+const CATCH_UP_MS = 10_000
 /** Between attempts for a program that waits. The holder's grace period sets the pace. */
 const RETRY_MS = 10
 
@@ -97,7 +99,7 @@ export class DeviceLocks {
 
   #lock(call: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
     const { session, request } = call
-    const turn = this.#table.isLocked(request.ino) ? undefined : this.#turn(request.ino)
+    const turn = this.#table.isLocked(request.ino) ? undefined : this.#caughtUp() ?? this.#turn(request.ino)
     if (!turn && this.#mayLock(call)) return this.#take(call, onInterrupt)
     // As flock(2) has it: a conversion first gives up the lock that it converts.
     if (request.isFlock) this.#unlock(session, request)
@@ -161,6 +163,19 @@ export class DeviceLocks {
       isWal = isWalDatabase(Buffer.concat(await this.#host.reader.read(main, 0, SQLITE_HEADER_BYTES)))
     } catch { /* the program gets the error when it reads the header itself */ }
     this.#headers.set(view, { version, isWal })
+  }
+
+  /** While the log is held, a lock would freeze a version that is known to be out of date, and a write would cause a conflict. */
+  #caughtUp(): Promise<void> | undefined {
+    const { timers, replica: { localLog } } = this.#host
+    if (!localLog.isHeld) return undefined
+    return new Promise((resolve) => {
+      const stop = timers.after(CATCH_UP_MS, resolve)
+      localLog.whenReady(() => {
+        stop()
+        resolve()
+      })
+    })
   }
 
   #turn(node: number): Promise<void> | undefined {

@@ -12,6 +12,7 @@
  */
 import type { Files } from '../../file/files.js'
 import { MAX_NAME_BYTES } from '../../limits.js'
+import type { Op } from '../../log/ops.js'
 import type { Replica } from '../../replica/replica.js'
 import { COMPANIONS, JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../../tree/companions.js'
 import { isConflictName } from '../../tree/conflict-name.js'
@@ -81,6 +82,21 @@ export class FileView {
       if (inode) members.set(suffix, inode)
     }
     return members
+  }
+
+  /** Returns a test for ops that write to a member, or change what the name of one stands for. */
+  touchedBy(): (op: Op) => boolean {
+    const { rows } = this.#host.replica.tree
+    const inos = new Set([...this.members().values()].map(({ ino }) => ino))
+    const home = this.names?.home
+    const isMember = (dir: number, name: Buffer) =>
+      home !== undefined && rows.resolve(dir) === rows.resolve(home.dir) &&
+      ALL_SUFFIXES.some((suffix) => name.equals(withSuffix(home.name, suffix)))
+    return (op) => {
+      if (op.type === 'content') return inos.has(op.ino)
+      if (op.type === 'rename' && isMember(op.newParent, op.newName)) return true
+      return 'parent' in op && (inos.has(op.ino) || isMember(op.parent, op.name))
+    }
   }
 
   /** Whether this device has written a journal that is still there. */

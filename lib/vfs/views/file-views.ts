@@ -8,7 +8,7 @@
  * Views change the tree by ordinary ops only, so the merge still depends on log entries alone.
  */
 import type { Timers } from '../../clock.js'
-import type { ContentOp } from '../../log/ops.js'
+import type { ContentOp, Op } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
 import type { ChangeSet } from '../../tree/changes.js'
@@ -147,6 +147,18 @@ export class FileViews {
   }
 
   // --- merging --------------------------------------------------------------
+
+  /**
+   * Whether a slice has to wait until the log is no longer held. A waiting op goes to the tree, even if its view has frozen
+   * meanwhile. A journal would then end up beside another device's version of its database.
+   */
+  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean {
+    return [...this.#byNode.values()].some((view) => {
+      if (!view.hasCompanions || view.isFrozen) return false
+      const touches = view.touchedBy()
+      return waiting.some(touches) && slice.some(({ ops }) => ops.some(touches))
+    })
+  }
 
   /** Call it before entries of other devices are applied, and what it returns right after. */
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined {

@@ -1,0 +1,74 @@
+/** A database is in use while its device may make no log entries, as after a restore. Real mounts and SQLite. */
+import test from 'brittle'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { add, checkStores, create, databases, MODES, WHO } from '../helpers/databases.js'
+import { until } from '../helpers/devices.js'
+import { MountedDevices } from '../helpers/mounted-devices.js'
+import { need } from '../helpers/run.js'
+
+const LONG = { timeout: 300_000 }
+/** Long enough for an entry to be applied, unless it is held back. */
+const ARRIVAL_MS = 200
+
+/** What the program does before the log is held, and the step that then waits. */
+const STEPS = {
+  'the creation of its journal': ['begin; select count(*) from t;', add('a', 3)],
+  'a write to its journal': [`begin; ${add('a', 1)}`, add('a', 300)],
+  'a write to its pages': [`begin; ${add('a', 300)}`, add('a', 300)],
+}
+/** What the other device does meanwhile, and the version that this leaves. */
+const OTHERS = { commits: [add('b', 200), 'b'], 'rolls back': [`begin; ${add('b', 3)} rollback;`, ''] }
+
+test('a transaction that waits for the log stays with its version of the database', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'])
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  const { localLog } = a.drive.replica
+  let count = 0
+  for (const [step, [before, waiting]] of Object.entries(STEPS)) {
+    for (const [other, [theirs, theirVersion]] of Object.entries(OTHERS)) {
+      const stem = `held${count++}`
+      await a.sql(`${stem}.db`, create('delete'))
+      await devices.part()
+      const program = a.database(`${stem}.db`)
+      await program.ask(`pragma cache_size = 5; ${before}`)
+      await a.drive.journal.entered()
+      localLog.hold()
+      const asked = program.ask(`${waiting} ${add('a', 300)}`)
+      await until('the program waits', () => a.drive.engine.waiting > 0)
+      t.is(await b.sql(`${stem}.db`, theirs), '')
+      await b.drive.journal.entered()
+      await b.connect([await a.connect([])])
+      await until('they are connected', () => a.drive.network!.peers().length === 1)
+      await sleep(ARRIVAL_MS)
+      localLog.resume()
+      t.is(await asked, '')
+      await program.kill()
+      const versions = (await databases(t, devices, stem)).filter((who) => who !== 'ok')
+      t.alike(versions, theirVersion ? [theirVersion] : [], `${step} waits, and the other device ${other}`)
+    }
+  }
+  await checkStores(t, devices)
+})
+
+test('the first lock waits until the device has caught up, so that there is one database', LONG, async (t) => {
+  need(['sqlite3', 'sqlite3'])
+  const devices = await MountedDevices.start(t, ['a', 'b'])
+  const [a, b] = devices.all
+  for (const mode of MODES) {
+    await a.sql(`${mode}.db`, create(mode))
+    await devices.settle()
+    a.drive.replica.localLog.hold()
+    const written = a.sql(`${mode}.db`, `${add('a')} ${WHO}`)
+    await sleep(ARRIVAL_MS)
+    await b.sql(`${mode}.db`, add('b'))
+    await b.drive.sync()
+    const own = b.drive.log.incarnationId(b.drive.journal.incarnation).toString('latin1')
+    await b.drive.journal.entered()
+    const seq = b.drive.log.headsById().get(own)!
+    await until('the change has arrived', () => a.drive.log.headsById().get(own)! >= seq)
+    a.drive.replica.localLog.resume()
+    t.is(await written, 'a+b')
+    t.alike(await databases(t, devices, mode), ['a+b'], mode)
+  }
+})
