@@ -1,0 +1,141 @@
+/** One sample of each API call, and a drive that answers them all without doing anything. */
+import type { Client } from '../../lib/client/client.js'
+
+/** Not valid UTF-8, so that a wrong encoding shows. */
+const ODD = Buffer.from('/in/\xe4', 'latin1')
+const NAME = Buffer.from('user.x')
+const onProgress = (): void => {}
+const { signal } = new AbortController()
+const SERVER = { address: '127.0.0.1:1', publicUrl: 'https://example.org' }
+
+/** Each takes the path to use. */
+export const SAMPLES: Record<string, (client: Client, path: string) => Promise<unknown>> = {
+  stat: (c, path) => c.stat(path),
+  lstat: (c, path) => c.lstat(path),
+  opendir: async (c, path) => {
+    for await (const entry of c.opendir(path, { after: 3 })) return entry
+  },
+  'open to read': async (c, path) => {
+    const file = await c.open(path)
+    return [await file.read(1, 2), await file.stat(), await file.close()]
+  },
+  'open to write': async (c, path) => (await c.open(path, 'w', 0o600)).close(),
+  write: async (c, path) => (await c.open(path, 'r')).write(1, NAME),
+  truncate: async (c, path) => (await c.open(path)).truncate(5),
+  fsync: async (c, path) => (await c.open(path)).sync({ acks: 'mounts', timeoutMs: 5 }),
+  makeFiles: (c, path) => c.makeFiles(path, [{ name: NAME, mode: 0o644, atimeMs: 1, mtimeMs: 2, data: ODD }]),
+  mkdir: (c, path) => c.mkdir(path, { mode: 0o700 }),
+  rm: (c, path) => c.rm(path, { force: true, isEmptyDirectory: true }),
+  'rename from': (c, path) => c.rename(path, ODD),
+  'rename to': (c, path) => c.rename('/in/other', path),
+  'link from': (c, path) => c.link(path, ODD),
+  'link to': (c, path) => c.link('/in/other', path),
+  symlink: (c, path) => c.symlink('../target', path),
+  readlink: (c, path) => c.readlink(path),
+  chmod: (c, path) => c.chmod(path, 0o600),
+  chown: (c, path) => c.chown(path, 1, 2),
+  utimes: (c, path) => c.utimes(path, 1.5, -2),
+  listXattrs: (c, path) => c.listXattrs(path),
+  getXattr: (c, path) => c.getXattr(path, NAME),
+  setXattr: (c, path) => c.setXattr(path, NAME, ODD),
+  temporary: (c, path) => c.temporary(path),
+  sync: (c) => c.sync({ acks: 2, confirms: 1, timeoutMs: 5, signal: AbortSignal.abort() }),
+  status: async (c) => (await c.status()).name,
+  peers: (c) => c.peers(),
+  addPeers: (c) => c.addPeers(['127.0.0.1:1']),
+  forgetPeer: (c) => c.forgetPeer('127.0.0.1:1'),
+  devices: (c) => c.devices(),
+  addDevice: (c) => c.addDevice('id', 'storage', 'box'),
+  setDevice: (c) => c.setDevice('id', { name: 'box', capacity: null, zone: '', isDrained: false, isAside: true }),
+  config: async (c, path) => [await c.config(), await c.config(path)],
+  setConfig: (c, path) => c.setConfig('replication', null, path),
+  waitPlaced: (c) => c.waitPlaced(onProgress),
+  conflicts: (c) => c.conflicts(),
+  resolveConflict: (c, path) => c.resolveConflict(path, 'both'),
+  versions: (c, path) => c.versions(path, { limit: 2 }),
+  restore: (c, path) => c.restore(path, { atMs: 1, to: ODD, signal }, onProgress),
+  fsck: (c) => c.fsck({ data: true }, onProgress),
+  scrub: (c) => c.scrub({ restart: true }),
+  setScrubRate: (c) => c.setScrubRate(7),
+  mend: (c) => c.mend(),
+  gc: (c) => c.gc(),
+  pin: (c, path) => c.pin(path),
+  unpin: (c, path) => c.unpin(path),
+  evict: (c, path) => c.evict(path, onProgress),
+  locality: (c, path) => c.locality(path),
+  chunksOf: (c, path) => c.chunksOf(path, { from: 1, limit: 2 }),
+  setVoters: (c) => c.setVoters(['a', 'b']),
+  rebuildQuorum: (c) => c.rebuildQuorum(),
+  moveOrder: (c) => c.moveOrder({ address: 'raft' }),
+  setBackend: (c) => c.setBackend({ address: null, cacheBytes: 1 }),
+  moveSegments: (c) => c.moveSegments(),
+  chain: (c) => c.chain({ blocks: 20_000 }),
+  prove: (c, path) => c.prove(path, signal),
+  record: (c) => c.record({ call: 'read', name: 'r', number: 1 }),
+  setCache: (c) => c.setCache(null),
+  key: (c) => c.key('storage'),
+  mount: (c) => c.mount({ dir: '/m', driver: 'kernel', options: ['ro'] }),
+  unmount: (c) => c.unmount('/m', { waitMs: 1, onNotice: () => {} }),
+  unmounted: (c) => c.unmounted('/m'),
+  stop: (c) => c.stop({ lazy: true }),
+  http: (c) => c.http({ ...SERVER, tls: 'own' }),
+  gateway: (c) => c.http({ ...SERVER, kind: 'webdav', tls: { cert: '/c', key: '/k' }, corsOrigins: ['*'] }),
+}
+
+/** By route: the method and the arguments. `PATH` stands for the path to use. */
+export const REST_SAMPLES: Record<string, ['GET' | 'POST', Record<string, unknown>?]> = {
+  status: ['GET'], peers: ['GET'], devices: ['GET'], config: ['GET'], conflicts: ['GET'],
+  stat: ['GET', { path: 'PATH' }],
+  versions: ['GET', { path: 'PATH', limit: 2 }],
+  locality: ['GET', { path: 'PATH' }],
+  chunks: ['GET', { path: 'PATH', from: 1, fetch: true }],
+  chain: ['GET', { blocks: 5 }],
+  mkdir: ['POST', { path: 'PATH', parents: true }],
+  remove: ['POST', { path: 'PATH', recursive: true }],
+  'rename from': ['POST', { from: 'PATH', toBase64: ODD.toString('base64') }],
+  'rename to': ['POST', { from: '/in/other', to: 'PATH' }],
+  'copy from': ['POST', { from: 'PATH', to: '/in/other' }],
+  'copy to': ['POST', { from: '/in/other', to: 'PATH' }],
+  restore: ['POST', { path: 'PATH', atMs: 1, to: 'in//other', force: true }],
+  pin: ['POST', { path: 'PATH' }], unpin: ['POST', { path: 'PATH' }], evict: ['POST', { path: 'PATH' }],
+  'pin nothing': ['POST'],
+  resolveConflict: ['POST', { path: 'PATH', keep: 'both' }],
+  addPeers: ['POST', { addresses: ['127.0.0.1:1'] }],
+  forgetPeer: ['POST', { address: '127.0.0.1:1' }],
+  addDevice: ['POST', { device: 'id', role: 'storage', name: 'box' }],
+  setDevice: ['POST', { device: 'id', capacity: null, isTrusted: true }],
+  setConfig: ['POST', { name: 'retention', value: null }],
+  record: ['POST', { call: 'append', name: 'r', data: '' }],
+  fsck: ['POST', { repair: true }], scrub: ['POST', { restart: true }],
+  setScrubRate: ['POST', { bytesPerS: 7 }], setCache: ['POST', { bytes: null }],
+  sync: ['POST'], waitPlaced: ['POST'], mend: ['POST'], gc: ['POST'],
+}
+
+const STATS = { ino: 2, type: 'directory', mode: 0o40755, size: 0, mtimeMs: 1 }
+const LEFT = { ended: true, onlyHere: { files: 2, paths: [ODD, '/b'] } }
+const RESULTS: Record<string, unknown> = {
+  stat: STATS, lstat: STATS, readlink: ODD, getXattr: ODD, listXattrs: [ODD], temporary: ODD, read: ODD,
+  resolveConflict: [ODD], conflicts: [{ aside: { path: ODD, size: 1 }, plain: null }],
+  versions: { fromMs: null, events: [{ path: ODD, from: null }, { path: NAME, from: ODD }] },
+  forgetPeer: false, moveOrder: true, prove: 'proof', key: 'key', unmount: LEFT, stop: LEFT,
+}
+const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
+for (const name of [...WITH_REPORT.split(' '), 'mount', 'http']) RESULTS[name] = { name }
+
+/** Stands for a drive, an open file or a daemon, and passes each call that it gets to `onCall`. */
+export function answering<T extends object>(onCall: (name: string, params: unknown[]) => void): T {
+  async function* entries(): AsyncGenerator<object> {
+    yield { name: ODD, ino: 2 }
+  }
+  const self: T = new Proxy({} as T, {
+    get(_, name: string) {
+      if (name === 'drive') return self
+      if (['then', 'ready', 'permit'].includes(name)) return undefined
+      return (...params: unknown[]) => {
+        onCall(name, params)
+        return name === 'opendir' ? entries() : Promise.resolve(name === 'open' ? self : RESULTS[name])
+      }
+    },
+  })
+  return self
+}
