@@ -235,15 +235,10 @@ function readEnvFile(path: string, env: NodeJS.ProcessEnv): EnvLines {
   return text === undefined ? { entries: new Map(), notices: [] } : parseLines(text, env)
 }
 
-function parseLines(text: string, env: NodeJS.ProcessEnv): EnvLines {
+export function parseLines(text: string, env: NodeJS.ProcessEnv): EnvLines {
   const { entries, notices } = parseEnvLines(text, [...VARIABLES, ...Object.keys(NOT_FROM_FILE)], env)
   for (const [name, why] of Object.entries(NOT_FROM_FILE)) if (entries.delete(name) && !env[name]) notices.push(`${name} is not obeyed: ${why}`)
   return { entries, notices }
-}
-
-/** The settings of a `.env` file. Names of other programs are skipped. */
-export function parseEnv(text: string, env: NodeJS.ProcessEnv = process.env): EnvFile {
-  return Object.fromEntries([...parseLines(text, env).entries].map(([name, { value }]) => [name, value]))
 }
 
 /** Variables that nothing reads, named almost as one of ours. */

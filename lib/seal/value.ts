@@ -7,14 +7,11 @@
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
-import { openRandom, RANDOM_NONCE_OVERHEAD_BYTES, sealRandom } from './random-nonce.js'
+import { openRandom, sealRandom } from './random-nonce.js'
 
 /** Stored in the associated data: numbers are part of the format. */
 const PURPOSES = { symlink: 1, 'xattr-name': 2, 'xattr-value': 3, meta: 4 } as const
 export type ValuePurpose = keyof typeof PURPOSES
-
-/** What sealing adds: nonce and tag. */
-export const VALUE_OVERHEAD_BYTES = RANDOM_NONCE_OVERHEAD_BYTES
 
 export class ValueSealer {
   readonly #key: Buffer

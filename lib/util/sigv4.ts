@@ -31,13 +31,6 @@ export function signingKey(secret: string, { date, region, service }: SigningSco
 /** YYYYMMDDTHHMMSSZ. */
 export function timeText(ms: number): string { return new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '') }
 
-/** The header Authorization of a request to S3, whose header `x-amz-date` is `time`. */
-export function authorizationOf({ accessKeyId, secretAccessKey, region }: { accessKeyId: string; secretAccessKey: string; region: string }, time: string, request: Signable): string {
-  const scope = { date: time.slice(0, 8), region, service: 's3' }
-  const signature = signatureOf(signingKey(secretAccessKey, scope), time, scope, request)
-  return `${ALGORITHM} Credential=${accessKeyId}/${scopeText(scope)}, SignedHeaders=${request.headers.map(([name]) => name).sort().join(';')}, Signature=${signature}`
-}
-
 /** Hex. `time`: as timeText. */
 export function signatureOf(key: Buffer, time: string, scope: SigningScope, request: Signable): string {
   return sign(key, [ALGORITHM, time, scopeText(scope), sha256(canonicalRequest(request))])

@@ -5,7 +5,7 @@ import { AccessFile } from '../../lib/gateway/access-file.js'
 import type { ListenOptions } from '../../lib/gateway/listener.js'
 import { createToken, type TokenOptions } from '../../lib/gateway/tokens.js'
 import { serveS3 } from '../../lib/gateway/s3/server.js'
-import { ALGORITHM, authorizationOf, scopeText, sha256, signatureOf, signingKey, timeText } from '../../lib/util/sigv4.js'
+import { ALGORITHM, scopeText, sha256, signatureOf, signingKey, timeText } from '../../lib/util/sigv4.js'
 import { ask, served, type Answer, type Node } from './http.js'
 import { scratchDir } from './scratch.js'
 
@@ -59,7 +59,12 @@ export function signed(method: string, url: string, given: Record<string, string
   const time = timeText(timeMs)
   const headers: Record<string, string> = { ...given, 'x-amz-date': time, 'x-amz-content-sha256': payload }
   const [path, query = ''] = url.split(/\?(.*)/s)
-  return { ...headers, authorization: authorizationOf({ ...keys, region: REGION.region }, time, { method, path, query, headers: Object.entries(headers), payload }) }
+  const scope = { date: time.slice(0, 8), region: REGION.region, service: 's3' }
+  const request = { method, path, query, headers: Object.entries(headers), payload }
+  const signature = signatureOf(signingKey(keys.secretAccessKey, scope), time, scope, request)
+  const credential = `Credential=${keys.accessKeyId}/${scopeText(scope)}`
+  const names = `SignedHeaders=${Object.keys(headers).sort().join(';')}`
+  return { ...headers, authorization: `${ALGORITHM} ${credential}, ${names}, Signature=${signature}` }
 }
 
 /** The texts of all elements with a name. */

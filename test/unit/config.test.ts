@@ -1,7 +1,8 @@
 import test from 'brittle'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { loadConfig, parseEnv } from '../../lib/config.js'
+import { loadConfig } from '../../lib/config.js'
+import { parseEnv } from '../helpers/env-file.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const HOME = { HOME: '/home/u' }
