@@ -17,6 +17,7 @@ import type { FlushEngine } from '../file/flush.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Journal } from '../log/journal.js'
 import { SEGMENT_BYTES, FULL_MS, GRACE_MS } from '../limits.js'
+import { Alarm } from '../util/alarm.js'
 import { Pins, type MissingChunk } from './pins.js'
 import { PinnedNames } from './pinned-names.js'
 import type { DriveKeys } from '../keys/derive.js'
@@ -122,7 +123,7 @@ export class Cache {
   /** Until then nothing more is taken: there was no room for what is to be held. */
   #fullUntilMs = 0
   #sinceMs: number
-  #stopTicking: () => void
+  readonly #ticker: Alarm
   #working: Promise<void> | null = null
   #retryAtMs = 0
   #isClosed = false
@@ -149,7 +150,7 @@ export class Cache {
     this.#sinceMs = host.db.getMeta('cache_since') as number | undefined ?? 0
     host.ownShare.onHeld = (num, isMine) => this.chunkUse.held(num, isMine)
     this.#setLimit()
-    this.#stopTicking = this.#timers.every(TICK_MS, () => this.#tick())
+    this.#ticker = new Alarm(this.#timers).every(TICK_MS, () => this.#tick())
   }
 
   /** Bytes of the cache; null: everything is kept. */
@@ -413,7 +414,7 @@ export class Cache {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#stopTicking()
+    this.#ticker.close()
     await Promise.all([this.#working, this.pins.close()])
     if (!this.#p.journal.stopped) this.chunkUse.flush()
   }

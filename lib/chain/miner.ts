@@ -10,6 +10,7 @@ import type { Journal } from '../log/journal.js'
 import { sealOf, signBlock } from '../order/chain/block.js'
 import type { ChainEngine } from '../order/chain/engine.js'
 import type { Template } from '../order/chain/template.js'
+import { Alarm } from '../util/alarm.js'
 import { endThread, startThread } from '../util/threads.js'
 import type { Found, MineJob } from './mine-worker.js'
 
@@ -37,7 +38,7 @@ export class Miner {
   readonly #p: MinerHost
   readonly #engine: ChainEngine
   readonly #share: () => number
-  readonly #stop: () => void
+  readonly #ticker: Alarm
   #worker: Worker | undefined
   /** `taken`: entries that there were. */
   #job: { id: number; template: Template; taken: number; sinceMs: number; tookMs: number; share: number } | undefined
@@ -53,12 +54,12 @@ export class Miner {
     this.#engine = engine
     this.#share = share
     const { GenOpBlockTimeout: aimMs } = engine.chain.settings
-    this.#stop = host.timers.every(Math.max(MIN_LOOK_MS, Math.min(LOOK_MS, aimMs / 10)), () => this.#look())
+    this.#ticker = new Alarm(host.timers).every(Math.max(MIN_LOOK_MS, Math.min(LOOK_MS, aimMs / 10)), () => this.#look())
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#stop()
+    this.#ticker.close()
     await this.#end()
   }
 

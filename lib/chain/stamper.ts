@@ -16,6 +16,7 @@ import type { Replica } from '../replica/replica.js'
 import type { Inode } from '../tree/inode.js'
 import { treeSealer } from '../tree/sealer.js'
 import type { TreeSealer } from '../tree/tree.js'
+import { Alarm } from '../util/alarm.js'
 
 const REST_MS = 1000
 const LOOK_MS = 1000
@@ -49,7 +50,7 @@ export class Stamper {
   readonly #sealer: Pick<TreeSealer, 'xattrKey'>
   /** By inode: when it was written last. */
   readonly #waiting = new Map<number, number>()
-  readonly #stop: () => void
+  readonly #ticker: Alarm
   #working: Promise<void> | undefined
   #endRest: () => void = () => {}
   /** When programs changed anything last. */
@@ -68,7 +69,7 @@ export class Stamper {
       this.#waiting.delete(op.ino)
       this.#waiting.set(op.ino, this.#changedMs)
     }
-    this.#stop = host.timers.every(LOOK_MS, () => {
+    this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => {
       if (this.#waiting.size > 0) {
         this.#working ??= this.#run().catch(
           (e: Error) => { if (!host.replica.journal.stopped) process.emitWarning(`stamping: ${e.message}`) }
@@ -79,7 +80,7 @@ export class Stamper {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#stop()
+    this.#ticker.close()
     this.#endRest()
     await this.#working
   }

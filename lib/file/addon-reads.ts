@@ -12,6 +12,7 @@ import type { ChunkSealer } from '../seal/chunk.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { Inode } from '../tree/inode.js'
 import type { ReadExtent, Rows } from '../tree/rows.js'
+import { Alarm } from '../util/alarm.js'
 import { SYSTEM_PAGE_BYTES } from '../util/page-size.js'
 import { RecentMap } from '../util/recent-map.js'
 
@@ -61,7 +62,7 @@ export class AddonReads {
   #reads = new RecentMap<number, { first: number; ofRange: Map<number, number> }>(MAX_FILES)
   readonly #given = new Set<number>()
   #hasSegments = false
-  #cancel: (() => void) | undefined
+  readonly #expiry: Alarm
   readonly #changes = (ino: number): void => this.changes(ino)
 
   /** Undefined where `reader` can not answer anything. */
@@ -71,6 +72,7 @@ export class AddonReads {
 
   private constructor(host: AddonReadsHost, reader: AddonReader) {
     this.#host = host
+    this.#expiry = new Alarm(host.timers)
     this.#reader = reader
     host.tree.rows.contentReaders.add(this.#changes)
   }
@@ -110,12 +112,12 @@ export class AddonReads {
 
   close(): void {
     this.changes(0)
-    this.#cancel?.()
+    this.#expiry.close()
     this.#host.tree.rows.contentReaders.delete(this.#changes)
   }
 
   #give(inode: Inode, range: number): boolean {
-    const { tree, store, cache, timers } = this.#host
+    const { tree, store, cache } = this.#host
     // What is behind the last full page may become a part of the file while the kernel has it as zeros (mount/grown-files.ts).
     const to = Math.min((range + 1) * RANGE_BYTES, Math.floor(inode.size / SYSTEM_PAGE_BYTES) * SYSTEM_PAGE_BYTES)
     const from = range * RANGE_BYTES
@@ -127,10 +129,7 @@ export class AddonReads {
     this.#hasSegments = true
     this.#reader.range(inode.ino, range, packExtents(here, from, to))
     this.#given.add(inode.ino)
-    this.#cancel ??= timers.after(AGAIN_MS, () => {
-      this.#cancel = undefined
-      this.changes(0)
-    })
+    if (!this.#expiry.isSet) this.#expiry.after(AGAIN_MS, () => this.changes(0))
     return true
   }
 }

@@ -1,6 +1,7 @@
 /** When files are flushed for which nobody waits: after a rest, and with other devices listening when they are closed. */
 import type { Timers } from '../clock.js'
 import { Pace } from '../util/adaptive-delay.js'
+import { Alarm } from '../util/alarm.js'
 import type { FileFlush, OpenFile } from './file.js'
 
 /** Fresh data is flushed when it has rested or aged this long. */
@@ -26,11 +27,10 @@ export class FlushSchedule {
   readonly fresh = new Set<OpenFile>()
   readonly #files: ScheduledFiles
   readonly #timers: Timers
-  /** What ends it. */
-  #ticker: (() => void) | null = null
+  readonly #ticker: Alarm
   readonly #closedPace = new Pace(CLOSED_MS, CLOSED_LONGEST_MS)
   /** Closed files wait to be flushed... */
-  #closedTimer: (() => void) | null = null
+  readonly #closedTimer: Alarm
   /** ...or are. */
   #isFlushingClosed = false
   #isClosed = false
@@ -38,6 +38,8 @@ export class FlushSchedule {
   constructor(files: ScheduledFiles, timers: Timers) {
     this.#files = files
     this.#timers = timers
+    this.#ticker = new Alarm(timers)
+    this.#closedTimer = new Alarm(timers)
   }
 
   /** The file has something that no flush has taken. */
@@ -46,7 +48,7 @@ export class FlushSchedule {
     if (!this.fresh.has(file)) {
       this.fresh.add(file)
       file.dirtySince = now
-      if (this.#ticker === null && !this.#isClosed) this.#ticker = this.#timers.after(TICK_MS, () => this.#tick())
+      if (!this.#ticker.isSet) this.#ticker.after(TICK_MS, () => this.#tick())
     }
     file.lastWrite = now
   }
@@ -55,13 +57,12 @@ export class FlushSchedule {
   closed(file: OpenFile): void {
     if (!file.isFresh) return
     file.lastWrite = 0
-    if (!this.#files.isLive || this.#closedTimer !== null || this.#isFlushingClosed) return
-    this.#closedTimer = this.#timers.after(this.#closedPace.next(this.#timers.nowMs()), () => this.#flushClosed())
+    if (!this.#files.isLive || this.#closedTimer.isSet || this.#isFlushingClosed) return
+    this.#closedTimer.after(this.#closedPace.next(this.#timers.nowMs()), () => this.#flushClosed())
   }
 
   /** What was closed goes to others at once: a few small ones the short way, more in one flush, and that after the one under way. */
   #flushClosed(): void {
-    this.#closedTimer = null
     this.#isFlushingClosed = false
     if (this.#isClosed) return
     const due: OpenFile[] = []
@@ -79,15 +80,13 @@ export class FlushSchedule {
   /** Nothing is flushed any more. */
   close(): void {
     this.#isClosed = true
-    this.#closedTimer?.()
-    this.#ticker?.()
-    this.#ticker = null
+    this.#closedTimer.close()
+    this.#ticker.close()
   }
 
   #tick(): void {
-    this.#ticker = null
-    if (this.fresh.size === 0 || this.#isClosed) return
-    this.#ticker = this.#timers.after(TICK_MS, () => this.#tick())
+    if (this.fresh.size === 0) return
+    this.#ticker.after(TICK_MS, () => this.#tick())
     const now = this.#timers.nowMs()
     const due: OpenFile[] = []
     for (const f of this.fresh) {

@@ -19,6 +19,7 @@
 import type { Time, Timers } from '../clock.js'
 import { fail, type DfsErrorCode } from '../errors.js'
 import type { Files } from '../file/files.js'
+import { Alarm } from '../util/alarm.js'
 import type { Posix } from '../vfs/posix.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
@@ -128,10 +129,11 @@ export class FormerContent implements ReplacedFiles {
   readonly #ticker: Ticker
   /** The sum of `Tracked.reservedBytes`. */
   #reservedBytes = 0
-  #cancelLook: (() => void) | undefined
+  readonly #nextLook: Alarm
 
   constructor(parts: FormerContentHost) {
     this.#p = parts
+    this.#nextLook = new Alarm(parts.timers)
     const { db, posix, timers, chunks, cache, replica: { tree } } = parts
     this.#names = new ReplacedNames(tree)
     this.#ticker = new Ticker(timers, PACE, () => {
@@ -300,12 +302,11 @@ export class FormerContent implements ReplacedFiles {
   recheck(): void {
     if (this.#shown.size === 0) return
     for (const ino of this.#shown.keys()) this.#changed.add(ino)
-    this.#cancelLook?.()
-    this.#cancelLook = this.#p.timers.after(0, () => this.#look())
+    this.#nextLook.after(0, () => this.#look())
   }
 
   #look(): void {
-    const { cache, network, timers, replica: { journal } } = this.#p
+    const { cache, network, replica: { journal } } = this.#p
     if (journal.stopped) return
     if (this.#tracked.size === 0) return this.#warn()
     const peers = new Set(network?.peers().map((peer) => peer.device))
@@ -325,8 +326,8 @@ export class FormerContent implements ReplacedFiles {
         if (!journal.stopped) process.emitWarning(`fetching changed files: ${e.message}`)
       })
     }
-    this.#cancelLook?.()
-    this.#cancelLook = this.#changed.size > 0 ? timers.after(4 * SLICE_MS, () => this.#look()) : undefined
+    if (this.#changed.size > 0) this.#nextLook.after(4 * SLICE_MS, () => this.#look())
+    else this.#nextLook.cancel()
     this.#warn()
   }
 
@@ -683,7 +684,7 @@ export class FormerContent implements ReplacedFiles {
   /** May be called twice. */
   close(): void {
     this.#ticker.stop()
-    this.#cancelLook?.()
+    this.#nextLook.close()
   }
 }
 

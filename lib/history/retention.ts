@@ -8,6 +8,7 @@ import type { Files } from '../file/files.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Device } from '../keys/device.js'
 import type { Replica } from '../replica/replica.js'
+import { Alarm } from '../util/alarm.js'
 import type { PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ReadEngine } from '../file/read.js'
@@ -39,14 +40,14 @@ export interface RetentionHost extends PathApi {
 
 export class Retention {
   readonly #p: RetentionHost
-  readonly #stop: () => void
+  readonly #ticker: Alarm
   #isClosed = false
 
   /** Sweeps from now on, until it is closed. */
   constructor(p: RetentionHost) {
     this.#p = p
     p.replica.history.isRealOrder = !p.replica.engine.hasOwnLog
-    this.#stop = p.timers.every(SWEEP_MS, () => this.#slice())
+    this.#ticker = new Alarm(p.timers).every(SWEEP_MS, () => this.#slice())
   }
 
   /** As DriveApi.versions. */
@@ -105,6 +106,6 @@ export class Retention {
 
   close(): void {
     this.#isClosed = true
-    this.#stop()
+    this.#ticker.close()
   }
 }

@@ -20,6 +20,7 @@ import type { DriveKeys } from '../keys/derive.js'
 import { newIncarnation, type Device } from '../keys/device.js'
 import { deviceNameIn } from '../keys/device-name.js'
 import { setIncarnation } from '../keys/keyfile.js'
+import { Backoff } from '../util/backoff.js'
 import { becomeMember } from './join.js'
 import { SnapshotIntake, type Linked } from '../swarm/snapshots/download.js'
 import { Reader } from '../util/codec.js'
@@ -136,7 +137,7 @@ function carryChunks(old: Database, taken: Database): void {
 /** Whether it was long enough ago. */
 export function mayBeginResync(db: Database, nowMs: number): boolean {
   const times = (db.getMeta('anew_times') as number | undefined) ?? 0
-  return times === 0 || Math.abs(nowMs - (db.getMeta('anew_at') as number)) >= Math.min(MAX_WAIT_MS, WAIT_MS * 2 ** (times - 1))
+  return times === 0 || Math.abs(nowMs - (db.getMeta('anew_at') as number)) >= Backoff.delayMs(WAIT_MS, MAX_WAIT_MS, times - 1)
 }
 
 // --- of a drive on a disk -----------------------------------------------------

@@ -18,6 +18,7 @@ import { fail } from '../errors.js'
 import type { Clock, Timers } from '../clock.js'
 import type { Database } from '../store/index/database.js'
 import { Pace } from '../util/adaptive-delay.js'
+import { Alarm } from '../util/alarm.js'
 import { Reader, Writer } from '../util/codec.js'
 import { CommitSize, type CommitRoom } from './commit-size.js'
 import { encodeHeader, entryAad, hashOf } from './entry.js'
@@ -102,9 +103,8 @@ export class Journal {
   #isForced = false
   /** More ops come that belong to those in the batch. */
   #isTogether = false
-  /** What cancels them. */
-  #timer: (() => void) | null = null
-  #syncTimer: (() => void) | null = null
+  readonly #timer: Alarm
+  readonly #syncTimer: Alarm
   #syncing: Promise<void> | null = null
   #queued: Promise<void> | null = null
   /** As the two above, of those who want an entry. */
@@ -173,6 +173,8 @@ export class Journal {
     this.#sealer = o.sealer
     this.#clock = o.clock
     this.#timers = o.timers
+    this.#timer = new Alarm(o.timers)
+    this.#syncTimer = new Alarm(o.timers)
     this.#drive = o.drive
     this.#incarnation = o.incarnation
     this.#heads = o.log.heads()
@@ -314,15 +316,14 @@ export class Journal {
 
   #change(): void {
     this.#changed = true
-    if (this.#timer !== null) return
-    this.#timer = this.#timers.after(!this.#isLive ? COMMIT_AFTER_MS : this.isKeptElsewhere ? KEPT_MS : this.#livePace.next(this.#timers.nowMs()), () => this.#endSoon())
+    if (this.#timer.isSet) return
+    this.#timer.after(!this.#isLive ? COMMIT_AFTER_MS : this.isKeptElsewhere ? KEPT_MS : this.#livePace.next(this.#timers.nowMs()), () => this.#endSoon())
   }
 
   /** The time for the next entry has come. */
   #endSoon(): void {
-    this.#timer = null
     if (this.#stopped) return
-    if (this.#making && !this.#making.mayEnd()) this.#timer = this.#timers.after(LOOK_AGAIN_MS, () => this.#endSoon())
+    if (this.#making && !this.#making.mayEnd()) this.#timer.after(LOOK_AGAIN_MS, () => this.#endSoon())
     else try { this.end() } catch { /* stopped; every caller learns from check() */ }
   }
 
@@ -402,8 +403,7 @@ export class Journal {
   commit(): void {
     this.check()
     this.takeOwed()
-    this.#timer?.()
-    this.#timer = null
+    this.#timer.cancel()
     if (!this.#changed && this.#rows.dirtyCount === 0) return
     this.room?.beforeCommit(this.#commitBytes)
     const isRedone = this.#redo.hasAll(this.#opCount)
@@ -425,8 +425,7 @@ export class Journal {
       this.#opaque = false
       this.#due = false
       this.#redo.begin()
-      const sync = () => this.#settleLater()
-      this.#syncTimer ??= this.#isLive ? this.#soon(sync) : this.#timers.after(SYNC_AFTER_MS, sync)
+      if (!this.#syncTimer.isSet) this.#scheduleSync()
       this.onCommit(seq)
     } catch (e) {
       this.stop(e as Error)
@@ -591,17 +590,15 @@ export class Journal {
   }
 
   #settleLater(): void {
-    this.#syncTimer = null
     // The next commit comes by itself where files are in the making, and is not to be hurried.
     const done = this.#making && !this.#making.isEmpty ? this.#sync() : this.settle()
     done.catch(() => { /* stopped; every caller learns from check() */ })
   }
 
   /** With what waits on the loop done first; no timer is as soon. Gives what cancels it. */
-  #soon(run: () => void): () => void {
-    let isDue = true
-    this.#timers.soon(() => { if (isDue) run() })
-    return () => { isDue = false }
+  #scheduleSync(): void {
+    if (this.#isLive) this.#syncTimer.soon(() => this.#settleLater())
+    else this.#syncTimer.after(SYNC_AFTER_MS, () => this.#settleLater())
   }
 
   #syncWal(): Promise<void> {
@@ -619,8 +616,7 @@ export class Journal {
 
   /** A sync begins that covers every commit so far. */
   #synced(): void {
-    this.#syncTimer?.()
-    this.#syncTimer = null
+    this.#syncTimer.cancel()
   }
 
   /** Slow ones count at once, quick ones bit by bit. */
@@ -715,8 +711,7 @@ export class Journal {
     if (this.#stopped) return
     this.#stopped = e
     this.#synced()
-    this.#timer?.()
-    this.#timer = null
+    this.#timer.cancel()
     this.onStop(e)
   }
 
@@ -729,8 +724,7 @@ export class Journal {
     }
     this.#redo.close()
     this.#synced()
-    this.#timer?.()
-    this.#timer = null
+    this.#timer.cancel()
   }
 
   #writeEntry(): number {

@@ -21,6 +21,7 @@ import { systemTimers, type Timers } from '../clock.js'
 import type { FlushEngine } from '../file/flush.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
+import { Alarm } from '../util/alarm.js'
 import { compactFile } from './defragment.js'
 import type { ContentHashes } from '../vfs/content-hashes.js'
 import type { Journal } from '../log/journal.js'
@@ -90,7 +91,7 @@ export interface CollectorHost {
 export class Collector {
   readonly #p: CollectorHost
   readonly #timers: Timers
-  #stopLooking: () => void = () => {}
+  readonly #ticker: Alarm
   #running: Promise<GcReport> | null = null
   readonly #compactor: Compactor
   readonly #index: IndexCompactor
@@ -114,6 +115,7 @@ export class Collector {
   constructor(host: CollectorHost) {
     this.#p = host
     this.#timers = host.timers ?? systemTimers
+    this.#ticker = new Alarm(this.#timers)
     const { db, chunks, store, journal, flusher, pool, space } = host
     const isStored = (segment: number) => host.tiering?.has(segment) ?? false
     // Of what a back end has, too, the whole copy may go.
@@ -133,13 +135,13 @@ export class Collector {
     this.#quietSince = this.#endedMs = this.#timers.nowMs()
     // What a former session has left.
     if (this.#p.chunks.dead(0, 1).length > 0) this.rouse()
-    this.#stopLooking = this.#timers.every(IDLE_MS, () => this.#look())
+    this.#ticker.every(IDLE_MS, () => this.#look())
   }
 
   async stop(): Promise<void> {
     this.#stopped = true
     this.#compactor.stop()
-    this.#stopLooking()
+    this.#ticker.close()
     await this.#running?.catch(() => {})
   }
 

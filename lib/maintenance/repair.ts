@@ -4,6 +4,7 @@
  * and on one that cannot.
  */
 import type { DriveStatus, OnProgress, MendReport, NamedFiles, ScrubReport } from '../api.js'
+import { Alarm } from '../util/alarm.js'
 import { RepairProgress,  } from './repair-progress.js'
 import { Scrubber, type ScrubParts } from './scrub.js'
 import { Verifier } from './verifier.js'
@@ -38,13 +39,14 @@ export class Repair {
   readonly repairProgress: RepairProgress
   readonly scrubber: Scrubber
   readonly #p: RepairHost
-  /** Bad chunks that nobody was told of yet; what cancels telling. */
+  /** Bad chunks that nobody was told of yet. */
   #untold = 0
-  #stopTelling: (() => void) | undefined
+  readonly #notice: Alarm
   #isClosed = false
 
   constructor(host: RepairHost) {
     this.#p = host
+    this.#notice = new Alarm(host.timers)
     const { db, chunks, store, journal, timers, clock, tree, members, device } = host
     this.repairProgress = new RepairProgress({
       db, chunks, timers, owed: () => host.owed, flush: () => (tree ? tree.rows : chunks).flush(),
@@ -56,7 +58,7 @@ export class Repair {
       found: (num) => {
         this.repairProgress.chunkFetcher?.damaged(num)
         this.#untold++
-        if (!this.#isClosed) this.#stopTelling ??= timers.after(NOTICE_MS, () => this.#tell())
+        if (!this.#notice.isSet) this.#notice.after(NOTICE_MS, () => this.#tell())
       },
     })
     chunks.bad.onChange = () => { if (!journal.stopped) journal.touched('derived') }
@@ -97,7 +99,6 @@ export class Repair {
   }
 
   #tell(): void {
-    this.#stopTelling = undefined
     const left = this.repairProgress.damaged().length
     const rest = left === 0 ? 'all is sound again' : `${left} are damaged now: dfs repair names the files that need them`
     this.#p.onNotice(`${this.#untold} chunks here were found damaged, and others asked for them; ${rest}`)
@@ -108,7 +109,7 @@ export class Repair {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#stopTelling?.()
+    this.#notice.close()
     if (this.#untold > 0 && !this.#p.journal.stopped) this.#tell()
     this.repairProgress.close()
     await this.scrubber.close()

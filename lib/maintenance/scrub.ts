@@ -26,6 +26,7 @@ import { isUnreachable } from '../store/backends/unreachable.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { Lent } from '../store/segments/stored-segments.js'
+import { Alarm } from '../util/alarm.js'
 import type { SealedPlace, Verdict } from './verifier.js'
 
 /** Bytes a second in the background: 1 TB in three days, and a small part of what any disk gives. */
@@ -86,7 +87,7 @@ export class Scrubber {
   readonly #p: ScrubParts
   readonly #next: Statement
   readonly #row: Statement
-  readonly #stopTicking: () => void
+  readonly #ticker: Alarm
   #sinceMs: number | undefined
   #pass: Pass | undefined
   #last: EndedPass | undefined
@@ -120,7 +121,7 @@ export class Scrubber {
       parts.found?.(num)
     }
     chunks.bad.onMended = () => this.#count('mended', 1)
-    this.#stopTicking = timers.every(TICK_MS, () => this.#tick())
+    this.#ticker = new Alarm(timers).every(TICK_MS, () => this.#tick())
   }
 
   /** Bytes a second in the background; 0: none. */
@@ -398,7 +399,7 @@ export class Scrubber {
   /** What is being read is given up; where the pass is, is kept. May be called twice. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#stopTicking()
+    this.#ticker.close()
     this.#wake()
     await this.#p.verifier.close()
     await this.#working

@@ -11,6 +11,7 @@
  */
 import type { Timers } from '../clock.js'
 import type { ChunkTable } from '../store/chunk-table.js'
+import { Alarm } from '../util/alarm.js'
 import type { OwnShare } from './own-share.js'
 import { isWhole } from './report.js'
 import type { Reports } from './reports.js'
@@ -49,19 +50,18 @@ export class Audit {
   readonly #failed = new Map<string, number>()
   /** By device: what it has refused, and the entries that this device had then. */
   readonly #refused = new Map<string, { num: number; heads: Map<string, number> }>()
-  #stop: () => void
+  readonly #next: Alarm
   #isClosed = false
 
   constructor(parts: AuditParts) {
     this.#p = parts
-    this.#stop = parts.timers.after(EVERY_MS, () => void this.#look())
+    this.#next = new Alarm(parts.timers).after(EVERY_MS, () => void this.#look())
   }
 
   async #look(): Promise<void> {
     const device = this.#pick()
     if (device !== undefined) await this.#ask(device)
-    if (this.#isClosed) return
-    this.#stop = this.#p.timers.after(this.#failed.size + this.#refused.size > 0 ? AGAIN_MS : EVERY_MS, () => void this.#look())
+    this.#next.after(this.#failed.size + this.#refused.size > 0 ? AGAIN_MS : EVERY_MS, () => void this.#look())
   }
 
   async #ask(device: string): Promise<void> {
@@ -118,6 +118,6 @@ export class Audit {
 
   close(): void {
     this.#isClosed = true
-    this.#stop()
+    this.#next.close()
   }
 }

@@ -11,6 +11,7 @@ import type { Device } from '../keys/device.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { decodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
+import { Alarm } from '../util/alarm.js'
 import { Survey } from '../util/survey.js'
 import { Fleet } from './fleet.js'
 import { KnownCopies, NOTHING_LOST, type KnownCopiesHost, type Lost } from './known-copies.js'
@@ -69,10 +70,11 @@ export class DrivePlacement {
   /** `logs`: as they were when the search began. */
   readonly #lost: Survey<Lost & { logs: string }>
   readonly #p: PlacementHost
-  #stop: () => void = () => {}
+  readonly #ticker: Alarm
 
   constructor(p: PlacementHost) {
     this.#p = p
+    this.#ticker = new Alarm(p.timers)
     const { db, keys, device, clock, timers, chunks, replica } = p
     const { tree, log, journal, engine, members } = replica
     const self = device.publicKey
@@ -116,7 +118,7 @@ export class DrivePlacement {
 
   /** When metadata and cache are there. */
   start(): void {
-    const { replica, timers } = this.#p
+    const { replica } = this.#p
     this.settings.onChange = () => { if (!replica.journal.stopped && !this.#p.isClosing) this.#changed() }
     const { onNew } = replica.members
     replica.members.onNew = (certificate) => {
@@ -125,7 +127,7 @@ export class DrivePlacement {
     }
     this.dirs.onChange = this.settings.onChange
     this.fleet.replan()
-    this.#stop = timers.every(FLEET_MS, () => this.#tick())
+    this.#ticker.every(FLEET_MS, () => this.#tick())
   }
 
   #tick(): void {
@@ -154,7 +156,7 @@ export class DrivePlacement {
   }
 
   async close(): Promise<void> {
-    this.#stop()
+    this.#ticker.close()
     const closed = this.dirs.close()
     if (!this.#p.replica.journal.stopped) this.reports.flush()
     this.ownShare.close()

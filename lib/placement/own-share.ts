@@ -15,6 +15,7 @@
  */
 import type { Timers } from '../clock.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import { Alarm } from '../util/alarm.js'
 import type { Lacking, LackedChunk } from './fetch-queue.js'
 import type { Plan } from './plan.js'
 
@@ -47,7 +48,7 @@ export class OwnShare {
   #laying = 0
   #held = 0
   readonly #budget = { bytes: 0, atMs: 0 }
-  #waiting: (() => void) | undefined
+  readonly #waiting: Alarm
   #isMeasuring = false
   #measureAtMs = 0
   /** Counts chunks whose holders have become others by the same plan. */
@@ -65,6 +66,7 @@ export class OwnShare {
 
   constructor(parts: OwnShareParts) {
     this.#p = parts
+    this.#waiting = new Alarm(parts.timers)
   }
 
   get plan(): Plan | null { return this.#plan }
@@ -174,10 +176,7 @@ export class OwnShare {
     budget.bytes = Math.min(rate * BURST_S, budget.bytes + rate * (nowMs - budget.atMs) / 1000)
     budget.atMs = nowMs
     if (budget.bytes > 0) return true
-    this.#waiting ??= this.#p.timers.after(Math.ceil(-budget.bytes / rate * 1000) + RATE_MS, () => {
-      this.#waiting = undefined
-      this.onMore()
-    })
+    if (!this.#waiting.isSet) this.#waiting.after(Math.ceil(-budget.bytes / rate * 1000) + RATE_MS, () => this.onMore())
     return false
   }
 
@@ -248,7 +247,7 @@ export class OwnShare {
   /** Nothing more is done. */
   close(): void {
     this.#laying++
-    this.#waiting?.()
+    this.#waiting.close()
     this.#p.chunks.ownShare = null
   }
 }

@@ -20,6 +20,7 @@ import { EntrySealer } from '../seal/entry.js'
 import type { Database } from '../store/index/database.js'
 import { ROOT_INO } from '../tree/inode.js'
 import type { Settings } from '../tree/settings.js'
+import { Alarm } from '../util/alarm.js'
 import type { Warnings } from '../util/warnings.js'
 import type { Inbox } from './inbox.js'
 import type { Replica } from './replica.js'
@@ -70,7 +71,7 @@ export class Quorum {
   readonly #engine: QuorumEngine
   readonly #sequencer: Sequencer
   readonly #sharedLog: SharedLog
-  readonly #stops: (() => void)[]
+  readonly #alarms: Alarm[]
   /** As the quorum was told. */
   #had = 0
   #downSinceMs: number | undefined
@@ -105,9 +106,9 @@ export class Quorum {
       },
     })
     engine.connect(this.#sequencer)
-    this.#stops = [
-      timers.every(TELL_AFTER_MS / 3, () => this.#look()),
-      timers.every(HAVE_MS, () => {
+    this.#alarms = [
+      new Alarm(timers).every(TELL_AFTER_MS / 3, () => this.#look()),
+      new Alarm(timers).every(HAVE_MS, () => {
         if (engine.place >= this.#had + HAVE_PLACES) this.tellHave().catch(() => { /* next time */ })
       }),
     ]
@@ -209,7 +210,7 @@ export class Quorum {
 
   /** May be called twice. */
   async close(): Promise<void> {
-    for (const stop of this.#stops.splice(0)) stop()
+    for (const alarm of this.#alarms) alarm.close()
     this.giveUp()
     await this.#sequencer.close()
   }

@@ -17,6 +17,7 @@ import type { DriveKeys } from '../keys/derive.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Device } from '../keys/device.js'
 import { deviceNameIn } from '../keys/device-name.js'
+import { Alarm } from '../util/alarm.js'
 import { Fencing, MAX_TOLD_ENDED, type DeviceView } from './members/fencing.js'
 import { headerIn } from '../log/entry.js'
 import { Forks } from './members/forks.js'
@@ -103,7 +104,7 @@ export class Replica {
   #isGivenUp = false
   /** The last entry of our log that another device is known to hold. */
   #sure: { incarnation: Buffer; seq: number } | undefined
-  #settling: (() => void) | null = null
+  readonly #settling: Alarm
   /** Whether all other devices know ops that append. */
   mayAppend: () => boolean = () => false
   /** Something is to be fetched before what removed it is final. */
@@ -115,6 +116,7 @@ export class Replica {
 
   constructor(p: ReplicaParts) {
     this.#p = p
+    this.#settling = new Alarm(p.timers)
     const { db, keys, device } = p
     this.#predatesSharing = db.getMeta('predates_sharing') === 1
     const entries = new EntrySealer(keys)
@@ -286,14 +288,14 @@ export class Replica {
   }
 
   #becomeShared(): void {
-    const { keys, device, chunks, timers } = this.#p
+    const { keys, device, chunks } = this.#p
     chunks.indexIds()
     this.journal.maxOps = SHARED_ENTRY_OPS
     this.journal.canTruncate = false
     if (keys.canWrite && !this.members.get(device.publicKey)) {
       this.members.add(certify(keys, { device: device.publicKey, role: keys.kind, name: this.deviceName }))
     }
-    this.#settling ??= timers.every(this.#p.stating?.settleMs ?? SETTLE_MS, () => this.#settle())
+    if (!this.#settling.isSet) this.#settling.every(this.#p.stating?.settleMs ?? SETTLE_MS, () => this.#settle())
   }
 
   /** Says what we have where others wait to hear it, and drops what can not be taken back any more. */
@@ -315,7 +317,7 @@ export class Replica {
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.statesLater()) journal.state()
       if (!this.mayBeFinal() || engine.settle(this.awaited(), SETTLE_OPS) === 0) return
       // A device that comes back makes much final at once.
-      this.#p.timers.soon(() => { if (this.#settling) this.#settle() })
+      this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
       for (const inc of this.log.heads().keys()) this.log.truncate(inc, this.#p.keepLogBytes ?? KEEP_LOG_BYTES, engine.finalSeq(inc))
       journal.touched()
     } catch (e) {
@@ -597,8 +599,7 @@ export class Replica {
 
   /** Ends what runs by itself. May be called twice. */
   stop(): void {
-    this.#settling?.()
-    this.#settling = null
+    this.#settling.cancel()
   }
 }
 

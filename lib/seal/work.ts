@@ -8,6 +8,7 @@ import { closeSync, constants, openSync, readSync } from 'node:fs'
 import { fail, isDfsError } from '../errors.js'
 import { DIRECT_READ_BYTES, MAX_CHUNK_BYTES, OPEN_SEGMENTS, READ_RUN_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
+import { BoundedMap } from '../util/bounded-map.js'
 import { ChunkSealer, PIECE, chunkId, pieceRange, sealedLength, type PieceRange } from './chunk.js'
 import { Chunker, chunkSizes } from './chunker.js'
 import type { Answer, Job, WorkerSetup } from './jobs.js'
@@ -24,7 +25,7 @@ export class SealWork {
   readonly #pages = new BlockPool(READ_RUN_BYTES, 1).take()
   #isDirect = this.#pages !== undefined && constants.O_DIRECT !== undefined
   /** Least recently used first. */
-  readonly #descriptors = new Map<string, number>()
+  readonly #descriptors = new BoundedMap<string, number>(OPEN_SEGMENTS, (fd) => closeSync(fd))
 
   constructor({ keys }: WorkerSetup) {
     this.#sealer = new ChunkSealer(keys.contentKey, keys.contentHashKey, keys.driveId, keys.epoch)
@@ -151,17 +152,13 @@ export class SealWork {
 
   #descriptor(path: string, isDirect = false): number {
     const key = isDirect ? DIRECT + path : path
-    let fd = this.#descriptors.get(key)
-    if (fd !== undefined) {
-      this.#descriptors.delete(key)
-    } else {
-      try {
-        fd = openSync(path, isDirect ? constants.O_RDONLY | constants.O_DIRECT : 'r')
-      } catch (e) {
-        if (isDirect) throw e
-        throw fail('EIO', `segment ${path} cannot be opened (${codeOf(e)})`, e)
-      }
-      if (this.#descriptors.size >= OPEN_SEGMENTS) this.#close(this.#descriptors.keys().next().value!)
+    let fd = this.#descriptors.touch(key)
+    if (fd !== undefined) return fd
+    try {
+      fd = openSync(path, isDirect ? constants.O_RDONLY | constants.O_DIRECT : 'r')
+    } catch (e) {
+      if (isDirect) throw e
+      throw fail('EIO', `segment ${path} cannot be opened (${codeOf(e)})`, e)
     }
     this.#descriptors.set(key, fd)
     return fd

@@ -33,6 +33,8 @@ import type { VerifiedHead } from '../replica/snapshot/manifest.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { keyOf, MAX_IDS } from '../swarm/messages.js'
 import { RELEASE_AFTER_MS } from '../limits.js'
+import { Alarm } from '../util/alarm.js'
+import { Backoff } from '../util/backoff.js'
 
 /** A round by itself after changes: so soon if there was one that took little, else so late; and without any: history goes with time. */
 const SOON_ROUND_MS = 60_000
@@ -86,15 +88,15 @@ export class GarbageCollector {
   #pauseMs = ROUND_MS
   #retryMs = 0
   #seen = ''
-  /** The first that is lacked, and how many, since when; asked about after so long. */
-  #stuck = { at: '', sinceMs: 0, afterMs: STUCK_MS }
+  /** The first that is lacked, and how many, since when; how often it was asked about. */
+  #stuck = { at: '', sinceMs: 0, retries: 0 }
   #wake: () => void = () => {}
-  readonly #stopTicking: () => void
+  readonly #ticker: Alarm
 
   constructor(parts: ReleaseParts) {
     this.#p = parts
     this.#markedMs = this.#roundMs = parts.timers.nowMs()
-    this.#stopTicking = parts.timers.every(TICK_MS, () => this.#tick())
+    this.#ticker = new Alarm(parts.timers).every(TICK_MS, () => this.#tick())
   }
 
   get #afterMs(): number { return this.#p.afterMs ?? RELEASE_AFTER_MS }
@@ -145,9 +147,9 @@ export class GarbageCollector {
     const { lacked, journal } = this.#p
     const rows = lacked(MAX_IDS)
     const at = rows.length === 0 ? '' : `${rows.length} ${rows[0]!.num}`
-    if (at !== this.#stuck.at) this.#stuck = { at, sinceMs: nowMs, afterMs: STUCK_MS }
-    if (at === '' || nowMs - this.#stuck.sinceMs < this.#stuck.afterMs) return
-    this.#stuck = { at, sinceMs: nowMs, afterMs: Math.min(this.#stuck.afterMs * 2, MAX_STUCK_MS) }
+    if (at !== this.#stuck.at) this.#stuck = { at, sinceMs: nowMs, retries: 0 }
+    if (at === '' || nowMs - this.#stuck.sinceMs < Backoff.delayMs(STUCK_MS, MAX_STUCK_MS, this.#stuck.retries)) return
+    this.#stuck = { at, sinceMs: nowMs, retries: this.#stuck.retries + 1 }
     this.#running = this.#markDead(rows, false).catch((e: Error) => {
       if (!this.#isClosed && !journal.stopped) process.emitWarning(`asking who needs what is lacked: ${e.message}`)
     }).finally(() => { this.#running = null })
@@ -288,7 +290,7 @@ export class GarbageCollector {
   /** What runs ends. May be called twice. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#stopTicking()
+    this.#ticker.close()
     this.#wake()
     await this.#running?.catch(() => {})
   }

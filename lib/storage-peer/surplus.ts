@@ -10,6 +10,8 @@ import type { Journal } from '../log/journal.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { OwnShare } from '../placement/own-share.js'
 import type { Plan } from '../placement/plan.js'
+import { Alarm } from '../util/alarm.js'
+import { Backoff } from '../util/backoff.js'
 
 /** Rows looked at in one go. */
 const SLICE_ROWS = 1024
@@ -37,16 +39,16 @@ export interface SurplusParts {
 export class Surplus {
   readonly #p: SurplusParts
   #running: Promise<void> | null = null
-  #retryMs = FIRST_RETRY_MS
+  readonly #retry = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS)
   #atMs = 0
   #seen: Plan | null = null
   #seenMoves = 0
   #isClosed = false
-  readonly #stopTicking: () => void
+  readonly #ticker: Alarm
 
   constructor(parts: SurplusParts) {
     this.#p = parts
-    this.#stopTicking = parts.timers.every(TICK_MS, () => this.#tick())
+    this.#ticker = new Alarm(parts.timers).every(TICK_MS, () => this.#tick())
   }
 
   #tick(): void {
@@ -59,13 +61,13 @@ export class Surplus {
     if (ownShare.plan !== this.#seen) {
       this.#seen = ownShare.plan
       this.#atMs = 0
-      this.#retryMs = FIRST_RETRY_MS
+      this.#retry.reset()
     }
     if (timers.nowMs() < this.#atMs) return
     this.#running = this.run().then((isLeft) => {
+      const retryMs = this.#retry.next()
       // Without any left it is looked all the same, seldom: what came before the plan did may be on its way.
-      this.#atMs = timers.nowMs() + (isLeft ? this.#retryMs : MAX_RETRY_MS)
-      this.#retryMs = Math.min(MAX_RETRY_MS, this.#retryMs * 2)
+      this.#atMs = timers.nowMs() + (isLeft ? retryMs : MAX_RETRY_MS)
     }).catch((e: Error) => {
       if (!this.#isClosed && !journal.stopped) process.emitWarning(`giving back what others are to hold: ${e.message}`)
       this.#atMs = timers.nowMs() + MAX_RETRY_MS
@@ -130,7 +132,7 @@ export class Surplus {
   /** What runs ends. May be called twice. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#stopTicking()
+    this.#ticker.close()
     await this.#running
   }
 }

@@ -14,6 +14,7 @@
  *
  * When a link returns, the device states anew what it has of the log, since it may have been restored from a backup.
  */
+import { Backoff } from '../util/backoff.js'
 import { keyOf, type Peer } from './messages.js'
 
 /** Chunks in one wait. */
@@ -58,7 +59,7 @@ interface Chunk {
   readonly holders: Set<Peer>
   readonly waits: Set<Wait>
   askAtMs: number
-  everyMs: number
+  retries: number
 }
 
 interface Wait {
@@ -166,8 +167,7 @@ export class Acks {
     const again: Chunk[] = []
     for (const [key, chunk] of this.#chunks) {
       if (nowMs < chunk.askAtMs) continue
-      chunk.everyMs = Math.min(ASK_AGAIN_LONGEST_MS, chunk.everyMs * 2)
-      chunk.askAtMs = nowMs + chunk.everyMs
+      chunk.askAtMs = nowMs + Backoff.delayMs(ASK_AGAIN_MS, ASK_AGAIN_LONGEST_MS, ++chunk.retries)
       if (this.#host.isNeeded(chunk.id)) again.push(chunk)
       else {
         for (const wait of [...chunk.waits]) {
@@ -229,7 +229,7 @@ export class Acks {
       const key = keyOf(id)
       let chunk = this.#chunks.get(key)
       if (!chunk) {
-        chunk = { id, holders: new Set(), waits: new Set(), askAtMs: nowMs + ASK_AGAIN_MS, everyMs: ASK_AGAIN_MS }
+        chunk = { id, holders: new Set(), waits: new Set(), askAtMs: nowMs + ASK_AGAIN_MS, retries: 0 }
         this.#chunks.set(key, chunk)
         fresh.push(chunk)
       }

@@ -15,6 +15,8 @@ import { isDfsError } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { certify, type Certificate } from '../keys/certificate.js'
 import { Audit } from '../placement/audit.js'
+import { Backoff } from '../util/backoff.js'
+import { BoundedMap } from '../util/bounded-map.js'
 import { AnewWatch } from './snapshots/resync-watch.js'
 import { ChunkSwarm } from './chunks/chunk-swarm.js'
 import { ForkWatch } from './log-sync/fork-watch.js'
@@ -61,7 +63,7 @@ export class Peers {
   readonly #sync: LogSync
   readonly #peers = new Map<Peer, Connected>()
   /** Who was cut off, the last one last. */
-  readonly #liars = new Map<Peer, { times: number; untilMs: number }>()
+  readonly #liars = new BoundedMap<Peer, { times: number; untilMs: number }>(MAX_LIARS)
   readonly #snapshots: SnapshotSender
   readonly chunks: ChunkSwarm
   /** Of a device that keeps snapshots. */
@@ -480,10 +482,8 @@ export class Peers {
   /** For a while, which is longer each time: it may as well have been a fault, of its or of ours. */
   #cutOff(peer: Peer, name: string | undefined, why: string): void {
     this.onNotice(`the peer ${name ?? peer.slice(0, 16)} was cut off: ${why}`)
-    const times = this.#liars.get(peer)?.times ?? 0
-    this.#liars.delete(peer)
-    if (this.#liars.size >= MAX_LIARS) this.#liars.delete(this.#liars.keys().next().value!)
-    this.#liars.set(peer, { times: times + 1, untilMs: this.#now() + Math.min(MAX_CUT_OFF_MS, FIRST_CUT_OFF_MS * 2 ** times) })
+    const times = this.#liars.touch(peer)?.times ?? 0
+    this.#liars.set(peer, { times: times + 1, untilMs: this.#now() + Backoff.delayMs(FIRST_CUT_OFF_MS, MAX_CUT_OFF_MS, times) })
   }
 
   // --- what became durable ------------------------------------------------

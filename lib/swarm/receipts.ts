@@ -3,6 +3,7 @@
  * with a clock, and with who waits. Belongs to the drive, so that a network that
  * starts anew loses no wait; the swarm tells it what peers say.
  */
+import { Alarm } from '../util/alarm.js'
 import type { AckGoal, AckSource } from '../vfs/replicated-sync.js'
 import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
@@ -36,7 +37,7 @@ export class Receipts implements AckSource {
   /** Connected, and has said what it keeps. */
   readonly #said = new Set<Peer>()
   #next = 1
-  #stopTicking: (() => void) | null = null
+  readonly #ticker: Alarm
   #noticeAtMs = 0
   #isClosed = false
   /** Of a drive that is connected, as AckHost.keeps. */
@@ -47,6 +48,7 @@ export class Receipts implements AckSource {
 
   constructor(host: ReceiptsHost) {
     this.#host = host
+    this.#ticker = new Alarm(host.timers)
     this.#acks = new Acks({
       isMember: (peer) => host.members.get(Buffer.from(peer, 'hex')) !== undefined,
       keeps: (peer, id) => this.keeps(peer, id),
@@ -82,7 +84,7 @@ export class Receipts implements AckSource {
       this.#waiting.set(token, { goal, resolve: (is) => { over(); resolve(is) }, reject: (e) => { over(); reject(e) } })
       signal?.addEventListener('abort', abort, { once: true })
       this.#do(this.#acks.wait(this.#now(), token, goal))
-      if (this.#acks.size > 0) this.#stopTicking ??= this.#host.timers.every(TICK_MS, () => this.#tick())
+      if (this.#acks.size > 0 && !this.#ticker.isSet) this.#ticker.every(TICK_MS, () => this.#tick())
     })
   }
 
@@ -170,8 +172,7 @@ export class Receipts implements AckSource {
 
   close(): void {
     this.#isClosed = true
-    this.#stopTicking?.()
-    this.#stopTicking = null
+    this.#ticker.close()
     for (const [token, { reject }] of this.#waiting) {
       this.#acks.giveUp(this.#now(), token)
       reject(closed())
@@ -182,9 +183,7 @@ export class Receipts implements AckSource {
 
   #tick(): void {
     this.#do(this.#acks.tick(this.#now()))
-    if (this.#acks.size > 0) return
-    this.#stopTicking?.()
-    this.#stopTicking = null
+    if (this.#acks.size === 0) this.#ticker.cancel()
   }
 
   #do(effects: AckEffect[]): void {

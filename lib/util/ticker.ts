@@ -3,6 +3,7 @@
  * processor. Whoever makes something happen says so by `touch`.
  */
 import type { Timers } from '../clock.js'
+import { Alarm } from './alarm.js'
 
 export interface Pace {
   busyMs: number
@@ -13,21 +14,18 @@ export interface Pace {
 }
 
 export class Ticker {
-  readonly #timers: Pick<Timers, 'every'>
+  readonly #alarm: Alarm
   readonly #pace: Pace
   readonly #run: () => boolean
-  #stop: () => void
   #isIdle = false
   /** Runs since something happened. */
   #quiet = 0
-  #isStopped = false
 
   /** `run` gives whether there is more to be done soon. */
-  constructor(timers: Pick<Timers, 'every'>, pace: Pace, run: () => boolean) {
-    this.#timers = timers
+  constructor(timers: Timers, pace: Pace, run: () => boolean) {
     this.#pace = pace
     this.#run = run
-    this.#stop = timers.every(pace.busyMs, () => this.#tick())
+    this.#alarm = new Alarm(timers).every(pace.busyMs, () => this.#tick())
   }
 
   touch(): void {
@@ -37,8 +35,7 @@ export class Ticker {
 
   /** May be called twice. */
   stop(): void {
-    this.#isStopped = true
-    this.#stop()
+    this.#alarm.close()
   }
 
   #tick(): void {
@@ -49,9 +46,7 @@ export class Ticker {
   }
 
   #become(isIdle: boolean): void {
-    if (this.#isStopped) return
     this.#isIdle = isIdle
-    this.#stop()
-    this.#stop = this.#timers.every(isIdle ? this.#pace.idleMs : this.#pace.busyMs, () => this.#tick())
+    this.#alarm.every(isIdle ? this.#pace.idleMs : this.#pace.busyMs, () => this.#tick())
   }
 }

@@ -22,6 +22,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
+import { BoundedMap } from '../util/bounded-map.js'
 
 const MAX_FILES = 4096
 const MAX_CHUNKS = 65_536
@@ -74,7 +75,7 @@ interface Known {
 
 export class ReplicatedSync {
   readonly #p: ReplicatedSyncHost
-  readonly #files = new Map<number, Known>()
+  readonly #files = new BoundedMap<number, Known>(MAX_FILES, (known) => { this.#chunks -= known.since.size })
   #chunks = 0
   /** Our log up to here is acknowledged with all that it names. */
   #drive = { log: -1, seq: 0, acks: 0 }
@@ -162,7 +163,6 @@ export class ReplicatedSync {
     const known = this.#files.get(ino)
     if (known && known.acks >= acks) return known
     this.#forget(ino)
-    if (this.#files.size >= MAX_FILES) this.#forget(this.#files.keys().next().value!)
     const fresh: Known = { acks, isWalked: false, since: new Map() }
     this.#files.set(ino, fresh)
     return fresh

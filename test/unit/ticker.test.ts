@@ -9,7 +9,7 @@ const PACE = { busyMs: 200, idleMs: 2000, restMs: 2000 }
 function ticker(run: () => boolean) {
   const time = new SimNetwork({ seed: 1 })
   const ranMs: number[] = []
-  const one = new Ticker(time, PACE, () => {
+  const one = new Ticker({ ...systemTimers, every: (ms, tick) => time.every(ms, tick) }, PACE, () => {
     ranMs.push(time.nowMs)
     return run()
   })

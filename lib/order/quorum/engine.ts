@@ -20,6 +20,7 @@ import { NEVER_LINKED, ROOT_INO } from '../../tree/inode.js'
 import { isReservedXattr } from '../../tree/settings.js'
 import type { Outcome } from '../../tree/tree.js'
 import { UndoRecorder } from '../../tree/undo-record.js'
+import { Alarm } from '../../util/alarm.js'
 import { Reader, Writer } from '../../util/codec.js'
 import type { Arrived, CallHost, DriveEngine, EngineHost } from '../engine.js'
 import { AttributesAhead, MAX_AHEAD, type AttributeOp } from './attributes-ahead.js'
@@ -73,7 +74,7 @@ export class QuorumEngine implements DriveEngine {
   readonly #introduced = new Set<number>()
   /** Unnamed inodes of a former session may go. */
   #mayReapFormer = false
-  #cancelReaping: (() => void) | null = null
+  readonly #reaping: Alarm
   readonly #locks: LockTable
   /** Files that this session had locked when it ended, in the calls that are being applied. */
   #lost: number[] | null = null
@@ -106,6 +107,7 @@ export class QuorumEngine implements DriveEngine {
     const { tree } = host
     tree.rows.onFlush = () => this.#writeCounts()
     const calls = this.#calls = host.calls!
+    this.#reaping = new Alarm(calls.timers)
     this.#undecided = new UndecidedChunks({
       tree, chunkNumber: (chunk) => host.chunkNumber(chunk),
       newIno: () => {
@@ -146,7 +148,8 @@ export class QuorumEngine implements DriveEngine {
   /** What was decided before this device was there is applied. */
   caughtUp(): void {
     this.proposer.changed(true)
-    this.#cancelReaping ??= this.#calls.timers.after(LATE_CALL_MS, () => {
+    if (this.#mayReapFormer || this.#reaping.isSet) return
+    this.#reaping.after(LATE_CALL_MS, () => {
       this.#mayReapFormer = true
       for (const ino of this.#host.tree.rows.orphans()) this.#host.gone(ino)
     })
@@ -481,7 +484,7 @@ export class QuorumEngine implements DriveEngine {
   }
 
   async close(): Promise<void> {
-    this.#cancelReaping?.()
+    this.#reaping.close()
     this.proposer.close()
   }
 

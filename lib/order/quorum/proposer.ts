@@ -17,6 +17,8 @@ import type { Timers } from '../../clock.js'
 import type { Op } from '../../log/ops.js'
 import type { Outcome } from '../../tree/tree.js'
 import { MAX_CALL_BYTES } from '../../limits.js'
+import { Alarm } from '../../util/alarm.js'
+import { Backoff } from '../../util/backoff.js'
 import { opBytes, type CallChunk } from './call.js'
 import type { Sequencer } from './sequencer.js'
 
@@ -86,13 +88,14 @@ export class Proposer {
   #isReady = false
   /** No majority has answered since; undefined: one does, or nothing was wanted before this device was ready. */
   #downSinceMs: number | undefined
-  #stopLooking: (() => void) | null = null
+  readonly #looking: Alarm
   /** Set while all that is queued may rest. */
-  #resting: (() => void) | null = null
+  #isResting = false
+  readonly #restEnd: Alarm
   /** So many programs may want something in a moment, or do already: what is queued waits for them. 0: for nobody. */
   #company = 0
   /** Set while they are waited for, and until when. */
-  #gathering: (() => void) | null = null
+  readonly #gathering: Alarm
   #gatherUntilMs = 0
   #gatherGapMs = 0
   #isClosed = false
@@ -102,6 +105,9 @@ export class Proposer {
 
   constructor(parts: ProposerParts) {
     this.#p = parts
+    this.#looking = new Alarm(parts.timers)
+    this.#restEnd = new Alarm(parts.timers)
+    this.#gathering = new Alarm(parts.timers)
   }
 
   /** Whether a change would have its place in a moment. */
@@ -141,7 +147,7 @@ export class Proposer {
       this.#queue.push({ ops, chunks, bytes, sinceMs: this.#p.timers.nowMs(), isAnswered, settle })
       this.#look()
       if (isAnswered || ops[0]?.type === 'content') {
-        if (this.#queue.length === 1 && !this.#resting) this.#rest()
+        if (this.#queue.length === 1 && !this.#isResting) this.#rest()
       } else this.hurry()
     })
     // Locks end with the session.
@@ -153,8 +159,8 @@ export class Proposer {
 
   /** Somebody waits for what is queued. What is wanted in the same turn goes together. */
   hurry(): void {
-    this.#resting?.()
-    this.#resting = null
+    this.#restEnd.cancel()
+    this.#isResting = false
     if (this.#isHurried) return
     this.#isHurried = true
     queueMicrotask(() => {
@@ -165,8 +171,8 @@ export class Proposer {
 
   /** While a call is on its way, this goes on until that is answered. */
   #rest(): void {
-    this.#resting?.()
-    this.#resting = this.#p.timers.after(REST_MS, () => { if (this.#sent.length === 0) this.hurry() })
+    this.#isResting = true
+    this.#restEnd.after(REST_MS, () => { if (this.#sent.length === 0) this.hurry() })
   }
 
   /** A call has come back in its place. Gives what was wanted by it, as it was submitted, if it is ours. */
@@ -186,7 +192,7 @@ export class Proposer {
           w.settle = null
         }
         if (this.#company > 0) this.#beginGathering(sent)
-        if (this.#resting) this.#rest()
+        if (this.#isResting) this.#rest()
         this.#stopLookingIfDone()
       },
     }
@@ -216,8 +222,8 @@ export class Proposer {
   /** Nothing more is sent; what waits is refused. */
   close(): void {
     this.#isClosed = true
-    this.#gathering?.()
-    this.#resting?.()
+    this.#gathering.close()
+    this.#restEnd.close()
     for (const w of this.#queue.splice(0)) refuse(w, 'EROFS')
     for (const { wanted } of this.#sent.splice(0)) for (const w of wanted) refuse(w, 'EIO')
     this.#stopLookingIfDone()
@@ -229,11 +235,11 @@ export class Proposer {
   }
 
   #send(): void {
-    if (this.#isClosed || !this.isUp || this.#queue.length === 0 || this.#resting) return
+    if (this.#isClosed || !this.isUp || this.#queue.length === 0 || this.#isResting) return
     if (this.#company > 0) {
       const isComplete = programsIn(this.#queue) >= this.#company
-      if (isComplete || (this.#gathering && this.#p.timers.nowMs() > this.#gatherUntilMs)) this.#gathered()
-      else if (this.#gathering) this.#gather()
+      if (isComplete || (this.#gathering.isSet && this.#p.timers.nowMs() > this.#gatherUntilMs)) this.#gathered()
+      else if (this.#gathering.isSet) this.#gather()
       return
     }
     if (this.#sent.length >= MAX_SENT || this.#sent.at(-1)?.hasPlace === false) return
@@ -261,8 +267,7 @@ export class Proposer {
   }
 
   #gathered(): void {
-    this.#gathering?.()
-    this.#gathering = null
+    this.#gathering.cancel()
     this.#company = 0
     this.#send()
   }
@@ -270,12 +275,13 @@ export class Proposer {
   /** Until it is there. The next call waits for that: a later one would count for nothing without it. */
   async #put(sent: Sent, name: string, value: Buffer): Promise<void> {
     // It may come back although its answer is lost.
-    for (let pauseMs = AGAIN_MS; this.#sent.includes(sent); pauseMs = Math.min(AGAIN_LONGEST_MS, pauseMs * 2)) {
+    const pause = new Backoff(AGAIN_MS, AGAIN_LONGEST_MS)
+    while (this.#sent.includes(sent)) {
       try {
         await this.#sequencer!.put(name, value)
         break
       } catch {
-        if (this.#sent.includes(sent)) await new Promise<void>((go) => { this.#p.timers.after(pauseMs, go) })
+        if (this.#sent.includes(sent)) await new Promise<void>((go) => { this.#p.timers.after(pause.next(), go) })
       }
     }
     sent.hasPlace = true
@@ -300,14 +306,13 @@ export class Proposer {
 
   /** Ends when nobody has come for a moment. */
   #gather(): void {
-    this.#gathering?.()
-    this.#gathering = this.#p.timers.after(this.#gatherGapMs, () => this.#gathered())
+    this.#gathering.after(this.#gatherGapMs, () => this.#gathered())
   }
 
   /** While something waits it is looked for how long. */
   #look(): void {
-    this.#stopLooking ??= this.#p.timers.after(LOOK_MS, () => {
-      this.#stopLooking = null
+    if (this.#looking.isSet) return
+    this.#looking.after(LOOK_MS, () => {
       const nowMs = this.#p.timers.nowMs()
       const isLate = (w: Wanted) => !w.isAnswered && nowMs - w.sinceMs >= REFUSED_AFTER_MS
       const sent = this.#sent.flatMap((s) => s.wanted)
@@ -329,9 +334,7 @@ export class Proposer {
   }
 
   #stopLookingIfDone(): void {
-    if (this.waiting > 0) return
-    this.#stopLooking?.()
-    this.#stopLooking = null
+    if (this.waiting === 0) this.#looking.cancel()
   }
 }
 

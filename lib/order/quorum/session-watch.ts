@@ -6,6 +6,7 @@
  * up GIVE_UP_MS after it has sent the last sign that was answered, which is before anybody else may.
  */
 import type { Timers } from '../../clock.js'
+import { Alarm } from '../../util/alarm.js'
 import type { Sequencer } from './sequencer.js'
 
 const BEAT_MS = 3000
@@ -32,7 +33,8 @@ export interface SessionWatchHost {
 export class SessionWatch {
   readonly #p: SessionWatchHost
   readonly #sequencer: Sequencer
-  readonly #stops: (() => void)[]
+  readonly #beats: Alarm
+  readonly #looks: Alarm
   /** The session that has said something, and when the last sign was sent that was answered. */
   #session = ''
   #goodMs = 0
@@ -44,9 +46,8 @@ export class SessionWatch {
   constructor(host: SessionWatchHost, sequencer: Sequencer) {
     this.#p = host
     this.#sequencer = sequencer
-    this.#stops = [
-      host.timers.every(BEAT_MS, () => this.#keep()), host.timers.every(LOOK_MS, () => { void this.#look() })
-    ]
+    this.#beats = new Alarm(host.timers).every(BEAT_MS, () => this.#keep())
+    this.#looks = new Alarm(host.timers).every(LOOK_MS, () => void this.#look())
   }
 
   /** Before the first lock: others know that this session goes on. Rejects when the quorum does not answer. */
@@ -61,7 +62,8 @@ export class SessionWatch {
 
   /** May be called twice. */
   async close(): Promise<void> {
-    for (const stop of this.#stops.splice(0)) stop()
+    this.#beats.close()
+    this.#looks.close()
     const session = this.#session
     this.#session = ''
     if (session !== '') await this.#sequencer.silence(session).catch(() => { /* whoever finds it dead does it */ })

@@ -17,6 +17,7 @@ import type { Clock, Timers } from '../../clock.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
 import { ASIDE_AFTER_MS } from '../../limits.js'
 import type { Settings } from '../../tree/settings.js'
+import { Alarm } from '../../util/alarm.js'
 import type { Warnings } from '../../util/warnings.js'
 import type { Device } from '../../keys/device.js'
 import type { Fencing } from './fencing.js'
@@ -68,12 +69,13 @@ export class Features {
   /** Told when a feature has begun: who does not know it is to be refused from now on. */
   onBegun: () => void = () => {}
   #told = ''
-  /** Cancels the next attempt to say something. */
-  #again: (() => void) | null = null
+  /** The next attempt to append an op while the log is held. */
+  readonly #again: Alarm
 
   /** When the metadata is there. */
   constructor(parts: FeaturesHost) {
     this.#p = parts
+    this.#again = new Alarm(parts.timers)
     this.#stops = [parts.settings.watch(() => this.#look()), parts.timers.every(LOOK_MS, () => this.#look())]
     this.#look()
   }
@@ -106,7 +108,7 @@ export class Features {
   /** May be called twice. */
   close(): void {
     for (const stop of this.#stops.splice(0)) stop()
-    this.#again?.()
+    this.#again.close()
   }
 
   #look(): void {
@@ -133,12 +135,9 @@ export class Features {
   }
 
   #say(what: () => void): void {
-    const { keys, timers, replica: { journal, localLog, isEnded } } = this.#p
+    const { keys, replica: { journal, localLog, isEnded } } = this.#p
     if (!keys.canWrite || journal.stopped || isEnded) return
     if (!localLog.isHeld) return what()
-    this.#again ??= timers.after(HELD_MS, () => {
-      this.#again = null
-      this.#look()
-    })
+    if (!this.#again.isSet) this.#again.after(HELD_MS, () => this.#look())
   }
 }

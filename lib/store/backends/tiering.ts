@@ -18,6 +18,7 @@ import type { BackendStatus, OnProgress, SetBackendOptions } from '../../api.js'
 import type { Timers } from '../../clock.js'
 import { slicer, turn } from '../../clock.js'
 import { fail, isDfsError } from '../../errors.js'
+import { Alarm } from '../../util/alarm.js'
 import type { ChunkTable } from '../chunk-table.js'
 import type { Database } from '../index/database.js'
 import { hasBackend, ObjectTable, type SegmentObject } from '../object-table.js'
@@ -85,12 +86,13 @@ export class Tiering {
   /** Told when something has changed its place, or failed. */
   readonly #waiting = new Set<() => void>()
   /** Without a back end nothing wakes the processor. */
-  #stopTicking: (() => void) | undefined
+  readonly #ticker: Alarm
   #isClosed = false
 
   /** `isReplaced`: the store was copied, or put back from a copy. */
   constructor(host: TieringHost, isReplaced: boolean) {
     this.#p = host
+    this.#ticker = new Alarm(host.timers)
     this.#providers = new Providers(host.keys.backendKey)
     this.#providers.onTrouble = () => this.#warn()
     host.store.elsewhere = {
@@ -103,9 +105,9 @@ export class Tiering {
   }
 
   #begin(): void {
-    if (this.#stopTicking) return
+    if (this.#ticker.isSet) return
     this.#checkedMs = this.#p.timers.nowMs()
-    this.#stopTicking = this.#p.timers.every(TICK_MS, () => this.#tick())
+    this.#ticker.every(TICK_MS, () => this.#tick())
   }
 
   #load(isReplaced: boolean): void {
@@ -436,8 +438,7 @@ export class Tiering {
     table.end()
     this.#p.journal.touched()
     this.#table = undefined
-    this.#stopTicking?.()
-    this.#stopTicking = undefined
+    this.#ticker.cancel()
     this.#remote?.close()
     this.#remote = undefined
     this.#p.warnings.clear('backend')
@@ -495,7 +496,7 @@ export class Tiering {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#stopTicking?.()
+    this.#ticker.close()
     const ending = this.#providers.close()
     while (this.#lanes > 0) await this.#change(PROGRESS_MS)
     await ending

@@ -6,6 +6,7 @@ import { closeSync, openSync, read, readSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { fail, isDfsError } from '../../errors.js'
 import { OPEN_SEGMENTS } from '../../limits.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import { codeOf } from './write.js'
 import { addon } from '../../util/addon.js'
 import { RecentMap } from '../../util/recent-map.js'
@@ -19,7 +20,7 @@ const REGIONS = 512
 
 export class SegmentReaders {
   readonly #pathOf: (segment: number) => string
-  readonly #open = new Map<number, number>()
+  readonly #open = new BoundedMap<number, number>(OPEN_SEGMENTS, (fd) => closeSync(fd))
   /** The last in `#open`. */
   #newest = 0
   readonly #regionReads = new RecentMap<number, number>(REGIONS)
@@ -89,15 +90,8 @@ export class SegmentReaders {
   }
 
   #descriptor(segment: number): number {
-    let fd = this.#open.get(segment)
-    if (fd !== undefined) {
-      if (segment === this.#newest) return fd
-      this.#open.delete(segment)
-    } else {
-      fd = this.#openFile(segment)
-      if (this.#open.size >= OPEN_SEGMENTS) this.forget(this.#open.keys().next().value!)
-    }
-    this.#open.set(segment, fd)
+    let fd = segment === this.#newest ? this.#open.get(segment) : this.#open.touch(segment)
+    if (fd === undefined) this.#open.set(segment, fd = this.#openFile(segment))
     this.#newest = segment
     return fd
   }

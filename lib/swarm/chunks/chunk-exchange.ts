@@ -15,6 +15,7 @@
  * - every want ends in exactly one `arrived` or `failed`, or by `unwant`.
  */
 import { CHUNK_AVERAGE_BYTES } from '../../limits.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import { Holder } from './holder.js'
 import {
   MAX_IDS, MAX_SEALED_CHUNK_BYTES, URGENCIES, keyOf,
@@ -95,7 +96,7 @@ export class ChunkExchange {
   readonly #pulled = new Set<Want>()
   readonly #peers = new Map<Peer, Holder>()
   /** Wrong chunks of each peer, also after it has gone. */
-  readonly #wrong = new Map<Peer, number>()
+  readonly #wrong = new BoundedMap<Peer, number>(MAX_LIARS)
   readonly #taken = new Map<string, number>()
   readonly #verifying = new Map<number, { want: Want; peer: Peer; sealed: Buffer }>()
   #nextToken = 1
@@ -326,7 +327,6 @@ export class ChunkExchange {
 
   #lies(peer: Peer, id: Buffer, why: string, isFlood = false): void {
     const wrong = isFlood ? MAX_WRONG : (this.#wrong.get(peer) ?? 0) + 1
-    if (!this.#wrong.has(peer) && this.#wrong.size >= MAX_LIARS) this.#wrong.delete(this.#wrong.keys().next().value!)
     this.#wrong.set(peer, wrong)
     const isAvoided = wrong >= MAX_WRONG
     this.#out.push({ type: 'lying', peer, id, why, isAvoided })

@@ -3,6 +3,7 @@
  * is asked of whom, and what is handed to the host. Part of LogSync, which has
  * the invariants.
  */
+import { BoundedMap } from '../../util/bounded-map.js'
 import { Asking, REQUEST_BYTES } from './entry-requests.js'
 import type { Agreement } from './agreement.js'
 import { LogGaps, newClaim, type Claim } from './log-gaps.js'
@@ -52,7 +53,7 @@ export class Intake {
   readonly #asking = new Asking()
   /** Logs with entries that came. */
   readonly #arrived = new Set<LogGaps>()
-  readonly #liars = new Map<Peer, Set<string>>()
+  readonly #liars = new BoundedMap<Peer, Set<string>>(MAX_LIARS)
   #gotBytes = 0
   #checkingBytes = 0
   #undurableBytes = 0
@@ -498,10 +499,7 @@ export class Intake {
   lies(peer: Peer, name: LogName, why: string): void {
     const key = logKey(name)
     let logs = this.#liars.get(peer)
-    if (!logs) {
-      if (this.#liars.size >= MAX_LIARS) this.#liars.delete(this.#liars.keys().next().value!)
-      this.#liars.set(peer, logs = new Set())
-    }
+    if (!logs) this.#liars.set(peer, logs = new Set())
     if (logs.size < MAX_PEER_LOGS) logs.add(key)
     this.#asking.drop((r) => r.peer === peer && r.log.key === key)
     this.#peers.get(peer)?.useful.delete(key)

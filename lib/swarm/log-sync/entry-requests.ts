@@ -5,6 +5,7 @@
  * Invariant: `bytes` is the sum of the requests' limits; of one peer they are at
  * most MAX_PEER_BYTES, or a single request.
  */
+import { Backoff } from '../../util/backoff.js'
 import { MAX_ENTRY_BYTES, type Peer } from '../messages.js'
 import type { LogGaps } from './log-gaps.js'
 
@@ -38,7 +39,7 @@ export interface Request {
   partBytes: number
 }
 
-interface Asked { bytes: number; limitBytes: number; avoidUntilMs: number; avoidMs: number }
+interface Asked { bytes: number; limitBytes: number; avoidUntilMs: number; avoid: Backoff }
 
 export class Asking {
   readonly #requests = new Map<number, Request>()
@@ -49,7 +50,7 @@ export class Asking {
   get count(): number { return this.#requests.size }
 
   addPeer(peer: Peer): void {
-    this.#peers.set(peer, { bytes: 0, limitBytes: FIRST_PEER_BYTES, avoidUntilMs: 0, avoidMs: AVOID_MS })
+    this.#peers.set(peer, { bytes: 0, limitBytes: FIRST_PEER_BYTES, avoidUntilMs: 0, avoid: new Backoff(AVOID_MS, MAX_AVOID_MS) })
   }
 
   dropPeer(peer: Peer): void {
@@ -93,7 +94,7 @@ export class Asking {
     const tookMs = nowMs - r.sentMs
     if (tookMs <= QUICK_MS) asked.limitBytes = Math.min(MAX_PEER_BYTES, asked.limitBytes + REQUEST_BYTES)
     else if (tookMs > SLOW_MS) asked.limitBytes = Math.max(REQUEST_BYTES, Math.floor(asked.limitBytes / 2))
-    asked.avoidMs = AVOID_MS
+    asked.avoid.reset()
   }
 
   /** Gives up what is overdue. */
@@ -103,8 +104,7 @@ export class Asking {
       this.#remove(r)
       const asked = this.#peers.get(r.peer)!
       if (asked.avoidUntilMs > nowMs) continue
-      asked.avoidUntilMs = nowMs + asked.avoidMs
-      asked.avoidMs = Math.min(MAX_AVOID_MS, asked.avoidMs * 2)
+      asked.avoidUntilMs = nowMs + asked.avoid.next()
       asked.limitBytes = REQUEST_BYTES
     }
   }

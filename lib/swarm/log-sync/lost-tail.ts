@@ -5,6 +5,7 @@
  *
  * All logs of this device count, not only the one that it writes: what any of them has stated to have, others may call final.
  */
+import { Backoff } from '../../util/backoff.js'
 import type { SwarmHost } from '../host.js'
 import type { Peer, SignedEntry } from '../messages.js'
 import type { LogName } from '../../log/log.js'
@@ -37,7 +38,7 @@ export class LostTail {
   /** Peers whose word did not come true. */
   readonly #mistaken = new Set<Peer>()
   /** The same of those without a certificate, who can come as another each time: none of them is believed until then. */
-  readonly #guests = { mistakes: 0, believedFromMs: 0 }
+  readonly #guests = { silence: new Backoff(GUESTS_SILENCED_MS, MAX_SILENCED_MS), believedFromMs: 0 }
 
   constructor(parts: LostTailParts) {
     this.#p = parts
@@ -106,7 +107,7 @@ export class LostTail {
       // Some came, or a device of the drive has them: their numbers are taken.
       if (came > before || !isGuest) return this.renew()
       this.#lost = null
-      if (isGuest) this.#guests.believedFromMs = timers.nowMs() + Math.min(MAX_SILENCED_MS, GUESTS_SILENCED_MS * 2 ** this.#guests.mistakes++)
+      if (isGuest) this.#guests.believedFromMs = timers.nowMs() + this.#guests.silence.next()
       this.#p.notice('the lost entries did not come: going on without them')
       replica.localLog?.resume()
     }

@@ -13,7 +13,9 @@
  *
  * Owns: the stream, and the file ranges read ahead.
  */
+import { systemTimers } from '../../clock.js'
 import { BULK_WINDOW_BYTES, FILE_READ_AHEAD_BYTES, MESSAGE_COST_BYTES, NOW_WINDOW_BYTES, PACKET_BYTES } from '../../limits.js'
+import { Alarm } from '../../util/alarm.js'
 import { copyInto } from '../../util/block-pool.js'
 import { Fifo } from './fifo.js'
 import type { FileRange, FileRanges } from './file-ranges.js'
@@ -130,8 +132,9 @@ export class Conn {
   #sentMs = 0
   #pongDue: number | undefined
   readonly #pace = new Pace()
-  #probe: { timer: NodeJS.Timeout; waiting: ((isAlive: boolean) => void)[] } | undefined
-  #goodbye: NodeJS.Timeout | undefined
+  readonly #probes: ((isAlive: boolean) => void)[] = []
+  /** For the answer to a probe, or for the other side to close after us. */
+  readonly #deadline = new Alarm(systemTimers)
 
   /** `stream`: its handshake is done. `guard` sees the stream's bytes before it does. */
   constructor(stream: EncryptedStream, guard: FrameGuard, origin: ConnOrigin, owner: ConnOwner) {
@@ -150,7 +153,7 @@ export class Conn {
     // Hyperswarm has a newer one of the same device: its name for it.
     stream.on('error', ({ message }: Error) => this.close(message === 'Duplicate connection' ? 'replaced' : message, false))
     stream.on('close', () => {
-      clearTimeout(this.#goodbye)
+      this.#deadline.cancel()
       this.close('the connection broke', false)
     })
   }
@@ -214,11 +217,16 @@ export class Conn {
   probe(): Promise<boolean> {
     if (this.#state === 'closed') return Promise.resolve(false)
     return new Promise((resolve) => {
-      if (this.#probe) return this.#probe.waiting.push(resolve)
-      this.#probe = { waiting: [resolve], timer: setTimeout(() => this.close('no answer'), PROBE_MS) }
+      if (this.#probes.push(resolve) > 1) return
+      this.#deadline.after(PROBE_MS, () => this.close('no answer'))
       this.#isPingDue = true
       this.#pump()
     })
+  }
+
+  #endProbes(isAlive: boolean): void {
+    this.#deadline.cancel()
+    for (const resolve of this.#probes.splice(0)) resolve(isAlive)
   }
 
   /** Once a second or so. `lateMs`: this thread itself did not run for so long. */
@@ -260,15 +268,10 @@ export class Conn {
       lane.incoming.drop()
     }
     this.#unread.clear()
-    const probe = this.#probe
-    if (probe) {
-      clearTimeout(probe.timer)
-      this.#probe = undefined
-      for (const resolve of probe.waiting) resolve(false)
-    }
+    this.#endProbes(false)
     if (isTold && before !== 'proving' && !this.stream.destroying) {
       this.stream.end()
-      this.#goodbye = setTimeout(() => this.stream.destroy(), GOODBYE_MS)
+      this.#deadline.after(GOODBYE_MS, () => this.stream.destroy())
     } else {
       this.stream.destroy()
     }
@@ -284,12 +287,7 @@ export class Conn {
 
   #take(packet: Buffer): void {
     if (this.#state === 'closed' || packet.length === 0) return
-    const probe = this.#probe
-    if (probe) {
-      clearTimeout(probe.timer)
-      this.#probe = undefined
-      for (const resolve of probe.waiting) resolve(true)
-    }
+    if (this.#probes.length > 0) this.#endProbes(true)
     try {
       this.#obey(packet)
     } catch (error) {

@@ -13,7 +13,10 @@ import b4a from 'b4a'
 import type SecretStream from '@hyperswarm/secret-stream'
 import DHT from 'hyperdht'
 import { isIPv4 } from 'node:net'
+import { systemTimers } from '../../clock.js'
 import { MAX_CONNECTIONS, MAX_DHT_HANDSHAKES, MAX_DHT_HANDSHAKES_PER_S } from '../../limits.js'
+import { Alarm } from '../../util/alarm.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import { Allowance } from './token-bucket.js'
 import { FrameGuard } from './frame-guard.js'
 import type { Role } from './handshake.js'
@@ -57,10 +60,10 @@ export class Dht {
   readonly #swarm: HastySwarm
   readonly #discovery: Discovery
   /** Devices that have proven membership, in hex: never refused for a flood of others. */
-  readonly #known = new Set<string>()
+  readonly #known = new BoundedMap<string, true>(MAX_CONNECTIONS)
   readonly #joined = new Set<string>()
   readonly #allowance = new Allowance(2 * MAX_DHT_HANDSHAKES_PER_S, MAX_DHT_HANDSHAKES_PER_S)
-  #refreshTimer: NodeJS.Timeout | undefined
+  readonly #refreshTimer = new Alarm(systemTimers)
   #refreshMs = FIRST_REFRESH_MS
   #isClosed = false
 
@@ -91,8 +94,7 @@ export class Dht {
   /** A device that is a member: it is let in, and where it has no TCP link, reached for. */
   want(peer: Buffer, isWanted: boolean): void {
     const name = b4a.toString(peer, 'hex')
-    this.#known.add(name)
-    if (this.#known.size > MAX_CONNECTIONS) this.#known.delete(this.#known.values().next().value!)
+    this.#known.set(name, true)
     if (this.#isClosed || this.#joined.has(name) === isWanted) return
     if (isWanted) {
       if (this.#joined.size >= MAX_CONNECTIONS) return
@@ -110,7 +112,7 @@ export class Dht {
   /** The network has changed. */
   retry(): void {
     this.#refreshMs = FIRST_REFRESH_MS
-    clearTimeout(this.#refreshTimer)
+    this.#refreshTimer.cancel()
     this.#refresh()
   }
 
@@ -127,7 +129,7 @@ export class Dht {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    clearTimeout(this.#refreshTimer)
+    this.#refreshTimer.close()
     this.#relay.close()
     // Without a node that answers there is nobody to be told, and it would wait for them in vain.
     if (this.#dht.toArray().length > 0) await withinMs(CLOSE_TIMEOUT_MS, this.#swarm.destroy())
@@ -173,10 +175,10 @@ export class Dht {
   }
 
   #refreshLater(): void {
-    this.#refreshTimer = setTimeout(() => {
+    this.#refreshTimer.after(this.#refreshMs * (0.75 + Math.random() / 2), () => {
       this.#refreshMs = Math.min(2 * this.#refreshMs, this.#options.hasLinks() ? MAX_REFRESH_MS.linked : MAX_REFRESH_MS.alone)
       this.#refresh()
-    }, this.#refreshMs * (0.75 + Math.random() / 2))
+    })
   }
 
   #refresh(): void {

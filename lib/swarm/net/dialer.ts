@@ -11,6 +11,8 @@
  * make devices flood somebody.
  */
 import { HEARSAY_DIALS_AT_ONCE, HEARSAY_DIALS_PER_S, MAX_LEARNED_ADDRESSES } from '../../limits.js'
+import { Backoff } from '../../util/backoff.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import { formatAddress, networkOf, type Address } from './address.js'
 import { Allowance } from './token-bucket.js'
 import type { NetStatus } from './link.js'
@@ -64,7 +66,7 @@ export interface DialerEvents {
 export class Dialer {
   readonly #entries = new Map<string, Entry>()
   readonly #events: DialerEvents
-  readonly #hearsay = new Map<string, Allowance>()
+  readonly #hearsay = new BoundedMap<string, Allowance>(MAX_COUNTED_HOSTS)
   #isClosed = false
 
   constructor(events: DialerEvents) {
@@ -142,7 +144,7 @@ export class Dialer {
     clearTimeout(entry.timer)
     entry.state = 'waiting'
     const mostMs = performance.now() - entry.metMs < LATELY_MS ? LATELY_WAIT_MS : MAX_WAIT_MS[entry.from]
-    const wholeMs = Math.max(atLeastMs, Math.min(FIRST_WAIT_MS * 2 ** entry.failures, mostMs, atMostMs))
+    const wholeMs = Math.max(atLeastMs, Backoff.delayMs(FIRST_WAIT_MS, Math.min(mostMs, atMostMs), entry.failures))
     entry.timer = setTimeout(() => this.#try(entry), wholeMs * (0.5 + Math.random() / 2))
   }
 
@@ -171,14 +173,7 @@ export class Dialer {
   #mayDial({ address, from, hasEverConnected }: Entry): boolean {
     if (from === 'given' || hasEverConnected) return true
     const host = networkOf(address.host)
-    let allowance = this.#hearsay.get(host)
-    if (!allowance) {
-      if (this.#hearsay.size >= MAX_COUNTED_HOSTS) this.#hearsay.delete(this.#hearsay.keys().next().value!)
-      allowance = new Allowance(HEARSAY_DIALS_AT_ONCE, HEARSAY_DIALS_PER_S)
-    } else {
-      this.#hearsay.delete(host)
-    }
-    // The one used last is the last to be forgotten.
+    const allowance = this.#hearsay.touch(host) ?? new Allowance(HEARSAY_DIALS_AT_ONCE, HEARSAY_DIALS_PER_S)
     this.#hearsay.set(host, allowance)
     return allowance.take()
   }

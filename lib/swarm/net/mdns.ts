@@ -8,6 +8,9 @@
 import { createSocket, type Socket } from 'node:dgram'
 import { networkInterfaces } from 'node:os'
 import sodium from 'sodium-native'
+import { systemTimers } from '../../clock.js'
+import { Alarm } from '../../util/alarm.js'
+import { Backoff } from '../../util/backoff.js'
 import { mayDial, type Address } from './address.js'
 import { answer, hear, NONCE_BYTES, question } from './mdns-packet.js'
 
@@ -36,9 +39,9 @@ export class Mdns {
   readonly #options: MdnsOptions
   readonly #nonce = Buffer.alloc(NONCE_BYTES)
   #sockets = new Map<Socket, Place>()
-  #askTimer: NodeJS.Timeout | undefined
-  #askMs = FIRST_ASK_MS
-  #answerTimer: NodeJS.Timeout | undefined
+  readonly #askTimer = new Alarm(systemTimers)
+  readonly #askDelay = new Backoff(FIRST_ASK_MS, MAX_ASK_MS, 3)
+  readonly #answerTimer = new Alarm(systemTimers)
   #answeredMs = -Infinity
   #found = 0
   #foundMs = performance.now()
@@ -54,7 +57,7 @@ export class Mdns {
 
   start(): void {
     for (const place of places(this.#options.host)) this.#open(place)
-    this.#askMs = FIRST_ASK_MS
+    this.#askDelay.reset()
     this.#askLater()
   }
 
@@ -67,13 +70,13 @@ export class Mdns {
 
   close(): void {
     this.#isClosed = true
-    clearTimeout(this.#answerTimer)
+    this.#answerTimer.close()
     this.#send(answer(this.#options.proofKey, this.#nonce, this.#options.port, true))
     this.#stop()
   }
 
   #stop(): void {
-    clearTimeout(this.#askTimer)
+    this.#askTimer.cancel()
     const sockets = [...this.#sockets.keys()]
     this.#sockets.clear()
     // After what was just sent.
@@ -125,21 +128,19 @@ export class Mdns {
   }
 
   #answerSoon(): void {
-    if (this.#answerTimer) return
+    if (this.#answerTimer.isSet) return
     const restMs = Math.max(0, this.#answeredMs + ANSWER_MS.interval - performance.now())
-    this.#answerTimer = setTimeout(() => {
-      this.#answerTimer = undefined
+    this.#answerTimer.after(restMs + ANSWER_MS.least + Math.random() * (ANSWER_MS.most - ANSWER_MS.least), () => {
       this.#answeredMs = performance.now()
       this.#send(answer(this.#options.proofKey, this.#nonce, this.#options.port))
-    }, restMs + ANSWER_MS.least + Math.random() * (ANSWER_MS.most - ANSWER_MS.least))
+    })
   }
 
   #askLater(): void {
-    this.#askTimer = setTimeout(() => {
+    this.#askTimer.after(this.#askDelay.next() * (0.75 + Math.random() / 2), () => {
       this.#send(question())
-      this.#askMs = Math.min(3 * this.#askMs, MAX_ASK_MS)
       this.#askLater()
-    }, this.#askMs * (0.75 + Math.random() / 2))
+    })
   }
 
   #send(packet: Buffer): void {

@@ -8,8 +8,11 @@
  * Owns: the worker.
  */
 import type { Worker } from 'node:worker_threads'
+import { systemTimers } from '../../clock.js'
 import { fail } from '../../errors.js'
 import { LOW_WATER_BYTES, MAX_HELLO_BYTES, MAX_MESSAGE_BYTES, MAX_QUEUED_BYTES, MESSAGE_COST_BYTES } from '../../limits.js'
+import { Alarm } from '../../util/alarm.js'
+import { Backoff } from '../../util/backoff.js'
 import { copyInto } from '../../util/block-pool.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { parseAddress } from './address.js'
@@ -51,8 +54,8 @@ export class Net {
   #settleReady: { resolve(): void; reject(error: Error): void } | undefined
   #closing: Promise<void> | undefined
   #onStopped: (() => void) | undefined
-  #restartMs = FIRST_RESTART_MS
-  #restartTimer: NodeJS.Timeout | undefined
+  readonly #restartDelay = new Backoff(FIRST_RESTART_MS, MAX_RESTART_MS)
+  readonly #restartTimer = new Alarm(systemTimers)
   readonly #statuses = new Map<number, (status: NetStatus | undefined) => void>()
   #nextStatus = 1
 
@@ -110,7 +113,7 @@ export class Net {
 
   async #close(): Promise<void> {
     this.#state = 'closed'
-    clearTimeout(this.#restartTimer)
+    this.#restartTimer.close()
     this.#settleReady?.reject(fail('DAEMON_FAILED', 'the network was closed'))
     const worker = this.#worker
     if (worker) {
@@ -167,8 +170,7 @@ export class Net {
       return
     }
     this.onFault(error)
-    this.#restartTimer = setTimeout(() => this.#start(), this.#restartMs)
-    this.#restartMs = Math.min(2 * this.#restartMs, MAX_RESTART_MS)
+    this.#restartTimer.after(this.#restartDelay.next(), () => this.#start())
   }
 
   #gone(reason: string): void {
@@ -203,7 +205,7 @@ export class Net {
       case 'link': {
         const link = new NetLink(message, this.#out)
         this.#links.set(message.link, link)
-        this.#restartMs = FIRST_RESTART_MS
+        this.#restartDelay.reset()
         return this.onLink(link)
       }
       case 'message':

@@ -7,6 +7,7 @@ import { isDfsError } from '../../errors.js'
 import type { Timers } from '../../clock.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import { readMeta, type SnapshotMeta } from '../../replica/snapshot/snapshot.js'
+import { Backoff } from '../../util/backoff.js'
 import type { Message, Peer, SnapshotBegin, SnapshotEnd, SnapshotPiece, SnapshotRefused } from '../messages.js'
 import type { PieceKind } from '../../replica/snapshot/snapshot.js'
 import type { Priority } from '../net/link.js'
@@ -38,7 +39,7 @@ export class SnapshotKeeper {
   readonly #taker = new SnapshotTaker()
   /** Entries are missing that nobody gives any more: who says so. */
   readonly #lacks = new Set<GiverKind>()
-  #retryMs = FIRST_RETRY_MS
+  readonly #retry = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS)
   #nextMs = 0
   #fullMs: number
 
@@ -107,7 +108,7 @@ export class SnapshotKeeper {
           case 'complete':
             this.#holder.complete(e.hash, e.head)
             this.#lacks.clear()
-            this.#retryMs = FIRST_RETRY_MS
+            this.#retry.reset()
             this.#nextMs = this.#timers.nowMs() + FIRST_RETRY_MS
             break
           case 'failed': this.#failed(); break
@@ -125,7 +126,6 @@ export class SnapshotKeeper {
 
   #failed(): void {
     this.#holder.abandon()
-    this.#nextMs = this.#timers.nowMs() + this.#retryMs
-    this.#retryMs = Math.min(MAX_RETRY_MS, this.#retryMs * 2)
+    this.#nextMs = this.#timers.nowMs() + this.#retry.next()
   }
 }

@@ -7,6 +7,8 @@ import { copyFileSync, fstatSync, ftruncateSync, openSync, closeSync } from 'nod
 import { join } from 'node:path'
 import type { Writable } from 'node:stream'
 import type { Timers } from '../../../clock.js'
+import { Alarm } from '../../../util/alarm.js'
+import { Backoff } from '../../../util/backoff.js'
 import { SETTINGS_FILE } from './folder.js'
 
 /** After a member that ended by itself; twice as long each time. */
@@ -37,13 +39,14 @@ export class MemberProcess {
   #child: ChildProcess | null = null
   #isClosed = false
   #isRestarting = false
-  #pauseMs = PAUSE_MS
+  readonly #pause = new Backoff(PAUSE_MS, LONGEST_PAUSE_MS)
   #endPause: (() => void) | null = null
   #over: Promise<void> | null = null
-  #stopLooking: (() => void) | undefined
+  readonly #logTrimmer: Alarm
 
   constructor(parts: MemberProcessParts) {
     this.#p = parts
+    this.#logTrimmer = new Alarm(parts.timers)
   }
 
   get logPath(): string { return join(this.#p.dir, 'etcd.log') }
@@ -54,7 +57,7 @@ export class MemberProcess {
   /** From now on it runs, until `close`. */
   start(): void {
     this.#over ??= this.#run()
-    this.#stopLooking ??= this.#p.timers.every(LOOK_AT_LOG_MS, () => this.#trimLog())
+    if (!this.#logTrimmer.isSet) this.#logTrimmer.every(LOOK_AT_LOG_MS, () => this.#trimLog())
   }
 
   /** It ends, and begins at once. */
@@ -67,7 +70,7 @@ export class MemberProcess {
   /** May be called twice. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#stopLooking?.()
+    this.#logTrimmer.close()
     this.#endPause?.()
     this.#end()
     await this.#over
@@ -91,16 +94,15 @@ export class MemberProcess {
         continue
       }
       this.#p.onTrouble(why)
-      if (this.#p.timers.nowMs() - startedMs >= WELL_MS) this.#pauseMs = PAUSE_MS
+      if (this.#p.timers.nowMs() - startedMs >= WELL_MS) this.#pause.reset()
       await new Promise<void>((go) => {
-        const cancel = this.#p.timers.after(this.#pauseMs, go)
+        const cancel = this.#p.timers.after(this.#pause.next(), go)
         this.#endPause = () => {
           cancel()
           go()
         }
       })
       this.#endPause = null
-      this.#pauseMs = Math.min(LONGEST_PAUSE_MS, this.#pauseMs * 2)
     }
   }
 

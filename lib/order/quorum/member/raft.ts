@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream'
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
 import { decodeZ32, encodeZ32 } from '../../../keys/zbase32.js'
+import { Alarm } from '../../../util/alarm.js'
 import type { Warnings } from '../../../util/warnings.js'
 import { EtcdSequencer, type EtcdMember, type EtcdParts } from '../etcd.js'
 import { MemberAdmin } from './admin.js'
@@ -56,8 +57,8 @@ export class RaftQuorum implements StreamHost {
   #sequencer: EtcdSequencer | undefined
   #view: QuorumView
   #looking: Promise<void> | null = null
-  #stopLooking: (() => void) | undefined
-  #cancelStart: (() => void) | undefined
+  readonly #ticker: Alarm
+  readonly #starter: Alarm
   #isClosed = false
   #isRebuilding = false
   /** As `leaveUnless` was told, until this device is made a voter. */
@@ -68,6 +69,8 @@ export class RaftQuorum implements StreamHost {
 
   constructor(host: RaftHost) {
     this.#p = host
+    this.#ticker = new Alarm(host.timers)
+    this.#starter = new Alarm(host.timers)
     this.#id = encodeZ32(host.device.publicKey)
     this.#folder = new QuorumFolder(host.dir)
     const { rttMs, ...voters } = this.#folder.readVoters()
@@ -116,9 +119,8 @@ export class RaftQuorum implements StreamHost {
 
   /** The store is open. A member that needs others begins with the network. */
   start(): void {
-    if (this.#view.ids.length + this.#view.learners.length === 1) {
-      this.#cancelStart ??= this.#p.timers.after(BEGIN_MS, () => this.#begin())
-    }
+    const isAlone = this.#view.ids.length + this.#view.learners.length === 1
+    if (isAlone && !this.#starter.isSet) this.#starter.after(BEGIN_MS, () => this.#begin())
   }
 
   /** Who votes is read anew. */
@@ -189,8 +191,8 @@ export class RaftQuorum implements StreamHost {
   /** May be called twice. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#cancelStart?.()
-    this.#stopLooking?.()
+    this.#starter.close()
+    this.#ticker.close()
     await this.#own.close()
     await this.#looking
     await this.#forwarders.close()
@@ -213,7 +215,7 @@ export class RaftQuorum implements StreamHost {
     if (this.#isClosed) return
     this.#listenFor = listen
     this.#begin()
-    this.#stopLooking ??= this.#p.timers.every(LOOK_MS, () => void this.look())
+    if (!this.#ticker.isSet) this.#ticker.every(LOOK_MS, () => void this.look())
   }
 
   up(link: DeviceLink): void {
