@@ -137,7 +137,7 @@ export class AddonReads {
 /** How often a range was tried after so many reads. */
 function times(reads: number): number { return reads < AFTER_READS ? 0 : Math.floor(Math.log2(reads / AFTER_READS)) + 1 }
 
-/** Bytes [from, to) of a file, as the struct `extent` of mount/native/dfs.h. */
+/** Bytes [from, to) of a file, as the struct `extent` of mount/native/extent.h. */
 export function packExtents(extents: readonly ReadExtent[], from: number, to: number): Buffer {
   const out = Buffer.alloc(extents.length * EXTENT_BYTES)
   extents.forEach((e, i) => {

@@ -9,15 +9,15 @@
  *                   of Debian's crossbuild-essential-arm64)
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const root = join(here, '..', '..')
-const sources = ['session.c', 'notify.c', 'system.c', 'warm.c', 'seal.c', 'send.c', 'small-reads.c', 'large-reads.c', 'runs.c', 'trial.c',
-  'polled-read.c', 'spin.c']
+const files = readdirSync(here).filter(file => /\.[ch]$/.test(file)).sort()
+const sources = files.filter(file => file.endsWith('.c'))
 const output = join(here, 'build', 'Release', 'dfs.node')
 const isSanitized = process.argv.includes('--sanitize')
 const require = createRequire(import.meta.url)
@@ -45,7 +45,7 @@ function headers() {
 
 function compileDirectly(compiler, output) {
   mkdirSync(dirname(output), { recursive: true })
-  execFileSync(compiler, ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Wno-unused-parameter', '-fPIC', '-fvisibility=hidden',
+  execFileSync(compiler, ['-std=gnu11', '-D_GNU_SOURCE', '-O2', '-Wall', '-Wextra', '-Wno-unused-parameter', '-fPIC', '-fvisibility=hidden',
     '-shared', ...(isSanitized ? ['-g', '-fsanitize=address', '-fno-omit-frame-pointer'] : ['-s']), `-I${headers()}`, '-o', output, ...sources.map(file => join(here, file))], { stdio: 'inherit' })
 }
 
@@ -76,7 +76,7 @@ function prebuild() {
 /** The loader prefers a build made here: after an update, that one may lack functions. */
 function removeOutdated() {
   const builtMs = statSync(output, { throwIfNoEntry: false })?.mtimeMs ?? Infinity
-  if ([...sources, 'dfs.h'].some(file => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)
+  if (files.some(file => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)
 }
 
 if (process.platform === 'linux') {

@@ -2,7 +2,8 @@
  * Large reads of files at rest, answered by threads of their own: while one copies into the kernel, others read and open what comes next.
  * small-reads.c says where the content lies. What is not as it was sealed goes back to the session, and to JavaScript.
  */
-#include "dfs.h"
+#include "large-reads.h"
+#include "runs.h"
 
 #include <errno.h>
 #include <fcntl.h>

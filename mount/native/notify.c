@@ -14,17 +14,19 @@
  * until somebody aborts its connection (mount/kernel/connection.ts), which the name of
  * the thread tells.
  */
-#include "dfs.h"
+#include "notify.h"
 
 #include <dirent.h>
 #include <fcntl.h>
 #include <sched.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <uv.h>
 
 #ifndef SYS_close_range
 #define SYS_close_range 436 /* on all architectures */

@@ -2,12 +2,13 @@
  * A small read from a fast disk, without sleeping. On a virtual machine, to halt the processor and wake it again takes about
  * as long as the disk does. So the read is submitted with io_submit(2) and polled for a moment, where that proves faster.
  */
-#include "dfs.h"
+#include "polled-read.h"
 
 #include <errno.h>
 #include <linux/aio_abi.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <uv.h>
 
 /* A disk that takes longer is waited for asleep. */
 #define POLL_NS 200000ull

@@ -2,7 +2,7 @@
  * Runs of extents that lie beside each other in a segment: read with one call, past the page cache, and opened. For threads other than the
  * loop's.
  */
-#include "dfs.h"
+#include "runs.h"
 
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 enum {
-  PAGE = 4096, PIECE = 4096,
+  PAGE = 4096,
   ROOM = 2 << 20,     /* a huge page for the sealed bytes, and one for the plain ones: direct I/O into those is much faster on a virtual disk */
   MOST_GAP = 2 * PAGE /* a record's header between two chunks, and the rest of a page */
 };

@@ -5,12 +5,13 @@
  * OpenSSL's functions are looked up while running: a node that does not export them has no `sealPieces`, and lib/seal/pieces.ts then uses
  * libsodium.
  */
-#include "dfs.h"
+#include "seal.h"
+
 #include <dlfcn.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { PIECE = 4096, TAG = 16, AD = 40, LAST = 38, KEY = 32, HASH = 32, NONCE = 12 };
+enum { AD = 40, LAST = 38, KEY = 32, HASH = 32, NONCE = 12 };
 /* EVP_CTRL_AEAD_GET_TAG and EVP_CTRL_AEAD_SET_TAG of openssl/evp.h */
 enum { GET_TAG = 0x10, SET_TAG = 0x11 };
 
@@ -64,13 +65,6 @@ static void nonce_of(uint8_t nonce[NONCE], const uint8_t *h, uint32_t piece) {
   memset(nonce, 0, 4);
   memcpy(nonce + 4, h + 16, 4);
   memcpy(nonce + 8, &piece, 4);
-}
-
-uint8_t *bytes(napi_env env, napi_value value, size_t *length) {
-  void *data = NULL;
-  *length = 0;
-  napi_get_typedarray_info(env, value, NULL, length, &data, NULL, NULL);
-  return data;
 }
 
 /* Key, associated data and hash, which both calls begin with. */

@@ -2,7 +2,8 @@
  * Content of files on its way to a socket. Threads take turns: while one copies into the kernel, the others read and open what comes next.
  * JavaScript only says where it lies (ReadEngine.send in lib/file/read.ts).
  */
-#include "dfs.h"
+#include "send.h"
+#include "runs.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -11,6 +12,7 @@
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
+#include <uv.h>
 
 enum {
   KEY = 32, AD = 40,

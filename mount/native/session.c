@@ -16,7 +16,13 @@
  * Memory: one request area and one reply area, ArrayBuffers made by JavaScript.
  * A request is decoded, and its operation called, before the next one is read.
  */
-#include "dfs.h"
+#include "session.h"
+#include "large-reads.h"
+#include "notify.h"
+#include "seal.h"
+#include "small-reads.h"
+#include "spin.h"
+#include "warm.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,6 +30,7 @@
 #include <string.h>
 #include <sys/uio.h>
 #include <unistd.h>
+#include <uv.h>
 
 /* How long the loop may be kept from its other work while requests keep coming. */
 #define BUSY_NS 500000ull
@@ -459,7 +466,7 @@ static bool area(napi_env env, napi_value value, size_t least, napi_ref *ref, ui
  * Gives { offset, next, send, sendData, notify, pending, name, stop }; `offset` is where
  * requests begin in the request area (so that the data of a WRITE is page aligned).
  */
-napi_value session_start(napi_env env, napi_callback_info info) {
+static napi_value session_start(napi_env env, napi_callback_info info) {
   size_t argc = 6;
   napi_value argv[6], result, value, name;
   int32_t fd, spin_us;
@@ -513,4 +520,10 @@ napi_value session_start(napi_env env, napi_callback_info info) {
     napi_set_named_property(env, result, methods[i].name, value);
   }
   return result;
+}
+
+void session_init(napi_env env, napi_value exports) {
+  napi_value function;
+  napi_create_function(env, "start", NAPI_AUTO_LENGTH, session_start, NULL, &function);
+  napi_set_named_property(env, exports, "start", function);
 }

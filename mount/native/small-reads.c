@@ -4,7 +4,9 @@
  * lib/file/addon-reads.ts says where the content of a range of a file lies once programs read there, and takes that back before it changes.
  * Whatever is not known here, or is not as it was sealed, is left to JavaScript, which has other copies and the errors.
  */
-#include "dfs.h"
+#include "small-reads.h"
+#include "extent.h"
+#include "polled-read.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +16,7 @@
 #include <unistd.h>
 
 enum {
-  PIECE = 4096, TAG = 16, SEALED = PIECE + TAG, PAGE = 4096,
+  PAGE = 4096,
   RANGE_BITS = 25,     /* as RANGE_BYTES in lib/file/addon-reads.ts */
   RANGES = 256,        /* 8 GiB, in at most 32 MiB of memory */
   SEGMENTS = 256,      /* descriptors */
@@ -52,18 +54,6 @@ small_reads *small_reads_open(opener *o, bool may_spin) {
   free(r->plain);
   free(r);
   return NULL;
-}
-
-int segment_open(const char *path) {
-  int fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
-  return fd >= 0 ? fd : open(path, O_RDONLY | O_CLOEXEC);
-}
-
-pieces pieces_with(const extent *e, uint32_t from, uint32_t to) {
-  uint32_t first = from / PIECE, last = (to - 1) / PIECE;
-  uint32_t end = (last + 1) * PIECE < e->chunk_length ? (last + 1) * PIECE : e->chunk_length;
-  size_t length = end - first * PIECE;
-  return (pieces){ first, e->place + (uint64_t)first * SEALED, length + (last - first + 1) * TAG, length };
 }
 
 static range **slot(const small_reads *r, uint64_t node, uint32_t number) { return (range **)&r->ranges[(node * 31 + number) % RANGES]; }

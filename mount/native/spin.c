@@ -3,8 +3,7 @@
  * their requests, and to wake the session after each pause adds a tenth to their time. So it spins longer while one program
  * makes such pauses and nothing else wants the processor.
  */
-#define _GNU_SOURCE
-#include "dfs.h"
+#include "spin.h"
 
 #include <sys/resource.h>
 

@@ -3,7 +3,7 @@
  * (0 or a count or a descriptor) or the negated errno; none throws but for
  * wrong arguments.
  */
-#include "dfs.h"
+#include "system.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,17 +22,6 @@
 #ifndef RWF_NOWAIT
 #define RWF_NOWAIT 8
 #endif
-
-napi_value number(napi_env env, double value) {
-  napi_value result;
-  napi_create_double(env, value, &result);
-  return result;
-}
-
-napi_value fail(napi_env env, const char *message) {
-  napi_throw_error(env, NULL, message);
-  return NULL;
-}
 
 static napi_value outcome(napi_env env, long result) { return number(env, result < 0 ? -errno : (double)result); }
 
@@ -344,7 +333,7 @@ static napi_value trim_heap(napi_env env, napi_callback_info info) {
 
 void system_init(napi_env env, napi_value exports) {
   const struct { const char *name; napi_callback function; } functions[] = {
-    { "start", session_start }, { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
+    { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
     { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "syncFileRange", sync_range }, { "useHugePages", use_huge_pages },
     { "detach", detach }, { "discard", discard }, { "trimHeap", trim_heap }, { "willNeed", will_need },
     { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "preadNoWait", pread_no_wait },
@@ -355,25 +344,4 @@ void system_init(napi_env env, napi_value exports) {
     napi_create_function(env, functions[i].name, NAPI_AUTO_LENGTH, functions[i].function, NULL, &function);
     napi_set_named_property(env, exports, functions[i].name, function);
   }
-}
-
-/*
- * Blocks of 128 KiB and more go straight back to the system when they are freed.
- * glibc otherwise raises that bound with use (mallopt(3), dynamic mmap threshold)
- * and keeps what a burst of reads took in the heaps of its threads.
- */
-static void bound_memory(void) {
-#ifdef __GLIBC__
-  mallopt(M_MMAP_THRESHOLD, 128 << 10);
-  mallopt(M_TRIM_THRESHOLD, 1 << 20);
-  mallopt(M_ARENA_MAX, 2);
-#endif
-}
-
-NAPI_MODULE_INIT() {
-  bound_memory();
-  system_init(env, exports);
-  seal_init(env, exports);
-  send_init(env, exports);
-  return exports;
 }

@@ -2,7 +2,7 @@
  * Whether a measure pays, by trying. Steps are timed in windows. Now and then one window takes the other way, and is compared
  * with the window before it, which most likely had the same kind of work. The clearer the result, the rarer the trials.
  */
-#include "dfs.h"
+#include "trial.h"
 
 enum {
   WINDOW = 192,

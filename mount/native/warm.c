@@ -23,8 +23,8 @@
  * Neither pays on every host: on some, programs get a third more done without. A guest cannot ask which kind it has, so
  * both ways are timed in turn (trial.c).
  */
-#define _GNU_SOURCE
-#include "dfs.h"
+#include "warm.h"
+#include "trial.h"
 
 #include <fcntl.h>
 #include <sched.h>
@@ -34,6 +34,7 @@
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <uv.h>
 
 #if defined(__x86_64__)
 #include <cpuid.h>
