@@ -1,7 +1,8 @@
 /**
  * The little of DNS-SD over multicast DNS (RFC 6762, 6763) that dfs speaks: the
  * question who offers the service, and the answer. No I/O; hostile bytes give
- * undefined.
+ * undefined. The package dns-packet is not used: with version 5.6.1, one malformed
+ * packet of 1,320 bytes can take 100 ms to decode.
  *
  * An answer names no drive: its text record holds a nonce and a MAC over it and
  * the port, with the drive's proof key. Members recognise it, others cannot, nor
