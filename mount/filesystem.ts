@@ -1,6 +1,6 @@
 /**
- * Every operation of a mount, by inode, over a drive. Translates codes to errno
- * and knows what the kernel holds; what the operations mean is in lib/vfs/posix.ts.
+ * Every operation of a mount, by inode, over a drive. What the operations mean is in lib/vfs/posix.ts;
+ * what the kernel holds and caches is in kernel-view.ts.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AckOptions } from '../lib/vfs/replicated-sync.js'
@@ -15,23 +15,14 @@ import { LOCAL_XATTR, isVirtualXattr, localXattr } from '../lib/cache/locality.j
 import { isXattrName } from '../lib/vfs/path-api.js'
 import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
 import type { AttrChange, Result, Soon } from '../lib/vfs/posix.js'
-import type { Watcher } from '../lib/vfs/watchers.js'
-import { HAS_XATTRS, Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../lib/tree/inode.js'
-import { BelievedEnds } from './believed-ends.js'
-import { DoubleRenames } from './double-renames.js'
+import { HAS_XATTRS, Inode, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../lib/tree/inode.js'
 import * as E from './errno.js'
-import { GrownFiles, HOLD_MS } from './grown-files.js'
 import { isInGroup, isRoot } from './groups.js'
-import { HeldInodes } from './lookup-counts.js'
-import { MergedDirs } from './merged-directories.js'
-import { MovedDirs } from './moved-directories.js'
+import { KernelView } from './kernel-view.js'
 import { OpenHandles } from './open-handles.js'
 import { READ_IN_ADDON } from './operations.js'
-import { OrderedCaches } from './ordered-caches.js'
-import { PendingReads } from './pending-reads.js'
+import { errno, mapped } from './replies.js'
 import { ShownNames } from './shown-names.js'
-import { ToldBlocks } from './told-blocks.js'
-import { within } from './within.js'
 import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
@@ -46,17 +37,12 @@ const DOT = Buffer.from('.'), DOTDOT = Buffer.from('..')
 // go while it is read.
 const COOKIE_BASE = 2
 const STATFS_BLOCK = 4096
-/** How long a program that appends waits for the kernel's cache, where its own request may be what that waits for. */
-const LOCKED_MS = 2
 /** For a FORGET that the kernel queued before a LOOKUP, and may deliver after it. */
 const FORGET_MS = 3
 
 export class Filesystem implements Operations {
   readonly locks: MountLocks | undefined
   readonly #drive: Drive
-  #watcher: Watcher | null = null
-  #notifier: Notifier | undefined
-  #unwatch = (): void => {}
   readonly #noAtime: boolean
   readonly #isWriteback: boolean
   readonly #waitMs: number | undefined
@@ -64,27 +50,17 @@ export class Filesystem implements Operations {
   readonly #wish: AckOptions | undefined
   /** Syncs that wait for them. */
   readonly #syncs = new Set<AbortController>()
-  /** What the kernel knows: lookups not yet forgotten. */
-  readonly #held = new HeldInodes()
+  readonly #kernel: KernelView
   readonly #handles = new OpenHandles()
-  readonly #reads = new PendingReads()
-  readonly #grown = new GrownFiles()
-  readonly #ends = new BelievedEnds()
-  readonly #moved = new MovedDirs()
-  readonly #blocks = new ToldBlocks()
   #addonReads: AddonReads | undefined
-  readonly #merged = new MergedDirs((ino) => this.#drive.tree.rows.resolve(ino), (ino) => this.#held.has(ino))
-  readonly #holder = (ino: number) => this.#nodes(ino).some((node) => this.#held.has(node))
   readonly #names: ShownNames
   readonly #isCloseToOpen: boolean
-  /** Where a quorum decides. */
-  #ordered: OrderedCaches | undefined
-  #renames: DoubleRenames | undefined
 
   /** `noAtime`: reading leaves access times alone; else as relatime. `timeout`: how long a read waits, seconds; else as the drive's. `acks`, `confirms`, `writeback`, `cto`: as the mount options. */
   constructor(drive: Drive, options: { noAtime?: boolean; timeout?: number; acks?: number; confirms?: number; writeback?: boolean; cto?: boolean } = {}) {
     this.#drive = drive
     this.#names = new ShownNames(drive)
+    this.#kernel = new KernelView(drive, this.#names)
     this.locks = drive.locks ?? drive.deviceLocks?.forMount()
     this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
@@ -96,100 +72,18 @@ export class Filesystem implements Operations {
   }
 
   init(notifier: Notifier | undefined): void {
-    const { posix } = this.#drive
-    posix.holders.add(this.#holder)
     if (this.#wish) this.#drive.wishes.add(this.#wish)
-    if (!notifier) return
-    this.#notifier = notifier
-    if (notifier.addonReader) this.#addonReads = AddonReads.for(this.#drive, notifier.addonReader)
-    if (this.#drive.quorum) {
-      this.#ordered = new OrderedCaches(notifier, posix.watchers)
-      this.#renames = new DoubleRenames(() => notifier.drained(), (ino) => this.#held.has(ino))
-    }
-    // What changes by anything but this mount's own requests: the command line, another mount.
-    this.#unwatch = posix.watchers.add(this.#watcher = {
-      rebound: (was, is) => {
-        if (this.#renames && !this.#drive.tree.get(was)?.isDir) this.#renames.rebound(was, is)
-      },
-      merged: (from, to) => this.#merged.merged(from, to),
-      entryChanged: (parent, name, moved = 0) => {
-        for (const dir of this.#merged.nodes(parent)) if (this.#knows(dir)) this.#renamed(notifier, dir, name, moved)
-      },
-      inodeChanged: (ino, from, length, _isShorter, sizeBefore) => {
-        const own = this.#names.nodeOf(ino)
-        this.#reads.changed(own, from, length)
-        const known = this.#nodes(ino).filter((node) => this.#knows(node))
-        for (const node of known) notifier.invalInode(node, from, length)
-        if (known.length === 0 || from < 0) return
-        const size = this.#drive.tree.get(ino)?.size ?? 0
-        if (sizeBefore !== size) this.#ends.resized(own, Math.min(size, sizeBefore ?? 0))
-        this.#grown.changed(own, size, () => notifier.drained())
-      },
-      flushed: (inode) => {
-        const node = this.#names.nodeOf(inode.ino)
-        if (this.#blocks.isOutdated(inode) && this.#knows(node)) notifier.invalInode(node, -1, 0)
-      },
-      told: () => notifier.drained(),
-    })
+    if (notifier?.addonReader) this.#addonReads = AddonReads.for(this.#drive, notifier.addonReader)
+    this.#kernel.start(notifier, Boolean(this.#drive.quorum))
   }
-
-  /** All numbers under which the kernel may know an inode. */
-  #nodes(ino: number): readonly number[] { return this.#merged.nodes(this.#names.nodeOf(ino)) }
 
   /** The inode that the kernel means by a number. */
   #inode(node: number): Inode | undefined { return this.#drive.tree.get(this.#names.inodeOf(node)) }
 
-  /** A name in `dir`, a number that the kernel knows, means something else now; see Watcher.entryChanged. */
-  #renamed(notifier: Notifier, dir: number, name: Buffer, moved: number): void {
-    const { posix, tree } = this.#drive
-    const found = () => posix.lookup(dir, name)
-    const isFree = () => typeof found() === 'string'
-    if (moved !== 0 && this.#merged.shown(moved) !== moved) {
-      // It was merged with another, and is shown as it was.
-      const now = found()
-      if (typeof now !== 'string' && now.ino === moved) return
-    }
-    notifier.invalEntry(dir, name, moved === 0 ? undefined : isFree)
-    if (moved === 0 || tree.get(moved)?.parent === tree.get(dir)?.ino) return
-    this.#moved.note(moved, () => {
-      notifier.invalEntry(dir, name, isFree() ? undefined : isFree)
-      return notifier.drained()
-    })
-    // '..' is in its listing.
-    for (const node of this.#merged.nodes(moved)) notifier.invalInode(node, 0, 0)
-  }
-
-  /** Others are told of what changes here, before the program goes on. */
-  get #isWatched(): boolean { return this.#drive.posix.watchers.isAny(this.#watcher) }
-
-  #knows(ino: number): boolean {
-    return ino === ROOT_INO || this.#held.has(ino)
-  }
-
-  /** Tells the other mounts of this drive. */
-  #named(parent: number, name: Buffer, moved = 0): void {
-    if (!this.#isWatched) return
-    const copy = Buffer.from(name)
-    this.#drive.posix.watchers.tell(this.#watcher, (w) => w.entryChanged(parent, copy, moved))
-  }
-
-  #changed(ino: number, from = -1, length = 0, isShorter = false): void {
-    if (ino === 0 || !this.#isWatched) return
-    this.#drive.posix.watchers.tell(this.#watcher, (w) => w.inodeChanged(ino, from, length, isShorter))
-  }
-
-  /** What a name stands for that is about to change, if another mount has to hear of its link count and times; else 0. */
-  #behind(parent: number, name: Buffer): number {
-    if (!this.#isWatched) return 0
-    const found = this.#names.lookup(parent, name)
-    return typeof found === 'string' ? 0 : found.ino
-  }
-
   async destroy(): Promise<void> {
-    this.#drive.posix.holders.delete(this.#holder)
+    this.#kernel.close()
     if (this.#wish) this.#drive.wishes.delete(this.#wish)
     for (const sync of this.#syncs) sync.abort()
-    this.#unwatch()
     this.#addonReads?.close()
     this.locks?.end?.()
     for (const fh of this.#handles.all) this.release(0, fh)
@@ -202,7 +96,7 @@ export class Filesystem implements Operations {
   lookup(parent: number, name: Buffer, { pid }: Caller): Reply<Attr> {
     if (!this.#isCloseToOpen) return this.#lookup(parent, name, pid)
     const copy = Buffer.from(name)
-    return this.#drive.quorum!.caughtUp().then(() => this.#ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
+    return this.#drive.quorum!.caughtUp().then(() => this.#kernel.ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
   }
 
   #lookup(parent: number, name: Buffer, pid: number, hasWaited = false): Reply<Attr> {
@@ -210,17 +104,17 @@ export class Filesystem implements Operations {
       if (name.length === 1) return this.#attr(parent)
       if (name[1] === 46) {
         const dir = this.#drive.tree.get(parent)
-        return dir ? this.#attr(this.#merged.shown(dir.parent)) : E.ENOENT
+        return dir ? this.#attr(this.#kernel.merged.shown(dir.parent)) : E.ENOENT
       }
     }
     const found = this.#names.lookup(parent, name)
     const ino = typeof found === 'string' ? 0 : found.ino
-    if (!hasWaited && this.#renames?.seemsRevalidation(pid, ino)) {
+    if (!hasWaited && this.#kernel.renames?.seemsRevalidation(pid, ino)) {
       const kept = Buffer.from(name)
       return sleep(FORGET_MS).then(() => this.#lookup(parent, kept, pid, true))
     }
-    const dropped = ino === 0 ? undefined : this.#moved.asked(ino)
-    if (this.#renames?.mustRetry(pid, parent, name, ino)) return E.ESTALE
+    const dropped = ino === 0 ? undefined : this.#kernel.moved.asked(ino)
+    if (this.#kernel.renames?.mustRetry(pid, parent, name, ino)) return E.ESTALE
     if (!dropped) return this.#entry(found)
     const copy = Buffer.from(name)
     return dropped.then(() => this.#entry(this.#names.lookup(parent, copy)))
@@ -228,21 +122,12 @@ export class Filesystem implements Operations {
 
   /** Makes the kernel repeat the system call without its cache. */
   #stale({ pid }: Caller): Errno {
-    this.#renames?.retries(pid)
+    this.#kernel.renames?.retries(pid)
     return E.ESTALE
   }
 
   forget(node: number, nlookup: number): void {
-    if (!this.#held.drop(node, nlookup)) return
-    const ino = this.#names.inodeOf(node)
-    this.#grown.forget(node)
-    this.#ends.forget(node)
-    this.#blocks.forget(ino)
-    this.#moved.forget(node)
-    this.#renames?.forget(node)
-    this.#merged.forget(node)
-    this.#drive.posix.forget(this.#drive.tree.rows.resolve(ino))
-    this.#drive.views?.forgotten(ino)
+    this.#kernel.forget(node, nlookup)
   }
 
   mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
@@ -260,12 +145,12 @@ export class Filesystem implements Operations {
 
   link(node: number, parent: number, name: Buffer, caller: Caller): Reply<Attr> {
     const ino = this.#names.inodeOf(node)
-    return this.#inOrder(caller, this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true }), () => this.#changed(ino)))
+    return this.#inOrder(caller, this.#made(parent, name, this.#names.link(ino, parent, name, { mayLag: true }), () => this.#kernel.changed(ino)))
   }
 
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
-    const ino = this.#behind(parent, name)
-    return this.#inOrder(caller, this.#unnamed(parent, name, this.#names.unlink(parent, name), () => this.#changed(ino)))
+    const ino = this.#kernel.behind(parent, name)
+    return this.#inOrder(caller, this.#unnamed(parent, name, this.#names.unlink(parent, name), () => this.#kernel.changed(ino)))
   }
 
   rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> {
@@ -273,20 +158,20 @@ export class Filesystem implements Operations {
   }
 
   rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
-    const inos = [this.#behind(parent, name), this.#behind(newParent, newName)]
-    const outcome = this.#names.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#isWatched ? undefined : answer })
+    const inos = [this.#kernel.behind(parent, name), this.#kernel.behind(newParent, newName)]
+    const outcome = this.#names.rename(parent, name, newParent, newName, flags, caller, { mayLag: true, answer: this.#kernel.isWatched ? undefined : answer })
     if (outcome instanceof Promise) [name, newName] = [Buffer.from(name), Buffer.from(newName)]
     return this.#inOrder(caller, errno(outcome, () => {
       const [moved, other] = inos.map((ino) => (ino !== 0 && this.#drive.tree.get(ino)?.isDir ? ino : 0))
-      this.#named(parent, name, moved)
-      this.#named(newParent, newName, flags & RENAME_EXCHANGE ? other : 0)
-      for (const ino of inos) this.#changed(ino)
+      this.#kernel.named(parent, name, moved)
+      this.#kernel.named(newParent, newName, flags & RENAME_EXCHANGE ? other : 0)
+      for (const ino of inos) this.#kernel.changed(ino)
     }))
   }
 
   /** A program whose change of a name has its place goes on to see all that came before it. */
   #inOrder<T>({ pid }: Caller, reply: Reply<T>): Reply<T> {
-    const ordered = this.#ordered
+    const ordered = this.#kernel.ordered
     if (!ordered || !(reply instanceof Promise)) return reply
     return reply.then((result) => (typeof result === 'number' && result !== 0 ? result : ordered.changed(pid)?.then(() => result) ?? result))
   }
@@ -294,9 +179,9 @@ export class Filesystem implements Operations {
   // --- attributes ---------------------------------------------------------
 
   getattr(node: number, fh: number | undefined, caller: Caller): Reply<Attr> {
-    const told = this.#ordered?.beforeWalk(caller.pid)
+    const told = this.#kernel.ordered?.beforeWalk(caller.pid)
     if (told) return told.then(() => this.getattr(node, fh, caller))
-    if (!this.#drive.files.find(this.#names.inodeOf(node))?.writers) this.#ends.refreshed(node)
+    if (!this.#drive.files.find(this.#names.inodeOf(node))?.writers) this.#kernel.ends.refreshed(node)
     return this.#attr(node)
   }
 
@@ -330,11 +215,11 @@ export class Filesystem implements Operations {
     if (killSuidGid) change.killSuidGid = true
     return mapped(this.#drive.posix.setattr(ino, change), (inode) => {
       if (size !== undefined) {
-        this.#grown.wrote(node, size)
-        this.#ends.forget(node)
+        this.#kernel.grown.wrote(node, size)
+        this.#kernel.ends.forget(node)
       }
-      this.#changed(ino, size === undefined ? -1 : Math.min(size, before), 0, size !== undefined && size < before)
-      return this.#seen(inode, node)
+      this.#kernel.changed(ino, size === undefined ? -1 : Math.min(size, before), 0, size !== undefined && size < before)
+      return this.#kernel.attr(inode, node)
     })
   }
 
@@ -349,7 +234,7 @@ export class Filesystem implements Operations {
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
     killSgid ??= !keeps(caller)(this.#drive.tree.get(ino)?.gid ?? 0)
-    return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#changed(ino))
+    return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#kernel.changed(ino))
   }
 
   getxattr(node: number, name: Buffer, _caller: Caller): Reply<Buffer> {
@@ -370,20 +255,20 @@ export class Filesystem implements Operations {
     const ino = this.#names.inodeOf(node)
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
-    return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#changed(ino))
+    return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#kernel.changed(ino))
   }
 
   // --- open files ---------------------------------------------------------
 
   open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
-    const told = this.#ordered?.beforeOpen(this.#isCloseToOpen)
+    const told = this.#kernel.ordered?.beforeOpen(this.#isCloseToOpen)
     return told ? told.then(() => this.#open(node, flags, killSuidGid, caller)) : this.#open(node, flags, killSuidGid, caller)
   }
 
   #open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
     const ino = this.#names.inodeOf(node)
     const inode = this.#drive.tree.get(ino)
-    if (!inode?.nlink && this.#ordered?.mustLookAgain(caller.pid, node)) return this.#stale(caller)
+    if (!inode?.nlink && this.#kernel.ordered?.mustLookAgain(caller.pid, node)) return this.#stale(caller)
     if (!inode) return E.ENOENT
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
@@ -400,19 +285,19 @@ export class Filesystem implements Operations {
     const opened = () => this.#opened(inode, flags)
     const isShorter = inode.size > 0
     return mapped(this.#drive.posix.setattr(ino, { size: 0, ...(killSuidGid ? { killSuidGid, keepsSgid: keeps(caller) } : {}) }), () => {
-      this.#changed(ino, 0, 0, isShorter)
+      this.#kernel.changed(ino, 0, 0, isShorter)
       return opened()
     })
   }
 
   create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
     let answered: Created | undefined
-    const early = answer && !this.#isWatched ? (inode: Inode) => answer((answered = this.#created(inode, flags))) : undefined
+    const early = answer && !this.#kernel.isWatched ? (inode: Inode) => answer((answered = this.#created(inode, flags))) : undefined
     const result = this.#names.make(parent, name, S_IFREG | (mode & 0o7777), umask, caller, { answer: early })
     if (answered) return answered
     const made = result instanceof Promise ? Buffer.from(name) : name
     const reply = mapped(result, (i) => {
-      this.#named(parent, made)
+      this.#kernel.named(parent, made)
       return this.#created(i, flags)
     })
     // Another device, or another program while this one waited, has made the file. On ESTALE the kernel looks the name up again (fs/namei.c, do_filp_open).
@@ -439,14 +324,14 @@ export class Filesystem implements Operations {
     const inode = content()
     if (!inode) return E.ENOENT
     if (!this.#noAtime) posix.accessed(inode)
-    this.#grown.read(ino, offset + size, inode.size)
+    this.#kernel.grown.read(ino, offset + size, inode.size)
     // Only the addon's session sends the bytes at once.
-    const whole = this.#notifier?.addonReader && offset === 0 && size >= inode.size ? reader.whole(inode) : undefined
+    const whole = this.#kernel.notifier?.addonReader && offset === 0 && size >= inode.size ? reader.whole(inode) : undefined
     if (whole) return whole
     if (inode.ino === ino && this.#addonReads?.takes(inode, offset, size)) return READ_IN_ADDON
     const read = reader.start(inode, offset, size, { waitMs: this.#waitMs })
     if (!(read instanceof Reading)) return read
-    return this.#reads.wait({
+    return this.#kernel.reads.wait({
       ino, offset, size, read, signal,
       again: (deadline) => {
         const now = content()
@@ -466,12 +351,12 @@ export class Filesystem implements Operations {
     // The kernel does so itself where the bytes go through its cache.
     const stripped = inode.flags & HAS_XATTRS && this.#handles.isDirect(fh) && this.#drive.tree.getXattr(inode, CAPABILITY)
       ? this.#drive.posix.setXattr(inode.ino, CAPABILITY, null, 0, false) : ''
-    for (const outcome of [killed, stripped]) if (typeof outcome === 'string' && outcome !== '') return toErrno(outcome)
+    for (const outcome of [killed, stripped]) if (typeof outcome === 'string' && outcome !== '') return E.errnoOfCode(outcome)
     if (killed === '' && stripped === '') return this.#write(inode, fh, offset, data, appends, answer)
     const copy = Buffer.from(data)
     return Promise.all([killed, stripped]).then((outcomes) => {
       const refused = outcomes.find((o) => o !== '')
-      return refused ? toErrno(refused) : this.#write(inode, fh, offset, copy, appends)
+      return refused ? E.errnoOfCode(refused) : this.#write(inode, fh, offset, copy, appends)
     })
   }
 
@@ -481,40 +366,20 @@ export class Filesystem implements Operations {
     const node = this.#names.nodeOf(ino)
     const { length } = data
     // Without notifications, and while own ops are taken back, the size changes unannounced.
-    const appends = mayAppend && (!this.#notifier || this.#drive.journal.isHeld || this.#ends.isAppend(node, offset, inode.size))
+    const appends = mayAppend && (!this.#kernel.notifier || this.#drive.journal.isHeld || this.#kernel.ends.isAppend(node, offset, inode.size))
     const at = appends ? inode.size : offset
     const isDirect = this.#handles.isDirect(fh)
-    const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isDirect || this.#isWatched ? undefined : answer)
-    const told = appends ? this.#appended(node, inode.size, isDirect, at, offset) : isDirect ? this.#overwritten(node, at, length) : undefined
-    if (!told) this.#grown.wrote(node, inode.size)
-    this.#changed(ino, at, length)
+    const wait = appends ? files.append(inode, data) : files.write(inode, offset, data, isDirect || this.#kernel.isWatched ? undefined : answer)
+    const told = appends ? this.#kernel.appended(node, inode.size, isDirect, at, offset) : isDirect ? this.#kernel.overwritten(node, at, length) : undefined
+    if (!told) this.#kernel.grown.wrote(node, inode.size)
+    this.#kernel.changed(ino, at, length)
     if (!wait) return told ? told.then(() => 0 as const) : 0
     // It may have waited for room, and be there only now.
     return wait.then(async () => {
       await told
-      this.#changed(ino, at, length)
+      this.#kernel.changed(ino, at, length)
       return 0 as const
     })
-  }
-
-  /**
-   * What was appended lies at `at`, and the kernel believes it at `believed`. Before the program goes on, its cache drops what is not so: the old last page, and, if
-   * the bytes went through the cache, these. Undefined: there is nothing to drop.
-   */
-  #appended(ino: number, size: number, isDirect: boolean, at: number, believed: number): Promise<void> | undefined {
-    const notifier = this.#notifier
-    if (!notifier || (isDirect ? !this.#grown.isStale(ino) : at === believed)) return undefined
-    notifier.invalInode(ino, Math.min(at, believed), 0)
-    const drained = notifier.drained()
-    this.#grown.changed(ino, size, () => drained)
-    return within(isDirect ? HOLD_MS : LOCKED_MS, drained)
-  }
-
-  /** A positioned write has bypassed the kernel's cache: the cache drops the old bytes before the writer goes on. */
-  #overwritten(ino: number, at: number, length: number): Promise<void> | undefined {
-    this.#reads.changed(ino, at, length)
-    this.#notifier?.invalInode(ino, at, length)
-    return this.#notifier && within(HOLD_MS, this.#notifier.drained())
   }
 
   /** Sent with -o flush or -o cto alone. */
@@ -558,7 +423,7 @@ export class Filesystem implements Operations {
     else files.punch(inode, offset, end)
     if (!keep && end > inode.size) files.truncate(inode, end, true)
     else files.touch(inode)
-    this.#changed(inode.ino, offset, 0)
+    this.#kernel.changed(inode.ino, offset, 0)
     return this.#killed(inode, caller)
   }
 
@@ -574,7 +439,7 @@ export class Filesystem implements Operations {
     const to = this.#inode(inoOut)
     if (!from || !to) return E.ENOENT
     return this.#drive.posix.copy(from, offsetIn, to, offsetOut, length).then(async (bytes) => {
-      this.#changed(to.ino, offsetOut, bytes)
+      this.#kernel.changed(to.ino, offsetOut, bytes)
       const errno = await this.#killed(to, caller)
       return errno === 0 ? { bytes } : errno
     })
@@ -588,17 +453,17 @@ export class Filesystem implements Operations {
     if (!dir) return E.ENOENT
     if (!dir.isDir) return E.ENOTDIR
     if (cookie < 1 && !sink.add(DOT, ino, dir.mode, 1, dir)) return 0
-    if (cookie < 2 && !sink.add(DOTDOT, this.#merged.shown(dir.parent), S_IFDIR, 2, tree.get(dir.parent))) return 0
+    if (cookie < 2 && !sink.add(DOTDOT, this.#kernel.merged.shown(dir.parent), S_IFDIR, 2, tree.get(dir.parent))) return 0
     tree.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, of, next) => {
       const child = this.#drive.posix.standIns?.shownFor(of) ?? of
       const stored = tree.get(child)
       if (!stored) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)
       const inode = this.#names.listed(ino, name, stored)
       if (!inode) return true
-      const node = this.#merged.shown(this.#names.nodeOf(inode.ino))
-      const attr = this.#renames?.isMoving(node) ? undefined : this.#seen(inode, node)
+      const node = this.#kernel.merged.shown(this.#names.nodeOf(inode.ino))
+      const attr = this.#kernel.renames?.isMoving(node) ? undefined : this.#kernel.attr(inode, node)
       if (!sink.add(name, node, inode.mode, next + COOKIE_BASE, attr)) return false
-      if (sink.plus && attr) this.#held.add(node)
+      if (sink.plus && attr) this.#kernel.held.add(node)
       return true
     })
     return 0
@@ -616,25 +481,15 @@ export class Filesystem implements Operations {
 
   #attr(ino: number): Attr | Errno {
     const inode = this.#inode(ino)
-    return inode ? this.#seen(inode, ino) : E.ENOENT
-  }
-
-  /** What stands for another file has no name of its own, and is seen under one. `node`: the number under which the kernel has it. */
-  #seen(inode: Inode, node: number): Attr {
-    this.#blocks.answered(inode)
-    const numbered = node === inode.ino ? inode : Object.create(inode, { ino: { value: node } }) as Attr
-    const { size, mtime, mtimeNs, ino } = this.#drive.posix.standIns?.contentFor(inode) ?? inode
-    if (ino !== inode.ino) return Object.assign(Object.create(numbered) as Attr, { size, mtime, mtimeNs })
-    const attr = this.#grown.attr(numbered)
-    return attr.nlink === 0 && this.#names.hasName(inode.ino) ? Object.create(attr, { nlink: { value: 1 } }) as Attr : attr
+    return inode ? this.#kernel.attr(inode, ino) : E.ENOENT
   }
 
   /** An answer that makes the kernel know the inode. */
   #entry(result: Soon<Result<Inode>>): Reply<Attr> {
     return mapped(result, (inode) => {
-      const node = this.#merged.shown(this.#names.nodeOf(inode.ino))
-      this.#held.add(node)
-      return this.#seen(inode, node)
+      const node = this.#kernel.merged.shown(this.#names.nodeOf(inode.ino))
+      this.#kernel.held.add(node)
+      return this.#kernel.attr(inode, node)
     })
   }
 
@@ -642,25 +497,25 @@ export class Filesystem implements Operations {
     if (result instanceof Promise) name = Buffer.from(name)
     return mapped(result, (inode) => {
       const node = this.#names.nodeOf(inode.ino)
-      this.#held.add(node)
-      this.#named(parent, name)
+      this.#kernel.held.add(node)
+      this.#kernel.named(parent, name)
       also()
-      return node === inode.ino && inode.nlink > 0 ? inode : this.#seen(inode, node)
+      return node === inode.ino && inode.nlink > 0 ? inode : this.#kernel.attr(inode, node)
     })
   }
 
   #unnamed(parent: number, name: Buffer, outcome: Soon<'' | DfsErrorCode>, also: () => void = () => {}): Reply<0> {
     if (outcome instanceof Promise) name = Buffer.from(name)
     return errno(outcome, () => {
-      this.#named(parent, name)
+      this.#kernel.named(parent, name)
       also()
     })
   }
 
   #created(inode: Inode, flags: number): Created {
-    this.#held.add(inode.ino)
+    this.#kernel.held.add(inode.ino)
     const { fh, directIo, keepCache, endsQuietly } = this.#opened(inode, flags)
-    return { attr: this.#names.hasName(inode.ino) ? this.#seen(inode, inode.ino) : inode, fh, directIo, keepCache, endsQuietly }
+    return { attr: this.#names.hasName(inode.ino) ? this.#kernel.attr(inode, inode.ino) : inode, fh, directIo, keepCache, endsQuietly }
   }
 
   /** Requests that change content but carry no flag for suid and sgid: root keeps them, as with CAP_FSETID. */
@@ -675,7 +530,7 @@ export class Filesystem implements Operations {
   #opened(inode: Inode, flags: number): Required<Opened> {
     const mayWrite = (flags & O_ACCMODE) !== 0
     const appends = (flags & O_APPEND) !== 0 && mayWrite
-    const directIo = appends && !this.#isWriteback && (this.#drive.isShared || this.#isWatched)
+    const directIo = appends && !this.#isWriteback && (this.#drive.isShared || this.#kernel.isWatched)
     const endsQuietly = !mayWrite && this.locks?.isLocked(this.#names.nodeOf(inode.ino)) === false
     const fh = this.#handles.open({ file: this.#drive.files.open(inode, mayWrite), mayWrite, appends, isDirect: directIo })
     // Field by field: to copy an object takes as long as all the rest of an open.
@@ -689,23 +544,6 @@ const keeps = (caller: Caller) => (gid: number): boolean => isRoot(caller) || is
 const TRUSTED = Buffer.from('trusted.')
 const CAPABILITY = Buffer.from('security.capability')
 const NUL = Buffer.from([0])
-
-function toErrno(code: DfsErrorCode): Errno {
-  return E.errnoOfCode(code)
-}
-
-/** `done`: what to do where it went well. */
-function errno(outcome: Soon<'' | DfsErrorCode>, done: () => void = () => {}): Reply<0> {
-  if (typeof outcome !== 'string') return outcome.then((o) => errno(o, done))
-  if (outcome !== '') return toErrno(outcome)
-  done()
-  return 0
-}
-
-function mapped<T, R>(result: Soon<Result<T>>, then: (value: T) => R): Reply<R> {
-  if (result instanceof Promise) return result.then((r) => (typeof r === 'string' ? toErrno(r as DfsErrorCode) : then(r)))
-  return typeof result === 'string' ? toErrno(result as DfsErrorCode) : then(result)
-}
 
 /** A prefix with nothing behind it is EINVAL (fs/xattr.c, xattr_resolve_name). */
 function unknownName(name: Buffer): Errno {
