@@ -3,7 +3,7 @@
  * A new room takes a place in the list.
  */
 const FLOORS = [
-  'errors', 'limits', 'clock', 'util', 'api', 'node-fs', 'keys', 'seal', 'store/index', 'log', 'store', 'tree', 'store/segments', 'store/backends', 'file', 'order', 'replica/members', 'order/causal', 'order/chain', 'order/engines',
+  'errors', 'limits', 'clock', 'util', 'api', 'calls', 'node-fs', 'keys', 'seal', 'store/index', 'log', 'store', 'tree', 'store/segments', 'store/backends', 'file', 'order', 'replica/members', 'order/causal', 'order/chain', 'order/engines',
   'placement/rendezvous', 'swarm/net', 'config', 'cache', 'replica', 'vfs', 'placement', 'maintenance', 'history', 'chain', 'swarm', 'status', 'storage-peer', 'join', 'drive', 'open-store', 'transfer',
   'client', 'service', 'gateway',
 ]

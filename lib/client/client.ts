@@ -6,13 +6,17 @@
  * DAEMON_UNREACHABLE, and files opened through it are closed by the daemon.
  */
 import type { Socket } from 'node:net'
-import type { ChainStatus, Conflict, ConflictSide, DeviceChange, DeviceStatus, Dirent, DriveApi, DriveStatus, EvictReport, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, Keep, Locality, MendReport, MoveOrderOptions, OnProgress, Path, PeerStatus, Progress, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, Stats, SyncOptions, VersionEvent, VersionLog } from '../api.js'
+import type { Dirent, DriveApi, DriveStatus, FileHandle, OnProgress, Path, Progress } from '../api.js'
+import { packParams, type Call } from '../calls/call.js'
+import type { Outgoing } from '../calls/fields.js'
+import { plain, type DirectoryBatch } from '../calls/results.js'
+import { CALLS, CONTROL_CALLS, DRIVE_CALLS, type CallName, type MethodsWith } from '../calls/table.js'
 import { socketPath } from '../config.js'
 import { type DfsError, fail } from '../errors.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from './mounting.js'
 import { connect, type Connection } from './connection.js'
 import {
-  encodeFrame, FrameReader, MAX_BATCH_ENTRIES, MAX_CALLS, MAX_VALUE_BYTES, packPath, unpackError, unpackPath, type Frame, type WirePath, packFile,
+  encodeFrame, FrameReader, MAX_BATCH_ENTRIES, MAX_CALLS, MAX_VALUE_BYTES, unpackError, type Frame, packFile,
 } from './protocol.js'
 import { isUnderstood, isUnknownCall, tooOld } from './other-version.js'
 import type { HttpAnswer, HttpRequest } from './http-request.js'
@@ -26,12 +30,6 @@ import { compareProgram } from '../util/program.js'
 /** Small at first, so that `ls | head` is quick. */
 const FIRST_BATCH_ENTRIES = 64
 
-/** As in calls.ts: the name's bytes as Latin-1. */
-type WireDirent = Omit<Dirent, 'name'> & { name: string }
-
-type WireEvent = Omit<VersionEvent, 'path' | 'from'> & { path: string; from: string | null }
-type WireSide = Omit<ConflictSide, 'path'> & { path: string }
-
 interface Waiting {
   resolve(answer: { value: unknown; payload: Buffer }): void
   reject(error: Error): void
@@ -40,6 +38,10 @@ interface Waiting {
   pieces: Buffer[]
   piecesBytes: number
 }
+
+/** The methods that only forward a call. The class makes them from the call table. */
+type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'status'>
+export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
 
 export class Client implements DriveApi, TakesFiles {
   /** The daemon's process id. */
@@ -88,254 +90,64 @@ export class Client implements DriveApi, TakesFiles {
 
   // --- the drive ------------------------------------------------------------
 
-  async stat(path: Path): Promise<Stats> {
-    return (await this.#value('stat', { path: packPath(path) })) as Stats
+  static {
+    for (const name of Object.keys(DRIVE_CALLS) as CallName[]) {
+      if (!CONTROL_CALLS.has(name) || name in this.prototype) continue
+      const value = function (this: Client, ...params: unknown[]) { return this.#invoke(name, ...params) }
+      Object.defineProperty(this.prototype, name, { value, writable: true, configurable: true })
+    }
   }
 
-  async lstat(path: Path): Promise<Stats> {
-    return (await this.#value('lstat', { path: packPath(path) })) as Stats
-  }
-
-  async *opendir(path: Path, { after }: { after?: number } = {}): AsyncIterable<Dirent> {
-    const handle = await this.#value('opendir', { path: packPath(path), ...(after !== undefined && { after }) })
-    const next = (limit: number) => this.#value('readdir', { handle, limit }) as Promise<{ batch: WireDirent[]; done: boolean }>
+  async *opendir(path: Path, options?: { after?: number }): AsyncIterable<Dirent> {
+    const handle = await this.#invoke('opendir', path, options)
+    const next = (limit: number) => this.#invoke<DirectoryBatch>('readdir', handle, limit)
     let pending: ReturnType<typeof next> | undefined
     try {
       pending = next(FIRST_BATCH_ENTRIES)
       for (;;) {
-        const { batch, done }: { batch: WireDirent[]; done: boolean } = await pending
+        const { batch, done }: DirectoryBatch = await pending
         // One batch ahead of the reader, no more.
         pending = done ? undefined : next(MAX_BATCH_ENTRIES)
         pending?.catch(() => {})
-        for (const { name, ...rest } of batch) yield { name: Buffer.from(name, 'latin1'), ...rest }
+        for (const entry of batch) yield entry
         if (!pending) return
       }
     } finally {
       await pending?.catch(() => {})
-      if (!this.#end) await this.#value('close', { handle })
+      if (!this.#end) await this.#invoke('close', handle)
     }
   }
 
   async open(path: Path, flags?: string, mode?: number): Promise<FileHandle> {
-    const handle = await this.#value('open', { path: packPath(path), ...(flags !== undefined && { flags }), ...(mode !== undefined && { mode }) })
-    return new RemoteFile((call, args, payload) => this.#call(call, { handle, ...args }, payload))
+    const handle = await this.#invoke('open', path, flags, mode)
+    return new RemoteFile((call, args, payload) => this.#call(call, { args: { handle, ...args }, payload }))
   }
 
   async makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean> {
     // A node elsewhere lets tokens make files one by one, and older daemons know no other way.
     if (this.#node !== undefined || this.#calls < 1) return false
-    await this.#call('makeFiles', { path: packPath(directory), files: files.map(packFile) }, Buffer.concat(files.map(({ data }) => data)))
+    await this.#invoke('makeFiles', directory, files.map(packFile), Buffer.concat(files.map(({ data }) => data)))
     return true
   }
 
-  async mkdir(path: Path, options: { recursive?: boolean; mode?: number } = {}): Promise<void> {
-    await this.#value('mkdir', { path: packPath(path), ...options })
-  }
-
-  async rm(path: Path, options: { recursive?: boolean; force?: boolean; isEmptyDirectory?: boolean } = {}): Promise<void> {
-    await this.#value('rm', { path: packPath(path), ...options })
-  }
-
-  async rename(from: Path, to: Path): Promise<void> {
-    await this.#value('rename', { from: packPath(from), to: packPath(to) })
-  }
-
-  async link(existing: Path, path: Path): Promise<void> {
-    await this.#value('link', { existing: packPath(existing), path: packPath(path) })
-  }
-
-  async symlink(target: Path, path: Path): Promise<void> {
-    await this.#value('symlink', { target: packPath(target), path: packPath(path) })
-  }
-
-  async readlink(path: Path): Promise<Buffer> {
-    return (await this.#call('readlink', { path: packPath(path) })).payload
-  }
-
-  async chmod(path: Path, mode: number): Promise<void> {
-    await this.#value('chmod', { path: packPath(path), mode })
-  }
-
-  async chown(path: Path, uid: number, gid: number): Promise<void> {
-    await this.#value('chown', { path: packPath(path), uid, gid })
-  }
-
-  async utimes(path: Path, atimeMs: number, mtimeMs: number): Promise<void> {
-    await this.#value('utimes', { path: packPath(path), atimeMs, mtimeMs })
-  }
-
-  async listXattrs(path: Path): Promise<Buffer[]> {
-    return ((await this.#value('listXattrs', { path: packPath(path) })) as string[]).map((name) => Buffer.from(name, 'latin1'))
-  }
-
-  async getXattr(path: Path, name: Buffer): Promise<Buffer> {
-    return (await this.#call('getXattr', { path: packPath(path), name: packPath(name) })).payload
-  }
-
-  async setXattr(path: Path, name: Buffer, value: Buffer): Promise<void> {
-    await this.#call('setXattr', { path: packPath(path), name: packPath(name) }, value)
-  }
-
-  async temporary(path: Path): Promise<Path> {
-    return Buffer.from((await this.#value('temporary', { path: packPath(path) })) as string, 'latin1')
-  }
-
-  async sync({ acks, timeoutMs, confirms }: SyncOptions = {}): Promise<void> {
-    await this.#value('sync', { acks, timeoutMs, confirms })
-  }
-
   async status(): Promise<DriveStatus> {
-    const status = (await this.#value('status')) as DriveStatus & { program?: string }
+    const status = await this.#invoke<DriveStatus & { program?: string }>('status')
     if (this.#node === undefined) return compareProgram(status)
     // Another machine may have another version of dfs.
     const { program: _, ...rest } = status
     return rest
   }
 
-  async peers(): Promise<PeerStatus[]> {
-    return (await this.#value('peers')) as PeerStatus[]
-  }
-
-  async devices(): Promise<DeviceStatus[]> {
-    return (await this.#value('devices')) as DeviceStatus[]
-  }
-
-  async setDevice(device: string, change: DeviceChange): Promise<void> {
-    await this.#value('setDevice', { device, ...change })
-  }
-
-  async setVoters(devices: string[], onProgress?: OnProgress): Promise<void> {
-    await this.#value('setVoters', { devices }, onProgress)
-  }
-
-  async chain(options: { blocks?: number } = {}): Promise<ChainStatus> { return (await this.#value('chain', { ...options })) as ChainStatus }
-
-  async prove(path: Path, signal?: AbortSignal): Promise<string> { return (await this.#value('prove', { path: packPath(path) }, undefined, signal)) as string }
-
-  async record(request: RecordRequest, signal?: AbortSignal): Promise<RecordAnswer> { return (await this.#value('record', { ...request }, undefined, signal)) as RecordAnswer }
-
-  async moveOrder(options: MoveOrderOptions = {}): Promise<boolean> {
-    return await this.#value('moveOrder', { ...options }) as boolean
-  }
-
-  async rebuildQuorum(): Promise<void> {
-    await this.#value('rebuildQuorum')
-  }
-
-  async config(dir?: Path): Promise<SettingStatus[]> {
-    return (await this.#value('config', dir === undefined ? {} : { dir: packPath(dir) })) as SettingStatus[]
-  }
-
-  async setConfig(name: string, value: string | null, dir?: Path): Promise<void> {
-    await this.#value('setConfig', { name, value, ...(dir !== undefined && { dir: packPath(dir) }) })
-  }
-
-  async waitPlaced(onProgress?: OnProgress): Promise<void> {
-    await this.#value('waitPlaced', {}, onProgress)
-  }
-
-  async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {
-    await this.#value('addDevice', { device, role, name })
-  }
-
-  async conflicts(): Promise<Conflict[]> {
-    const side = (s: WireSide) => ({ ...s, path: Buffer.from(s.path, 'latin1') })
-    const list = (await this.#value('conflicts')) as { aside: WireSide; plain: WireSide | null }[]
-    return list.map(({ aside, plain }) => ({ aside: side(aside), plain: plain && side(plain) }))
-  }
-
-  async resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> {
-    return ((await this.#value('resolveConflict', { path: packPath(path), keep })) as string[]).map((p) => Buffer.from(p, 'latin1'))
-  }
-
-  async versions(path: Path, options: { limit?: number } = {}): Promise<VersionLog> {
-    const log = (await this.#value('versions', { path: packPath(path), ...options })) as Omit<VersionLog, 'events'> & { events: WireEvent[] }
-    return { ...log, events: log.events.map((e) => ({ ...e, path: Buffer.from(e.path, 'latin1'), from: e.from === null ? null : Buffer.from(e.from, 'latin1') })) }
-  }
-
-  async restore(path: Path, { to, signal, ...options }: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
-    return (await this.#value('restore', { path: packPath(path), ...options, ...(to !== undefined && { to: packPath(to) }) }, onProgress, signal)) as RestoreReport
-  }
-
-  async addPeers(addresses: string[]): Promise<void> {
-    await this.#value('addPeers', { addresses })
-  }
-
-  async forgetPeer(address: string): Promise<boolean> {
-    return (await this.#value('forgetPeer', { address })) as boolean
-  }
-
-  /** Cancelled by an `onProgress` that throws; a repair then goes on in the daemon. */
-  async fsck(options: { data?: boolean; repair?: boolean }, onProgress?: OnProgress): Promise<FsckReport> {
-    return (await this.#value('fsck', { ...options }, onProgress)) as FsckReport
-  }
-
-  /** Cancelled by an `onProgress` that throws; the pass goes on in the background. */
-  async scrub(options: { restart?: boolean }, onProgress?: OnProgress): Promise<ScrubReport> {
-    return (await this.#value('scrub', { ...options }, onProgress)) as ScrubReport
-  }
-
-  async setScrubRate(bytesPerS: number): Promise<void> {
-    await this.#value('setScrubRate', { bytesPerS })
-  }
-
-  /** Cancelled by an `onProgress` that throws; what is missing is still fetched in the background. */
-  async mend(onProgress?: OnProgress): Promise<MendReport> {
-    return (await this.#value('mend', {}, onProgress)) as MendReport
-  }
-
-  async gc(onProgress?: OnProgress): Promise<GcReport> {
-    return (await this.#value('gc', {}, onProgress)) as GcReport
-  }
-
-  async pin(path: Path): Promise<Locality> {
-    return (await this.#value('pin', { path: packPath(path) })) as Locality
-  }
-
-  async unpin(path: Path): Promise<void> {
-    await this.#value('unpin', { path: packPath(path) })
-  }
-
-  async evict(path: Path, onProgress?: OnProgress): Promise<EvictReport> {
-    return (await this.#value('evict', { path: packPath(path) }, onProgress)) as EvictReport
-  }
-
-  async locality(path: Path): Promise<Locality> {
-    return (await this.#value('locality', { path: packPath(path) })) as Locality
-  }
-
-  /** Ended by an `onProgress` that throws. */
-  async chunksOf(path: Path, options: FileChunksOptions = {}, onProgress?: OnProgress): Promise<FileChunks> {
-    return (await this.#value('chunksOf', { path: packPath(path), ...options }, onProgress)) as FileChunks
-  }
-
-  async setBackend(options: SetBackendOptions): Promise<void> {
-    await this.#value('setBackend', { ...options })
-  }
-
-  /** Cancelled by an `onProgress` that throws; moving goes on in the background. */
-  async moveSegments(onProgress?: OnProgress): Promise<void> {
-    await this.#value('moveSegments', {}, onProgress)
-  }
-
-  async setCache(bytes: number | null): Promise<void> {
-    await this.#value('setCache', { bytes })
-  }
-
-  async key(kind: 'full' | 'read-only' | 'storage'): Promise<string> {
-    return (await this.#value('key', { kind })) as string
-  }
-
   // --- the daemon -----------------------------------------------------------
 
   /** USAGE if the address cannot be had. */
   async http({ allowHosts = [], kind = 'http', ...request }: HttpRequest): Promise<HttpAnswer> {
-    return (await this.#value(kind === 'http' ? 'http' : 'gateway', { ...request, allowHosts, ...(kind !== 'http' && { kind }) })) as HttpAnswer
+    return this.#invoke(kind === 'http' ? 'http' : 'gateway', { ...request, allowHosts, kind })
   }
 
   /** `dir` absolute and without symlinks. `already`: it was mounted there before. MOUNTPOINT_BUSY if that has other options. */
   async mount(request: MountRequest): Promise<MountAnswer> {
-    return (await this.#value('mount', { ...request })) as MountAnswer
+    return this.#invoke('mount', request)
   }
 
   /**
@@ -343,25 +155,17 @@ export class Client implements DriveApi, TakesFiles {
    * NOT_MOUNTED, MOUNTPOINT_BUSY (naming who holds it). `ended`: the daemon stops now, `closed` follows.
    */
   async unmount(dir: string, options: { lazy?: boolean } & LeaveOptions = {}): Promise<UnmountAnswer> {
-    return this.#left<UnmountAnswer>('unmount', { dir }, options)
+    return this.#invoke('unmount', dir, { ...options, notices: options.onNotice !== undefined })
   }
 
   /** Resolves when `dir` is mounted no more. */
   async unmounted(dir: string): Promise<void> {
-    await this.#value('unmounted', { dir })
+    await this.#invoke('unmounted', dir)
   }
 
   /** Unmounts everything, gives to others as `unmount`, and ends the daemon; `closed` resolves when the store is free. MOUNTPOINT_BUSY unless `lazy`. */
   async stop(options: { lazy?: boolean } & LeaveOptions = {}): Promise<Pick<UnmountAnswer, 'onlyHere'>> {
-    return this.#left('stop', {}, options)
-  }
-
-  async #left<T extends Pick<UnmountAnswer, 'onlyHere'>>(call: string, args: object, { lazy, waitMs, signal, onProgress, onNotice }: { lazy?: boolean } & LeaveOptions): Promise<T> {
-    const { value } = await this.#call(call, { ...args, lazy, waitMs, notices: onNotice !== undefined }, undefined, { onProgress, onNotice, signal })
-    // An older daemon says nothing.
-    const answer = (value ?? {}) as T
-    const { onlyHere } = answer
-    return onlyHere ? { ...answer, onlyHere: { ...onlyHere, paths: (onlyHere.paths as WirePath[]).map(unpackPath) } } : answer
+    return this.#invoke('stop', { ...options, notices: options.onNotice !== undefined })
   }
 
   /** May be called twice. */
@@ -375,12 +179,14 @@ export class Client implements DriveApi, TakesFiles {
 
   // --- calls ----------------------------------------------------------------
 
-  /** When `signal` is aborted the daemon is told to end the call, and its answer is waited for; an `onProgress` that throws ends the call at once. */
-  async #value(call: string, args: object = {}, onProgress?: OnProgress, signal?: AbortSignal): Promise<unknown> {
-    return (await this.#call(call, args, undefined, { onProgress, signal })).value
+  /** Makes a call with the parameters of its row in the call table. */
+  async #invoke<T>(name: CallName, ...params: unknown[]): Promise<T> {
+    const call = CALLS[name]
+    return (call.result ?? plain).unpack(await this.#call(name, packParams(call, params))) as T
   }
 
-  async #call(call: string, args: object, payload?: Buffer, { onProgress, onNotice, signal }: Pick<LeaveOptions, 'onProgress' | 'onNotice' | 'signal'> = {}): Promise<{ value: unknown; payload: Buffer }> {
+  /** When `signal` is aborted the daemon is told to end the call, and its answer is waited for; an `onProgress` that throws ends the call at once. */
+  async #call(call: CallName, { args, payload, onProgress, onNotice, signal }: Outgoing): Promise<{ value: unknown; payload: Buffer }> {
     while (this.#waiting.size >= MAX_CALLS && !this.#end) await new Promise<void>((resolve) => this.#queue.push(resolve))
     if (this.#end) throw this.#end
     if (signal?.aborted) throw fail('EINTR', 'interrupted before it had begun')

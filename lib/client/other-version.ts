@@ -2,24 +2,16 @@
  * A daemon lives on while dfs is updated, so a command may talk to an older or a newer one. The frames stay the same, and calls
  * gain arguments. A daemon ignores arguments that it does not know: a client must not send it those.
  */
+import type { Args } from '../calls/fields.js'
+import { CALLS, type CallName } from '../calls/table.js'
 import { DfsError, fail } from '../errors.js'
 
-/** Told in the greeting; released daemons that say nothing have 0. Grows when ADDED does. */
+/** Told in the greeting; released daemons that say nothing have 0. Raise it for a new field with `since`. */
 export const CALLS_VERSION = 2
 
-/** Arguments that change what a call does, and the version that brought them. */
-const ADDED: Readonly<Record<string, Readonly<Record<string, number>>>> = {
-  opendir: { after: 1 },
-  rm: { isEmptyDirectory: 1 },
-  setDevice: { name: 1 },
-  http: { publicUrl: 2, tls: 2 },
-  gateway: { publicUrl: 2, tls: 2, corsOrigins: 2 },
-}
-
 /** Whether a daemon with calls of `version` does what `args` say. */
-export function isUnderstood(call: string, args: object, version: number): boolean {
-  const added = Object.entries(ADDED[call] ?? {})
-  return added.every(([name, since]) => version >= since || !(args as Record<string, unknown>)[name])
+export function isUnderstood(call: CallName, args: Args, version: number): boolean {
+  return CALLS[call].params.every(({ fields }) => fields.every(([name, { since = 0 }]) => version >= since || !args[name]))
 }
 
 /** What a daemon answers to a call that it does not know. */

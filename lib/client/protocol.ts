@@ -18,7 +18,7 @@
  * has room (read, readdir), a writer waits for earlier pieces to be taken.
  */
 import { DfsError, fail, type DfsErrorCode, understood } from '../errors.js'
-import type { Path, Progress } from '../api.js'
+import type { Progress } from '../api.js'
 import type { SmallFile } from '../transfer/small-files.js'
 
 export const PROTOCOL_VERSION = 1
@@ -122,20 +122,6 @@ function parseHeader(bytes: Buffer): Record<string, unknown> {
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw fail('EINVAL', 'not a frame: its header is not an object')
   return value as Record<string, unknown>
-}
-
-/** Names are bytes; JSON is text. Latin-1 holds every byte, and ASCII as it is. */
-export type WirePath = string | { latin1: string }
-
-export function packPath(path: Path): WirePath {
-  return typeof path === 'string' ? path : { latin1: path.toString('latin1') }
-}
-
-/** EINVAL if `value` is no path. */
-export function unpackPath(value: unknown): Path {
-  if (typeof value === 'string') return value
-  if (typeof value === 'object' && value !== null && 'latin1' in value && typeof value.latin1 === 'string') return Buffer.from(value.latin1, 'latin1')
-  throw fail('EINVAL', 'a path is missing in a call')
 }
 
 /** Name, mode, times, length, and the owner if it is to have one. */

@@ -1,12 +1,13 @@
 /** An open file of the daemon. */
 import type { FileHandle, Stats, SyncOptions } from '../api.js'
+import type { CallName } from '../calls/table.js'
 import { MAX_PAYLOAD_BYTES } from './protocol.js'
 
 /** Pieces of one large read or write under way at once: hides the round trip, holds 2 MiB. */
 const PIECES = 8
 
 /** Makes a call with this file's handle. */
-export type FileCall = (call: string, args: object, payload?: Buffer) => Promise<{ value: unknown; payload: Buffer }>
+export type FileCall = (call: CallName, args: object, payload?: Buffer) => Promise<{ value: unknown; payload: Buffer }>
 
 export class RemoteFile implements FileHandle {
   #call: FileCall

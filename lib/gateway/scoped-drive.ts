@@ -4,23 +4,17 @@
  * event loop in which the drive finds what its paths mean: nobody can do anything in between.
  */
 import type { DriveApi, Path, PlaceCheck, Placing } from '../api.js'
+import { fieldsOf, forEachGiven, type Call } from '../calls/call.js'
+import { DRIVE_CALLS } from '../calls/table.js'
 import { fail, isDfsError } from '../errors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { PathApi, split } from '../vfs/path-api.js'
 import type { Confinement } from './address.js'
 
-/** Which arguments are paths. `isItself`: the last name may be a symlink, for the call does not follow it. */
-interface Rule { paths: readonly number[]; isItself?: true }
-
-const one: Rule = { paths: [0] }
-const itself: Rule = { paths: [0], isItself: true }
-const two: Rule = { paths: [0, 1], isItself: true }
-const RULES: Readonly<Record<string, Rule>> = {
-  stat: one, open: one, chmod: one, listXattrs: one, getXattr: one, keepHash: one,
-  locality: one, chunksOf: one, prove: one, pin: one, unpin: one, evict: one,
-  rm: itself, readlink: itself, chown: itself, utimes: itself, setXattr: itself, temporary: itself, placeWhole: itself,
-  rename: two, link: two, symlink: { paths: [1], isItself: true },
-}
+/** The methods that take a path, by name. */
+const PATH_CALLS = new Map<string | symbol, Call>(
+  Object.entries<Call>(DRIVE_CALLS).filter(([, call]) => fieldsOf(call).some(([, field]) => field.path)),
+)
 
 /** The drive itself for a token of the whole drive. `also`: a folder of the root that may be used, too. */
 export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string): DriveApi {
@@ -85,10 +79,12 @@ export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string
     get(target, name) {
       const value: unknown = Reflect.get(Object.hasOwn(own, name) ? own : target, name, target)
       if (typeof value !== 'function') return value
-      const rule = !Object.hasOwn(own, name) && Object.hasOwn(RULES, name) ? RULES[name as string] : undefined
-      if (!rule) return value.bind(target) as unknown
+      const call = Object.hasOwn(own, name) ? undefined : PATH_CALLS.get(name)
+      if (!call) return value.bind(target) as unknown
       return async (...args: unknown[]): Promise<unknown> => {
-        for (const at of rule.paths) check(args[at] as Path, rule.isItself)
+        forEachGiven(call, args, (given, { path: rule }) => {
+          if (rule) check(given as Path, rule.symlink !== 'followed')
+        })
         return value.apply(target, args) as unknown
       }
     },

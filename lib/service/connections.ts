@@ -8,7 +8,8 @@
  */
 import type { Socket } from 'node:net'
 import { fail } from '../errors.js'
-import { Session, type Result, type ServiceApi } from './calls.js'
+import type { Reply } from '../calls/results.js'
+import { Session, type ServiceApi } from './calls.js'
 import {
   encodeFrame, FrameReader, MAX_CALLS, MAX_HEADER_BYTES, MAX_PAYLOAD_BYTES, packError, PROTOCOL_VERSION, type Frame, type Hello,
 } from '../client/protocol.js'
@@ -175,7 +176,8 @@ class Connection {
     this.#budget.hold(payload.length)
     let reportedMs = 0
     try {
-      const result = await this.#session.call(call, args, {
+      const result = await this.#session.call(call, {
+        args,
         payload,
         signal: controller.signal,
         onProgress: (progress) => {
@@ -201,9 +203,8 @@ class Connection {
     }
   }
 
-  async #answer(id: number, result: Result): Promise<void> {
-    if ('bytes' in result) return this.#send({ id, value: null }, result.bytes)
-    const value = 'json' in result ? result.json : result.value
+  async #answer(id: number, { value, payload }: Reply): Promise<void> {
+    if (payload) return this.#send({ id, value: null }, payload)
     const text = Buffer.from(JSON.stringify(value ?? null))
     if (text.length <= MAX_INLINE_VALUE_BYTES) return this.#send({ id, value: value ?? null })
     let offset = 0

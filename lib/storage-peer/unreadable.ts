@@ -1,45 +1,24 @@
 /** The part of the API that needs to read the drive, on a device that cannot: each call is KEY_KIND. */
-import type { Dirent, DriveApi } from '../api.js'
+import type { DriveApi } from '../api.js'
+import type { Call } from '../calls/call.js'
+import { DRIVE_CALLS, type MethodsWith } from '../calls/table.js'
 import { DfsError, fail } from '../errors.js'
 
 const WHY = 'this device keeps the drive for others, sealed, and its storage key reads none of it; use one that has the full or the read-only key'
 
 export function unreadable(): DfsError { return fail('KEY_KIND', WHY) }
 
-const refuse = (): Promise<never> => Promise.reject(unreadable())
+type NotRefused = { isKeyless: true } | { ifAbsent: string } | { access: 'process' }
+type Refusals = Pick<DriveApi, Exclude<MethodsWith<Call>, MethodsWith<NotRefused>>>
 
-/** What `DriveApi` has beyond this concerns the store, its devices and its network. */
-export abstract class Unreadable {
-  readonly stat: DriveApi['stat'] = refuse
-  readonly lstat: DriveApi['lstat'] = refuse
-  readonly open: DriveApi['open'] = refuse
-  readonly mkdir: DriveApi['mkdir'] = refuse
-  readonly rm: DriveApi['rm'] = refuse
-  readonly rename: DriveApi['rename'] = refuse
-  readonly link: DriveApi['link'] = refuse
-  readonly symlink: DriveApi['symlink'] = refuse
-  readonly readlink: DriveApi['readlink'] = refuse
-  readonly chmod: DriveApi['chmod'] = refuse
-  readonly chown: DriveApi['chown'] = refuse
-  readonly utimes: DriveApi['utimes'] = refuse
-  readonly listXattrs: DriveApi['listXattrs'] = refuse
-  readonly getXattr: DriveApi['getXattr'] = refuse
-  readonly setXattr: DriveApi['setXattr'] = refuse
-  readonly temporary: DriveApi['temporary'] = refuse
-  readonly setDevice: DriveApi['setDevice'] = refuse
-  readonly config: DriveApi['config'] = refuse
-  readonly setConfig: DriveApi['setConfig'] = refuse
-  readonly waitPlaced: DriveApi['waitPlaced'] = refuse
-  readonly addDevice: DriveApi['addDevice'] = refuse
-  readonly conflicts: DriveApi['conflicts'] = refuse
-  readonly versions: DriveApi['versions'] = refuse
-  readonly restore: DriveApi['restore'] = refuse
-  readonly resolveConflict: DriveApi['resolveConflict'] = refuse
-  readonly pin: DriveApi['pin'] = refuse
-  readonly unpin: DriveApi['unpin'] = refuse
-  readonly evict: DriveApi['evict'] = refuse
-  readonly locality: DriveApi['locality'] = refuse
-  readonly chunksOf: DriveApi['chunksOf'] = refuse
-
-  async *opendir(): AsyncGenerator<Dirent> { throw unreadable() }
+class Base {
+  async *opendir(): AsyncGenerator<never> { throw unreadable() }
 }
+
+for (const [name, { isKeyless, ifAbsent, access }] of Object.entries<Call>(DRIVE_CALLS)) {
+  if (isKeyless || ifAbsent || access === 'process' || name in Base.prototype) continue
+  Reflect.set(Base.prototype, name, () => Promise.reject(unreadable()))
+}
+
+/** Refuses each call that the call table does not mark as keyless. Optional methods stay absent. */
+export const Unreadable = Base as abstract new () => object as abstract new () => Refusals

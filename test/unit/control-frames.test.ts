@@ -1,6 +1,7 @@
 import test from 'brittle'
 import fc from 'fast-check'
-import { encodeFrame, FrameReader, MAX_HEADER_BYTES, MAX_PAYLOAD_BYTES, packPath, unpackPath, type Frame } from '../../lib/client/protocol.js'
+import { packPath, unpackPath } from '../../lib/calls/fields.js'
+import { encodeFrame, FrameReader, MAX_HEADER_BYTES, MAX_PAYLOAD_BYTES, type Frame } from '../../lib/client/protocol.js'
 import { codeOf } from '../helpers/scratch.js'
 
 /** Pushes `bytes` in pieces of the given sizes, over and over. */
