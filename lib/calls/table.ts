@@ -114,7 +114,7 @@ export const DRIVE_CALLS = {
   resolveConflict: {
     access: 'write-drive', changesTree: true,
     params: [path, arg('keep', oneOf('mine', 'theirs', 'both'))], result: results.names,
-    rest: { summary: 'Choose between the two sides', overrides: { access: 'write-folder' } },
+    rest: { summary: 'Choose between the two sides' },
   },
 
   // Content on this device
