@@ -42,8 +42,6 @@ export interface Route {
   renames?: Readonly<Record<string, string>>
   /** The control protocol lacks the call. */
   isOnlyWay?: true
-  /** Permissions in which the route differs from the control protocol. */
-  overrides?: Partial<Pick<Call, 'access' | 'params'>>
 }
 
 /** One parameter of a method: a single argument, or an object of options whose properties are arguments. */

@@ -56,7 +56,7 @@ export const DRIVE_CALLS = {
   lstat: {
     // Resolving a path, as realpath does, looks at each folder above the token's own.
     access: 'read-folder', params: [arg('path', drivePath('allowed', 'above'))],
-    rest: { name: 'stat', summary: 'What a path is', overrides: { params: [entry] } },
+    rest: { name: 'stat', summary: 'What a path is' },
   },
   opendir: { access: 'read-folder', params: [path, options({ after: since(1, withDefault(count, 0)) })] },
   open: {

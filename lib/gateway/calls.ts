@@ -49,10 +49,9 @@ interface Endpoint { name: string; call: Call; inputs: Input[]; isReading: boole
 type CallRequest = FastifyRequest<{ Querystring: Args; Body: Args }>
 
 export function addCalls(app: FastifyInstance, host: Host, onFault: OnFault): void {
-  for (const [name, row] of Object.entries(CALLS)) {
-    const { rest } = row
+  for (const [name, call] of Object.entries(CALLS)) {
+    const { rest } = call
     if (!rest) continue
-    const call = { ...row, ...rest.overrides }
     const inputs = inputsOf(call, rest)
     const isReading = call.access.startsWith('read')
     app.route({
