@@ -12,7 +12,7 @@ import { explained } from '../lib/util/system-errors.js'
 import { onlooker } from '../lib/service/onlooker.js'
 import { pathOf } from './arguments.js'
 import { exit } from './exit.js'
-import { refuseNode } from './here.js'
+import { refuseNode, storeCommands } from './here.js'
 import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
 import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
@@ -29,6 +29,7 @@ export class Context {
   readonly config: Config
   readonly quiet: boolean
   readonly #interrupt: AbortController
+  readonly #storeCommands: readonly string[]
   #opened: DriveApi | undefined
   #paths: PathArguments | undefined
   #onlooker: ((line: string) => void) | undefined
@@ -39,15 +40,16 @@ export class Context {
   /** Why its results could not be written: a full disk, say. */
   outputError: DfsError | undefined
 
-  constructor(options: GlobalOptions, sources: ConfigSources = { cwd: currentFolder() }, interrupt = new AbortController()) {
+  constructor(options: GlobalOptions, storeCommands: readonly string[], sources: ConfigSources = { cwd: currentFolder() }, interrupt = new AbortController()) {
     this.config = loadConfig({ options, ...sources })
     this.quiet = options.quiet ?? false
     this.#interrupt = interrupt
+    this.#storeCommands = storeCommands
   }
 
   /** For work on a node of this machine, whose `.env` alone counts. `isSeenThrough`: ctrl-C does not end it. */
   ofNode(folder: string, { isSeenThrough = false } = {}): Context {
-    return new Context({ quiet: true }, { cwd: folder, env: { HOME: process.env.HOME } }, isSeenThrough ? new AbortController() : this.#interrupt)
+    return new Context({ quiet: true }, this.#storeCommands, { cwd: folder, env: { HOME: process.env.HOME } }, isSeenThrough ? new AbortController() : this.#interrupt)
   }
 
   /** It stays, as or with a daemon: a terminal that takes nothing must not keep it from its work, nor from its end. */
@@ -202,7 +204,7 @@ export class Context {
   /** A text as it is right for the store that was named: what it says to run is about that one. */
   #hint(text: string, isUsage = false): string {
     const { store, storeFrom, node } = this.config
-    return storeFrom === 'option' && !node ? aboutStore(text, store, isUsage) : text
+    return storeFrom === 'option' && !node ? aboutStore(text, store, this.#storeCommands, isUsage) : text
   }
 
   /** What to tell of an error. */
@@ -239,7 +241,7 @@ export async function run(command: Command, work: (context: Context) => Promise<
   let context: Context | undefined
   let code: number
   try {
-    context = new Context(command.optsWithGlobals<GlobalOptions>())
+    context = new Context(command.optsWithGlobals<GlobalOptions>(), storeCommands(command))
     if (!context.quiet) context.config.notices.forEach((text) => context!.notice(text))
     refuseNode(command, context.config)
     if (command.name() === 'serve' || command.opts<{ foreground?: boolean }>().foreground) context.stays()

@@ -14,5 +14,11 @@ export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): vo
   throw fail('USAGE', `dfs ${name} is about this machine, and not for a node elsewhere; ${node.from === 'option' ? 'leave out --node' : 'unset DFS_NODE, or name the store with --store'}`)
 }
 
+/** The names of all commands that work on a store. `command` is any command of the program. */
+export function storeCommands(command: Command): string[] {
+  if (command.parent) return storeCommands(command.parent)
+  return command.commands.map((one) => one.name()).filter((name) => !WITHOUT_DRIVE.has(name))
+}
+
 /** Of `dfs service install`: service. */
 function nameOf(command: Command): string { return command.parent?.parent ? nameOf(command.parent) : command.name() }

@@ -1,6 +1,9 @@
 /** What a command tells to run next is about the store that it was given. */
 import test from 'brittle'
+import { COMMANDS } from '../../bin/commands/index.js'
 import { aboutStore } from '../../bin/own-store.js'
+
+const NAMES = COMMANDS.map(({ name }) => name)
 
 test('commands in messages name the store, but for those of other devices and for how a command is written', (t) => {
   const told: Record<string, string> = {
@@ -13,16 +16,17 @@ test('commands in messages name the store, but for those of other devices and fo
     '`dfs key` here shows its key, `dfs join KEY` there joins':
       '`dfs --store /s key` here shows its key, `dfs join KEY` there joins',
     'it is what `dfs key` prints on a device of the drive': 'it is what `dfs key` prints on a device of the drive',
+    '`dfs backend move` waits for it': '`dfs --store /s backend move` waits for it',
     '/dfs stop: no such file': '/dfs stop: no such file',
     '/m is a dfs mount already; unmount it with "dfs unmount /m"':
       '/m is a dfs mount already; unmount it with "dfs unmount /m"',
   }
-  for (const [text, wanted] of Object.entries(told)) t.is(aboutStore(text, '/s'), wanted)
+  for (const [text, wanted] of Object.entries(told)) t.is(aboutStore(text, '/s', NAMES), wanted)
   t.is(
-    aboutStore('dfs sync runs; end it with dfs stop', '/s', true),
+    aboutStore('dfs sync runs; end it with dfs stop', '/s', NAMES, true),
     'dfs sync runs; end it with dfs --store /s stop',
   )
-  t.is(aboutStore('dfs devices set wants a device', '/s', true), 'dfs devices set wants a device')
-  t.is(aboutStore('unknown; see dfs put --help', '/s', true), 'unknown; see dfs put --help')
-  t.is(aboutStore('run dfs gc', '/my store'), "run dfs --store '/my store' gc")
+  t.is(aboutStore('dfs devices set wants a device', '/s', NAMES, true), 'dfs devices set wants a device')
+  t.is(aboutStore('unknown; see dfs put --help', '/s', NAMES, true), 'unknown; see dfs put --help')
+  t.is(aboutStore('run dfs gc', '/my store', NAMES), "run dfs --store '/my store' gc")
 })
