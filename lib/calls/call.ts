@@ -18,7 +18,8 @@ export interface Call {
   access: Access
   /** Marks the uses of a reading call that need permission to write. */
   writesIf?(args: Args): boolean
-  params: readonly Param<unknown>[] | []
+  /** One for each parameter of the method. As a tuple, it keeps the type of each. */
+  params: readonly [] | readonly [Param<unknown>, ...Param<unknown>[]]
   result?: Result<unknown>
   /** A device with the storage key serves the call too. It refuses all others with KEY_KIND. */
   isKeyless?: true

@@ -19,7 +19,7 @@ export interface Incoming {
 /** A call as the client sends it. */
 export type Outgoing = Partial<Incoming> & { args: Args }
 
-/** What a token for one folder may pass as a path. Its way must never lead through a symlink. */
+/** What a token for one folder may pass as a path. The path must never lead through a symlink. */
 export interface PathRule {
   /**
    * Applies when the last name is a symlink. 'followed': the call would follow it, so it is refused. 'allowed': the

@@ -11,6 +11,7 @@ import { Client } from '../../lib/client/client.js'
 import { FrameReader } from '../../lib/client/protocol.js'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { socketPath } from '../../lib/config.js'
+import { scopedTo } from '../../lib/gateway/scoped-drive.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { Connections } from '../../lib/service/connections.js'
@@ -153,4 +154,13 @@ test('each kind of token is allowed the same calls, over /control and over REST'
     }
   }
   compare(t, 'permissions', found)
+})
+
+test('a drive that is confined to a folder checks the paths of each call again', async (t) => {
+  const { drive } = await stubbedNode(t)
+  const confined = scopedTo(drive, { folder: '/in' }) as Client
+  for (const [name, sample] of Object.entries(SAMPLES)) {
+    if (sample.length < 2 || name === 'makeFiles') continue
+    for (const path of ['/out', '/in/link/below']) t.is(await codeOf(() => sample(confined, path)), 'EACCES', name)
+  }
 })
