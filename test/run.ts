@@ -1,41 +1,28 @@
 /**
- * npm test: runs each test file as a process of its own and adds them up. The
- * last line is `N passed, N failed`, counting tests; the exit code is 1 if any
- * failed, or if a file crashed, hung, or held no test.
+ * npm test: runs the test files (tiers.ts) in processes of their own (load.ts) and adds them up. The last line is
+ * `N skipped, N passed, N failed`, counting tests; the exit code is 1 if any failed, or if a file crashed, hung, or held no test.
  *
  *   npm test                    everything
  *   npm test -- posix fsck      the files whose path holds one of these words
+ *   npm test -- --quick         the quick tier
  *
- * Each has a folder of its own for temporary files, which goes when it ends, with mounts and processes that it left: also when it died.
+ * Each process has a folder of its own for temporary files, which goes when it ends, with mounts and processes that it left: also when it died.
+ * The folder is in memory if there is room, unless TMPDIR is set or the files need a disk.
  *
  * Several run at once, as many as the processors are likely to be busy with: files of unit, properties and sim compute, those of
- * network wait for each other much of the time. Where processors idle all the same, more are begun. The longest are begun first,
- * so that none of them is left over at the end.
+ * network wait for each other much of the time. Where processors idle all the same, more are begun.
  */
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { chmodSync, existsSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, statfsSync } from 'node:fs'
 import { availableParallelism, cpus, tmpdir } from 'node:os'
-import { dirname, join, relative } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
+import { IS_LONG } from './helpers/long.js'
 import { mountpoints } from './helpers/mounts.js'
-
-const BUILT = dirname(fileURLToPath(import.meta.url))
-const SOURCES = join(BUILT, '../../test')
+import { batches, BUILT, type Batch } from './tiers.js'
 
 const MINUTE_MS = 60_000
-/** `load`: of a processor, about. */
-const SUITES = [
-  { name: 'unit', load: 1, limitMs: 5 * MINUTE_MS },
-  { name: 'properties', load: 1, limitMs: 5 * MINUTE_MS },
-  { name: 'sim', load: 1, limitMs: 10 * MINUTE_MS },
-  { name: 'order', load: 0.75, limitMs: 5 * MINUTE_MS },
-  { name: 'gateway', load: 0.75, limitMs: 5 * MINUTE_MS },
-  { name: 'posix', load: 0.75, limitMs: 8 * MINUTE_MS },
-  { name: 'crash', load: 0.75, limitMs: 8 * MINUTE_MS },
-  { name: 'network', load: 0.5, limitMs: 8 * MINUTE_MS },
-]
 /** A file that does more with LONG takes so many times as long. */
 const LONG_TIMES = 4
 /** On two processors: four of network; two that compute; one that does, one with a mount, one of network. */
@@ -43,18 +30,14 @@ const MAX_LOAD = availableParallelism() + 0.25
 /** However many processors there are: a file of network has up to six daemons. */
 const MAX_FILES = 8
 /** Files wait more than their suites say: while processors idle, so much more is begun, at most. */
-const MAX_SPARE = 1.5
-const SPARE_STEP = 0.5
-const IDLE_LOOK_MS = 5000
-/** Those that take longest, which the first come first of. */
-const LONGEST = [
-  'sim/devices', 'network/daemons', 'network/placement', 'network/hostile-peer', 'network/service', 'network/storage-peer', 'network/scrub',
-  'network/staying', 'network/acks', 'network/cluster', 'crash/bad-input-store', 'order/members', 'unit/cli', 'network/storage-restore',
-  'posix/drivers', 'network/history', 'network/releases', 'network/restored', 'network/apps', 'order/etcd', 'network/set-aside', 'network/storage-hostile',
-  'crash/bad-input-disk', 'crash/power-cut', 'network/namespaces', 'crash/bad-input-calls', 'posix/cli-mount', 'crash/bad-input-mount',
-  'network/cache', 'network/factors', 'gateway/page', 'crash/kill', 'network/chunks', 'network/link', 'posix/programs', 'network/conflicts',
-  'posix/output-gone', 'posix/path-arguments', 'posix/slow-reads', 'sim/copies', 'network/copies', 'network/away', 'gateway/nodes',
-]
+const MAX_SPARE = 2
+const SPARE_STEP = 0.25
+const IDLE_LOOK_MS = 1000
+/** In processors: more is begun above the first, less below the second. */
+const MUCH_IDLE = 0.2
+const LITTLE_IDLE = 0.02
+const MEMORY_DIR = '/dev/shm'
+const MIN_MEMORY_BYTES = 8 * 2 ** 30
 /** Of a file's output, its end: where a failure is explained. */
 const KEPT_OUTPUT_CHARS = 200_000
 const REASON_LINES = 12
@@ -81,11 +64,11 @@ async function main(): Promise<void> {
     })
   }
 
-  const words = process.argv.slice(2)
+  const isQuickOnly = process.argv.includes('--quick')
+  const words = process.argv.slice(2).filter((word) => word !== '--quick')
   const started = performance.now()
-  const queue = SUITES.flatMap((suite) => testFiles(suite.name).map((file) => ({ file, ...suite }))).filter(({ file }) => words.length === 0 || words.some((word) => file.includes(word)))
-  queue.sort((a, b) => rank(a.file) - rank(b.file))
-  const files = queue.length
+  const queue = batches((file, isQuick) => (isQuick || !isQuickOnly) && (words.length === 0 || words.some((word) => `${file}.test.js`.includes(word))))
+  const files = queue.flatMap((batch) => batch.files).length
   let load = 0
   let spare = 0
   let seen = idleMs()
@@ -93,7 +76,7 @@ async function main(): Promise<void> {
     const now = idleMs()
     const idle = (now - seen) / IDLE_LOOK_MS
     seen = now
-    spare = idle > SPARE_STEP ? Math.min(spare + SPARE_STEP, MAX_SPARE) : idle < SPARE_STEP / 4 ? Math.max(spare - SPARE_STEP, 0) : spare
+    spare = idle > MUCH_IDLE ? Math.min(spare + SPARE_STEP, MAX_SPARE) : idle < LITTLE_IDLE ? Math.max(spare - SPARE_STEP, 0) : spare
   }, IDLE_LOOK_MS)
   const under = new Set<Promise<void>>()
   while (!isInterrupted && queue.length + under.size > 0) {
@@ -104,8 +87,8 @@ async function main(): Promise<void> {
     }
     const [one] = queue.splice(next, 1)
     load += one!.load
-    const run = runFile(one!.file, one!.limitMs * (process.env.LONG ? LONG_TIMES : 1)).then((outcome) => {
-      show(one!.file, outcome)
+    const run = runBatch(one!).then((left) => {
+      if (left.length > 0) queue.unshift({ ...one!, files: left })
       load -= one!.load
       under.delete(run)
     })
@@ -115,49 +98,48 @@ async function main(): Promise<void> {
   await Promise.all(under)
   if (files > 1 && failures.length > 0) console.log(`\n${failures.join('\n')}`)
   if (files === 0) console.log(words.length ? `no test file has ${words.join(' or ')} in its path` : 'there are no test files: run npm run build')
-  console.log(`\n${files} files, ${((performance.now() - started) / 1000).toFixed(0)} s${totals.skipped ? `, ${totals.skipped} tests skipped` : ''}${isInterrupted ? ', interrupted' : ''}`)
+  console.log(`\n${files} files, ${((performance.now() - started) / 1000).toFixed(0)} s${isInterrupted ? ', interrupted' : ''}`)
   process.exitCode = isInterrupted ? 130 : totals.failed > 0 || totals.passed === 0 ? 1 : 0
-  console.log(`${totals.passed} passed, ${totals.failed} failed`)
+  console.log(`${totals.skipped} skipped, ${totals.passed} passed, ${totals.failed} failed`)
 }
 
 /** What all processors together have had nothing to do, waiting for disks aside. */
 function idleMs(): number { return cpus().reduce((sum, { times }) => sum + times.idle, 0) }
 
-/** Relative to dist/test, in order. A compiled file whose source is gone is left out. */
-function testFiles(suite: string): string[] {
-  const root = join(BUILT, suite)
-  if (!existsSync(root)) return []
-  return readdirSync(root, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.js') && existsSync(join(SOURCES, suite, name.replace(/\.js$/, '.ts'))))
-    .map((name) => relative(BUILT, join(root, name)))
-    .sort()
+/** The folder for temporary files. Tests run programs from it. */
+function scratchParent(isOnDisk: boolean): string {
+  const options = proc('self', 'mounts').split('\n').map((line) => line.split(' ')).findLast(([, dir]) => dir === MEMORY_DIR)?.[3]
+  if (isOnDisk || process.env.TMPDIR || options === undefined || options.includes('noexec')) return realpathSync(tmpdir())
+  const { bavail, bsize } = statfsSync(MEMORY_DIR)
+  return bavail * bsize >= MIN_MEMORY_BYTES ? MEMORY_DIR : realpathSync(tmpdir())
 }
 
-/** What is not named comes after, in the order of the suites. */
-function rank(file: string): number {
-  const place = LONGEST.indexOf(file.replace(/\.test\.js$/, ''))
-  return place < 0 ? LONGEST.length : place
-}
-
-function runFile(file: string, limitMs: number): Promise<Outcome> {
-  const startMs = performance.now()
+/** Shows each file as it ends. Gives the files that did not begin because the process died. */
+function runBatch(batch: Batch): Promise<string[]> {
+  const limitMs = batch.limitMinutes * MINUTE_MS * (IS_LONG ? LONG_TIMES : 1)
   const mark = `TEST_RUN=${randomUUID()}`
-  const scratch = mkdtempSync(join(realpathSync(tmpdir()), 'dfs-'))
+  const scratch = mkdtempSync(join(scratchParent(batch.isOnDisk), 'dfs-'))
   // Tests act as other users, too.
   chmodSync(scratch, 0o1777)
-  const child = spawn(process.execPath, [join(BUILT, file)], { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
+  const args = [join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...batch.files]
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
   running.add(child)
-  let output = ''
-  const take = (part: string) => {
-    output += part
-    if (output.length > 2 * KEPT_OUTPUT_CHARS) output = output.slice(-KEPT_OUTPUT_CHARS)
-  }
-  // Counted as it comes: the beginning of a long output is not kept.
-  const count = new Counter()
+  const left = [...batch.files]
+  let report = new Report(left.shift()!)
+  let rest = ''
   child.stdout.setEncoding('utf8').on('data', (part: string) => {
-    count.push(part)
-    take(part)
+    const lines = (rest + part).split('\n')
+    rest = lines.pop()!
+    for (const line of lines) {
+      report.count(line)
+      // The last file also answers for how the process ends.
+      if (!report.hasEnded || left.length === 0) continue
+      show(report.file, report.outcome())
+      report = new Report(left.shift()!)
+      timer.refresh()
+    }
   })
+  const take = (part: string) => report.take(part)
   child.stderr.setEncoding('utf8').on('data', take)
   let isLate = false
   const timer = setTimeout(() => {
@@ -185,7 +167,9 @@ function runFile(file: string, limitMs: number): Promise<Outcome> {
         if (isDone) return
         isDone = true
         clear(scratch)
-        resolve({ ...count.outcome(code, signal, isLate ? limitMs : undefined), output, tookMs: performance.now() - startMs })
+        take(rest)
+        show(report.file, report.outcome(code, signal, isLate ? limitMs : undefined))
+        resolve(left.splice(0))
       }
       child.once('close', done)
       setTimeout(done, DRAIN_MS).unref()
@@ -193,35 +177,42 @@ function runFile(file: string, limitMs: number): Promise<Outcome> {
   })
 }
 
-/** Reads brittle's TAP: one line of each test, without indentation, and a summary. */
-class Counter {
-  #rest = ''
+/** Reads brittle's TAP for one file: one line of each test, without indentation. The last test is that of load.ts. */
+class Report {
+  readonly #startMs = performance.now()
+  #output = ''
   #passed = 0
   #failed = 0
   #skipped = 0
-  #hasSummary = false
+  hasEnded = false
 
-  push(part: string): void {
-    const lines = (this.#rest + part).split('\n')
-    this.#rest = lines.pop()!
-    for (const line of lines) {
-      if (/^ok \d+ .*# (SKIP|TODO)/.test(line)) this.#skipped++
-      else if (/^ok \d+ /.test(line)) this.#passed++
-      else if (/^not ok \d+ /.test(line)) this.#failed++
-      else if (/^# tests = +\d+\/\d+ pass/.test(line)) this.#hasSummary = true
-    }
+  constructor(readonly file: string) {}
+
+  take(part: string): void {
+    this.#output += part
+    if (this.#output.length > 2 * KEPT_OUTPUT_CHARS) this.#output = this.#output.slice(-KEPT_OUTPUT_CHARS)
   }
 
-  outcome(code: number | null, signal: NodeJS.Signals | null, limitMs: number | undefined): Omit<Outcome, 'output' | 'tookMs'> {
+  count(line: string): void {
+    this.take(`${line}\n`)
+    const isEnd = /^(not )?ok /.test(line) && line.includes(` - end of ${this.file} `)
+    this.hasEnded ||= isEnd
+    if (/^not ok \d+ /.test(line)) this.#failed++
+    else if (/^ok \d+ .*# (SKIP|TODO)/.test(line)) this.#skipped++
+    else if (/^ok \d+ /.test(line) && !isEnd) this.#passed++
+  }
+
+  /** Without arguments: the process goes on with the next file. */
+  outcome(code: number | null = 0, signal: NodeJS.Signals | null = null, limitMs?: number): Outcome {
     const counts = { passed: this.#passed, failed: this.#failed, skipped: this.#skipped }
     const trouble = limitMs !== undefined ? `took more than ${limitMs / MINUTE_MS} minutes`
       : signal ? `was killed by ${signal}`
         : this.#passed + this.#failed + this.#skipped === 0 ? `ran no test (exit code ${code})`
-          : !this.#hasSummary ? `ended before its last test (exit code ${code})`
+          : !this.hasEnded ? `ended before its last test (exit code ${code})`
             : code !== 0 && this.#failed === 0 ? `ended with exit code ${code}`
               : undefined
     if (trouble) counts.failed++
-    return { ...counts, trouble }
+    return { ...counts, trouble, output: this.#output, tookMs: performance.now() - this.#startMs }
   }
 }
 
@@ -230,14 +221,14 @@ function show(file: string, { passed, failed, skipped, trouble, output, tookMs }
   totals.failed += failed
   totals.skipped += skipped
   const counts = [`${passed} passed`, failed && `${failed} failed`, skipped && `${skipped} skipped`].filter(Boolean).join(', ')
-  const line = `${failed ? 'FAIL' : 'ok  '} ${file.replace(/\.test\.js$/, '')}: ${counts} (${(tookMs / 1000).toFixed(1)} s)${trouble ? `: ${trouble}` : ''}`
+  const line = `${failed ? 'FAIL' : 'ok  '} ${file}: ${counts} (${(tookMs / 1000).toFixed(1)} s)${trouble ? `: ${trouble}` : ''}`
   if (failed) {
     console.log(`\n${output.slice(-KEPT_OUTPUT_CHARS).trimEnd()}\n`)
     failures.push(line, ...reasonsIn(output))
   }
   console.log(line)
   // A file that is skipped says why.
-  if (skipped) for (const why of output.match(/^# skipped: .*$/gm) ?? []) console.log(`     ${why.slice(2)}`)
+  if (skipped) for (const why of new Set(output.match(/^# skipped: .*$/gm))) console.log(`     ${why.slice(2)}`)
 }
 
 /** The first failed assertion or uncaught error in a file's output, with the lines that follow it. */

@@ -16,7 +16,8 @@ import { parseArgs } from 'node:util'
 import { pathToFileURL } from 'node:url'
 import { makeMount, memoryOf } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
-import { must, need, REPOSITORY } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must, REPOSITORY } from '../helpers/run.js'
 import { randomFile } from './files.js'
 import { CpuMeter } from './cpu.js'
 import { curl, wrk } from './http-load.js'
@@ -39,7 +40,7 @@ async function main(): Promise<void> {
   const [mib, files, seconds, rounds] = [v.size, v.files, v.seconds, v.rounds].map(Number) as [number, number, number, number]
   if (![mib, files, seconds, rounds].every((n) => Number.isSafeInteger(n) && n > 0)) throw new Error('--size, --files, --seconds and --rounds take whole numbers above 0')
   if (process.getuid!() !== 0) throw new Error('to mount, and to drop the kernel\'s caches, it has to run as root')
-  need(['curl', 'curl'], ['nginx', 'nginx-light'], ['rclone', 'rclone'], ['wrk', 'wrk'])
+  need('curl', 'nginx', 'rclone', 'wrk')
 
   const scratch = mkdtempSync(join(v.dir, 'dfs-bench-http-'))
   const closers: (() => Promise<unknown>)[] = [async () => rmSync(scratch, { recursive: true, force: true })]

@@ -13,7 +13,7 @@ import DHT from 'hyperdht'
 import { Lan } from '../helpers/namespaces.js'
 import { DFS } from '../helpers/mount.js'
 import { CpuMeter } from './cpu.js'
-import { DfsNode, dfsNodes, until, type Pair } from './sync-pairs.js'
+import { DfsNode, dfsNodes, secondsUntil, type Pair } from './sync-pairs.js'
 
 const HOST_NAME = 'both'
 const WRITE_BYTES = 64 * 1024
@@ -49,7 +49,7 @@ export async function hyperswarmPair(parent: string): Promise<HyperswarmPair> {
     const env = { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: bootstrap }
     const pair = await dfsNodes(new DfsNode(scratch, 'a', 4977, env, prefix), new DfsNode(scratch, 'b', 4978, env, prefix), [], clear)
     try {
-      await until(async () => (await pair.nodes[1].status()).peers[0]?.via === 'holepunched', 60_000, 50)
+      await secondsUntil(async () => (await pair.nodes[1].status()).peers[0]?.via === 'holepunched', 60_000, 50)
     } catch (e) {
       await pair.close()
       throw e

@@ -7,10 +7,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { Member, until } from '../helpers/member.js'
+import { Member } from '../helpers/member.js'
 import { HOST } from '../helpers/net.js'
 import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 import { runAlone } from '../soak/fleet.js'
 
 const HELP = `npm run bench:idle -- [OPTION...]

@@ -8,7 +8,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { must, need, sleep } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must, sleep } from '../helpers/run.js'
 import { CpuMeter } from './cpu.js'
 import { PHASES, phasesFor, type Round } from './phases.js'
 import { recordWhile } from './profile.js'
@@ -73,7 +74,7 @@ async function main(): Promise<number> {
   const s = settings()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => { if (!s.targets.includes('dfs')) process.exit(1) })
   if (process.getuid?.() !== 0) throw new Error('the cold phases drop the kernel\'s caches: run it as root')
-  need(['git', 'git'], ['tar', 'tar'], ['cc', 'gcc'])
+  need('git', 'tar', 'cc')
   const { phases, reported } = phasesFor(s.phases)
   const scratch = mkdtempSync(join(s.dir, 'dfs-bench-'))
   if (s.profile) mkdirSync(s.profile, { recursive: true })

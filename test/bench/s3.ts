@@ -18,7 +18,8 @@ import { pathToFileURL } from 'node:url'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { accessOf } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
-import { hasProgram, must, need, REPOSITORY } from '../helpers/run.js'
+import { hasProgram, need } from '../helpers/programs.js'
+import { must, REPOSITORY } from '../helpers/run.js'
 import { presigned, type Keys } from '../helpers/s3-gateway.js'
 import { makeMount } from '../helpers/mount.js'
 import { randomFile } from './files.js'
@@ -44,7 +45,7 @@ async function main(): Promise<void> {
   } })
   const [mib, seconds, rounds] = [v.size, v.seconds, v.rounds].map(Number) as [number, number, number]
   if (![mib, seconds, rounds].every((n) => Number.isSafeInteger(n) && n > 0)) throw new Error('--size, --seconds and --rounds take whole numbers above 0')
-  need(['curl', 'curl'], ['rclone', 'rclone'], ['wrk', 'wrk'])
+  need('curl', 'rclone', 'wrk')
   const scratch = mkdtempSync(join(v.dir, 'dfs-bench-s3-'))
   const closers: (() => Promise<unknown>)[] = [async () => rmSync(scratch, { recursive: true, force: true })]
   const close = async (): Promise<void> => { for (const one of closers.splice(0).reverse()) await one() }

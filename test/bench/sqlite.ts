@@ -5,10 +5,11 @@
 import Database from 'better-sqlite3'
 import type { Assert } from 'brittle'
 import { parseArgs } from 'node:util'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { DFS } from '../helpers/mount.js'
 import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '7' }, seconds: { type: 'string', default: '2' } } })
 const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)]

@@ -144,7 +144,7 @@ ${sides.map((o) => `<device id="${o.id}" name="${o.home.slice(-6, -5)}" compress
     }
     // Connected, and the first scans are over, when a file has come across.
     writeFileSync(join(sides[0]!.dir, 'first'), 'x')
-    await until(() => sizeOf(join(sides[1]!.dir, 'first')) === 1, 60_000)
+    await secondsUntil(() => sizeOf(join(sides[1]!.dir, 'first')) === 1, 60_000)
   } catch (e) {
     await close()
     throw e
@@ -172,7 +172,7 @@ export function countFiles(dir: string): number {
 }
 
 /** Seconds until `is`. */
-export async function until(is: () => boolean | Promise<boolean>, limitMs: number, everyMs = 1): Promise<number> {
+export async function secondsUntil(is: () => boolean | Promise<boolean>, limitMs: number, everyMs = 1): Promise<number> {
   const start = performance.now()
   for (;;) {
     if (await is()) return (performance.now() - start) / 1000

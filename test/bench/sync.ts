@@ -11,11 +11,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { freePort } from '../helpers/ports.js'
-import { compile, hasProgram, must, sleep } from '../helpers/run.js'
+import { hasProgram } from '../helpers/programs.js'
+import { compile, must, sleep } from '../helpers/run.js'
 import { CpuMeter } from './cpu.js'
 import { bareRate, hyperswarmPair } from './hyperswarm.js'
 import { writeSourceTar } from './source-tree.js'
-import { countFiles, dfsPair, DfsNode, sizeOf, syncthingPair, until, type Pair } from './sync-pairs.js'
+import { countFiles, dfsPair, DfsNode, sizeOf, syncthingPair, secondsUntil, type Pair } from './sync-pairs.js'
 
 const MIB = 1024 * 1024
 const CASES = ['latency', 'untar', 'big', 'hyperswarm', 'move', 'remote', 'busy', 'join'] as const
@@ -80,7 +81,7 @@ async function latency(pair: Pair, n: number): Promise<void> {
     const name = `small-${n}-${i}`
     writeFileSync(join(pair.a, name), content)
     const start = performance.now()
-    await until(() => sizeOf(join(pair.b, name)) === 4096 && readFileSync(join(pair.b, name)).equals(content), 60_000)
+    await secondsUntil(() => sizeOf(join(pair.b, name)) === 4096 && readFileSync(join(pair.b, name)).equals(content), 60_000)
     times.push(performance.now() - start)
     await sleep(pair.name === 'dfs' ? 50 : 300)
   }
@@ -93,9 +94,9 @@ async function untar(pair: Pair, n: number, tar: string, files: number): Promise
   const start = performance.now()
   await must('tar', ['-xf', tar, '-C', a])
   const ended = performance.now()
-  await until(() => sizeOf(b) >= 0 && countFiles(b) >= files, 120_000, 5)
+  await secondsUntil(() => sizeOf(b) >= 0 && countFiles(b) >= files, 120_000, 5)
   const names = performance.now()
-  await until(() => pair.isComplete(), 120_000, 5)
+  await secondsUntil(() => pair.isComplete(), 120_000, 5)
   const all = performance.now()
   report(`untar of ${files} files`, pair.name, `tar ${((ended - start) / 1000).toFixed(2)} s; names ${((names - ended) / 1000).toFixed(2)} s after it, content ${((all - ended) / 1000).toFixed(2)} s; in all ${((all - start) / 1000).toFixed(2)} s`)
   const sum = (dir: string) => must('/bin/sh', ['-c', `cd ${dir} && find . -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum`])
@@ -110,7 +111,7 @@ async function big(pair: Pair, n: number, source?: string): Promise<number> {
   else copyBig(source, join(pair.a, name))
   const written = performance.now()
   // Asking is work for B's main thread, too.
-  await until(async () => sizeOf(join(pair.b, name)) === bigBytes && await pair.isComplete(), 600_000, 50)
+  await secondsUntil(async () => sizeOf(join(pair.b, name)) === bigBytes && await pair.isComplete(), 600_000, 50)
   const s = (performance.now() - start) / 1000
   report(`${bigBytes / MIB} MiB from A to B`, pair.name, `${(bigBytes / MIB / s).toFixed(0)} MiB/s (${s.toFixed(2)} s, of it writing ${((written - start) / 1000).toFixed(2)})`)
   const sha = (path: string) => {
@@ -154,9 +155,9 @@ async function move(pair: Pair, n: number): Promise<void> {
   const to = `moved-${n}`
   const start = performance.now()
   renameSync(from, join(pair.a, to))
-  await until(() => sizeOf(join(pair.b, to)) >= 0 && sizeOf(join(pair.b, `tree-${n}`)) < 0, 120_000)
+  await secondsUntil(() => sizeOf(join(pair.b, to)) >= 0 && sizeOf(join(pair.b, `tree-${n}`)) < 0, 120_000)
   const seen = performance.now() - start
-  await until(() => countFiles(join(pair.b, to)) === countFiles(join(pair.a, to)), 120_000, 5)
+  await secondsUntil(() => countFiles(join(pair.b, to)) === countFiles(join(pair.a, to)), 120_000, 5)
   report('moving a directory of 5,247 files', pair.name, `seen after ${seen.toFixed(0)} ms, whole after ${(performance.now() - start).toFixed(0)}`)
 }
 
@@ -165,7 +166,7 @@ async function remote(n: number): Promise<void> {
   const pair = await dfsPair(values.dir, { joinArgs: ['--cache', '256M'] })
   try {
     writeBig(join(pair.a, 'big'), bigBytes)
-    await until(() => sizeOf(join(pair.b, 'big')) === bigBytes, 120_000, 10)
+    await secondsUntil(() => sizeOf(join(pair.b, 'big')) === bigBytes, 120_000, 10)
     await sleep(1000)
     const fd = openSync(join(pair.b, 'big'), 'r')
     const block = Buffer.alloc(MIB)
@@ -212,7 +213,7 @@ async function busy(load: string): Promise<void> {
       await forget(join(near, 'big'))
       return [created, await rate(['random-read', near, '10000', String(NEAR_BYTES), '9'], 10_000)] as const
     }
-    await until(() => sizeOf(far) === bigBytes, 60_000, 50)
+    await secondsUntil(() => sizeOf(far) === bigBytes, 60_000, 50)
     await rates('warm')
     const alone = await rates('alone')
 
@@ -267,7 +268,7 @@ async function join1(load: string): Promise<void> {
     await b.dfs('join', key, '--peer', `127.0.0.1:${port}`)
     await b.mount()
     const mounted = (performance.now() - start) / 1000
-    await until(async () => (await b.status()).chunks.owed === 0, 600_000, 50)
+    await secondsUntil(async () => (await b.status()).chunks.owed === 0, 600_000, 50)
     const complete = (performance.now() - start) / 1000
     const groups = readdirSync(b.dir).length
     report(`joining a drive of ${files} files`, 'dfs', `mounted ${mounted.toFixed(1)} s, complete ${complete.toFixed(1)} s (${groups} folders at the top)`)

@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { makeMount } from '../helpers/mount.js'
-import { compile, hasProgram, must, REPOSITORY, sleep } from '../helpers/run.js'
+import { hasProgram } from '../helpers/programs.js'
+import { compile, must, REPOSITORY, sleep } from '../helpers/run.js'
 
 export interface Target {
   name: string

@@ -6,7 +6,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { freePort, freePorts } from '../helpers/ports.js'
 import { must } from '../helpers/run.js'
-import { until } from './sync-pairs.js'
+import { secondsUntil } from './sync-pairs.js'
 
 export interface WebServer {
   /** Of the folder that it serves. */
@@ -135,7 +135,7 @@ async function started([program, ...args]: [string, ...string[]], port: number |
     await ended
   }
   try {
-    await until(() => {
+    await secondsUntil(() => {
       if (child.exitCode !== null) throw new Error(`${program} ended: ${said}`)
       return port === undefined || answers(port)
     }, 60_000, 20)

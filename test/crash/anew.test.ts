@@ -7,8 +7,8 @@ import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { Journal } from '../../lib/log/journal.js'
 import { ServedNetwork } from '../../lib/service/network.js'
-import { until } from '../helpers/devices.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const QUIET = { onNotice() {} }
 const ALONE: NetworkConfig = { peers: [], discovery: [] }

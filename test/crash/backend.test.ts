@@ -9,7 +9,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Drive } from '../../lib/drive.js'
-import { until } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
 import { contentOf } from '../helpers/numbered.js'
 import { releasedDfs } from '../helpers/released.js'
 import { must, REPOSITORY, run, sleep } from '../helpers/run.js'
@@ -18,9 +18,9 @@ import { errnoOf } from '../helpers/refused.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
 import { first, joined, keepsAll, read, storing, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
-const IS_LONG = process.env.LONG === '1'
 const KILLS = Number(process.env.KILLS ?? (IS_LONG ? 40 : 2))
 
 /** A drive with small segments. */

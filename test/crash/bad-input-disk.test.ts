@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { mkdir, open, readdir, rm, unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { IS_LONG } from '../helpers/long.js'
 import type { TestMount } from '../helpers/mount.js'
 import { errnoOf } from '../helpers/refused.js'
 import { run, sleep } from '../helpers/run.js'
@@ -18,7 +19,7 @@ const PIECE_BYTES = 1 << 20
 
 const DISKS = ['tmpfs', 'ext4'] as const
 /** Full in the same ways, and on tmpfs once more by npm run test:crash. */
-const isUsual = (disk: Disk) => disk === 'ext4' || Boolean(process.env.LONG)
+const isUsual = (disk: Disk) => disk === 'ext4' || IS_LONG
 const small = (t: Assert, disk: Disk) => onSmallDisk(t, disk, DISK_MIB)
 
 /** Writes pieces to new files until one fails; gives the errno, which call it came from, and what was accepted. */

@@ -10,10 +10,11 @@ import { turn } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
 import { isDfsError } from '../../lib/errors.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
-import { until } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
 import { must } from '../helpers/run.js'
 import { onSmallDisk, smallDisk, type Disk } from '../helpers/small-disk.js'
 import { Device, first, LOCAL, read } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const SLOW = { timeout: 600_000 }
 const SIZES = [300, 5000, 40_000, 60_000, 120_000]
@@ -125,7 +126,7 @@ const sizesFor = (name: Row[0]): number[] =>
 const ALL = (Object.keys(WRITERS) as Row[0][]).flatMap((name) =>
   (['tmpfs', 'ext4'] as const).flatMap((kind) => sizesFor(name).map((mib): Row => [name, kind, mib])))
 
-for (const [name, kind, mib] of process.env.LONG ? ALL : USUAL) {
+for (const [name, kind, mib] of IS_LONG ? ALL : USUAL) {
   test(`${name} fill ${mib} MiB of ${kind}: nothing accepted is lost, and deleting makes room`, SLOW, async (t) => {
     const device = await smallDevice(t, kind, mib)
     const accepted = await fill(device.drive, WRITERS[name])

@@ -9,6 +9,7 @@ import { mountOf, mounts } from '../../mount/table.js'
 import { ended, inUserland, mountInChild, mountpoint } from '../helpers/memmount.js'
 import { isAlive, kill } from '../helpers/mount.js'
 import { must, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 60_000 }
 const NOBODY = 65534
@@ -21,8 +22,7 @@ async function stuck(t: Assert, prefix: string[] = []): Promise<{ dir: string; d
   const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'], cwd: '/' })
   let said = ''
   child.stdout.setEncoding('utf8').on('data', (text: string) => (said += text))
-  const until = async (word: string) => { while (!said.includes(word)) await sleep(10) }
-  await until('mounted')
+  await until('it is mounted', () => said.includes('mounted'))
   const connection = connectionOf(mountOf(await mounts(child.pid), dir)!.device)
   // Whatever the test finds, nothing may hang on.
   t.teardown(async () => {
@@ -31,7 +31,7 @@ async function stuck(t: Assert, prefix: string[] = []): Promise<{ dir: string; d
   }, { force: true, order: 1 })
   const [reads, ...never] = [...prefix, 'cat', join(dir, 'never')]
   const reader = spawn(reads, never, { stdio: 'ignore', cwd: '/' })
-  await until('stuck')
+  await until('it is stuck', () => said.includes('stuck'))
   const [guard] = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8').trim().split(' ').map(Number)
   return { dir, daemon: child.pid!, guard: guard, connection, reader }
 }

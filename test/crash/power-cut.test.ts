@@ -18,11 +18,12 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { clearAway, clearedDir } from '../helpers/cleared.js'
 import { brokenPromises, Writer } from '../helpers/history.js'
+import { IS_LONG } from '../helpers/long.js'
 import { randomOf, type LossyOptions, type Survival, type Survived } from '../helpers/lossyfs.js'
 import { dfs, isAlive, kill, processesOf } from '../helpers/mount.js'
 import { sleep } from '../helpers/run.js'
 
-const ROUNDS = Number(process.env.DFS_ROUNDS ?? (process.env.LONG ? 20 : 4))
+const ROUNDS = Number(process.env.DFS_ROUNDS ?? (IS_LONG ? 20 : 4))
 const FIRST_SEED = Number(process.env.DFS_SEED ?? 1)
 const WRITERS = 3
 const CUTS = 2

@@ -11,11 +11,11 @@ import { AccessFile } from '../../lib/gateway/access-file.js'
 import { createToken, listTokens, revokeToken } from '../../lib/gateway/tokens.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { makeCli } from '../helpers/cli.js'
-import { until } from '../helpers/devices.js'
 import { ask, httpNode, served, type Node } from '../helpers/http.js'
 import { fixtureOf, releasedDfs } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const PUBLIC = { publicUrl: 'https://nas.example/drive' }
 const HOUR_MS = 3_600_000

@@ -8,6 +8,7 @@ import type { FileHandle } from '../../lib/api.js'
 import { writeFile } from '../../lib/client/whole-file.js'
 import { fail } from '../../lib/errors.js'
 import { form, httpNode, namesIn } from '../helpers/http.js'
+import { until } from '../helpers/until.js'
 import { contents, davNode, fill, type AnyNode } from '../helpers/webdav.js'
 
 /** More than the buffers of a loopback connection hold. */
@@ -42,10 +43,6 @@ function send({ server }: AnyNode, requests: string[], body: Buffer | string = '
 }
 
 /** The test's timeout ends the wait. */
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await sleep(5, undefined, { ref: false })
-}
-
 test('cancelled downloads and archives close their files, also those that wait in a pipeline', async (t) => {
   const node = await httpNode(t)
   await writeFile(node.drive, '/large', LARGE)
@@ -53,9 +50,9 @@ test('cancelled downloads and archives close their files, also those that wait i
   const [file, archive] = ['GET /files/large', 'GET /archive?path=/']
   for (const requests of [[file], [archive], [file, file, archive]]) {
     const socket = send(node, requests)
-    await until(() => files.size === requests.length)
+    await until('the files are open', () => files.size === requests.length)
     socket.destroy()
-    await until(() => files.size === 0)
+    await until('the files are closed', () => files.size === 0)
   }
   node.drive.open = () => Promise.reject(new Error('HEAD reads nothing'))
   t.is((await node.ask('HEAD', '/archive?path=/')).status, 200)
@@ -75,11 +72,11 @@ test('cancelled uploads close their files and leave nothing', async (t) => {
   for (const [node, request] of uploads) {
     const files = watchFiles(node)
     const socket = send(node, [request], (body as Buffer).subarray(0, 500_000))
-    await until(() => files.size > 0)
+    await until('a file is open', () => files.size > 0)
     await sleep(50)
     socket.destroy()
     // A resumable upload stays, to be continued.
-    await until(async () => files.size === 0 && (await namesIn(node)).every((name) => name === '.dfs-uploads'))
+    await until('the upload is gone', async () => files.size === 0 && (await namesIn(node)).every((name) => name === '.dfs-uploads'))
     t.alike(node.faults, [], request.split('\n')[0])
   }
 })
@@ -97,9 +94,9 @@ test('a cancelled copy stops and keeps the destination', async (t) => {
     const files = watchFiles(node, () => held)
     const socket = send(node, [request], body).resume()
     held = once(socket, 'close').then(() => sleep(20))
-    await until(() => files.size > 0)
+    await until('a file is open', () => files.size > 0)
     socket.end()
-    await until(async () => files.size === 0 && (await namesIn(node)).length === 2)
+    await until('the files are closed', async () => files.size === 0 && (await namesIn(node)).length === 2)
     t.ok((await contents(node.drive))['/to'] === 'kept', request.split('\n')[0])
   }
 })

@@ -10,11 +10,11 @@ import { AccessFile } from '../../lib/gateway/access-file.js'
 import { MAX_EMPTY_MS } from '../../lib/gateway/link-watch.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { makeCli } from '../helpers/cli.js'
-import { until } from '../helpers/devices.js'
 import { ask, httpNode } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { put, Saver } from '../helpers/saving.js'
 import { first, joined } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 /** `wait` lets more time pass than a path may be empty. */
 type Change = (drive: Drive, dir: string, wait: () => void) => Promise<unknown>

@@ -10,6 +10,7 @@ import { ask, httpNode, namesIn } from '../helpers/http.js'
 import { isAlive } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 const DOWNLOADS = 20
@@ -25,10 +26,6 @@ function begun(address: string, text: string): Promise<{ socket: Socket; ended: 
   })
 }
 
-async function until(is: () => Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 400 && !(await is()); i++) await sleep(50)
-}
-
 test('a thousand connections that stall keep nobody waiting, and end after their silence', LONG, async (t) => {
   const idleMs = 10_000
   const node = await httpNode(t, [], { idleMs })
@@ -41,7 +38,7 @@ test('a thousand connections that stall keep nobody waiting, and end after their
   t.is((await node.ask('PUT', '/files/c', { body: 'x' })).status, 201)
   t.ok(stalled.some(({ socket }) => !socket.destroyed), 'others are served meanwhile')
   await Promise.all(stalled.map(({ ended }) => ended))
-  await until(async () => (await namesIn(node)).length === 2)
+  await until('the stalled uploads are gone', async () => (await namesIn(node)).length === 2)
   t.alike(await namesIn(node), ['a', 'c'])
   t.alike(node.faults, [])
 })
@@ -81,7 +78,7 @@ test('a daemon that is killed during uploads has no half file when it starts aga
     for await (const { name } of drive.opendir('/')) found.push(name.toString())
     return found.sort()
   }
-  await until(async () => (await names(client)).length === 3)
+  await until('the uploads have begun', async () => (await names(client)).length === 3)
   t.is((await names(client)).length, 3, 'they are under way')
   await client.sync()
   const { pid } = await client.status()
@@ -93,7 +90,7 @@ test('a daemon that is killed during uploads has no half file when it starts aga
   await cli.serve()
   await cli.ok('http', 'on', address)
   const again = (await Client.connect(cli.store))!
-  await until(async () => (await names(again)).length === 2)
+  await until('the half files are gone', async () => (await names(again)).length === 2)
   const offset = Number((await ask(address, 'HEAD', location, { headers: tus })).headers['upload-offset'])
   t.ok(offset >= 3_000_000, `what the client was told has come is there; ${offset} bytes`)
   t.is((await patch(offset, data.length)).status, 204)

@@ -6,12 +6,13 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { DFS } from '../helpers/cli.js'
-import { TestDevice, until } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
 import { ask } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { releasedDfs } from '../helpers/released.js'
 import { run, shell, sleep, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 const GATE_NONCE_BYTES = 32

@@ -4,11 +4,12 @@ import axe from 'axe-core'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Locator, Page } from 'playwright-core'
-import { browser, chromiumPath, openPage } from '../helpers/browser.js'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { browser, openPage } from '../helpers/browser.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { freePort } from '../helpers/ports.js'
+import { until } from '../helpers/until.js'
 
-const LONG = { timeout: 240_000, skip: chromiumPath() === undefined }
+const LONG = { timeout: 240_000 }
 
 /** What axe-core finds wrong with what is shown now, in both colour schemes. */
 async function complaints(page: Page): Promise<string[]> {

@@ -8,14 +8,14 @@ import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { serveS3 } from '../../lib/gateway/s3/server.js'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
-import { browser, chromiumPath, openPage } from '../helpers/browser.js'
-import { until } from '../helpers/devices.js'
+import { browser, openPage } from '../helpers/browser.js'
 import { httpNode, namesIn } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 import { caddy, makeCertificate, nginx } from '../helpers/proxies.js'
 import { must, REPOSITORY } from '../helpers/run.js'
 import { keysFor, presigned } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 180_000 }
 const LARGE = randomBytes(3 << 20)
@@ -71,7 +71,7 @@ for (const proxy of ['nginx', 'Caddy']) {
   })
 }
 
-test('behind nginx as it comes, which removes the path: WebDAV, and the page with a token for a folder', { ...LONG, skip: !chromiumPath() }, async (t) => {
+test('behind nginx as it comes, which removes the path: WebDAV, and the page with a token for a folder', LONG, async (t) => {
   const { node, port, origin, dir, local, secret, curl } = await servers(t)
   await nginx(t, port, local(`server { listen 443 ssl; ssl_certificate /fullchain.pem; ssl_certificate_key /privkey.pem;
     location /drive/ { proxy_pass http://127.0.0.1:4000/; } location /dav/ { proxy_pass http://127.0.0.1:4002/; } }`))

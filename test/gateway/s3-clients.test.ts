@@ -5,16 +5,12 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { readFile } from '../../lib/client/whole-file.js'
 import { namesIn } from '../helpers/http.js'
-import { hasProgram, must, run } from '../helpers/run.js'
+import { hasProgram, lacks } from '../helpers/programs.js'
+import { must, run } from '../helpers/run.js'
 import { s3Node, type S3Node } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = 120_000
-const lacks = (program: string, debianPackage = program): { skip: boolean; timeout: number } => {
-  const skip = !hasProgram(program)
-  if (skip) console.log(`# skipped: ${program} is missing; apt-get install --no-install-recommends ${debianPackage}`)
-  return { skip, timeout: LONG }
-}
 
 /** A folder with files to send, and the environment that clients read. */
 async function prepare(t: Parameters<typeof s3Node>[0]): Promise<{ node: S3Node; dir: string; env: NodeJS.ProcessEnv; url: string }> {
@@ -31,7 +27,7 @@ async function prepare(t: Parameters<typeof s3Node>[0]): Promise<{ node: S3Node;
   return { node, dir, env, url }
 }
 
-test('aws', lacks('aws', 'awscli'), async (t) => {
+test('aws', { skip: lacks('aws'), timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   const aws = (...args: string[]): Promise<string> => must('aws', ['--endpoint-url', url, ...args], { cwd: dir, env })
   await aws('s3', 'mb', 's3://bucket')
@@ -44,7 +40,7 @@ test('aws', lacks('aws', 'awscli'), async (t) => {
   t.alike(node.faults, [])
 })
 
-test('rclone', lacks('rclone'), async (t) => {
+test('rclone', { skip: lacks('rclone'), timeout: LONG }, async (t) => {
   const { node, dir, env } = await prepare(t)
   const rclone = (...args: string[]): ReturnType<typeof run> => run('rclone', args, { cwd: dir, env })
   t.is((await rclone('copy', 'src', 's3:bucket', '--s3-upload-cutoff', '6M')).code, 0)
@@ -56,7 +52,7 @@ test('rclone', lacks('rclone'), async (t) => {
   t.alike(node.faults, [])
 })
 
-test('restic', lacks('restic'), async (t) => {
+test('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   const restic = (...args: string[]): Promise<string> => must('restic', ['--no-cache', '-r', `s3:${url}/backup/of/it`, ...args], { cwd: dir, env })
   await restic('init')
@@ -67,7 +63,7 @@ test('restic', lacks('restic'), async (t) => {
   t.alike(node.faults, [])
 })
 
-test('s3cmd', lacks('s3cmd'), async (t) => {
+test('s3cmd', { skip: lacks('s3cmd'), timeout: LONG }, async (t) => {
   const { node, dir, env } = await prepare(t)
   const { address } = node.server
   writeFileSync(join(dir, 'config'), `[default]\naccess_key = ${node.keys.accessKeyId}\nsecret_key = ${node.keys.secretAccessKey}\nhost_base = ${address}\nhost_bucket = ${address}\nuse_https = False\nmultipart_chunk_size_mb = 5\n`)
@@ -111,7 +107,7 @@ test('boto3', { skip: !hasBoto, timeout: LONG }, async (t) => {
   t.alike(node.faults, [])
 })
 
-test('s3fs', { ...lacks('s3fs'), ...(process.getuid!() !== 0 && { skip: true }) }, async (t) => {
+test('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0, timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
   await node.ok('PUT', '/bucket')
   const mountpoint = join(dir, 'mnt')

@@ -14,8 +14,9 @@ import { createToken } from '../../lib/gateway/tokens.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { makeCli } from '../helpers/cli.js'
 import { httpNode, type Node } from '../helpers/http.js'
+import { need } from '../helpers/programs.js'
 import { makeCertificate } from '../helpers/proxies.js'
-import { must, need } from '../helpers/run.js'
+import { must } from '../helpers/run.js'
 import { keysFor, presigned } from '../helpers/s3-gateway.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
@@ -49,7 +50,7 @@ function get(address: string, path: string, headers = {}): Promise<{ status: num
 }
 
 test('a relay sees no plaintext of a download of 40 MiB', LONG, async (t) => {
-  need(['curl', 'curl'])
+  need('curl')
   const node = await httpNode(t, [], { tls: 'own' })
   const options = { ...optionsOf(node), tls: 'own' as const }
   const [s3, dav] = [await serveS3(options), await serveWebDav(options)]

@@ -10,20 +10,16 @@ import { Locks } from '../../lib/gateway/webdav/locks.js'
 import type { Listening } from '../../lib/gateway/listener.js'
 import { serveWebDav } from '../../lib/gateway/webdav/server.js'
 import { namesIn, served } from '../helpers/http.js'
-import { hasProgram, must, run } from '../helpers/run.js'
+import { lacks } from '../helpers/programs.js'
+import { must, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = 120_000
 const CACHE = '/var/cache/davfs2'
-const lacks = (program: string, debianPackage = program): { skip: boolean; timeout: number } => {
-  const skip = !hasProgram(program)
-  if (skip) console.log(`# skipped: ${program} is missing; apt-get install --no-install-recommends ${debianPackage}`)
-  return { skip, timeout: LONG }
-}
 const davNode = (t: Parameters<typeof served>[0]): ReturnType<typeof served<Listening>> => served(t, serveWebDav)
 const basic = (secret: string): string => `Basic ${Buffer.from(`anybody:${secret}`).toString('base64')}`
 
-test('litmus', lacks('litmus'), async (t) => {
+test('litmus', { skip: lacks('litmus'), timeout: LONG }, async (t) => {
   const node = await davNode(t)
   const { stdout } = await run('litmus', ['-k', `http://${node.server.address}/`], { cwd: scratchDir(t) })
   const summaries = [...stdout.matchAll(/summary for `(\w+)': of (\d+) tests run: (\d+) passed/g)]
@@ -32,7 +28,7 @@ test('litmus', lacks('litmus'), async (t) => {
   t.alike(node.faults, [])
 })
 
-test('cadaver', lacks('cadaver'), async (t) => {
+test('cadaver', { skip: lacks('cadaver'), timeout: LONG }, async (t) => {
   const node = await davNode(t)
   const dir = scratchDir(t)
   writeFileSync(join(dir, 'a b.txt'), 'content')
@@ -43,7 +39,7 @@ test('cadaver', lacks('cadaver'), async (t) => {
   t.alike(node.faults, [])
 })
 
-test('davfs2', { ...lacks('mount.davfs', 'davfs2'), ...(process.getuid!() !== 0 && { skip: true }) }, async (t) => {
+test('davfs2', { skip: lacks('mount.davfs') || process.getuid!() !== 0, timeout: LONG }, async (t) => {
   const node = await davNode(t)
   const dir = scratchDir(t)
   for (const name of ['src/d', 'mnt']) mkdirSync(join(dir, name), { recursive: true })

@@ -25,6 +25,11 @@ declare module 'brittle' {
     (name: string, action: (t: Assert) => void | Promise<void>): Promise<boolean>
     (name: string, options: TestOptions, action: (t: Assert) => void | Promise<void>): Promise<boolean>
   }
+  /** Internal to brittle; test/load.ts wraps it. */
+  export class Test {
+    name: string
+    _run(this: Test, action: (t: Assert) => void | Promise<void>, options: TestOptions): Promise<boolean>
+  }
   const test: TestFunction & { skip: TestFunction; solo: TestFunction; hook: TestFunction }
   export default test
 }

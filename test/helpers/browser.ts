@@ -2,17 +2,18 @@
 import type { Assert } from 'brittle'
 import { spawnSync } from 'node:child_process'
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core'
+import { MissingProgram } from './programs.js'
 
 /** A closed network would refuse these connections, many at a time. */
 const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
 
-export function chromiumPath(): string | undefined {
+function chromiumPath(): string | undefined {
   return process.env.CHROMIUM ?? (spawnSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], { encoding: 'utf8' }).stdout.trim() || undefined)
 }
 
 export async function browser(t: Pick<Assert, 'teardown'>): Promise<Browser> {
   const executablePath = chromiumPath()
-  if (!executablePath) throw new Error('there is no chromium; install it, or set CHROMIUM to its path')
+  if (!executablePath) throw new MissingProgram(['chromium'])
   const opened = await chromium.launch({ executablePath, args: FLAGS })
   t.teardown(() => opened.close(), { order: 0 })
   return opened

@@ -1,8 +1,8 @@
 /**
  * Devices of one drive as users have them: each with its store, its daemon and
  * its mount, on this machine, started by the command line. They meet over
- * loopback, by --peer, unless the test says otherwise. Teardown unmounts, ends
- * the daemons by their pid, and removes the folders, also when the test failed.
+ * loopback, by --peer, unless the test says otherwise. Teardown kills the
+ * daemons by their pid, unmounts, and removes the folders, also when the test failed.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
@@ -12,29 +12,8 @@ import type { Assert } from 'brittle'
 import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { DFS, dfs, isAlive, isMounted, kill, processesOf } from './mount.js'
-import { must, run, sleep, type Ran, type RunOptions } from './run.js'
-
-/** What does not come within this does not come: it ends a test that would hang. */
-const DEADLINE_MS = 60_000
-const POLL_MS = 20
-
-/** Waits until `condition` gives something; what it throws counts as not yet. */
-export async function until<T>(what: string, condition: () => T | undefined | false | Promise<T | undefined | false>): Promise<T> {
-  const deadlineMs = performance.now() + DEADLINE_MS
-  for (;;) {
-    let why: unknown
-    const askedMs = performance.now()
-    try {
-      const value = await condition()
-      if (value) return value
-    } catch (e) {
-      why = e
-    }
-    if (performance.now() > deadlineMs) throw new Error(`waited in vain: ${what}`, { cause: why })
-    // To ask may take processes: what is waited for needs the processors, too.
-    await sleep(Math.max(POLL_MS, performance.now() - askedMs))
-  }
-}
+import { must, run, type Ran, type RunOptions } from './run.js'
+import { until } from './until.js'
 
 export class TestDevice {
   readonly name: string
@@ -137,9 +116,9 @@ export class TestDevice {
   }
 
   async #end(): Promise<void> {
-    if (isMounted(this.dir)) await this.dfs(['unmount', '--lazy', this.dir])
+    // The store goes with the test: nothing has to be flushed.
     for (const pid of processesOf(this.store)) kill(pid)
-    while (isMounted(this.dir) && (await run('umount', ['-l', this.dir])).code === 0);
+    while (isMounted(this.dir) && ((await run('umount', ['-l', this.dir])).code === 0 || (await run('fusermount3', ['-uz', this.dir])).code === 0));
     await until('the processes are gone', () => processesOf(this.store).length === 0)
     rmSync(this.scratch, { recursive: true, force: true })
   }

@@ -1,17 +1,18 @@
 /** Real etcd members on loopback, ended by their process ids and gone with their folder, also when the test fails. */
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
-import { joinDrive, TestDevice, until } from './devices.js'
+import { joinDrive, TestDevice } from './devices.js'
 import { freePorts } from './ports.js'
+import { lacks } from './programs.js'
 import { must } from './run.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
-/** Whether there is the program: Debian has it in the package etcd-server. */
-export const HAS_ETCD = spawnSync('etcd', ['--version']).status === 0
+export const HAS_ETCD = !lacks('etcd')
 
 const ANSWER_MS = 2000
 

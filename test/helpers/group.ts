@@ -5,8 +5,8 @@ import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import type { CausalEngine } from '../../lib/order/causal/engine.js'
 import { ServedNetwork } from '../../lib/service/network.js'
-import { until } from './devices.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
 /** Devices of one drive, the first of which all know; torn down with the test. */
 export class Group {

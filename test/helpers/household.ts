@@ -4,8 +4,8 @@ import { fromMs, type Clock } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { clearedDir } from './cleared.js'
-import { until } from './devices.js'
 import { Device, LOCAL } from './storing.js'
+import { until } from './until.js'
 
 /** Longer than a device counts as present after it was last heard. */
 const SILENCE_MS = 6000

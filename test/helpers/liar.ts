@@ -23,6 +23,7 @@ import type { Link } from '../../lib/swarm/net/link.js'
 import { Net } from '../../lib/swarm/net/net.js'
 import { PiecesHash } from '../../lib/swarm/snapshots/transfer.js'
 import { decode, encode } from '../../lib/swarm/wire.js'
+import { until } from './until.js'
 
 const LIMIT_MS = 30_000
 
@@ -98,7 +99,7 @@ export class Liar {
   }
 
   async until(what: string, is: () => boolean): Promise<void> {
-    for (const start = performance.now(); !is(); await sleep(10)) if (performance.now() - start > LIMIT_MS) throw new Error(`${this.name} waited in vain: ${what}`)
+    await until(`${this.name}: ${what}`, is, { limitMs: LIMIT_MS, everyMs: 10 })
   }
 
   send(m: Message, priority: 'now' | 'bulk' = 'now'): void { this.raw(encode(m), priority) }

@@ -5,8 +5,8 @@ import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import type { DriveNetwork } from '../../lib/swarm/host.js'
 import type { Urgency } from '../../lib/swarm/messages.js'
 import { Swarm } from '../../lib/swarm/swarm.js'
-import { until } from './member.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
 const LOCAL = { host: '127.0.0.1', dht: false, mdns: false }
 const MIB = 1 << 20
@@ -114,6 +114,6 @@ export class LinkedDrive {
     await until(`${path} is complete`, async () => {
       if ((await this.drive.locality(path)).bytesElsewhere > 0) return false
       return !content || (await this.read(path)).equals(content)
-    }, 60_000)
+    }, { limitMs: 60_000 })
   }
 }

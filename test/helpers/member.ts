@@ -11,6 +11,7 @@ import { Client } from '../../lib/client/client.js'
 import { DFS, isAlive, isMounted, kill, memoryOf, processesOf } from './mount.js'
 import type { Lan } from './namespaces.js'
 import { must, run, sleep, type Ran } from './run.js'
+import { until } from './until.js'
 
 const COMMAND_TIMEOUT_MS = 120_000
 export const PORT = 4977
@@ -75,11 +76,12 @@ export class Member {
     let failure = ''
     child.once('exit', (code) => { failure = `dfs serve ended with ${code}` })
     await until(`${this.name} is served`, async () => {
-      if (failure) throw new Error(`${this.name}: ${failure}`)
+      if (failure) return true
       const client = await Client.connect(this.store).catch(() => undefined)
       await client?.close()
       return client !== undefined
     })
+    if (failure) throw new Error(`${this.name}: ${failure}`)
     this.pid = child.pid!
   }
 
@@ -175,17 +177,6 @@ export async function shaOf(path: string): Promise<string> {
     }
   } finally {
     await file.close()
-  }
-}
-
-/** Waits; says what did not come true. */
-export async function until(what: string, is: () => boolean | Promise<boolean>, limitMs = 90_000, everyMs = 50): Promise<void> {
-  for (const start = performance.now(); ;) {
-    const askedMs = performance.now()
-    if (await is()) return
-    if (performance.now() - start > limitMs) throw new Error(`waited ${limitMs / 1000} s in vain: ${what}`)
-    // To ask may take processes: what is waited for needs the processors, too.
-    await sleep(Math.max(everyMs, performance.now() - askedMs))
   }
 }
 

@@ -12,10 +12,10 @@ import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { ServedNetwork } from '../../lib/service/network.js'
 import { Filesystem } from '../../mount/filesystem.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
-import { until } from './devices.js'
 import { mountpoint } from './memmount.js'
 import { must, run, type Ran } from './run.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
 /** A program that reads commands from its input. */
 export class Program {

@@ -7,7 +7,8 @@
  */
 import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { compile, must, need, run } from './run.js'
+import { need } from './programs.js'
+import { compile, must, run } from './run.js'
 
 const PREFIX = 'dfs-test-'
 let made = 0
@@ -41,7 +42,7 @@ export class Lan {
   #isClosed = false
 
   static async make(): Promise<Lan> {
-    need(['ip', 'iproute2'], ['tc', 'iproute2'], ['nsenter', 'util-linux'])
+    need('ip', 'tc', 'nsenter')
     if (process.geteuid!() !== 0) throw new Error('network namespaces are for root')
     await clearDead()
     const lan = new Lan()

@@ -2,7 +2,6 @@
 import type { Assert } from 'brittle'
 import { fork } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import createTestnet from 'hyperdht/testnet.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
@@ -140,9 +139,4 @@ export interface ChildSetup { key: string; seed: string; incarnation: string; wi
 
 export function addressOf(node: Node): string {
   return `${HOST}:${node.net.port}`
-}
-
-/** For what gives no event: the state of the worker. */
-export async function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await sleep(20)
 }

@@ -4,13 +4,14 @@ import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { until } from './devices.js'
-import { must, need } from './run.js'
+import { need } from './programs.js'
+import { must } from './run.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
 /** A self-signed certificate for localhost, in `dir`. */
 export async function makeCertificate(dir: string): Promise<{ cert: string; key: string }> {
-  need(['openssl', 'openssl'])
+  need('openssl')
   const [cert, key] = [join(dir, 'cert.pem'), join(dir, 'key.pem')]
   const subject = ['-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost']
   await must('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', ...subject, '-out', cert, '-keyout', key])
@@ -19,7 +20,7 @@ export async function makeCertificate(dir: string): Promise<{ cert: string; key:
 
 /** `config` is the content of the block `http`, and listens on `port`. */
 export async function nginx(t: Assert, port: number, config: string): Promise<void> {
-  need(['nginx', 'nginx-light'])
+  need('nginx')
   const dir = scratchDir(t)
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${join(dir, kind)};`)
   const whole = `daemon off; master_process off; pid ${dir}/pid; events {} http { access_log off; ${paths.join(' ')}\n${config}\n}`
@@ -29,7 +30,7 @@ export async function nginx(t: Assert, port: number, config: string): Promise<vo
 
 /** `config` has the sites of a Caddyfile, which listen on `port`. Caddy asks no authority for certificates. */
 export async function caddy(t: Assert, port: number, config: string): Promise<void> {
-  need(['caddy', 'caddy'])
+  need('caddy')
   const dir = scratchDir(t)
   writeFileSync(join(dir, 'Caddyfile'), `{\nadmin off\nauto_https off\nocsp_stapling off\ndefault_bind 127.0.0.1\n}\n${config}`)
   await start(t, port, dir, 'caddy', ['run', '--config', join(dir, 'Caddyfile'), '--adapter', 'caddyfile'])

@@ -1,8 +1,9 @@
-/** Programs run by tests and benchmarks: found or named by their package, compiled from our own C, and their output kept. */
+/** Programs run by tests and benchmarks: compiled from our own C, and their output kept. */
 import { spawn, spawnSync, type SpawnOptions } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { hasProgram, isOutsideProgram, MissingProgram, need } from './programs.js'
 
 /** The checkout: this file runs from dist/test/helpers. */
 export const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url)).replace(/\/$/, '')
@@ -31,7 +32,7 @@ export function run(program: string, args: readonly string[], options: RunOption
     child.stderr!.on('data', (b: Buffer) => err.push(b))
     child.stdin!.on('error', () => undefined) // it may close its input before it has read all
     child.stdin!.end(input)
-    child.on('error', reject)
+    child.on('error', (error) => reject(isOutsideProgram(program) && !hasProgram(program) ? new MissingProgram([program]) : error))
     child.on('close', (code, signal) => resolve({ code: code ?? -1, signal, stdout: Buffer.concat(out).toString(), stderr: Buffer.concat(err).toString() }))
   })
 }
@@ -45,22 +46,12 @@ export async function must(program: string, args: readonly string[], options: Ru
 
 export const shell = (script: string, options: RunOptions = {}): Promise<string> => must('/bin/sh', ['-euc', script], options)
 
-export function hasProgram(name: string): boolean {
-  return (process.env.PATH ?? '').split(':').some((dir) => existsSync(join(dir, name)))
-}
-
-/** Fails, naming the Debian package, when this machine lacks a program: nothing is skipped in silence. */
-export function need(...programs: (readonly [program: string, debianPackage: string])[]): void {
-  const lacking = programs.filter(([program]) => !hasProgram(program))
-  if (lacking.length) throw new Error(`this machine lacks ${lacking.map(([p]) => p).join(', ')}: apt-get install ${[...new Set(lacking.map(([, d]) => d))].join(' ')}`)
-}
-
 /**
  * Compiles one of our C sources (a path within the repository) beside the
  * compiled tests, unless that is newer, and gives the program's path.
  */
 export function compile(source: string, ...libraries: string[]): string {
-  need(['cc', 'gcc'], ['ld', 'binutils'])
+  need('cc', 'ld')
   const from = join(REPOSITORY, source)
   const to = join(REPOSITORY, 'dist', source.replace(/\.c$/, ''))
   if (existsSync(to) && statSync(to).mtimeMs > statSync(from).mtimeMs) return to

@@ -2,21 +2,23 @@
  * A real S3 server on loopback, SeaweedFS (conda-forge's package seaweedfs has it, as `weed`), and something between it and dfs that fails on
  * demand. Both are ended by their process ids, and gone with their folder, also when the test fails.
  */
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { spawn, type ChildProcess } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import http, { type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import { S3Backend } from '../../lib/store/backends/s3.js'
 import { freePorts } from './ports.js'
+import { hasProgram } from './programs.js'
 import { REPOSITORY, sleep } from './run.js'
 import { scratchDir } from './scratch.js'
 
 const BUNDLED = join(REPOSITORY, '.ci/programs/bin/weed')
-const WEED = [process.env.DFS_TEST_WEED, 'weed', BUNDLED].find((program) => program && spawnSync(program, ['version']).status === 0)
+const WEED = process.env.DFS_TEST_WEED ?? (hasProgram('weed') ? 'weed' : existsSync(BUNDLED) ? BUNDLED : undefined)
 /** Why tests with a real server are skipped; undefined: there is one. */
 export const NO_S3 = WEED ? undefined : 'no S3 server: micromamba create -p .ci/programs -c conda-forge seaweedfs'
+if (NO_S3) console.log(`# skipped: ${NO_S3}`)
 
 export const KEYS = { accessKeyId: 'dfs', secretAccessKey: 'dfs-secret' }
 export const AWS = { AWS_ACCESS_KEY_ID: KEYS.accessKeyId, AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey }

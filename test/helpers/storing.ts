@@ -5,8 +5,8 @@ import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { openStore } from '../../lib/open-store.js'
 import { Swarm } from '../../lib/swarm/swarm.js'
-import { until } from './devices.js'
 import { scratchDir } from './scratch.js'
+import { until } from './until.js'
 
 export const HOST = '127.0.0.1'
 export const LOCAL = { host: HOST, dht: false, mdns: false }

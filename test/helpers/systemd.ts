@@ -10,7 +10,8 @@ import { appendFileSync, cpSync, existsSync, mkdirSync, readFileSync, symlinkSyn
 import { join } from 'node:path'
 import type { Assert } from 'brittle'
 import { LET_GO } from './mount.js'
-import { need, run, sleep, type Ran, type RunOptions } from './run.js'
+import { need } from './programs.js'
+import { run, sleep, type Ran, type RunOptions } from './run.js'
 import { scratchDir } from './scratch.js'
 
 const BOOT_MS = 20_000
@@ -121,11 +122,11 @@ export class Machine {
   }
 }
 
-/** Why no systemd can be booted here; undefined if one can. Throws if a program for it is missing. */
+/** Why no systemd can be booted here; undefined if one can. */
 export async function whyNoMachine(): Promise<string | undefined> {
-  need(['systemctl', 'systemd'], ['unshare', 'util-linux'], ['nsenter', 'util-linux'])
   const ends: (() => unknown)[] = []
   try {
+    need('systemctl', 'unshare', 'nsenter')
     await Machine.boot({ teardown: (end: () => unknown) => void ends.unshift(end) } as Pick<Assert, 'teardown'>)
     return undefined
   } catch (error) {

@@ -4,10 +4,11 @@ import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { constants, promises as fs, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { isAlive, kill, processesOf } from '../helpers/mount.js'
 import { errnoOf, refused } from '../helpers/refused.js'
 import { run, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 /** Whole test runs are to be quick: more by ACKS_ROUNDS. */

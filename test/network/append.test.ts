@@ -1,10 +1,11 @@
 /** Two connected machines append to one file, as programs do that log: through files that they keep open, and line by line. */
 import test from 'brittle'
 import { appendFile, open, readdir, readFile, truncate, writeFile } from 'node:fs/promises'
-import { closeMembers, Member, until } from '../helpers/member.js'
+import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 test('lines that two machines append to one file do not overwrite each other', { timeout: 120_000 }, async (t) => {
   t.teardown(closeMembers, { force: true, order: 2 })

@@ -3,10 +3,10 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import type { Drive } from '../../lib/drive.js'
 import { MAX_TAIL_EXTENTS } from '../../lib/log/basis.js'
-import { until } from '../helpers/devices.js'
 import { Group } from '../helpers/group.js'
 import { sleep } from '../helpers/run.js'
 import { bytesOf, filesIn, get, put } from '../helpers/saving.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 

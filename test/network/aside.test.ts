@@ -2,9 +2,9 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
-import { until } from '../helpers/devices.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, LOCAL, read, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 const OF_C = Buffer.from('said before it went')

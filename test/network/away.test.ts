@@ -7,12 +7,13 @@ import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { appendFile, chmod, constants, mkdir, open, readdir, readFile, rename, rmdir, stat, symlink, truncate, unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { closeMembers, Member, until } from '../helpers/member.js'
+import { closeMembers, Member } from '../helpers/member.js'
 import { isMounted } from '../helpers/mount.js'
 import { ended } from '../helpers/memmount.js'
 import { freePort } from '../helpers/ports.js'
 import { run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 const MIB = 1 << 20

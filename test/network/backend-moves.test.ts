@@ -3,10 +3,11 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drive } from '../../lib/drive.js'
-import { TestDevice, until } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
 import { Provider, s3Error } from '../helpers/provider.js'
 import { AWS, KEYS } from '../helpers/s3.js'
 import { first, joined, read, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 const CONTENT = randomBytes(2 << 20)

@@ -5,15 +5,17 @@ import test from 'brittle'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ChainStatus, RecordAnswer } from '../../lib/api.js'
-import { until, type Member } from '../helpers/member.js'
+import { IS_LONG } from '../helpers/long.js'
+import { type Member } from '../helpers/member.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 import { Trio } from './trio.js'
 
 const NAMES = ['a', 'b', 'c', 'd', 'e']
 const ORDER = 'chain?GenOpBlockTimeout=500'
 
 test('five miners in two parts, and together again: one chain, one tree, one balance, and every confirmed record once', {
-  skip: !process.env.LONG, timeout: 300_000,
+  skip: !IS_LONG, timeout: 300_000,
 }, async (t) => {
   const trio = await Trio.make(scratchDir(t), 'peer', { names: NAMES, order: ORDER })
   t.teardown(() => trio.close(), { force: true })
@@ -27,7 +29,7 @@ test('five miners in two parts, and together again: one chain, one tree, one bal
   await lan.split(NAMES.slice(0, 2), NAMES.slice(2))
   for (const side of sides) {
     await until(
-      'the sides are apart', async () => (await side[0].status()).peers.length === side.length - 1, 60_000, 200
+      'the sides are apart', async () => (await side[0].status()).peers.length === side.length - 1, { limitMs: 60_000, everyMs: 200 }
     )
   }
   // An append returns when three blocks follow.
@@ -49,13 +51,13 @@ test('five miners in two parts, and together again: one chain, one tree, one bal
   const count = async (m: Member) => (await json<RecordAnswer>(m, 'records', 'count', 'log')).number!
   await until(
     'all records are in blocks', async () => (await Promise.all(members.map(count))).every((n) => n >= said.length),
-    120_000, 500
+    { limitMs: 120_000, everyMs: 500 }
   )
   // Nothing new comes while it is looked.
   for (const m of members) await m.dfs('config', 'set', 'mining', '0')
   await until(
     'there is one chain',
-    async () => new Set((await Promise.all(members.map(chain))).map(({ hash }) => hash)).size === 1, 60_000, 500
+    async () => new Set((await Promise.all(members.map(chain))).map(({ hash }) => hash)).size === 1, { limitMs: 60_000, everyMs: 500 }
   )
   const all = await Promise.all(members.map(chain))
   const balance = ({ coins }: ChainStatus) => coins.map(({ device, coins: n }) => `${device} ${n}`).sort()

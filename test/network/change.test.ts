@@ -5,7 +5,8 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import workerThreads from 'node:worker_threads'
 import type { Assert } from 'brittle'
 import { createDevice } from '../../lib/keys/device.js'
-import { addressOf, eventually, HOST, place, type Node } from '../helpers/net.js'
+import { addressOf, HOST, place, type Node } from '../helpers/net.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
@@ -101,7 +102,7 @@ test('a device that is not there is tried until it is', LONG, async (t) => {
   const { port } = before.net
   await before.net.close()
   const b = await here.node({ peers: [`${HOST}:${port}`] })
-  await eventually(async () => (await b.net.status())!.dials[0]!.failures >= 2)
+  await until('two dials have failed', async () => (await b.net.status())!.dials[0]!.failures >= 2)
   t.ok((await b.net.status())!.dials[0]!.lastError?.includes('ECONNREFUSED'))
   const a = await here.node({ port })
   await Promise.all([a.linked(b), b.linked(a)])
@@ -113,7 +114,7 @@ test('addresses are passed on: who knows one device gets to know its other addre
   const a = await here.node()
   const b = await here.node({ peers: [addressOf(a)] })
   await Promise.all([a.linked(b), b.linked(a)])
-  await eventually(async () => (await a.net.status())!.dials.some(({ address, from }) => address === addressOf(b) && from === 'peer'))
+  await until('the address is passed on', async () => (await a.net.status())!.dials.some(({ address, from }) => address === addressOf(b) && from === 'peer'))
   // a can now bring the link back, b's listener being all that it needs.
   b.open[0]!.link.close('for a moment')
   await Promise.all([a.until(() => a.links.length > 1 && a.open[0]), b.until(() => b.links.length > 1 && b.open[0])])

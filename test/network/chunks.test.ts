@@ -4,8 +4,9 @@ import { createHash, randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FileChunk, FileChunks } from '../../lib/api.js'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { ask, form } from '../helpers/http.js'
+import { until } from '../helpers/until.js'
 
 interface Shown { path: string; size: number; hash: string | null; chunks: FileChunk[] }
 

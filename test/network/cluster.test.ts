@@ -6,11 +6,11 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DeviceStatus } from '../../lib/api.js'
 import { DFS } from '../helpers/cli.js'
-import { until } from '../helpers/devices.js'
 import { ask } from '../helpers/http.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
 import { run, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 400_000 }
 const ARGS = ['--port', '4600']

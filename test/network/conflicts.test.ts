@@ -2,9 +2,9 @@
 import test from 'brittle'
 import type { FileHandle } from '../../lib/api.js'
 import type { Drive } from '../../lib/drive.js'
-import { until } from '../helpers/devices.js'
 import { Group, names } from '../helpers/group.js'
 import { codeOf } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 

@@ -2,10 +2,11 @@
 import test, { type Assert } from 'brittle'
 import { rmSync } from 'node:fs'
 import { open, readdir, readFile } from 'node:fs/promises'
-import { closeMembers, Member, until } from '../helpers/member.js'
+import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 
@@ -43,7 +44,7 @@ async function untilEqual(members: Member[], lines: string[]): Promise<void> {
     seen = await Promise.all(members.map(linesOf))
     return seen.every((one) => one === seen[0]) && lines.every((line) => seen[0].includes(line))
   }
-  await until('all have the same, with every line', isSo, 120_000, 300).catch((e: Error) => {
+  await until('all have the same, with every line', isSo, { limitMs: 120_000, everyMs: 300 }).catch((e: Error) => {
     throw new Error(`${e.message}\n${members.map((m, i) => `${m.name}:\n${seen[i]}\n${m.log.slice(-1500)}`).join('\n')}`)
   })
 }

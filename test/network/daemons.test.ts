@@ -5,12 +5,13 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, promises as fs, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ConflictSide, DeviceStatus, NetworkStatus, PeerStatus } from '../../lib/api.js'
-import { joinDrive, sameTree, TestDevice, twoDevices, until } from '../helpers/devices.js'
+import { joinDrive, sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { cachedPages, knowsExpiry } from '../helpers/kernel.js'
 import { isMounted, processesOf } from '../helpers/mount.js'
 import { freePorts } from '../helpers/ports.js'
 import { errnoOf } from '../helpers/refused.js'
 import { must } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 

@@ -1,9 +1,9 @@
 /** A storage device takes entries behind the end of a log, which no other device applies. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { until } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { keepsAll, read, storing, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 test('their content is not waited for, and stays only until its device has resynced', { timeout: 180_000 }, async (t) => {
   const home = new Household(t)

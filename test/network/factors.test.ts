@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto'
 import type { Drive } from '../../lib/drive.js'
 import { isDfsError, type DfsErrorCode } from '../../lib/errors.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
-import { until } from '../helpers/devices.js'
 import { first, joined, storing, write, type Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 /** What was shown a moment ago need not be waited for so long in a test. */

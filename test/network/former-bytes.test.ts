@@ -2,7 +2,8 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'
-import { twoDevices, until } from '../helpers/devices.js'
+import { twoDevices } from '../helpers/devices.js'
+import { until } from '../helpers/until.js'
 
 test('content that was replaced stays for a device that is away, and status and gc name it', { timeout: 120_000 }, async (t) => {
   const [anna, bert] = await twoDevices(t)

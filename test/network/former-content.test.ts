@@ -4,10 +4,11 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import { Drive } from '../../lib/drive.js'
-import { closeMembers, Member, until } from '../helpers/member.js'
+import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const NAMES = ['written-over', 'renamed-over', 'removed-and-made', 'moved-away-first', 'changed-within'] as const
 const BYTES = 700_000

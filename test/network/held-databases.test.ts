@@ -2,9 +2,9 @@
 import test from 'brittle'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { add, checkStores, create, databases, MODES, WHO } from '../helpers/databases.js'
-import { until } from '../helpers/devices.js'
 import { MountedDevices } from '../helpers/mounted-devices.js'
-import { need } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 /** Long enough for an entry to be applied, unless it is held back. */
@@ -20,7 +20,7 @@ const STEPS = {
 const OTHERS = { commits: [add('b', 200), 'b'], 'rolls back': [`begin; ${add('b', 3)} rollback;`, ''] }
 
 test('a transaction that waits for the log stays with its version of the database', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'])
+  need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   const { localLog } = a.drive.replica
@@ -52,7 +52,7 @@ test('a transaction that waits for the log stays with its version of the databas
 })
 
 test('the first lock waits until the device has caught up, so that there is one database', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'])
+  need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   for (const mode of MODES) {

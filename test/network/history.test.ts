@@ -3,8 +3,9 @@ import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, openSync, closeSync, fsyncSync, promises as fs, readFileSync, readdirSync, writeFileSync, writeSync } from 'node:fs'
 import { Client } from '../../lib/client/client.js'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { must, shell, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 /** Files that come back one after another: long enough to be interrupted. */
 const MANY = 1500

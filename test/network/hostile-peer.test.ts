@@ -20,10 +20,11 @@ import { MAX_SNAPSHOT_PIECE_BYTES } from '../../lib/limits.js'
 import { AGAIN_MS } from '../../lib/swarm/snapshots/transfer.js'
 import { encode } from '../../lib/swarm/wire.js'
 import { chunksOf, ids, Liar, sendSnapshot, ZERO, type LiarOptions, type SnapshotLie } from '../helpers/liar.js'
-import { closeMembers, Member, removeAll, until } from '../helpers/member.js'
+import { closeMembers, Member, removeAll } from '../helpers/member.js'
 import { isAlive, memoryOf } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 const MEMORY_BYTES = 350 << 20

@@ -14,8 +14,8 @@ import { encodeGreeting, gateMac, GATE_NONCE_BYTES, MAC_BYTES, NO_LINK, proofPac
 import { relayUser } from '../../lib/swarm/net/relay.js'
 import { credit, KIND, numbered } from '../../lib/swarm/net/packet.js'
 import { attack, Attacker, proudDevice } from '../helpers/attacker.js'
-import { until } from '../helpers/devices.js'
-import { addressOf, eventually, HOST, place, type Node, type Place } from '../helpers/net.js'
+import { addressOf, HOST, place, type Node, type Place } from '../helpers/net.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
@@ -113,7 +113,7 @@ test('a flood of half-open connections is bounded, in all and of each address, a
 
   const ofOne = Array.from({ length: 100 }, () => dial(a, '127.0.0.99'))
   t.teardown(() => ofOne.forEach((socket) => socket.destroy()))
-  await eventually(async () => ((await a.net.status())!.refused['too many connections of one address in handshake'] ?? 0) >= 100 - MAX_HALF_OPEN_PER_ADDRESS)
+  await until('the surplus is refused', async () => ((await a.net.status())!.refused['too many connections of one address in handshake'] ?? 0) >= 100 - MAX_HALF_OPEN_PER_ADDRESS)
   await stillServes(here, a)
 })
 
@@ -278,7 +278,7 @@ test('a device does not link with itself', LONG, async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
   a.net.addPeer(addressOf(a))
-  await eventually(async () => (await a.net.status())!.dials[0]?.lastError === 'connected to itself')
+  await until('it has dialled itself', async () => (await a.net.status())!.dials[0]?.lastError === 'connected to itself')
   t.is((await a.net.status())!.dials[0]!.state, 'resting')
   t.is(a.links.length, 0)
 })
@@ -318,7 +318,7 @@ test('strangers on the DHT: Noise lets them in, the proof does not, and a flood 
     stream.on('error', () => {})
     return stream
   })
-  await eventually(async () => ((await a.net.status())!.refused['too many handshakes over the DHT'] ?? 0) > 0)
+  await until('handshakes are refused', async () => ((await a.net.status())!.refused['too many handshakes over the DHT'] ?? 0) > 0)
   for (const stream of flood) stream.destroy()
   t.is(a.links.length, 0)
   const b = await here.node()

@@ -4,11 +4,12 @@ import { randomBytes } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import type { Drive } from '../../lib/drive.js'
 import type { DfsError } from '../../lib/errors.js'
-import { until } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
+import { IS_LONG } from '../helpers/long.js'
 import { dfs } from '../helpers/mount.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { read, write, type Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 const CACHE_BYTES = 64 << 20
@@ -61,7 +62,7 @@ async function deskAndLaptop(t: Assert, replication?: string): Promise<{ home: H
 }
 
 // Without a factor, the command line's scenario below covers the same steps more cheaply.
-for (const replication of process.env.LONG ? [undefined, '2'] : ['2']) {
+for (const replication of IS_LONG ? [undefined, '2'] : ['2']) {
   const drive = replication ? 'with a replication factor' : 'without a replication factor'
 
   scenario(`${drive}, every step of retiring the only holder stops and names the file`, async (t) => {

@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { OnlyHere } from '../../lib/api.js'
 import type { Drive } from '../../lib/drive.js'
-import { until } from '../helpers/devices.js'
 import { first, joined, read, storing, write, type Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 const NOTHING = { files: 0, bytes: 0, paths: [], changes: 0 }

@@ -3,10 +3,11 @@ import test from 'brittle'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { LockMessage } from '../../lib/vfs/locks/delegations.js'
-import { until } from '../helpers/devices.js'
 import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
-import { compile, must, need, REPOSITORY } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { compile, must, REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 
@@ -24,7 +25,7 @@ function listen({ drive }: MountedDevice) {
 }
 
 test('locks exclude each other among connected devices', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'])
+  need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b', 'c'], { locks: 'connected' })
   const [a, b, c] = devices.all
   const [onA, onB] = await Promise.all([a.shell(), b.shell()])

@@ -6,8 +6,9 @@ import { existsSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { streamMessageIn } from '../../lib/swarm/net/stream-messages.js'
-import { addressOf, eventually, place, type Node, type Seen } from '../helpers/net.js'
+import { addressOf, place, type Node, type Seen } from '../helpers/net.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 60_000 }
 
@@ -27,7 +28,7 @@ async function members(t: Parameters<typeof place>[0]): Promise<{ a: Node; b: No
   const dir = scratchDir(t)
   const path = join(dir, 'peer')
   a.net.listenForMember(b.device.publicKey.toString('hex'), path)
-  await eventually(() => existsSync(path))
+  await until('the socket exists', () => existsSync(path))
   const [, atB] = await Promise.all([a.linked(b), b.linked(a)])
   const opened = async (count: number): Promise<number> => {
     await b.until(() => atB.messages.length === count)

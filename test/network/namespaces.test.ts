@@ -9,10 +9,11 @@ import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs'
 import { appendFile, mkdir, open, rename, writeFile } from 'node:fs/promises'
 import { once } from 'node:events'
-import { closeMembers, shaOf, until } from '../helpers/member.js'
+import { closeMembers, shaOf } from '../helpers/member.js'
 import { closeNetworks } from '../helpers/namespaces.js'
 import { compile } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 import { playTrio, Trio } from './trio.js'
 
 const LONG = { timeout: 400_000 }

@@ -2,9 +2,10 @@
 import test from 'brittle'
 import { mkdir, open, readdir, readFile, stat, truncate } from 'node:fs/promises'
 import { Drive } from '../../lib/drive.js'
-import { closeMembers, Member, until } from '../helpers/member.js'
+import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 /** Node has no name for it. */
 const ESTALE = 116

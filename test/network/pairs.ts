@@ -12,11 +12,12 @@ import { chmod, constants, mkdir, open, readFile, rename, stat, truncate, unlink
 import { mkdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { Client } from '../../lib/client/client.js'
-import { Member, until } from '../helpers/member.js'
+import { Member } from '../helpers/member.js'
 import { DFS, isMounted, kill } from '../helpers/mount.js'
 import { dhtOf } from '../helpers/cli.js'
 import { run, sleep } from '../helpers/run.js'
 import { attributes, differences, namesIn, shown } from '../helpers/shown.js'
+import { until } from '../helpers/until.js'
 import { random } from './trio.js'
 
 export interface PairsOptions {
@@ -330,7 +331,7 @@ class Pairs {
       const all = await Promise.all(this.members.map(async (m) => (await this.client(m)).status()))
       const is = all.every((s) => s.peers.length === this.members.length - 1 && s.dirtyBytes === 0 && s.peers.every((p) => p.owedFromPeer === 0 && p.owedToPeer === 0))
       return is ? ++calm > 3 : ((calm = 0), false)
-    }, 60_000)
+    }, { limitMs: 60_000 })
   }
 
   async #like(members: Member[]): Promise<void> {

@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { promises as fs, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DriveStatus } from '../../lib/api.js'
-import { joinDrive, sameTree, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { must, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 400_000 }
 /** What went a moment ago need not be waited for so long in a test. */

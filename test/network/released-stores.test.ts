@@ -14,13 +14,13 @@ import { AccessFile } from '../../lib/gateway/access-file.js'
 import { serveS3 } from '../../lib/gateway/s3/server.js'
 import { serveHttp } from '../../lib/gateway/server.js'
 import { sha256 } from '../../lib/util/sigv4.js'
-import { until } from '../helpers/devices.js'
 import { ask, namesIn } from '../helpers/http.js'
 import { dfs } from '../helpers/mount.js'
+import { need } from '../helpers/programs.js'
 import { fixtureOf, setClock, unpacked } from '../helpers/released.js'
-import { need } from '../helpers/run.js'
 import { signed, type Keys } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const RELEASE = '2c43fe2'
 const LONG = { timeout: 120_000 }
@@ -112,7 +112,7 @@ async function checkSingle(t: Assert, dir: string, order: 'raft' | 'chain'): Pro
 }
 
 test(`stores of ${RELEASE} open whole, with their tokens, links, pins and records`, LONG, async (t) => {
-  need(['etcd', 'etcd-server'])
+  need('etcd')
   setClock(t, '2026-12-27T00:00Z')
   const dir = await unpacked(t, RELEASE, 'stores.tar.xz')
   // In parallel, because a copied store waits for other devices before its first write.

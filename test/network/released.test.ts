@@ -10,11 +10,12 @@ import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Drive, readFile } from '../../lib/client/index.js'
-import { TestDevice, until } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
 import { DFS } from '../helpers/mount.js'
 import { fixtureOf, releasedDfs, setClock, unpacked } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const RELEASES = ['c1b247c', '2c43fe2']

@@ -7,8 +7,8 @@ import { sealedLength } from '../../lib/seal/chunk.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
 import { RECORD_BYTES } from '../../lib/store/segments/record.js'
-import { until } from '../helpers/devices.js'
 import { first, joined, keepsAll, read, storing, write, type Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 /** What was shown a moment ago need not be waited for so long in a test. */

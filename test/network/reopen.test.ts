@@ -6,8 +6,8 @@ import type { NetworkConfig } from '../../lib/config.js'
 import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { ServedNetwork } from '../../lib/service/network.js'
-import { until } from '../helpers/devices.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const QUIET = { onNotice() {} }
 const ALONE: NetworkConfig = { peers: [], discovery: [] }

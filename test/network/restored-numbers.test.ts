@@ -3,8 +3,8 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { cpSync, rmSync } from 'node:fs'
 import { LinkedDrive } from '../helpers/linked-drive.js'
-import { until } from '../helpers/member.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 test('what a restored store makes before its lost entries are back gets other numbers', { timeout: 120_000 }, async (t) => {
   const desk = await LinkedDrive.create(t)

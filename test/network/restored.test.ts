@@ -3,10 +3,11 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { open, readFile, writeFile } from 'node:fs/promises'
-import { closeMembers, Member, until } from '../helpers/member.js'
+import { closeMembers, Member } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 300_000 }
 

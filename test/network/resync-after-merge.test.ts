@@ -2,10 +2,10 @@
 import test from 'brittle'
 import { readFile, writeFile } from '../../lib/client/index.js'
 import type { Drive } from '../../lib/drive.js'
-import { until } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { namesIn } from '../helpers/http.js'
 import { write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 

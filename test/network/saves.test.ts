@@ -1,9 +1,9 @@
 /** Two devices save one file, or resolve one conflict, while they are apart. Each combination has a directory. */
 import test, { type Assert } from 'brittle'
 import type { Drive } from '../../lib/drive.js'
-import { until } from '../helpers/devices.js'
 import { Group } from '../helpers/group.js'
 import { filesIn, get, put, Saver, WAYS, type Step } from '../helpers/saving.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 const TEXTS = ['text of anna\n', 'text of bert\n']

@@ -4,9 +4,10 @@ import { createHash, randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { MendReport, ScrubReport } from '../../lib/api.js'
-import { joinDrive, TestDevice, twoDevices, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice, twoDevices } from '../helpers/devices.js'
 import { spoil, spotsOf } from '../helpers/spoil.js'
 import { first, joined, keepsAll, storing, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 const MANY = 1000

@@ -7,11 +7,12 @@ import fc from 'fast-check'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { execWords, word } from '../../lib/service/systemd/unit-file.js'
 import { DFS } from '../helpers/cli.js'
-import { hasProgram, sleep, type Ran } from '../helpers/run.js'
+import { hasProgram } from '../helpers/programs.js'
+import { sleep, type Ran } from '../helpers/run.js'
 import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
-const WAIT_MS = 60_000
 const missing = await whyNoMachine()
 if (missing !== undefined) console.log(`# skipped: no systemd of its own can be booted here: ${missing}`)
 const OPTIONS = { ...LONG, skip: missing !== undefined }
@@ -57,10 +58,6 @@ async function makeBox(t: Assert, { as = 0, name = 'store' } = {}): Promise<Box>
   }
 }
 
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  for (const start = performance.now(); !(await condition()); await sleep(50)) if (performance.now() - start > WAIT_MS) throw new Error('waited in vain')
-}
-
 test('a service with a mount runs, comes back after kill -9 and after a reboot, and ends flushed and unmounted', OPTIONS, async (t) => {
   // A path that has to be quoted.
   const { machine, store, mnt, dfs, ok, state, isMounted } = await makeBox(t, { name: 'a "store" of %h \\ $HOME' })
@@ -85,7 +82,7 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   await ok('sync')
   const { pid } = await state()
   await machine.must(['kill', '-9', String(pid)])
-  await until(async () => (await state()).pid !== pid && (await state()).active === 'active')
+  await until('the service was restarted', async () => (await state()).pid !== pid && (await state()).active === 'active')
   t.is((await state()).restarts, 1)
   t.is(await machine.must(['cat', join(mnt, 'f')]), 'first\n', 'mounted anew over the dead mount')
 
@@ -132,7 +129,7 @@ test('a service without a mount: mounts come and go, and only dfs stop ends it; 
   t.alike([(await state()).pid, (await state()).active], [pid, 'active'], 'the last mount was not its life')
   t.is((await dfs('serve')).code, 4)
   t.ok((await ok('stop')).includes('dfs service start'), 'it is said that this was a service')
-  await until(async () => (await state()).active === 'inactive')
+  await until('the service has ended', async () => (await state()).active === 'inactive')
   await sleep(200)
   t.is((await state()).active, 'inactive', 'a wish, no failure: it is not restarted')
 })
@@ -178,7 +175,7 @@ test('a drive whose last device is lost comes back from a box that only stores; 
   const key = (await ok('--store', one, 'key')).trim()
   await ok('--store', box, 'join', (await ok('--store', one, 'key', '--storage')).trim())
   await install(box, 'box', '--port', '4978', '--peer', '127.0.0.1:4977')
-  await until(async () => {
+  await until('the box has the chunks and a snapshot', async () => {
     const { chunks, snapshot } = JSON.parse(await ok('--store', box, 'status', '--json')) as { chunks: { here: number; owed: number }; snapshot: unknown }
     return chunks.here > 0 && chunks.owed === 0 && snapshot !== null
   })
@@ -186,7 +183,7 @@ test('a drive whose last device is lost comes back from a box that only stores; 
   rmSync(one, { recursive: true })
   await ok('--store', anew, 'join', key)
   await install(anew, 'anew', '--peer', '127.0.0.1:4978')
-  await until(async () => (await machine.run(['systemctl', 'is-active', 'dfs-anew'])).stdout === 'active\n')
+  await until('the new service is active', async () => (await machine.run(['systemctl', 'is-active', 'dfs-anew'])).stdout === 'active\n')
   await ok('--store', anew, 'get', '/file', join(machine.dir, 'back'))
   t.ok(readFileSync(join(machine.dir, 'back')).equals(content))
 })
@@ -220,13 +217,13 @@ test('a user has a service of their own, which mounts by fusermount3', OPTIONS, 
   await ok('sync')
   const { pid } = await state()
   await machine.must(['kill', '-9', String(pid)])
-  await until(async () => (await state()).pid !== pid && (await state()).active === 'active')
+  await until('the service was restarted', async () => (await state()).pid !== pid && (await state()).active === 'active')
   t.is(await machine.must(['cat', join(mnt, 'f')], { as: USER.id }), 'own\n')
   await machine.must(['sh', '-c', 'echo later > "$1/f"', 'sh', mnt], { as: USER.id })
   await machine.must(['systemctl', 'stop', `manager@${USER.id}`])
   t.absent(await isMounted(), 'it ends with the last session')
   await machine.must(['systemctl', 'start', `manager@${USER.id}`])
-  await until(async () => (await state()).active === 'active')
+  await until('the service is active', async () => (await state()).active === 'active')
   t.is(await machine.must(['cat', join(mnt, 'f')], { as: USER.id }), 'later\n', 'and comes with the next')
   await ok('service', 'uninstall')
   t.absent(await isMounted())

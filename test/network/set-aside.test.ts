@@ -4,9 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import type { DeviceStatus } from '../../lib/api.js'
-import { joinDrive, sameTree, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
 import { isAlive, isMounted, kill, processesOf } from '../helpers/mount.js'
 import { must, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 /** So long is 60 days, for one of them. */
 const ASIDE_AFTER_MS = '1500'

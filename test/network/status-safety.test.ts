@@ -8,10 +8,10 @@ import { fileURLToPath } from 'node:url'
 import { turn } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
 import { Metrics } from '../../lib/gateway/metrics.js'
-import { until } from '../helpers/devices.js'
 import { Household } from '../helpers/household.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { read, write, type Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 

@@ -7,11 +7,12 @@ import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Member, PORT, until } from '../helpers/member.js'
+import { Member, PORT } from '../helpers/member.js'
 import { Lan } from '../helpers/namespaces.js'
 import { DFS, isAlive, kill } from '../helpers/mount.js'
 import { dhtOf } from '../helpers/cli.js'
 import { must, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 export type Log = (text: string) => void
 
@@ -174,7 +175,7 @@ export class Household {
       }))
       why = counts.join(', ')
       return counts.every((count) => count === names.length - 1)
-    }, 30_000).catch((e: Error) => { throw new Error(`${e.message}: ${why}`) })
+    }, { limitMs: 30_000 }).catch((e: Error) => { throw new Error(`${e.message}: ${why}`) })
   }
 
   async close(): Promise<void> {

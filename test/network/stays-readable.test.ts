@@ -2,8 +2,8 @@
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { LinkedDrive } from '../helpers/linked-drive.js'
-import { until } from '../helpers/member.js'
 import { codeOf } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const MIB = 1 << 20
 const LONG = { timeout: 180_000 }

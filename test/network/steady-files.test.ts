@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { add, checkStores, create, databases, MODES, texts, WHO } from '../helpers/databases.js'
 import { MountedDevices, Program, type MountedDevice } from '../helpers/mounted-devices.js'
-import { need } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
 
 const LONG = { timeout: 300_000 }
 
@@ -84,7 +84,7 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
 })
 
 test('SQLite databases stay whole where locks are local', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'])
+  need('sqlite3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   const made = async (stem: string, mode: string) => {
@@ -173,7 +173,7 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
 })
 
 test('a database that loses its name between the open and the first lock keeps its journals', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
+  need('sqlite3', 'python3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   const connect = async (device: MountedDevice, file: string) => {
@@ -213,7 +213,7 @@ test('a database that loses its name between the open and the first lock keeps i
 })
 
 test('a rollback that fails before its first fsync keeps its journal', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
+  need('sqlite3', 'python3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   for (const writerIs of ['away', 'connected']) {
@@ -239,7 +239,7 @@ test('a rollback that fails before its first fsync keeps its journal', LONG, asy
 })
 
 test('a rollback that a conflict interrupts leaves whole databases', LONG, async (t) => {
-  need(['sqlite3', 'sqlite3'], ['python3', 'python3'])
+  need('sqlite3', 'python3')
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   for (const first of ['commit', 'rollback']) {

@@ -22,11 +22,11 @@ import type { Link } from '../../lib/swarm/net/link.js'
 import { PiecesHash } from '../../lib/swarm/snapshots/transfer.js'
 import { SnapshotKeeper } from '../../lib/swarm/snapshots/keeper.js'
 import { decode, encode } from '../../lib/swarm/wire.js'
-import { until } from '../helpers/devices.js'
 import { Liar, ZERO } from '../helpers/liar.js'
 import { freePort } from '../helpers/ports.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, keepsAll, LOCAL, read, storing, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 180_000 }
 

@@ -15,9 +15,10 @@ import { chunkId, plainLength, sealedLength } from '../../lib/seal/chunk.js'
 import { SIGNATURE_BYTES, signEntry } from '../../lib/seal/entry.js'
 import { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { Device, first, joined, keepsAll, read, storing, write } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 180_000 }
 

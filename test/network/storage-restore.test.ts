@@ -10,10 +10,12 @@ import { join } from 'node:path'
 import type { PeerStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { TestDevice } from '../helpers/devices.js'
-import { closeMembers, Member, removeAll, until } from '../helpers/member.js'
+import { closeMembers, Member, removeAll } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'
-import { must, need } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from '../posix/special-tree.js'
 
 const LONG = { timeout: 300_000 }
@@ -40,7 +42,7 @@ async function truncated(m: Member, other: Member): Promise<void> {
     await writeFile(other.at('heard'), String(Math.random()))
     const { log } = await m.status()
     return log.seq >= seq && log.entries < log.seq && log.bytes <= 16 << 20
-  }, 90_000, 500)
+  }, { limitMs: 90_000, everyMs: 500 })
 }
 
 async function keepsAll(s: TestDevice, ...members: Member[]): Promise<void> {
@@ -52,7 +54,7 @@ async function keepsAll(s: TestDevice, ...members: Member[]): Promise<void> {
     last = { peers, chunks, snapshot, dirty }
     return peers.length === members.length && peers.every((p) => p.owedFromPeer === 0) && chunks.owed === 0 && snapshot !== null && dirty.every((n) => n === 0)
   }
-  await until('the storage peer has everything', keeps, 120_000, 250).catch((e: Error) => { throw new Error(`${e.message}: ${JSON.stringify(last)}`) })
+  await until('the storage peer has everything', keeps, { limitMs: 120_000, everyMs: 250 }).catch((e: Error) => { throw new Error(`${e.message}: ${JSON.stringify(last)}`) })
 }
 
 function filesBelow(dir: string): string[] {
@@ -85,7 +87,7 @@ function same(t: Assert, is: Awaited<ReturnType<typeof all>>, was: Awaited<Retur
 }
 
 test('two devices are wiped, and a new one gets every byte back from the storage peer alone; so does one that may only read', LONG, async (t) => {
-  for (const what of TREE_SCRIPT_NEEDS) need(what)
+  need(...TREE_SCRIPT_NEEDS)
   const scratch = scratchDir(t)
   t.teardown(closeMembers, { order: 1, force: true })
   const member = async (name: string) => new Member(name, scratch, { port: await freePort() })

@@ -8,11 +8,12 @@ import { randomBytes } from 'node:crypto'
 import { chmod, link, mkdir, open, readdir, readFile, rename, rmdir, symlink, unlink, utimes } from 'node:fs/promises'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { Member, until } from '../helpers/member.js'
+import { Member } from '../helpers/member.js'
 import { Lan } from '../helpers/namespaces.js'
 import { DFS, kill } from '../helpers/mount.js'
 import { dhtOf } from '../helpers/cli.js'
 import { must, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 import { spawn } from 'node:child_process'
 
 export interface TrioOptions {
@@ -112,7 +113,7 @@ export class Trio {
       if (other !== undefined) why = `listings differ:\n${differences(one!, other)}`
       return other === undefined
     }
-    await until('all are the same', is, limitMs, 100).catch((e: Error) => { throw new Error(`${e.message}\n${why}`) })
+    await until('all are the same', is, { limitMs, everyMs: 100 }).catch((e: Error) => { throw new Error(`${e.message}\n${why}`) })
   }
 
   async close(): Promise<void> {

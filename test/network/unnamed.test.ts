@@ -2,8 +2,8 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { S_IFREG } from '../../lib/tree/inode.js'
-import { until } from '../helpers/devices.js'
 import { first, joined, read } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const OWNER = { uid: 0, gid: 0 }
 const XATTRS = 40

@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drive } from '../../lib/drive.js'
 import { WHOLE_MS } from '../../lib/log/journal.js'
 import type { Inode } from '../../lib/tree/inode.js'
-import { until } from '../helpers/devices.js'
 import { first, joined, read, type Device } from '../helpers/storing.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 

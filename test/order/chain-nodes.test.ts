@@ -6,7 +6,8 @@ import type { ChainStatus } from '../../lib/api.js'
 import {
   FileDoesNotExistError, FileExistsError, Initialize, BadFilenameError, DisconnectedError,
 } from '../../lib/client/records.js'
-import { TestDevice, until } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
+import { until } from '../helpers/until.js'
 
 test('two devices: one chain, confirmed fsync, proofs, coins and records', { timeout: 180_000 }, async (t) => {
   const a = new TestDevice(t, 'ada')

@@ -1,11 +1,11 @@
 /** Drives with strong order, over a quorum in memory: what one device does, all have, and names are taken once. */
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
-import { until } from '../helpers/devices.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { sleep } from '../helpers/run.js'
 import { codeOf } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 async function textOf(drive: Drive, path: string): Promise<string> {
   const file = await drive.open(path)

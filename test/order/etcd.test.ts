@@ -4,9 +4,10 @@ import { writeFile } from 'node:fs/promises'
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
-import { TestDevice, until } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair, makeCertificates } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const MINUTE_MS = 60_000
 

@@ -10,10 +10,13 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { HAS_ETCD, membersOf } from '../helpers/etcd.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
-import { Member, until } from '../helpers/member.js'
+import { IS_LONG } from '../helpers/long.js'
+import { Member } from '../helpers/member.js'
 import { Lan } from '../helpers/namespaces.js'
-import { must, need, run, sleep } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must, run, sleep } from '../helpers/run.js'
 import { clearedDir } from '../helpers/cleared.js'
+import { until } from '../helpers/until.js'
 
 const HOSTS = ['anna', 'bert', 'carl']
 /** Programs go on for so long before, during and after a fault. */
@@ -113,7 +116,7 @@ const signal = (member: Member, name: NodeJS.Signals) => {
 let slowing: ChildProcess | undefined
 
 function slowDisk(member: Member): Promise<void> {
-  need(['strace', 'strace'])
+  need('strace')
   const calls = 'fsync,fdatasync'
   slowing = spawn('strace', [
     '-f', '-qq', '-o', '/dev/null', '-e', `trace=${calls}`, '-e', `inject=${calls}:delay_enter=${SLOW_SYNC_MS * 1000}`,
@@ -133,7 +136,7 @@ const FAULTS: Fault[] = [
 
 const CHOSEN = process.env.FAULTS?.split(',').map((what) => FAULTS.find((f) => f.what === what)!) ?? FAULTS
 
-test('the leader fails in each way, and programs on three mounts agree', { skip: !HAS_ETCD || !process.env.LONG, timeout: 15 * 60_000 }, async (t) => {
+test('the leader fails in each way, and programs on three mounts agree', { skip: !HAS_ETCD || !IS_LONG, timeout: 15 * 60_000 }, async (t) => {
   const lan = await Lan.make()
   const members: Member[] = []
   const parent = clearedDir(t, async () => {

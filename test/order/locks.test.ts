@@ -3,12 +3,14 @@ import test from 'brittle'
 import { spawn } from 'node:child_process'
 import { appendFileSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD, orderedPair } from '../helpers/etcd.js'
-import { compile, must, need, shell, sleep } from '../helpers/run.js'
+import { IS_LONG } from '../helpers/long.js'
+import { need } from '../helpers/programs.js'
+import { compile, must, shell, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const MINUTE_MS = 60_000
-const LONG = Boolean(process.env.LONG)
 
 /** test/order/locks.c on the file `f` of a device. `said`: what each step has printed. */
 function locks(device: TestDevice, ...steps: string[]) {
@@ -24,7 +26,7 @@ function locks(device: TestDevice, ...steps: string[]) {
 
 /** Programs on all devices write to one database, which has no server but its locks. */
 async function useDatabase(devices: TestDevice[], rows: number): Promise<string> {
-  need(['sqlite3', 'sqlite3'])
+  need('sqlite3')
   const [first] = devices
   const sql = (device: TestDevice, text: string) => must('sqlite3', [device.path('bank.db'), text])
   await sql(first, `CREATE TABLE item (writer, number, data); CREATE TABLE account (id, balance);
@@ -83,7 +85,7 @@ test('locks hold on two mounts, and SQLite works on both at once', {
   t.alike(await locks(a, 'w,0,0').ended, ['ok'], 'who was killed waits no more')
 
   // Each reads what the one before has written, on whichever device.
-  const count = LONG ? 50 : 10
+  const count = IS_LONG ? 50 : 10
   const add = `i=0; while [ $i -lt ${count} ]; do flock f sh -c 'n=$(cat f); echo $((n + 1)) > f'; i=$((i + 1)); done`
   await Promise.all([a, b, a, b].map((device) => shell(add, { cwd: device.dir })))
   t.is(await shell('flock f cat f', { cwd: b.dir }), `${4 * count}\n`)
@@ -91,7 +93,7 @@ test('locks hold on two mounts, and SQLite works on both at once', {
 })
 
 test('a device that froze writes nothing once another has its lock, and a dead one keeps none', {
-  skip: !HAS_ETCD || !LONG, timeout: 4 * MINUTE_MS
+  skip: !HAS_ETCD || !IS_LONG, timeout: 4 * MINUTE_MS
 }, async (t) => {
   const { a, b } = await orderedPair(t)
   writeFileSync(a.path('f'), '0 ')
@@ -124,8 +126,8 @@ test('a device that froze writes nothing once another has its lock, and a dead o
   last.child.kill()
 })
 
-test('SQLite and git on three mounts at once', { skip: !HAS_ETCD || !LONG, timeout: 10 * MINUTE_MS }, async (t) => {
-  need(['git', 'git'])
+test('SQLite and git on three mounts at once', { skip: !HAS_ETCD || !IS_LONG, timeout: 10 * MINUTE_MS }, async (t) => {
+  need('git')
   const { a, b } = await orderedPair(t)
   const c = new TestDevice(t, 'carl')
   await joinDrive(a, c)

@@ -2,9 +2,11 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
+import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
+import { until } from '../helpers/until.js'
 
 const MINUTE_MS = 60_000
 
@@ -34,7 +36,7 @@ test('a released dfs that does not know this order says so', { skip: !HAS_ETCD, 
 })
 
 /** Two minutes with all that it waits for: npm run test:order. */
-test('one with the read-only key, and one that only stores', { skip: !HAS_ETCD || !process.env.LONG, timeout: 3 * MINUTE_MS }, async (t) => {
+test('one with the read-only key, and one that only stores', { skip: !HAS_ETCD || !IS_LONG, timeout: 3 * MINUTE_MS }, async (t) => {
   const cluster = await EtcdCluster.start(t)
   const [a, reader, keeper, late] = ['anna', 'bert', 'carl', 'dora'].map((name) => new TestDevice(t, name)) as [
     TestDevice, TestDevice, TestDevice, TestDevice

@@ -4,10 +4,11 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { mkdir, rename, rmdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
 import { random } from '../helpers/tree.js'
+import { until } from '../helpers/until.js'
 import { compareFsrand } from '../posix/compare.js'
 
 const MINUTE_MS = 60_000

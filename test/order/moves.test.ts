@@ -2,12 +2,14 @@
 import test from 'brittle'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD, orderedPair } from '../helpers/etcd.js'
+import { IS_LONG } from '../helpers/long.js'
 import { releasedDfs } from '../helpers/released.js'
+import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
-const LONG = { ...WITH_ETCD, skip: !HAS_ETCD || !process.env.LONG }
+const LONG = { ...WITH_ETCD, skip: !HAS_ETCD || !IS_LONG }
 
 const makes = (device: TestDevice, name: string) => until(`${device.name} makes ${name}`, () => mkdir(device.path(name), { recursive: true }).then(() => true))
 const says = (device: TestDevice, text: string) => until(`${device.name} says "${text}"`, async () => (await device.status()).warnings?.some((w) => w.includes(text)))

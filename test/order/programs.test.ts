@@ -4,8 +4,9 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync, writeSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { TestDevice, until } from '../helpers/devices.js'
+import { TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD, orderedPair } from '../helpers/etcd.js'
+import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
 const PROGRAM = fileURLToPath(new URL('cooperating.js', import.meta.url))

@@ -3,8 +3,9 @@ import test from 'brittle'
 import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { QuorumStatus } from '../../lib/api.js'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD, membersOf } from '../helpers/etcd.js'
+import { until } from '../helpers/until.js'
 
 const MINUTE_MS = 60_000
 
@@ -22,7 +23,7 @@ test('a drive with one voter; the member ends with its daemon, also when that is
   await a.crash()
   await until('the member has gone with its daemon', () => membersOf(a.store).length === 0)
   await a.mount()
-  mkdirSync(a.path('two'))
+  await until('the member is back', () => { mkdirSync(a.path('two')); return true })
   t.alike(readdirSync(a.dir), ['one', 'two'])
   await a.unmount()
   t.alike(membersOf(a.store), [])

@@ -6,14 +6,15 @@
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { QUORUM_LOG } from '../../lib/order/quorum/identity.js'
-import { until } from '../helpers/devices.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
+import { IS_LONG } from '../helpers/long.js'
 import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { sleep } from '../helpers/run.js'
 import { random } from '../helpers/tree.js'
+import { until } from '../helpers/until.js'
 
 const FROM = Number(process.env.FROM ?? 1)
-const SEEDS = Number(process.env.SEEDS ?? 50)
+const SEEDS = Number(process.env.SEEDS ?? (IS_LONG ? 50 : 20))
 const CALLS = 8
 const NAMES_USED = ['a', 'b', 'c']
 

@@ -4,9 +4,10 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { QuorumStatus } from '../../lib/api.js'
-import { joinDrive, TestDevice, until } from '../helpers/devices.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
 

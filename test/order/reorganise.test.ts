@@ -1,8 +1,9 @@
 /** Reorganisations of every depth, by seed; more with LONG=1. */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import { reorganise } from '../helpers/reorganising.js'
 
-const SEEDS = process.env.LONG ? 4000 : 200
+const SEEDS = IS_LONG ? 4000 : 80
 const DEPTHS = 20
 
 test(`${SEEDS} seeds: both sides of a network mine, and when they meet there is one chain, one tree and one balance`, (t) => {

@@ -11,9 +11,9 @@ import { Cluster } from '../../lib/order/quorum/cluster.js'
 import type { Era } from '../../lib/order/quorum/era.js'
 import { EtcdSequencer } from '../../lib/order/quorum/etcd.js'
 import type { Follower } from '../../lib/order/quorum/sequencer.js'
-import { until } from '../helpers/devices.js'
 import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 180_000 }
 const driveId = randomBytes(32)

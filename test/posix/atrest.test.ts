@@ -9,7 +9,8 @@ import { randomBytes } from 'node:crypto'
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, readSync, readdirSync, readlinkSync, renameSync, statSync, symlinkSync, unlinkSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { bytesOnDisk, isAlive, kill, withMount, type TestMount } from '../helpers/mount.js'
-import { must, need, sleep } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must, sleep } from '../helpers/run.js'
 import { random } from '../helpers/tree.js'
 
 const timeout = 300_000
@@ -98,7 +99,7 @@ function search(secrets: Secrets, mount: TestMount, pid: number | undefined): st
 }
 
 test('no 8 bytes of contents, names, targets or attributes are readable in the store', { timeout }, async (t) => {
-  need(['setfattr', 'attr'])
+  need('setfattr')
   const mount = await withMount(t)
   const secrets = new Secrets(1)
   const pid = await mount.pid()

@@ -7,10 +7,11 @@ import { clearAway } from '../helpers/cleared.js'
 import { asNobody } from '../helpers/memmount.js'
 import { daemonOf, isAlive, processesOf } from '../helpers/mount.js'
 import { mountpoints } from '../helpers/mounts.js'
-import { need, run, sleep } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { run, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
-const WAIT_MS = 20_000
 /** As asNobody. */
 const NOBODY = 65534
 
@@ -21,14 +22,10 @@ function setUp(t: Assert): Cli & { mnt: string; isMounted(dir?: string): boolean
   const isMounted = (dir = mnt) => readFileSync('/proc/self/mountinfo', 'utf8').includes(` ${dir} `)
   t.teardown(async () => {
     await clearAway(cli.store, ...mountpoints().filter((path) => path.startsWith(`${cli.dir}/`)))
-    await until(() => processesOf(cli.store).length === 0)
+    await until('the processes are gone', () => processesOf(cli.store).length === 0)
   }, { force: true, order: 1 })
   mkdirSync(mnt)
   return { ...cli, mnt, isMounted, pid: () => daemonOf(cli.store) }
-}
-
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  for (const start = performance.now(); !(await condition()); await sleep(20)) if (performance.now() - start > WAIT_MS) throw new Error('waited in vain')
 }
 
 /** Runs until it is killed; its exit code comes from `ended`. */
@@ -53,7 +50,7 @@ test('mount makes the drive, says where it is and how to share it; again is no e
   const daemon = await pid()
   await ok('unmount', mnt)
   t.absent(isMounted())
-  await until(() => !isAlive(daemon))
+  await until('the daemon has ended', () => !isAlive(daemon))
   t.is(await ok('cat', '/f'), 'through the mount')
 })
 
@@ -89,7 +86,7 @@ test('several mounts of one drive, also started at once, are one daemon', LONG, 
   await ok('unmount', mnt)
   t.ok(isAlive(daemon))
   t.is((await run('umount', [second])).code, 0, 'umount(8) takes the last')
-  await until(() => !isAlive(daemon))
+  await until('the daemon has ended', () => !isAlive(daemon))
   t.is(await ok('cat', '/f'), 'x')
 })
 
@@ -98,14 +95,14 @@ test('in the foreground with a daemon that runs: ctrl-C takes this mount alone',
   const other = join(cli.dir, 'other')
   await cli.ok('mount', other)
   const { child, ended } = start(cli, ['mount', '-f', cli.mnt])
-  await until(() => cli.isMounted())
+  await until('it is mounted', () => cli.isMounted())
   await sleep(300)
   child.kill('SIGINT')
   t.is(await ended, 130)
   t.absent(cli.isMounted())
   t.ok(cli.isMounted(other))
   const again = start(cli, ['mount', '-f', cli.mnt])
-  await until(() => cli.isMounted())
+  await until('it is mounted', () => cli.isMounted())
   await cli.ok('unmount', cli.mnt)
   t.is(await again.ended, 0, 'an unmount by another command ends it')
   await cli.ok('unmount', other)
@@ -125,7 +122,7 @@ test('dfs serve keeps its daemon when a mount goes', LONG, async (t) => {
 
 test('an ordinary user mounts with fusermount3, and has the folder alone', LONG, async (t) => {
   if (process.geteuid!() !== 0) return t.pass('the other tests ran as one')
-  need(['fusermount3', 'fuse3'], ['unshare', 'util-linux'])
+  need('fusermount3', 'unshare')
   const cli = setUp(t)
   const prefix = await asNobody(t)
   chmodSync(cli.dir, 0o755)

@@ -10,7 +10,8 @@ import { ACL_ACCESS, ACL_DEFAULT, mapAclIds, parseAcl } from '../../lib/tree/acl
 import { withIdMap } from '../../mount/idmap.js'
 import { MemFs } from '../helpers/memfs.js'
 import { inUserland } from '../helpers/memmount.js'
-import { compile, must, need } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { compile, must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { ServedMount, type DriverName } from '../helpers/served-mount.js'
 
@@ -28,7 +29,7 @@ interface Setting {
 }
 
 async function setUp(t: Assert, { driver = 'kernel', options = 'allow_other', prepare }: { driver?: DriverName; options?: string; prepare?: (drive: Drive) => Promise<void> } = {}): Promise<Setting> {
-  need(['fusermount3', 'fuse3'], ['setpriv', 'util-linux'], ['setfacl', 'acl'], ['setfattr', 'attr'])
+  need('fusermount3', 'setpriv', 'setfacl', 'setfattr')
   const scratch = scratchDir(t)
   chmodSync(scratch, 0o755)
   const store = join(scratch, 'store')

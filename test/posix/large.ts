@@ -11,7 +11,6 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { parseArgs } from 'node:util'
 import { makeMount, memoryOf, type TestMount } from '../helpers/mount.js'
-import { need } from '../helpers/run.js'
 
 const MAX_RSS_BYTES = 300e6
 const BLOCK_BYTES = 1024 * 1024
@@ -38,7 +37,6 @@ async function report(mount: TestMount, what: string, action: () => Promise<void
 
 async function main(): Promise<number> {
   const { values } = parseArgs({ options: { gib: { type: 'string', default: '8' }, dir: { type: 'string', default: tmpdir() } } })
-  need(['dd', 'coreutils'])
   const blocks = Number(values.gib) * 1024
   const mount = await makeMount({ parent: values.dir })
   try {

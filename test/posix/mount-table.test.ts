@@ -8,6 +8,7 @@ import { DFS, makeCli, type Cli } from '../helpers/cli.js'
 import { isAlive, isMounted } from '../helpers/mount.js'
 import { must, run, sleep } from '../helpers/run.js'
 import { codeOf } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
@@ -30,10 +31,6 @@ async function holder(t: Assert, command: string, ...args: string[]): Promise<Ch
   t.teardown(() => child.kill('SIGKILL'), { force: true })
   await new Promise((resolve) => child.stdout.once('data', resolve))
   return child
-}
-
-async function until(what: string, condition: () => boolean): Promise<void> {
-  for (const end = performance.now() + 30_000; !condition(); await sleep(50)) if (performance.now() > end) throw new Error(`waited in vain until ${what}`)
 }
 
 const places = async (client: Client) => (await client.status()).mountpoints.map(({ dir }) => dir)

@@ -4,10 +4,11 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DFS, makeCli, type Cli } from '../helpers/cli.js'
-import { need, run, sleep } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { run, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
-const WAIT_MS = 30_000
 /** A loop that spins takes all of it. */
 const WATCH_MS = 1000
 
@@ -38,13 +39,9 @@ code = child.wait()
 sys.exit(code if code >= 0 else 128 - code)
 `
 
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  for (const start = performance.now(); !(await condition()); await sleep(20)) if (performance.now() - start > WAIT_MS) throw new Error('waited in vain')
-}
-
 /** `pid`: of the command. Ends with the test. */
 async function unread(t: Assert, cli: Cli, kind: 'pipe' | 'tty' | 'session', state: 'gone' | 'full', args: string[]): Promise<{ pid: number; ended: Promise<number | null> }> {
-  need(['python3', 'python3'])
+  need('python3')
   const child: ChildProcess = spawn('python3', ['-c', SCRIPT, kind, state, process.execPath, DFS, ...args], {
     cwd: cli.dir, env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' }, stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -56,7 +53,7 @@ async function unread(t: Assert, cli: Cli, kind: 'pipe' | 'tty' | 'session', sta
     if (child.exitCode === null && pid > 0) process.kill(pid, 'SIGKILL')
     await ended
   }, { force: true, order: 1 })
-  await until(() => said.includes('so') || child.exitCode !== null)
+  await until('the command has started', () => said.includes('so') || child.exitCode !== null)
   return { pid: Number.parseInt(said, 10), ended }
 }
 
@@ -101,7 +98,7 @@ test('the end of its terminal ends a daemon in the foreground, in order', LONG, 
   const { ended } = await unread(t, cli, 'session', 'gone', ['mount', '-f', mnt])
   t.is(await ended, 143)
   // It may have been told while the daemon was still starting.
-  await until(() => !existsSync(join(cli.store, 'control.sock')) && !isMounted(mnt))
+  await until('the daemon has ended', () => !existsSync(join(cli.store, 'control.sock')) && !isMounted(mnt))
 })
 
 test('a private DHT goes on when its address was read, and ends on SIGTERM', LONG, async (t) => {

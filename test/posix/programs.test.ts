@@ -6,7 +6,8 @@ import { closeSync, fsyncSync, linkSync, mkdirSync, openSync, readFileSync, read
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { makeMount, type TestMount } from '../helpers/mount.js'
-import { compile, must, need, REPOSITORY, run } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { compile, must, REPOSITORY, run } from '../helpers/run.js'
 import { plantTree, TREE_SCRIPT_NEEDS } from './special-tree.js'
 
 /** A hanging file system must end in a failure; no claim about speed. */
@@ -29,7 +30,7 @@ async function folder(name: string): Promise<Pick<TestMount, 'dir' | 'scratch' |
 }
 
 test('git: clone, commit, gc and fsck of this repository', { timeout }, async (t) => {
-  need(['git', 'git'])
+  need('git')
   const mount = await folder('git')
   const clone = join(mount.dir, 'clone')
   const git = (...args: string[]) => must('git', args, { cwd: clone, env: GIT })
@@ -52,7 +53,7 @@ test('git: clone, commit, gc and fsck of this repository', { timeout }, async (t
 })
 
 test('rsync -aHAX there and back without a difference', { timeout }, async (t) => {
-  need(['rsync', 'rsync'], ...TREE_SCRIPT_NEEDS)
+  need('rsync', ...TREE_SCRIPT_NEEDS)
   const mount = await folder('rsync')
   const from = join(mount.scratch, 'from')
   const back = join(mount.scratch, 'back')
@@ -65,7 +66,7 @@ test('rsync -aHAX there and back without a difference', { timeout }, async (t) =
 })
 
 test('tar there and back with modes, owners, links, xattrs and times', { timeout }, async (t) => {
-  need(['tar', 'tar'], ['rsync', 'rsync'], ...TREE_SCRIPT_NEEDS)
+  need('tar', 'rsync', ...TREE_SCRIPT_NEEDS)
   const mount = await folder('tar')
   const from = join(mount.scratch, 'from')
   const back = join(mount.scratch, 'back')
@@ -112,7 +113,7 @@ for (const journal of ['wal', 'delete']) {
 }
 
 test('make -j builds a C program, and only what changed', { timeout }, async (t) => {
-  need(['make', 'make'], ['cc', 'gcc'])
+  need('make', 'cc')
   const mount = await folder('make')
   const units = 24
   const dir = join(mount.dir, 'program')
@@ -168,7 +169,6 @@ test('two processes write one file through shared mappings', { timeout }, async 
 })
 
 test('dd of 256 MiB of random data comes back the same from a new mount', { timeout }, async (t) => {
-  need(['dd', 'coreutils'])
   const mount = await folder('dd')
   const data = Buffer.concat(Array.from({ length: 16 }, () => randomBytes(16 * 1024 * 1024)))
   await must('dd', [`of=${join(mount.dir, 'big')}`, 'bs=1M', 'iflag=fullblock', 'conv=fsync'], { input: data })

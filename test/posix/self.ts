@@ -5,10 +5,11 @@
  */
 import { join } from 'node:path'
 import { makeMount } from '../helpers/mount.js'
-import { must, need, REPOSITORY } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must, REPOSITORY } from '../helpers/run.js'
 
 async function main(): Promise<void> {
-  need(['git', 'git'], ['npm', 'npm'])
+  need('git', 'npm')
   const mount = await makeMount()
   try {
     const clone = join(mount.dir, 'dfs')

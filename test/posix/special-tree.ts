@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { shell } from '../helpers/run.js'
 
-export const TREE_SCRIPT_NEEDS = [['setfattr', 'attr'], ['setfacl', 'acl'], ['mkfifo', 'coreutils'], ['mknod', 'coreutils']] as const
+export const TREE_SCRIPT_NEEDS = ['setfattr', 'setfacl'] as const
 
 /** As root. */
 export async function plantTree(dir: string): Promise<void> {

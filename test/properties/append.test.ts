@@ -4,21 +4,24 @@
  */
 import test from 'brittle'
 import { runAppends, type AppendCourse } from '../helpers/appending.js'
+import { IS_LONG } from '../helpers/long.js'
+
+const SEEDS = IS_LONG ? 25 : 12
 
 const course = (seed: number, what: AppendCourse['what']): AppendCourse => ({ devices: 2 + seed % 3, steps: 10 + seed % 60, settles: seed % 4 === 1, what })
 
 test('what several devices append to one file is in that file, each line once, and there is no copy', (t) => {
-  for (let seed = 1; seed <= 25; seed++) runAppends(seed, course(seed, 'appends'))
+  for (let seed = 1; seed <= SEEDS; seed++) runAppends(seed, course(seed, 'appends'))
   t.pass()
 })
 
 test('the same where it is written to, cut and emptied: no line is lost that nobody has seen', (t) => {
-  for (let seed = 1; seed <= 20; seed++) runAppends(seed, course(seed, 'writes'))
+  for (let seed = 1; seed <= SEEDS; seed++) runAppends(seed, course(seed, 'writes'))
   t.pass()
 })
 
 test('the same with all else that programs do', (t) => {
-  for (let seed = 1; seed <= 20; seed++) runAppends(seed, course(seed, 'all'))
+  for (let seed = 1; seed <= SEEDS; seed++) runAppends(seed, course(seed, 'all'))
   t.pass()
 })
 

@@ -5,6 +5,7 @@
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import type { Inode } from '../../lib/tree/inode.js'
+import { IS_LONG } from '../helpers/long.js'
 import { random } from '../helpers/tree.js'
 import { scratchDir } from '../helpers/scratch.js'
 
@@ -105,7 +106,7 @@ function firstDifference(a: Buffer, b: Buffer): number {
   return n
 }
 
-const seeds = process.env['DFS_SEEDS'] ? process.env['DFS_SEEDS'].split(',').map(Number) : [1, 2, 3, 101, 129]
+const seeds = process.env['DFS_SEEDS'] ? process.env['DFS_SEEDS'].split(',').map(Number) : [...(IS_LONG ? [2, 3] : []), 1, 101, 129]
 for (const seed of seeds) {
   test(`files hold what was written (seed ${seed})`, async (t) => {
     await run(t, seed, 220)

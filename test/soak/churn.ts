@@ -8,9 +8,10 @@ import { randomBytes } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { Member, until } from '../helpers/member.js'
+import { Member } from '../helpers/member.js'
 import { bytesOnDisk, memoryOf } from '../helpers/mount.js'
 import { sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 import { runAlone } from './fleet.js'
 
 const HELP = `npm run soak:churn -- [OPTION...]
@@ -93,7 +94,7 @@ runAlone(join(values.dir, 'dfs-churn-'), async (parent) => {
   for (let round = 0; round < rounds && !isOver(); round++) {
     const [one, other] = round % 2 === 0 ? [a, b] : [b, a]
     await Promise.all([churn(one, round), rewrite(other)])
-    await until('both have the same', () => isSame(a, b), 600_000, 500)
+    await until('both have the same', () => isSame(a, b), { limitMs: 600_000, everyMs: 500 })
     used.push(memory())
     log(`round ${round + 1}: stores ${shown(sizes())} MiB, memory ${shown(memory())} MiB`)
   }
@@ -109,7 +110,7 @@ runAlone(join(values.dir, 'dfs-churn-'), async (parent) => {
   const fresh = member('fresh', 2)
   await fresh.join(await a.key(), '--peer', a.address)
   await fresh.mount()
-  await until('the new device has all', async () => (await fresh.status()).chunks.owed === 0, 600_000, 500)
+  await until('the new device has all', async () => (await fresh.status()).chunks.owed === 0, { limitMs: 600_000, everyMs: 500 })
   await fresh.dfs('gc')
   const must = bytesOnDisk(fresh.store)
   await parts(fresh)

@@ -3,10 +3,11 @@ import { mkdirSync, mkdtempSync } from 'node:fs'
 import type { DeviceStatus, DriveApi, DriveStatus } from '../../lib/api.js'
 import { Client } from '../../lib/client/client.js'
 import { bytesOf, copiesOf, holdingsOf } from '../helpers/copies.js'
-import { closeMembers, Member, removeAll, until } from '../helpers/member.js'
+import { closeMembers, Member, removeAll } from '../helpers/member.js'
 import { closeNetworks, type Lan } from '../helpers/namespaces.js'
 import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 /** On a machine with other work a repair of gigabytes takes its time. */
 const SETTLE_MS = 1_800_000
@@ -72,7 +73,7 @@ export class SoakFleet {
       if ((await member.status()).peers.length < before.length) return false
       for (const m of this.members) if (!((await this.device(member, m)).placement?.share ?? 0)) return false
       return true
-    }, 120_000, 200)
+    }, { limitMs: 120_000, everyMs: 200 })
     return member
   }
 
@@ -85,10 +86,10 @@ export class SoakFleet {
     await member.serve(...this.members.flatMap((m) => ['--peer', m.address]))
     const { device } = await member.status()
     this.#ids.set(member, device)
-    await until(`${member.name} is linked with all`, async () => (await member.status()).peers.length === this.members.length, 120_000, 200)
+    await until(`${member.name} is linked with all`, async () => (await member.status()).peers.length === this.members.length, { limitMs: 120_000, everyMs: 200 })
     await first.dfs('devices', 'add', device, '--role', 'storage', '--name', member.name)
     await first.dfs('devices', 'set', device, '--capacity', this.#p.capacity(this.#made - 1))
-    await until(`${member.name} takes part`, async () => ((await this.device(member)).placement?.share ?? 0) > 0, 120_000, 200)
+    await until(`${member.name} takes part`, async () => ((await this.device(member)).placement?.share ?? 0) > 0, { limitMs: 120_000, everyMs: 200 })
     return member
   }
 
@@ -138,7 +139,7 @@ export class SoakFleet {
     await until(`${victims.map((v) => v.name).join(' and ')} count as lost`, async () => {
       for (const m of this.members) for (const v of victims) if (!(await this.device(v, m)).placement?.isLost) return false
       return true
-    }, 120_000, 200)
+    }, { limitMs: 120_000, everyMs: 200 })
     // As one would who knows that they are gone for good: else what is removed from now on takes room.
     for (const v of victims) await this.aside(this.id(v))
   }
@@ -149,7 +150,7 @@ export class SoakFleet {
       const { code, stderr } = await this.members[0]!.tried('devices', 'aside', id)
       if (code !== 0 && !stderr.includes('a moment ago')) throw new Error(stderr)
       return code === 0
-    }, 120_000, 1000)
+    }, { limitMs: 120_000, everyMs: 1000 })
   }
 
   /** `dfs sync --wait` on each of them. */
@@ -169,7 +170,7 @@ export class SoakFleet {
     await until('nothing is owed', async () => {
       owed = await Promise.all(members.map(async (m) => (await m.status()).placement))
       return owed.every((p) => p && p.copiesOwed === 0 && p.lacking === 0 && p.possible === Math.min(this.#p.copies, this.members.length))
-    }, SETTLE_MS, 500).catch((e: Error) => { throw new Error(`${e.message}: ${JSON.stringify(owed)}`) })
+    }, { limitMs: SETTLE_MS, everyMs: 500 }).catch((e: Error) => { throw new Error(`${e.message}: ${JSON.stringify(owed)}`) })
   }
 
   /** Content that nobody is to hold here goes, as far as others have it. */

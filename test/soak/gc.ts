@@ -11,10 +11,11 @@ import { parseArgs } from 'node:util'
 import Sqlite from 'better-sqlite3'
 import { sealedLength } from '../../lib/seal/chunk.js'
 import { RECORD_BYTES } from '../../lib/store/segments/record.js'
-import { until, type Member } from '../helpers/member.js'
+import { type Member } from '../helpers/member.js'
 import { Lan } from '../helpers/namespaces.js'
 import { sleep } from '../helpers/run.js'
 import { random } from '../helpers/tree.js'
+import { until } from '../helpers/until.js'
 import { Blocks, shaOfBytes } from './blocks.js'
 import { Expected } from './expected.js'
 import { runAlone, SoakFleet } from './fleet.js'
@@ -189,7 +190,7 @@ class GcSoak {
     await until(`${when}: all mounts list the same`, async () => {
       listings = await Promise.all(members.map((m) => m.listing()))
       return listings.every((l) => l === listings[0])
-    }, 120_000, 500).catch(async (e: Error) => { throw new Error(`${e.message}\n${await this.#differ(listings)}`) })
+    }, { limitMs: 120_000, everyMs: 500 }).catch(async (e: Error) => { throw new Error(`${e.message}\n${await this.#differ(listings)}`) })
     const names = listings[0]!.split('\n').filter((line) => line.split('|')[1] === 'f').map((line) => line.split('|')[0]!.slice(2))
     const surplus = names.filter((n) => !there.has(n))
     const missing = [...there.keys()].filter((n) => !names.includes(n))

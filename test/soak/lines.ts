@@ -7,10 +7,11 @@ import { mkdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { Member, removeAll, until } from '../helpers/member.js'
+import { Member, removeAll } from '../helpers/member.js'
 import { Lan } from '../helpers/namespaces.js'
 import { must } from '../helpers/run.js'
 import { random } from '../helpers/tree.js'
+import { until } from '../helpers/until.js'
 import { runAlone } from './fleet.js'
 import { Scribe, linesOf, type Book } from './scribe.js'
 
@@ -161,7 +162,7 @@ class Round {
     await until(`${m.name} can be read`, async () => {
       lines = await linesOf(m.dir).catch((e: unknown) => void (why = e))
       return lines !== undefined
-    }, SETTLE_MS).catch((e: unknown) => { throw why ?? e })
+    }, { limitMs: SETTLE_MS }).catch((e: unknown) => { throw why ?? e })
     return lines!
   }
 
@@ -177,7 +178,7 @@ class Round {
       const [a, b] = [new Set(listings[0].split('\n')), new Set(listings[other].split('\n'))]
       why = [...[...a].filter((l) => !b.has(l)).map((l) => `${this.#members[0].name}: ${l}`), ...[...b].filter((l) => !a.has(l)).map((l) => `${this.#members[other].name}: ${l}`)].slice(0, 20).join('\n')
       return false
-    }, SETTLE_MS, 500).catch((e: Error) => { throw new Error(`${e.message}\n${why}`) })
+    }, { limitMs: SETTLE_MS, everyMs: 500 }).catch((e: Error) => { throw new Error(`${e.message}\n${why}`) })
   }
 
   async #look(): Promise<void> {

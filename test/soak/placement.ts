@@ -8,9 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { bytesOf, holdingsOf } from '../helpers/copies.js'
-import { closeMembers, removeAll, until, type Member } from '../helpers/member.js'
+import { closeMembers, removeAll, type Member } from '../helpers/member.js'
 import { random } from '../helpers/tree.js'
 import { must, sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 import { SoakFiles, type SoakWriter } from './files.js'
 import { SoakFleet } from './fleet.js'
 
@@ -211,7 +212,7 @@ class Soak {
         const { chunks } = await leaving.status()
         left = { here: chunks.hereBytes - chunks.inlineBytes, inline: chunks.inlineBytes }
         return left.here === 0
-      }, 600_000, 500).catch((e: Error) => { throw new Error(`${e.message}: ${JSON.stringify(left)}`) })
+      }, { limitMs: 600_000, everyMs: 500 }).catch((e: Error) => { throw new Error(`${e.message}: ${JSON.stringify(left)}`) })
       log(`${leaving.name} is empty, but for ${left.inline} bytes in its index`)
     })
     log(`it was drained while all wrote; never fewer than ${least} copies in ${looks} looks`)

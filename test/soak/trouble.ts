@@ -3,9 +3,10 @@
  * while; one device is cut off from the others, or halves are from each other, and programs go on on both sides.
  */
 import { kill } from '../helpers/mount.js'
-import { until, type Member } from '../helpers/member.js'
+import { type Member } from '../helpers/member.js'
 import type { Lan } from '../helpers/namespaces.js'
 import { sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 export interface TroubleParts {
   lan: Lan
@@ -130,7 +131,7 @@ export class Trouble {
   /** Every device is connected to all others. */
   async linked(): Promise<void> {
     const { members, shed } = this.#p
-    for (const m of [...members, shed]) await until(`${m.name} is connected to all`, async () => (await m.status()).peers.length === members.length, LINK_MS, 200)
+    for (const m of [...members, shed]) await until(`${m.name} is connected to all`, async () => (await m.status()).peers.length === members.length, { limitMs: LINK_MS, everyMs: 200 })
   }
 
   /** What is on ends now, and nothing begins until `resume`. */

@@ -9,19 +9,20 @@ test('the write-ahead log starts over by itself, and nobody waits for a reader t
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   t.teardown(() => drive.close())
   const { db, journal } = drive
-  /** Commits until `isDone` or the log has grown by `bytes`; gives the longest commit in ms. */
+  const waitsMs = new Set<unknown>()
+  const pragma = db.sql.pragma.bind(db.sql)
+  db.sql.pragma = (text, options) => {
+    if (text.startsWith('wal_checkpoint')) waitsMs.add(pragma('busy_timeout', { simple: true }))
+    return pragma(text, options)
+  }
+  /** Commits until `isDone` or the log has grown by `bytes`. */
   const write = async (bytes: number, isDone: () => boolean = () => false) => {
-    let longest = 0
     for (let written = 0; written < bytes && !isDone(); written += 64 << 10) {
       db.setMeta('building:much', randomBytes(64 << 10))
       journal.touched()
-      const start = performance.now()
       journal.commit()
-      longest = Math.max(longest, performance.now() - start)
       await sleep(1)
-      longest = Math.max(longest, performance.now() - start)
     }
-    return longest
   }
   /** A device that joins reads so: it begins behind the last commit, and the log cannot start over while it reads. */
   const begin = () => {
@@ -31,17 +32,16 @@ test('the write-ahead log starts over by itself, and nobody waits for a reader t
     return reader
   }
   let reader = begin()
-  let longest = 0
   for (let n = 0; n < 12; n++) {
     const next = begin()
     reader.close()
     reader = next
-    longest = Math.max(longest, await write(3 << 20))
+    await write(3 << 20)
   }
-  t.ok(longest < 2500, `SQLite would wait 5 s for the reader (${Math.round(longest)} ms)`)
   const held = db.walBytes()
   t.ok(held > 35 << 20, 'meanwhile the log grows')
   reader.close()
   await write(200 << 20, () => db.walBytes() < 20 << 20)
   t.ok(db.walBytes() < 20 << 20, 'it starts over when the reader has gone')
+  t.alike([...waitsMs], [0], 'no checkpoint on the main thread may wait for a reader')
 })

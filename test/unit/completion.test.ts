@@ -3,7 +3,8 @@ import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { COMMANDS } from '../../bin/commands/index.js'
 import { makeCli } from '../helpers/cli.js'
-import { hasProgram, must } from '../helpers/run.js'
+import { hasProgram } from '../helpers/programs.js'
+import { must } from '../helpers/run.js'
 
 test('bash completes commands, options, choices and files', { timeout: 60_000 }, async (t) => {
   const cli = makeCli(t)

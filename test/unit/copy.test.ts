@@ -17,7 +17,8 @@ import { Copier, dataRanges, type CopyOptions } from '../../lib/transfer/copy.js
 import { HostFiles } from '../../lib/transfer/host.js'
 import { isDead, ourselves, temporaryName } from '../../lib/transfer/temporary.js'
 import { native } from '../../mount/native/index.js'
-import { must, need } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 async function setUp(t: Assert): Promise<{ drive: Drive; dir: string; put: (o?: Partial<CopyOptions>) => Copier; get: (o?: Partial<CopyOptions>) => Copier }> {
@@ -141,7 +142,7 @@ test('extended attributes and ACLs go into the drive and come back', async (t) =
   const { drive, dir, put, get } = await setUp(t)
   const from = join(dir, 'from'), to = join(dir, 'to')
   makeTree(from)
-  need(['setfattr', 'attr'], ['setfacl', 'acl'])
+  need('setfattr', 'setfacl')
   const many = 'v'.repeat(900)
   await must('setfattr', ['-n', 'user.origin', '-v', 'somewhere', join(from, 'small')])
   await must('setfattr', ['-n', 'user.many', '-v', many, join(from, 'small')])

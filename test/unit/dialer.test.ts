@@ -1,5 +1,6 @@
 /** Which addresses are tried, and what those who tell them can bring about. No network: dials are counted. */
 import test, { type Assert } from 'brittle'
+import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { HEARSAY_DIALS_AT_ONCE, MAX_LEARNED_ADDRESSES, MAX_TOLD_RECORDS, TOLD_RECORDS_AT_ONCE } from '../../lib/limits.js'
 import { AddressBook } from '../../lib/swarm/net/address-book.js'
@@ -32,28 +33,35 @@ test('an allowance: so many at once, and then so many a second', (t) => {
 })
 
 test('a link that is cut again and again is dialled again at once; one that was refused is not', async (t) => {
-  const waits: Record<string, number[]> = { 'the connection broke': [], 'it speaks another version of the protocol': [] }
-  await Promise.all(Object.keys(waits).map(async (reason) => {
-    let begunMs = 0
+  mock.timers.enable({ apis: ['setTimeout'] })
+  t.teardown(() => mock.timers.reset(), { force: true })
+  /** The simulated times between the dials of one minute, each of which ends with `reason`. */
+  const waitsAfter = async (reason: string): Promise<number[]> => {
+    const waits: number[] = []
+    let waitedMs = 0
     const d: Dialer = new Dialer({
       dial: async (entry) => {
-        waits[reason]!.push(performance.now() - begunMs)
+        waits.push(waitedMs)
+        waitedMs = 0
         d.begun(entry)
         d.connected(entry, 'peer')
-        setTimeout(() => {
-          begunMs = performance.now()
-          d.ended(entry, reason, 100)
-        }, 10)
+        setTimeout(() => d.ended(entry, reason, 100), 10)
       },
       hasTcp: () => false,
     })
-    t.teardown(() => d.close())
     d.add({ host: '203.0.113.7', port: 4977 }, 'given')
-    await sleep(6000)
-  }))
-  const [cut, refused] = Object.values(waits)
-  t.ok(cut!.length >= 6 && Math.max(...cut!.slice(1)) < 1500, `${cut!.length} times`)
-  t.ok(refused!.length <= 5, `${refused!.length} times`)
+    for (let ms = 0; ms < 60_000; ms += 10) {
+      waitedMs += 10
+      mock.timers.tick(10)
+      await Promise.resolve()
+    }
+    d.close()
+    return waits
+  }
+  const cut = await waitsAfter('the connection broke')
+  t.ok(cut.length >= 50 && Math.max(...cut) < 1500, `${cut.length} times`)
+  const refused = await waitsAfter('it speaks another version of the protocol')
+  t.ok(refused.length <= 16, `${refused.length} times`)
 })
 
 test('hearsay makes a device dial one host a few times, whatever ports are named and how often', async (t) => {

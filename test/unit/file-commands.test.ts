@@ -4,7 +4,8 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { shellWord } from '../../bin/shell-word.js'
 import { DFS, makeCli } from '../helpers/cli.js'
-import { must, need } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { must } from '../helpers/run.js'
 
 const LONG = { timeout: 120_000 }
 
@@ -25,7 +26,7 @@ test('upload, list, download and delete are put, ls, get and rm', LONG, async (t
 })
 
 test('on a terminal put ends with the command that gets the files back', LONG, async (t) => {
-  need(['script', 'bsdutils'])
+  need('script')
   const cli = makeCli(t)
   await cli.ok('create')
   const names = ['plain.txt', "it's $(touch x)", 'a\u001b[31m\nb']

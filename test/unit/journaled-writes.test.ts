@@ -7,14 +7,14 @@ import { Drive } from '../../lib/drive.js'
 import { REDO_HALF_BYTES } from '../../lib/limits.js'
 import type { Inode } from '../../lib/tree/inode.js'
 import { append, contentOf, drive, make } from '../helpers/cut-store.js'
+import { IS_LONG } from '../helpers/long.js'
 import { must, REPOSITORY } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { seeded } from '../sim/network.js'
 
-const LONG = process.env.LONG !== undefined
 const FILE_BYTES = 200_000
 
-for (const seed of LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [randomInt(1e9)]) {
+for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [randomInt(1e9)]) {
   test(`after a power cut, files hold a state no older than their last fsync (seed ${seed})`, { timeout: 120_000 }, async (t) => {
     const random = seeded(seed)
     const below = (n: number) => Math.floor(random() * n)

@@ -5,9 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drive } from '../../lib/drive.js'
 import type { Inode } from '../../lib/tree/inode.js'
 import { append, contentOf, drive, make, OWNER } from '../helpers/cut-store.js'
+import { IS_LONG } from '../helpers/long.js'
 import { seeded } from '../sim/network.js'
 
-const LONG = process.env.LONG !== undefined
 let made = 0
 
 /** As a program on a mount: writes aside, and gives the file its name. */
@@ -141,7 +141,7 @@ test('no more is owed than a commit can seal in a moment', async (t) => {
   t.is(inodes.filter((i) => i.bytes === 0).length, 512)
 })
 
-for (const seed of Array.from({ length: LONG ? 40 : 1 }, () => randomInt(1e9))) {
+for (const seed of Array.from({ length: IS_LONG ? 40 : 1 }, () => randomInt(1e9))) {
   test(`whichever op ends a batch, each name has a whole document (seed ${seed})`, { timeout: 120_000 }, async (t) => {
     const random = seeded(seed)
     const below = (n: number) => Math.floor(random() * n)

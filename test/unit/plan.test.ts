@@ -15,9 +15,9 @@ import { Lacking } from '../../lib/placement/fetch-queue.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
 import { GB, placed } from '../helpers/placing.js'
 import { TestTree } from '../helpers/tree.js'
+import { until } from '../helpers/until.js'
 
 const FIVE = [1, 2, 3, 4, 5].map((n) => placed(n, n * 100 * GB, n < 3 ? 'attic' : ''))
-const until = async (condition: () => boolean) => { while (!condition()) await new Promise((resolve) => setImmediate(resolve)) }
 
 test('a plan comes back from its bytes; no other bytes are one', (t) => {
   const plan = new Plan({ devices: FIVE, wanted: 3, self: FIVE[1]!.key })
@@ -54,7 +54,7 @@ test('what is to be held and is elsewhere is lacked, whatever comes when; the mo
   t.is(ownShare.next(10).length, 0, 'no plan, no queue')
   const plan = new Plan({ devices: FIVE, wanted: 2, self: FIVE[0]!.key })
   ownShare.set(plan)
-  await until(() => ownShare.isLaid)
+  await until('the share is laid out', () => ownShare.isLaid)
   const expected = () => nums.filter((n) => (chunks.get(n)?.seg === ELSEWHERE || chunks.bad.has(n)) && mine(ownShare.plan!, n))
   const lacked = () => db.sql.prepare('SELECT num FROM lacking ORDER BY num').pluck().all() as number[]
   t.alike(lacked(), expected())
@@ -103,7 +103,7 @@ test('what is to be held and is elsewhere is lacked, whatever comes when; the mo
   t.ok(ordered > 0 && looks === ordered, 'and the groups are not put in order again for it')
 
   ownShare.set(new Plan({ devices: FIVE.slice(0, 3), wanted: 2, self: FIVE[0]!.key }))
-  await until(() => ownShare.isLaid)
+  await until('the share is laid out', () => ownShare.isLaid)
   t.alike(lacked(), expected(), 'by another plan')
   ownShare.close()
   const again = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, touched: () => {} })
@@ -130,7 +130,7 @@ test('the rate holds up what is copied again, not what was just written', async 
   for (let i = 0; i < 3000; i++) add()
   chunks.flush()
   ownShare.set(new Plan({ devices: FIVE, wanted: 5, self: FIVE[0]!.key }))
-  await until(() => ownShare.isLaid)
+  await until('the share is laid out', () => ownShare.isLaid)
   ownShare.rate = () => 100_000
   let named = 0
   // As the exchange does: until there is nothing for now.
@@ -163,7 +163,7 @@ test('who cannot show what it has said that it holds is doubted; who can once mo
   } }
   const ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, touched: () => {} })
   ownShare.set(new Plan({ devices: FIVE, wanted: 5, self: FIVE[0]!.key }))
-  await until(() => ownShare.isLaid)
+  await until('the share is laid out', () => ownShare.isLaid)
   const doubted: string[] = []
   const liar = FIVE[1]!.key.toString('hex'), honest = FIVE[2]!.key.toString('hex')
   let flaky = 0

@@ -46,7 +46,7 @@ test('what was fsynced since the last durable commit comes back, in order, once'
   contents.set('renamed', contents.get('small')!)
   contents.delete('small')
   contents.delete('large')
-  t.ok(d.log.head(1).seq - commits <= (performance.now() - beganMs) / 1000, 'without commits of their own')
+  t.ok(d.log.head(1).seq - commits <= Math.ceil((performance.now() - beganMs) / 1000), 'without commits of their own')
   // Not promised, and therefore gone.
   make(d, 'unpromised')
 

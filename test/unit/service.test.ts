@@ -10,7 +10,8 @@ import { parseSpan } from '../../lib/service/systemd/units.js'
 import { notifierOf } from '../../lib/service/systemd/notify.js'
 import { execWords, storeOfUnit, unitName, unitText, word, type UnitOptions } from '../../lib/service/systemd/unit-file.js'
 import { DFS, makeCli } from '../helpers/cli.js'
-import { need, run, sleep } from '../helpers/run.js'
+import { need } from '../helpers/programs.js'
+import { run, sleep } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 120_000 }
@@ -108,7 +109,7 @@ test('stores have names of their own', async (t) => {
 })
 
 test('systemd-analyze has nothing to say about the units', LONG, async (t) => {
-  need(['systemd-analyze', 'systemd'])
+  need('systemd-analyze')
   const dir = scratchDir(t)
   const verify = async (scope: 'user' | 'system', options: Partial<UnitOptions>) => {
     const path = join(dir, `dfs-${scope}.service`)
@@ -128,7 +129,7 @@ test('systemd-analyze has nothing to say about the units', LONG, async (t) => {
 
 /** A datagram socket that prints what it gets, one line of JSON each. */
 async function listen(t: { teardown(end: () => unknown, options?: object): void }): Promise<{ socket: string; heard: () => string[] }> {
-  need(['python3', 'python3'], ['systemd-notify', 'systemd'])
+  need('python3', 'systemd-notify')
   const socket = join(scratchDir(t), 'notify')
   const script = 'import socket,sys,json\ns=socket.socket(socket.AF_UNIX,socket.SOCK_DGRAM)\ns.bind(sys.argv[1])\nwhile True: print(json.dumps(s.recv(9999).decode()),flush=True)'
   const child = spawn('python3', ['-c', script, socket], { stdio: ['ignore', 'pipe', 'inherit'] })

@@ -2,9 +2,9 @@
 import test from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { contentOf, drive } from '../helpers/cut-store.js'
-import { until } from '../helpers/devices.js'
 import { orderedDrives } from '../helpers/quorum.js'
 import { codeOf } from '../helpers/scratch.js'
+import { until } from '../helpers/until.js'
 
 const XATTR = Buffer.from('user.x')
 const file = (text: string) => ({ data: Buffer.from(text), mtimeMs: 1_700_000_000_123, xattrs: [[XATTR, Buffer.from(text.toUpperCase())]] as [Buffer, Buffer][] })

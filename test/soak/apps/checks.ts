@@ -3,9 +3,10 @@ import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { Member } from '../../helpers/member.js'
 import { run } from '../../helpers/run.js'
+import { until } from '../../helpers/until.js'
 import type { Outcome } from './app.js'
 import { PINS } from './documents.js'
-import { ask, eventually, type Household } from './household.js'
+import { ask, type Household } from './household.js'
 import type { Journal } from './journal.js'
 
 const PIN_WAIT_MS = 20_000
@@ -16,10 +17,10 @@ export async function checkPins(household: Household, journal: Journal): Promise
   const present: string[] = []
   // An interrupted save can leave a document without its name.
   for (const pin of PINS) if ((await run('test', ['-e', desktop.at(pin)])).code === 0) present.push(pin)
-  await eventually('the laptop fetches what is pinned', () => ask(laptop, async (drive) => {
+  await until('the laptop fetches what is pinned', () => ask(laptop, async (drive) => {
     for (const pin of present) if ((await drive.locality(pin)).bytesElsewhere > 0) return false
     return true
-  }), PIN_WAIT_MS).catch((error: Error) => journal.note(error.message))
+  }), { limitMs: PIN_WAIT_MS }).catch((error: Error) => journal.note(error.message))
   await ask(laptop, (drive) => drive.evict('/'))
   links.cut(laptop.name, 'reset')
   // A new mount has nothing in the kernel's page cache.

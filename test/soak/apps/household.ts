@@ -1,17 +1,16 @@
 /** The three devices of the soak: a desktop, a laptop with a cache, and a storage box that cannot read the drive. */
 import type { DriveApi } from '../../../lib/api.js'
 import { Client } from '../../../lib/client/client.js'
-import { Member, until } from '../../helpers/member.js'
+import { Member } from '../../helpers/member.js'
 import { isAlive, isMounted } from '../../helpers/mount.js'
 import { sleep } from '../../helpers/run.js'
+import { until } from '../../helpers/until.js'
 import { Links } from './links.js'
 
 /** `default` leaves the setting alone, for a build that does not have it. */
 export type Locks = 'connected' | 'local' | 'default'
 
-const WAIT_MS = 60_000
 const SYNC_ATTEMPT_MS = 5000
-const POLL_MS = 200
 /** Reads of content that is out of reach fail soon, so that the programs go on. */
 const MOUNT_ARGS = ['-o', 'timeout=2']
 
@@ -23,18 +22,6 @@ export async function ask<T>(member: Member, question: (drive: DriveApi) => Prom
   } finally {
     await client.close()
   }
-}
-
-/** Waits for a condition. An error counts as "not yet", because a device that resyncs is unavailable for a moment. */
-export async function eventually(what: string, condition: () => Promise<boolean>, limitMs = WAIT_MS): Promise<void> {
-  let lastError: unknown
-  const attempt = (): Promise<boolean> => condition().catch((error: unknown) => {
-    lastError = error
-    return false
-  })
-  await until(what, attempt, limitMs, POLL_MS).catch((error: Error) => {
-    throw lastError instanceof Error ? new Error(`${error.message}; last error: ${lastError.message}`) : error
-  })
 }
 
 export class Household {
@@ -79,16 +66,16 @@ export class Household {
     const network = ['--port', String(this.links.placeOf(member.name).port), ...peers]
     if (member === this.box) return member.serve(...network)
     await member.dfs('mount', ...MOUNT_ARGS, ...network, member.dir)
-    await eventually(`${member.name} answers`, async () => (member.pid = (await member.status()).pid) > 0)
+    await until(`${member.name} answers`, async () => (member.pid = (await member.status()).pid) > 0)
   }
 
   /** Ends a daemon cleanly, without waiting for other devices. */
   async stop(member: Member): Promise<void> {
-    await eventually(`${member.name} stops`, async () => {
+    await until(`${member.name} stops`, async () => {
       if (isAlive(member.pid)) await member.dfs('stop', '--wait', '0')
       return true
     })
-    await eventually(`the daemon of ${member.name} ends`, async () => !isAlive(member.pid))
+    await until(`the daemon of ${member.name} ends`, async () => !isAlive(member.pid))
     member.pid = 0
   }
 
@@ -106,7 +93,7 @@ export class Household {
       // Giving the addresses again cuts short the pause between two attempts.
       await ask(member, (drive) => drive.addPeers(addresses)).catch(() => undefined)
     }
-    await eventually('all devices are connected', async () => {
+    await until('all devices are connected', async () => {
       this.assertAlive()
       const peers = await Promise.all(this.all.map((member) => ask(member, (drive) => drive.peers())))
       return peers.every(({ length }) => length === 2)
@@ -116,7 +103,7 @@ export class Household {
   /** Waits until every device has all changes and both mounts list the same. No program may be running. */
   async settle(): Promise<void> {
     await this.connected()
-    await eventually('both mounts list the same, and all devices have synced', async () => {
+    await until('both mounts list the same, and all devices have synced', async () => {
       await this.#setAsideFormerDevices()
       const before = await this.#commonListing()
       if (before === undefined) return false

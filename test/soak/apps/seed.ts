@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { removeAll } from '../../helpers/member.js'
 import { DFS } from '../../helpers/mount.js'
-import { need } from '../../helpers/run.js'
+import { need } from '../../helpers/programs.js'
 import type { App } from './app.js'
 import { checkPins, checkStores, checkTrees, differences } from './checks.js'
 import { Database } from './databases.js'
@@ -50,7 +50,7 @@ export interface SeedResult {
 }
 
 export async function runSeed(options: SeedOptions): Promise<SeedResult> {
-  need(['sqlite3', 'sqlite3'], ['git', 'git'], ['vim', 'vim'], ['rsync', 'rsync'], ['ip', 'iproute2'])
+  need('sqlite3', 'git', 'vim', 'rsync', 'ip')
   const folder = mkdtempSync(join(realpathSync(tmpdir()), `dfs-apps-${options.seed}-`))
   const journal = new Journal(join(folder, 'journal'), options.onLine)
   const household = new Household()

@@ -3,8 +3,9 @@ import { renameSync } from 'node:fs'
 import { removeAll, type Member } from '../../helpers/member.js'
 import { kill } from '../../helpers/mount.js'
 import { must, sleep } from '../../helpers/run.js'
+import { until } from '../../helpers/until.js'
 import type { Dice } from './dice.js'
-import { ask, eventually, type Household } from './household.js'
+import { ask, type Household } from './household.js'
 import type { Journal } from './journal.js'
 import type { Person } from './person.js'
 import type { Ticks } from './ticks.js'
@@ -91,7 +92,7 @@ export class Troubles {
     const [away, staying] = dice.shuffled(household.writers)
     // dfs refuses to set aside a device that it has heard from in the last five seconds.
     await this.#isolate(away, 5000)
-    await eventually(`${staying.name} sets ${away.name} aside`, async () => {
+    await until(`${staying.name} sets ${away.name} aside`, async () => {
       const { code, stderr } = await staying.tried('devices', 'aside', (await away.status()).device)
       journal.note(`${staying.name} sets ${away.name} aside: exit code ${code} ${stderr}`)
       // It may also refuse for a reason that waiting does not change, such as content that only the other device has.

@@ -1,0 +1,81 @@
+/** The outside programs that tests use. A test whose program is missing is skipped, and the package is named. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+
+/** The Debian package of each program. */
+const PACKAGES = {
+  aws: 'awscli',
+  caddy: 'caddy',
+  cadaver: 'cadaver',
+  cc: 'gcc',
+  chromium: 'chromium',
+  curl: 'curl',
+  etcd: 'etcd-server',
+  fusermount3: 'fuse3',
+  getfattr: 'attr',
+  git: 'git',
+  ip: 'iproute2',
+  ld: 'binutils',
+  litmus: 'litmus',
+  make: 'make',
+  'mkfs.btrfs': 'btrfs-progs',
+  'mkfs.ext4': 'e2fsprogs',
+  'mount.davfs': 'davfs2',
+  nginx: 'nginx-light',
+  npm: 'npm',
+  nsenter: 'util-linux',
+  openssl: 'openssl',
+  python3: 'python3',
+  rclone: 'rclone',
+  restic: 'restic',
+  rsync: 'rsync',
+  s3cmd: 's3cmd',
+  s3fs: 's3fs',
+  script: 'bsdutils',
+  setfacl: 'acl',
+  setfattr: 'attr',
+  setpriv: 'util-linux',
+  sqlite3: 'sqlite3',
+  ss: 'iproute2',
+  strace: 'strace',
+  systemctl: 'systemd',
+  'systemd-analyze': 'systemd',
+  'systemd-notify': 'systemd',
+  tar: 'tar',
+  tc: 'iproute2',
+  unshare: 'util-linux',
+  vim: 'vim',
+  wrk: 'wrk',
+  xz: 'xz-utils',
+}
+
+export type OutsideProgram = keyof typeof PACKAGES
+
+/** Under `npm test`, a test that ends with this error counts as skipped (test/load.ts). */
+export class MissingProgram extends Error {
+  constructor(programs: OutsideProgram[]) {
+    const packages = new Set(programs.map((program) => PACKAGES[program]))
+    super(`this machine lacks ${programs.join(', ')}: apt-get install ${[...packages].join(' ')}`)
+  }
+}
+
+export function isOutsideProgram(name: string): name is OutsideProgram {
+  return Object.hasOwn(PACKAGES, name)
+}
+
+export function hasProgram(name: string): boolean {
+  return (process.env.PATH ?? '').split(':').some((dir) => existsSync(join(dir, name)))
+}
+
+/** Throws MissingProgram unless all of these programs are installed. */
+export function need(...programs: OutsideProgram[]): void {
+  const missing = programs.filter((program) => !hasProgram(program))
+  if (missing.length > 0) throw new MissingProgram(missing)
+}
+
+/** For a test's `skip` option: whether the program is missing. If it is, the runner shows its package. */
+export function lacks(program: OutsideProgram): boolean {
+  if (hasProgram(program)) return false
+  console.log(`# skipped: ${new MissingProgram([program]).message}`)
+  return true
+}

@@ -1,0 +1,39 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+
+export interface UntilOptions {
+  /** Only ends a test that would hang: no test may rely on it as a bound. */
+  limitMs?: number
+  /** The shortest pause between two attempts. */
+  everyMs?: number
+}
+
+type NotYet = undefined | false
+
+/**
+ * Polls `condition` until it returns a truthy value, and returns that value. An attempt that throws counts as
+ * "not yet". After `limitMs` it throws an error that names `what`, and the error of the last attempt if there was one.
+ */
+export async function until<T>(
+  what: string,
+  condition: () => T | NotYet | Promise<T | NotYet>,
+  { limitMs = 90_000, everyMs = 20 }: UntilOptions = {},
+): Promise<T> {
+  const startMs = performance.now()
+  for (;;) {
+    const askedMs = performance.now()
+    let cause: unknown
+    try {
+      const value = await condition()
+      if (value) return value
+    } catch (error) {
+      cause = error
+    }
+    const nowMs = performance.now()
+    if (nowMs - startMs > limitMs) {
+      const last = cause instanceof Error ? `; last error: ${cause.message}` : ''
+      throw new Error(`waited ${limitMs / 1000} s in vain: ${what}${last}`, { cause })
+    }
+    // Leave the processors to the work that is awaited: pause as long as the attempt took, and longer in a long wait.
+    await sleep(Math.max(everyMs, nowMs - askedMs, Math.min((nowMs - startMs) / 20, 200)))
+  }
+}

@@ -1,0 +1,118 @@
+/**
+ * Which test files there are, and how each one is run. A file is named by its path below test/, without `.test.ts`.
+ *
+ * The quick tier starts no process and no mount; load.ts enforces that. All other files are the system tier.
+ */
+import { existsSync, readdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const BUILT = dirname(fileURLToPath(import.meta.url))
+const SOURCES = join(BUILT, '../../test')
+
+interface Suite {
+  /** The tier of its files, except those in OTHER_TIER. */
+  isQuick: boolean
+  /** The share of a processor that one of its files keeps busy. */
+  load: number
+  /** The time after which a file counts as hung. */
+  limitMinutes: number
+  /** Files that share a process also share its loaded code and its threads. */
+  filesPerProcess: number
+}
+
+const SUITES: Record<string, Suite> = {
+  network: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
+  crash: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
+  posix: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
+  order: { isQuick: false, load: 0.5, limitMinutes: 5, filesPerProcess: 1 },
+  gateway: { isQuick: false, load: 0.75, limitMinutes: 5, filesPerProcess: 8 },
+  sim: { isQuick: false, load: 1, limitMinutes: 10, filesPerProcess: 3 },
+  unit: { isQuick: true, load: 0.75, limitMinutes: 5, filesPerProcess: 4 },
+  properties: { isQuick: true, load: 1, limitMinutes: 5, filesPerProcess: 1 },
+}
+/** In the quick tier, this replaces the suite's `filesPerProcess`. */
+const QUICK_FILES_PER_PROCESS = 24
+
+/** Files that are not in the tier of their suite. */
+const OTHER_TIER = new Set([
+  // System tier: they start processes or mounts.
+  ...within('unit', 'aws-settings backends cli completion copy env-file etcd-client examples file-commands grown'),
+  ...within('unit', 'journaled-writes launch-command other-version package path-argument private-interfaces'),
+  ...within('unit', 'runner segments service'),
+  // Quick tier.
+  ...within('order', 'address chain linearizable lock-table proposer submission-order'),
+  ...within('sim', 'agreement chain fork own-log snapshot'),
+])
+
+/** Tests of durability, and those that compare a mount with the disk's file system. Other files may work in memory. */
+const ON_DISK = [
+  ...within('crash', 'anew backend kill power-cut reopen'),
+  ...within('posix', 'fsrand past-cache addon-reads write-paths'),
+  ...within('unit', 'checkpoint journaled-writes mapped-sync redo segments'),
+  'order/mounts',
+  // The systemd that it boots has its own /dev.
+  'network/service',
+]
+
+/** The slowest files, slowest first. Each has a process of its own and starts early, so that none is left over. */
+const SLOWEST = [
+  'sim/devices',
+  ...within('network', 'service daemons hostile-peer storage-peer storage-hostile placement staying releases'),
+  'posix/drivers',
+  ...within('crash', 'bad-input-store bad-input-disk'),
+  ...within('network', 'storage-restore acks cluster history scrub set-aside restored steady-files factors'),
+  'unit/cli',
+  ...within('order', 'etcd moves sequencer programs'),
+  ...within('gateway', 'page nodes load'),
+  ...within('unit', 'held node-fs'),
+]
+
+/** Files that one process loads, one after another. */
+export interface Batch {
+  files: string[]
+  isQuick: boolean
+  isOnDisk: boolean
+  load: number
+  /** For each of the files. */
+  limitMinutes: number
+}
+
+/** The files that `isWanted` accepts, in batches, in the order in which they should start. */
+export function batches(isWanted: (file: string, isQuick: boolean) => boolean): Batch[] {
+  const all: Batch[] = []
+  for (const [name, { load, limitMinutes, ...suite }] of Object.entries(SUITES)) {
+    const filling = new Map<string, Batch>()
+    for (const file of filesOf(name)) {
+      const isQuick = suite.isQuick !== OTHER_TIER.has(file)
+      if (!isWanted(file, isQuick)) continue
+      const isOnDisk = ON_DISK.some((prefix) => file.startsWith(prefix))
+      const kind = SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk}`
+      let batch = filling.get(kind)
+      if (!batch || batch.files.length >= (isQuick ? QUICK_FILES_PER_PROCESS : suite.filesPerProcess)) {
+        batch = { files: [], isQuick, isOnDisk, load, limitMinutes }
+        filling.set(kind, batch)
+        all.push(batch)
+      }
+      batch.files.push(file)
+    }
+  }
+  return all.sort((a, b) => rank(a) - rank(b))
+}
+
+function rank({ files }: Batch): number {
+  const place = SLOWEST.indexOf(files[0])
+  return place < 0 ? SLOWEST.length : place
+}
+
+function filesOf(suite: string): string[] {
+  return readdirSync(join(SOURCES, suite), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.test.ts'))
+    .map((name) => join(suite, name.replace(/\.test\.ts$/, '')))
+    .filter((file) => existsSync(join(BUILT, `${file}.test.js`)))
+    .sort()
+}
+
+function within(suite: string, names: string): string[] {
+  return names.split(' ').map((name) => `${suite}/${name}`)
+}
