@@ -4,7 +4,7 @@
  */
 const FLOORS = [
   'errors', 'limits', 'clock', 'util', 'api', 'calls', 'node-fs', 'keys', 'seal', 'store/index', 'log', 'store', 'tree', 'store/segments', 'store/backends', 'file', 'order', 'replica/members', 'order/causal', 'order/chain', 'order/engines',
-  'placement/rendezvous', 'swarm/net', 'config', 'cache', 'replica', 'vfs', 'placement', 'maintenance', 'history', 'chain', 'swarm', 'status', 'storage-peer', 'join', 'drive', 'open-store', 'transfer',
+  'placement/rendezvous', 'swarm/net', 'config', 'cache', 'replica', 'vfs', 'placement', 'maintenance', 'history', 'chain', 'order/services', 'swarm', 'status', 'storage-peer', 'join', 'assembly', 'storage-peer/storage-peer', 'drive', 'open-store', 'transfer',
   'client', 'service', 'gateway',
 ]
 

@@ -9,8 +9,7 @@ import type { Device } from './keys/device.js'
 import { decodeZ32, encodeZ32 } from './keys/zbase32.js'
 import type { Log } from './log/log.js'
 import type { Files } from './file/files.js'
-import type { LogFollower, OrderEngine } from './order/engine.js'
-import type { RaftQuorum } from './order/quorum/member/raft.js'
+import type { DriveEngine, LogFollower, OrderEngine } from './order/engine.js'
 import type { Members } from './replica/members/members.js'
 import type { Replica } from './replica/replica.js'
 import type { Fleet } from './placement/fleet.js'
@@ -22,7 +21,6 @@ import type { Cache } from './cache/cache.js'
 import type { DriveNetwork } from './swarm/host.js'
 import type { DrivePlacement } from './placement/drive-placement.js'
 import type { Features } from './replica/members/features.js'
-import { eraIn } from './order/quorum/era.js'
 import type { Repair } from './maintenance/repair.js'
 import type { SegmentStore } from './store/segments/segments.js'
 import type { SoleCopies } from './placement/sole-copies.js'
@@ -34,6 +32,7 @@ import type { Warnings } from './util/warnings.js'
 import { countAll, type Counts } from './store/counts.js'
 import { countMissing } from './maintenance/missing-chunks.js'
 import type { Journal } from './log/journal.js'
+import type { OrderServices, Voter } from './order/services/order-services.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -104,11 +103,11 @@ interface StatusHost extends DeviceList {
   readonly repair: Pick<Repair, 'status'>
   readonly warnings: Warnings
   readonly tiering: Pick<Tiering, 'status'>
-  readonly raft?: Pick<RaftQuorum, 'view' | 'look' | 'isConnected'> | null
 }
 
 export interface DriveStatusHost extends StatusHost {
-  readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & { readonly name: string; readonly hasOwnLog: boolean }
+  readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog'>
+  readonly order: Pick<OrderServices, 'name' | 'voter'>
   readonly settings: { readonly retentionMs: number; get(name: 'locks'): string | undefined }
   readonly timers: Timers
   readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
@@ -124,17 +123,17 @@ export interface DriveStatusHost extends StatusHost {
 const LOOK_MS = 1000
 
 /** Undefined where no device votes, as far as is known here. */
-async function quorumStatus({ raft, members, device, deviceName }: StatusHost): Promise<QuorumStatus | undefined> {
-  if (!raft) return undefined
-  await Promise.race([raft.look(), sleep(LOOK_MS, undefined, { ref: false })])
-  const { ids, learners, leader } = raft.view
+async function quorumStatus({ members, device, deviceName }: StatusHost, voter: Voter | undefined): Promise<QuorumStatus | undefined> {
+  if (!voter) return undefined
+  await Promise.race([voter.look(), sleep(LOOK_MS, undefined, { ref: false })])
+  const { ids, learners, leader } = voter.view
   if (ids.length === 0) return undefined
   const own = encodeZ32(device.publicKey)
   const voters = [...ids, ...learners].map((id) => ({
-    device: id, name: id === own ? deviceName : members.get(decodeZ32(id))?.name ?? id, isConnected: raft.isConnected(id), isLeader: id === leader,
+    device: id, name: id === own ? deviceName : members.get(decodeZ32(id))?.name ?? id, isConnected: voter.isConnected(id), isLeader: id === leader,
     isLearning: learners.includes(id),
   }))
-  const up = ids.filter((id) => raft.isConnected(id)).length
+  const up = ids.filter((id) => voter.isConnected(id)).length
   const majority = Math.floor(ids.length / 2) + 1
   return { voters, mayLose: leader === '' ? null : Math.max(0, up - majority) }
 }
@@ -142,9 +141,9 @@ async function quorumStatus({ raft, members, device, deviceName }: StatusHost): 
 const DISK_FULL = 'the disk of the store is full: changes from other devices wait until you free some space on it'
 
 /** What a drive and a storage peer have in common. */
-async function commonStatus(d: StatusHost) {
+async function commonStatus(d: StatusHost, voter: Voter | undefined) {
   const backend = d.tiering.status()
-  const quorum = await quorumStatus(d)
+  const quorum = await quorumStatus(d, voter)
   const size = (name: string) => { try { return statSync(join(d.dir, name)).size } catch { return 0 } }
   return {
     pid: process.pid,
@@ -171,7 +170,7 @@ const SUGGEST_LOCKS = 'file locks hold on one device only; run `dfs config set l
   'devices use, or `dfs config set locks local` to keep it that way'
 
 function suggestionsFor(d: DriveStatusHost): string[] {
-  const hasOtherWriters = d.keys.canWrite && d.engine.hasOwnLog && d.replica.members.writers().length > 1
+  const hasOtherWriters = d.keys.canWrite && d.engine.ownLog && d.replica.members.writers().length > 1
   return hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []
 }
 
@@ -196,12 +195,12 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const dirtyBytes = await unsafeBytes(d)
   const counts = await countAll(d.db)
   const head = d.log.head(d.replica.writtenLog)
-  const common = await commonStatus(d)
+  const common = await commonStatus(d, d.order.voter)
   return {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
     warnings: [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])],
     suggestions: suggestionsFor(d),
-    order: eraIn(d.replica.tree)?.order ?? d.engine.name,
+    order: d.order.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),
@@ -225,7 +224,7 @@ function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, pee
 }
 
 /** Of a device that cannot read the drive. `head`: the snapshot that it keeps. */
-export async function storagePeerStatus(d: StatusHost, head: VerifiedHead | undefined | null): Promise<DriveStatus> {
+export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter }, head: VerifiedHead | undefined | null): Promise<DriveStatus> {
   d.journal.check()
   const [here, hereBytes] = d.db.sql.prepare('SELECT count(*), ifnull(sum(len),0) FROM chunk WHERE seg >= 0').raw(true).get() as [number, number]
   const { chunks: owed, bytes: owedBytes } = countMissing(d.db, 'everything')
@@ -235,7 +234,7 @@ export async function storagePeerStatus(d: StatusHost, head: VerifiedHead | unde
     log.entries += seq - first + 1
     log.bytes += bytes
   }
-  const common = await commonStatus(d)
+  const common = await commonStatus(d, d.voter)
   return {
     ...common,
     order: '',

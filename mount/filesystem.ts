@@ -61,20 +61,20 @@ export class Filesystem implements Operations {
     this.#drive = drive
     this.#names = new ShownNames(drive)
     this.#kernel = new KernelView(drive, this.#names)
-    this.locks = drive.locks ?? drive.deviceLocks?.forMount()
+    this.locks = drive.order.locksForMount()
     this.#isWriteback = options.writeback ?? false
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
     this.#isCloseToOpen = options.cto ?? false
-    if (options.cto && !drive.quorum) throw fail('USAGE', 'the mount option cto is for a device with the full key of a drive with strong order (dfs create --order raft)')
-    if (options.confirms && !drive.notary) throw fail('USAGE', 'the mount option confirms is for a drive with a chain (dfs create --order chain)')
+    if (options.cto && !drive.order.follower) throw fail('USAGE', 'the mount option cto is for a device with the full key of a drive with strong order (dfs create --order raft)')
+    if (options.confirms && !drive.order.hasBlocks) throw fail('USAGE', 'the mount option confirms is for a drive with a chain (dfs create --order chain)')
     if (options.acks || options.confirms) this.#wish = { acks: options.acks ?? 0, confirms: options.confirms, waitMs: this.#waitMs ?? READ_DEADLINE_MS }
   }
 
   init(notifier: Notifier | undefined): void {
-    if (this.#wish) this.#drive.wishes.add(this.#wish)
+    if (this.#wish) this.#drive.wishes.ofMounts.add(this.#wish)
     if (notifier?.addonReader) this.#addonReads = AddonReads.for(this.#drive, notifier.addonReader)
-    this.#kernel.start(notifier, Boolean(this.#drive.quorum))
+    this.#kernel.start(notifier, Boolean(this.#drive.order.follower))
   }
 
   /** The inode that the kernel means by a number. */
@@ -82,7 +82,7 @@ export class Filesystem implements Operations {
 
   async destroy(): Promise<void> {
     this.#kernel.close()
-    if (this.#wish) this.#drive.wishes.delete(this.#wish)
+    if (this.#wish) this.#drive.wishes.ofMounts.delete(this.#wish)
     for (const sync of this.#syncs) sync.abort()
     this.#addonReads?.close()
     this.locks?.end?.()
@@ -96,7 +96,7 @@ export class Filesystem implements Operations {
   lookup(parent: number, name: Buffer, { pid }: Caller): Reply<Attr> {
     if (!this.#isCloseToOpen) return this.#lookup(parent, name, pid)
     const copy = Buffer.from(name)
-    return this.#drive.quorum!.caughtUp().then(() => this.#kernel.ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
+    return this.#drive.order.follower!.caughtUp().then(() => this.#kernel.ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
   }
 
   #lookup(parent: number, name: Buffer, pid: number, hasWaited = false): Reply<Attr> {

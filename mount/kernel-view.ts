@@ -23,7 +23,7 @@ import { within } from './within.js'
 /** Longest wait of an append for an invalidation that may itself be waiting for that append. */
 const LOCKED_MS = 2
 
-type ViewedDrive = Pick<Drive, 'posix' | 'tree' | 'views'>
+type ViewedDrive = Pick<Drive, 'posix' | 'tree' | 'order'>
 
 export class KernelView {
   /** Lookups that the kernel has not yet forgotten. */
@@ -114,7 +114,7 @@ export class KernelView {
     this.renames?.forget(node)
     this.merged.forget(node)
     this.#drive.posix.forget(this.#drive.tree.rows.resolve(ino))
-    this.#drive.views?.forgotten(ino)
+    this.#drive.order.views?.forgotten(ino)
   }
 
   /** Whether other watchers must hear of this mount's changes before the program continues. */

@@ -9,24 +9,24 @@ import type { MakeOptions, NameOptions, Owner, Result, Soon } from '../lib/vfs/p
 import type { FileViews } from '../lib/vfs/views/file-views.js'
 
 export class ShownNames {
-  readonly #drive: Pick<Drive, 'posix' | 'tree' | 'views'>
+  readonly #drive: Pick<Drive, 'posix' | 'tree' | 'order'>
 
-  constructor(drive: Pick<Drive, 'posix' | 'tree' | 'views'>) {
+  constructor(drive: Pick<Drive, 'posix' | 'tree' | 'order'>) {
     this.#drive = drive
   }
 
   /** Undefined while all names mean what they mean in the tree. */
-  get #views(): FileViews | undefined { return this.#drive.views?.isPlain === false ? this.#drive.views : undefined }
+  get #views(): FileViews | undefined { return this.#drive.order.views?.isPlain === false ? this.#drive.order.views : undefined }
 
-  inodeOf(node: number): number { return this.#drive.views?.nodes.inodeOf(node) ?? node }
+  inodeOf(node: number): number { return this.#drive.order.views?.nodes.inodeOf(node) ?? node }
 
-  nodeOf(ino: number): number { return this.#drive.views?.nodes.nodeOf(ino) ?? ino }
+  nodeOf(ino: number): number { return this.#drive.order.views?.nodes.nodeOf(ino) ?? ino }
 
   /** Whether an inode that has no name in the tree is shown under one. */
   hasName(ino: number): boolean { return this.#drive.posix.standIns?.isShown(ino) === true || this.#views?.isClone(ino) === true }
 
   /** Whether the kernel has reached the inode by a name that means another one now, so that writes to it would be lost. */
-  isStale(inode: Inode): boolean { return this.#drive.tree.isPutAway(inode) || this.#drive.views?.isAbandoned(inode) === true }
+  isStale(inode: Inode): boolean { return this.#drive.tree.isPutAway(inode) || this.#drive.order.views?.isAbandoned(inode) === true }
 
   lookup(parent: number, name: Buffer): Result<Inode> {
     const views = this.#views
@@ -44,7 +44,7 @@ export class ShownNames {
   }
 
   make(parent: number, name: Buffer, mode: number, umask: number, owner: Owner, options?: MakeOptions): Soon<Result<Inode>> {
-    const { posix, views } = this.#drive
+    const { posix, order: { views } } = this.#drive
     const shown = views?.shownForNew(parent, name)
     if (!views || !shown) return posix.make(parent, name, mode, umask, owner, options)
     if (shown.kind === 'private' && shown.inode) return 'EEXIST'

@@ -31,6 +31,7 @@ import type { Space } from '../store/space.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { extentsOf, filesBelow } from '../tree/walk.js'
+import type { Signal } from '../util/signal.js'
 
 /** Other devices that keep everything and have just shown that they hold a chunk, before it goes here. */
 export const EVICT_COPIES = 1
@@ -94,13 +95,13 @@ export interface CacheHost {
   readonly timers: Timers
   readonly clock: Pick<Clock, 'nowMs'>
   /** Other devices take part: they may drop what a file without a name needs. */
-  readonly isShared: boolean
+  readonly replica: { readonly isShared: boolean }
   readonly files: { unlinked(): Iterable<Inode> }
   /** What the plan makes of this device: the chunks that it is to hold (placement/own-share.ts). */
   readonly ownShare: {
     readonly plan: { isMine(id: Buffer): boolean } | null
     /** Called for each chunk that is here. */
-    onHeld: (num: number, isMine: boolean) => void
+    readonly dutyChanged: Signal<[num: number, isMine: boolean]>
   }
   /** `budgetBytes`: what it offers; Infinity: that is not known. `isLeaving`: it is to hold nothing any more, and what others have goes. */
   readonly fleet: { readonly budgetBytes: number; readonly isLeaving: boolean }
@@ -110,6 +111,7 @@ export interface CacheHost {
 
 export class Cache {
   readonly #p: CacheHost
+  #stopNoting: (() => void) | undefined
   readonly #timers: Timers
   readonly #clock: Pick<Clock, 'nowMs'>
   readonly chunkUse: ChunkUse
@@ -135,20 +137,20 @@ export class Cache {
     this.#timers = host.timers
     this.#clock = host.clock
     this.chunkUse = new ChunkUse(host.db)
-    this.chunkUse.onChange = () => host.journal.touched('derived')
-    host.chunks.onRemoved = (num) => this.chunkUse.removed(num)
+    this.chunkUse.changed.on(() => host.journal.touched('derived'))
+    host.chunks.removed.on((num) => this.chunkUse.removed(num))
     this.pins = new Pins({
       tree: host.tree, journal: host.journal, chunkUse: this.chunkUse, timers: this.#timers,
       names: new PinnedNames(host),
       moreMissing: () => this.holders?.moreMissing(),
       foundMissing: (missing) => this.holders?.pinnedMissing(missing),
-      unlinked: () => (host.isShared ? host.files.unlinked() : []),
+      unlinked: () => (host.replica.isShared ? host.files.unlinked() : []),
       mayEvict: () => this.#limit !== null,
     })
     const limit = host.db.getMeta('cache_bytes') as number | undefined
     this.#own = limit === undefined || limit === 0 ? null : limit
     this.#sinceMs = host.db.getMeta('cache_since') as number | undefined ?? 0
-    host.ownShare.onHeld = (num, isMine) => this.chunkUse.held(num, isMine)
+    host.ownShare.dutyChanged.on((num, isMine) => this.chunkUse.held(num, isMine))
     this.#setLimit()
     this.#ticker = new Alarm(this.#timers).every(TICK_MS, () => this.#tick())
   }
@@ -191,7 +193,7 @@ export class Cache {
       if (before === null) this.#begin()
       else this.#p.store.segmentBytes = this.#segmentBytes
     } else if (before !== null) {
-      this.#p.chunks.onHere = () => {}
+      this.#stopNoting?.()
       this.#p.store.segmentBytes = Infinity
       this.#end()
     }
@@ -225,10 +227,10 @@ export class Cache {
 
   #begin(): void {
     this.#beginFrom(0)
-    this.#p.chunks.onHere = (num) => {
+    this.#stopNoting = this.#p.chunks.stored.on((num) => {
       if (this.#isMine(num)) this.chunkUse.held(num, true)
       else this.chunkUse.used(num)
-    }
+    })
     this.#p.store.segmentBytes = this.#segmentBytes
   }
 

@@ -14,6 +14,7 @@
  */
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Database, Statement } from '../store/index/database.js'
+import { Signal } from '../util/signal.js'
 
 /** Larger than any count of uses. */
 export const PINNED = 2 ** 50
@@ -41,7 +42,7 @@ export class ChunkUse {
   readonly #hold: Statement
   readonly #letGo: Statement
   /** Told when there is something to commit. */
-  onChange: () => void = () => {}
+  readonly changed = new Signal()
 
   constructor(db: Database) {
     this.#db = db
@@ -74,7 +75,7 @@ export class ChunkUse {
     const end = to ?? Number.MAX_SAFE_INTEGER
     sql.prepare('DELETE FROM chunk_use WHERE num > ? AND num <= ? AND NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = chunk_use.num)').run(from, end)
     sql.prepare('INSERT OR IGNORE INTO chunk_use SELECT num, 0 FROM chunk WHERE num > ? AND num <= ? AND seg > 0').run(from, end)
-    this.onChange()
+    this.changed.emit()
     return to
   }
 
@@ -82,7 +83,7 @@ export class ChunkUse {
   endSome(): boolean {
     this.#pending.clear()
     const { changes } = this.#db.sql.prepare(`DELETE FROM chunk_use WHERE num IN (SELECT num FROM chunk_use WHERE used < ${PINNED} ORDER BY used LIMIT ${BEGIN_ROWS})`).run()
-    this.onChange()
+    this.changed.emit()
     return changes === BEGIN_ROWS
   }
 
@@ -110,7 +111,7 @@ export class ChunkUse {
     this.#clock++
     for (const num of this.#pending) this.#use.run(num, this.#clock)
     this.#pending.clear()
-    this.onChange()
+    this.changed.emit()
   }
 
   /** Chunks in segments that were not used for longest, behind `after`. */
@@ -151,7 +152,7 @@ export class ChunkUse {
       if (isHere.get(num)) use.run(this.#clock, num)
       else this.#drop.run(num)
     }
-    if (nums.length > 0) this.onChange()
+    if (nums.length > 0) this.changed.emit()
     return nums.length === BEGIN_ROWS
   }
 

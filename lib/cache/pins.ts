@@ -84,7 +84,7 @@ export class Pins {
       ...parts,
       named: (lacking) => {
         this.#hasOpen = true
-        parts.chunkUse.onChange()
+        parts.chunkUse.changed.emit()
         if (lacking > 0) this.#more()
       },
       fewer: () => this.changed(),
@@ -171,7 +171,7 @@ export class Pins {
     this.#hasOpen = true
     for (const file of files) if (!this.#isClosed) await this.#pinFile(file, missing)
     if (this.#isClosed || this.#p.journal.stopped) return
-    this.#p.chunkUse.onChange()
+    this.#p.chunkUse.changed.emit()
     this.#more(missing)
   }
 

@@ -38,7 +38,6 @@ const DEFAULT_MINING = '1'
 export interface NotaryHost {
   readonly timers: Timers
   readonly device: Device
-  readonly deviceName: string
   readonly keys: DriveKeys
   readonly replica: Replica
   readonly inbox: Inbox
@@ -241,7 +240,7 @@ export class Notary {
   async status(shown = SHOWN_BLOCKS): Promise<ChainStatus> {
     const { chain, tables } = this.engine
     const { tip } = chain
-    const { replica: { members }, device, deviceName } = this.#p
+    const { replica: { members, deviceName }, device } = this.#p
     const named = (key: Buffer) => (
       {
         device: encodeZ32(key), isThisDevice: key.equals(device.publicKey),

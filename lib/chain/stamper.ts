@@ -61,14 +61,14 @@ export class Stamper {
     this.#p = host
     this.#engine = engine
     this.#sealer = treeSealer(host.keys)
-    engine.onOwn = (op) => {
+    engine.submitted.on((op) => {
       if (op.type === 'stamp' || op.type === 'block') return
       this.#changedMs = host.timers.nowMs()
       if (op.type !== 'content' || this.#waiting.size >= MAX_WAITING) return
       // The last one written comes last.
       this.#waiting.delete(op.ino)
       this.#waiting.set(op.ino, this.#changedMs)
-    }
+    })
     this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => {
       if (this.#waiting.size > 0) {
         this.#working ??= this.#run().catch(

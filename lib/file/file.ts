@@ -28,6 +28,9 @@ export interface FileFlush {
   done: Promise<Error | null>
 }
 
+/** Larger content is worth a segment, and the log entry waits until it is there. */
+export const SMALL_FILE_BYTES = 128 << 10
+
 export class OpenFile {
   /** Another one once the file has another number (Files.renumbered). */
   inode: Inode
@@ -82,6 +85,7 @@ export class OpenFile {
   get isFresh(): boolean { return this.dirty.fresh > 0 || this.resized }
   /** Something that the tree does not have yet. */
   get isDirty(): boolean { return this.isFresh || this.flushes.length > 0 }
+  get isSmall(): boolean { return this.dirty.freshBytes <= SMALL_FILE_BYTES }
 
   /** Whether everything that the tree lacks was appended. */
   get isOnlyAppended(): boolean {

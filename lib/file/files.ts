@@ -11,7 +11,7 @@
  * move (`rebase`).
  */
 import { DfsError, fail, isDfsError } from '../errors.js'
-import { systemTimers, type Clock, type Timers } from '../clock.js'
+import type { Clock, Timers } from '../clock.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { copyInto } from '../util/block-pool.js'
 import type { JournaledWrite } from '../log/journaled-writes.js'
@@ -21,6 +21,9 @@ import { OpenFile, type FileFlush } from './file.js'
 import { FlushSchedule, SMALL_CLOSED_BYTES } from './flush-schedule.js'
 import { noteWritten, unjournaledOf } from './unjournaled.js'
 import { SLAB_BYTES, SlabPool, type Slab } from './slab.js'
+import { Signal } from '../util/signal.js'
+import type { Journal } from '../log/journal.js'
+import type { Rows } from '../tree/rows.js'
 
 /** Writers that wait go on when unflushed bytes are down to this share of what Space allows. */
 const DIRTY_LOW_SHARE = 0.75
@@ -57,10 +60,21 @@ export interface NamedFiles {
   forget(file: OpenFile): void
 }
 
+export interface FilesHost {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly space: Pick<Space, 'take' | 'dirtyLimit' | 'roomMaker'>
+  readonly tree: { readonly rows: Pick<Rows, 'contentChanges'> }
+  readonly journal: Pick<Journal, 'takesAlong' | 'takeAlong'>
+  /** `isShared`: other devices may append to the same files. */
+  readonly engine: { readonly isShared: boolean; readonly rules: { readonly mergesContent: boolean } }
+}
+
 export class Files {
+  readonly #host: FilesHost
   readonly pool = new SlabPool()
   readonly #clock: Clock
-  readonly #space: Space
+  readonly #space: FilesHost['space']
   #flusher!: Flusher
   readonly #open = new Map<number, OpenFile>()
   readonly #schedule: FlushSchedule
@@ -70,34 +84,34 @@ export class Files {
   readonly #limit: number
   #dirtyBytes = 0
   #waiters: { file: OpenFile; go: () => void; fail: (e: Error) => void }[] = []
-  /** The disk is full. Undefined: nothing can be done; false: nothing could be done. */
-  makeRoom: (bytes: number) => Promise<boolean> | undefined = () => undefined
   /** Other devices wait for what changes: files are flushed when they are closed. */
   isLive = false
-  /** Whether other devices may append to the same files. */
-  isShared: () => boolean = () => false
-  /** Others may have made a file longer than is known here: who sets its size says where to cut in any case. */
-  cutsUnseen = false
-  /** What is written to a closed file goes to others with the entry that makes the file, and need not be flushed before. */
-  isTakenAlong: (file: OpenFile) => boolean = () => false
-  /** Brings that into the tree now, but for a file that is being written to: memory is needed. */
-  takeAlong: (but: OpenFile) => void = () => {}
-  /** A file is about to have other content than the tree. */
-  changes: (ino: number) => void = () => {}
   /** All that programs wrote to the file is in the tree. */
-  flushed: (inode: Inode) => void = () => {}
+  readonly flushed = new Signal<[inode: Inode]>()
   named: NamedFiles | null = null
 
-  constructor(o: { clock: Clock; space: Space; timers?: Timers }) {
+  constructor(o: FilesHost) {
+    this.#host = o
     this.#clock = o.clock
-    this.#schedule = new FlushSchedule(this, o.timers ?? systemTimers)
+    this.#schedule = new FlushSchedule(this, o.timers)
     this.#space = o.space
     this.#limit = o.space.dirtyLimit
     this.#slab = this.pool.take()
   }
 
   get flusher(): Flusher { return this.#flusher }
-  set flusher(f: Flusher) { this.#flusher = f }
+
+  /** Call it once, before the first write. Both parts are built later, because they work on these files. */
+  connect(flusher: Flusher, named: NamedFiles | null = null): void {
+    this.#flusher = flusher
+    this.named = named
+  }
+
+  /** Others may have made a file longer than is known here: who sets its size says where to cut in any case. */
+  get cutsUnseen(): boolean { return !this.#host.engine.rules.mergesContent }
+
+  /** What is written to a closed file goes to others with the entry that makes the file, and need not be flushed before. */
+  isTakenAlong(file: OpenFile): boolean { return file.isSmall && this.#host.journal.takesAlong(file.inode.ino) }
 
   /** Bytes written by programs that the tree does not have. */
   get dirtyBytes(): number { return this.#dirtyBytes }
@@ -157,7 +171,7 @@ export class Files {
     const end = off + data.length
     if (end > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
     try { this.#space.take(data.length, this.#dirtyBytes) } catch (error) {
-      const room = isDfsError(error, 'ENOSPC') ? this.makeRoom(data.length) : undefined
+      const room = isDfsError(error, 'ENOSPC') ? this.#space.roomMaker.to.makeRoom(data.length) : undefined
       if (!room) throw error
       const copy = Uint8Array.from(data)
       return room.then((isMade) => {
@@ -165,7 +179,7 @@ export class Files {
         return this.#write(inode, at, copy)
       })
     }
-    const file = this.#change(inode, at === undefined && this.isShared() ? 'append' : 'write')
+    const file = this.#change(inode, at === undefined && this.#host.engine.isShared ? 'append' : 'write')
     const time = this.#clock.now()
     if (answer && this.#hasRoom(file, data.length)) answer()
     this.#put(file, off, data)
@@ -267,7 +281,7 @@ export class Files {
 
   /** What the redo file lacks of the file's writes, small enough to go there as it is; undefined: it has to go into the tree. */
   toJournal(file: OpenFile): JournaledWrite | undefined {
-    return this.isLive || this.isShared() ? undefined : unjournaledOf(file)
+    return this.isLive || this.#host.engine.isShared ? undefined : unjournaledOf(file)
   }
 
   /** The redo file has it, in this record. */
@@ -440,7 +454,7 @@ export class Files {
   #begin(file: OpenFile): void {
     if (file.isFenced) throw lockLost()
     if (!file.inode.pending) {
-      this.changes(file.inode.ino)
+      this.#host.tree.rows.contentChanges(file.inode.ino)
       file.unjournaled = []
     }
     file.inode.unflushed = file.dirty
@@ -454,7 +468,7 @@ export class Files {
     this.named?.forget(file)
     inode.end()
     inode.unflushed = null
-    this.flushed(inode)
+    this.flushed.emit(inode)
   }
 
   /** The state of a file that is about to change. */
@@ -564,7 +578,7 @@ export class Files {
     if (this.#slab.used + least > SLAB_BYTES) {
       const full = this.#slab
       this.#slab = this.pool.take()
-      this.takeAlong(file)
+      this.#host.journal.takeAlong(file.inode.ino)
       const inside: OpenFile[] = []
       for (const f of this.#schedule.fresh) if (f.stream === null && f.dirty.fresh > 0 && !this.isTakenAlong(f)) inside.push(f)
       if (inside.length) this.#flusher.start(inside)

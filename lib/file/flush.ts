@@ -55,11 +55,8 @@ export interface FlushHost extends LinesHost {
   readonly files: Files
   /** `makeRoom`: the disk is full. Whether room was made, so that it is worth trying again. */
   readonly space: { makeRoom(): boolean }
-  /**
-   * `isHeld`: none has an outcome at once, since part of this device's log is on its way back, or a quorum decides. `hasOwnLog`: not so, and
-   * small content travels with its op.
-   */
-  readonly engine: { readonly isHeld: boolean; readonly hasOwnLog: boolean }
+  /** `isHeld`: no op has an outcome at once, since part of this device's log is on its way back, or a quorum decides. */
+  readonly engine: { readonly isHeld: boolean; readonly rules: { readonly keepsWriteOrder: boolean; readonly mergesContent: boolean } }
   /** `touched`: the index has something that no op says. */
   readonly journal: { touched(): void }
   /** Applies and logs a content op. */
@@ -137,11 +134,10 @@ export class FlushEngine implements Flusher {
     this.#host = host
     this.#files = host.files
     this.#lines = new Lines(host)
-    host.files.flusher = this
   }
 
   start(files: OpenFile[]): FileFlush[] {
-    if (!this.#host.engine.hasOwnLog) return this.#startInOrder(files)
+    if (this.#host.engine.rules.keepsWriteOrder) return this.#startInOrder(files)
     const flushes: Flush[] = []
     for (const file of files) {
       if (!file.isFresh) continue
@@ -431,7 +427,7 @@ export class FlushEngine implements Flusher {
     const end = (inode.pending ?? inode).size
     op.appends = true
     // A quorum orders all appends as one file system would.
-    if (!engine.hasOwnLog || this.#lines.areIn(flush, end)) return op
+    if (!engine.rules.mergesContent || this.#lines.areIn(flush, end)) return op
     // While the log is held, the end is not known yet (replica/local-log.ts).
     return { ...(engine.isHeld ? op : writtenAt(op, end)), isRaw: true }
   }
@@ -584,7 +580,7 @@ export class FlushEngine implements Flusher {
     const h = sealer.contentHash(plain)
     const num = chunks.findByHash(h)
     const known = num > 0 && chunks.isThere(num, this.#host.store) ? { ...chunks.identity(num)!, num, seg: 0, off: 0 } : undefined
-    if (known && this.#host.engine.hasOwnLog) return known
+    if (known && !this.#host.engine.rules.keepsWriteOrder) return known
     const data = Buffer.allocUnsafe(sealedLength(plain.length))
     sealer.seal(plain, h, data)
     // Others may not have it any more.

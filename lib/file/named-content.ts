@@ -5,10 +5,9 @@
  *
  * Invariant: such a file does not change until the tree has all of it. So it is fresh as a whole, or one flush has taken all of it.
  */
-import type { Journal, OwedOps } from '../log/journal.js'
 import type { Space } from '../store/space.js'
 import type { OpenFile } from './file.js'
-import type { Files, NamedFiles } from './files.js'
+import type { NamedFiles } from './files.js'
 import type { FlushEngine } from './flush.js'
 
 /** What a commit may have to seal: some 20 ms. */
@@ -16,15 +15,13 @@ const MAX_FILES = 512
 const MAX_BYTES = 4 << 20
 
 export interface NamedContentHost {
-  readonly files: Pick<Files, 'named'>
   readonly flusher: Pick<FlushEngine, 'overtake'>
-  readonly journal: Pick<Journal, 'owed'>
   readonly space: Pick<Space, 'isLow'>
-  readonly engine: { readonly isShared: boolean; readonly hasOwnLog: boolean }
+  readonly engine: { readonly isShared: boolean }
   readonly replica: { readonly history: { isOn(): boolean } }
 }
 
-export class NamedContent implements NamedFiles, OwedOps {
+export class NamedContent implements NamedFiles {
   readonly #p: NamedContentHost
   /** With their unflushed bytes. */
   readonly #files = new Map<OpenFile, number>()
@@ -32,8 +29,6 @@ export class NamedContent implements NamedFiles, OwedOps {
 
   constructor(host: NamedContentHost) {
     this.#p = host
-    host.files.named = this
-    host.journal.owed = this
   }
 
   get isEmpty(): boolean { return this.#files.size === 0 }
@@ -45,7 +40,7 @@ export class NamedContent implements NamedFiles, OwedOps {
     if (file.flushes.length > 0 || file.error || bytes > limitBytes) return false
     if (this.#files.size >= MAX_FILES || this.#bytes + bytes > MAX_BYTES) return false
     // Other devices, and a history, would see the order of the ops.
-    if (engine.isShared || !engine.hasOwnLog || replica.history.isOn() || space.isLow) return false
+    if (engine.isShared || replica.history.isOn() || space.isLow) return false
     this.#files.set(file, bytes)
     this.#bytes += bytes
     return true

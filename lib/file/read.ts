@@ -22,6 +22,7 @@ import { Holding, Plain, PlainCache, RUN_BYTES } from './plain.js'
 import { Reading } from './reading.js'
 import { packExtents } from './addon-reads.js'
 import { Views } from '../util/views.js'
+import { Signal } from '../util/signal.js'
 
 /** Plaintext of whole chunks kept for readers that go on. */
 const CACHE_BYTES = 24 << 20
@@ -47,11 +48,10 @@ const SEND_EXTENTS = 4096
 export interface ReadHost extends LoadHost {
   readonly tree: { readonly rows: Rows }
   readonly files: Files
-  /** `used`: a reader uses a chunk. */
-  readonly cache?: { used(chunk: number): void }
 }
 
 export class ReadEngine {
+  readonly chunkUsed = new Signal<[chunk: number]>()
   readonly #host: ReadHost
   readonly #files: Files
   /** What nobody has read yet, and what somebody has: each the oldest first. */
@@ -113,7 +113,7 @@ export class ReadEngine {
    * damaged; `start` has other copies and the errors.
    */
   whole(inode: Inode): Buffer | undefined {
-    const { tree, store, sealer, cache } = this.#host
+    const { tree, store, sealer } = this.#host
     const { size } = inode
     if (size === 0 || size > DIRECT_BYTES || inode.pending) return undefined
     const e = tree.rows.extents(inode.ino, 0, size)[0]
@@ -128,7 +128,7 @@ export class ReadEngine {
     } catch {
       return undefined
     }
-    cache?.used(e.chunk)
+    this.chunkUsed.emit(e.chunk)
     return plain
   }
 
@@ -148,7 +148,7 @@ export class ReadEngine {
    * device, or the other end is slow. Nobody else may write to the socket meanwhile.
    */
   async send(inode: Inode, off: number, size: number, socket: number): Promise<number> {
-    const { tree, store, chunks, cache, sealer } = this.#host
+    const { tree, store, chunks, sealer } = this.#host
     const to = Math.min(off + size, inode.size)
     const here: ReadExtent[] = []
     const paths = new Map<number, string>()
@@ -157,7 +157,7 @@ export class ReadEngine {
       const path = paths.get(e.seg) ?? store.localPath(e.seg)
       if (e.off > at || path === undefined || chunks.bad.has(e.chunk)) break
       paths.set(e.seg, path)
-      cache?.used(e.chunk)
+      this.chunkUsed.emit(e.chunk)
       here.push(e)
       at = e.off + e.len
     }
@@ -241,7 +241,7 @@ export class ReadEngine {
   /** Plaintext bytes [from, to) of an extent's chunk. */
   #chunkRange(e: ReadExtent, from: number, to: number): Buffer | Promise<Buffer> {
     if (e.clen < 0) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
-    this.#host.cache?.used(e.chunk)
+    this.chunkUsed.emit(e.chunk)
     const whole = this.#unread.take(e.chunk) ?? this.#seen.take(e.chunk)
     if (whole) {
       this.#seen.put(e.chunk, whole)

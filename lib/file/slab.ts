@@ -8,6 +8,7 @@
  * the last one is gone.
  */
 import { IdleMemory } from '../util/idle-memory.js'
+import { Signal } from '../util/signal.js'
 
 export const SLAB_BYTES = 4 << 20
 /** Recycled slabs kept: fresh shared memory costs a page fault each 4 KiB. */
@@ -30,13 +31,13 @@ export class SlabPool {
   #inUse = 0
   #toldMs = -Infinity
   /** Programs stream: the daemon needs more memory than at any other time. */
-  onStream: () => void = () => {}
+  readonly streaming = new Signal()
 
   /** A slab with one reference, its maker's. */
   take(): Slab {
     if (++this.#inUse >= STREAM_SLABS && performance.now() - this.#toldMs >= STREAM_TOLD_MS) {
       this.#toldMs = performance.now()
-      this.onStream()
+      this.streaming.emit()
     }
     const slab = this.#free.pop() ?? new Slab()
     this.#idle.used(this.#free.length)

@@ -113,7 +113,7 @@ export interface FormerContentHost {
   readonly keys: { readonly canWrite: boolean }
   readonly cache: Pick<Cache, 'keepsEverything' | 'roomBytes' | 'pins'>
   /** Connected devices. */
-  readonly network: { peers(): PeerStatus[] } | null
+  readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
 export class FormerContent implements ReplacedFiles {
@@ -134,12 +134,16 @@ export class FormerContent implements ReplacedFiles {
   constructor(parts: FormerContentHost) {
     this.#p = parts
     this.#nextLook = new Alarm(parts.timers)
-    const { db, posix, timers, chunks, cache, replica: { tree } } = parts
-    this.#names = new ReplacedNames(tree)
-    this.#ticker = new Ticker(timers, PACE, () => {
+    this.#names = new ReplacedNames(parts.replica.tree)
+    this.#ticker = new Ticker(parts.timers, PACE, () => {
       this.#look()
       return this.#tracked.size > 0
     })
+  }
+
+  /** Goes on with the former versions that the last session has kept. */
+  start(): void {
+    const { db, posix, chunks, cache, replica: { tree } } = this.#p
     db.sql.exec('CREATE TABLE IF NOT EXISTS former(ino INTEGER PRIMARY KEY, stand_in INTEGER NOT NULL)')
     const rows = db.sql.prepare('SELECT ino, stand_in FROM former').raw(true).all() as [number, number][]
     for (const [ino, standIn] of rows) {
@@ -207,7 +211,7 @@ export class FormerContent implements ReplacedFiles {
       if (!source) continue
       // After a restart, it is not known which version a stand-in holds.
       const version = source.kind === 'version' ? source.version : tree.get(source.ino)?.version
-      if (!version || since === 0 || applier.merge.compare(version, since) > 0) this.#end(main)
+      if (!version || since === 0 || applier.merge.order.to.compare(version, since) > 0) this.#end(main)
     }
   }
 
@@ -306,7 +310,7 @@ export class FormerContent implements ReplacedFiles {
   }
 
   #look(): void {
-    const { cache, network, replica: { journal } } = this.#p
+    const { cache, connection: { network }, replica: { journal } } = this.#p
     if (journal.stopped) return
     if (this.#tracked.size === 0) return this.#warn()
     const peers = new Set(network?.peers().map((peer) => peer.device))
@@ -604,7 +608,7 @@ export class FormerContent implements ReplacedFiles {
 
   /** Like any eviction, this needs another device to read the file from. */
   #giveUp(ino: number): void {
-    if (!this.#shown.has(ino) && (this.#p.network?.peers().length ?? 0) > 0) this.#end(ino)
+    if (!this.#shown.has(ino) && (this.#p.connection.network?.peers().length ?? 0) > 0) this.#end(ino)
   }
 
   #inodes(inos: Iterable<number>): Inode[] { return [...inos].flatMap((ino) => this.#p.replica.tree.get(ino) ?? []) }

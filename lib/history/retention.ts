@@ -24,8 +24,9 @@ const SLICE_MS = 10
 const SWEEP_MS = 30_000
 const SWEEP_SLICE_EVERY_MS = 100
 
-/** What is brought back is written through its API. */
-export interface RetentionHost extends PathApi {
+export interface RetentionHost {
+  /** What is brought back is written through it. */
+  paths: PathApi
   replica: Replica
   posix: Posix
   files: Files
@@ -46,7 +47,6 @@ export class Retention {
   /** Sweeps from now on, until it is closed. */
   constructor(p: RetentionHost) {
     this.#p = p
-    p.replica.history.isRealOrder = !p.replica.engine.hasOwnLog
     this.#ticker = new Alarm(p.timers).every(SWEEP_MS, () => this.#slice())
   }
 
@@ -64,13 +64,13 @@ export class Retention {
   /** As DriveApi.restore. */
   restore(path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
     const { replica: { tree, history }, posix, files, chunks, clock, timers, keys } = this.#p
-    return restore(this.#p, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, options, onProgress)
+    return restore(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, options, onProgress)
   }
 
   /** As DriveApi.openThen. */
   async open(path: Buffer, atMs: number): Promise<FileHandle> {
     const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, reader } = this.#p
-    const found = await contentAt(this.#p, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, atMs)
+    const found = await contentAt(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, atMs)
     return new FormerFile(found, reader)
   }
 

@@ -618,7 +618,7 @@ class Rebase {
   #time(inode: Inode): Time { return { sec: inode.mtime, nsec: inode.mtimeNs } }
 
   #submit(op: Op): Outcome {
-    const outcome = this.#m.engine.submitNow(op)
+    const outcome = this.#m.engine.ownLog!.submitNow(op)
     if (outcome === '') this.#ops++
     return outcome
   }

@@ -33,7 +33,7 @@ import { ChunkTable } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
 import type { MetaKey } from '../store/index/meta.js'
 import { carryObjects } from '../store/object-table.js'
-import type { TreeSealer } from '../tree/tree.js'
+import { treeSealer } from '../tree/sealer.js'
 
 const TAKEN = 'anew.db'
 const BEFORE = 'before.db'
@@ -214,19 +214,26 @@ export class Resync {
   }
 }
 
+/** The index that a resync has replaced. */
+export interface FormerIndex {
+  /** For messages. */
+  readonly name: string
+  open(): Database
+  remove(): void
+}
+
 /** When a drive is opened: what only the index of before had is done again, as soon as changes can be made. What fails stays for the next time. */
-export function finishResync(p: { dir: string; db: Database; replica: Replica; keys: DriveKeys; device: Pick<Device, 'publicKey'>; sealer: TreeSealer; mayAppend: () => boolean }): void {
-  const { dir, db, replica, keys } = p
-  const isLeft = isBeforeLeft(dir, db)
+export function finishResync(p: { former: FormerIndex | undefined; db: Database; replica: Replica; keys: DriveKeys; device: Pick<Device, 'publicKey'> }): void {
+  const { former, db, replica, keys } = p
   if (db.getMeta('anew') !== 1) return
   replica.localLog.whenReady(() => {
     const { journal } = replica
     if (journal.stopped) return
-    const before = isLeft && keys.canWrite && replica.engine.hasOwnLog ? Database.open(join(dir, BEFORE)) : undefined
+    const before = keys.canWrite && replica.engine.ownLog ? former?.open() : undefined
     try {
-      if (before) rescue(before, replica, keys, p.sealer, p.device.publicKey, p.mayAppend())
+      if (before) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey, replica.mayAppend())
     } catch (e) {
-      process.emitWarning(`what this device had written alone is still in ${join(dir, BEFORE)}: ${(e as Error).message}`)
+      process.emitWarning(`what this device had written alone is still in ${former!.name}: ${(e as Error).message}`)
       return
     } finally {
       before?.close()
@@ -234,7 +241,7 @@ export function finishResync(p: { dir: string; db: Database; replica: Replica; k
     rebased(db)
     db.setMeta('anew', 0)
     journal.touched()
-    journal.settle().then(() => removeIndex(join(dir, BEFORE)), () => { /* stopped; every caller learns from check() */ })
+    journal.settle().then(() => former?.remove(), () => { /* stopped; every caller learns from check() */ })
   })
 }
 
@@ -266,13 +273,14 @@ function exchangeIndex(dir: string): void {
   rmSync(join(dir, 'redo'), { force: true })
 }
 
-/** When a store is opened: clears what is left of an attempt that did not come to its end. Whether there is an index of before, with what only it had still to be done. */
-function isBeforeLeft(dir: string, db: Database): boolean {
+/** When a store is opened: clears what is left of an attempt that did not come to its end. Gives the index of before, if what only it had is still to be done. */
+export function formerIndexIn(dir: string, db: Database): FormerIndex | undefined {
   dropTaken(dir)
   const path = join(dir, BEFORE)
-  if (!existsSync(path)) return false
-  if (db.getMeta('anew') !== 1) removeIndex(path)
-  return db.getMeta('anew') === 1
+  if (!existsSync(path)) return undefined
+  if (db.getMeta('anew') === 1) return { name: path, open: () => Database.open(path), remove: () => removeIndex(path) }
+  removeIndex(path)
+  return undefined
 }
 
 function removeIndex(path: string): void {

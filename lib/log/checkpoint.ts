@@ -44,12 +44,12 @@ export class Checkpointer {
     this.#db = db
     this.#journal = journal
     this.#index = indexThread(db)
-    journal.onCommit = () => this.#look()
+    journal.committed.on(() => this.#look())
   }
 
   #look(): void {
     if (this.#closed) return
-    if (this.#journal.room?.isLow) {
+    if (this.#journal.room.isLow) {
       const kept = this.#db.keptWalBytes
       if (this.#db.logRoom() < kept / 2 || this.#db.walBytes() > kept / 2) this.#restart()
       return
@@ -94,9 +94,9 @@ export class Checkpointer {
       this.#journal.between(() => {
         // For a reader that has just begun SQLite would wait 5 s.
         sql.pragma('busy_timeout = 0')
-        while (!this.#tryRestart() && this.#journal.room?.makeRoom()) { /* until it fits, or nothing is left */ }
+        while (!this.#tryRestart() && this.#journal.room.makeRoom()) { /* until it fits, or nothing is left */ }
       })
-      this.#journal.room?.logChanged()
+      this.#journal.room.logChanged()
     } catch (e) {
       this.#journal.stop(e as Error)
     } finally {

@@ -6,6 +6,8 @@
  */
 import { S_IFMT, S_IFREG } from './fields.js'
 import type { Op } from './ops.js'
+import type { Port } from '../util/port.js'
+import type { PendingContent } from './pending-content.js'
 
 /** A program that has a file open and does nothing with it is waited for so long. */
 export const IDLE_MS = 200
@@ -13,15 +15,8 @@ export const IDLE_MS = 200
 export const LONGEST_MS = 1000
 
 /** What is known of files that are open, or have unflushed writes. */
-export interface WrittenFiles {
-  /** More is to come: a program writes to it, or has since `sinceMs`, or it is being flushed. */
-  isBeingWritten(ino: number, sinceMs: number): boolean
-  /** Brings what was written so far into the batch, unless that takes time. */
-  flush(ino: number): void
-}
-
 export class InMaking {
-  readonly #files: WrittenFiles
+  readonly #files: Port<PendingContent>
   readonly #nowMs: () => number
   /** Made, or written anew from the start, by ops of the open batch. */
   #made = new Set<number>()
@@ -30,7 +25,7 @@ export class InMaking {
   /** The batch is to end since then. */
   #dueMs: number | undefined
 
-  constructor(files: WrittenFiles, nowMs: () => number) {
+  constructor(files: Port<PendingContent>, nowMs: () => number) {
     this.#files = files
     this.#nowMs = nowMs
   }
@@ -58,14 +53,14 @@ export class InMaking {
   /** Whether nobody is in the middle of making one of the files, as far as something has happened to it since then. */
   isWhole(sinceMs: number): boolean {
     for (const ino of this.#open) {
-      if (this.#files.isBeingWritten(ino, sinceMs)) return false
+      if (this.#files.to.isBeingWritten(ino, sinceMs)) return false
       this.#open.delete(ino)
     }
     return true
   }
 
   /** Before the batch ends; `but` one inode. */
-  flush(but: number): void { for (const ino of this.#made) if (ino !== but) this.#files.flush(ino) }
+  flush(but: number): void { for (const ino of this.#made) if (ino !== but) this.#files.to.flush(ino) }
 
   /** The batch has ended. Gives its files. */
   clear(): ReadonlySet<number> {

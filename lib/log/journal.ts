@@ -22,13 +22,16 @@ import { Alarm } from '../util/alarm.js'
 import { Reader, Writer } from '../util/codec.js'
 import { CommitSize, type CommitRoom } from './commit-size.js'
 import { encodeHeader, entryAad, hashOf } from './entry.js'
-import { InMaking, type WrittenFiles } from './in-making.js'
+import { InMaking } from './in-making.js'
 import type { JournaledWrite, JournaledWrites } from './journaled-writes.js'
 import type { EntrySealer, Log } from './log.js'
 import { decodeOp, encodeOp, INO_HIGH, type InodeCodec, type Op } from './ops.js'
 import { noteRecovered } from './recovered.js'
 import { RedoTail } from './redo-tail.js'
 import { isSpare, SpareNumbers } from './spare-numbers.js'
+import { Signal } from '../util/signal.js'
+import { NO_PENDING_CONTENT } from './pending-content.js'
+import { Port } from '../util/port.js'
 
 /** A commit comes at the latest this long after the first change in it. */
 const COMMIT_AFTER_MS = 1000
@@ -73,10 +76,19 @@ export interface WrittenBehind {
   get?(ino: number): unknown
 }
 
-/** Ops that belong to some in the batch, and are not submitted yet. */
-export interface OwedOps {
-  readonly isEmpty: boolean
-  submit(): void
+export interface JournalParts {
+  db: Database
+  rows: WrittenBehind
+  log: Log
+  sealer: EntrySealer
+  clock: Clock
+  timers: Timers
+  drive: Buffer
+  incarnation: number
+  /** The disk, which limits the size of a transaction. */
+  room: CommitRoom
+  /** What the entry that is about to be closed has seen, as a difference to the one before: (local index, seq). */
+  context(): [inc: number, seq: number][]
 }
 
 export class Journal {
@@ -137,25 +149,20 @@ export class Journal {
   readonly #commit
   readonly #setCounters
   /** Called after each commit, with its entry's seq (0: none). */
-  onCommit: (seq: number) => void = () => {}
-  onStop: (e: Error) => void = () => {}
-  /** The disk, which limits the size of a transaction; null: there is no limit. */
-  room: CommitRoom | null = null
-  owed: OwedOps | null = null
-  /** Brings what is written to files into the tree. */
-  flushFiles: () => Promise<void> = async () => {}
-  /** What the entry that is about to be closed has seen, as a difference to the one before: (local index, seq). */
-  contextOf: () => [inc: number, seq: number][] = () => []
+  readonly committed = new Signal<[seq: number]>()
+  readonly failed = new Signal<[e: Error]>()
+  readonly pending = new Port(NO_PENDING_CONTENT)
+  readonly room: CommitRoom
+  readonly #context: JournalParts['context']
   /** Called within the transaction when an entry was closed. */
-  onEntry: (entry: { seq: number; clockMs: number; first: number; count: number }) => void = () => {}
+  readonly entryClosed = new Signal<[entry: { seq: number; clockMs: number; first: number; count: number }]>()
   /** Called when commits became durable, with the last seq of each log in them. */
-  onDurable: (heads: ReadonlyMap<number, number>) => void = () => {}
+  readonly synced = new Signal<[heads: ReadonlyMap<number, number>]>()
   #isLive = false
   /** A quorum keeps what is committed here: nothing is lost if the index is behind. */
   isKeptElsewhere = false
-  /** With others listening; null: files are not known. */
-  #making: InMaking | null = null
-  #files: WrittenFiles | null = null
+  /** Used while others are listening. */
+  readonly #making = new InMaking(this.pending, () => this.#timers.nowMs())
   /** Who waits until files are whole. */
   readonly #waiting = new Set<() => void>()
   /** Ops in an entry, at most. */
@@ -166,7 +173,9 @@ export class Journal {
   /** Sealed bytes of our own log that are kept; more than one device needs may be asked for. */
   canTruncate = true
 
-  constructor(o: { db: Database; rows: WrittenBehind; log: Log; sealer: EntrySealer; clock: Clock; timers: Timers; drive: Buffer; incarnation: number }) {
+  constructor(o: JournalParts) {
+    this.room = o.room
+    this.#context = o.context
     this.#db = o.db
     this.#rows = o.rows
     this.#log = o.log
@@ -237,7 +246,7 @@ export class Journal {
       for (const c of op.chunks) this.#chunks.push(c.id)
       this.#redo.add(op)
     }
-    if (this.#isLive) this.#making?.note(op)
+    if (this.#isLive) this.#making.note(op)
     this.#change()
     if (!this.#isTogether) this.#endIfFull()
   }
@@ -253,10 +262,10 @@ export class Journal {
 
   /** Before the batch is written anywhere. */
   takeOwed(): void {
-    if (this.owed?.isEmpty !== false) return
+    if (!this.pending.to.isOwed) return
     const isTogether = this.#isTogether
     this.#isTogether = true
-    try { this.owed.submit() } catch (e) {
+    try { this.pending.to.submitOwed() } catch (e) {
       this.stop(e as Error)
       throw e
     } finally {
@@ -265,21 +274,21 @@ export class Journal {
   }
 
   #endIfFull(): void {
-    if (this.#isNearlyTooLarge && !this.room!.fitsCommit(this.#commitBytes)) this.commit()
-    else if (this.#opCount >= this.maxOps || this.#ops.length >= COMMIT_BYTES || (this.#making?.isEmpty === false && this.#isNearlyTooLarge)) this.#full()
+    if (this.#isNearlyTooLarge && !this.room.fitsCommit(this.#commitBytes)) this.commit()
+    else if (this.#opCount >= this.maxOps || this.#ops.length >= COMMIT_BYTES || (!this.#making.isEmpty && this.#isNearlyTooLarge)) this.#full()
   }
 
   get #commitBytes(): number { return this.#size.open(this.#opCount, this.#ops.length) }
 
   /** Early enough for the batch to end between two files. */
-  get #isNearlyTooLarge(): boolean { return this.room?.fitsCommit(this.#commitBytes * EARLY_TIMES) === false }
+  get #isNearlyTooLarge(): boolean { return !this.room.fitsCommit(this.#commitBytes * EARLY_TIMES) }
 
   /** Whether `ops` of other devices, with `bytes` of log entries, may be applied in one transaction. */
-  fitsOneCommit(ops: number, bytes: number): boolean { return this.room?.fitsCommit(this.#size.of(ops, bytes)) ?? true }
+  fitsOneCommit(ops: number, bytes: number): boolean { return this.room.fitsCommit(this.#size.of(ops, bytes)) }
 
   /** Whether the disk has room for them at all. An entry without ops is always taken: it lets deleted data go. */
   hasRoomFor(ops: number, bytes: number): boolean {
-    if (ops === 0 || !this.room) return true
+    if (ops === 0) return true
     this.#isShortOfRoom = !this.room.hasRoomFor(this.#size.of(ops, bytes))
     return !this.#isShortOfRoom
   }
@@ -289,7 +298,7 @@ export class Journal {
 
   /** Ends the batch here, or as soon as that cuts no file off from its content. */
   #full(): void {
-    if (!this.#making || this.#making.isEmpty || this.#opCount >= this.maxOps * OVERFULL_TIMES || this.#ops.length >= COMMIT_BYTES) return this.commit()
+    if (this.#making.isEmpty || this.#opCount >= this.maxOps * OVERFULL_TIMES || this.#ops.length >= COMMIT_BYTES) return this.commit()
     if (this.#making.isDue) return
     this.#making.mayEnd()
     // The op that has just come is not over.
@@ -303,7 +312,7 @@ export class Journal {
   touched(what: 'local' | 'derived' = 'local'): void {
     if (what === 'local') this.#opaque = true
     this.#change()
-    if (!this.room || this.#stopped) return
+    if (this.#stopped) return
     this.#size.countRows(this.#rows.dirtyCount)
     if (this.#isHurried || !this.#isNearlyTooLarge) return
     // Not now: the caller may be in the middle of a change.
@@ -323,13 +332,13 @@ export class Journal {
   /** The time for the next entry has come. */
   #endSoon(): void {
     if (this.#stopped) return
-    if (this.#making && !this.#making.mayEnd()) this.#timer.after(LOOK_AGAIN_MS, () => this.#endSoon())
+    if (!this.#making.mayEnd()) this.#timer.after(LOOK_AGAIN_MS, () => this.#endSoon())
     else try { this.end() } catch { /* stopped; every caller learns from check() */ }
   }
 
   /** A program has closed a file: somebody may have waited for this moment. */
   closed(): void {
-    if (this.#stopped || !this.#making) return
+    if (this.#stopped) return
     if (this.#making.isDue && this.#making.mayEnd()) {
       try { this.end() } catch { /* stopped; every caller learns from check() */ }
     }
@@ -342,7 +351,7 @@ export class Journal {
    */
   async whole<T>(work: () => T | Promise<T>): Promise<T> {
     const startMs = this.#timers.nowMs()
-    if (!this.#making || this.#making.isWhole(startMs)) return work()
+    if (this.#making.isWhole(startMs)) return work()
     return new Promise<T>((resolve, reject) => {
       let cancel = () => {}
       const go = () => {
@@ -351,7 +360,7 @@ export class Journal {
         try { resolve(work()) } catch (e) { reject(e as Error) }
       }
       const look = () => {
-        if (this.#timers.nowMs() - startMs >= WHOLE_MS || this.#making!.isWhole(startMs)) go()
+        if (this.#timers.nowMs() - startMs >= WHOLE_MS || this.#making.isWhole(startMs)) go()
         else cancel = this.#timers.after(LOOK_AGAIN_MS, look)
       }
       this.#waiting.add(go)
@@ -367,21 +376,15 @@ export class Journal {
   }
 
   /** Brings what was written to the files that the batch makes into the batch, but for one. Not while an op is applied. */
-  takeAlong(but = 0): void { if (!this.#held) this.#making?.flush(but) }
+  takeAlong(but = 0): void { if (!this.#held) this.#making.flush(but) }
 
   /** What was written to these and is not in the entry that has ended follows in the next. */
-  #cut(made: ReadonlySet<number> | undefined): void {
-    if (made && made.size > 0) this.#timers.soon(() => { if (!this.#stopped && !this.#held) for (const ino of made) this.#files?.flush(ino) })
-  }
-
-  /** So that others see files whole: those that programs are writing. */
-  set files(files: WrittenFiles) {
-    this.#files = files
-    this.#making = new InMaking(files, () => this.#timers.nowMs())
+  #cut(made: ReadonlySet<number>): void {
+    if (made.size > 0) this.#timers.soon(() => { if (!this.#stopped && !this.#held) for (const ino of made) this.pending.to.flush(ino) })
   }
 
   /** Whether the batch makes this file, and takes along what is written to it. */
-  takesAlong(ino: number): boolean { return this.#isLive && this.#making?.has(ino) === true }
+  takesAlong(ino: number): boolean { return this.#isLive && this.#making.has(ino) }
 
   /** Before each change. STORE_STOPPED, also when SQLite has rolled the open transaction back: what is in memory is no longer what the index has. */
   check(): void {
@@ -405,12 +408,12 @@ export class Journal {
     this.takeOwed()
     this.#timer.cancel()
     if (!this.#changed && this.#rows.dirtyCount === 0) return
-    this.room?.beforeCommit(this.#commitBytes)
+    this.room.beforeCommit(this.#commitBytes)
     const isRedone = this.#redo.hasAll(this.#opCount)
     try {
       this.#rows.flush()
       const seq = this.#opCount > 0 || this.#isForced ? this.#writeEntry() : 0
-      this.#cut(this.#making?.clear())
+      this.#cut(this.#making.clear())
       this.#setCounters.run(this.incarnation, this.#nextOp, this.#nextIno)
       if (!this.#held) this.#redo.note()
       this.#commit.run()
@@ -420,13 +423,13 @@ export class Journal {
       this.#commits++
       this.#isHurried = false
       this.#size.committed()
-      this.room?.logChanged()
+      this.room.logChanged()
       if (this.#opaque || !isRedone) this.#opaqueCommit = this.#commits
       this.#opaque = false
       this.#due = false
       this.#redo.begin()
       if (!this.#syncTimer.isSet) this.#scheduleSync()
-      this.onCommit(seq)
+      this.committed.emit(seq)
     } catch (e) {
       this.stop(e as Error)
       throw e
@@ -460,7 +463,7 @@ export class Journal {
         this.#db.syncWalNow()
         this.#durableCommit = this.#commits
         this.#redo.durableTo = this.#redo.committedTo
-        this.onDurable(heads)
+        this.synced.emit(heads)
       }
     } catch (e) {
       this.stop(e as Error)
@@ -475,7 +478,7 @@ export class Journal {
    */
   journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined {
     this.check()
-    if (this.#held || this.#syncing || this.owed?.isEmpty === false) return undefined
+    if (this.#held || this.#syncing || this.pending.to.isOwed) return undefined
     if (this.#opaque || this.#opaqueCommit > this.#durableCommit || !this.#record([write])) return undefined
     const { number } = this.#redo
     if (!alone || this.#syncMs >= QUICK_SYNC_MS) return { number, done: this.#under(this.#redo.write()) }
@@ -538,7 +541,7 @@ export class Journal {
     this.#isEmptying = true
     try {
       if (!this.writes.isEmpty) {
-        await this.flushFiles()
+        await this.pending.to.flushAll()
         // Else the next fsync would have to wait for the commit.
         await this.durable()
       }
@@ -591,7 +594,7 @@ export class Journal {
 
   #settleLater(): void {
     // The next commit comes by itself where files are in the making, and is not to be hurried.
-    const done = this.#making && !this.#making.isEmpty ? this.#sync() : this.settle()
+    const done = !this.#making.isEmpty ? this.#sync() : this.settle()
     done.catch(() => { /* stopped; every caller learns from check() */ })
   }
 
@@ -610,7 +613,7 @@ export class Journal {
       if (commit < this.#durableCommit) return
       this.#durableCommit = commit
       this.#redo.durableTo = committedTo
-      this.onDurable(heads)
+      this.synced.emit(heads)
     })
   }
 
@@ -712,7 +715,7 @@ export class Journal {
     this.#stopped = e
     this.#synced()
     this.#timer.cancel()
-    this.onStop(e)
+    this.failed.emit(e)
   }
 
   /** The last commit; the connection is left without a transaction. */
@@ -731,7 +734,7 @@ export class Journal {
     const head = this.#log.head(this.incarnation)
     const clockMs = Math.floor(this.#clock.nowMs())
     const first = this.#opCount > 0 ? this.#firstOp : this.#nextOp
-    const context = this.contextOf().map(([inc, seq]): [number, number] => [this.#codec.outgoing(inc), seq])
+    const context = this.#context().map(([inc, seq]): [number, number] => [this.#codec.outgoing(inc), seq])
     const own = this.#log.incarnationId(this.incarnation)
     const sealed = this.#sealer.sealOps(this.#ops.take(), entryAad(this.#drive, own, head.seq + 1))
     const header = encodeHeader({
@@ -755,8 +758,8 @@ export class Journal {
     this.#chunks = []
     this.#table = [this.incarnation]
     // Half as hysteresis: truncation scans the sizes.
-    this.onEntry({ seq: head.seq + 1, clockMs, first, count })
-    const keepBytes = this.canTruncate && this.room?.isLow ? LOW_KEEP_LOG_BYTES : KEEP_LOG_BYTES
+    this.entryClosed.emit({ seq: head.seq + 1, clockMs, first, count })
+    const keepBytes = this.canTruncate && this.room.isLow ? LOW_KEEP_LOG_BYTES : KEEP_LOG_BYTES
     if (this.canTruncate && this.#log.head(this.incarnation).bytes > keepBytes * 1.5) this.#log.truncate(this.incarnation, keepBytes)
     return head.seq + 1
   }

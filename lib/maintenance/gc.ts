@@ -116,18 +116,20 @@ export class Collector {
     this.#p = host
     this.#timers = host.timers ?? systemTimers
     this.#ticker = new Alarm(this.#timers)
-    const { db, chunks, store, journal, flusher, pool, space } = host
+    const { db, chunks, store, journal, flusher, pool } = host
     const isStored = (segment: number) => host.tiering?.has(segment) ?? false
     // Of what a back end has, too, the whole copy may go.
     const garbage = this.#garbage = new Garbage(() => store.usage(), (segment) => store.isHere(segment) && !isStored(segment))
     this.#compactor = new Compactor({ db, chunks, store, journal, writing: flusher, isStored, removed: (path) => pool.forget(path), measured: (used) => garbage.measured(used) })
     this.#index = new IndexCompactor({ db, journal })
-    chunks.onUse = (segment, bytes, isUsed) => garbage.note(segment, bytes, isUsed)
-    space.reclaimable = () => {
-      // What was removed a moment ago counts.
-      if (!journal.stopped) host.tree.rows.flushReferences()
-      return garbage.reclaimable
-    }
+    chunks.useChanged.on((segment, bytes, isUsed) => garbage.note(segment, bytes, isUsed))
+  }
+
+  /** As RoomMaker.reclaimableBytes. */
+  reclaimableBytes(): number {
+    // What was removed a moment ago counts.
+    if (!this.#p.journal.stopped) this.#p.tree.rows.flushReferences()
+    return this.#garbage.reclaimable
   }
 
   start(): void {
@@ -200,7 +202,7 @@ export class Collector {
     }))
   }
 
-  get #isMore(): boolean { return this.#p.space.reclaimable() > this.#futileBytes }
+  get #isMore(): boolean { return this.reclaimableBytes() > this.#futileBytes }
 
   /** Much was removed that goes as soon as all devices have said that they know. */
   get isMuchRemoved(): boolean {
@@ -393,7 +395,7 @@ export class Collector {
       batch.forEach((r, i) => {
         if (chunks.get(r.num)?.seg !== 0) return
         chunks.relocate(r.num, places[i]!.segment, places[i]!.offset)
-        chunks.onHere(r.num)
+        chunks.stored.emit(r.num)
       })
       journal.touched()
       done += batch.length

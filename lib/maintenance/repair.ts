@@ -7,7 +7,6 @@ import type { DriveStatus, OnProgress, MendReport, NamedFiles, ScrubReport } fro
 import { Alarm } from '../util/alarm.js'
 import { RepairProgress,  } from './repair-progress.js'
 import { Scrubber, type ScrubParts } from './scrub.js'
-import { Verifier } from './verifier.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Device } from '../keys/device.js'
 import type { Members } from '../replica/members/members.js'
@@ -21,12 +20,12 @@ const NOTICE_MS = 10_000
 const MAX_NAMED_FILES = 200
 
 /** Of a device that reads the drive, or of one that cannot. */
-export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock'> {
+export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier'> {
   readonly chunks: ChunkTable
   readonly device: Pick<Device, 'publicKey'>
   readonly members: Pick<Members, 'all'>
   /** What should be here. */
-  readonly owed: Owed
+  owed(): Owed
   /** Programs wait for the disk while it has work. */
   readonly pool?: { readonly pending: number }
   /** Absent on a device that cannot read. */
@@ -49,19 +48,19 @@ export class Repair {
     this.#notice = new Alarm(host.timers)
     const { db, chunks, store, journal, timers, clock, tree, members, device } = host
     this.repairProgress = new RepairProgress({
-      db, chunks, timers, owed: () => host.owed, flush: () => (tree ? tree.rows : chunks).flush(),
+      db, chunks, timers, owed: () => host.owed(), flush: () => (tree ? tree.rows : chunks).flush(),
       hasOthers: () => members.all().some((m) => !m.device.equals(device.publicKey)),
       ...(tree && { paths: (nums) => pathsOfChunks({ db, tree }, nums) }),
     })
     this.scrubber = new Scrubber({
-      db, chunks, store, journal, timers, clock, verifier: new Verifier(), isBusy: () => (host.pool?.pending ?? 0) > 0,
+      db, chunks, store, journal, timers, clock, verifier: host.verifier, isBusy: () => (host.pool?.pending ?? 0) > 0,
       found: (num) => {
         this.repairProgress.chunkFetcher?.damaged(num)
         this.#untold++
         if (!this.#notice.isSet) this.#notice.after(NOTICE_MS, () => this.#tell())
       },
     })
-    chunks.bad.onChange = () => { if (!journal.stopped) journal.touched('derived') }
+    chunks.bad.changed.on(() => { if (!journal.stopped) journal.touched('derived') })
   }
 
   /** For the status of the drive. */

@@ -115,12 +115,12 @@ export class Scrubber {
     this.#pass = kept.pass
     this.#last = kept.last
     this.#due = new Set(chunks.bad)
-    chunks.bad.onFound = (num) => {
+    chunks.bad.found.on((num) => {
       this.#doubts.add(num)
       this.#count('found', 1)
       parts.found?.(num)
-    }
-    chunks.bad.onMended = () => this.#count('mended', 1)
+    })
+    chunks.bad.repaired.on(() => this.#count('mended', 1))
     this.#ticker = new Alarm(timers).every(TICK_MS, () => this.#tick())
   }
 

@@ -50,8 +50,6 @@ export interface Arrived {
 export interface LogFollower {
   /** Whether other devices take part. */
   readonly isShared: boolean
-  /** They do from now on. What there is so far is the base of the order. `nextOp`: counter of the next op of our own. */
-  share(nowMs: number, nextOp: number): void
   /** Applies entries of others, in the order in which they may be applied. Ends committed. Gives what has changed. */
   receive(batch: Arrived[], nowMs?: number): ChangeSet
   /** Of each log, the last entry that is applied. */
@@ -85,10 +83,10 @@ export interface Closed { seq: number; clockMs: number; first: number; count: nu
 
 /** What an engine does with this device's own log. */
 export interface LocalOps {
+  /** Other devices take part from now on. What there is so far is the base of the order. `nextOp`: counter of the next op of our own. */
+  share(nowMs: number, nextOp: number): void
   /** As `submit`, although the log is held. */
   submitNow(op: Op): Outcome
-  /** Content for a file without a name, on a drive with one device: in the tree, and not in the log. */
-  local(op: ContentOp, id: number): Outcome
   /** An op of our own that is in the log's batch again after a crash. */
   redo(op: Op, id: number): Outcome
   /** What the entry to come has seen, as a difference to our entry before. */
@@ -99,18 +97,32 @@ export interface LocalOps {
   begin(inc: number): void
   /** Takes back what is in the open batch; what is submitted from here on waits for `goOn`. */
   hold(): void
-  readonly isHeld: boolean
-  /** So many ops wait. */
-  readonly waiting: number
   /** The ops that wait for `goOn`. */
-  waitingOps?(): Op[]
+  waitingOps(): Op[]
   /** Ends `hold`; `submit` is called for each op in the order in which they came. */
   goOn(submit: (op: Op) => Outcome): void
 }
 
-export interface DriveEngine extends OrderEngine, LogFollower, LocalOps {
-  /** Whether what this device changes goes into a log of its own. Else all devices share one, and a quorum decides what is in it. */
-  readonly hasOwnLog: boolean
+/** How an order expects changes to be made. */
+export interface OrderRules {
+  /** An unlink or rename names the inode that had the name when it was submitted. Otherwise it applies to whichever has the name when it is decided. */
+  readonly namesBindInodes: boolean
+  /** Concurrent writes to a file are merged. Otherwise they are applied one after the other, as on one file system. */
+  readonly mergesContent: boolean
+  /** Other devices see writes to different files in the order in which they were made, and small content travels with its op. */
+  readonly keepsWriteOrder: boolean
+}
+
+export interface DriveEngine extends OrderEngine, LogFollower {
+  readonly rules: OrderRules
+  /** The log that this device writes. Undefined if all devices share one log. */
+  readonly ownLog: LocalOps | undefined
+  /** Content for a file without a name: in the tree, and not in the log. */
+  local(op: ContentOp, id: number): Outcome
+  /** Whether `submit` gives a promise at present. */
+  readonly isHeld: boolean
+  /** So many ops wait. */
+  readonly waiting: number
   /** Whether a change has its outcome soon. */
   readonly answersSoon: boolean
 }
@@ -130,6 +142,8 @@ export interface CallHost {
   beginSession(): number
   /** A number for an inode, after `beginSession`. */
   newIno(): number
+  /** As PendingContent.submitWritten. */
+  submitWritten(): Promise<void> | undefined
   /** The open transaction has changed. */
   touched(): void
   /** Resolves when what the index holds now survives a power cut. */

@@ -19,6 +19,7 @@ import { ROOT_INO } from '../tree/inode.js'
 import type { Follower } from '../tree/rows.js'
 import type { Tree } from '../tree/tree.js'
 import { Ticker } from '../util/ticker.js'
+import { Signal } from '../util/signal.js'
 
 /** Rows in one go of the loop. */
 const SLICE_ROWS = 1024
@@ -66,7 +67,7 @@ export class TreeFactors implements Follower {
   #isClosed = false
   readonly #ticker: Ticker
   /** Directories want other numbers than before. */
-  onChange: () => void = () => {}
+  readonly changed = new Signal()
 
   constructor(parts: FactorParts) {
     this.#p = parts
@@ -218,7 +219,7 @@ export class TreeFactors implements Follower {
       const inode = tree.get(ino)
       return inode?.isDir && inode.nlink > 0 && tree.rows.resolve(ino) === ino
     }))
-    if (this.factors.sort().join() !== before) this.onChange()
+    if (this.factors.sort().join() !== before) this.changed.emit()
   }
 
   /** All files below a directory, but for those of a directory below it that wants something itself. */

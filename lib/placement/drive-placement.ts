@@ -28,7 +28,6 @@ import { Lacking } from './fetch-queue.js'
 import { ReportTable } from './report-table.js'
 import { TreeFactors } from './directory-factors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
-import type { Posix } from '../vfs/posix.js'
 
 /** How often it is looked who is lost, and what this device offers. */
 const FLEET_MS = 2000
@@ -48,11 +47,10 @@ export interface PlacementHost extends KnownCopiesHost {
   readonly timers: Timers
   readonly chunks: ChunkTable
   readonly replica: Replica
-  readonly posix: Pick<Posix, 'watchers'>
   readonly cache: Pick<Cache, 'givenBytes' | 'planChanged' | 'keepsEverything' | 'isFull' | 'usedBytes'>
   /** Bytes that the disk has for the drive: used by it, or free. */
   readonly diskBytes: number
-  readonly isClosing: boolean
+  readonly life: { readonly isClosing: boolean }
   onNotice(text: string): void
   sync(): Promise<void>
 }
@@ -79,15 +77,12 @@ export class DrivePlacement {
     const { tree, log, journal, engine, members } = replica
     const self = device.publicKey
     const touched = () => journal.touched('derived')
-    const settings = this.settings = new Settings({ tree, clock, timers, submit: (op) => {
-      engine.submit(op)
-      if ('ino' in op) p.posix.watchers.tell(null, (w) => w.inodeChanged(op.ino, -1, 0))
-    } })
-    replica.history.retentionMs = () => settings.retentionMs
-    members.renamed = (key) => settings.ofDevice(key, 'name')
-    const ownShare = this.ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers, touched })
+    const settings = this.settings = replica.settings
+    const ownShare: OwnShare = this.ownShare = new OwnShare({
+      lacking: new Lacking(db), chunks, timers, touched, rate: () => settings.repairRate, copiesElsewhere: (group) => this.reports.copiesElsewhere(group, ownShare.plan!),
+    })
     this.factors = new FactorTable(db)
-    this.factors.onChange = (id) => ownShare.refactored(id)
+    this.factors.changed.on((id) => ownShare.refactored(id))
     this.dirs = new TreeFactors({
       db, tree, chunks, table: this.factors, timers, name: Settings.REPLICATION, heads: () => log.headsById(), touched, isStopped: () => journal.stopped !== null,
       wantedBy: (ino) => {
@@ -97,7 +92,7 @@ export class DrivePlacement {
     })
     this.fleet = new Fleet({
       settings, members, ownShare, self, factors: this.factors, others: () => this.dirs.factors, nowMs: () => clock.nowMs(),
-      canSpeak: () => keys.canWrite && !journal.stopped && !p.isClosing && !replica.localLog.isHeld && !replica.isEnded && replica.mustBeginAnew === undefined && engine.answersSoon,
+      canSpeak: () => keys.canWrite && !journal.stopped && !p.life.isClosing && !replica.localLog.isHeld && !replica.isEnded && replica.mustBeginAnew === undefined && engine.answersSoon,
       diskBytes: () => (p.cache.givenBytes === null ? p.diskBytes : undefined),
       heardMs: (key) => replica.liveness.heardMs(key), isSure: (upMs) => replica.liveness.isSure(upMs), isAway: (key) => replica.fencing.isAway(key),
       onPlan: (isOther) => p.cache.planChanged(isOther), onNotice: (text) => p.onNotice(text),
@@ -112,20 +107,15 @@ export class DrivePlacement {
     })
     this.copies = new KnownCopies(p, this)
     this.#lost = new Survey(timers, async () => ({ logs: this.#logs, ...await this.copies.lost() }))
-    ownShare.rate = () => settings.repairRate
-    ownShare.copiesElsewhere = (group) => this.reports.copiesElsewhere(group, ownShare.plan!)
   }
 
   /** When metadata and cache are there. */
   start(): void {
     const { replica } = this.#p
-    this.settings.onChange = () => { if (!replica.journal.stopped && !this.#p.isClosing) this.#changed() }
-    const { onNew } = replica.members
-    replica.members.onNew = (certificate) => {
-      onNew(certificate)
-      this.settings.onChange()
-    }
-    this.dirs.onChange = this.settings.onChange
+    const changed = () => { if (!replica.journal.stopped && !this.#p.life.isClosing) this.#changed() }
+    this.settings.changed.on(changed)
+    replica.members.added.on(changed)
+    this.dirs.changed.on(changed)
     this.fleet.replan()
     this.#ticker.every(FLEET_MS, () => this.#tick())
   }

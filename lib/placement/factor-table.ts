@@ -4,6 +4,7 @@
  * device which cannot read the tree can keep it too, of chunks it has not heard of yet.
  */
 import type { Database, Statement } from '../store/index/database.js'
+import { Signal } from '../util/signal.js'
 
 /** What directories want of a chunk. */
 export interface ChunkFactor {
@@ -29,7 +30,7 @@ export class FactorTable {
   readonly #from: Statement
   readonly #watching = new Set<Set<string>>()
   /** Told after a chunk's factor has changed. */
-  onChange: (id: Buffer) => void = () => {}
+  readonly changed = new Signal<[id: Buffer]>()
 
   constructor(db: Database) {
     this.#db = db
@@ -65,7 +66,7 @@ export class FactorTable {
     }
     this.#size += Number(value !== undefined) - Number(was !== undefined)
     for (const changed of this.#watching) changed.add(id.toString('latin1'))
-    this.onChange(id)
+    this.changed.emit(id)
     return true
   }
 

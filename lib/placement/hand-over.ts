@@ -10,6 +10,7 @@ import type { Reports } from './reports.js'
 import type { Files } from '../file/files.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
+import type { Port } from '../util/port.js'
 
 /** Nothing has moved for so long: the others stand still, or have no room. */
 export const STALL_MS = 5000
@@ -31,8 +32,7 @@ const MOVED_BYTES = 4096
 interface Acknowledgements {
   readonly members: string[]
   hasSaid(peer: string): boolean
-  keeps(peer: string, id: Buffer): boolean
-  ask(peer: string, ids: Buffer[]): void
+  readonly network: Port<{ keeps(peer: string, id: Buffer): boolean; askWho(peer: string, ids: Buffer[]): void }>
   watch(heard: (ids: readonly Buffer[], isHeld: boolean) => void): () => void
 }
 
@@ -45,7 +45,7 @@ export interface HandOverHost {
   readonly journal: Pick<Journal, 'entered'>
   readonly log: Pick<Log, 'headsById'>
   readonly reports: Pick<Reports, 'of'>
-  readonly network: { peers(): PeerStatus[] } | null
+  readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
 export class HandOver {
@@ -175,14 +175,14 @@ class Asking {
         soles.drop(this.#sole, num)
         continue
       }
-      const takers = peers.filter((peer) => receipts.keeps(peer, known.id))
+      const takers = peers.filter((peer) => receipts.network.to.keeps(peer, known.id))
       if (takers.length === 0) continue
       this.#found = true
       this.#open.set(known.id.toString('latin1'), takers.length)
       for (const peer of takers) asked.get(peer)!.push(known.id)
     }
     this.#askedMs = nowMs
-    for (const [peer, ids] of asked) if (ids.length > 0) receipts.ask(peer, ids)
+    for (const [peer, ids] of asked) if (ids.length > 0) receipts.network.to.askWho(peer, ids)
   }
 
   #answered(ids: readonly Buffer[], isHeld: boolean): void {
@@ -211,7 +211,7 @@ class Movement {
   }
 
   look(nowMs: number, left: number): void {
-    const { soles, network } = this.#p
+    const { soles, connection: { network } } = this.#p
     const changes = soles.changes()
     let hasMoved = left < this.#left || changes < this.#changes
     this.#left = left

@@ -18,6 +18,7 @@ import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { Alarm } from '../util/alarm.js'
 import type { Lacking, LackedChunk } from './fetch-queue.js'
 import type { Plan } from './plan.js'
+import { Signal } from '../util/signal.js'
 
 /** Rows of the chunk table in one turn. */
 const SLICE_ROWS = 2000
@@ -35,6 +36,10 @@ export interface OwnShareParts {
   timers: Timers
   /** Something is to be committed that others can do without. */
   touched(): void
+  /** Bytes a second at which the queue is named, but for what was written just now. */
+  rate(): number
+  /** Copies of a group that others have, as far as is known: what few have is fetched first. */
+  copiesElsewhere(group: number): number
 }
 
 export class OwnShare {
@@ -54,15 +59,11 @@ export class OwnShare {
   /** Counts chunks whose holders have become others by the same plan. */
   moves = 0
   /** The plan changed, or was laid over all chunks. */
-  onChange: () => void = () => {}
+  readonly changed = new Signal()
   /** A chunk that is here is this device's to hold by the new plan (or is not any more). */
-  onHeld: (num: number, isMine: boolean) => void = () => {}
-  /** Bytes a second at which the queue is named, but for what was written just now. */
-  rate: () => number = () => Infinity
+  readonly dutyChanged = new Signal<[num: number, isMine: boolean]>()
   /** There is more to be named, when the rate had been reached. */
-  onMore: () => void = () => {}
-  /** Copies of a group that others have, as far as is known: what few have is fetched first. */
-  copiesElsewhere: (group: number) => number = () => 0
+  readonly moreToFetch = new Signal()
 
   constructor(parts: OwnShareParts) {
     this.#p = parts
@@ -101,7 +102,7 @@ export class OwnShare {
       this.#p.touched()
       if (plan) this.#lay(this.#laying, 0)
     }
-    this.onChange()
+    this.changed.emit()
   }
 
   /** Of the chunk table. */
@@ -124,13 +125,13 @@ export class OwnShare {
     if (!row) return
     const group = plan.groupOf(id)
     const isMine = plan.isMyGroup(group)
-    if (row.seg !== ELSEWHERE) this.onHeld(num, isMine)
+    if (row.seg !== ELSEWHERE) this.dutyChanged.emit(num, isMine)
     lacking.drop(num)
     if (!isMine || (row.seg !== ELSEWHERE && !chunks.bad.has(num))) return
     lacking.add(num, group)
     if (this.#fresh.length < MAX_FRESH) this.#fresh.push(num)
     else this.#order = undefined
-    this.onMore()
+    this.moreToFetch.emit()
   }
 
   /** Of the chunk table. */
@@ -145,7 +146,7 @@ export class OwnShare {
       if (chunk) out.push(chunk)
     }
     this.#order ??= this.#inOrder()
-    const rate = this.rate()
+    const rate = this.#p.rate()
     while (out.length < limit) {
       if (!this.#mayName(rate)) return out
       if (this.#at.group < 0) {
@@ -176,7 +177,7 @@ export class OwnShare {
     budget.bytes = Math.min(rate * BURST_S, budget.bytes + rate * (nowMs - budget.atMs) / 1000)
     budget.atMs = nowMs
     if (budget.bytes > 0) return true
-    if (!this.#waiting.isSet) this.#waiting.after(Math.ceil(-budget.bytes / rate * 1000) + RATE_MS, () => this.onMore())
+    if (!this.#waiting.isSet) this.#waiting.after(Math.ceil(-budget.bytes / rate * 1000) + RATE_MS, () => this.moreToFetch.emit())
     return false
   }
 
@@ -188,7 +189,7 @@ export class OwnShare {
 
   #inOrder(): number[] {
     const groups = this.#p.lacking.groups()
-    return groups.map((group) => [group, this.copiesElsewhere(group)] as const).sort((a, b) => b[1] - a[1]).map(([group]) => group)
+    return groups.map((group) => [group, this.#p.copiesElsewhere(group)] as const).sort((a, b) => b[1] - a[1]).map(([group]) => group)
   }
 
   /** Looks at all chunks. Those that become known meanwhile are seen to where they do. */
@@ -198,7 +199,7 @@ export class OwnShare {
     for (const { num, id, seg } of rows) {
       const group = this.#plan!.groupOf(id)
       const isMine = this.#plan!.isMyGroup(group)
-      if (seg !== ELSEWHERE) this.onHeld(num, isMine)
+      if (seg !== ELSEWHERE) this.dutyChanged.emit(num, isMine)
       if (isMine && (seg === ELSEWHERE || chunks.bad.has(num))) lacking.add(num, group)
     }
     if (rows.length > 0) touched()
@@ -210,7 +211,7 @@ export class OwnShare {
     this.#isLaid = true
     lacking.plan = this.#plan!.digest
     touched()
-    this.onChange()
+    this.changed.emit()
   }
 
   /** Bytes of content of this device's groups that are here: looked up in turns, at most a hundredth of the time. */

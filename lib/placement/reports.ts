@@ -13,6 +13,7 @@ import type { ReportTable } from './report-table.js'
 import type { OwnShare } from './own-share.js'
 import type { Plan } from './plan.js'
 import { isWhole, lackOfAll, NO_PLAN, readReport, writeReport, type Lack, type Report } from './report.js'
+import { Signal } from '../util/signal.js'
 
 /** It is looked whether there is something to say, and said, so often at most, and takes at most a twentieth of the time; if nothing but the logs has gone on, less often. */
 const EVERY_MS = 500
@@ -57,7 +58,7 @@ export class Reports {
   readonly #unwritten = new Set<string>()
   #flushAtMs = 0
   /** A new one, of ours or another's: to be passed on to all but `from` (hex). */
-  onNew: (bytes: Buffer, from: string) => void = () => {}
+  readonly received = new Signal<[bytes: Buffer, from: string]>()
 
   constructor(host: ReportsHost) {
     this.#p = host
@@ -92,7 +93,7 @@ export class Reports {
     const key = report.device.toString('hex')
     if ((this.#known.get(key)?.report.clockMs ?? -1) >= report.clockMs) return true
     this.#keep(key, report, Buffer.from(bytes))
-    this.onNew(bytes, from)
+    this.received.emit(bytes, from)
     return true
   }
 
@@ -131,7 +132,7 @@ export class Reports {
       this.#lastMs = made.clockMs
       const bytes = writeReport(made, this.#p.driveId, this.#p.device.secretKey)
       this.#keep(made.device.toString('hex'), made, bytes)
-      this.onNew(bytes, '')
+      this.received.emit(bytes, '')
     }, () => { /* stopped; every caller learns from check() */ })
   }
 

@@ -13,8 +13,6 @@
  */
 import type { Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
-import type { Files } from '../file/files.js'
-import { hasOnlyLines } from '../file/lines.js'
 import type { EntryHeader } from '../log/entry.js'
 import { entryHash } from '../log/entry.js'
 import type { Op } from '../log/ops.js'
@@ -22,29 +20,21 @@ import type { Vector } from '../log/version-vector.js'
 import type { Arrived } from '../order/engine.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Replica } from './replica.js'
+import { Signal } from '../util/signal.js'
+import { Port } from '../util/port.js'
+import { NO_OPEN_FILES } from './open-files.js'
 
 /** Applied in one go, the mount waiting meanwhile: as many ops as take about so long, but at least one entry. */
 const SLICE_MS = 8
 const MIN_SLICE_OPS = 100
 const MAX_SLICE_OPS = 2000
-/** What becomes an op on the spot. */
-const INLINE_BYTES = 128 << 10
 /** Interval between attempts while the disk has no room for the next entry. */
 const NO_ROOM_MS = 1000
 
 export interface InboxHost {
   readonly keys: { readonly driveId: Buffer }
   readonly replica: Replica
-  readonly files: Pick<Files, 'dirtyFiles' | 'find' | 'flush' | 'flushSmall'>
   readonly timers: Timers
-  readonly posix: {
-    /** Ops of others are about to be applied. What it returns is called right after. */
-    receiving?(slice: readonly Arrived[]): (() => void) | undefined
-    /** Whether a slice must not be applied before these ops of this device, for the sake of a file that programs have open. */
-    mustFollow?(slice: readonly Arrived[], waiting: readonly Op[]): boolean
-    /** Ops of others were applied: before anything else happens. */
-    received(changes: ChangeSet): void
-  }
 }
 
 export interface Name { incarnation: Buffer; device: Buffer }
@@ -78,8 +68,9 @@ export class Inbox {
   /** Ops of the next slice. */
   #sliceOps = 500
   #isAwaitingRoom = false
+  readonly openFiles = new Port(NO_OPEN_FILES)
   /** Told after each slice. */
-  onApplied: (arrived: Arrived[], changes: ChangeSet) => void = () => {}
+  readonly applied = new Signal<[arrived: Arrived[], changes: ChangeSet]>()
 
   constructor(host: InboxHost) {
     this.#p = host
@@ -115,7 +106,7 @@ export class Inbox {
       }
       let opened: { header: EntryHeader; ops: Op[]; context: [inc: number, seq: number][] }
       try {
-        opened = log.openForeign(entries[i]!.signed, entries[i]!.sealed, name.device, !engine.hasOwnLog)
+        opened = log.openForeign(entries[i]!.signed, entries[i]!.sealed, name.device, !engine.ownLog)
       } catch (e) {
         if (!isDfsError(e)) throw e
         then = isDfsError(e, 'ENOENT') ? 'later' : 'invalid'
@@ -256,7 +247,7 @@ export class Inbox {
             return slice
           }
           // Who waits for one of them is to see the tree as it is then.
-          if (slice.length > 0 && !engine.hasOwnLog && engine.waiting > 0) return slice
+          if (slice.length > 0 && !engine.ownLog && engine.waiting > 0) return slice
           slice.push(w)
           b.entries.shift()
           b.taken++
@@ -294,36 +285,19 @@ export class Inbox {
 
   /** What was written here to the files that these ops concern becomes ops first. If nothing was, all is done before anything else happens. */
   async #take(slice: Waiting[]): Promise<void> {
-    const { files, replica: { tree, journal, engine, localLog } } = this.#p
+    const { journal, engine, localLog } = this.#p.replica
     // The turn lets the calls that waited finish: one that has created a file has yet to open it.
     const released = () => new Promise<void>((resolve) => localLog.whenReady(resolve)).then(() => this.#turn())
     while (this.#isHeldBack(slice)) await released()
-    const waits: Promise<unknown>[] = []
-    const seen = new Set<number>()
-    const isClean = files.dirtyFiles().next().done
+    const files = this.openFiles.to
     // Where a quorum decides, it is later than these entries, and has no part in them.
-    for (const { arrived } of isClean || !engine.hasOwnLog ? [] : slice) {
-      for (const op of arrived.ops) {
-        for (const ino of this.#touched(op)) {
-          if (ino === 0 || seen.has(ino)) continue
-          seen.add(ino)
-          const file = files.find(tree.rows.resolve(ino))
-          // No flush ends while the log is held, which may be waiting for these entries. Lines can follow them.
-          if (engine.isHeld && file && hasOnlyLines(file)) continue
-          // What fails is told to whoever has the file open.
-          if (file?.isDirty) waits.push(files.flush(file).catch(() => {}))
-        }
-      }
-    }
-    if (waits.length > 0) {
-      await Promise.all(waits)
+    const inos = new Set(engine.rules.mergesContent && files.areDirty ? slice.flatMap((w) => w.arrived.ops.flatMap((op) => this.#touched(op))) : [])
+    const flushing = files.flush(inos)
+    if (flushing) {
+      await flushing
       while (this.#isHeldBack(slice)) await released()
-      // What a program has written while the disk worked: without waiting, as far as that goes.
-      for (const ino of seen) {
-        const file = files.find(tree.rows.resolve(ino))
-        if (!file?.isDirty) continue
-        try { files.flushSmall(file, INLINE_BYTES)?.catch(() => {}) } catch { /* told likewise */ }
-      }
+      // What a program has written while the disk worked.
+      files.flushNow(inos)
     }
     if (!journal.stopped) this.#apply(slice)
   }
@@ -336,7 +310,7 @@ export class Inbox {
     for (const op of waiting) if (op.type === 'create') rewritten.delete(op.ino)
     const arrived = slice.map((w) => w.arrived)
     return arrived.some(({ ops }) => ops.some((op) => this.#touched(op).some((ino) => rewritten.has(ino)))) ||
-      this.#p.posix.mustFollow?.(arrived, waiting) === true
+      this.openFiles.to.mustFollow(arrived, waiting)
   }
 
   /** Inodes whose content the op may change, take away, or compare with another's. */
@@ -366,8 +340,8 @@ export class Inbox {
   #apply(slice: Waiting[]): void {
     const { engine, log, journal } = this.#p.replica
     // Ends our own batch first: what comes next has not seen it, and the other way round. Where a quorum decides, there is none.
-    if (engine.hasOwnLog) journal.end()
-    const afterMerge = this.#p.posix.receiving?.(slice.map((w) => w.arrived))
+    if (engine.ownLog) journal.end()
+    const afterMerge = this.openFiles.to.beforeMerge(slice.map((w) => w.arrived))
     for (const { arrived, stored } of slice) log.keep(arrived.inc, arrived.seq, stored.signed, stored.sealed)
     journal.touched()
     this.#p.replica.history.arriving(slice.map((w) => w.arrived))
@@ -376,8 +350,7 @@ export class Inbox {
     const changes = engine.receive(slice.map((w) => w.arrived), started)
     this.#pace(slice, engine.redone - before, this.#p.timers.nowMs() - started)
     afterMerge?.()
-    this.#p.posix.received(changes)
-    this.onApplied(slice.map((w) => w.arrived), changes)
+    this.applied.emit(slice.map((w) => w.arrived), changes)
   }
 }
 

@@ -29,7 +29,8 @@ import { COPY_INO } from '../tree/merge.js'
 import { isCopyNumber } from '../tree/merge-steps.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
-import type { DriveEngine } from '../order/engine.js'
+import type { DriveEngine, LocalOps } from '../order/engine.js'
+import { Signal } from '../util/signal.js'
 
 /** What others have written is waited for so long at most, by a device that knows it lacks something. */
 const CATCH_UP_MS = 10_000
@@ -60,22 +61,25 @@ export class LocalLog {
   /** What waits until entries are made again. */
   readonly #ready: (() => void)[] = []
   /** We go on as this incarnation: for the key file. */
-  onRenew: (incarnation: Buffer) => void = () => {}
+  readonly renewed = new Signal<[incarnation: Buffer]>()
   /** The redo file is about to be given up. */
-  onHold: () => void = () => {}
+  readonly holding = new Signal()
   /** A file that was taken back, or removed meanwhile, is there again under another number. */
-  onRenumber: (ino: number, to: Inode) => void = () => {}
+  readonly renumbered = new Signal<[ino: number, to: Inode]>()
 
   constructor(parts: LocalLogParts) {
     this.#p = parts
   }
+
+  /** Only a device with a log of its own is ever held. */
+  get #ops(): LocalOps { return this.#p.engine.ownLog! }
 
   get isHeld(): boolean { return this.#held !== null }
 
   /** Once. `replaced`: the index may be older than what this device has written; called when it is not any more. */
   start(replaced?: () => void): void {
     const { db, canWrite, log, journal, admission } = this.#p
-    if (!canWrite) return replaced?.()
+    if (!canWrite || !this.#p.engine.ownLog) return replaced?.()
     // It ended while entries of ours were coming back: their numbers are taken.
     if (this.#p.engine.nextOp(journal.incarnation) > journal.nextOpCounter) this.renew()
     const isNew = log.head(journal.incarnation).seq === 0 && journal.nextOpCounter === 1
@@ -88,8 +92,8 @@ export class LocalLog {
   #introduce(): void {
     const { engine, journal, admission } = this.#p
     if (admission.isBeginning) admission.begin(engine.has())
-    engine.begin(journal.incarnation)
-    engine.submitNow({ type: 'author', name: Buffer.from(this.#p.deviceName()) })
+    this.#ops.begin(journal.incarnation)
+    this.#ops.submitNow({ type: 'author', name: Buffer.from(this.#p.deviceName()) })
   }
 
   #catchUp(onEnd: (() => void) | undefined): void {
@@ -132,12 +136,12 @@ export class LocalLog {
   end(isDirty: boolean): void {
     this.#isEnding = true
     if (!this.#held) return
-    const { journal, engine } = this.#p
+    const { journal } = this.#p
     if (this.#isWaitedFor(isDirty)) return void (this.#catchingUp ? this.caughtUp() : this.renew())
     if (!this.#catchingUp) return
     this.#catchingUp.stop()
     this.#catchingUp = this.#held = null
-    engine.goOn(() => '')
+    this.#ops.goOn(() => '')
     journal.release(journal.incarnation)
   }
 
@@ -149,7 +153,7 @@ export class LocalLog {
 
   /** No entry is made until `renew` or `resume`. */
   hold(): void {
-    if (!this.#p.engine.hasOwnLog) return
+    if (!this.#p.engine.ownLog) return
     this.#hold()
     // Peers may have the next numbers of our log. Waiting for those entries could take for ever, so a new incarnation begins.
     if (this.#isEnding) this.renew()
@@ -159,10 +163,10 @@ export class LocalLog {
     // Whoever calls waits for more than that, and ends it.
     this.#endCatchUp()
     if (this.#held) return
-    this.onHold()
-    const { journal, engine, tree } = this.#p
+    this.holding.emit()
+    const { journal, tree } = this.#p
     this.#held = journal.hold()
-    engine.hold()
+    this.#ops.hold()
     if (this.#held.ops.some((op) => op.type === 'author')) tree.rows.removeAuthor(journal.incarnation)
     journal.commit()
   }
@@ -170,7 +174,7 @@ export class LocalLog {
   /** The ops that wait for the end of the hold, except appended lines: those fit any version of their file. */
   waitingOps(): Op[] {
     if (!this.#held) return []
-    const ops = [...this.#held.ops, ...this.#p.engine.waitingOps?.() ?? []]
+    const ops = [...this.#held.ops, ...this.#ops.waitingOps()]
     return ops.filter((op) => op.type !== 'content' || !op.appends || op.isRaw)
   }
 
@@ -183,13 +187,13 @@ export class LocalLog {
   /** What was lost is here again, or can not be: we go on as a new incarnation. Gives its id. */
   renew(): Buffer {
     // Each session has numbers of its own there.
-    if (!this.#p.engine.hasOwnLog) return this.#p.log.incarnationId(this.#p.journal.incarnation)
+    if (!this.#p.engine.ownLog) return this.#p.log.incarnationId(this.#p.journal.incarnation)
     this.#hold()
     const id = newIncarnation()
     const inc = this.#p.log.index(id, this.#p.device)
     this.#p.db.setMeta('incarnation', inc)
     this.#release(inc)
-    this.onRenew(id)
+    this.renewed.emit(id)
     return id
   }
 
@@ -197,7 +201,7 @@ export class LocalLog {
     const held = this.#held
     if (!held) return
     this.#held = null
-    const { journal, engine, tree, admission, mayAppend } = this.#p
+    const { journal, tree, admission, mayAppend } = this.#p
     const old = journal.incarnation
     journal.release(inc)
     if (inc !== old || admission.isBeginning) this.#introduce()
@@ -213,7 +217,7 @@ export class LocalLog {
         const back = this.#bringBack(gone, op.type === 'content' ? op.ctime : op.time)
         if (back !== undefined) {
           inos.set(op.ino, back)
-          this.onRenumber(gone, tree.get(back)!)
+          this.renumbered.emit(gone, tree.get(back)!)
         }
       }
       let now = renumber(op, ino)
@@ -239,10 +243,10 @@ export class LocalLog {
       versions.set(old * INO_HIGH + held.first + i, journal.newOpId())
       const outcome = this.#redo(op, inos)
       const file = op.type === 'create' && op.ino !== made ? tree.get(op.ino) : undefined
-      if (file) this.onRenumber(made, file)
+      if (file) this.renumbered.emit(made, file)
       if (outcome !== '' && op.type !== 'unlink') process.emitWarning(`after a lost tail: a ${op.type} can not be done again (${outcome})`)
     })
-    engine.goOn((op) => (isOfNothing(again(op)) ? 'ENOENT' : engine.submitNow(op)))
+    this.#ops.goOn((op) => (isOfNothing(again(op)) ? 'ENOENT' : this.#ops.submitNow(op)))
     journal.touched()
     journal.commit()
     for (const run of this.#ready.splice(0)) run()
@@ -253,8 +257,8 @@ export class LocalLog {
    * gone is in the root. `inos`: gets the directory that is there in place of one that was made.
    */
   #redo(op: Op, inos: Map<number, number>): Outcome {
-    const { tree, engine } = this.#p
-    const outcome = engine.submitNow(op)
+    const { tree } = this.#p
+    const outcome = this.#ops.submitNow(op)
     if (outcome === '' || (op.type !== 'create' && op.type !== 'link')) return outcome
     const dir = tree.get(op.parent)
     const parent = dir?.isDir && dir.nlink > 0 ? dir : tree.get(ROOT_INO)!
@@ -265,7 +269,7 @@ export class LocalLog {
     }
     const isTaken = (name: Buffer) => tree.lookup(parent, name) !== 0
     const name = isTaken(op.name) ? conflictName(op.name, this.#p.deviceName(), op.time.sec, isTaken) : op.name
-    return engine.submitNow({ ...op, parent: parent.ino, name })
+    return this.#ops.submitNow({ ...op, parent: parent.ino, name })
   }
 
   /**
@@ -283,7 +287,7 @@ export class LocalLog {
   #bringBack(ino: number, time: { sec: number; nsec: number }): number | undefined {
     // Where the removal is final, an op on the removed file would find nothing. So the file is created again with its
     // former content.
-    const { tree, engine, journal } = this.#p
+    const { tree, journal } = this.#p
     const was = tree.get(ino)
     const grave = tree.rows.orphan(ino)
     const dir = grave && grave.name.length > 0 ? tree.get(grave.parent) : undefined
@@ -294,13 +298,13 @@ export class LocalLog {
     const name = isTaken(wanted) ? conflictName(wanted, this.#p.deviceName(), time.sec, isTaken) : wanted
     const back = journal.newIno()
     const { uid, gid } = was ?? parent
-    const made = engine.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: 0, time })
+    const made = this.#ops.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: 0, time })
     if (made !== '') return undefined
     if (!was) return back
     const chunk = (num: number) => ({ ...tree.rows.chunks.identity(num)!, num })
     const base = () => tree.get(back)!.version
-    for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) engine.submitNow(op)
-    for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) engine.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
+    for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) this.#ops.submitNow(op)
+    for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) this.#ops.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
     return back
   }
 }

@@ -44,6 +44,11 @@ import { Tree, type TreeSealer, type Outcome } from '../tree/tree.js'
 import type { DriveEngine, EngineHost } from '../order/engine.js'
 import { QUORUM_LOG } from '../order/quorum/identity.js'
 import { newIncarnation } from '../keys/device.js'
+import { Settings } from '../tree/settings.js'
+import type { CommitRoom } from '../log/commit-size.js'
+import { Port } from '../util/port.js'
+import { Signal } from '../util/signal.js'
+import { ALWAYS_FINAL } from './finality.js'
 
 /** Ops in one entry of a shared drive: what another device applies in one go. */
 const SHARED_ENTRY_OPS = 500
@@ -75,8 +80,7 @@ export interface ReplicaParts {
   makeEngine(host: EngineHost): DriveEngine
   /** Where sealed chunks lie. */
   store: { holds(segment: number, offset: number, length: number): boolean }
-  /** The removal of an inode can not be taken back any more. */
-  gone(ino: number): void
+  space: CommitRoom
   /** When a silent device is set aside; default ASIDE_AFTER_MS, ASIDE_UP_MS. */
   aside?: { afterMs: number; upMs: number }
   /** How often it is looked what has become final, and how long a device that writes nothing keeps to itself what it has; default SETTLE_MS, STATE_AFTER_MS. */
@@ -105,14 +109,10 @@ export class Replica {
   /** The last entry of our log that another device is known to hold. */
   #sure: { incarnation: Buffer; seq: number } | undefined
   readonly #settling: Alarm
-  /** Whether all other devices know ops that append. */
-  mayAppend: () => boolean = () => false
-  /** Something is to be fetched before what removed it is final. */
-  statesLater: () => boolean = () => false
-  /** All devices hold much that was removed, until each has said that it knows. */
-  statesSoon: () => boolean = () => false
-  /** Asked before entries become final: what they have replaced is not known after that. */
-  mayBeFinal: () => boolean = () => true
+  readonly settings: Settings
+  readonly finality = new Port(ALWAYS_FINAL)
+  /** The removal of an inode can not be taken back any more. */
+  readonly gone = new Signal<[ino: number]>()
 
   constructor(p: ReplicaParts) {
     this.#p = p
@@ -136,11 +136,14 @@ export class Replica {
       db, canWrite: keys.canWrite, nowMs: () => p.timers.nowMs(), welcomes: (device) => this.fencing.welcomes(device), final: () => this.engine.final(), stated: () => this.engine.stated(),
     })
     this.tree = new Tree({ rows, sealer: p.sealer, incarnationId: (i) => this.log.incarnationId(i) })
-    this.applier = new OpApplier(this.tree, p.sealer)
+    const settings = this.settings = new Settings({ tree: this.tree, clock: p.clock, timers: p.timers, submit: (op) => this.engine.submit(op) })
+    this.applier = new OpApplier(this.tree, p.sealer, () => settings.hasBegun('saves'))
+    const gone = (ino: number) => this.gone.emit(ino)
     const journal = this.journal = new Journal({
       db, rows, log: this.log, sealer, clock: p.clock, timers: p.timers, drive: keys.driveId, incarnation: db.getMeta('incarnation') as number,
+      room: p.space, context: () => this.engine.ownLog?.context() ?? [],
     })
-    this.history = new History({ db, chunks: p.chunks, nowMs: () => p.clock.nowMs(), touched: () => journal.touched(), gone: p.gone })
+    this.history = new History({ db, chunks: p.chunks, nowMs: () => p.clock.nowMs(), retentionMs: () => settings.retentionMs, touched: () => journal.touched(), gone })
     this.engine = p.makeEngine({
       tree: this.tree,
       applier: this.applier,
@@ -150,7 +153,7 @@ export class Replica {
       calls: {
         timers: p.timers, driveId: keys.driveId, device: device.publicKey, deviceName: () => this.deviceName, sealOps: sealer.sealOps, openOps: sealer.openOps,
         index: (id) => this.log.index(id, this.#quorumKey), beginSession: () => this.#beginSession(), newIno: () => journal.newIno(),
-        touched: () => journal.touched(),
+        touched: () => journal.touched(), submitWritten: () => journal.pending.to.submitWritten(),
         durable: () => {
           journal.touched()
           return journal.durable()
@@ -172,16 +175,16 @@ export class Replica {
         db.setMeta(key, value)
         journal.touched()
       },
-      gone: p.gone,
+      gone,
       aside: (inc, seq, ops) => this.fencing.add(inc, seq, ops),
     })
-    journal.isKeptElsewhere = !this.engine.hasOwnLog
-    journal.contextOf = () => this.engine.context()
-    journal.onEntry = (entry) => this.engine.closed(entry)
-    this.members = new Members(db, keys.driveId, () => journal.touched('derived'))
-    this.members.onNew = ({ device: key, role }) => { if (role === 'full' && !key.equals(device.publicKey)) this.admission.meet(key) }
+    const { ownLog } = this.engine
+    journal.isKeptElsewhere = this.history.isRealOrder = !ownLog
+    journal.entryClosed.on((entry) => ownLog!.closed(entry))
+    this.members = new Members(db, keys.driveId, () => journal.touched('derived'), (key) => settings.ofDevice(key, 'name'))
+    this.members.added.on(({ device: key, role }) => { if (role === 'full' && !key.equals(device.publicKey)) this.admission.meet(key) })
     this.localLog = new LocalLog({
-      db, canWrite: keys.canWrite && this.engine.hasOwnLog, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
+      db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
       log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission, mayAppend: () => this.isShared && this.mayAppend(),
     })
   }
@@ -207,7 +210,7 @@ export class Replica {
       c.num = 0
       if (c.seg === 0 && !c.data && this.#p.chunks.findByHash(c.h) === 0) return 'EIO'
     }
-    return this.engine.redo(op, id)
+    return this.engine.ownLog?.redo(op, id) ?? 'EIO'
   }
 
   /** Applies an op outside the log: to an inode that has no name, which no other device knows. */
@@ -219,10 +222,13 @@ export class Replica {
 
   get db(): Database { return this.#p.db }
   get clock(): Clock { return this.#p.clock }
-  get deviceName(): string { return this.members?.renamed(this.#p.device.publicKey) ?? deviceNameIn(this.#p.db) }
+  get deviceName(): string { return this.settings.ofDevice(this.#p.device.publicKey, 'name') ?? deviceNameIn(this.#p.db) }
 
   /** Local index of the log that has what this device changes: its own, or the one that all devices share. */
-  get writtenLog(): number { return this.engine.hasOwnLog ? this.journal.incarnation : this.log.find(QUORUM_LOG) }
+  get writtenLog(): number { return this.engine.ownLog ? this.journal.incarnation : this.log.find(QUORUM_LOG) }
+
+  /** Whether all other devices know ops that append. */
+  mayAppend(): boolean { return !this.engine.ownLog || this.settings.hasBegun('append') }
 
   /** Whether others take part. */
   get isShared(): boolean { return this.engine.isShared }
@@ -237,7 +243,7 @@ export class Replica {
    * than what this device has written; called when it is not any more.
    */
   start(replaced?: () => void): void {
-    if (!this.log.deviceOf(this.journal.incarnation).equals(this.#p.device.publicKey) && this.engine.hasOwnLog) return this.#becomeAnother()
+    if (!this.log.deviceOf(this.journal.incarnation).equals(this.#p.device.publicKey) && this.engine.ownLog) return this.#becomeAnother()
     if (!this.engine.isShared) return replaced?.()
     this.#becomeShared()
     this.localLog.start(replaced)
@@ -280,7 +286,7 @@ export class Replica {
       journal.commit()
       this.tree.rows.setAuthor(journal.incarnation, this.deviceName)
       this.#p.db.setMeta('shared_seq', this.log.head(journal.incarnation).seq)
-      this.engine.share(Math.max(this.#p.clock.nowMs(), this.log.lastClockMs(journal.incarnation)), journal.nextOpCounter)
+      this.engine.ownLog!.share(Math.max(this.#p.clock.nowMs(), this.log.lastClockMs(journal.incarnation)), journal.nextOpCounter)
       journal.touched()
       journal.commit()
     }
@@ -307,15 +313,15 @@ export class Replica {
       this.#noteSure()
       // What it says counts no more.
       if (this.isEnded || this.#isGivenUp) return
-      const hasSay = this.#p.keys.canWrite && engine.hasOwnLog && !this.localLog.isHeld
+      const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld
       if (hasSay) {
         this.#setAside()
         this.#countAgain()
         this.#endRefused()
         this.#endCopied()
       }
-      if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.statesLater()) journal.state()
-      if (!this.mayBeFinal() || engine.settle(this.awaited(), SETTLE_OPS) === 0) return
+      if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
+      if (!this.finality.to.mayBeFinal() || engine.settle(this.awaited(), SETTLE_OPS) === 0) return
       // A device that comes back makes much final at once.
       this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
       for (const inc of this.log.heads().keys()) this.log.truncate(inc, this.#p.keepLogBytes ?? KEEP_LOG_BYTES, engine.finalSeq(inc))
@@ -455,7 +461,7 @@ export class Replica {
 
   /** False: it is set aside already. Throws as `setAside`. */
   maySetAside(device: Buffer): boolean {
-    if (!this.engine.hasOwnLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
+    if (!this.engine.ownLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
     if (!this.#p.keys.canWrite || this.isEnded || this.localLog.isHeld) throw fail('EROFS', 'this device says nothing in the drive now')
     if (device.equals(this.#p.device.publicKey)) throw fail('EINVAL', 'this device cannot set itself aside')
     if (this.members.get(device)?.role !== 'full') throw fail('EINVAL', 'nobody waits for a device that does not write the drive')
@@ -489,7 +495,7 @@ export class Replica {
   #end(device: Buffer, isBack: boolean, but: Buffer[], incs = this.#incarnationsOf(device)): void {
     const logs = incs.map((inc) => ({ id: this.log.incarnationId(inc), seq: this.engine.applied(inc) }))
     const voters = this.members.writers().map((c) => c.device).filter((d) => !this.fencing.isAway(d) && !but.some((b) => b.equals(d)))
-    this.engine.submitNow({ type: 'aside', device, isBack, round: this.fencing.nextRound(device, isBack), logs, voters })
+    this.engine.ownLog!.submitNow({ type: 'aside', device, isBack, round: this.fencing.nextRound(device, isBack), logs, voters })
   }
 
   /**
@@ -497,7 +503,7 @@ export class Replica {
    * more. Before the snapshot is made. False: this device can not give one.
    */
   welcome(device: Buffer): boolean {
-    if (!this.engine.hasOwnLog) return true
+    if (!this.engine.ownLog) return true
     if (this.isEnded || this.localLog.isHeld) return false
     if (!this.#p.keys.canWrite || this.members.get(device)?.role !== 'full') return true
     // Somebody has said so before, and it has not begun yet.
@@ -520,7 +526,7 @@ export class Replica {
 
   /** Whether a log is taken that goes on here with an entry which had seen `context`. */
   takes(inc: number, device: Buffer, context: Vector): boolean {
-    if (!this.engine.hasOwnLog) return this.log.incarnationId(inc).equals(QUORUM_LOG)
+    if (!this.engine.ownLog) return this.log.incarnationId(inc).equals(QUORUM_LOG)
     if (this.log.head(inc).seq > 0) return this.admission.isTaken(inc, device, context, true)
     const isKnown = this.#incarnationsOf(device).some((i) => i !== inc && this.log.head(i).seq > 0 && !this.fencing.isEnded(i))
     return device.equals(this.#p.device.publicKey) || this.admission.isTaken(inc, device, context, isKnown)
@@ -545,7 +551,7 @@ export class Replica {
         if (local.data) chunks.moveInline(known, local.data)
         else {
           chunks.move(known, local.seg, local.off)
-          chunks.onHere(known)
+          chunks.stored.emit(known)
         }
         // Whoever applies the op again has not seen the damage.
         this.journal.touched()

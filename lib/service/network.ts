@@ -15,6 +15,7 @@ import type { SwarmHost } from '../swarm/host.js'
 import { keepAddresses, keptAddresses, knownPeers, lastPort, noteSeen, rememberPeers, rememberPort } from '../swarm/known-peers.js'
 import type { NetStatus } from '../swarm/net/link.js'
 import { Swarm, type SwarmOptions } from '../swarm/swarm.js'
+import type { Journal } from '../log/journal.js'
 
 /** So often it is noted who is connected; a daemon that is killed has lost no more. */
 const NOTE_MS = 600_000
@@ -29,7 +30,9 @@ export interface StartOptions {
 }
 
 /** A Drive, or a StoragePeer. */
-export interface Served extends SwarmHost {
+export interface Served {
+  readonly swarmHost: SwarmHost
+  readonly journal: Journal
   readonly db: Database
   readonly clock: Clock
   network: DriveNetwork | null
@@ -56,7 +59,7 @@ export class ServedNetwork implements DriveNetwork {
     const { db, journal, clock } = drive
     if (rememberPeers(db, config.peers).length > 0) journal.touched()
     const open = async (port: number) => {
-      const swarm = new Swarm(drive, { ...swarmOptions(config), port, peers: knownPeers(db), kept: keptAddresses(db, clock.nowMs()), httpSocket })
+      const swarm = new Swarm(drive.swarmHost, { ...swarmOptions(config), port, peers: knownPeers(db), kept: keptAddresses(db, clock.nowMs()), httpSocket })
       swarm.onNotice = onNotice
       swarm.onReached = (device, addresses) => {
         if (!journal.stopped && keepAddresses(db, device, addresses, clock.nowMs())) journal.touched('derived')

@@ -17,6 +17,7 @@ import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import type { Members } from '../replica/members/members.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import { Signal } from '../util/signal.js'
 
 /** What an entry has seen comes within this, or the entry is asked for again. */
 const WAIT_MS = 5000
@@ -45,11 +46,11 @@ export class SealedInbox {
   readonly #nextOps = new Map<number, { seq: number; op: number }>()
   readonly #waiting = new Set<() => void>()
   /** Of the swarm's host; nothing is ever applied here. */
-  onApplied: () => void = () => {}
+  readonly applied = new Signal()
   /** Told of the chunks that entries of a device name which were kept just now. */
-  onNamed: (device: Buffer, ids: Buffer[]) => void = () => {}
+  readonly chunksNamed = new Signal<[device: Buffer, ids: Buffer[]]>()
   /** Told of the bytes of each entry that was kept. */
-  onKept: (bytes: number) => void = () => {}
+  readonly entryKept = new Signal<[bytes: number]>()
 
   constructor(parts: SealedInboxParts) {
     this.#p = parts
@@ -62,7 +63,7 @@ export class SealedInbox {
     const known = log.find(name.incarnation)
     if (known >= 0 && !log.deviceOf(known).equals(name.device)) return { accepted: from - 1, then: 'invalid' }
     const named: Buffer[] = []
-    const tell = () => { if (named.length > 0) this.onNamed(name.device, named.splice(0)) }
+    const tell = () => { if (named.length > 0) this.chunksNamed.emit(name.device, named.splice(0)) }
     let accepted = from - 1
     let then: Verdict['then']
     for (const [i, entry] of entries.entries()) {
@@ -153,7 +154,7 @@ export class SealedInbox {
     }
     journal.touched()
     this.#nextOps.set(inc, { seq: header.seq, op: header.firstOp + header.opCount })
-    this.onKept(signed.length + sealed.length)
+    this.entryKept.emit(signed.length + sealed.length)
     this.kick()
     return true
   }

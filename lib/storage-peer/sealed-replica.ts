@@ -33,6 +33,8 @@ import { SealedSnapshots } from './kept-snapshots.js'
 import { PIECE_KINDS, type PieceKind } from '../replica/snapshot/snapshot.js'
 import { PiecesHash } from '../swarm/snapshots/transfer.js'
 import { unreadable } from './unreadable.js'
+import type { CommitRoom } from '../log/commit-size.js'
+import type { Space } from '../store/space.js'
 
 /** Chunks of a snapshot that become known in one turn. */
 const NAMED_CHUNKS = 500
@@ -45,8 +47,7 @@ export interface SealedParts {
   clock: Clock
   timers: Timers
   chunks: ChunkTable
-  /** Throws ENOSPC. */
-  take(bytes: number): void
+  space: CommitRoom & Pick<Space, 'take'>
   /** Sealed bytes of each log that are kept when nobody needs them any more; default KEEP_LOG_BYTES. */
   keepLogBytes?: number
   /** Default RENEW_BYTES. */
@@ -79,17 +80,18 @@ export class SealedReplica {
     const log = this.log = new Log(db, sealer)
     const journal = this.journal = new Journal({
       db, rows: { dirtyCount: 0, flush: () => chunks.flush() }, log, sealer, clock: p.clock, timers: p.timers, drive: p.driveId, incarnation: db.getMeta('incarnation') as number,
+      room: p.space, context: () => [],
     })
     this.members = new Members(db, p.driveId, () => journal.touched('derived'))
     this.inbox = new SealedInbox({
-      driveId: p.driveId, log, journal, members: this.members, chunks, timers: p.timers, take: (bytes) => p.take(bytes),
+      driveId: p.driveId, log, journal, members: this.members, chunks, timers: p.timers, take: (bytes) => p.space.take(bytes, 0),
       isForked: (inc) => this.forks.has({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }),
       nextOpAfter: (inc, seq) => {
         const at = this.#head?.logs.find((l) => l.incarnation.equals(log.incarnationId(inc)))
         return at?.final === seq ? at.nextOp : undefined
       },
     })
-    this.inbox.onKept = (bytes) => { this.#sinceBytes += bytes }
+    this.inbox.entryKept.on((bytes) => { this.#sinceBytes += bytes })
     const signed = this.#snapshots.head
     if (signed) this.#head = readHead(signed, p.driveId)
     this.#sinceBytes = this.#bytesSince()
@@ -233,7 +235,7 @@ export class SealedReplica {
     coming.bytes += bytes.length
     if (coming.meta.head && coming.bytes > coming.meta.head.totalBytes) throw fail('EIO', 'a snapshot that is longer than it says')
     this.journal.check()
-    this.#p.take(bytes.length)
+    this.#p.space.take(bytes.length, 0)
     this.#snapshots.add(PIECE_KINDS.indexOf(kind), bytes)
     this.journal.touched()
   }
@@ -347,10 +349,10 @@ export class SealedReplica {
     const { chunks } = this.#p
     const fresh = list.filter(({ id, len }) => len >= 1 && len <= MAX_CHUNK_BYTES && chunks.findById(id) === 0)
     if (fresh.length === 0) return
-    this.#p.take(fresh.length * 128)
+    this.#p.space.take(fresh.length * 128, 0)
     for (const { id, len } of fresh) if (chunks.findById(id) === 0) chunks.ref(chunks.add({ id, h: id, len, seg: ELSEWHERE, off: 0 }), 1)
     this.journal.touched()
-    this.inbox.onNamed(device, fresh.map((c) => c.id))
+    this.inbox.chunksNamed.emit(device, fresh.map((c) => c.id))
   }
 
   /** Before the journal is closed. May be called twice. */

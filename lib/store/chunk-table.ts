@@ -13,6 +13,7 @@ import { DamagedChunks } from './damaged-chunks.js'
 import { PAGE_BYTES } from './index/connect.js'
 import type { Database, Statement } from './index/database.js'
 import { MANY_ROWS, ManyRows } from './index/many-rows.js'
+import { Signal } from '../util/signal.js'
 
 /** In place of a segment: the chunk is known, and its bytes must be fetched (file/fetch.ts). */
 export const ELSEWHERE = -1
@@ -221,7 +222,7 @@ export class ChunkTable {
     this.#absent.delete(h48)
     this.#insert.insert([num, h48, chunk.len, 1, chunk.seg, chunk.off, chunk.id, chunk.h])
     if (chunk.data) this.#keepInline(num, chunk.data)
-    else if (chunk.seg > 0) this.onHere(num)
+    else if (chunk.seg > 0) this.stored.emit(num)
     else if (chunk.seg === ELSEWHERE) this.ownShare?.named(num, chunk.id)
     // The row counts one, which the extent to come makes true: no second write, nor a visit to the index of the dead.
     this.#deltas.set(num, -1)
@@ -242,7 +243,7 @@ export class ChunkTable {
       for (const added of batch.splice(0)) {
         added.num = this.#next++
         this.#deltas.set(added.num, -1)
-        this.onHere(added.num)
+        this.stored.emit(added.num)
       }
     }
     for (const { h } of batch) this.#noteAbsent(h.readUIntBE(0, 6))
@@ -279,7 +280,7 @@ export class ChunkTable {
       this.#addRefs.run(delta, list)
       // These had references before or have some now, and not both.
       const turned = JSON.parse(this.#turned.get(list, delta) as string) as [refs: number, seg: number, len: number][]
-      for (const [refs, seg, len] of turned) this.onUse(seg, len, refs > 0)
+      for (const [refs, seg, len] of turned) this.useChanged.emit(seg, len, refs > 0)
     }
     this.#deltas.clear()
   }
@@ -297,16 +298,16 @@ export class ChunkTable {
   ownShare: { named(num: number, id: Buffer): void; came(num: number): void } | null = null
 
   /** Told of chunks that lie in a segment now. */
-  onHere: (num: number) => void = () => {}
+  readonly stored = new Signal<[num: number]>()
 
   /** Told when the last reference to a chunk in a segment has gone, or it has one again. */
-  onUse: (seg: number, len: number, isUsed: boolean) => void = () => {}
+  readonly useChanged = new Signal<[seg: number, len: number, isUsed: boolean]>()
 
   /** Told of chunks that are no more. */
-  onRemoved: (num: number) => void = () => {}
+  readonly removed = new Signal<[num: number]>()
 
   /** Told when sealed bytes have moved. */
-  onMove: () => void = () => {}
+  readonly moved = new Signal()
 
   /** Other sealed bytes came (seg > 0), or they went (ELSEWHERE). */
   move(num: number, seg: number, off: number): void {
@@ -316,7 +317,7 @@ export class ChunkTable {
 
   /** The same sealed bytes lie elsewhere in the store now (compaction, from inline into a segment), damaged or not. */
   relocate(num: number, seg: number, off: number): void {
-    this.onMove()
+    this.moved.emit()
     this.#move.run(seg, off, num)
     this.#removeInline.run(num)
     if (this.bad.has(num)) return
@@ -349,6 +350,6 @@ export class ChunkTable {
     this.bad.delete(num)
     this.#remove.run(num)
     this.#removeInline.run(num)
-    this.onRemoved(num)
+    this.removed.emit(num)
   }
 }

@@ -11,6 +11,7 @@
  * damaged.
  */
 import type { Database } from './index/database.js'
+import { Signal } from '../util/signal.js'
 
 export class DamagedChunks {
   readonly #db: Database
@@ -18,11 +19,11 @@ export class DamagedChunks {
   /** Not in the index yet: whether it is marked. */
   readonly #unwritten = new Map<number, boolean>()
   /** Told of those that were not known to be bad. */
-  onFound: (num: number) => void = () => {}
+  readonly found = new Signal<[num: number]>()
   /** Told when other bytes came in place of the bad ones. */
-  onMended: (num: number) => void = () => {}
+  readonly repaired = new Signal<[num: number]>()
   /** Told when there is something to commit. */
-  onChange: () => void = () => {}
+  readonly changed = new Signal()
 
   constructor(db: Database) {
     this.#db = db
@@ -37,7 +38,7 @@ export class DamagedChunks {
   add(num: number): void {
     if (this.#marked.has(num)) return
     this.#mark(num, true)
-    this.onFound(num)
+    this.found.emit(num)
   }
 
   /** Its bytes are sound after all, or it is not here any more. False: it was not marked. */
@@ -49,14 +50,14 @@ export class DamagedChunks {
 
   /** Other bytes have come. */
   mended(num: number): void {
-    if (this.delete(num)) this.onMended(num)
+    if (this.delete(num)) this.repaired.emit(num)
   }
 
   #mark(num: number, isBad: boolean): void {
     if (isBad) this.#marked.add(num)
     else this.#marked.delete(num)
     this.#unwritten.set(num, isBad)
-    this.onChange()
+    this.changed.emit()
   }
 
   /** Before each commit. Gives those that were marked, or are not any more. */

@@ -19,6 +19,8 @@ import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { fail } from '../errors.js'
 import { Reserve } from './reserve.js'
+import { Port } from '../util/port.js'
+import { NO_ROOM_MAKER } from './room-maker.js'
 
 /** Free bytes are asked for again after this much was taken or this long. */
 const ASK_BYTES = 4 << 20
@@ -161,14 +163,10 @@ export class Space {
   /** Bytes that programs may still write, as statfs on the mount tells: with what is collected when a write needs it. */
   availableBytes(dirty: number): number {
     this.#ask()
-    return Math.max(0, Math.floor((this.#free + this.reclaimable() + this.droppable() - this.#margin - this.#content.missing) / SEALED_TIMES) - dirty)
+    return Math.max(0, Math.floor((this.#free + this.roomMaker.to.reclaimableBytes() + this.roomMaker.to.droppableBytes() - this.#margin - this.#content.missing) / SEALED_TIMES) - dirty)
   }
 
-  /** Bytes on the disk that a back end has, too: they go when a write finds it full. */
-  droppable: () => number = () => 0
-
-  /** Bytes on the disk that nothing needs, and that are given back when a write finds it full. */
-  reclaimable: () => number = () => 0
+  readonly roomMaker = new Port(NO_ROOM_MAKER)
 
   totalBytes(): number {
     const fs = statfsSync(this.#dir)
@@ -176,7 +174,7 @@ export class Space {
   }
 
   /** It will be full soon: time for a cache to become smaller. */
-  get isTight(): boolean { return this.isLow && this.#free + this.droppable() < this.#margin * 3 }
+  get isTight(): boolean { return this.isLow && this.#free + this.roomMaker.to.droppableBytes() < this.#margin * 3 }
 
   /** As isTight, with what a back end has, too. */
   get isLow(): boolean {
@@ -197,7 +195,7 @@ export class Space {
   /** A name, an attribute, an xattr is about to be added. Throws ENOSPC. Half the margin is kept for deleting. */
   takeMeta(): void {
     this.takeChange()
-    if (this.#free < this.#margin / 2 && this.#free + this.reclaimable() + this.#reusable < this.#margin / 2) throw diskFull()
+    if (this.#free < this.#margin / 2 && this.#free + this.roomMaker.to.reclaimableBytes() + this.#reusable < this.#margin / 2) throw diskFull()
   }
 
   /** Something is about to be renamed or to get other attributes, which adds a log entry. Throws ENOSPC. */

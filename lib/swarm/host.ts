@@ -27,6 +27,8 @@ import type { Delegations } from '../vfs/locks/delegations.js'
 import type { Receipts } from './receipts.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
 import type { NetworkStatus, PeerStatus } from '../api.js'
+import type { Arrived } from '../order/engine.js'
+import type { Signal } from '../util/signal.js'
 
 /** What a daemon gives a drive to reach others by (service/network.ts). */
 export interface DriveNetwork {
@@ -47,10 +49,10 @@ export interface SwarmHost {
   readonly log: Log
   readonly journal: Journal
   readonly members: Members
-  /** `onNamed`: chunks became known that entries name which cannot be read here. */
-  readonly inbox: Pick<Inbox, 'deliver' | 'onApplied'> & Partial<Pick<Inbox, 'abandon' | 'kick'>> & { onNamed?: (device: Buffer, ids: Buffer[]) => void }
+  /** `chunksNamed`: chunks became known that entries name which cannot be read here. */
+  readonly inbox: Pick<Inbox, 'deliver'> & Partial<Pick<Inbox, 'abandon' | 'kick'>> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
   readonly chunks: ChunkTable
-  readonly arrivals: Pick<Arrivals, 'keep'> & Partial<Pick<Arrivals, 'onKept'>>
+  readonly arrivals: Pick<Arrivals, 'keep' | 'kept'>
   /** Absent: everything is kept. */
   readonly cache?: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk' | 'peerUp'> & { readonly open?: Pick<OpenUnlinked, 'has'> } }
   /** What this device is to hold by the plan, and what is known of the others. Absent: there is no plan. */
@@ -82,13 +84,13 @@ export interface SwarmHost {
   /** Of a device where somebody may wait for others. */
   readonly receipts?: Receipts
   /** Of a device whose programs lock files that others merge. */
-  readonly deviceLocks?: { readonly delegations: Delegations } | null
+  readonly delegations?: Delegations
   /** Who is too old for what has begun in the drive. Absent: nothing begins here. */
-  readonly features?: Pick<Features, 'refuses' | 'onBegun'>
+  readonly features?: Pick<Features, 'refuses' | 'changed'>
   /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */
-  readonly quorum?: { readonly isFlowing: boolean; parted(name: string): void } | null
+  readonly follower?: { readonly isFlowing: boolean; parted(name: string): void }
   /** Of a device that may take part in a quorum that devices of the drive make up. */
-  readonly raft?: StreamHost | null
+  readonly voter?: StreamHost
   /** Others take part from now on. */
   share(): void
   /** For a device that joins, or (`withChunks`) for one that keeps it for others. KEY_KIND, ENOENT: there is none. */

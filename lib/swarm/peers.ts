@@ -88,6 +88,8 @@ export class Peers {
   readonly #streams: Streams | undefined
   /** As the sync was told: the logs that were ended, and where. */
   readonly #ends = new Map<number, number>()
+  /** They end subscriptions. */
+  readonly #stops: ((() => void) | undefined)[] = []
   /** What a person should know: a lying peer, a fork. */
   onNotice: (text: string) => void = () => {}
 
@@ -102,7 +104,7 @@ export class Peers {
         const inc = this.#find(name)
         return inc < 0 ? undefined : log.hashAt(inc, seq) ?? (log.head(inc).seq === seq ? log.head(inc).hash : undefined)
       },
-      isSupplied: () => drive.quorum?.isFlowing === true,
+      isSupplied: () => drive.follower?.isFlowing === true,
       certificates: () => drive.members.certificates(),
       forks: () => drive.replica.forks.all().map((proof) => ({ type: 'forked', ...proof })),
       read: (name, from, to, limitBytes) => {
@@ -124,21 +126,19 @@ export class Peers {
       haveAll: (heads) => this.#sync.haveAll(heads),
     })
     drive.source.provider = this.chunks
-    journal.onDurable = (heads) => this.#onDurable(heads)
-    drive.inbox.onApplied = (arrived) => {
-      this.chunks.changed(arrived)
-      drive.deviceLocks?.delegations.wake()
-    }
-    if (drive.inbox.onNamed) drive.inbox.onNamed = (author, ids) => this.chunks.named(author, ids)
+    this.#stops.push(
+      journal.synced.on((heads) => this.#onDurable(heads)),
+      drive.inbox.applied.on((arrived) => {
+        this.chunks.changed(arrived ?? [])
+        drive.delegations?.wake()
+      }),
+      drive.inbox.chunksNamed?.on((author, ids) => this.chunks.named(author, ids)),
+    )
     this.#keeper = drive.kept && new SnapshotKeeper({
       holder: drive.kept, timers: drive.timers, keys: drive.keys, send: (peer, m, priority) => this.#send(peer, m, priority),
     })
     const notice = (text: string) => this.onNotice(text)
-    if (drive.receipts) {
-      drive.receipts.ask = (peer, ids) => this.chunks.askWho(peer, ids)
-      drive.receipts.keeps = (peer, id) => this.chunks.keeps(peer, id)
-      drive.receipts.onNotice = notice
-    }
+    this.#stops.push(drive.receipts?.network.bind(this.chunks), drive.receipts?.notices.on(notice))
     this.#lost = new LostTail({
       drive, notice, isGuest: (peer) => !this.#peers.get(peer)?.certificate, isOwn: (name) => this.#find(name) === journal.incarnation,
       isStuck: () => this.#stuck().some((s) => this.#find(s.log) === journal.incarnation), isBehind: (but) => this.#sync.isBehindOwn(but),
@@ -170,8 +170,8 @@ export class Peers {
       holds: (peer, log, seq) => this.#sync.holds(peer, log, seq),
     })
     this.#factors = new FactorLink({ drive, peers: this.#peers, nowMs: () => this.#now(), send: (peer, m) => this.#send(peer, m, 'bulk') })
-    this.#streams = drive.raft ? new Streams({
-      host: drive.raft, send: (peer, m) => this.#send(peer, m, 'now'), lying: (peer, why) => this.#lying(peer, why),
+    this.#streams = drive.voter ? new Streams({
+      host: drive.voter, send: (peer, m) => this.#send(peer, m, 'now'), lying: (peer, why) => this.#lying(peer, why),
       acceptMember: (peer, stream, path) => this.#peers.get(peer)?.link.acceptMember?.(stream, path),
       linked: (peer) => {
         const p = this.#peers.get(peer)
@@ -180,7 +180,7 @@ export class Peers {
     }) : undefined
     const { features } = drive
     // They would take for a lie what comes next.
-    if (features) features.onBegun = () => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }
+    this.#stops.push(features?.changed.on(() => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }))
     this.#endLogs()
     this.#ticker = new Ticker(drive.timers, PACE, () => this.#tick())
   }
@@ -217,22 +217,16 @@ export class Peers {
     this.#isClosed = true
     this.#ticker.stop()
     this.#lost.close()
-    this.#drive.journal.onDurable = () => {}
-    this.#drive.inbox.onApplied = () => {}
-    if (this.#drive.inbox.onNamed) this.#drive.inbox.onNamed = () => {}
+    for (const stop of this.#stops) stop?.()
     this.#drive.source.provider = null
     this.#gossip?.close()
     this.#audit?.close()
-    if (this.#drive.receipts) {
-      this.#drive.receipts.ask = () => {}
-      this.#drive.receipts.keeps = () => false
-      for (const peer of this.#peers.keys()) this.#drive.receipts.down(peer)
-    }
+    for (const peer of this.#peers.keys()) this.#drive.receipts?.down(peer)
     this.#garbageCollector.close()
     this.#snapshots.close()
     this.chunks.close()
     this.#streams?.close()
-    for (const peer of this.#peers.keys()) this.#drive.deviceLocks?.delegations.down(peer)
+    for (const peer of this.#peers.keys()) this.#drive.delegations?.down(peer)
     for (const peer of this.#peers.keys()) this.#send(peer, { type: 'bye', reason: 'leaving' }, 'now')
   }
 
@@ -284,7 +278,7 @@ export class Peers {
     else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage')
     this.#anew.up(peer)
     if (certificate?.role === 'full' && this.#drive.keys.canWrite && hello.features?.includes('locks')) {
-      this.#drive.deviceLocks?.delegations.up(peer, (m) => this.#send(peer, m, 'now'))
+      this.#drive.delegations?.up(peer, (m) => this.#send(peer, m, 'now'))
     }
   }
 
@@ -293,7 +287,7 @@ export class Peers {
     const { link, giver } = this.#peers.get(peer) ?? {}
     this.#peers.delete(peer)
     this.#streams?.down(peer)
-    this.#drive.deviceLocks?.delegations.down(peer)
+    this.#drive.delegations?.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
     if (giver) this.#drive.inbox.abandon?.(giver)
     this.#keeper?.down(peer)
@@ -365,7 +359,7 @@ export class Peers {
         this.#streams?.message(peer, m)
         return
       case 'lockAsk': case 'lockAnswer':
-        this.#drive.deviceLocks?.delegations.message(peer, m)
+        this.#drive.delegations?.message(peer, m)
         return
       case 'plan':
         // Who may not write does not say where chunks are to be.
@@ -426,7 +420,7 @@ export class Peers {
     if (!connected) return
     inbox.abandon?.(connected.giver)
     // Calls cannot be applied again: a device that gave way would lose changes that programs were told are done.
-    if (this.#drive.quorum) return this.#drive.quorum.parted(connected.certificate?.name ?? connected.hello.name)
+    if (this.#drive.follower) return this.#drive.follower.parted(connected.certificate?.name ?? connected.hello.name)
     if (!givesWay || this.#drive.replica.isAnother) return
     if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) this.#cutBack(log, seq) })
     // It can not say that this device begins anew: what it keeps is for one that is new.

@@ -30,20 +30,20 @@ const TELL_ALL_MS = 20_000
 
 export class PlanGossip {
   readonly #p: PlanGossipHost
+  readonly #stops: (() => void)[]
   #tellAtMs = 0
 
   constructor(host: PlanGossipHost) {
     this.#p = host
-    host.ownShare.onChange = () => {
+    this.#stops = [host.ownShare.changed.on(() => {
       host.planChanged()
       for (const peer of host.peers.keys()) this.#plan(peer)
-    }
-    host.reports.onNew = (report, from) => {
+    }), host.reports.received.on((report, from) => {
       const others = [...host.peers.keys()].filter((peer) => peer !== from)
       // From here: to all.
       while (from !== '' && others.length > FANOUT) others.splice(Math.floor(host.random() * others.length), 1)
       for (const peer of others) host.send(peer, { type: 'report', report })
-    }
+    })]
   }
 
   up(peer: Peer): void {
@@ -66,8 +66,7 @@ export class PlanGossip {
   }
 
   close(): void {
-    this.#p.ownShare.onChange = () => {}
-    this.#p.reports.onNew = () => {}
+    for (const stop of this.#stops) stop()
   }
 
   #plan(peer: Peer): void {

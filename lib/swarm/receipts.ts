@@ -11,6 +11,8 @@ import type { Members } from '../replica/members/members.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { Acks, MAX_WAIT_CHUNKS, type AckEffect, type Goal } from './acks.js'
 import type { Peer } from './messages.js'
+import { Signal } from '../util/signal.js'
+import { Port } from '../util/port.js'
 
 const TICK_MS = 200
 /** What was not acknowledged in time is told so often at most. */
@@ -28,6 +30,13 @@ interface Waiting { goal: Goal; resolve: (isDone: boolean) => void; reject: (e: 
 
 interface Poll { answer(peer: Peer, ids: readonly Buffer[], isHeld: boolean): void; end(): void }
 
+/** The port through which receipts ask connected devices about chunks. */
+export interface ChunkQueries {
+  /** As AckHost.keeps. */
+  keeps(peer: Peer, id: Buffer): boolean
+  askWho(peer: Peer, ids: Buffer[]): void
+}
+
 export class Receipts implements AckSource {
   readonly #host: ReceiptsHost
   readonly #acks: Acks
@@ -40,18 +49,16 @@ export class Receipts implements AckSource {
   readonly #ticker: Alarm
   #noticeAtMs = 0
   #isClosed = false
-  /** Of a drive that is connected, as AckHost.keeps. */
-  keeps: (peer: Peer, id: Buffer) => boolean = () => false
-  ask: (peer: Peer, ids: Buffer[]) => void = () => {}
+  readonly network = new Port<ChunkQueries>({ keeps: () => false, askWho: () => {} })
   /** What a person should know. */
-  onNotice: (text: string) => void = () => {}
+  readonly notices = new Signal<[text: string]>()
 
   constructor(host: ReceiptsHost) {
     this.#host = host
     this.#ticker = new Alarm(host.timers)
     this.#acks = new Acks({
       isMember: (peer) => host.members.get(Buffer.from(peer, 'hex')) !== undefined,
-      keeps: (peer, id) => this.keeps(peer, id),
+      keeps: (peer, id) => this.network.to.keeps(peer, id),
       isNeeded: (id) => !host.chunks.isUnused(id),
     })
   }
@@ -107,7 +114,7 @@ export class Receipts implements AckSource {
   }
 
   /** Whether a connected device is meant to keep this chunk. */
-  isKept(id: Buffer): boolean { return this.members.some((peer) => this.keeps(peer, id)) }
+  isKept(id: Buffer): boolean { return this.members.some((peer) => this.network.to.keeps(peer, id)) }
 
   /**
    * Asks connected devices which of these chunks they hold, be it only in a cache. Resolves to the ids (as latin1) that
@@ -138,7 +145,7 @@ export class Receipts implements AckSource {
       const poll = { answer, end }
       const cancel = this.#host.timers.after(waitMs, end)
       this.#polls.add(poll)
-      for (const peer of peers) this.ask(peer, ids)
+      for (const peer of peers) this.network.to.askWho(peer, ids)
     })
   }
 
@@ -161,7 +168,7 @@ export class Receipts implements AckSource {
     this.#do(this.#acks.holds(this.#now(), peer, ids))
     for (const poll of this.#polls) poll.answer(peer, ids, true)
     if (this.#watchers.size === 0) return
-    const kept = ids.filter((id) => this.keeps(peer, id))
+    const kept = ids.filter((id) => this.network.to.keeps(peer, id))
     for (const heard of this.#watchers) heard(kept, true)
   }
   lacks(ids: readonly Buffer[], peer: Peer): void {
@@ -189,7 +196,7 @@ export class Receipts implements AckSource {
   #do(effects: AckEffect[]): void {
     for (const e of effects) {
       if (e.type === 'ask') {
-        this.ask(e.peer, e.ids)
+        this.network.to.askWho(e.peer, e.ids)
         continue
       }
       const waiting = this.#waiting.get(e.wait)
@@ -206,7 +213,7 @@ export class Receipts implements AckSource {
     waiting.reject(fail('EIO', text))
     if (this.#now() < this.#noticeAtMs) return
     this.#noticeAtMs = this.#now() + NOTICE_MS
-    this.onNotice(`a sync that waits for others (acks=${count}) has failed: ${text}`)
+    this.notices.emit(`a sync that waits for others (acks=${count}) has failed: ${text}`)
   }
 
   #now(): number { return this.#host.timers.nowMs() }

@@ -26,13 +26,13 @@ export class Swarm {
     const { keys, device } = drive
     const peers = this.#peers = new Peers(drive)
     peers.onNotice = (text) => this.onNotice(text)
-    this.net = new Net({ ...options, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.raft })
+    this.net = new Net({ ...options, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter })
     this.net.onLink = (link) => {
       peers.up(link)
       this.onReached(link.peer.toString('hex'), link.reachedAt)
     }
     // A member looks for the others as soon as it starts. Without a port this device does not start, and says why.
-    void this.net.ready().then(() => drive.raft?.begin((id, path) => this.net.listenForMember(decodeZ32(id).toString('hex'), path)), () => {})
+    void this.net.ready().then(() => drive.voter?.begin((id, path) => this.net.listenForMember(decodeZ32(id).toString('hex'), path)), () => {})
     this.net.onTwin = () => peers.metTwin()
     this.net.onFault = (e) => this.onNotice(`the network's thread failed and starts again: ${e.message}`)
   }

@@ -15,10 +15,11 @@ export class OpApplier {
   readonly merge: Merge
   readonly notes: BasisNotes
 
-  constructor(tree: Tree, sealer: TreeSealer) {
+  /** `notesBasis`: as BasisNotes.isOn. */
+  constructor(tree: Tree, sealer: TreeSealer, notesBasis: () => boolean) {
     this.#tree = tree
     this.merge = new Merge(tree, sealer)
-    this.notes = new BasisNotes(tree)
+    this.notes = new BasisNotes(tree, notesBasis)
   }
 
   /**

@@ -20,7 +20,7 @@ interface Moved { ino: number; since: number; sec: number }
 
 export class BasisNotes {
   /** Whether all members know the feature `saves`. */
-  isOn: () => boolean = () => false
+  readonly isOn: () => boolean
   readonly #tree: Tree
   readonly #rows: Rows
   /** By the name that has become free; after an exchange, which frees none, by the inode. Two generations. */
@@ -28,7 +28,8 @@ export class BasisNotes {
   #movedEarlier = new Map<string | number, Moved>()
   readonly #followers = new WeakSet<Op>()
 
-  constructor(tree: Tree) {
+  constructor(tree: Tree, isOn: () => boolean) {
+    this.isOn = isOn
     this.#tree = tree
     this.#rows = tree.rows
   }

@@ -55,6 +55,8 @@ export interface HistoryParts {
   db: Database
   chunks: ChunkTable
   nowMs(): number
+  /** How long what was is kept, milliseconds; 0: not at all. */
+  retentionMs(): number
   /** Rows were changed outside of an op. */
   touched(): void
   /** Nothing holds an inode without a name any more. */
@@ -67,8 +69,6 @@ interface Last {
 }
 
 export class History {
-  /** How long what was is kept, milliseconds; 0: not at all. */
-  retentionMs: () => number = () => 0
   grain = GRAIN
   /** Rows that have gone so far. */
   dropped = 0
@@ -122,6 +122,8 @@ export class History {
     this.#from = q('SELECT * FROM history WHERE n>? ORDER BY n LIMIT ?')
     this.reload()
   }
+
+  retentionMs(): number { return this.#p.retentionMs() }
 
   /** At open, and after the tables were filled from outside (a snapshot). */
   reload(): void {

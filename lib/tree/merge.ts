@@ -24,12 +24,14 @@ import { MergeChoices } from './merge-choices.js'
 import { MergeLogs } from './merge-logs.js'
 import { MergeSaves } from './merge-saves.js'
 import {
-  COPY_INO, copyOf, type Appendix, type MergeSteps, type StateTest, type UnsettledOps, type View,
+  COPY_INO, copyOf, type Appendix, type MergeSteps, type StateTest, type View,
 } from './merge-steps.js'
 import { MergeWrites, type Write } from './merge-writes.js'
 import type { Extent, Rows } from './rows.js'
 import { changed, stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
-import type { Named, UndoRecord } from './undo-record.js'
+import type { Named } from './undo-record.js'
+import { NO_ORDER } from './merge-order.js'
+import { Port } from '../util/port.js'
 
 export { COPY_INO, copyOf, type View }
 
@@ -50,28 +52,15 @@ export class Merge {
   readonly #choices: MergeChoices
   readonly #logs: MergeLogs
   #lastKey: { dir: number; name: Buffer; key: Buffer } | null = null
-  /** The images of an op that is applied and may yet be taken back. */
-  history: (op: number) => UndoRecord | undefined = () => undefined
-  /** The inode that such an op writes to; 0: it is none of these, or no write. */
-  written: (op: number) => number = () => 0
-  /** The origin of such an op, if it appends (lib/log/origin.ts). */
-  origin: (op: number) => number | undefined = () => undefined
-  /** Below 0: the first comes before the second. Of ops that may yet be taken back. */
-  compare: (a: number, b: number) => number = (a, b) => a - b
-  /** Whether what an op has seen may stand in another order than on its device: with a chain. */
-  isReordered = false
-  unsettled: UnsettledOps = {
-    opOf: () => undefined, viewOf: () => undefined, isFinal: () => true, replacementsBefore: () => [],
-    choicesBefore: () => [],
-  }
+  readonly order = new Port(NO_ORDER)
 
   constructor(tree: Tree, sealer: TreeSealer) {
     this.#tree = tree
     this.#rows = tree.rows
     this.#sealer = sealer
     const steps: MergeSteps = {
-      unsettled: () => this.unsettled,
-      compare: (a, b) => this.compare(a, b),
+      unsettled: () => this.order.to.unsettled,
+      compare: (a, b) => this.order.to.compare(a, b),
       at: this.#at.bind(this),
       put: this.#put.bind(this),
       name: this.#name.bind(this),
@@ -298,7 +287,7 @@ export class Merge {
     const { op, id, view, chunkNumber } = write
     const to = this.#appendedTo(inode, op, view)
     // Another device has reapplied the same append, or its first entry has come after all.
-    if (op.again && this.#rows.appended.of(to.ino).some((r) => !view.sees(r.op) && this.origin(r.op) === op.again)) return ''
+    if (op.again && this.#rows.appended.of(to.ino).some((r) => !view.sees(r.op) && this.order.to.originOf(r.op) === op.again)) return ''
     if (op.basis && op.size > 0) {
       this.#logs.join(to, id, view, op.ctime)
       this.#writes.separateFromRaw(to, write)
@@ -327,7 +316,7 @@ export class Merge {
    * Where it is not known what it was, it begins empty. `isNamed`: it gets a name.
    */
   #lateCopy(
-    ino: number, id: number, time: Time, isNamed: boolean, of = this.written(ino - COPY_INO)
+    ino: number, id: number, time: Time, isNamed: boolean, of = this.order.to.writtenBy(ino - COPY_INO)
   ): Inode | undefined {
     // So the content of an inode at a version is the same in every order, and a removal that has seen the version
     // removes exactly what it saw.
@@ -377,7 +366,7 @@ export class Merge {
 
   /** Whether a file to which lines were appended has what stood beside it where an op was made that has seen all of it. */
   #isAnother(inode: Inode, { beside = [] }: SeenContent, view: View): boolean {
-    if (!this.isReordered || !(inode.flags & WAS_APPENDED_TO)) return false
+    if (!this.order.to.isReordered || !(inode.flags & WAS_APPENDED_TO)) return false
     return this.copiesOf(inode.ino).some((ino) => view.sees(ino - COPY_INO) && !beside.includes(ino))
   }
 
@@ -556,7 +545,7 @@ export class Merge {
     for (const r of [...then.since, ...(goesOn ? this.#runsOf(goesOn) : [])]) all.set(r.op, r)
     const from = then.runs[0]?.off ?? then.size
     const before: Then = { size: from, extents: within(then.extents, { off: 0, len: from }) }
-    for (const r of [...all.values()].sort((a, b) => this.compare(a.op, b.op))) {
+    for (const r of [...all.values()].sort((a, b) => this.order.to.compare(a.op, b.op))) {
       if (!by.sees(r.op)) continue
       for (const e of r.extents) before.extents.push({ ...e, off: e.off + before.size })
       before.size += r.len
@@ -655,7 +644,7 @@ export class Merge {
       if (test ? test(root, (op) => runs.has(op)) : isReached && isSeen) break
       const run = runs.get(at)
       if (run && by && (run.isLoose || by.sees(at))) since.push({ op: at, len: run.len, extents: within([...extents.values()], run) })
-      const record = at === 0 ? undefined : this.history(at)
+      const record = at === 0 ? undefined : this.order.to.recordOf(at)
       if (!record) return undefined
       const from = at
       for (let i = record.length - 1; i >= 0; i--) {
@@ -689,7 +678,7 @@ export class Merge {
     const { appended } = this.#rows
     if (by.sees(appended.root(inode.ino) ?? inode.version)) return inode
     // A final append has no run any more, and every device has seen the root that it belongs to.
-    const isFinal = op.basis !== undefined && this.unsettled.isFinal(op.base)
+    const isFinal = op.basis !== undefined && this.order.to.unsettled.isFinal(op.base)
     const isIt = (root: number, copy: Inode) =>
       isFinal || op.base === root || op.base === copy.version || appended.has(copy.ino, op.base)
     return this.#copyOf(inode, by, isIt) ?? inode
@@ -737,7 +726,7 @@ export class Merge {
 
   /** Behind a write that had not seen them. */
   #appendAgain(inode: Inode, runs: Appendix[], root: number): void {
-    for (const r of runs.sort((a, b) => this.compare(a.op, b.op))) this.#lay(inode, r, root, true)
+    for (const r of runs.sort((a, b) => this.order.to.compare(a.op, b.op))) this.#lay(inode, r, root, true)
   }
 
   /** At the end of the file. */

@@ -21,6 +21,7 @@ import { Dentries, type Place } from './dentries.js'
 import { ReapedInodes } from './reaped.js'
 import type { Conflict, Grave, Named, Stamp, UndoRecorder } from './undo-record.js'
 import { compact } from '../util/compact.js'
+import { Signal } from '../util/signal.js'
 
 export type { Extent, Place, ReadExtent }
 
@@ -47,12 +48,12 @@ export class Rows {
   recorder: UndoRecorder | null = null
   follower: Follower | null = null
   /** Told of extended attributes of the root directory, before they change. */
-  onRootXattr: () => void = () => {}
+  readonly rootXattrChanged = new Signal()
   /** Told of an inode whose extended attributes have changed; of a file whose extents are about to. */
-  onXattr: (ino: number) => void = () => {}
-  onExtents: (ino: number) => void = () => {}
+  readonly xattrChanged = new Signal<[ino: number]>()
+  readonly extentsChanged = new Signal<[ino: number]>()
   /** Called by `flush`: for other rows that are written behind, and must agree with these. */
-  onFlush: () => void = () => {}
+  readonly flushing = new Signal()
   /** Told that the content of a file (0: of any) changes, or lies elsewhere, before anybody can read it: for who knows where it lay. */
   readonly contentReaders = new Set<(ino: number) => void>()
   /** Set while ops of others are brought in: notes what was touched, and how it was. */
@@ -109,7 +110,7 @@ export class Rows {
     this.#dentries = new Dentries(db)
     this.#reaped = new ReapedInodes(db, chunks)
     this.appended = new Appended(db, () => this.recorder)
-    chunks.onMove = () => this.contentChanges(0)
+    chunks.moved.on(() => this.contentChanges(0))
     const p = (text: string) => db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => db.sql.prepare(text).raw(true) as unknown as Statement
     this.#getInode = q('SELECT mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes FROM inode WHERE ino=?')
@@ -313,7 +314,7 @@ export class Rows {
       this.#moreOrphans = true
     }
     this.flushReferences()
-    this.onFlush()
+    this.flushing.emit()
   }
 
   /** The part of `flush` that makes the chunks' reference counts exact. */
@@ -517,7 +518,7 @@ export class Rows {
 
   #extentsChange(ino: number): void {
     if (this.#reaped.has(ino)) this.#reaped.flush()
-    this.onExtents(ino)
+    this.extentsChanged.emit(ino)
     this.contentChanges(ino)
   }
 
@@ -598,11 +599,11 @@ export class Rows {
 
   setXattr(ino: number, key: Buffer, to: { name: Buffer; value: Buffer } | null): void {
     this.recorder?.xattr(ino, key, this.xattr(ino, key) ?? null)
-    if (ino === ROOT_INO) this.onRootXattr()
+    if (ino === ROOT_INO) this.rootXattrChanged.emit()
     if (to) this.#putXattr.run(ino, key, to.name, to.value)
     else this.#delXattr.run(ino, key)
     this.follower?.xattr(ino, key)
-    this.onXattr(ino)
+    this.xattrChanged.emit(ino)
   }
 
   target(ino: number): Buffer | undefined {

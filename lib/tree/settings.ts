@@ -17,6 +17,7 @@ import { MAX_COPIES, MAX_DEVICE_NAME_BYTES, MAX_SETTING_BYTES, MAX_XATTR_NAME_BY
 import type { Op } from '../log/ops.js'
 import { HAS_XATTRS, ROOT_INO, type Inode } from './inode.js'
 import type { Tree } from './tree.js'
+import { Signal } from '../util/signal.js'
 
 /** Names of attributes that belong to dfs: in no list that programs get. */
 const RESERVED = Buffer.from('dfs.')
@@ -142,13 +143,13 @@ export class Settings {
   /** All of them, when it was last told that something was set. */
   #told = ''
   /** Something was set, here or elsewhere; in a turn of its own. */
-  onChange: () => void = () => {}
-  /** Told as well. */
-  readonly #watchers = new Set<() => void>()
+  readonly changed = new Signal()
+  /** This device has submitted a change of the attributes of this inode. */
+  readonly submitted = new Signal<[ino: number]>()
 
   constructor(parts: SettingsParts) {
     this.#p = parts
-    parts.tree.rows.onRootXattr = () => {
+    parts.tree.rows.rootXattrChanged.on(() => {
       this.#values = this.#retentionMs = undefined
       if (this.#isTelling) return
       this.#isTelling = true
@@ -158,10 +159,9 @@ export class Settings {
         const now = JSON.stringify([...this.#all()].sort())
         if (now === this.#told) return
         this.#told = now
-        this.onChange()
-        for (const watcher of this.#watchers) watcher()
+        this.changed.emit()
       })
-    }
+    })
   }
 
   /** As it is kept; undefined: not set, or not understood. */
@@ -178,12 +178,6 @@ export class Settings {
 
   setOfDevice(device: Buffer, field: DeviceField, value: string | null): void {
     this.#put(deviceName(device, field), value === null ? null : DEVICE_FIELDS[field](value))
-  }
-
-  /** Told of each change, until the function given is called. */
-  watch(watcher: () => void): () => void {
-    this.#watchers.add(watcher)
-    return () => { this.#watchers.delete(watcher) }
   }
 
   /** Features that the dfs of a device knows, as far as the drive has heard. */
@@ -212,8 +206,8 @@ export class Settings {
   setBelow(dir: Inode, value: string | null): void {
     const text = value === null ? null : SETTINGS.replication.normal(value)
     if (text === 'all') throw fail('USAGE', `of a directory replication is a number of copies from 1 to ${MAX_COPIES}; "all" is of the whole drive`)
-    const { submit, clock } = this.#p
-    submit({ type: 'xattr', ino: dir.ino, name: Settings.REPLICATION, value: text === null ? null : Buffer.from(text), ctime: clock.now() })
+    const { clock } = this.#p
+    this.#submit({ type: 'xattr', ino: dir.ino, name: Settings.REPLICATION, value: text === null ? null : Buffer.from(text), ctime: clock.now() })
   }
 
   /** Milliseconds; 0: nothing is kept. */
@@ -240,8 +234,8 @@ export class Settings {
   #put(name: string, value: string | null): void {
     if (this.#all().get(name) === (value ?? undefined)) return
     if (value !== null && Buffer.byteLength(value) > MAX_SETTING_BYTES) throw fail('USAGE', `a setting has at most ${MAX_SETTING_BYTES} bytes`)
-    const { submit, clock } = this.#p
-    submit({ type: 'xattr', ino: ROOT_INO, name: Buffer.concat([RESERVED, Buffer.from(name)]), value: value === null ? null : Buffer.from(value), ctime: clock.now() })
+    const { clock } = this.#p
+    this.#submit({ type: 'xattr', ino: ROOT_INO, name: Buffer.concat([RESERVED, Buffer.from(name)]), value: value === null ? null : Buffer.from(value), ctime: clock.now() })
   }
 
   #all(): Map<string, string> {
@@ -256,6 +250,11 @@ export class Settings {
       if (value && value.length <= MAX_SETTING_BYTES) values.set(name.subarray(RESERVED.length).toString(), value.toString())
     }
     return values
+  }
+
+  #submit(op: Op & { ino: number }): void {
+    this.#p.submit(op)
+    this.submitted.emit(op.ino)
   }
 }
 

@@ -18,6 +18,7 @@ import type { Time } from '../clock.js'
 import { HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
+import { Signal } from '../util/signal.js'
 
 /** Applied (''), or refused with a code; a refused op has changed nothing. */
 export type Outcome = '' | DfsErrorCode
@@ -51,7 +52,7 @@ export class Tree {
   /** Other devices take part: names and removals are marked with their ops, so that concurrent ones can be told. */
   shared = false
   /** Told of a new create or rename once nothing can refuse it, and before the work on names; the inode of a create is there. */
-  onAccepted: (op: Op) => void = () => {}
+  readonly accepted = new Signal<[op: Op]>()
 
   constructor(host: TreeHost) {
     this.rows = host.rows
@@ -228,7 +229,7 @@ export class Tree {
     const inode = this.fresh(op)
     inode.nlink = dir ? 2 : 1
     inode.parent = parent.ino
-    this.onAccepted(op)
+    this.accepted.emit(op)
     this.rows.setDentry(parent.ino, key, this.#sealer.sealName(key, op.name), op.ino, this.mark(id))
     if (dir) this.rows.madeDir(op.ino)
     this.rows.touchNames(parent, dir ? 1 : 0)
@@ -342,7 +343,7 @@ export class Tree {
         if (!over.isDir && inode.isDir) return 'ENOTDIR'
         if (over.isDir && !this.rows.isEmptyDir(over.ino)) return 'ENOTEMPTY'
       }
-      this.onAccepted(op)
+      this.accepted.emit(op)
       this.rows.removeDentry(from.ino, oldKey)
       const grave = over && this.grave(to.ino, newKey, op.newName, id)
       this.rows.setDentry(to.ino, newKey, this.#sealer.sealName(newKey, op.newName), ino, -this.mark(id))

@@ -55,6 +55,7 @@ interface Watch { readonly ino: number; isTouched: boolean }
 
 export class ContentHashes {
   readonly #p: ContentHashesHost
+  readonly #stops: (() => void)[]
   #index: Sqlite.Database | undefined
   #building: Promise<void> | undefined
   readonly #changed = new Set<number>()
@@ -66,11 +67,10 @@ export class ContentHashes {
   constructor(host: ContentHashesHost) {
     this.#p = host
     const { rows } = host.tree
-    rows.onXattr = (ino) => this.#xattrChanged(ino)
-    rows.onExtents = (ino) => {
+    this.#stops = [rows.xattrChanged.on((ino) => this.#xattrChanged(ino)), rows.extentsChanged.on((ino) => {
       this.#digests.delete(ino)
       for (const watch of this.#watches) if (watch.ino === ino) watch.isTouched = true
-    }
+    })]
   }
 
   /** Keeps the hash of what the file holds now. EBUSY if it changes all the time. */
@@ -152,8 +152,7 @@ export class ContentHashes {
   }
 
   close(): void {
-    const { rows } = this.#p.tree
-    rows.onXattr = rows.onExtents = () => {}
+    for (const stop of this.#stops) stop()
     this.#index?.close()
     this.#index = undefined
   }

@@ -8,7 +8,7 @@ import type { OrderEngine } from '../order/engine.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 
 export interface EarlyAnswersHost {
-  readonly tree: Pick<Tree, 'onAccepted'>
+  readonly tree: Pick<Tree, 'accepted'>
   readonly engine: Pick<OrderEngine, 'submit'>
   readonly journal: Pick<Journal, 'stop'>
 }
@@ -21,11 +21,11 @@ export class EarlyAnswers {
 
   constructor(host: EarlyAnswersHost) {
     this.#p = host
-    host.tree.onAccepted = (op) => {
+    host.tree.accepted.on((op) => {
       if (op !== this.#op) return
       this.#op = undefined
       this.#answer?.()
-    }
+    })
   }
 
   /** As the engine's. `answer` is called before this returns, or not at all. An op that fails half-way stops the store. */

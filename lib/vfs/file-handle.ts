@@ -6,16 +6,16 @@ import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
 import type { Posix } from './posix.js'
-import type { AckOptions } from './replicated-sync.js'
 import { error, text } from './paths.js'
 import { statsOf } from './stats.js'
+import type { SyncWishes } from './sync-wishes.js'
 
 export interface HandleHost {
   readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'standIns'>
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
   changed(inode: Inode, from?: number, length?: number, isShorter?: boolean): void
-  wish(options: SyncOptions): AckOptions | undefined
+  readonly wishes: SyncWishes
 }
 
 /** Of a file that has a name. */
@@ -84,7 +84,7 @@ export class Handle implements FileHandle {
     this.#api.changed(this.file.inode, Math.min(size, before), 0, size < before)
   }
 
-  async sync(options: SyncOptions = {}): Promise<void> { await this.#api.posix.fsync(this.file.inode, this.#api.wish(options)) }
+  async sync(options: SyncOptions = {}): Promise<void> { await this.#api.posix.fsync(this.file.inode, this.#api.wishes.of(options)) }
 
   async close(): Promise<void> {
     if (this.#closed) return

@@ -2,8 +2,8 @@
  * The path half of the public API: finds inodes by path, checks nothing about
  * permissions (whoever holds the store may do everything), and calls lib/posix.
  */
-import type { Conflict, DeviceChange, DeviceStatus, Dirent, DriveApi, DriveStatus, EvictReport, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, HashedFile, Keep, Locality, MendReport, OnProgress, Path, PeerStatus, PlaceCheck, Placing, RestoreOptions, RestoreReport, ScrubReport, SettingStatus, Stats, SyncOptions, UnnamedFile, VersionLog, WholeFile } from '../api.js'
-import type { AckOptions } from './replicated-sync.js'
+import type { Dirent, EvictReport, FileHandle, HashedFile, Locality, OnProgress, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile, WholeFile } from '../api.js'
+import type { SyncWishes } from './sync-wishes.js'
 import type { Cache } from '../cache/cache.js'
 import type { ContentHashes } from './content-hashes.js'
 import { fromMs, turn } from '../clock.js'
@@ -15,7 +15,7 @@ import { isVirtualXattr, localityOf } from '../cache/locality.js'
 import type { Posix, Result, Soon } from './posix.js'
 import { isReservedXattr } from '../tree/settings.js'
 import type { Unfinished } from './temporary-names.js'
-import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
+import type { Database } from '../store/index/database.js'
 import { type Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { FLAGS, Handle, Unnamed } from './file-handle.js'
@@ -34,44 +34,46 @@ const LIST_BATCH = 512
 
 interface Found { parent: Inode; name: Buffer; inode: Inode | undefined }
 
-export abstract class PathApi implements DriveApi {
-  abstract readonly tree: Tree
-  abstract readonly posix: Posix
-  abstract readonly files: Files
-  abstract readonly reader: ReadEngine
-  abstract readonly unfinished: Unfinished
-  abstract readonly creator: { uid: number; gid: number }
-  abstract readonly cache: Cache
-  abstract readonly contentHashes: ContentHashes
-  readonly fs: DriveFs = fsOf(this)
-  abstract setCache(bytes: number | null): Promise<void>
-  abstract sync(options?: SyncOptions): Promise<void>
-  abstract wish(options: SyncOptions): AckOptions | undefined
-  abstract status(): Promise<DriveStatus>
-  abstract peers(): Promise<PeerStatus[]>
-  abstract addPeers(addresses: string[]): Promise<void>
-  abstract forgetPeer(address: string): Promise<boolean>
-  abstract devices(): Promise<DeviceStatus[]>
-  abstract setDevice(device: string, change: DeviceChange): Promise<void>
-  /** As config. */
-  abstract configAt(dir: Inode | undefined): SettingStatus[]
-  /** As setConfig. */
-  abstract setConfigAt(name: string, value: string | null, dir: Inode | undefined): Promise<void>
-  /** As chunksOf. */
-  abstract chunksAt(file: Inode, options: FileChunksOptions, onProgress: OnProgress | undefined): Promise<FileChunks>
-  abstract waitPlaced(onProgress?: OnProgress): Promise<void>
-  abstract addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void>
-  abstract conflicts(): Promise<Conflict[]>
-  abstract versions(path: Path, options?: { limit?: number }): Promise<VersionLog>
-  abstract restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport>
-  abstract resolveConflict(path: Path, keep: Keep): Promise<Buffer[]>
-  abstract fsck(options: { data?: boolean; repair?: boolean }, onProgress?: OnProgress): Promise<FsckReport>
-  abstract scrub(options: { restart?: boolean }, onProgress?: OnProgress): Promise<ScrubReport>
-  abstract setScrubRate(bytesPerS: number): Promise<void>
-  abstract mend(onProgress?: OnProgress): Promise<MendReport>
-  abstract gc(onProgress?: OnProgress): Promise<GcReport>
-  abstract key(kind: 'full' | 'read-only' | 'storage'): Promise<string>
-  abstract close(): Promise<void>
+export interface PathHost {
+  readonly db: Database
+  readonly tree: Tree
+  readonly posix: Posix
+  readonly files: Files
+  readonly reader: ReadEngine
+  readonly unfinished: Unfinished
+  readonly cache: Cache
+  readonly contentHashes: ContentHashes
+  readonly wishes: SyncWishes
+}
+
+export class PathApi {
+  readonly db: Database
+  readonly tree: Tree
+  readonly posix: Posix
+  readonly files: Files
+  readonly reader: ReadEngine
+  readonly unfinished: Unfinished
+  readonly cache: Cache
+  readonly contentHashes: ContentHashes
+  readonly wishes: SyncWishes
+
+  constructor(host: PathHost) {
+    ;({
+      db: this.db, tree: this.tree, posix: this.posix, files: this.files, reader: this.reader, unfinished: this.unfinished, cache: this.cache,
+      contentHashes: this.contentHashes, wishes: this.wishes,
+    } = host)
+  }
+
+  /** Who made the drive, by the numbers of the device that it was made on. Older stores: who owns its root. */
+  get creator(): { uid: number; gid: number } {
+    const root = this.tree.get(ROOT_INO)
+    return {
+      uid: (this.db.getMeta('creator_uid') as number | undefined) ?? root?.uid ?? 0,
+      gid: (this.db.getMeta('creator_gid') as number | undefined) ?? root?.gid ?? 0,
+    }
+  }
+
+  async sync(options: SyncOptions = {}): Promise<void> { return this.posix.sync(this.wishes.of(options)) }
 
   async stat(path: Path): Promise<Stats> { return statsOf(this.#inode(path, true)) }
   async lstat(path: Path): Promise<Stats> { return statsOf(this.#inode(path, false)) }
@@ -230,16 +232,6 @@ export abstract class PathApi implements DriveApi {
     })
   }
 
-  async config(dir?: Path): Promise<SettingStatus[]> {
-    const inode = dir === undefined ? undefined : this.#inode(dir, true)
-    if (inode && !inode.isDir) throw fail('ENOTDIR', `${text(dir!)} is not a directory`)
-    return this.configAt(inode)
-  }
-
-  async setConfig(name: string, value: string | null, dir?: Path): Promise<void> {
-    await this.setConfigAt(name, value, dir === undefined ? undefined : this.#inode(dir, true))
-  }
-
   async pin(path: Path): Promise<Locality> {
     const inode = this.#inode(path, true)
     await this.cache.pins.pin(inode, this.#find(path, true))
@@ -261,10 +253,6 @@ export abstract class PathApi implements DriveApi {
 
   async locality(path: Path): Promise<Locality> {
     return this.#locality(this.#inode(path, true))
-  }
-
-  async chunksOf(path: Path, options: FileChunksOptions = {}, onProgress?: OnProgress): Promise<FileChunks> {
-    return this.chunksAt(this.#file(path), options, onProgress)
   }
 
   async createUnnamed(path: Path, mode = 0o644): Promise<UnnamedFile> {
@@ -432,6 +420,9 @@ export abstract class PathApi implements DriveApi {
     if (!inode) throw error('ENOENT', path)
     return inode
   }
+
+  /** Follows symlinks. ENOENT. */
+  protected inodeAt(path: Path): Inode { return this.#inode(path, true) }
 
   /** ENOENT, EISDIR; EOPNOTSUPP for what is no file. */
   protected fileAt(path: Path): Inode { return this.#file(path) }

@@ -17,7 +17,7 @@ import { opOfWrite } from '../file/lost-writes.js'
 import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
 import { WHATEVER, writtenAt, type ContentOp, type CreateOp, type Op, type Piece, type SetAttrOp, type XattrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
-import type { Arrived, DriveEngine, OrderEngine, LogFollower } from '../order/engine.js'
+import type { Arrived, DriveEngine } from '../order/engine.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Space } from '../store/space.js'
 import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl, inherit } from '../tree/acl.js'
@@ -75,7 +75,7 @@ const COPY_EXTENTS = 2048
 export interface PosixHost extends OpenCopiesHost, SyncHost {
   readonly space: Space
   readonly chunks: ChunkTable
-  readonly engine: OrderEngine & Pick<LogFollower, 'isShared'> & Pick<DriveEngine, 'hasOwnLog' | 'isHeld'>
+  readonly engine: DriveEngine
   readonly receipts: { isKept(id: Buffer): boolean }
   /** For content that is sealed on the spot. */
   readonly flusher: Pick<FlushEngine, 'sealInline'>
@@ -128,18 +128,10 @@ export class Posix {
     this.#p = host
     this.#syncs = new Syncs(host)
     this.#early = new EarlyAnswers(host)
-    host.files.isShared = () => host.engine.isShared
-    host.files.cutsUnseen = !host.engine.hasOwnLog
     this.watchers = new Watchers(host)
-    host.files.flushed = (inode) => this.watchers.flushed(inode)
+    host.files.flushed.on((inode) => this.watchers.flushed(inode))
     this.copies = new OpenCopies(host, (parent, name) => this.watchers.tell(null, (w) => w.entryChanged(parent, name, 0)))
   }
-
-  /** Ops of other devices are about to be applied. What it returns is called right after. */
-  receiving(slice: readonly Arrived[]): (() => void) | undefined { return this.views?.beforeMerge(slice) }
-
-  /** Whether ops of other devices have to wait until these ops of this device are applied. */
-  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean { return this.views?.mustFollow(slice, waiting) ?? false }
 
   /** Ops of other devices were applied, just now. */
   received(changes: ChangeSet): void {
@@ -255,7 +247,7 @@ export class Posix {
     this.standIns?.adopt(found.ino)
     const { engine, clock } = this.#p
     // Where a quorum decides, what has the name by then goes.
-    const ino = engine.hasOwnLog ? found.ino : 0
+    const ino = engine.rules.namesBindInodes ? found.ino : 0
     const outcome = engine.submit({ type: 'unlink', parent: parentIno, name: copyOf(name), ino, dir, time: clock.now() })
     return after(outcome, () => {
       if (found.nlink === 0) this.#unnamed(found.ino)
@@ -286,11 +278,11 @@ export class Posix {
     if (whiteout) this.#p.space.takeMeta()
     else this.#p.space.takeChange()
     for (const i of [inode, over]) if (i) this.standIns?.adopt(i.ino)
-    const { hasOwnLog } = this.#p.engine
+    const { namesBindInodes } = this.#p.engine.rules
     const from = copyOf(name)
     const op: Op = {
-      type: 'rename', parent: parentIno, name: from, ino: hasOwnLog ? inode.ino : 0, newParent: newParentIno, newName: copyOf(newName),
-      over: hasOwnLog ? over?.ino ?? 0 : noReplace ? 0 : WHATEVER, exchange, time: this.#p.clock.now(),
+      type: 'rename', parent: parentIno, name: from, ino: namesBindInodes ? inode.ino : 0, newParent: newParentIno, newName: copyOf(newName),
+      over: namesBindInodes ? over?.ino ?? 0 : noReplace ? 0 : WHATEVER, exchange, time: this.#p.clock.now(),
     }
     const go = (early?: () => void): Soon<Outcome> => after(this.#early.submit(op, early), () => {
       if (over && over.nlink === 0) this.#unnamed(over.ino)
@@ -311,7 +303,7 @@ export class Posix {
     const file = files.find(ino)
     if (!file) return undefined
     if (mayLag && isKnown && file.isDirty && files.named?.mayFollow(file, RENAME_INLINE_BYTES)) return undefined
-    return engine.hasOwnLog || !isKnown ? files.flushSmall(file, RENAME_INLINE_BYTES) : files.inOrder(file)
+    return !engine.rules.keepsWriteOrder || !isKnown ? files.flushSmall(file, RENAME_INLINE_BYTES) : files.inOrder(file)
   }
 
   /** An op of its own, which every device knows. Where a quorum decides, the name may be another's by now, who keeps it. */
@@ -402,7 +394,7 @@ export class Posix {
     const original = this.views?.originalOf(op.ino)
     const { engine, replica, tree } = this.#p
     // Others hear of it with the name.
-    if (!original) return engine.hasOwnLog && tree.get(op.ino)!.flags & NEVER_LINKED ? replica.applyLocal(op) : engine.submit(op)
+    if (!original) return engine.ownLog && tree.get(op.ino)!.flags & NEVER_LINKED ? replica.applyLocal(op) : engine.submit(op)
     return replica.applyLocal(op) || (original.nlink > 0 ? engine.submit({ ...op, ino: original.ino }) : '')
   }
 
@@ -507,7 +499,7 @@ export class Posix {
         const known = chunks.identity(e.chunk)
         if (!known) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
         // Should this device be set aside before others hear of the copy, they may drop the content with the original.
-        if (e.seg === ELSEWHERE && this.#p.engine.hasOwnLog && !this.#p.receipts.isKept(known.id)) {
+        if (e.seg === ELSEWHERE && this.#p.engine.ownLog && !this.#p.receipts.isKept(known.id)) {
           throw fail('EXDEV', 'the content is not on this device, and no device that keeps it is connected')
         }
         index = list.push({ ...known, num: e.chunk, seg: 0, off: 0 }) - 1
@@ -535,7 +527,7 @@ export class Posix {
     // One that waits goes to the end that the file has then.
     if (op.appends && !replica.localLog.isHeld && !(engine.isShared && replica.mayAppend())) op = writtenAt(op, (inode.pending ?? inode).size)
     this.#p.replicatedSync.wrote(op)
-    if (inode.nlink > 0 || !engine.hasOwnLog) return this.copies.flushed(inode, () => this.#p.engine.submit(op))
+    if (inode.nlink > 0 || !engine.ownLog) return this.copies.flushed(inode, () => this.#p.engine.submit(op))
     // Of one that may come back all must have the same. A copy that merging put away comes back with this.
     if (this.#p.engine.revises && !(inode.flags & NEVER_LINKED)) {
       return this.#p.engine.submit(this.#p.tree.isPutAway(inode) ? op : { ...op, unnamed: true })

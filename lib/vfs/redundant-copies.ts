@@ -31,7 +31,7 @@ export interface RedundantCopiesHost {
   readonly reader: Pick<ReadEngine, 'read'>
   readonly replica: Replica
   readonly posix: { readonly watchers: Watchers }
-  readonly isClosing: boolean
+  readonly life: { readonly isClosing: boolean }
 }
 
 export class RedundantCopies {
@@ -84,7 +84,7 @@ export class RedundantCopies {
     this.#isWorking = false
   }
 
-  get #isOver(): boolean { return this.#host.isClosing || Boolean(this.#host.replica.journal.stopped) }
+  get #isOver(): boolean { return this.#host.life.isClosing || Boolean(this.#host.replica.journal.stopped) }
 
   async #tidy(ino: number): Promise<void> {
     const { device, files, replica: { tree, log } } = this.#host
@@ -159,7 +159,7 @@ export class RedundantCopies {
     const name = tree.openName(place.key, place.name)
     // A database and its journals are one version only together.
     if (hasJournal(tree, place.parent, name) || splitSuffix(name).suffix !== '') return
-    engine.submitNow({ type: 'unlink', parent: place.parent, name, ino: copy.ino, dir: false, time: clock.now() })
+    engine.ownLog!.submitNow({ type: 'unlink', parent: place.parent, name, ino: copy.ino, dir: false, time: clock.now() })
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
   }
 }

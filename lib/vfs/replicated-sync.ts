@@ -23,6 +23,7 @@ import type { ChangeSet } from '../tree/changes.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { BoundedMap } from '../util/bounded-map.js'
+import { Port } from '../util/port.js'
 
 const MAX_FILES = 4096
 const MAX_CHUNKS = 65_536
@@ -62,8 +63,12 @@ export interface ReplicatedSyncHost {
   journal: Journal
   receipts: AckSource
   replica: { readonly writtenLog: number }
+}
+
+/** The port through which a sync waits for the blocks of a chain. */
+export interface Confirmations {
   /** Resolves when so many blocks follow the one that has an op. */
-  confirmed?(op: number, confirms: number, signal?: AbortSignal): Promise<void>
+  confirmed(op: number, confirms: number, signal?: AbortSignal): Promise<void>
 }
 
 interface Known {
@@ -74,6 +79,7 @@ interface Known {
 }
 
 export class ReplicatedSync {
+  readonly blocks = new Port<Confirmations>({ confirmed: () => Promise.reject(new Error('invariant: confirmations without a chain')) })
   readonly #p: ReplicatedSyncHost
   readonly #files = new BoundedMap<number, Known>(MAX_FILES, (known) => { this.#chunks -= known.since.size })
   #chunks = 0
@@ -147,7 +153,7 @@ export class ReplicatedSync {
 
   /** Until all that was written here so far has its blocks. */
   async #confirmed({ confirms = 0, signal }: AckOptions): Promise<void> {
-    if (confirms > 0) await this.#p.confirmed?.(this.#p.journal.newOpId() - 1, confirms, signal)
+    if (confirms > 0) await this.blocks.to.confirmed(this.#p.journal.newOpId() - 1, confirms, signal)
   }
 
   async #entered(wish: AckOptions): Promise<{ log: number; seq: number }> {

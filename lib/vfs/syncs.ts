@@ -17,7 +17,7 @@ const ALONE_BYTES = 4 << 20
 export interface SyncHost {
   readonly files: Files
   readonly journal: Journal
-  readonly engine: OrderEngine & Pick<DriveEngine, 'hasOwnLog'>
+  readonly engine: OrderEngine & Pick<DriveEngine, 'ownLog'>
   readonly replicatedSync: ReplicatedSync
   readonly timers: Timers
 }
@@ -42,7 +42,7 @@ export class Syncs {
       await (file && files.flushSmall(file, FSYNC_INLINE_BYTES))
       throwOnce(file)
     })
-    if (!this.#p.engine.hasOwnLog) return this.#decided(file)
+    if (!this.#p.engine.ownLog) return this.#decided(file)
     if (!file) return this.#durable()
     const isAlone = this.#isAlone(inode.ino)
     const journaled = inode.nlink > 0 ? this.#journal(file, isAlone) : undefined
@@ -87,7 +87,7 @@ export class Syncs {
   /** Content waits for the quorum for as long as it takes, who syncs it does not. */
   #inTime(sync: Promise<void>): Promise<void> {
     const { engine, timers } = this.#p
-    if (engine.hasOwnLog) return sync
+    if (engine.ownLog) return sync
     return new Promise<void>((resolve, reject) => {
       const cancel = timers.after(UNKNOWN_AFTER_MS, () => reject(fail('EIO', 'the quorum of the drive does not answer')))
       sync.then(resolve, reject).finally(cancel)

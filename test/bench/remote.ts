@@ -75,7 +75,7 @@ async function giver({ dir, mib, profile }: Setup): Promise<void> {
   await fill(drive, '/other', 64)
   await drive.sync()
   drive.share()
-  const swarm = new Swarm(drive, { host: '127.0.0.1', dht: false, mdns: false })
+  const swarm = new Swarm(drive.swarmHost, { host: '127.0.0.1', dht: false, mdns: false })
   await swarm.ready()
   const stop = profile ? await profiling(join(profile, 'giver.cpuprofile')) : undefined
   process.send!({ key: await drive.key('full'), port: swarm.net.port })
@@ -94,7 +94,7 @@ async function taker({ dir, mib, profile, key, port, what }: Setup): Promise<voi
   await prepareJoin(dir, key, { deviceName: 'taker', cacheBytes: what === 'read' ? 64 * 1024 * MIB : null })
   await finishJoin(dir, { network })
   const drive = await Drive.open(dir)
-  const swarm = new Swarm(drive, network)
+  const swarm = new Swarm(drive.swarmHost, network)
   const stop = profile ? await profiling(join(profile, `${what}.cpuprofile`)) : undefined
   await swarm.ready()
   while (swarm.peers().length === 0) await sleep(1)

@@ -56,9 +56,9 @@ try {
   for (let i = 0; i < files; i++) {
     const ino = drive.journal.newIno()
     const time = { sec: 1_700_000_000 + i, nsec: i }
-    drive.engine.submitNow({ type: 'create', parent: ROOT_INO, name: Buffer.from(`a file of some length ${i}`), ino, mode: S_IFREG | 0o644, uid: 1000, gid: 1000, rdev: 0, time })
+    drive.engine.ownLog!.submitNow({ type: 'create', parent: ROOT_INO, name: Buffer.from(`a file of some length ${i}`), ino, mode: S_IFREG | 0o644, uid: 1000, gid: 1000, rdev: 0, time })
     const chunk = { id: randomBytes(32), h: randomBytes(32), len: 4096, num: 0, seg: ELSEWHERE, off: 0 }
-    drive.engine.submitNow({ type: 'content', ino, base: 0, cut: -1, size: 4096, isLost: false, chunks: [chunk], pieces: [{ off: 0, len: 4096, chunk: 0, coff: 0 }], mtime: time, ctime: time } as never)
+    drive.engine.ownLog!.submitNow({ type: 'content', ino, base: 0, cut: -1, size: 4096, isLost: false, chunks: [chunk], pieces: [{ off: 0, len: 4096, chunk: 0, coff: 0 }], mtime: time, ctime: time } as never)
     if (i % 2000 === 0) await pause()
   }
   await drive.sync()

@@ -57,7 +57,7 @@ test('a failed sync: the mount comes back with what is durable', { timeout: 120_
   const { store: segments } = drive
   segments.sync = async () => {
     const why = fail('STORE_STOPPED', 'segment 1 cannot be synced (EIO)')
-    segments.onStop(why)
+    segments.failed.emit(why)
     throw why
   }
   const lost = await errnoOf(fs.writeFile(join(a, 'lost'), randomBytes(300_000), { flush: true } as object))

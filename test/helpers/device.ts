@@ -36,7 +36,7 @@ export class TestDevice {
   constructor(inc: number, clockMs = 1000, shared = true, make = (host: EngineHost, _device: TestDevice): CausalEngine => new CausalEngine(host)) {
     this.inc = inc
     this.clockMs = clockMs
-    this.history = new History({ db: this.t.db, chunks: this.t.chunks, nowMs: () => this.clockMs, touched: () => {}, gone: (ino) => { if (this.engine.mayReap(ino)) this.t.tree.reap(ino) } })
+    this.history = new History({ db: this.t.db, chunks: this.t.chunks, nowMs: () => this.clockMs, retentionMs: () => 0, touched: () => {}, gone: (ino) => { if (this.engine.mayReap(ino)) this.t.tree.reap(ino) } })
     this.logs.set(inc, [])
     this.engine = make({
       tree: this.t.tree,
@@ -61,7 +61,7 @@ export class TestDevice {
     }, this)
     for (let i = 1; i < 10; i++) this.t.rows.setAuthor(i, `device ${i}`)
     if (shared) this.engine.share(1, 1)
-    this.t.applier.notes.isOn = () => this.statesBasis
+    this.t.notesBasis = () => this.statesBasis
   }
 
   newIno(): number { return this.inc * INO_HIGH + this.#nextIno++ }

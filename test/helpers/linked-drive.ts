@@ -49,7 +49,7 @@ export class LinkedDrive {
 
   /** Goes online, and waits for a link to each of `others`. */
   async connect(...others: LinkedDrive[]): Promise<void> {
-    const swarm = (this.#swarm = new Swarm(this.drive, { ...LOCAL, peers: others.map((other) => other.#address) }))
+    const swarm = (this.#swarm = new Swarm(this.drive.swarmHost, { ...LOCAL, peers: others.map((other) => other.#address) }))
     const network: DriveNetwork = {
       peers: () => swarm.peers(), status: async () => undefined,
       dial: () => {}, announce: () => {}, close: async () => {},

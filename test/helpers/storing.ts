@@ -26,7 +26,7 @@ export class Device<D extends Drive | StoragePeer = Drive> {
 
   async start(): Promise<this> {
     this.drive = await openStore(this.dir, { readDeadlineMs: 10_000, ...this.options }) as D
-    this.swarm = new Swarm(this.drive, { ...LOCAL, peers: this.peers })
+    this.swarm = new Swarm(this.drive.swarmHost, { ...LOCAL, peers: this.peers })
     this.swarm.onNotice = (text) => this.notices.push(text)
     await this.swarm.ready()
     return this

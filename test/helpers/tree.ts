@@ -25,7 +25,8 @@ export class TestTree {
   readonly chunks = new ChunkTable(this.db)
   readonly rows = new Rows(this.db, this.chunks)
   readonly tree = new Tree({ rows: this.rows, sealer, incarnationId: (i) => Buffer.alloc(16, i) })
-  readonly applier = new OpApplier(this.tree, sealer)
+  notesBasis = (): boolean => false
+  readonly applier = new OpApplier(this.tree, sealer, () => this.notesBasis())
 
   constructor() {
     this.db.sql.exec('BEGIN')

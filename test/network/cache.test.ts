@@ -44,7 +44,7 @@ class Device {
   async start(): Promise<void> {
     this.drive = await Drive.open(this.dir, { readDeadlineMs: 5000 })
     this.drive.share()
-    this.swarm = new Swarm(this.drive, { ...LOCAL, peers: this.peers })
+    this.swarm = new Swarm(this.drive.swarmHost, { ...LOCAL, peers: this.peers })
     this.swarm.onNotice = (text) => this.notices.push(text)
     await this.swarm.ready()
   }
@@ -147,9 +147,9 @@ test('a file that is open on a cache and removed everywhere can be read to the e
   await b.drive.rm('/own')
   await a.drive.rm('/f')
   await b.until(async () => await codeOf(() => b.drive.stat('/f')) === 'ENOENT')
-  t.ok(b.drive.replica.statesLater(), 'it keeps to itself that it has heard')
+  t.ok(b.drive.replica.finality.to.statesLater(), 'it keeps to itself that it has heard')
   await b.until(() => lacking() === 0)
-  await b.until(() => !b.drive.replica.statesLater())
+  await b.until(() => !b.drive.replica.finality.to.statesLater())
   const chunks = () => a.drive.db.sql.prepare('SELECT count(*) FROM chunk').pluck().get() as number
   await b.until(async () => {
     for (const { drive } of [a, b]) {

@@ -84,7 +84,7 @@ test('files that a device replaced before it left have their former content on t
   await seen(t, desktop, old, 'the former content')
   t.ok((await desktop.status()).warnings!.some((w) => w.includes('laptop')), 'dfs status says why')
   // All devices have seen it: what was replaced is gone for good from now on.
-  t.ok(desktop.replica.mayBeFinal())
+  t.ok(desktop.replica.finality.to.mayBeFinal())
   t.ok(desktop.engine.settle([]) > 0)
   await desktop.gc()
   await seen(t, desktop, old, 'when the change is final')

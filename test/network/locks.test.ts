@@ -13,7 +13,7 @@ const LONG = { timeout: 300_000 }
 
 /** Records the lock messages that a device receives, and holds them back while `isDeaf`. */
 function listen({ drive }: MountedDevice) {
-  const { delegations } = drive.deviceLocks!
+  const delegations = drive.order.delegations!
   const deliver = delegations.message.bind(delegations)
   const ear = { heard: 0, isDeaf: false, held: [] as [string, LockMessage][], open() { ear.isDeaf = false; for (const m of ear.held.splice(0)) deliver(...m) } }
   delegations.message = (device, m) => {
@@ -102,7 +102,7 @@ test('the locks of a mount end with it, and status suggests the setting', LONG, 
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a] = devices.all
   const request = { ino: (await a.drive.stat('/')).ino, owner: '1', isFlock: true, start: 0, end: Infinity, pid: 1 }
-  const [one, other] = [a.drive.deviceLocks!.forMount(), a.drive.deviceLocks!.forMount()]
+  const [one, other] = [a.drive.order.locksForMount()!, a.drive.order.locksForMount()!]
   t.alike([await one.lock(request, 'write', false, () => {}), await other.lock(request, 'write', false, () => {})], ['', 'EAGAIN'])
   const waiting = other.lock(request, 'write', true, () => {})
   one.end!()

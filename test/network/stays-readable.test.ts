@@ -82,7 +82,7 @@ async function share(writer: LinkedDrive, reader: LinkedDrive, files: ReadonlyMa
 
 /** Makes what `d` has applied final, as if all devices had stated that they have it, and collects the garbage. */
 async function makeFinal(d: LinkedDrive): Promise<void> {
-  await until('the former versions are safe', () => d.drive.replica.mayBeFinal())
+  await until('the former versions are safe', () => d.drive.replica.finality.to.mayBeFinal())
   d.drive.journal.commit()
   d.drive.engine.settle([])
   await d.drive.gc()
@@ -112,7 +112,7 @@ for (const keeps of ['everything', 'a cache', 'a share'] as const) {
       const path = `/${how}/file`
       fresh.set(path, await change(writer, `/${how}`, old.get(path)!, async () => {
         await reader.hears(writer)
-        await until('the former versions are safe', () => reader.drive.replica.mayBeFinal())
+        await until('the former versions are safe', () => reader.drive.replica.finality.to.mayBeFinal())
       }))
     }
     await reader.hears(writer)
@@ -188,7 +188,7 @@ test('a former version hides no local write, splits no log, and is not mixed wit
   await written(writer, '/edited')
   await writer.write('/log', Buffer.from('two\n'), 'a')
   await reader.hears(writer)
-  await until('the former versions are safe', () => reader.drive.replica.mayBeFinal())
+  await until('the former versions are safe', () => reader.drive.replica.finality.to.mayBeFinal())
   await reader.write('/edited', Buffer.from('mine'), 'r+')
   await reader.disconnect()
 

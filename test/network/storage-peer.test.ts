@@ -98,7 +98,7 @@ test('a storage peer takes no entry that a device of the drive has not written',
   const s = await StoragePeer.open(storeDir)
   t.teardown(() => s.close(), { force: true })
   const named: Buffer[] = []
-  s.inbox.onNamed = (_, ids) => void named.push(...ids)
+  s.inbox.chunksNamed.on((_, ids) => void named.push(...ids))
   t.alike(await s.inbox.deliver(name, 1, entries), { accepted: 0, then: 'later' }, 'a device without a certificate')
   const reader = createDevice()
   t.ok(s.members.add(certify(keys, { device: reader.publicKey, role: 'read-only', name: 'reader' })))

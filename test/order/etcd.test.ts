@@ -76,7 +76,7 @@ test('a device that slept goes on, whatever the cluster has dropped meanwhile', 
   t.ok(await calls() > 20)
   const drive = await openDrive(a)
   await drive.mkdir('/while nobody else is there')
-  await drive.quorum!.tellHave()
+  await drive.order.follower!.tellHave()
   t.is(await calls(), 0, 'the one device that has said something has all of it')
   await drive.mkdir('/and after')
   await drive.close()

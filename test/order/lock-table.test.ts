@@ -16,7 +16,7 @@ function lock(mode: LockOp['mode'], more: Partial<LockOp> = {}): LockOp {
 function table(): { locks: LockTable; granted: number[] } {
   const locks = new LockTable()
   const granted: number[] = []
-  locks.onGranted = (session) => { granted.push(session) }
+  locks.granted.on((session) => { granted.push(session) })
   return { locks, granted }
 }
 
@@ -41,7 +41,7 @@ test('who waits gets the lock in turn, also after a restart of the device that s
   t.is(first.locks.apply(CARL, lock('write', { waits: true, ask: 77 })), '')
   const locks = new LockTable(first.locks.save())
   const granted: [number, number][] = []
-  locks.onGranted = (session, ask) => { granted.push([session, ask]) }
+  locks.granted.on((session, ask) => { granted.push([session, ask]) })
   locks.apply(ANNA, lock('none'))
   t.is(granted[0]?.[0], BERT)
   t.is(locks.apply(CARL, lock('withdraw', { ask: 77 })), '')

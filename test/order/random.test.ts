@@ -100,12 +100,12 @@ async function count(drive: Drive, path: string, owner: string, isFlock: boolean
   let counted = 0
   for (let i = 0; i < 2; i++) {
     // ENOLCK: it was cut off just then.
-    if (await drive.locks!.lock(request, 'write', true) !== '') continue
+    if (await drive.order.strictLocks!.lock(request, 'write', true) !== '') continue
     const file = await drive.open(path, 'r+')
     const n = Number((await file.read(0, 4)).toString())
     await file.write(0, Buffer.from(String(n + 1).padStart(4, '0')))
     await file.close()
-    if (await drive.locks!.unlock(request) === '') counted++
+    if (await drive.order.strictLocks!.unlock(request) === '') counted++
   }
   return counted
 }

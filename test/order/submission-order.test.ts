@@ -7,7 +7,8 @@ import { SubmissionOrder } from '../../lib/order/quorum/submission-order.js'
 
 function setUp() {
   const proposer = { refusals: 0, isRefusing: false, settled: () => undefined }
-  const order = new SubmissionOrder(proposer as unknown as Proposer, systemTimers)
+  const host = { timers: systemTimers, submitWritten: (): Promise<void> | undefined => undefined }
+  const order = new SubmissionOrder(proposer as unknown as Proposer, host)
   const submitted: number[] = []
   let becomeDurable = () => {}
   const durable = new Promise<void>((go) => { becomeDurable = go })
@@ -15,7 +16,7 @@ function setUp() {
     submitted.push(ino)
     return ['']
   })
-  return { proposer, order, submitted, durable, becomeDurable, change }
+  return { host, proposer, order, submitted, durable, becomeDurable, change }
 }
 
 test('a change waits behind content of another file that is not durable yet', async (t) => {
@@ -46,8 +47,8 @@ test('locks, and content of locked files, end with their session', async (t) => 
 })
 
 test('a program does not wait for earlier content while there is no majority', async (t) => {
-  const { proposer, order, submitted, durable, becomeDurable, change } = setUp()
-  order.submitWritten = () => durable
+  const { host, proposer, order, submitted, durable, becomeDurable, change } = setUp()
+  host.submitWritten = () => durable
   proposer.isRefusing = true
   const keepAlive = setInterval(() => {}, 1000)
   t.is(await order.afterWritten(false, () => change('unlink', 1)).finally(() => clearInterval(keepAlive)), 'EROFS')

@@ -45,7 +45,7 @@ class Files extends TestTree {
 test('a reaped file is gone at once, and its rows with the next flush', (t) => {
   const files = new Files(t)
   let unused = 0
-  files.chunks.onUse = (_segment, bytes, isUsed) => { unused += isUsed ? -bytes : bytes }
+  files.chunks.useChanged.on((_segment, bytes, isUsed) => { unused += isUsed ? -bytes : bytes })
   files.create(21, 10)
   for (const n of [9, 10, 11]) files.remove(n)
   t.absent(files.tree.get(inoOf(9)))

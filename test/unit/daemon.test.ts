@@ -240,7 +240,11 @@ test('a segment that cannot be synced stops the store too, and what follows goes
   await kept.write(0, Buffer.alloc(100_000, 'k'))
   await kept.sync()
   const first = own.drive
-  first.store.sync = async () => { throw (first.store as unknown as { onStop: (e: Error) => void }).onStop(fail('STORE_STOPPED', 'segment 1 cannot be synced')) }
+  first.store.sync = async () => {
+    const error = fail('STORE_STOPPED', 'segment 1 cannot be synced')
+    first.store.failed.emit(error)
+    throw error
+  }
   await codeOf(async () => {
     const lost = await client.open('/lost', 'w')
     await lost.write(0, Buffer.alloc(100_000, 'l'))

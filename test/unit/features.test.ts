@@ -27,13 +27,14 @@ function drive(device: Buffer, roles: [Buffer, string][], isShared = true) {
     settings: {
       known: (key: Buffer) => known.get(id(key)) ?? [], hasBegun: (f: string) => begun.has(f), begin: (f: string) => { begun.add(f) },
       setKnown: (key: Buffer, list: string[]) => { known.set(id(key), [...list]) },
-      watch: (w: () => void) => { watchers.push(w); return () => {} },
+      changed: { on: (w: () => void) => { watchers.push(w); return () => {} } },
     },
     replica: {
-      members, engine: { isShared, hasOwnLog: true }, localLog: { isHeld: false }, journal: { stopped: null }, isEnded: false,
+      members, engine: { isShared, ownLog: {} }, localLog: { isHeld: false }, journal: { stopped: null }, isEnded: false,
       fencing: { isGone: (key: Buffer) => away.has(id(key)) }, liveness: { heardMs: () => 1e12 },
     },
   } as unknown as FeaturesHost)
+  features.start()
   return { features, warnings, states: (key: Buffer) => said(() => known.set(id(key), [...KNOWN])), setAside: (key: Buffer) => said(() => away.add(id(key))), joins: (key: Buffer, role: string) => said(() => roles.push([key, role])) }
 }
 
@@ -54,7 +55,7 @@ test('an older device is refused from then on, with what to do, and not when it 
   const old = { kind: 'full', name: 'laptop' }
   t.is(d.features.refuses(C, old), undefined, 'nothing has begun')
   let told = 0
-  d.features.onBegun = () => { told++ }
+  d.features.changed.on(() => { told++ })
   d.states(B)
   t.is(told, 1)
   t.ok(/laptop.*upgrade dfs/.test(d.features.refuses(C, old) ?? ''))

@@ -28,7 +28,7 @@ for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : 
     await d.sync()
     await d.journal.settle()
     keep()
-    d.journal.onDurable = () => keep(path)
+    let stopKeeping = d.journal.synced.on(() => keep(path))
     for (let round = 0; round < 3; round++) {
       for (let step = 0; step < 100; step++) {
         const name = names[below(names.length)]
@@ -76,11 +76,11 @@ for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : 
         }
       }
       const next = await cut(`cut${round}`, path)
-      d.journal.onDurable = () => {}
+      stopKeeping()
       const mtimes = new Map(names.map((name) => [name, d.posix.lookup(d.rootIno, Buffer.from(name))]))
       path = next
       d = await open(path)
-      d.journal.onDurable = () => keep(path)
+      stopKeeping = d.journal.synced.on(() => keep(path))
       for (const name of names) {
         const found = await contentOf(d, `/${name}`)
         const known = states.get(name)!
@@ -111,7 +111,7 @@ test('content that equals that of a refused op survives a power cut', async (t) 
   const d = await open()
   await begun(d, 'first')
   keep()
-  d.journal.onDurable = () => keep()
+  d.journal.synced.on(() => keep())
   const contents = Array.from({ length: 32 }, () => randomBytes(100))
   const inodes = contents.map((data, i) => {
     const inode = make(d, `f${i}`)

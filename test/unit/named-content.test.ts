@@ -30,7 +30,7 @@ async function begin(t: Assert): Promise<{ d: Drive; keep(): void; after(): Prom
   await d.sync()
   await d.journal.settle()
   keep()
-  d.journal.onDurable = () => keep()
+  d.journal.synced.on(() => keep())
   let cuts = 0
   return { d, keep, after: async () => open(await cut(`cut${cuts++}`)) }
 }
@@ -48,7 +48,7 @@ test('link and rename leave a small file to the workers', async (t) => {
   t.alike(inodes.map((i) => i.bytes), [0, 0], 'the tree has nothing of them yet')
   await flushFirst(d)
   t.ok(inodes.every((i) => d.tree.rows.extents(i.ino, 0, 3000)[0].seg > 0), 'they lie in a segment')
-  t.ok(d.journal.owed!.isEmpty)
+  t.absent(d.journal.pending.to.isOwed)
 })
 
 for (const isUnderWay of [false, true]) {

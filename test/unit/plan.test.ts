@@ -19,6 +19,8 @@ import { until } from '../helpers/until.js'
 
 const FIVE = [1, 2, 3, 4, 5].map((n) => placed(n, n * 100 * GB, n < 3 ? 'attic' : ''))
 
+const UNLIMITED = { touched: () => {}, rate: () => Infinity, copiesElsewhere: (_group: number) => 0 }
+
 test('a plan comes back from its bytes; no other bytes are one', (t) => {
   const plan = new Plan({ devices: FIVE, wanted: 3, self: FIVE[1]!.key })
   const again = Plan.decode(plan.bytes, FIVE[1]!.key)
@@ -42,7 +44,8 @@ test('what is to be held and is elsewhere is lacked, whatever comes when; the mo
   t.teardown(() => tree.close())
   const { db, chunks } = tree
   chunks.indexIds()
-  const ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, touched: () => {} })
+  const parts = { ...UNLIMITED, lacking: new Lacking(db), chunks, timers: systemTimers }
+  const ownShare = new OwnShare(parts)
   const add = (seg: number) => {
     const num = chunks.add({ id: randomBytes(32), h: randomBytes(32), len: 1000, seg, off: 0 })
     chunks.ref(num, 1)
@@ -75,7 +78,7 @@ test('what is to be held and is elsewhere is lacked, whatever comes when; the mo
   t.alike(lacked(), expected())
   t.is(ownShare.size, expected().length)
 
-  ownShare.copiesElsewhere = (group) => group % 3
+  parts.copiesElsewhere = (group) => group % 3
   const seen = new Set<string>()
   for (let found = ownShare.next(64); found.length > 0; found = ownShare.next(64)) for (const { id } of found) seen.add(id.toString('hex'))
   t.is(seen.size, expected().length, 'each was named')
@@ -95,7 +98,7 @@ test('what is to be held and is elsewhere is lacked, whatever comes when; the mo
   t.is(ownShare.lacks, expected().length)
 
   let looks = 0
-  ownShare.copiesElsewhere = () => ++looks && 0
+  parts.copiesElsewhere = () => ++looks && 0
   ownShare.next(10)
   const ordered = looks
   do nums.push(add(ELSEWHERE)); while (!mine(plan, nums.at(-1)!))
@@ -106,7 +109,7 @@ test('what is to be held and is elsewhere is lacked, whatever comes when; the mo
   await until('the share is laid out', () => ownShare.isLaid)
   t.alike(lacked(), expected(), 'by another plan')
   ownShare.close()
-  const again = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, touched: () => {} })
+  const again = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, ...UNLIMITED })
   again.set(new Plan({ devices: FIVE.slice(0, 3), wanted: 2, self: FIVE[0]!.key }))
   t.ok(again.isLaid, 'after a restart it is still there')
   t.is(again.size, lacked().length)
@@ -125,17 +128,18 @@ test('the rate holds up what is copied again, not what was just written', async 
     return () => {}
   } }
   const later: { atMs: number; f: () => void }[] = []
-  const ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers, touched: () => {} })
+  const parts = { ...UNLIMITED, lacking: new Lacking(db), chunks, timers }
+  const ownShare = new OwnShare(parts)
   const add = () => chunks.ref(chunks.add({ id: randomBytes(32), h: randomBytes(32), len: 1000, seg: ELSEWHERE, off: 0 }), 1)
   for (let i = 0; i < 3000; i++) add()
   chunks.flush()
   ownShare.set(new Plan({ devices: FIVE, wanted: 5, self: FIVE[0]!.key }))
   await until('the share is laid out', () => ownShare.isLaid)
-  ownShare.rate = () => 100_000
+  parts.rate = () => 100_000
   let named = 0
   // As the exchange does: until there is nothing for now.
-  ownShare.onMore = () => { for (let found = ownShare.next(500); found.length > 0; found = ownShare.next(500)) named += found.length }
-  ownShare.onMore()
+  ownShare.moreToFetch.on(() => { for (let found = ownShare.next(500); found.length > 0; found = ownShare.next(500)) named += found.length })
+  ownShare.moreToFetch.emit()
   add()
   chunks.flush()
   t.is(ownShare.next(10_000).length, 1, 'a new one at once')
@@ -161,7 +165,7 @@ test('who cannot show what it has said that it holds is doubted; who can once mo
     later.push(f)
     return () => { later = later.filter((g) => g !== f) }
   } }
-  const ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, touched: () => {} })
+  const ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers: systemTimers, ...UNLIMITED })
   ownShare.set(new Plan({ devices: FIVE, wanted: 5, self: FIVE[0]!.key }))
   await until('the share is laid out', () => ownShare.isLaid)
   const doubted: string[] = []

@@ -24,7 +24,7 @@ test('what was fsynced since the last durable commit comes back, in order, once'
   await d.journal.settle()
   keep()
   // A slow machine lets the second pass after which a commit comes by itself.
-  d.journal.onDurable = () => keep()
+  d.journal.synced.on(() => keep())
   const commits = d.log.head(1).seq
   const beganMs = performance.now()
   const contents = new Map<string, Buffer>([['early', Buffer.from('early')]])
@@ -74,7 +74,7 @@ test('more than both halves hold: commits follow, and nothing of it is lost', { 
   keep()
   const before = d.log.head(1).seq
   // Commits become durable behind the writer's back; the index that a cut leaves is never older than those.
-  d.journal.onDurable = () => keep()
+  d.journal.synced.on(() => keep())
   const data = randomBytes(4096)
   const rounds = Math.ceil(REDO_HALF_BYTES / 8192) * 3
   for (let i = 0; i < rounds; i++) {

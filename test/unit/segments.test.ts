@@ -388,7 +388,7 @@ test('after a failed sync the store stops, and still reads', async (t) => {
   const r = record(1000)
   const [place] = await store.append([r])
   let stops = 0
-  store.onStop = () => { stops++ }
+  store.failed.on(() => { stops++ })
   failSyncsOf(t, store.pathOf(1))
   t.is(await codeOf(() => store.sync()), 'STORE_STOPPED')
   t.is(await codeOf(() => store.sync()), 'STORE_STOPPED')

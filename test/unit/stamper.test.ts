@@ -3,6 +3,7 @@ import test from 'brittle'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Drive } from '../../lib/drive.js'
 import { scratchDir } from '../helpers/scratch.js'
+import type { ChainEngine } from '../../lib/order/chain/engine.js'
 
 const FILES = 60
 
@@ -17,7 +18,7 @@ test('many small files that are written together get their stamps together', { t
     await file.close()
   }
   await drive.sync()
-  const { tables, chain } = drive.notary!.engine
+  const { tables, chain } = drive.engine as ChainEngine
   const stamped = () => {
     let count = 0
     for (let height = 1; height <= chain.tip.height; height++) count += tables.stampsAt(height).length

@@ -6,17 +6,22 @@ import { Files } from '../../lib/file/files.js'
 import type { Space } from '../../lib/store/space.js'
 import { Inode } from '../../lib/tree/inode.js'
 import { codeOf } from '../helpers/scratch.js'
+import { systemTimers } from '../../lib/clock.js'
 
 const LIMIT = 1 << 20
+const ALONE = {
+  timers: systemTimers, tree: { rows: { contentChanges: () => {} } }, journal: { takesAlong: () => false, takeAlong: () => {} },
+  engine: { isShared: false, rules: { mergesContent: true } },
+}
 
 for (const [code, expected] of [['ENOSPC', 'none'], ['EIO', 'EIO']] as const) {
   test(`a writer does not wait for ever when its file cannot be stored (${code})`, { timeout: 20_000 }, async (t) => {
     const space = { dirtyLimit: LIMIT, take: () => {} } as unknown as Space
-    const files = new Files({ clock: { nowMs: () => 0, now: () => ({ sec: 0, nsec: 0 }) }, space })
+    const files = new Files({ clock: { nowMs: () => 0, now: () => ({ sec: 0, nsec: 0 }) }, space, ...ALONE })
     t.teardown(() => files.close())
     const error = fail(code, 'it does not fit')
     let flushes = 0
-    files.flusher = {
+    files.connect({
       inline: () => false,
       start: (list) => list.map((file) => {
         flushes++
@@ -27,7 +32,7 @@ for (const [code, expected] of [['ENOSPC', 'none'], ['EIO', 'EIO']] as const) {
         setImmediate(() => files.ended(flush, file.inode.ino === 1 ? error : null))
         return flush
       }),
-    }
+    })
     const inode = new Inode(1)
     const file = files.open(inode, true)
     const write = files.write(inode, 0, Buffer.alloc(2 * LIMIT))

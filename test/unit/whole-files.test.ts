@@ -15,7 +15,7 @@ test('after a power cut a new file is there with its content, attributes and tim
   await d.placeWhole('/first', file('first'), 'create')
   await d.journal.settle()
   keep()
-  d.journal.onDurable = () => keep()
+  d.journal.synced.on(() => keep())
   await Promise.all(['a', 'b', 'c'].map((name) => d.placeWhole(`/${name}`, file(name), 'replace')))
   await d.placeWhole('/empty', { ...file(''), xattrs: [] }, 'create')
   await d.syncNames()
@@ -33,13 +33,11 @@ test('after a power cut a new file is there with its content, attributes and tim
 test('no commit has a new file without its content', async (t) => {
   const { open } = await drive(t)
   const d = await open()
-  const { onCommit } = d.journal
   const sizes = new Set<number>()
   d.journal.maxOps = 3
-  d.journal.onCommit = (seq) => {
-    onCommit(seq)
+  d.journal.committed.on(() => {
     d.tree.list(d.tree.get(d.rootIno)!, 0, (_name, ino) => sizes.add(d.tree.get(ino)!.size).size > 0)
-  }
+  })
   for (let i = 0; i < 20; i++) await d.placeWhole(`/${i}`, file('whole'), 'create')
   t.alike([...sizes], [5])
 })

@@ -7,12 +7,13 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { DriveApi } from '../../api.js'
 import { ROOT_INO } from '../../tree/inode.js'
-import type { FileLocks } from '../../vfs/file-locks.js'
+import type { FileLocks } from '../../order/services/file-locks.js'
+import type { OrderServices } from '../../order/services/order-services.js'
 import { S3Error } from './errors.js'
 
 /** Null unless a quorum orders the drive. */
 export function quorumLocksOf(drive: DriveApi): FileLocks | null {
-  return (drive as DriveApi & { locks?: FileLocks | null }).locks ?? null
+  return (drive as DriveApi & { order?: OrderServices }).order?.strictLocks ?? null
 }
 
 export class KeyLocks {

@@ -1,5 +1,5 @@
 /** How an object gets its content and its name: in one step, once all of it has arrived and has been verified. */
-import type { Stats, UnnamedFile } from '../../api.js'
+import type { DriveApi, Stats, UnnamedFile } from '../../api.js'
 import { isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import { bodyParts } from '../body.js'
@@ -41,7 +41,7 @@ export async function storeBody(
 
 /** Builds a file for `path` from what `fill` puts into it. */
 export async function storeClone<T>(
-  drive: PathApi, path: Buffer, note: Note, fill: (file: UnnamedFile) => Promise<void>, finish: Finish<T>,
+  drive: PathApi & DriveApi, path: Buffer, note: Note, fill: (file: UnnamedFile) => Promise<void>, finish: Finish<T>,
 ): Promise<T> {
   const file = await drive.createUnnamed(path)
   try {
@@ -87,7 +87,7 @@ export function placeObject(
 }
 
 /** A file's content gets its version only with its name. The object is complete without a stamp, so this may fail. */
-async function stamp(drive: PathApi, ino: number, note: Note): Promise<void> {
+async function stamp(drive: PathApi & DriveApi, ino: number, note: Note): Promise<void> {
   const inode = drive.tree.get(ino)
   if (!inode || inode.pending) return
   try {

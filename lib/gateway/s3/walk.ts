@@ -6,6 +6,7 @@ import { PathApi } from '../../vfs/path-api.js'
 import type { Host } from '../host.js'
 import { inodeOf, placeOf, type Folders } from './folders.js'
 import { describe, noteAt, type Described } from './notes.js'
+import type { DriveApi } from '../../api.js'
 
 /** `isWhole`: a folder that is told as one, with all that is in it. */
 export type Step = { key: string; inode: Inode; isWhole: boolean }
@@ -21,7 +22,7 @@ export interface Wanted {
 }
 
 /** The drive, with direct access to its names and inodes. KEY_KIND on a device that only stores. */
-export function treeOf({ host: { drive } }: { host: Host }): PathApi {
+export function treeOf({ host: { drive } }: { host: Host }): PathApi & DriveApi {
   if (!(drive instanceof PathApi)) throw fail('KEY_KIND', 'this device cannot read the drive')
   return drive
 }

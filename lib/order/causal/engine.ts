@@ -23,7 +23,7 @@ import type { Outcome } from '../../tree/tree.js'
 import { undo } from '../../tree/undo.js'
 import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
 import type { ChunkRef } from '../../log/ops.js'
-import type { Arrived, Closed, DriveEngine, EngineHost } from '../engine.js'
+import type { Arrived, Closed, DriveEngine, EngineHost, LocalOps } from '../engine.js'
 import { commute, stampInOrder } from './commute.js'
 import { Footprints, inodesOf, type Names } from './footprints.js'
 import type { PlacedLogs, Places } from './places.js'
@@ -32,7 +32,7 @@ import { stable } from './stability.js'
 import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 
-export class CausalEngine implements DriveEngine {
+export class CausalEngine implements DriveEngine, LocalOps {
   readonly name: string
   readonly #host: EngineHost
   readonly #placed: UnstableEntries
@@ -84,16 +84,19 @@ export class CausalEngine implements DriveEngine {
       applied: (inc) => this.applied(inc),
     })
     if (this.#shared) this.reload()
-    host.applier.merge.history = (op) => this.#recordOf(op)
-    host.applier.merge.written = (op) => this.#writtenBy(op)
-    host.applier.merge.origin = (op) => originOf(this.#tailOps.opOf(op), op, host.incarnationId(Math.floor(op / INO_HIGH)))
-    host.applier.merge.compare = (a, b) => this.timeline.compareOps(a, b)
-    host.applier.merge.unsettled = this.#tailOps
-    host.applier.merge.isReordered = makePlaces !== undefined
+    host.applier.merge.order.bind({
+      recordOf: (op) => this.#recordOf(op),
+      writtenBy: (op) => this.#writtenBy(op),
+      originOf: (op) => originOf(this.#tailOps.opOf(op), op, host.incarnationId(Math.floor(op / INO_HIGH))),
+      compare: (a, b) => this.timeline.compareOps(a, b),
+      isReordered: makePlaces !== undefined,
+      unsettled: this.#tailOps,
+    })
   }
 
   get isShared(): boolean { return this.#shared }
-  readonly hasOwnLog = true
+  readonly rules = { namesBindInodes: true, mergesContent: true, keepsWriteOrder: false }
+  readonly ownLog: LocalOps = this
   readonly answersSoon = true
 
   /** An entry of another device may come before what is applied. */

@@ -14,6 +14,7 @@ import { Records } from './records.js'
 import { CHAIN } from './rules.js'
 import { ChainTables } from './tables.js'
 import { prepare, type Template } from './template.js'
+import { Signal } from '../../util/signal.js'
 
 export class ChainEngine extends CausalEngine {
   readonly chain: Chain
@@ -38,13 +39,13 @@ export class ChainEngine extends CausalEngine {
   }
 
   /** An op of this device was applied. */
-  onOwn: (op: Op) => void = () => {}
+  readonly submitted = new Signal<[op: Op]>()
 
   override submitNow(op: Op): Outcome {
     if (op.type === 'unlink' || op.type === 'content') this.#note(op, op.ino)
     else if (op.type === 'rename' && !op.exchange) this.#note(op, op.over)
     const outcome = super.submitNow(op)
-    if (outcome === '') this.onOwn(op)
+    if (outcome === '') this.submitted.emit(op)
     return outcome
   }
 

@@ -31,6 +31,7 @@ import { Proposer } from './proposer.js'
 import type { Sequencer } from './sequencer.js'
 import { SubmissionOrder } from './submission-order.js'
 import { UndecidedChunks } from './undecided-chunks.js'
+import { Signal } from '../../util/signal.js'
 
 /** Of a session that has ended, in place of its last call. */
 const ENDED = 2 ** 52
@@ -43,7 +44,8 @@ const LATE_CALL_MS = 60_000
 
 export class QuorumEngine implements DriveEngine {
   readonly name: string
-  readonly hasOwnLog = false
+  readonly rules = { namesBindInodes: false, mergesContent: false, keepsWriteOrder: true }
+  readonly ownLog = undefined
   readonly isShared = true
   readonly revises = false
   /** Of an op that is submitted the outcome comes later. */
@@ -79,9 +81,9 @@ export class QuorumEngine implements DriveEngine {
   /** Files that this session had locked when it ended, in the calls that are being applied. */
   #lost: number[] | null = null
   /** A lock was granted for which this device has asked so. */
-  onGranted: (ask: number) => void = () => {}
+  readonly lockGranted = new Signal<[ask: number]>()
   /** The session of this device has ended, and its locks on these files. */
-  onSessionEnd: (inos: number[]) => void = () => {}
+  readonly sessionEnded = new Signal<[inos: number[]]>()
   /** Calls of this device that have come back. */
   answered = 0
   /** Entries that were applied since `settle`. */
@@ -102,10 +104,10 @@ export class QuorumEngine implements DriveEngine {
       this.#counted.set(inc, { last, ops: new Reader(ops).uint() })
     }
     this.#locks = new LockTable(host.getMeta(LOCKS) as string | undefined)
-    this.#locks.onGranted = (session, ask) => { if (session === this.#session) this.onGranted(ask) }
-    this.#locks.onWaiting = () => this.proposer.hurry()
+    this.#locks.granted.on((session, ask) => { if (session === this.#session) this.lockGranted.emit(ask) })
+    this.#locks.waiterAdded.on(() => this.proposer.hurry())
     const { tree } = host
-    tree.rows.onFlush = () => this.#writeCounts()
+    tree.rows.flushing.on(() => this.#writeCounts())
     const calls = this.#calls = host.calls!
     this.#reaping = new Alarm(calls.timers)
     this.#undecided = new UndecidedChunks({
@@ -132,13 +134,15 @@ export class QuorumEngine implements DriveEngine {
         }
       },
     })
-    this.submissions = new SubmissionOrder(this.proposer, calls.timers)
+    this.submissions = new SubmissionOrder(this.proposer, calls)
   }
 
   // --- the quorum -----------------------------------------------------------
 
   /** The place of the last call that is applied here. */
   get place(): number { return this.#place }
+
+  get waiting(): number { return this.proposer.waiting }
 
   get answersSoon(): boolean { return this.proposer.isUp }
 
@@ -371,7 +375,7 @@ export class QuorumEngine implements DriveEngine {
     this.#lost = null
     this.submissions.sessionEnded(lost)
     this.#session = -1
-    this.onSessionEnd(lost)
+    this.sessionEnded.emit(lost)
     this.proposer.renew(lost)
   }
 
@@ -459,7 +463,6 @@ export class QuorumEngine implements DriveEngine {
   unsettled(): undefined { return undefined }
   stated(): Vector { return new Map() }
   owesStatement(): boolean { return false }
-  context(): [] { return [] }
 
   /** What has its place keeps it. */
   settle(): number {
@@ -487,15 +490,4 @@ export class QuorumEngine implements DriveEngine {
     this.#reaping.close()
     this.proposer.close()
   }
-
-  // --- of a log of its own, which there is none of --------------------------
-
-  share(): void { /* it is from the start */ }
-  closed(): never { throw new Error('invariant: an entry of this device in a drive with one log') }
-  redo(): Outcome { return 'EIO' }
-  submitNow(): never { throw new Error('invariant: an op that does not wait, where a quorum decides') }
-  begin(): void { /* nothing begins */ }
-  hold(): void { /* nothing is made here that could be held */ }
-  get waiting(): number { return this.proposer.waiting }
-  goOn(): void { /* nothing was held */ }
 }

@@ -8,6 +8,7 @@
  * An owner is a process (range locks) or an open file (flock), in a session of a device.
  */
 import type { LockOp } from '../../log/ops.js'
+import { Signal } from '../../util/signal.js'
 
 /** Held and waited for, in the whole drive: all are kept in one value of the index. */
 export const MAX_LOCKS = 4096
@@ -33,9 +34,9 @@ export class LockTable {
   readonly #maxLocks: number
   #count = 0
   /** A request that `ask` numbers is granted; in the middle of applying a call. */
-  onGranted: (session: number, ask: number) => void = () => {}
+  readonly granted = new Signal<[session: number, ask: number]>()
   /** Somebody waits for a lock that another has. */
-  onWaiting: () => void = () => {}
+  readonly waiterAdded = new Signal()
   /** Changed since `save`. */
   isChanged = false
 
@@ -95,7 +96,7 @@ export class LockTable {
     if (!waits) return 'EAGAIN'
     if (!lock.isFlock && this.#wouldWaitForItself(file, lock)) return 'EDEADLK'
     file.waiting.push(lock)
-    this.onWaiting()
+    this.waiterAdded.emit()
     return ''
   }
 
@@ -152,7 +153,7 @@ export class LockTable {
     lock.start = Math.min(lock.start, ...next.map((h) => h.start))
     lock.end = Math.max(lock.end, ...next.map((h) => h.end))
     file.held.push(lock)
-    this.onGranted(lock.session, ask)
+    this.granted.emit(lock.session, ask)
   }
 
   #grant(file: File): void {

@@ -2,19 +2,17 @@
  * Brings changes to the proposer in the order in which programs made them, although some have to wait: a change of a name
  * for content that was written before it, and content for its chunks to be durable.
  */
-import type { Timers } from '../../clock.js'
 import type { Op } from '../../log/ops.js'
 import type { Outcome } from '../../tree/tree.js'
 import { endsWithSession, type Proposer } from './proposer.js'
+import type { CallHost } from '../engine.js'
 
 /** A change that waits for earlier content looks so often whether the quorum is still there. */
 const LOOK_MS = 100
 
 export class SubmissionOrder {
-  /** Submits all that programs have written so far. Undefined: that is done. */
-  submitWritten: () => Promise<void> | undefined = () => undefined
   readonly #proposer: Proposer
-  readonly #timers: Timers
+  readonly #host: Pick<CallHost, 'timers' | 'submitWritten'>
   /** Set while a change waits for its turn, until the last of them has had it. */
   #turn: Promise<void> | undefined
   /** Changes that have had to wait, until they have their outcomes. */
@@ -22,9 +20,9 @@ export class SubmissionOrder {
   /** The files that the last session had locked. Another array each time that a session ends. */
   #lost: readonly number[] = []
 
-  constructor(proposer: Proposer, timers: Timers) {
+  constructor(proposer: Proposer, host: Pick<CallHost, 'timers' | 'submitWritten'>) {
     this.#proposer = proposer
-    this.#timers = timers
+    this.#host = host
   }
 
   /**
@@ -32,11 +30,11 @@ export class SubmissionOrder {
    * counts on that. Unless `isPatient`, the change is refused when the quorum is lost meanwhile.
    */
   afterWritten(isPatient: boolean, propose: () => Promise<Outcome>): Promise<Outcome> {
-    const written = this.submitWritten()
+    const written = this.#host.submitWritten()
     if (!written) return propose()
     return this.#delay(new Promise<Outcome>((resolve, reject) => {
       let isRefused = false
-      const stop = isPatient ? undefined : this.#timers.every(LOOK_MS, () => {
+      const stop = isPatient ? undefined : this.#host.timers.every(LOOK_MS, () => {
         isRefused ||= this.#proposer.isRefusing
         if (isRefused) resolve('EROFS')
       })

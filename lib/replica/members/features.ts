@@ -25,6 +25,7 @@ import type { Liveness } from './liveness.js'
 import type { Members } from './members.js'
 import type { DriveEngine } from '../../order/engine.js'
 import type { Journal } from '../../log/journal.js'
+import { Signal } from '../../util/signal.js'
 
 /** All that this dfs knows, with what begins by it. Names are kept in drives: never use one again for something else. */
 export const FEATURES = {
@@ -42,12 +43,12 @@ const LOOK_MS = 5000
 const HELD_MS = 200
 
 export interface FeaturesHost {
-  readonly settings: Pick<Settings, 'known' | 'setKnown' | 'hasBegun' | 'begin' | 'watch'>
+  readonly settings: Pick<Settings, 'known' | 'setKnown' | 'hasBegun' | 'begin' | 'changed'>
   readonly replica: {
     readonly members: Members
     readonly fencing: Pick<Fencing, 'isGone'>
     readonly liveness: Pick<Liveness, 'heardMs'>
-    readonly engine: Pick<DriveEngine, 'isShared' | 'hasOwnLog'>
+    readonly engine: Pick<DriveEngine, 'isShared' | 'ownLog'>
     readonly journal: Pick<Journal, 'stopped'>
     /** `isHeld`: nothing may be written, since part of this device's log is on its way back. */
     readonly localLog: { readonly isHeld: boolean }
@@ -65,23 +66,26 @@ export interface Greeting { kind: string; name: string; features?: readonly stri
 
 export class Features {
   readonly #p: FeaturesHost
-  readonly #stops: (() => void)[]
+  #stops: (() => void)[] = []
   /** Told when a feature has begun: who does not know it is to be refused from now on. */
-  onBegun: () => void = () => {}
+  readonly changed = new Signal()
   #told = ''
   /** The next attempt to append an op while the log is held. */
   readonly #again: Alarm
 
-  /** When the metadata is there. */
   constructor(parts: FeaturesHost) {
     this.#p = parts
     this.#again = new Alarm(parts.timers)
-    this.#stops = [parts.settings.watch(() => this.#look()), parts.timers.every(LOOK_MS, () => this.#look())]
+  }
+
+  /** Call it once the metadata is complete. */
+  start(): void {
+    this.#stops = [this.#p.settings.changed.on(() => this.#look()), this.#p.timers.every(LOOK_MS, () => this.#look())]
     this.#look()
   }
 
   /** Who can read a drive with a shared log knows all that there is by then. */
-  has(feature: Feature): boolean { return !this.#p.replica.engine.hasOwnLog || this.#p.settings.hasBegun(feature) }
+  has(feature: Feature): boolean { return !this.#p.replica.engine.ownLog || this.#p.settings.hasBegun(feature) }
 
   /** All that have begun. */
   get begun(): Feature[] { return KNOWN.filter((f) => this.has(f)) }
@@ -113,7 +117,7 @@ export class Features {
 
   #look(): void {
     const { settings, replica: { engine, members }, device: { publicKey } } = this.#p
-    if (engine.isShared && engine.hasOwnLog && members.get(publicKey)) {
+    if (engine.isShared && engine.ownLog && members.get(publicKey)) {
       this.#say(() => {
         settings.setKnown(publicKey, KNOWN)
         for (const feature of KNOWN) if (!settings.hasBegun(feature) && this.#isKnownToAll(feature)) settings.begin(feature)
@@ -122,7 +126,7 @@ export class Features {
     const begun = this.begun.join(' ')
     if (begun === this.#told) return
     this.#told = begun
-    this.onBegun()
+    this.changed.emit()
   }
 
   /** Alone nobody needs it, and the next device to join may be of before. */

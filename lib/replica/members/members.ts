@@ -2,6 +2,7 @@
 import { readCertificate, type Certificate } from '../../keys/certificate.js'
 import { QUORUM_NAME } from '../../order/quorum/identity.js'
 import type { Database } from '../../store/index/database.js'
+import { Signal } from '../../util/signal.js'
 
 export class Members {
   readonly #db: Database
@@ -10,13 +11,13 @@ export class Members {
   readonly #known = new Map<string, { certificate: Certificate; bytes: Buffer }>()
 
   /** One became known; within the open transaction. */
-  onNew: (certificate: Certificate) => void = () => {}
+  readonly added = new Signal<[certificate: Certificate]>()
 
-  /** What people call a device since it was enrolled; undefined: as its certificate does. */
-  renamed: (device: Buffer) => string | undefined = () => undefined
+  readonly #renamed: (device: Buffer) => string | undefined
 
-  /** `touched`: the open transaction has changed. */
-  constructor(db: Database, driveId: Buffer, touched: () => void) {
+  /** `touched`: the open transaction has changed. `renamed`: the name that a device was given after it was enrolled. */
+  constructor(db: Database, driveId: Buffer, touched: () => void, renamed: (device: Buffer) => string | undefined = () => undefined) {
+    this.#renamed = renamed
     this.#db = db
     this.#driveId = driveId
     this.#touched = touched
@@ -32,7 +33,7 @@ export class Members {
   }
 
   #asCalled(certificate: Certificate): Certificate {
-    const name = this.renamed(certificate.device)
+    const name = this.#renamed(certificate.device)
     return name === undefined ? certificate : { ...certificate, name }
   }
 
@@ -49,7 +50,7 @@ export class Members {
     if (!certificate || this.get(certificate.device)) return false
     this.#db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(certificate.device, bytes)
     this.#known.set(certificate.device.toString('latin1'), { certificate, bytes: Buffer.from(bytes) })
-    this.onNew(certificate)
+    this.added.emit(certificate)
     this.#touched()
     return true
   }

@@ -6,6 +6,7 @@ import { openRandom, sealRandom } from '../../seal/random-nonce.js'
 import type { KnownBackend, ObjectTable } from '../object-table.js'
 import { BackendError, faultOf, type Backend, type Credentials, type Fault } from './backend.js'
 import { loadModule, parseAddress } from './load.js'
+import { Signal } from '../../util/signal.js'
 
 export type RequestKind = 'put' | 'read' | 'list' | 'remove'
 export interface Trouble { fault: Fault; why: string; sinceMs: number }
@@ -25,7 +26,7 @@ export class Providers {
   /** What the last request ended with, if that was a fault. */
   trouble: Trouble | undefined
   /** Told when that has changed. */
-  onTrouble: () => void = () => {}
+  readonly troubled = new Signal()
 
   /** `key` seals credentials, 32 bytes. */
   constructor(key: Buffer) {
@@ -90,6 +91,6 @@ export class Providers {
   #note(trouble: Trouble | undefined): void {
     const isNews = this.trouble?.why !== trouble?.why
     this.trouble = trouble
-    if (isNews) this.onTrouble()
+    if (isNews) this.troubled.emit()
   }
 }

@@ -57,7 +57,7 @@ export interface TieringHost {
   readonly chunks: ChunkTable
   readonly journal: { touched(): void; durable(): Promise<void>; readonly stopped: Error | null }
   readonly timers: Timers
-  readonly space: { readonly isLow: boolean; take(bytes: number, dirtyBytes: number): void; droppable: () => number }
+  readonly space: { readonly isLow: boolean; take(bytes: number, dirtyBytes: number): void }
   readonly warnings: { set(key: string, text: string): void; clear(key: string): void }
   /** The file at `path` is about to go. */
   readonly pool?: { forget(path: string): void }
@@ -90,18 +90,21 @@ export class Tiering {
   #isClosed = false
 
   /** `isReplaced`: the store was copied, or put back from a copy. */
-  constructor(host: TieringHost, isReplaced: boolean) {
+  constructor(host: TieringHost) {
     this.#p = host
     this.#ticker = new Alarm(host.timers)
     this.#providers = new Providers(host.keys.backendKey)
-    this.#providers.onTrouble = () => this.#warn()
+    this.#providers.troubled.on(() => this.#warn())
     host.store.elsewhere = {
       read: (segment, offset, length) => this.#remoteOf(segment).then(([remote, object]) => remote.read(object, offset, length)),
       borrow: (segment) => this.#remoteOf(segment).then(([remote, object]) => remote.borrow(object)),
       removed: (segment) => this.#removed(segment),
     }
-    host.space.droppable = () => this.#droppableBytes
-    if (hasBackend(host.db)) this.#load(isReplaced)
+  }
+
+  /** `isReplaced`: the index is a copy or a restored backup. */
+  start(isReplaced: boolean): void {
+    if (hasBackend(this.#p.db)) this.#load(isReplaced)
   }
 
   #begin(): void {
@@ -279,7 +282,7 @@ export class Tiering {
   /** Readers close the files a moment later. */
   #freed(): Promise<boolean> { return new Promise((resolve) => void this.#p.timers.after(FREED_MS, () => resolve(true))) }
 
-  get #droppableBytes(): number {
+  get droppableBytes(): number {
     if (this.#target === 0) return 0
     let bytes = this.#remote?.blocks.bytes ?? 0
     for (const { segment, bytes: size } of this.#stored.values()) if (this.#mayGo(segment)) bytes += size
@@ -308,7 +311,7 @@ export class Tiering {
   #trim(): void {
     if (!this.#remote) return
     while (this.#remote.blocks.bytes > this.#cacheBytes / 2) this.#remote.blocks.dropOldest()
-    const over = this.#droppableBytes - this.#cacheBytes
+    const over = this.droppableBytes - this.#cacheBytes
     if (over > 0) this.#dropCopies(over)
     if (this.#p.space.isLow) this.#dropCopies(TIGHT_BYTES)
   }

@@ -57,17 +57,6 @@ export async function openDirectory(storeDir: string, { passphrase, unlocked }: 
   }
 }
 
-/** Gives back what `openDirectory` gave, if `use` fails. */
-export async function orGiveBack<T>({ db, lock }: StoreDirectory, use: () => Promise<T>): Promise<T> {
-  try {
-    return await use()
-  } catch (e) {
-    db.close()
-    lock.release()
-    throw e
-  }
-}
-
 /** On a small disk segments are small too: compacting one needs room for what lives in it. */
 export function openSegments(dir: string, driveId: Buffer, stored: ReadonlyMap<number, number> = new Map()): SegmentStore {
   const fs = statfsSync(dir)

@@ -35,6 +35,7 @@ import { HEADER_BYTES, RECORD_BYTES, recordHeader, segmentHeader } from './recor
 import { segmentOf, type Segment } from './segment.js'
 import { StoredSegments } from './stored-segments.js'
 import { asFull, codeOf, writeAll, writeAllSync } from './write.js'
+import { Signal } from '../../util/signal.js'
 
 const HEADS = ['small', 'bulk', 'kept'] as const
 const fdatasyncAsync = promisify(fdatasync)
@@ -141,10 +142,10 @@ export class SegmentStore extends StoredSegments {
   keptBlocks: KeptBlocks | null = null
 
   /** A segment's file is about to be removed: who has it open holds its space. */
-  onRemove: () => void = () => {}
+  readonly segmentRemoved = new Signal()
 
   /** Called once, when the store stops. */
-  onStop: (why: DfsError) => void = () => {}
+  readonly failed = new Signal<[why: DfsError]>()
 
   /** Set after a failed write or sync: the reason. Reading still works. */
   get stopped(): DfsError | undefined { return this.#stopped }
@@ -161,7 +162,7 @@ export class SegmentStore extends StoredSegments {
     if (!s?.isHere || s.lent > 0 || !this.isComplete(segment)) return false
     s.isHere = false
     this.#closeFile(s)
-    this.onPlace(segment, undefined)
+    this.placeChanged.emit(segment, undefined)
     return true
   }
 
@@ -282,7 +283,7 @@ export class SegmentStore extends StoredSegments {
   }
 
   #closeFile(s: Segment): void {
-    this.onRemove()
+    this.segmentRemoved.emit()
     this.readers.forget(s.number)
     this.#retired.push({ ...s })
     s.fd = -1
@@ -580,7 +581,7 @@ export class SegmentStore extends StoredSegments {
   }
 
   #stop(why: string, cause: unknown): DfsError {
-    if (!this.#stopped) this.onStop(this.#stopped = fail('STORE_STOPPED', `${why}; the store has stopped`, cause))
+    if (!this.#stopped) this.failed.emit(this.#stopped = fail('STORE_STOPPED', `${why}; the store has stopped`, cause))
     return this.#stopped
   }
 }

@@ -4,6 +4,7 @@ import { fail } from '../../errors.js'
 import { SegmentReaders } from './readers.js'
 import { scanSegment, type ScannedRecord } from './scan.js'
 import type { Segment } from './segment.js'
+import { Signal } from '../../util/signal.js'
 
 /** A file with a whole segment, which stays until `release` is called. */
 export interface Lent { path: string; release(): void }
@@ -23,7 +24,7 @@ export class StoredSegments {
   /** Where segments are read whose files are not here. */
   elsewhere: SegmentsElsewhere | null = null
   /** Told when the file of a segment has gone from this disk (`path` undefined), or is here again. */
-  onPlace: (segment: number, path: string | undefined) => void = () => {}
+  readonly placeChanged = new Signal<[segment: number, path: string | undefined]>()
   protected readonly segments = new Map<number, Segment>()
   protected readonly readers = new SegmentReaders((segment) => this.pathOf(segment))
   #uses = 0
@@ -76,7 +77,7 @@ export class StoredSegments {
     const s = this.segments.get(segment)
     if (!s) return
     s.isHere = true
-    this.onPlace(segment, this.pathOf(segment))
+    this.placeChanged.emit(segment, this.pathOf(segment))
   }
 
   // --- reading ---

@@ -48,6 +48,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly isVerified = true
   readonly isKept = true
   readonly #drive: SwarmHost
+  readonly #stopHearing: () => void
+  readonly #stopFetching: (() => void) | undefined
   readonly #links: ChunkLinks
   readonly #exchange: ChunkExchange
   readonly #giving: Giving
@@ -90,13 +92,13 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       caughtUp: () => this.#caughtUp(),
       ...(drive.freshMs !== undefined && { freshMs: drive.freshMs }),
     })
-    drive.arrivals.onKept = (nums) => {
+    this.#stopHearing = drive.arrivals.kept.on((nums) => {
       if (this.#peers.size === 0 || this.#kept.length >= MAX_ANNOUNCED) return
       this.#kept.push(...nums)
       void this.#announce()
-    }
+    })
     if (drive.cache) drive.cache.holders = this
-    if (drive.ownShare) drive.ownShare.onMore = () => this.moreMissing()
+    this.#stopFetching = drive.ownShare?.moreToFetch.on(() => this.moreMissing())
     if (drive.repair) drive.repair.repairProgress.chunkFetcher = this
   }
 
@@ -271,8 +273,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#isClosed = true
     this.#confirmer.close()
     this.#giving.close()
-    this.#drive.arrivals.onKept = () => {}
-    if (this.#drive.ownShare) this.#drive.ownShare.onMore = () => {}
+    this.#stopHearing()
+    this.#stopFetching?.()
     if (this.#drive.cache?.holders === this) this.#drive.cache.holders = null
     if (this.#drive.repair?.repairProgress.chunkFetcher === this) this.#drive.repair.repairProgress.chunkFetcher = null
     for (const waiters of this.#waiters.values()) for (const w of waiters) w.reject(fail('EIO', 'the drive is being closed'))

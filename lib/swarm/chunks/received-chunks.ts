@@ -4,6 +4,8 @@ import { isDfsError } from '../../errors.js'
 import type { Journal } from '../../log/journal.js'
 import { ELSEWHERE, type ChunkTable } from '../../store/chunk-table.js'
 import type { SegmentStore } from '../../store/segments/segments.js'
+import { Signal } from '../../util/signal.js'
+import type { Space } from '../../store/space.js'
 
 /** Sealed bytes that wait for the disk; what comes meanwhile is read and not kept, and fetched again another time. */
 const MAX_WAITING_BYTES = 48 << 20
@@ -22,10 +24,8 @@ export interface ArrivalsHost {
   /** `guard`: keeps gc from the segments that are written to, until the function given is called. */
   readonly flusher: { guard(): () => void }
   /** `take` throws ENOSPC. */
-  readonly space: { take(bytes: number, dirtyBytes: number): void }
+  readonly space: Pick<Space, 'take' | 'roomMaker'>
   readonly files: { readonly dirtyBytes: number }
-  /** `mayKeep`: whether this device keeps it; `bytes`: with what waits for the disk. Absent: it keeps everything. */
-  readonly cache?: { mayKeep?(num: number, bytes: number): boolean }
 }
 
 interface Waiting { num: number; sealed: Buffer; done: (isKept: boolean) => void }
@@ -38,9 +38,9 @@ export class Arrivals {
   #working: Promise<void> | null = null
   #isClosed = false
   /** There was no room. */
-  onFull: () => void = () => {}
+  readonly diskFull = new Signal()
   /** Told of chunks that are here now, durably but for the index. */
-  onKept: (nums: number[]) => void = () => {}
+  readonly kept = new Signal<[nums: number[]]>()
 
   constructor(parts: ArrivalsHost) {
     this.#p = parts
@@ -48,7 +48,7 @@ export class Arrivals {
 
   /** `sealed` is what the chunk's id names. Resolves when its bytes are no longer needed; false: not kept, and nothing is lost but the work. */
   keep(num: number, sealed: Buffer): Promise<boolean> {
-    if (this.#isClosed || this.#p.journal.stopped || this.#bytes + sealed.length > MAX_WAITING_BYTES || this.#p.cache?.mayKeep?.(num, this.#bytes + sealed.length) === false) return Promise.resolve(false)
+    if (this.#isClosed || this.#p.journal.stopped || this.#bytes + sealed.length > MAX_WAITING_BYTES || !this.#p.space.roomMaker.to.mayKeep(num, this.#bytes + sealed.length)) return Promise.resolve(false)
     this.#bytes += sealed.length
     this.#waitingBytes += sealed.length
     return new Promise<boolean>((done) => {
@@ -84,7 +84,7 @@ export class Arrivals {
       await this.#store(batch, bytes)
       kept = true
     } catch (e) {
-      if (isDfsError(e, 'ENOSPC')) this.onFull()
+      if (isDfsError(e, 'ENOSPC')) this.diskFull.emit()
       // A full disk is no fault, and a store that has stopped says so itself.
       if (!isDfsError(e, 'ENOSPC') && !isDfsError(e, 'STORE_STOPPED')) process.emitWarning(`chunks that came cannot be kept: ${(e as Error).message}`)
     }
@@ -110,12 +110,12 @@ export class Arrivals {
         const now = chunks.get(num)
         if (!now || (now.seg !== ELSEWHERE && !chunks.bad.has(num))) return
         chunks.move(num, places[i]!.segment, places[i]!.offset)
-        chunks.onHere(num)
+        chunks.stored.emit(num)
         here.push(num)
       })
       if (here.length === 0) return
       journal.touched()
-      this.onKept(here)
+      this.kept.emit(here)
     } finally {
       done()
     }

@@ -63,8 +63,7 @@ export class DeviceLocks {
       timers: host.timers, device: host.device.publicKey.toString('hex'),
       use: (file) => this.#use(file), handOver: (file) => this.#handOver(file), hasApplied: (logs) => this.#hasApplied(logs),
     })
-    views.mayBeUsing = (device) => !this.#isDelegating && this.delegations.isLinked(device.toString('hex'))
-    this.#table.onGranted = (_session, ask) => this.#asks.get(ask)?.('')
+    this.#table.granted.on((_session, ask) => this.#asks.get(ask)?.(''))
   }
 
   /** The locks of one mount. */
@@ -80,6 +79,9 @@ export class DeviceLocks {
       end: () => { for (const ino of this.#table.end(session)) this.#changed(ino) },
     }
   }
+
+  /** Whether a program on another device may be using a database without this device knowing of its locks. */
+  mayBeUsing(device: Buffer): boolean { return !this.#isDelegating && this.delegations.isLinked(device.toString('hex')) }
 
   get #isDelegating(): boolean {
     const { keys, settings, features } = this.#host

@@ -38,7 +38,7 @@ export type Shown =
 
 export class FileViews {
   /** Whether a program on this other device may be using a database without this device knowing of its locks. */
-  mayBeUsing: (device: Buffer) => boolean = () => false
+  readonly #mayBeUsing: (device: Buffer) => boolean
   readonly #host: FileViewsHost
   readonly #engine: CausalEngine
   readonly #tree: ViewTree
@@ -52,14 +52,19 @@ export class FileViews {
   readonly #removedFrom = new Map<number, Place>()
   readonly #displaced: DisplacedFiles
 
-  constructor(host: FileViewsHost, engine: CausalEngine) {
+  constructor(host: FileViewsHost, engine: CausalEngine, mayBeUsing: (device: Buffer) => boolean) {
+    this.#mayBeUsing = mayBeUsing
     this.#host = host
     this.#engine = engine
     this.#tree = new ViewTree(host, engine)
     this.#displaced = new DisplacedFiles(host)
     host.posix.holders.add((ino) => this.#cloneOf(ino) !== undefined)
     host.posix.holders.add((ino) => this.#removedFrom.has(ino) && host.files.find(ino)?.isDirty === true)
-    const { sql } = host.replica.db
+  }
+
+  /** Restores the views of databases that the last session has left with a journal. */
+  start(): void {
+    const { sql } = this.#host.replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS guarded(ino INTEGER PRIMARY KEY)')
     for (const ino of sql.prepare('SELECT ino FROM guarded').pluck().all() as number[]) {
       const view = this.#viewOf(ino)
@@ -246,7 +251,7 @@ export class FileViews {
   /** The main file is written to, which may replay another device's journal. Returns whether that has frozen the view. */
   #guardReplay(view: FileView): boolean {
     const journals = view.isDatabase ? this.#foreignJournals(view) : []
-    if (!journals.some((journal) => this.mayBeUsing(this.#tree.authorOf(journal)))) {
+    if (!journals.some((journal) => this.#mayBeUsing(this.#tree.authorOf(journal)))) {
       // Half a replay needs its journal, even if the journal's writer has finished with it meanwhile.
       for (const journal of journals) this.#tree.takeOver(journal)
       return false

@@ -190,7 +190,7 @@ export class ViewTree {
     const op: UnlinkOp = { type: 'unlink', parent: place.dir, name: place.name, ino: inode.ino, dir: false, time: clock.now() }
     if (replica.applier.notes.isOn()) op.basis = {}
     // A block may yet put another version into the file.
-    this.#merge(replica.applier.merge.isReordered ? { ...op, version: inode.version } : op)
+    this.#merge(replica.applier.merge.order.to.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
   }
 

@@ -2,28 +2,24 @@
  * A device of the simulation: the real tree, log, order, inbox and swarm code
  * over a fake disk, clock and network. Programs make ops where a mount would.
  */
-import { adopt, mayBeginResync, resync } from '../../../lib/join/resync.js'
+import { adopt, resync } from '../../../lib/join/resync.js'
 import { becomeMember } from '../../../lib/join/join.js'
 import { SnapshotIntake, type Linked } from '../../../lib/swarm/snapshots/download.js'
-import { Inbox } from '../../../lib/replica/inbox.js'
+import type { Inbox } from '../../../lib/replica/inbox.js'
 import { certify } from '../../../lib/keys/certificate.js'
 import { anotherDevice, deviceFromSeed, newIncarnation, type Device } from '../../../lib/keys/device.js'
 import type { DriveKeys } from '../../../lib/keys/derive.js'
 import { fromMs, type Clock, type Timers } from '../../../lib/clock.js'
-import { treeSealer } from '../../../lib/tree/sealer.js'
 import type { LocalChunk } from '../../../lib/log/ops.js'
 import { ASIDE_AFTER_MS } from '../../../lib/limits.js'
 import { INO_HIGH, type Op } from '../../../lib/log/ops.js'
-import { Replica } from '../../../lib/replica/replica.js'
-import { CausalEngine } from '../../../lib/order/causal/engine.js'
+import type { Replica } from '../../../lib/replica/replica.js'
 import { findNonce, sealOf, signBlock } from '../../../lib/order/chain/block.js'
-import { ChainEngine } from '../../../lib/order/chain/engine.js'
-import { rescue, rebased } from '../../../lib/join/rebase.js'
+import type { ChainEngine } from '../../../lib/order/chain/engine.js'
 import { chunkId, sealedLength } from '../../../lib/seal/chunk.js'
 import { Arrivals } from '../../../lib/swarm/chunks/received-chunks.js'
-import { ChunkTable } from '../../../lib/store/chunk-table.js'
+import type { ChunkTable } from '../../../lib/store/chunk-table.js'
 import { readHello, writeHello } from '../../../lib/swarm/hello.js'
-import type { SwarmHost } from '../../../lib/swarm/host.js'
 import type { Link } from '../../../lib/swarm/net/link.js'
 import { Peers } from '../../../lib/swarm/peers.js'
 import type { Outcome } from '../../../lib/tree/tree.js'
@@ -34,6 +30,13 @@ import { SimSegments } from './segments.js'
 import { SimDrive } from './whole.js'
 import type { World } from './world.js'
 import { timelineOf } from '../../helpers/timeline.js'
+import { assemble, start } from '../../../lib/assembly/assemble.js'
+import { openDisk } from '../../../lib/assembly/disk.js'
+import { openMetadata, startMetadata } from '../../../lib/assembly/metadata.js'
+import { metadataHostOf, swarmHostOf, type Restarts } from '../../../lib/assembly/swarm-host.js'
+import { Lifetime } from '../../../lib/util/lifetime.js'
+import { NO_DIR, simPlatform } from './platform.js'
+import { KNOWN } from '../../../lib/replica/members/features.js'
 
 /** Sealed bytes of each log that are kept: little, so that logs are truncated. */
 export const KEEP_LOG_BYTES = 4096
@@ -59,6 +62,7 @@ export interface SimNode {
 
 /** What the device is while it has power. */
 interface Session {
+  life: Lifetime
   timers: Timers & { stop(): void }
   db: SimDatabase
   store: SimStore | SimSegments
@@ -141,6 +145,7 @@ export class SimDevice {
     replica.tree.makeRoot(0, 0, this.clock.now())
     replica.tree.rows.setAuthor(1, this.name)
     if (this.world.hasChain) replica.share()
+    if (!this.world.graces && this.world.retentionMs > 0) replica.settings.set('retention', `${this.world.retentionMs / 1000}s`)
     replica.journal.touched()
     replica.journal.commit()
     replica.journal.durable(true).catch(() => {})
@@ -165,40 +170,30 @@ export class SimDevice {
     const { world, clock } = this
     const timers = world.timers()
     const db = new SimDatabase(this.disk, timers)
-    const chunks = new ChunkTable(db)
-    const segments = world.graces && new SimSegments(this.disk, timers)
+    const life = new Lifetime()
     const simple = new SimStore(this.disk, timers)
-    const store = segments ?? simple
-    const replica: Replica = new Replica({
-      db, keys: this.keys, device: this.device, clock: this.clock, timers, chunks, sealer: treeSealer(this.keys), makeEngine: (host) => (world.hasChain ? new ChainEngine(host, world.order) : new CausalEngine(host)), store,
-      gone: (ino) => this.#gone(ino), keepLogBytes: world.keepLogBytes, aside: { afterMs: ASIDE_AFTER_MS, upMs: UP_MS },
-      ...(world.graces && { stating: world.graces.stating }),
-    })
-    const { log, tree, journal, engine, members, history } = replica
-    if (!segments) history.retentionMs = () => world.retentionMs
-    if (!segments && world.retentionMs > 0) timers.every(SWEEP_MS, () => { while (history.sweep(() => false)) { /* it goes on */ } })
+    const store = world.graces ? new SimSegments(this.disk, timers) : simple
+    const disk = openDisk(simPlatform(world, this.disk, clock, timers, () => this.diskBytes), { dir: NO_DIR, keys: this.keys, device: this.device, db, store: store.asStore }, life)
+    const options = { keepLogBytes: world.keepLogBytes, aside: { afterMs: ASIDE_AFTER_MS, upMs: UP_MS }, ...world.graces }
+    const drive = world.graces && new SimDrive(this, assemble(disk, options))
+    const parts = drive ?? { ...disk, ...openMetadata(disk, options) }
+    const { chunks, replica, log, tree, journal, engine, inbox } = parts
+    if (!drive) replica.gone.on((ino) => this.#gone(ino))
+    if (!drive && world.retentionMs > 0) timers.every(SWEEP_MS, () => { while (replica.history.sweep(() => false)) { /* it goes on */ } })
     // What was under way when the power was cut may still come to the journal.
-    journal.onStop = (e) => { if (db.sql.open) world.broken(this, e) }
-    const drive = segments && SimDrive.make({ device: this, db, timers, chunks, segments, replica, graces: world.graces! })
-    const submitNow = engine.submitNow.bind(engine)
-    engine.submitNow = (op) => (op.type === 'author' ? submitNow(op) : world.submitted(this, op, () => submitNow(op)))
-    const onEntry = journal.onEntry
-    journal.onEntry = (e) => {
-      onEntry(e)
-      world.entryMade(this, e)
+    journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
+    const own = engine.ownLog!
+    const submitNow = own.submitNow.bind(own)
+    own.submitNow = (op) => {
+      if (op.type === 'author') return submitNow(op)
+      if (op.type !== 'aside' && db.getMeta('anew') === 1) world.count('done again')
+      return world.submitted(this, op, () => submitNow(op))
     }
-    const files = drive?.files ?? { dirtyBytes: 0, *dirtyFiles() {}, isLive: false, find: () => undefined, flush: () => Promise.resolve(), flushSmall: () => undefined }
-    const inbox = new Inbox({ keys: this.keys, replica, files, timers, posix: drive?.posix ?? { received: () => {} } })
-    const arrivals = drive?.arrivals ?? new Arrivals({ chunks, store, journal, timers, files, flusher: { guard: () => () => {} }, space: { take: () => {} } })
-    const stand = world.isPlaced ? new SimPlacing({ device: this, db, timers, chunks, store: simple, replica }) : undefined
-    const placement: Placed | undefined = stand ?? (drive && { ...drive.placement, cache: drive.cache })
-    const host: SwarmHost = {
-      ...(placement && { ownShare: placement.ownShare, reports: placement.reports, factors: placement.factors, fleet: placement.fleet, cache: placement.cache, random: () => world.random() }),
-      keys: this.keys, device: this.device, deviceName: this.name, timers, log, journal, members, inbox, chunks, arrivals, store, source: drive?.source ?? { provider: null }, files,
-      ...(drive && { receipts: drive.receipts, freshMs: world.graces!.freshMs, deadChunks: (ids) => drive.deadChunks(ids) }),
-      space: { freeBytes: () => 1e9 }, share: () => replica.share(), snapshot: (withChunks) => replica.snapshot(withChunks), replica,
-      get mayBeginResync() { return mayBeginResync(db, clock.nowMs()) },
-      random: () => world.random(),
+    journal.entryClosed.on((e) => world.entryMade(this, e))
+    const stand = world.isPlaced ? new SimPlacing(this, parts, simple) : undefined
+    const placement: Placed | undefined = stand ?? drive
+    const random = () => world.random()
+    const restarts: Restarts = {
       becomeAnother: (why) => {
         if (this.live?.replica !== replica) return
         world.count('became another')
@@ -209,12 +204,16 @@ export class SimDevice {
         this.#beginResync(links).catch((e: Error) => world.broken(this, e))
       },
     }
+    const files = { dirtyBytes: 0, isLive: false }
+    const host = drive ? swarmHostOf(drive, restarts, { random, freshMs: world.graces!.freshMs }) : metadataHostOf(parts, {
+      ...stand, files, random, source: { provider: null }, arrivals: new Arrivals({ ...parts, files, flusher: { guard: () => () => {} } }),
+    }, restarts)
     const peers = new Peers(host)
     peers.onNotice = (text) => {
       this.notices.push(text)
       world.noticed(this, text)
     }
-    this.state = { is: 'on', at: { timers, db, store, chunks, replica, inbox, peers, placement, drive } }
+    this.state = { is: 'on', at: { life, timers, db, store, chunks, replica, inbox, peers, placement, drive } }
     world.trace(`${this.name} boots: next op ${journal.nextOpCounter}, entry ${log.head(journal.incarnation).seq}`)
     for (const [inc, seq] of log.heads()) {
       const placed = timelineOf(engine).tail.filter((e) => e.inc === inc)
@@ -222,10 +221,9 @@ export class SimDevice {
     }
     world.rebooted(this, journal.newOpId())
     world.onBoot(this)
-    replica.start()
-    this.#rescue()
+    if (drive) return start(drive)
+    startMetadata(parts)
     stand?.start()
-    drive?.start()
     if (world.hasChain && this.keys.canWrite) timers.every(world.between(500, 4000), () => this.#mine())
     for (const ino of tree.rows.orphans()) this.#gone(ino)
   }
@@ -243,8 +241,7 @@ export class SimDevice {
   }
 
   #gone(ino: number): void {
-    const { drive, replica: { tree, engine, journal } } = this.s
-    if (drive) return drive.posix.forget(ino)
+    const { tree, engine, journal } = this.s.replica
     if (!engine.mayReap(ino)) return
     tree.reap(ino)
     journal.touched('derived')
@@ -311,27 +308,6 @@ export class SimDevice {
     this.boot()
   }
 
-  /** What only the index of before had. */
-  #rescue(): void {
-    const { db, replica } = this.s
-    if (db.getMeta('anew') === 1) replica.localLog.whenReady(() => this.#rescueNow())
-  }
-
-  #rescueNow(): void {
-    const { db, replica } = this.s
-    const disk = new SimDisk()
-    disk.image = this.disk.before
-    const old = new SimDatabase(disk, this.s.timers)
-    const ops = this.keys.canWrite ? rescue(old, replica, this.keys, treeSealer(this.keys), this.publicKey, true) : 0
-    old.close()
-    this.world.trace(`${this.name} does ${ops} ops again`)
-    for (let n = ops; n > 0; n--) this.world.count('done again')
-    rebased(db)
-    db.setMeta('anew', 0)
-    replica.journal.touched()
-    replica.journal.settle().then(() => { this.disk.before = undefined }, () => {})
-  }
-
   /** The disk as it was at an earlier time. */
   restore(backup: ReturnType<SimDisk['copy']>): void {
     this.disk.image = backup.image
@@ -379,10 +355,9 @@ export class SimDevice {
   crash(keep: number): void {
     const { state } = this
     if (state.is === 'off') return
-    if (state.is === 'on') state.at.drive?.halt()
     this.#down()
     this.disk.cut(keep)
-    state.at.db.close()
+    halt(state)
     this.world.crashed(this)
   }
 
@@ -403,7 +378,7 @@ export class SimDevice {
 
   hello(): Buffer {
     if (this.state.is === 'on') return Buffer.from(this.state.at.peers.hello())
-    return Buffer.from(writeHello({ kind: this.keys.kind, name: this.name, certificate: this.#certificate() }))
+    return Buffer.from(writeHello({ kind: this.keys.kind, name: this.name, certificate: this.#certificate(), features: KNOWN }))
   }
 
   #certificate(): Buffer | undefined {
@@ -460,7 +435,7 @@ export class SimDevice {
       void engine.submit(op)
       return 'EBUSY'
     }
-    return engine.submitNow(op)
+    return engine.ownLog!.submitNow(op)
   }
 
   newIno(): number { return this.s.replica.journal.newIno() }
@@ -489,6 +464,14 @@ export class SimDevice {
     const { log } = this.s.replica
     return n === 0 ? '0' : `${log.incarnationId(Math.floor(n / INO_HIGH)).toString('hex').slice(0, 12)}:${n % INO_HIGH}`
   }
+}
+
+/** Ends a session at once. Nothing of it reaches the disk or the network any more. */
+export function halt(state: State): void {
+  if (state.is === 'off') return
+  if (state.is === 'on') state.at.peers.close()
+  state.at.db.close()
+  if (state.is === 'on') void state.at.life.abort(new Error('the power is cut'))
 }
 
 /** Content decides id, hash and sealed bytes, as with convergent sealing. */

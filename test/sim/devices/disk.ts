@@ -9,8 +9,9 @@
 import Sqlite from 'better-sqlite3'
 import type { Timers } from '../../../lib/clock.js'
 import type { SegmentRecord } from '../../../lib/store/segments/batch.js'
-import type { Place } from '../../../lib/store/segments/segments.js'
+import type { Place, SegmentStore } from '../../../lib/store/segments/segments.js'
 import { Database } from '../../../lib/store/index/database.js'
+import { Signal } from '../../../lib/util/signal.js'
 
 /** A segment takes so many chunks. */
 const SEGMENT_CHUNKS = 8
@@ -131,12 +132,17 @@ export class SimStore {
   readonly #disk: SimDisk
   readonly #timers: Timers
   #count: number
+  readonly failed = new Signal<[Error]>()
+  readonly segmentRemoved = new Signal()
 
   constructor(disk: SimDisk, timers: Timers) {
     this.#disk = disk
     this.#timers = timers
     this.#count = [...disk.chunks.keys()].reduce((n, at) => Math.max(n, indexOf(at) + 1), 0)
   }
+
+  /** As what it stands for. */
+  get asStore(): SegmentStore { return this as unknown as SegmentStore }
 
   append(records: SegmentRecord[]): Promise<Place[]> {
     const places = records.map((r) => {

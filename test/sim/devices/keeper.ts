@@ -5,24 +5,24 @@ import type { Timers } from '../../../lib/clock.js'
 import { setOwnIncarnation } from '../../../lib/log/log.js'
 import { deviceFromSeed, newIncarnation, type Device } from '../../../lib/keys/device.js'
 import { DriveKeys } from '../../../lib/keys/derive.js'
-import { GarbageCollector } from '../../../lib/storage-peer/garbage-collector.js'
-import { SealedReplica } from '../../../lib/storage-peer/sealed-replica.js'
-import { SealedArrivals } from '../../../lib/storage-peer/storage-peer.js'
-import { ChunkTable } from '../../../lib/store/chunk-table.js'
-import { Compactor } from '../../../lib/maintenance/segment-compaction.js'
-import { InUse } from '../../../lib/storage-peer/write-guard.js'
+import type { GarbageCollector } from '../../../lib/storage-peer/garbage-collector.js'
+import type { SealedReplica } from '../../../lib/storage-peer/sealed-replica.js'
+import type { ChunkTable } from '../../../lib/store/chunk-table.js'
 import { writeHello } from '../../../lib/swarm/hello.js'
-import type { SwarmHost } from '../../../lib/swarm/host.js'
 import { Peers } from '../../../lib/swarm/peers.js'
 import { SimLink, type SimNode } from './device.js'
-import { SimDatabase, SimDisk, SimStore } from './disk.js'
+import { SimDatabase, SimDisk } from './disk.js'
 import { SimSegments } from './segments.js'
 import type { World } from './world.js'
+import { openDisk } from '../../../lib/assembly/disk.js'
+import { assembleStorage } from '../../../lib/assembly/storage.js'
+import { Lifetime } from '../../../lib/util/lifetime.js'
+import { NO_DIR, simPlatform } from './platform.js'
 
 /** Little, so that snapshots are renewed. */
 const RENEW_BYTES = 4096
 
-interface Session { timers: Timers & { stop(): void }; db: SimDatabase; store: SimStore | SimSegments; chunks: ChunkTable; sealed: SealedReplica; peers: Peers; garbageCollector: GarbageCollector | undefined }
+interface Session { life: Lifetime; timers: Timers & { stop(): void }; db: SimDatabase; store: SimSegments; chunks: ChunkTable; sealed: SealedReplica; peers: Peers; garbageCollector: GarbageCollector }
 
 export class SimKeeper implements SimNode {
   readonly name: string
@@ -54,36 +54,22 @@ export class SimKeeper implements SimNode {
     const db = new SimDatabase(this.disk, timers)
     if (isNew) {
       db.setMeta('drive', this.keys.driveId)
+      db.setMeta('device_name', this.name)
       setOwnIncarnation(db, this.device)
       db.syncWalNow()
     }
-    const chunks = new ChunkTable(db)
-    const segments = world.graces && new SimSegments(this.disk, timers)
-    const store = segments ?? new SimStore(this.disk, timers)
+    const store = new SimSegments(this.disk, timers)
     const clock = { nowMs: () => world.wallMs, now: () => ({ sec: Math.floor(world.wallMs / 1000), nsec: 0 }) }
-    const sealed = new SealedReplica({ db, driveId: this.keys.driveId, clock, timers, chunks, take: () => {}, keepLogBytes: world.keepLogBytes, renewBytes: RENEW_BYTES })
-    const { log, journal, members, inbox, forks } = sealed
-    journal.onStop = (e) => { if (db.sql.open) world.broken(this, e) }
-    const writing = segments && new InUse(segments.asStore)
-    const arrivals = new SealedArrivals({ chunks, store, journal, timers, flusher: { guard: () => writing?.begin() ?? (() => {}) }, space: { take: () => {} }, files: { dirtyBytes: 0 } })
-    const compactor = writing && new Compactor({ db, chunks, store: segments.asStore, journal, writing })
-    const garbageCollector = compactor && new GarbageCollector({
-      chunks, log, journal, timers, head: () => sealed.head, knowsAllChunks: () => sealed.knowsAllChunks, afterMs: world.graces!.graceMs,
-      lacked: (limit) => chunks.lacking(limit).map(({ id }) => ({ num: chunks.findById(id), id })), marked: () => {},
-      compact: (isAsked, report) => compactor.run(isAsked ? 'full' : 'idle', report),
+    const life = new Lifetime()
+    const disk = openDisk(simPlatform(world, this.disk, clock, timers), { dir: NO_DIR, keys: this.keys, device: this.device, db, store: store.asStore }, life)
+    const { chunks, kept: sealed, journal, garbageCollector, swarmHost } = assembleStorage(disk, {
+      ...world.graces, keepLogBytes: world.keepLogBytes, renewBytes: RENEW_BYTES, random: () => world.random(),
     })
-    arrivals.learn = (num, bytes) => sealed.learn(num, bytes)
-    const host: SwarmHost = {
-      keys: this.keys, device: this.device, deviceName: this.name, timers, log, journal, members, inbox, chunks, arrivals, store, source: { provider: null },
-      files: { dirtyBytes: 0, isLive: false }, space: { freeBytes: () => 1e9 }, share: () => {}, snapshot: () => sealed.snapshot(), replica: { forks }, kept: sealed,
-      get keepsEverything() { return sealed.knowsAllChunks },
-      ...(garbageCollector && { garbageCollector, freshMs: world.graces!.freshMs }),
-    }
-    const peers = new Peers(host)
+    journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
+    const peers = new Peers(swarmHost)
     peers.onNotice = (text) => world.noticed(this, text)
-    this.live = { timers, db, store, chunks, sealed, peers, garbageCollector }
+    this.live = { life, timers, db, store, chunks, sealed, peers, garbageCollector }
     world.onKeeperBoot(this)
-    sealed.start()
     world.trace(`${this.name} boots`)
     world.net.add(this.name, {
       onUp: (peer) => this.#linkUp(peer),
@@ -96,7 +82,7 @@ export class SimKeeper implements SimNode {
   /** As `dfs gc` there: what nobody needs any more goes, after asking twice. */
   async gc(): Promise<GcReport> {
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
-    await this.live?.garbageCollector?.run(report)
+    await this.live?.garbageCollector.run(report)
     return report
   }
 
@@ -116,13 +102,13 @@ export class SimKeeper implements SimNode {
   crash(keep: number): void {
     const { live } = this
     if (!live) return
-    live.garbageCollector?.close().catch(() => {})
     live.timers.stop()
     this.live = undefined
     this.links.clear()
     this.world.net.remove(this.name)
     this.disk.cut(keep)
     live.db.close()
+    void live.life.abort(new Error('the power is cut'))
     this.world.trace(`${this.name} has crashed`)
     this.world.count('keeper crash')
   }

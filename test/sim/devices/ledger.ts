@@ -51,7 +51,7 @@ export class Ledger {
       if (this.#world.isVerbose) this.#world.trace(`${node.name}: ${what} ${id.toString('hex', 0, 4)}`)
       this.#gone.set(id.toString('latin1'), { id, by: node.name })
     }
-    if (node.live!.store instanceof SimSegments) node.live!.store.onRemove = (segment) => this.#removed(node, segment)
+    if (node.live!.store instanceof SimSegments) node.live!.store.segmentRemoved.on((segment) => this.#removed(node, segment))
     const move = chunks.move.bind(chunks)
     chunks.move = (num, seg, off) => {
       if (seg === ELSEWHERE) went(num, 'chunk let go')

@@ -161,14 +161,14 @@ class Lines {
     const read = async () => {
       for (const path of filesBelow(d, ROOT_INO, '')) {
         at = path
-        const file = await drive.open(path, 'r')
+        // Not by path: a device shows a former version of a file whose content is nowhere.
+        const inode = path.split('/').slice(1).reduce((dir, name) => drive.tree.get(drive.tree.lookup(dir, Buffer.from(name)))!, drive.tree.get(ROOT_INO)!)
         // What went with a disk that was put back is known by name alone.
-        const parts = drive.tree.rows.allExtents((await file.stat()).ino).map(async ({ off, len, chunk }) => {
+        const parts = drive.tree.rows.allExtents(inode.ino).map(async ({ off, len, chunk }) => {
           const isLost = d.s.chunks.get(chunk)!.seg === ELSEWHERE && world.isExcused(d.s.chunks.identity(chunk)!.h.toString('hex'))
-          return isLost ? `${LOST}\n` : (await file.read(off, len)).toString()
+          return isLost ? `${LOST}\n` : Buffer.concat(await drive.reader.read(inode, off, len)).toString()
         })
         texts.set(path, (await Promise.all(parts)).join(''))
-        await file.close()
       }
     }
     read().then(() => { isDone = true }, (e: Error) => world.broken(d, e))

@@ -3,101 +3,62 @@
  * they are, and in place of cache and collector a few lines that drop dead chunks
  * and let go of what the plan does not want here, by the rules of lib/cache/cache.ts.
  */
-import type { Timers } from '../../../lib/clock.js'
 import { EVICT_COPIES, type Holders } from '../../../lib/cache/cache.js'
 import { GRACE_MS } from '../../../lib/limits.js'
-import type { Replica } from '../../../lib/replica/replica.js'
-import { Fleet } from '../../../lib/placement/fleet.js'
-import { OwnShare } from '../../../lib/placement/own-share.js'
-import { Reports } from '../../../lib/placement/reports.js'
-import { Settings } from '../../../lib/tree/settings.js'
-import { ELSEWHERE, type ChunkTable } from '../../../lib/store/chunk-table.js'
-import { FactorTable } from '../../../lib/placement/factor-table.js'
-import { Lacking } from '../../../lib/placement/fetch-queue.js'
-import { ReportTable } from '../../../lib/placement/report-table.js'
+import type { Disk } from '../../../lib/assembly/disk.js'
+import type { Metadata } from '../../../lib/assembly/metadata.js'
+import { DrivePlacement } from '../../../lib/placement/drive-placement.js'
+import { ELSEWHERE } from '../../../lib/store/chunk-table.js'
 import type { SwarmHost } from '../../../lib/swarm/host.js'
-import { TreeFactors } from '../../../lib/placement/directory-factors.js'
-import type { SimDatabase, SimStore } from './disk.js'
+import type { SimStore } from './disk.js'
 import type { SimDevice } from './device.js'
-
-interface Parts { device: SimDevice; db: SimDatabase; timers: Timers; chunks: ChunkTable; store: SimStore; replica: Replica }
 
 const TICK_MS = 2000
 /** Chunks that are let go of at a time. */
 const BATCH = 16
 
 /** What devices say, and know of each other. */
-export interface Placed {
-  readonly settings: Settings
-  readonly ownShare: OwnShare
-  readonly fleet: Fleet
-  readonly reports: Reports
-  readonly factors: FactorTable
+export interface Placed extends Pick<DrivePlacement, 'settings' | 'ownShare' | 'fleet' | 'reports' | 'factors'> {
   readonly cache: NonNullable<SwarmHost['cache']>
 }
 
-export class SimPlacing {
-  readonly settings: Settings
-  readonly ownShare: OwnShare
-  readonly fleet: Fleet
-  readonly reports: Reports
-  readonly factors: FactorTable
-  readonly dirs: TreeFactors
-  readonly cache: { readonly keepsEverything: boolean; isFull: boolean; holders: Holders | null }
-  readonly #p: Parts
+export class SimPlacing implements Placed {
+  readonly settings
+  readonly ownShare
+  readonly fleet
+  readonly reports
+  readonly factors
+  readonly cache
+  readonly #placement: DrivePlacement
+  readonly #p: Omit<Disk & Metadata, 'device' | 'store'> & { device: SimDevice; store: SimStore }
   #sinceMs = 0
   #isWorking = false
 
-  constructor(p: Parts) {
-    this.#p = p
-    const { device, db, timers, chunks, replica } = p
-    const { tree, engine, journal, members, log } = replica
-    const touched = () => journal.touched('derived')
-    const ownShare = this.ownShare = new OwnShare({ lacking: new Lacking(db), chunks, timers, touched })
-    this.settings = new Settings({ tree, clock: device.clock, timers, submit: (op) => engine.submit(op) })
-    this.factors = new FactorTable(db)
-    this.factors.onChange = (id) => ownShare.refactored(id)
-    this.dirs = new TreeFactors({
-      db, tree, chunks, table: this.factors, timers, name: Settings.REPLICATION, heads: () => log.headsById(), touched, isStopped: () => device.live?.replica !== replica,
-      wantedBy: (ino) => {
-        const inode = tree.get(ino)
-        return inode && this.settings.replicationBelow(inode)
-      },
-    })
-    this.fleet = new Fleet({
-      settings: this.settings, members, ownShare, factors: this.factors, others: () => this.dirs.factors, self: device.publicKey, nowMs: () => device.clock.nowMs(),
-      canSpeak: () => device.keys.canWrite && device.live?.replica === replica && !replica.localLog.isHeld && !replica.isEnded && replica.mustBeginAnew === undefined,
-      diskBytes: () => device.diskBytes, heardMs: (key) => replica.liveness.heardMs(key), isSure: (upMs) => replica.liveness.isSure(upMs),
-      onPlan: (isOther) => { if (isOther) this.#sinceMs = timers.nowMs() },
+  constructor(device: SimDevice, parts: Disk & Metadata, store: SimStore) {
+    this.#p = { ...parts, device, store }
+    const { life, timers, journal } = parts
+    const cache = this.cache = {
+      get keepsEverything() { return placement.ownShare.plan === null }, isFull: false, holders: null as Holders | null, givenBytes: null, usedBytes: 0,
+      planChanged: (isOther: boolean) => { if (isOther) this.#sinceMs = timers.nowMs() },
+    }
+    const placement: DrivePlacement = this.#placement = life.own('intake', new DrivePlacement({
+      ...parts, cache, get diskBytes() { return device.diskBytes }, sync: () => journal.durable(),
+      receipts: { peers: [], poll: async () => ({ held: new Set(), lacked: new Set() }) },
       onNotice: (text) => {
         device.world.count(text.includes('lost') ? 'called lost' : text.includes('back') ? 'called back' : 'doubted')
         if (text.includes('does not have')) device.world.broken(device, new Error(text))
       },
-    })
-    this.reports = new Reports({
-      table: new ReportTable(db), driveId: device.keys.driveId, device: device.device, clock: device.clock, timers, ownShare, isMember: (key) => members.get(key) !== undefined,
-      logs: () => this.dirs.heads ?? log.headsById(),
-      chunks, keepsEverything: () => true, isFull: () => false, usedBytes: () => 0, settle: () => journal.settle(), touched,
-    })
-    ownShare.copiesElsewhere = (group) => this.reports.copiesElsewhere(group, ownShare.plan!)
-    this.cache = { get keepsEverything() { return ownShare.plan === null }, isFull: false, holders: null }
+    }))
+    ;({ settings: this.settings, ownShare: this.ownShare, fleet: this.fleet, reports: this.reports, factors: this.factors } = placement)
   }
 
   /** When the metadata is there. */
   start(): void {
-    const { timers, replica } = this.#p
+    const { timers } = this.#p
     // As a device that was off cannot tell for how long.
     this.#sinceMs = timers.nowMs()
-    const replan = () => this.fleet.replan()
-    this.settings.onChange = this.dirs.onChange = replan
-    const { onNew } = replica.members
-    replica.members.onNew = (certificate) => {
-      onNew(certificate)
-      replan()
-    }
-    replan()
+    this.#placement.start()
     timers.every(TICK_MS, () => {
-      this.fleet.tick()
       if (this.#isWorking) return
       this.#isWorking = true
       this.#work().catch((e: Error) => this.#p.device.world.broken(this.#p.device, e)).finally(() => { this.#isWorking = false })

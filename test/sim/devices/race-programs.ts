@@ -100,7 +100,7 @@ export class RacePrograms {
     }
     if (kind < 0.86) return drive.sync()
     if (kind < 0.92) return this.collect(drive)
-    if (kind < 0.99) return drive.cache.keepsEverything ? this.collect(drive) : void await drive.cache.makeRoom(1)
+    if (kind < 0.97) return drive.cache.keepsEverything ? this.collect(drive) : void await drive.cache.makeRoom(1)
     this.#change(d)
   }
 

@@ -352,14 +352,15 @@ async function restore(world: World, keeper: SimKeeper): Promise<void> {
     return settle(world)
   }
   if (!await world.run(world.net.nowMs + 120_000, () => missing(d) === 0)) world.violated(`${d.name} lacks ${missing(d)} chunks`)
-  compare(world, first, d)
+  // It has noted its features in the root, of which the others have not heard.
+  compare(world, first, d, (line) => line.replace(/"dfs\.device\.\w+\.features=[^"]*",?/g, '').replace(/^(\["inode","0+:1".*)"ctime".*/, '$1'))
   const found = findings(d)
   if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   if (!await world.run(world.net.nowMs + 60_000, () => heads(keeper, endedOn(d)) === heads(d, endedOn(d)))) world.violated(`${keeper.name} has not taken what ${d.name} wrote: ${heads(keeper)}, ${heads(d)}`)
 }
 
-export function compare(world: World, a: SimDevice, b: SimDevice): void {
-  const [one, two] = [dump(a), dump(b)]
+export function compare(world: World, a: SimDevice, b: SimDevice, compared = (line: string) => line): void {
+  const [one, two] = [dump(a).map(compared), dump(b).map(compared)]
   const [here, there] = [one.filter((l) => !two.includes(l)), two.filter((l) => !one.includes(l))]
   if (here.length + there.length > 0) world.violated(`${a.name} and ${b.name} have different trees\n  ${a.name}: ${here.slice(0, 4).join('\n        ')}\n  ${b.name}: ${there.slice(0, 4).join('\n        ')}`)
 }

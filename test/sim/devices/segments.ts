@@ -12,6 +12,7 @@ import { HEADER_BYTES, RECORD_BYTES } from '../../../lib/store/segments/record.j
 import type { RecordRun, SegmentRecord } from '../../../lib/store/segments/batch.js'
 import type { Place, SegmentStore } from '../../../lib/store/segments/segments.js'
 import type { SimDisk } from './disk.js'
+import { Signal } from '../../../lib/util/signal.js'
 
 /** A segment takes so many chunks: few, so that some are soon empty, or mostly dead. */
 const SEGMENT_CHUNKS = 4
@@ -26,7 +27,7 @@ export class SimSegments {
   #next = 1
   /** Not used: segments end by their count. */
   segmentBytes = Infinity
-  onStop: (e: Error) => void = () => {}
+  readonly failed = new Signal<[e: Error]>()
 
   constructor(disk: SimDisk, timers: Timers) {
     this.#disk = disk
@@ -95,11 +96,11 @@ export class SimSegments {
     for (const offset of this.#segments.get(segment)?.chunks.keys() ?? []) this.#disk.chunks.delete(`${segment}:${offset}`)
     this.#segments.delete(segment)
     if (this.#head === segment) this.#head = 0
-    this.onRemove(segment)
+    this.segmentRemoved.emit(segment)
   }
 
   /** Told of a segment that is gone. */
-  onRemove: (segment: number) => void = () => {}
+  readonly segmentRemoved = new Signal<[segment: number]>()
 
   /** A chunk's sealed bytes. */
   at(segment: number, offset: number): Buffer | undefined { return this.#segments.get(segment)?.chunks.get(offset) }
@@ -161,4 +162,5 @@ export class SimPool {
   }
 
   forget(): void { /* it keeps nothing open */ }
+  close(): void { /* likewise */ }
 }

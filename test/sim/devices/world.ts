@@ -14,7 +14,7 @@ import type { Message } from '../../../lib/swarm/messages.js'
 import { decode } from '../../../lib/swarm/wire.js'
 import { SimNetwork, seeded } from '../network.js'
 import './plans.js'
-import { KEEP_LOG_BYTES, SimDevice, type SimNode } from './device.js'
+import { halt, KEEP_LOG_BYTES, SimDevice, type SimNode } from './device.js'
 import type { Image, SimDisk } from './disk.js'
 import type { SimKeeper } from './keeper.js'
 import type { Liar } from './liar.js'
@@ -351,12 +351,12 @@ export class World {
 
   close(): void {
     for (const d of this.devices) {
-      d.live?.drive?.halt()
-      if (d.state.is !== 'off') d.state.at.db.close()
+      d.links.clear()
+      halt(d.state)
     }
     for (const k of this.keepers) {
-      k.live?.garbageCollector?.close().catch(() => {})
       k.live?.db.close()
+      void k.live?.life.abort(new Error('the run is over'))
     }
   }
 

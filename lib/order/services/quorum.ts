@@ -5,26 +5,27 @@
  * A device that may only read has none: it follows the shared log, as others give it.
  */
 import { createHash } from 'node:crypto'
-import type { Clock, Timers } from '../clock.js'
-import { fail } from '../errors.js'
-import type { DriveKeys } from '../keys/derive.js'
-import type { Device } from '../keys/device.js'
-import { isEtcdAddress, parseEtcdAddress } from '../order/quorum/address.js'
-import { ERA_XATTR, eraIn, parseEra, type Era } from '../order/quorum/era.js'
-import { EtcdSequencer, type EtcdParts } from '../order/quorum/etcd.js'
-import type { QuorumEngine } from '../order/quorum/engine.js'
-import { QuorumIdentity } from '../order/quorum/identity.js'
-import { REFUSED_AFTER_MS, UNKNOWN_AFTER_MS } from '../order/quorum/proposer.js'
-import type { QuorumState, Sequencer } from '../order/quorum/sequencer.js'
-import { EntrySealer } from '../seal/entry.js'
-import type { Database } from '../store/index/database.js'
-import { ROOT_INO } from '../tree/inode.js'
-import type { Settings } from '../tree/settings.js'
-import { Alarm } from '../util/alarm.js'
-import type { Warnings } from '../util/warnings.js'
-import type { Inbox } from './inbox.js'
-import type { Replica } from './replica.js'
+import type { Clock, Timers } from '../../clock.js'
+import { fail } from '../../errors.js'
+import type { DriveKeys } from '../../keys/derive.js'
+import type { Device } from '../../keys/device.js'
+import { isEtcdAddress, parseEtcdAddress } from '../quorum/address.js'
+import { ERA_XATTR, eraIn, parseEra, type Era } from '../quorum/era.js'
+import { EtcdSequencer, type EtcdParts } from '../quorum/etcd.js'
+import type { QuorumEngine } from '../quorum/engine.js'
+import { QuorumIdentity } from '../quorum/identity.js'
+import { REFUSED_AFTER_MS, UNKNOWN_AFTER_MS } from '../quorum/proposer.js'
+import type { QuorumState, Sequencer } from '../quorum/sequencer.js'
+import { EntrySealer } from '../../seal/entry.js'
+import type { Database } from '../../store/index/database.js'
+import { ROOT_INO } from '../../tree/inode.js'
+import type { Settings } from '../../tree/settings.js'
+import { Alarm } from '../../util/alarm.js'
+import type { Warnings } from '../../util/warnings.js'
+import type { Inbox } from '../../replica/inbox.js'
+import type { Replica } from '../../replica/replica.js'
 import { SharedLog } from './shared-log.js'
+import { Signal } from '../../util/signal.js'
 
 /** The quorum hears so often what this device has for good, if that is more by so many places. */
 const HAVE_MS = 60_000
@@ -83,7 +84,7 @@ export class Quorum {
   #reading: Promise<unknown> = Promise.resolve()
   #nextReading: Promise<void> | undefined
   /** Another device has begun an era. */
-  onEra: (era: Era) => void = () => {}
+  readonly eraChanged = new Signal<[era: Era]>()
 
   constructor(host: QuorumHost, engine: QuorumEngine, make = etcdAt(engine.name)) {
     this.#p = host
@@ -236,7 +237,7 @@ export class Quorum {
     const era = this.#era
     if (known && known.number > (era?.number ?? 0)) {
       this.#enter(known)
-      this.onEra(known)
+      this.eraChanged.emit(known)
     } else if (era && era.number > (known?.number ?? 0) && this.#engine.proposer.isUp && !this.#isAnnouncing) {
       this.#isAnnouncing = true
       const op = { type: 'xattr', ino: ROOT_INO, name: ERA_XATTR, value: Buffer.from(JSON.stringify(era)), ctime: clock.now() } as const

@@ -5,19 +5,19 @@
  * Invariant: the entry is a function of the call, its place and the entry before. So all devices make the same bytes,
  * whoever has them from others can go on with the next call, and a device that was away takes from either.
  */
-import type { Timers } from '../clock.js'
-import { isDfsError } from '../errors.js'
-import { encodeHeader, entryAad, hashOf } from '../log/entry.js'
-import type { Head, Log } from '../log/log.js'
-import { encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } from '../log/ops.js'
-import { openCall, parseName, type Call, type CallSealer, type SessionTable } from '../order/quorum/call.js'
-import type { QuorumEngine } from '../order/quorum/engine.js'
-import { QUORUM_LOG, type QuorumIdentity } from '../order/quorum/identity.js'
-import { PUT_BACK, type Decided, type Follower } from '../order/quorum/sequencer.js'
-import { chunkId } from '../seal/chunk.js'
-import { signEntry } from '../seal/entry.js'
-import { Writer } from '../util/codec.js'
-import type { Waiting } from './inbox.js'
+import type { Timers } from '../../clock.js'
+import { isDfsError } from '../../errors.js'
+import { encodeHeader, entryAad, hashOf } from '../../log/entry.js'
+import type { Head, Log } from '../../log/log.js'
+import { encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } from '../../log/ops.js'
+import { openCall, parseName, type Call, type CallSealer, type SessionTable } from '../quorum/call.js'
+import type { QuorumEngine } from '../quorum/engine.js'
+import { QUORUM_LOG, type QuorumIdentity } from '../quorum/identity.js'
+import { PUT_BACK, type Decided, type Follower } from '../quorum/sequencer.js'
+import { chunkId } from '../../seal/chunk.js'
+import { signEntry } from '../../seal/entry.js'
+import { Writer } from '../../util/codec.js'
+import type { Waiting } from '../../replica/inbox.js'
 
 /** Applied in one turn of the loop: some milliseconds. */
 const SLICE_CALLS = 32

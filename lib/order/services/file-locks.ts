@@ -7,16 +7,16 @@
  * If others may take this device for dead, its locks are lost: what was written under them and not sent yet is dropped,
  * and writing to these files fails until all who have them open have closed them.
  */
-import type { Timers } from '../clock.js'
-import type { DfsErrorCode } from '../errors.js'
-import type { Files } from '../file/files.js'
-import type { LockOp } from '../log/ops.js'
-import type { QuorumEngine } from '../order/quorum/engine.js'
-import type { Lock } from '../order/quorum/lock-table.js'
-import type { Sequencer } from '../order/quorum/sequencer.js'
-import { SessionWatch } from '../order/quorum/session-watch.js'
-import type { LockRequest, MountLocks } from './locks/mount-locks.js'
-import type { Watchers } from './watchers.js'
+import type { Timers } from '../../clock.js'
+import type { DfsErrorCode } from '../../errors.js'
+import type { Files } from '../../file/files.js'
+import type { LockOp } from '../../log/ops.js'
+import type { QuorumEngine } from '../quorum/engine.js'
+import type { Lock } from '../quorum/lock-table.js'
+import type { Sequencer } from '../quorum/sequencer.js'
+import { SessionWatch } from '../quorum/session-watch.js'
+import type { LockRequest, MountLocks } from '../../vfs/locks/mount-locks.js'
+import type { Watchers } from '../../vfs/watchers.js'
 
 /** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
 const TOLD_MS = 10_000
@@ -43,11 +43,11 @@ export class FileLocks implements MountLocks {
   constructor(host: FileLocksHost, engine: QuorumEngine, sequencer: Sequencer) {
     this.#p = host
     this.#engine = engine
-    engine.onGranted = (ask) => this.#answer(ask, '')
-    engine.onSessionEnd = (inos) => {
+    engine.lockGranted.on((ask) => this.#answer(ask, ''))
+    engine.sessionEnded.on((inos) => {
       this.#isEnding = false
       this.#lose(inos)
-    }
+    })
     this.#watch = new SessionWatch({
       timers: host.timers, own: () => engine.sessionId, others: () => engine.othersWithLocks(),
       isHolding: () => engine.lockedFiles().length > 0, isAsking: () => this.#asks.size > 0,

@@ -1,0 +1,38 @@
+/** Builds a device that can read its drive, from the lowest layer to the highest (docs/architecture.md). */
+import { servicesOf } from '../order/services/services-of.js'
+import type { OrderOptions, OrderServices } from '../order/services/order-services.js'
+import { openContent, recover, type Content, type ContentOptions } from './content.js'
+import type { Disk } from './disk.js'
+import { openMetadata, startMetadata, type Metadata, type MetadataOptions } from './metadata.js'
+import { openUpkeep, type Upkeep, type UpkeepOptions } from './upkeep.js'
+
+export type AssemblyOptions = MetadataOptions & ContentOptions & OrderOptions & UpkeepOptions
+
+export interface Parts extends Disk, Metadata, Content, Upkeep {
+  readonly order: OrderServices
+}
+
+/** If this throws, close the parts that exist with the disk's lifetime. */
+export function assemble(disk: Disk, options: AssemblyOptions): Parts {
+  const metadata = { ...disk, ...openMetadata(disk, options) }
+  const content = { ...metadata, ...openContent(metadata, options) }
+  const ordered = { ...content, order: servicesOf(content, options) }
+  return { ...ordered, ...openUpkeep(ordered, options) }
+}
+
+/** Recovers from a crash, and starts the work in the background. Call it in the same turn as `assemble`. */
+export function start(parts: Parts): void {
+  const { replaced, tree, journal, posix, order, tiering, placement, former, collector } = parts
+  recover(parts)
+  tiering.start(replaced !== undefined)
+  startMetadata(parts)
+  placement.start()
+  former.start()
+  order.start()
+  // Files without a name belonged to programs of the last session.
+  for (const ino of tree.rows.orphans()) posix.forget(ino)
+  collector.start()
+  parts.clearLeftovers().catch((error: Error) => {
+    if (!journal.stopped) process.emitWarning(`clearing what a copy left: ${error.message}`)
+  })
+}

@@ -1,0 +1,84 @@
+/** The content layer: open files, flushing, reading, and the POSIX calls on top of them. */
+import { SourceSlot, type ChunkSource } from '../file/fetch.js'
+import { Files } from '../file/files.js'
+import { FlushEngine } from '../file/flush.js'
+import { opOfWrite } from '../file/lost-writes.js'
+import { NamedContent } from '../file/named-content.js'
+import { ReadEngine } from '../file/read.js'
+import { UnflushedFiles } from '../file/unflushed-files.js'
+import { READ_DEADLINE_MS } from '../limits.js'
+import { ChunkSealer } from '../seal/chunk.js'
+import type { SealPool } from '../seal/pool.js'
+import { Arrivals } from '../swarm/chunks/received-chunks.js'
+import { Receipts } from '../swarm/receipts.js'
+import { ContentHashes } from '../vfs/content-hashes.js'
+import { MergedFiles } from '../vfs/merged-files.js'
+import { Posix } from '../vfs/posix.js'
+import { ReplicatedSync } from '../vfs/replicated-sync.js'
+import { Unfinished } from '../vfs/temporary-names.js'
+import type { Disk } from './disk.js'
+import type { Metadata } from './metadata.js'
+
+export interface ContentOptions {
+  /** Supplies chunks that are known but not on this device. Without one, reading them fails with EIO. */
+  source?: ChunkSource
+  /** How long a read waits for its content. The default is READ_DEADLINE_MS. */
+  readDeadlineMs?: number
+}
+
+export interface Content {
+  readonly pool: SealPool
+  readonly sealer: ChunkSealer
+  readonly files: Files
+  readonly flusher: FlushEngine
+  readonly reader: ReadEngine
+  readonly source: SourceSlot
+  readonly arrivals: Arrivals
+  /** Knows what other devices have made durable. */
+  readonly receipts: Receipts
+  readonly replicatedSync: ReplicatedSync
+  readonly posix: Posix
+  readonly contentHashes: ContentHashes
+  readonly unfinished: Unfinished
+  readonly readDeadlineMs: number
+}
+
+export function openContent(below: Disk & Metadata, options: ContentOptions): Content {
+  const { platform, life, keys, clock, timers, db, store, space, chunks, replica, tree, journal, engine, inbox } = below
+  const { readDeadlineMs = READ_DEADLINE_MS } = options
+  const pool = life.own('disk', platform.makeSealPool(keys))
+  const sealer = new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, keys.epoch)
+  const source = new SourceSlot(options.source ?? null)
+  const files = life.own('flush', new Files({ clock, timers, space, tree, journal, engine }))
+  const receipts = life.own('network', new Receipts(below))
+  const replicatedSync = new ReplicatedSync({ ...below, receipts })
+  // The flusher comes later because it reads, and it submits its ops through Posix.
+  const arrivals: Arrivals = life.own('upkeep', new Arrivals({ ...below, files, flusher: { guard: () => flusher.guard() } }))
+  const reader = life.own('upkeep', new ReadEngine({ tree, chunks, store, pool, sealer, files, source, arrivals, readDeadlineMs }))
+  const flusher: FlushEngine = new FlushEngine({
+    tree, chunks, store, space, journal, engine, pool, sealer, files, reader, posix: { content: (op) => posix.content(op) },
+  })
+  const named = new NamedContent({ space, engine, replica, flusher })
+  files.connect(flusher, named)
+  const posix: Posix = new Posix({ keys, clock, timers, space, chunks, replica, tree, journal, engine, files, flusher, receipts, replicatedSync })
+  const contentHashes = life.own('upkeep', new ContentHashes({ ...below, files, reader }))
+  const unfinished = new Unfinished(db, () => journal.touched())
+
+  store.keptBlocks = space
+  journal.pending.bind(new UnflushedFiles({ files, flusher, named, timers }))
+  inbox.openFiles.bind(new MergedFiles({ tree, engine, files, posix }))
+  inbox.applied.on((_arrived, changes) => posix.received(changes))
+  replica.gone.on((ino) => posix.forget(ino))
+  replica.settings.submitted.on((ino) => posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0)))
+  replica.localLog.holding.on(() => { for (const ino of journal.writes.files) void files.leaveJournal(ino) })
+  replica.localLog.renumbered.on((ino, to) => files.renumbered(ino, to))
+  files.pool.streaming.on(() => queueMicrotask(() => db.releaseCache()))
+  life.defer('flush', () => journal.stopped ?? posix.sync())
+  return { pool, sealer, files, flusher, reader, source, arrivals, receipts, replicatedSync, posix, contentHashes, unfinished, readDeadlineMs }
+}
+
+/** Applies the changes that only the redo file has after a crash. Call it before any part starts. */
+export function recover(parts: Disk & Metadata & Content): void {
+  const { platform: { redoPath }, journal, replica } = parts
+  if (redoPath) journal.recover(redoPath, (op, id) => replica.redo(op, id), (write) => opOfWrite(parts, write))
+}

@@ -1,0 +1,70 @@
+/** How a drive leaves the other devices when it closes, and how it closes in order to start again as something else. */
+import { join } from 'node:path'
+import { Resync } from '../join/resync.js'
+import { becomeAnother } from '../keys/another-device.js'
+import type { Device } from '../keys/device.js'
+import type { Linked } from '../swarm/snapshots/download.js'
+import { Signal } from '../util/signal.js'
+import type { Parts } from './assemble.js'
+import type { Restarts } from './swarm-host.js'
+
+/** Longest wait for entries of this device that peers are sending back. */
+const MAX_HELD_MS = 10_000
+
+export class Departure implements Restarts {
+  /** The drive must be closed and opened again, to go on with new metadata or as another device. */
+  readonly reopenNeeded = new Signal()
+  /** The identity with which the store opens next. */
+  device: Device
+  readonly #parts: Parts
+  #resync: Resync | undefined
+  #isAnother = false
+
+  /** Adds its steps to the lifetime of the parts. */
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.device = parts.device
+    const { life, dir, connection, journal, files, replica: { localLog } } = parts
+    const isDirty = (): boolean => files.dirtyBytes > 0
+    // The next index reapplies what is written from here on. Peers that had it already would have it twice.
+    const isReplaced = (): boolean => this.#isAnother || this.#resync?.isReady === true
+    const hasPeers = (): boolean => connection.network !== null && !isReplaced() && !journal.stopped
+    life.inTurn('handOver', [
+      () => this.#resync?.end(),
+      () => (isReplaced() ? connection.network?.close() : journal.stopped ?? localLog.settled(isDirty(), MAX_HELD_MS)),
+      () => journal.stopped ?? localLog.end(isReplaced() || isDirty()),
+      () => hasPeers() && parts.posix.sync(),
+      () => hasPeers() && parts.leaving.end(),
+      () => hasPeers() && parts.order.voter?.retire(),
+    ])
+    life.defer('network', () => isReplaced() || connection.network?.close())
+    life.inTurn('release', [
+      (isSound) => this.#resync?.close(isSound),
+      async (isSound) => {
+        if (this.#isAnother && isSound) this.device = await becomeAnother(join(dir, 'keys'), parts.device)
+      },
+    ])
+  }
+
+  /** Takes the metadata of a peer into a second index, while the drive goes on. */
+  beginResync(links: Linked, onNotice: (text: string) => void): void {
+    const { life, dir, keys, device, clock, timers, log, journal, order } = this.#parts
+    if (this.#resync || life.isClosing) return
+    this.#resync = Resync.begin({
+      dir, keys, device, clock, timers, links, onNotice,
+      check: order.historyCheck(),
+      incarnation: log.incarnationId(journal.incarnation),
+      onReady: () => { if (!life.isClosing) this.reopenNeeded.emit() },
+    })
+  }
+
+  /** The device of this store also runs elsewhere, so this store gets a new identity. */
+  becomeAnother(why: string): void {
+    const { life, tiering, notices } = this.#parts
+    if (this.#isAnother || life.isClosing) return
+    this.#isAnother = true
+    tiering.disown()
+    notices.emit(why)
+    this.reopenNeeded.emit()
+  }
+}

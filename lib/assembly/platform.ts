@@ -1,0 +1,47 @@
+/** Everything through which a device reaches its machine, apart from the index and the segments. The simulator has its own. */
+import { join } from 'node:path'
+import { SystemClock, systemTimers, type Clock, type Timers } from '../clock.js'
+import { formerIndexIn, type FormerIndex } from '../join/resync.js'
+import type { DriveKeys } from '../keys/derive.js'
+import { setIncarnation } from '../keys/keyfile.js'
+import { Checkpointer } from '../log/checkpoint.js'
+import type { Journal } from '../log/journal.js'
+import type { ScrubParts } from '../maintenance/scrub.js'
+import { Verifier } from '../maintenance/verifier.js'
+import { SealPool } from '../seal/pool.js'
+import type { Database } from '../store/index/database.js'
+import { replacedIndex } from '../store/index/restored-backup.js'
+import { Space, type SpaceParts } from '../store/space.js'
+
+export interface Platform {
+  readonly clock: Clock
+  readonly timers: Timers
+  /** Undefined if there is no redo file, so that every sync is a commit. */
+  readonly redoPath: string | undefined
+  makeSpace(parts: SpaceParts): Space
+  makeSealPool(keys: DriveKeys): SealPool
+  makeVerifier(): ScrubParts['verifier']
+  makeCheckpointer(db: Database, journal: Journal): { close(): unknown }
+  /** Undefined unless the index is a copy or a restored backup. Call the result once the device has caught up. */
+  replacedIndex(db: Database): (() => void) | undefined
+  /** The index from before a resync, if it still has changes that must be reapplied. */
+  formerIndex(db: Database): FormerIndex | undefined
+  /** Records the device's incarnation for people and other tools. dfs itself reads it from the index. */
+  noteIncarnation(id: Buffer): Promise<void>
+}
+
+/** The platform of a store in the folder `dir`. */
+export function systemPlatform(dir: string, clock: Clock = new SystemClock()): Platform {
+  return {
+    clock,
+    timers: systemTimers,
+    redoPath: join(dir, 'redo'),
+    makeSpace: (parts) => new Space(dir, parts),
+    makeSealPool: (keys) => new SealPool(keys.forWorkers()),
+    makeVerifier: () => new Verifier(),
+    makeCheckpointer: (db, journal) => new Checkpointer(db, journal),
+    replacedIndex,
+    formerIndex: (db) => formerIndexIn(dir, db),
+    noteIncarnation: (id) => setIncarnation(join(dir, 'keys'), id),
+  }
+}

@@ -1,0 +1,38 @@
+/** What the network layer gets from the layers below it. */
+import { mayBeginResync } from '../join/resync.js'
+import { deadChunks } from '../maintenance/unreferenced-chunks.js'
+import type { SwarmHost } from '../swarm/host.js'
+import type { Parts } from './assemble.js'
+import type { Disk } from './disk.js'
+import type { Metadata } from './metadata.js'
+
+/** How a device starts again with other metadata, or with another identity. */
+export type Restarts = Required<Pick<SwarmHost, 'beginResync' | 'becomeAnother'>>
+
+/** The parts of higher layers that the network needs, or can use. */
+type Above = Omit<SwarmHost, keyof Disk | keyof Metadata | keyof Restarts | 'deviceName' | 'share' | 'snapshot'>
+
+export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: Restarts): SwarmHost {
+  const { keys, device, timers, clock, db, chunks, store, space, replica, log, journal, members, features, inbox } = below
+  return {
+    keys, device, timers, chunks, store, space, replica, log, journal, members, features, inbox,
+    ...above,
+    get deviceName() { return replica.deviceName },
+    get mayBeginResync() { return mayBeginResync(db, clock.nowMs()) },
+    share: () => replica.share(),
+    snapshot: (withChunks) => replica.snapshot(withChunks),
+    beginResync: (links, onNotice) => restarts.beginResync(links, onNotice),
+    becomeAnother: (why) => restarts.becomeAnother(why),
+  }
+}
+
+/** `tuning` is for the simulator. */
+export function swarmHostOf(parts: Parts, restarts: Restarts, tuning: Pick<SwarmHost, 'random' | 'freshMs'> = {}): SwarmHost {
+  const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
+  const { delegations, follower, voter } = order
+  return metadataHostOf(parts, {
+    files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, delegations, follower, voter,
+    deadChunks: (ids) => deadChunks(parts, ids),
+    ...tuning,
+  }, restarts)
+}

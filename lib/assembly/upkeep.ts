@@ -1,0 +1,91 @@
+/** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
+import { Cache } from '../cache/cache.js'
+import { FormerContent } from '../history/former-content.js'
+import { Retention } from '../history/retention.js'
+import { Collector } from '../maintenance/gc.js'
+import type { Owed } from '../maintenance/missing-chunks.js'
+import { Repair } from '../maintenance/repair.js'
+import type { OrderServices } from '../order/services/order-services.js'
+import { DrivePlacement } from '../placement/drive-placement.js'
+import { HandOver } from '../placement/hand-over.js'
+import { SoleCopies } from '../placement/sole-copies.js'
+import { Tiering } from '../store/backends/tiering.js'
+import { PathApi } from '../vfs/path-api.js'
+import { SyncWishes } from '../vfs/sync-wishes.js'
+import type { Content } from './content.js'
+import type { Disk } from './disk.js'
+import type { Metadata } from './metadata.js'
+
+export interface UpkeepOptions {
+  /** How long a chunk stays after this device has stopped needing it. The default is GRACE_MS of lib/limits.ts. */
+  graceMs?: number
+}
+
+export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'reports' | 'factors'> {
+  readonly tiering: Tiering
+  readonly collector: Collector
+  readonly placement: DrivePlacement
+  readonly cache: Cache
+  readonly repair: Repair
+  readonly soles: SoleCopies
+  /** Gives other devices the content that only this one has. */
+  readonly leaving: HandOver
+  readonly former: FormerContent
+  readonly wishes: SyncWishes
+  readonly paths: PathApi
+  readonly retention: Retention
+  /** Which chunks should be on this device. */
+  owed(): Owed
+  /** Removes the temporary files that a killed session has left. */
+  clearLeftovers(): Promise<void>
+}
+
+export function openUpkeep(below: Disk & Metadata & Content & { order: OrderServices }, { graceMs }: UpkeepOptions): Upkeep {
+  const { platform, life, keys, space, notices, connection, replica, journal, engine, files, reader, arrivals, posix, order } = below
+  const onNotice = (text: string): void => notices.emit(text)
+  const tiering = life.own('upkeep', new Tiering(below))
+  const collector = new Collector({ ...below, tiering })
+  life.defer('upkeep', () => collector.stop())
+  // Placement decides what the cache may hold, and reports what the cache does hold.
+  const placement: DrivePlacement = life.own('intake', new DrivePlacement({
+    ...below,
+    onNotice,
+    sync: () => posix.sync(),
+    get cache() { return cache },
+    get repair() { return repair },
+    get diskBytes() { return cache.usedBytes + space.freeBytes(files.dirtyBytes) },
+  }))
+  const { ownShare, fleet, reports, factors } = placement
+  const cache: Cache = life.own('upkeep', new Cache({ ...below, collector, ownShare, fleet, graceMs }))
+  const owed = (): Owed => (ownShare.plan ? 'planned or pinned' : cache.keepsEverything ? 'everything' : 'pinned')
+  const repair: Repair = life.own('upkeep', new Repair({ ...below, owed, onNotice, verifier: platform.makeVerifier() }))
+  const soles = new SoleCopies({ ...below, placement, ownShare, reports })
+  const leaving = new HandOver({ ...below, soles, reports })
+  const former = life.own('intake', new FormerContent({ ...below, cache }))
+  const wishes = new SyncWishes({ isConnected: () => connection.network !== null, checkConfirms: () => order.checkConfirms() })
+  const paths = new PathApi({ ...below, cache, wishes })
+  let clearing: Promise<void> | undefined
+  const clearLeftovers = async (): Promise<void> => {
+    if (!keys.canWrite) return
+    await (clearing ??= paths.clearUnfinished(() => !life.isClosing && !journal.stopped).finally(() => { clearing = undefined }))
+  }
+  life.defer('intake', () => clearing?.catch(() => {}))
+  const retention = life.own('intake', new Retention({ ...below, collector, paths }))
+
+  space.roomMaker.bind({
+    makeRoom: (bytes) => tiering.makeRoom()?.then((isMade) => isMade || (cache.makeRoomFor(bytes) ?? false)) ?? cache.makeRoomFor(bytes),
+    reclaimableBytes: () => collector.reclaimableBytes(),
+    droppableBytes: () => tiering.droppableBytes,
+    mayKeep: (chunk, bytes) => cache.mayKeep(chunk, bytes),
+  })
+  replica.finality.bind({
+    statesSoon: () => collector.isMuchRemoved,
+    statesLater: () => cache.pins.open.isAwaiting,
+    mayBeFinal: () => former.mayBeFinal(),
+  })
+  // Where content is not merged, a name stands for the decided version alone.
+  if (engine.rules.mergesContent) posix.standIns = former
+  reader.chunkUsed.on((chunk) => cache.used(chunk))
+  arrivals.diskFull.on(() => cache.full())
+  return { tiering, collector, placement, ownShare, fleet, reports, factors, cache, repair, soles, leaving, former, wishes, paths, retention, owed, clearLeftovers }
+}

@@ -1,0 +1,23 @@
+/** The port through which the journal asks about bytes that programs have written and the tree does not have yet. */
+export interface PendingContent {
+  /** Whether more is to come: a program has written to the file since `sinceMs`, or it is being flushed. */
+  isBeingWritten(ino: number, sinceMs: number): boolean
+  /** Brings what was written to the file into the open batch, if that is possible without waiting. */
+  flush(ino: number): void
+  /** Brings what was written to all files into the tree. */
+  flushAll(): Promise<void>
+  /** Whether the open batch gives a name to a file whose content is not submitted yet. */
+  readonly isOwed: boolean
+  submitOwed(): void
+  /** Where a quorum decides: submits all that programs have written so far. Undefined if that is done already. */
+  submitWritten(): Promise<void> | undefined
+}
+
+export const NO_PENDING_CONTENT: PendingContent = {
+  isBeingWritten: () => false,
+  flush: () => {},
+  flushAll: async () => {},
+  isOwed: false,
+  submitOwed: () => {},
+  submitWritten: () => undefined,
+}

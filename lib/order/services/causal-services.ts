@@ -1,0 +1,27 @@
+/** Locks and views of open files, for a drive whose changes are merged (docs/locks.md). */
+import { DeviceLocks } from '../../vfs/locks/device-locks.js'
+import type { Delegations } from '../../vfs/locks/delegations.js'
+import type { MountLocks } from '../../vfs/locks/mount-locks.js'
+import { RedundantCopies } from '../../vfs/redundant-copies.js'
+import { FileViews } from '../../vfs/views/file-views.js'
+import type { CausalEngine } from '../causal/engine.js'
+import { OrderServices, type OrderHost } from './order-services.js'
+
+export class CausalServices extends OrderServices {
+  override readonly views: FileViews
+  override readonly delegations: Delegations
+  readonly #locks: DeviceLocks
+
+  constructor(host: OrderHost, engine: CausalEngine) {
+    super(host)
+    this.views = new FileViews(host, engine, (device) => this.#locks.mayBeUsing(device))
+    this.#locks = new DeviceLocks(host, this.views)
+    this.delegations = this.#locks.delegations
+    host.posix.views = this.views
+    host.posix.redundant = new RedundantCopies(host)
+  }
+
+  override start(): void { this.views.start() }
+
+  override locksForMount(): MountLocks { return this.#locks.forMount() }
+}

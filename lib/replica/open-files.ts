@@ -1,0 +1,24 @@
+import type { Op } from '../log/ops.js'
+import type { Arrived } from '../order/engine.js'
+
+/** The port through which the inbox asks the content layer before it applies entries of other devices. */
+export interface OpenFiles {
+  /** Whether any file has unflushed writes. */
+  readonly areDirty: boolean
+  /** Flushes these files, so that their writes are merged as concurrent. Undefined if there is nothing to wait for. */
+  flush(inos: ReadonlySet<number>): Promise<unknown> | undefined
+  /** The same without waiting, as far as that is possible. */
+  flushNow(inos: ReadonlySet<number>): void
+  /** Whether a slice must not be applied before these waiting ops of this device, for the sake of an open file. */
+  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean
+  /** Called before a slice is applied. The function that it returns is called right after. */
+  beforeMerge(slice: readonly Arrived[]): (() => void) | undefined
+}
+
+export const NO_OPEN_FILES: OpenFiles = {
+  areDirty: false,
+  flush: () => undefined,
+  flushNow: () => {},
+  mustFollow: () => false,
+  beforeMerge: () => undefined,
+}
