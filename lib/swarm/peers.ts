@@ -148,7 +148,7 @@ export class Peers {
       },
     })
     this.#anew = new AnewWatch({
-      drive, notice, peers: this.#peers, stuck: () => this.#stuck(), holds: (peer, log, seq) => this.#sync.holds(peer, log, seq), lags: (peer) => this.#sync.lags(peer),
+      drive, notice, peers: this.#peers, stuck: () => [...this.#stuck(), ...this.#unmergeable()], holds: (peer, log, seq) => this.#sync.holds(peer, log, seq), lags: (peer) => this.#sync.lags(peer),
       noteShared: () => this.#noteShared(),
     })
     this.#forks = new ForkWatch({
@@ -439,6 +439,11 @@ export class Peers {
   /** What a peer says of its logs is not signed: only who may write is believed. */
   #stuck(): { log: LogName; seq: number }[] {
     return this.#sync.stuck((peer) => this.#peers.get(peer)?.certificate?.role === 'full')
+  }
+
+  #unmergeable(): { log: LogName; seq: number }[] {
+    const { log, replica } = this.#drive
+    return (replica.admission?.unmergeable ?? []).map((inc) => ({ log: { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, seq: log.head(inc).seq }))
   }
 
   #noteShared(): void {

@@ -16,6 +16,9 @@
  *   (a device passes certificates on before entries).
  *
  * And it has, if a log that is here names it: its device has looked for itself.
+ * That check can pass too early, when a restored device has forgotten a statement
+ * that only some have heard. A device for which more is final cannot merge the
+ * entry as the others did, so it takes their metadata.
  *
  * One that has not seen it joined from what a storage device keeps while others
  * went on. Its log is ended, and it begins anew (lib/join/resync.ts).
@@ -90,9 +93,9 @@ export class Admission {
    * seen what it has stated, unless it was put back to an older state, and nothing more is final without it.
    */
   isTaken(inc: number, device: Buffer, context: Vector, isKnown = false): boolean {
-    // A welcome vouches for a newcomer only: a restored device still has the one from when it joined.
-    const hasSeenEnough = isKnown ? holds(context, this.#p.final()) : this.#isWelcome(device, context) || this.#hasSeenAll(device, context)
-    const isTaken = this.#named.has(inc) || hasSeenEnough
+    const isVouchedFor = isKnown || this.#named.has(inc) || this.#isWelcome(device, context) || this.#hasSeenAll(device, context)
+    // Whoever vouches: a restored device, for one, still has the welcome from when it joined.
+    const isTaken = isVouchedFor && holds(context, this.#p.final())
     if (isTaken) this.#refused.delete(inc)
     else if (!this.#refused.has(inc)) this.#refused.set(inc, { device, sinceMs: this.#p.nowMs() })
     return isTaken
@@ -102,7 +105,7 @@ export class Admission {
     // Its word would count, and it has looked at nothing.
     if (this.isBeginning) return false
     const stated = this.#met.get(device.toString('latin1')) ?? this.#met.get(NOBODY.toString('latin1'))
-    return (!stated || holds(context, stated)) && holds(context, this.#p.final())
+    return !stated || holds(context, stated)
   }
 
   #isWelcome(device: Buffer, context: Vector): boolean {
@@ -112,8 +115,11 @@ export class Admission {
 
   /** Devices whose log was not taken for so long that nobody will vouch for it. */
   refused(): Buffer[] {
-    return [...this.#refused].filter(([, r]) => this.#p.nowMs() - r.sinceMs >= PATIENCE_MS).map(([, r]) => r.device)
+    return [...this.#refused].filter(([inc, r]) => !this.#named.has(inc) && this.#p.nowMs() - r.sinceMs >= PATIENCE_MS).map(([, r]) => r.device)
   }
+
+  /** Logs that other devices have built on, and that this one cannot take. */
+  get unmergeable(): number[] { return [...this.#refused.keys()].filter((inc) => this.#named.has(inc)) }
 
   /** Its log was ended. */
   forget(device: Buffer): void {
