@@ -34,6 +34,7 @@ import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } fr
 import { Rows, type Extent } from '../tree/rows.js'
 import { Tree, type Outcome, type TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
+import { keepGuarding } from './guarded-databases.js'
 
 const FIELDS = ['mode', 'uid', 'gid', 'atime', 'mtime'] as const
 
@@ -167,6 +168,12 @@ class Rebase {
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
     for (const ino of missing) this.#bringBack(ino)
     for (const database of databases) this.#copyDatabase(database)
+    keepGuarding({
+      old: { db: this.#db, tree: this.#tree }, replica: this.#m, submit: (op) => void this.#submit(op),
+      now: (was) => this.#m.tree.get(this.#made.get(was.ino)?.ino ?? 0) ?? this.#now(was.ino),
+      isUnchanged: (was, now) => this.#isThere(was.version) && this.#number(was.version) === now.version,
+      isOwn: (was) => this.#isOwn(Math.floor(was.version / INO_HIGH)),
+    })
     this.#remove(removed, names, true)
     this.#m.journal.commit()
     return this.#ops

@@ -215,6 +215,7 @@ export class Inbox {
   /** What can be applied now, up to a slice, each after all that it has seen. */
   #next(): Waiting[] {
     const { engine, log, journal } = this.#p.replica
+    const own = log.deviceOf(journal.incarnation)
     const slice: Waiting[] = []
     let bytes = 0
     const applied = new Map<number, number>()
@@ -248,6 +249,8 @@ export class Inbox {
           }
           // Who waits for one of them is to see the tree as it is then.
           if (slice.length > 0 && !engine.ownLog && engine.waiting > 0) return slice
+          // Entries that this device takes back may leave a journal, whose database must have a view before others move it.
+          if (slice.at(-1)?.name.device.equals(own) && !w.name.device.equals(own)) return slice
           slice.push(w)
           b.entries.shift()
           b.taken++

@@ -75,7 +75,8 @@ export class MountedDevice {
   }
 
   async connect(peers: string[]): Promise<string> {
-    if (!this.drive.network) await ServedNetwork.start(this.drive, { peers, host: '127.0.0.1', discovery: [] }, { onNotice: () => {} })
+    if (this.drive.network) this.drive.network.dial(peers)
+    else await ServedNetwork.start(this.drive, { peers, host: '127.0.0.1', discovery: [] }, { onNotice: () => {} })
     return `127.0.0.1:${(await this.drive.network!.status())!.port}`
   }
 
@@ -110,7 +111,7 @@ export class MountedDevice {
 }
 
 export class MountedDevices {
-  readonly all: MountedDevice[] = []
+  constructor(readonly all: MountedDevice[] = []) {}
 
   static async start(t: Assert, names: string[], options: CreateOptions = {}): Promise<MountedDevices> {
     const devices = new MountedDevices()

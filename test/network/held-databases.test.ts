@@ -1,10 +1,12 @@
-/** A database is in use while its device may make no log entries, as after a restore. Real mounts and SQLite. */
+/** Databases stay whole while their device catches up after a restore or a resync. Real mounts and SQLite. */
 import test from 'brittle'
+import { cp, rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { add, checkStores, create, databases, MODES, WHO } from '../helpers/databases.js'
-import { MountedDevices } from '../helpers/mounted-devices.js'
+import { MountedDevices, type MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
 import { until } from '../helpers/until.js'
+import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 300_000 }
 /** Long enough for an entry to be applied, unless it is held back. */
@@ -71,4 +73,69 @@ test('the first lock waits until the device has caught up, so that there is one 
     t.is(await written, 'a+b')
     t.alike(await databases(t, devices, mode), ['a+b'], mode)
   }
+})
+
+/** Leaves a committed transaction in the write-ahead log, as a crash does. */
+async function crashWith(device: MountedDevice, file: string, who: string): Promise<void> {
+  const program = device.database(file)
+  await program.ask(add(who))
+  await program.kill()
+  await device.drive.sync()
+}
+
+for (const isKnown of [false, true]) {
+  test(`a write-ahead log that others ${isKnown ? 'have' : 'lack'} stays with its database across a resync`, LONG, async (t) => {
+    need('sqlite3')
+    const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+    const [a, b, c] = devices.all
+    await b.sql('app.db', create('wal'))
+    await devices.part()
+    const program = b.database('app.db')
+    await program.ask(add('b'))
+    await crashWith(a, 'app.db', 'a')
+    if (isKnown) {
+      await new MountedDevices([a, c]).meet()
+      await a.disconnect()
+      await new MountedDevices([b, c]).meet()
+      await program.ask(add('b'))
+      await new MountedDevices([b, c]).part()
+    }
+    c.drive.replica.welcome(a.drive.device.publicKey)
+    const isReady = new Promise<void>((resolve) => { a.drive.onResync = resolve })
+    await a.connect([await c.connect([])])
+    await isReady
+    await a.stop()
+    await a.start()
+    await devices.meet()
+    t.is(await program.ask(add('b', 100)), '')
+    await program.end()
+    t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
+    await checkStores(t, devices)
+  })
+}
+
+test('a write-ahead log stays with its database when its device is restored from an older backup', LONG, async (t) => {
+  need('sqlite3')
+  const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+  const [a, b, c] = devices.all
+  await b.sql('app.db', create('wal'))
+  await devices.part()
+  const backup = scratchDir(t)
+  await a.stop()
+  await cp(a.store, backup, { recursive: true })
+  await a.start()
+  const program = b.database('app.db')
+  await program.ask(add('b'))
+  await crashWith(a, 'app.db', 'a')
+  await new MountedDevices([a, c]).meet()
+  await a.stop()
+  await new MountedDevices([b, c]).meet()
+  t.is(await program.ask(add('b', 100)), '')
+  await program.end()
+  await rm(a.store, { recursive: true })
+  await cp(backup, a.store, { recursive: true })
+  await a.start()
+  await devices.meet()
+  t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
+  await checkStores(t, devices)
 })

@@ -147,6 +147,11 @@ export class FileView {
     const { main } = this
     if (!main || !this.#names || this.#tree.fileAt(this.#names.home) === main) return
     const own = JOURNALS.flatMap((suffix) => (before.get(suffix)?.isOwn ? [{ suffix, ...before.get(suffix)! }] : []))
+    const { shown } = this.#names
+    this.#host.replica.localLog.whenReady(() => this.#moveHome(main, own, shown))
+  }
+
+  #moveHome(main: Inode, own: (Snapshot & { suffix: Suffix })[], shown: Place): void {
     if (own.length > 0 || this.#host.files.find(main.ino)?.writers) this.#tree.nameAgain(main)
     const home = this.#tree.placeOf(main)
     if (!home) return
@@ -156,7 +161,6 @@ export class FileView {
       if (from && !isThere) this.#tree.displace(journal.inode, from, beside(home, journal.suffix))
     }
     const isKept = this.isLocked || (this.isOpen && this.#host.replica.tree.rows.conflicts.has(main.ino))
-    const { shown } = this.#names
     this.#names = { shown: isKept && !isSamePlace(shown, home) ? shown : home, home }
     this.tellNames(shown)
   }
@@ -223,7 +227,8 @@ export class FileView {
   /** Programs go on with a clone of the shared memory, and no conflict copy of it stays. */
   keepSharedMemory(snapshot: Snapshot): void {
     this.freeze(new Map([[SHARED_MEMORY, snapshot]]))
-    this.#removeSuperseded(this.clones.get(SHARED_MEMORY)!)
+    const clone = this.clones.get(SHARED_MEMORY)!
+    this.#host.replica.localLog.whenReady(() => this.#removeSuperseded(clone))
   }
 
   /** Programs go back to the inodes of the tree, if that is possible now. The main file must not be locked. */

@@ -24,6 +24,7 @@ import { guard } from './merge-guard.js'
 import type { NodeNumbers } from './node-numbers.js'
 import { SliceEffects } from './slice-effects.js'
 import { ViewTree, type Place, type ViewTreeHost } from './view-tree.js'
+import { GuardedTable } from './guarded-table.js'
 
 export interface FileViewsHost extends ViewTreeHost, PairingHost {
   readonly keys: { readonly canWrite: boolean }
@@ -51,12 +52,14 @@ export class FileViews {
   /** Where files were that another device has removed or replaced while they were open for writing here. */
   readonly #removedFrom = new Map<number, Place>()
   readonly #displaced: DisplacedFiles
+  readonly #guarded: GuardedTable
 
   constructor(host: FileViewsHost, engine: CausalEngine, mayBeUsing: (device: Buffer) => boolean) {
     this.#mayBeUsing = mayBeUsing
     this.#host = host
     this.#engine = engine
     this.#tree = new ViewTree(host, engine)
+    this.#guarded = new GuardedTable(host.replica.db)
     this.#displaced = new DisplacedFiles(host)
     host.posix.holders.add((ino) => this.#cloneOf(ino) !== undefined)
     host.posix.holders.add((ino) => this.#removedFrom.has(ino) && host.files.find(ino)?.isDirty === true)
@@ -64,14 +67,18 @@ export class FileViews {
 
   /** Restores the views of databases that the last session has left with a journal. */
   start(): void {
-    const { sql } = this.#host.replica.db
-    sql.exec('CREATE TABLE IF NOT EXISTS guarded(ino INTEGER PRIMARY KEY)')
-    for (const ino of sql.prepare('SELECT ino FROM guarded').pluck().all() as number[]) {
-      const view = this.#viewOf(ino)
-      view.hasCompanions = true
-      this.#stored.set(view, ino)
-      this.#update(view)
+    const { localLog } = this.#host.replica
+    const restore = () => {
+      for (const ino of this.#guarded.all()) {
+        const view = this.#viewOf(this.nodes.nodeOf(ino))
+        view.hasCompanions = true
+        this.#stored.set(view, ino)
+        this.#update(view)
+      }
     }
+    restore()
+    // A resync brings the databases of the former index along, once the log is no longer held.
+    if (localLog.isHeld) localLog.whenReady(restore)
   }
 
   get nodes(): NodeNumbers { return this.#tree.nodes }
@@ -175,7 +182,8 @@ export class FileViews {
         else if (op.type === 'unlink' || op.type === 'rename') this.#noteRemoval(op.type === 'unlink' ? op.ino : op.over)
       }
     }
-    if (views.size === 0) return undefined
+    const regained = this.#ownJournalsIn(slice)
+    if (views.size === 0 && regained.length === 0) return undefined
     // A companion is kept by the view of its main file.
     for (const view of [...views]) {
       const companions = view.hasCompanions && !view.isFrozen ? [...view.members()].filter(([suffix]) => suffix !== '') : []
@@ -194,7 +202,22 @@ export class FileViews {
       for (const inode of pinned) inode.pins--
       for (const { view } of torn) this.#host.replica.localLog.whenReady(() => this.#publish(view))
       for (const { view } of guards) this.#update(view)
+      for (const main of regained.flatMap((place) => this.#tree.fileAt(place) ?? [])) {
+        const view = this.#viewOf(this.nodes.nodeOf(main.ino))
+        view.hasCompanions = true
+        this.#update(view)
+      }
     }
+  }
+
+  /** The databases whose journals this device wrote in entries that it had lost, and is taking back. */
+  #ownJournalsIn(slice: readonly Arrived[]): Place[] {
+    const { device, replica: { log } } = this.#host
+    return slice.filter(({ inc }) => log.deviceOf(inc).equals(device.publicKey)).flatMap(({ ops }) => ops).flatMap((op) => {
+      if (op.type !== 'create' && op.type !== 'rename') return []
+      const { stem, suffix } = splitSuffix(op.type === 'create' ? op.name : op.newName)
+      return suffix === '' ? [] : { dir: op.type === 'create' ? op.parent : op.newParent, name: stem }
+    })
   }
 
   /** Ops of other devices were applied, and the mounts have been sent the changes. */
@@ -429,16 +452,16 @@ export class FileViews {
   }
 
   #store(view: FileView, isNeeded: boolean): void {
-    const { files, replica: { db, journal } } = this.#host
+    const { files, replica: { journal } } = this.#host
     const stored = this.#stored.get(view)
     const { main } = view
-    const mayLeaveJournal = main && view.hasCompanions && (stored !== undefined || (files.find(main.ino)?.writers ?? 0) > 0)
+    const mayLeaveJournal = main && view.hasCompanions && (stored !== undefined || (files.find(main.ino)?.writers ?? 0) > 0 || view.hasOwnJournal)
     const ino = isNeeded && mayLeaveJournal && this.#engine.isShared ? main.ino : undefined
     if (ino === stored) return
-    if (stored !== undefined) db.sql.prepare('DELETE FROM guarded WHERE ino = ?').run(stored)
+    if (stored !== undefined) this.#guarded.delete(stored)
     if (ino === undefined) this.#stored.delete(view)
     else {
-      db.sql.prepare('INSERT OR REPLACE INTO guarded VALUES (?)').run(ino)
+      this.#guarded.add(ino)
       this.#stored.set(view, ino)
     }
     journal.touched(ino === undefined ? 'derived' : 'local')
