@@ -517,7 +517,7 @@ export class FormerContent implements ReplacedFiles {
       ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } }
       : source
     const extents: Extent[] | undefined = source.kind === 'version'
-      ? applier.merge.versionOf(inode, source.version)?.extents
+      ? applier.merge.versions.versionOf(inode, source.version)?.extents
       : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
     const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
     return within && { size, mtime, extents: within }

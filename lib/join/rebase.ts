@@ -136,7 +136,7 @@ class Rebase {
   }
 
   run(): number {
-    this.#m.endFormer(this.#log.incarnations.filter((_, i) => this.#log.deviceOf(i).equals(this.#device)))
+    this.#m.roster.endFormer(this.#log.incarnations.filter((_, i) => this.#log.deviceOf(i).equals(this.#device)))
     this.#gather()
     this.#gatherDisplaced()
     const inos = new Set(this.#touched.keys())

@@ -1,37 +1,26 @@
 /**
  * Group commit. Ops enter one SQLite transaction that stays open across them;
  * a commit closes the batch into one signed entry, writes it in the same
- * transaction, and starts the next.
- *
- * Durability: COMMIT does not sync. `durable()` writes the ops that
- * are new into the redo file (redo.ts) and leaves the commit for later; where
- * that is not possible it commits, and fdatasyncs the WAL off the loop. Calls
- * that arrive meanwhile share the next round. A failed sync or commit is never
- * retried: the journal stops, and every later call fails.
- *
- * Invariant: a record is written to the redo file only while every change since
- * the last durable commit is in it too, so that the two together always give
- * back what was promised. A change that is no op of ours (a chunk moved by
- * gc, a file without a name) is not: after it the next `durable` is a commit.
+ * transaction, and starts the next. durability.ts decides when and how that reaches the disk.
  */
 import { fail } from '../errors.js'
-import type { Clock, Timers } from '../clock.js'
+import type { Timers } from '../clock.js'
 import type { Database } from '../store/index/database.js'
 import { Pace } from '../util/adaptive-delay.js'
 import { Alarm } from '../util/alarm.js'
-import { Reader, Writer } from '../util/codec.js'
 import { CommitSize, type CommitRoom } from './commit-size.js'
-import { encodeHeader, entryAad, hashOf } from './entry.js'
 import { InMaking } from './in-making.js'
 import type { JournaledWrite, JournaledWrites } from './journaled-writes.js'
-import type { EntrySealer, Log } from './log.js'
-import { decodeOp, encodeOp, INO_HIGH, type InodeCodec, type Op } from './ops.js'
+import type { Log } from './log.js'
+import { INO_HIGH, type Op } from './ops.js'
 import { noteRecovered } from './recovered.js'
 import { RedoTail } from './redo-tail.js'
 import { isSpare, SpareNumbers } from './spare-numbers.js'
 import { Signal } from '../util/signal.js'
 import { NO_PENDING_CONTENT } from './pending-content.js'
 import { Port } from '../util/port.js'
+import { Durability, type EntryPlace } from './durability.js'
+import { OpBatch, type OpBatchParts } from './op-batch.js'
 
 /** A commit comes at the latest this long after the first change in it. */
 const COMMIT_AFTER_MS = 1000
@@ -58,15 +47,8 @@ export const KEEP_LOG_BYTES = 8 << 20
 /** The same for the only device of a drive when its disk is nearly full: otherwise deleting would take more than it frees. */
 const LOW_KEEP_LOG_BYTES = 64 << 10
 
-/** A commit that nobody waits for is synced this long after: a power cut may take the last seconds, never more. */
-const SYNC_AFTER_MS = 2000
 /** With others listening, where all that comes in can be had again from a quorum. */
 const KEPT_MS = 200
-/** A disk that syncs in less is waited for on the loop, if nobody else is there. */
-const QUICK_SYNC_MS = 1
-
-/** Local index of an incarnation, and a seq of its log. */
-export interface EntryPlace { log: number; seq: number }
 
 /** Rows that are written behind: the tree's. */
 export interface WrittenBehind {
@@ -76,37 +58,23 @@ export interface WrittenBehind {
   get?(ino: number): unknown
 }
 
-export interface JournalParts {
+export interface JournalParts extends OpBatchParts {
   db: Database
   rows: WrittenBehind
-  log: Log
-  sealer: EntrySealer
-  clock: Clock
   timers: Timers
-  drive: Buffer
   incarnation: number
   /** The disk, which limits the size of a transaction. */
   room: CommitRoom
-  /** What the entry that is about to be closed has seen, as a difference to the one before: (local index, seq). */
-  context(): [inc: number, seq: number][]
 }
+
+export type { EntryPlace }
 
 export class Journal {
   readonly #db: Database
   readonly #rows: WrittenBehind
   readonly #log: Log
-  readonly #sealer: EntrySealer
-  readonly #clock: Clock
   readonly #timers: Timers
-  readonly #drive: Buffer
   #incarnation: number
-
-  readonly #ops = new Writer(65536)
-  #opCount = 0
-  #firstOp = 0
-  #chunks: Buffer[] = []
-  #table: number[] = []
-  #codec: InodeCodec
 
   #nextOp: number
   #nextIno: number
@@ -116,15 +84,7 @@ export class Journal {
   /** More ops come that belong to those in the batch. */
   #isTogether = false
   readonly #timer: Alarm
-  readonly #syncTimer: Alarm
-  #syncing: Promise<void> | null = null
-  #queued: Promise<void> | null = null
-  /** As the two above, of those who want an entry. */
-  #entering: Promise<EntryPlace> | null = null
-  #enteringNext: Promise<EntryPlace> | null = null
   #stopped: Error | null = null
-  /** What a sync of the log took lately, milliseconds. */
-  #syncMs = 0
 
   readonly #size: CommitSize
   /** The open transaction is large, and ends in the next turn of the loop. */
@@ -132,18 +92,10 @@ export class Journal {
   #isShortOfRoom = false
 
   readonly #redo: RedoTail
-  /** The open transaction holds a change that is no op. */
-  #opaque = false
-  /** Commits so far; the last one with a change that the redo file does not have; the last one that is durable. */
-  #commits = 0
-  #opaqueCommit = 0
-  #durableCommit = -1
-  /** The last entry of each log, as the last commit has them: what has come since is not in it. */
-  #heads: ReadonlyMap<number, number>
-  /** A half of the redo file waits for a commit. */
-  #due = false
-  /** ...and for the content of files, which is on its way. */
-  #isEmptying = false
+  readonly #batch: OpBatch
+  readonly #durability: Durability
+  /** As Durability.synced. */
+  readonly synced: Durability['synced']
 
   readonly #begin
   readonly #commit
@@ -153,11 +105,8 @@ export class Journal {
   readonly failed = new Signal<[e: Error]>()
   readonly pending = new Port(NO_PENDING_CONTENT)
   readonly room: CommitRoom
-  readonly #context: JournalParts['context']
   /** Called within the transaction when an entry was closed. */
   readonly entryClosed = new Signal<[entry: { seq: number; clockMs: number; first: number; count: number }]>()
-  /** Called when commits became durable, with the last seq of each log in them. */
-  readonly synced = new Signal<[heads: ReadonlyMap<number, number>]>()
   #isLive = false
   /** A quorum keeps what is committed here: nothing is lost if the index is behind. */
   isKeptElsewhere = false
@@ -175,18 +124,12 @@ export class Journal {
 
   constructor(o: JournalParts) {
     this.room = o.room
-    this.#context = o.context
     this.#db = o.db
     this.#rows = o.rows
     this.#log = o.log
-    this.#sealer = o.sealer
-    this.#clock = o.clock
     this.#timers = o.timers
     this.#timer = new Alarm(o.timers)
-    this.#syncTimer = new Alarm(o.timers)
-    this.#drive = o.drive
     this.#incarnation = o.incarnation
-    this.#heads = o.log.heads()
     this.#size = new CommitSize(o.db)
     this.#spare = new SpareNumbers(o.clock, (ino) => o.rows.get?.(ino) !== undefined)
     this.#redo = new RedoTail(o.db, () => ({ sealer: o.sealer, drive: o.drive, incarnation: o.log.incarnationId(this.incarnation) }))
@@ -196,15 +139,9 @@ export class Journal {
     this.#begin = o.db.sql.prepare('BEGIN')
     this.#commit = o.db.sql.prepare('COMMIT')
     this.#setCounters = o.db.sql.prepare('INSERT OR REPLACE INTO counter VALUES (?, ?, ?)')
-    this.#table = [this.incarnation]
-    this.#codec = {
-      outgoing: (inc) => {
-        let i = this.#table.indexOf(inc)
-        if (i < 0) i = this.#table.push(inc) - 1
-        return i
-      },
-      incoming: () => { throw new Error('writing') },
-    }
+    this.#batch = new OpBatch(o, o.incarnation)
+    this.#durability = new Durability(this, { ...o, redo: this.#redo, batch: this.#batch, isMakingFiles: () => !this.#making.isEmpty })
+    this.synced = this.#durability.synced
     this.#begin.run()
   }
 
@@ -238,14 +175,9 @@ export class Journal {
   /** Puts an applied op into the batch. */
   append(op: Op): void {
     if (this.#held) throw new Error('invariant: an op while the journal is held')
-    if (this.#opCount === 0) this.#firstOp = this.#nextOp
-    encodeOp(this.#ops, op, this.#codec)
-    this.#opCount++
+    this.#batch.add(op)
     this.#nextOp++
-    if (op.type === 'content') {
-      for (const c of op.chunks) this.#chunks.push(c.id)
-      this.#redo.add(op)
-    }
+    if (op.type === 'content') this.#redo.add(op)
     if (this.#isLive) this.#making.note(op)
     this.#change()
     if (!this.#isTogether) this.#endIfFull()
@@ -275,10 +207,10 @@ export class Journal {
 
   #endIfFull(): void {
     if (this.#isNearlyTooLarge && !this.room.fitsCommit(this.#commitBytes)) this.commit()
-    else if (this.#opCount >= this.maxOps || this.#ops.length >= COMMIT_BYTES || (!this.#making.isEmpty && this.#isNearlyTooLarge)) this.#full()
+    else if (this.#batch.count >= this.maxOps || this.#batch.bytes >= COMMIT_BYTES || (!this.#making.isEmpty && this.#isNearlyTooLarge)) this.#full()
   }
 
-  get #commitBytes(): number { return this.#size.open(this.#opCount, this.#ops.length) }
+  get #commitBytes(): number { return this.#size.open(this.#batch.count, this.#batch.bytes) }
 
   /** Early enough for the batch to end between two files. */
   get #isNearlyTooLarge(): boolean { return !this.room.fitsCommit(this.#commitBytes * EARLY_TIMES) }
@@ -298,7 +230,7 @@ export class Journal {
 
   /** Ends the batch here, or as soon as that cuts no file off from its content. */
   #full(): void {
-    if (this.#making.isEmpty || this.#opCount >= this.maxOps * OVERFULL_TIMES || this.#ops.length >= COMMIT_BYTES) return this.commit()
+    if (this.#making.isEmpty || this.#batch.count >= this.maxOps * OVERFULL_TIMES || this.#batch.bytes >= COMMIT_BYTES) return this.commit()
     if (this.#making.isDue) return
     this.#making.mayEnd()
     // The op that has just come is not over.
@@ -310,7 +242,7 @@ export class Journal {
    * unnamed inodes that are gone), should a crash lose it.
    */
   touched(what: 'local' | 'derived' = 'local'): void {
-    if (what === 'local') this.#opaque = true
+    if (what === 'local') this.#durability.changedWithoutOp()
     this.#change()
     if (this.#stopped) return
     this.#size.countRows(this.#rows.dirtyCount)
@@ -409,26 +341,20 @@ export class Journal {
     this.#timer.cancel()
     if (!this.#changed && this.#rows.dirtyCount === 0) return
     this.room.beforeCommit(this.#commitBytes)
-    const isRedone = this.#redo.hasAll(this.#opCount)
+    const isRedone = this.#redo.hasAll(this.#batch.count)
     try {
       this.#rows.flush()
-      const seq = this.#opCount > 0 || this.#isForced ? this.#writeEntry() : 0
+      const seq = this.#batch.count > 0 || this.#isForced ? this.#writeEntry() : 0
       this.#cut(this.#making.clear())
       this.#setCounters.run(this.incarnation, this.#nextOp, this.#nextIno)
       if (!this.#held) this.#redo.note()
       this.#commit.run()
       this.#begin.run()
-      this.#heads = this.#log.heads()
       this.#changed = false
-      this.#commits++
       this.#isHurried = false
       this.#size.committed()
       this.room.logChanged()
-      if (this.#opaque || !isRedone) this.#opaqueCommit = this.#commits
-      this.#opaque = false
-      this.#due = false
-      this.#redo.begin()
-      if (!this.#syncTimer.isSet) this.#scheduleSync()
+      this.#durability.committed(isRedone, this.#isLive)
       this.committed.emit(seq)
     } catch (e) {
       this.stop(e as Error)
@@ -436,196 +362,17 @@ export class Journal {
     }
   }
 
-  /**
-   * Resolves when everything appended so far survives power loss. `alone`: the
-   * caller knows of nobody else who would wait for this thread; then, on a disk
-   * that answers quickly, it is synced right here, which saves two wake-ups.
-   */
-  durable(alone = false): Promise<void> {
-    if (this.#held) return this.#held.over.then(() => this.durable(alone))
-    if (this.#syncing === null) return alone && this.#syncMs < QUICK_SYNC_MS ? this.#now() : this.#round()
-    // A sync is under way and may have started before our commit: share the round after it.
-    return (this.#queued ??= this.#syncing.catch(() => {}).then(() => {
-      this.#queued = null
-      return this.#round()
-    }))
-  }
+  /** As Durability.durable. */
+  durable(alone = false): Promise<void> { return this.#held ? this.#held.over.then(() => this.durable(alone)) : this.#durability.durable(alone) }
 
-  async #now(): Promise<void> {
-    const way = this.#prepare()
-    if (way === 'nothing') return
-    const start = this.#timers.nowMs()
-    try {
-      if (way === 'redo') this.#redo.writeNow()
-      else {
-        this.#synced()
-        const heads = this.#log.heads()
-        this.#db.syncWalNow()
-        this.#durableCommit = this.#commits
-        this.#redo.durableTo = this.#redo.committedTo
-        this.synced.emit(heads)
-      }
-    } catch (e) {
-      this.stop(e as Error)
-      throw e
-    }
-    this.#took(this.#timers.nowMs() - start)
-  }
+  /** As Durability.entered. */
+  entered(): Promise<EntryPlace> { return this.#held ? this.#held.over.then(() => this.entered()) : this.#durability.entered() }
 
-  /**
-   * Makes a small write durable before it is in the tree. Gives the number of its record. Undefined: it has to get into the tree now, since a
-   * commit or a record is under way, or has to come first. `alone`: as `durable`.
-   */
-  journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined {
-    this.check()
-    if (this.#held || this.#syncing || this.pending.to.isOwed) return undefined
-    if (this.#opaque || this.#opaqueCommit > this.#durableCommit || !this.#record([write])) return undefined
-    const { number } = this.#redo
-    if (!alone || this.#syncMs >= QUICK_SYNC_MS) return { number, done: this.#under(this.#redo.write()) }
-    const start = this.#timers.nowMs()
-    try { this.#redo.writeNow() } catch (e) {
-      this.stop(e as Error)
-      throw e
-    }
-    this.#took(this.#timers.nowMs() - start)
-    return { number, done: Promise.resolve() }
-  }
+  /** As Durability.journaled. */
+  journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined { return this.#durability.journaled(write, alone) }
 
-  #round(): Promise<void> {
-    let way: 'nothing' | 'redo' | 'commit'
-    try { way = this.#prepare() } catch (e) { return Promise.reject(e) }
-    if (way === 'nothing') return Promise.resolve()
-    return this.#under(way === 'redo' ? this.#redo.write() : this.#syncWal())
-  }
-
-  /** Who comes while `writing` goes on shares the round after it. */
-  #under(writing: Promise<void>): Promise<void> {
-    const start = this.#timers.nowMs()
-    const round = writing.then(() => this.#took(this.#timers.nowMs() - start), (e: Error) => {
-      this.stop(e)
-      throw e
-    })
-    this.#syncing = round
-    const done = () => { if (this.#syncing === round) this.#syncing = null }
-    round.then(done, done)
-    return round
-  }
-
-  /** What makes everything so far durable: nothing, writing the record that is prepared now, or a sync of the commit made now. */
-  #prepare(): 'nothing' | 'redo' | 'commit' {
-    this.check()
-    this.takeOwed()
-    if (!this.#opaque && this.#opaqueCommit <= this.#durableCommit) {
-      if (this.#redo.hasAll(this.#opCount)) return 'nothing'
-      if (this.#record()) return 'redo'
-    }
-    if (this.#redo.open()) this.touched()
-    this.end()
-    return 'commit'
-  }
-
-  /** Whether what the redo file lacks fits into it, and is prepared. */
-  #record(writes: JournaledWrite[] = []): boolean {
-    const batch = { opCount: this.#opCount, nextOp: this.#nextOp, ops: this.#ops, table: this.#table }
-    const room = this.#redo.record(batch, writes, this.#commits + 1, this.#durableCommit)
-    if (room === 'none') return false
-    if (room === 'turned') this.#due = true
-    // After the reply.
-    if (this.#due) this.#timers.soon(() => { void this.#empty() })
-    return true
-  }
-
-  /** Brings what is in the full half of the redo file into the index. */
-  async #empty(): Promise<void> {
-    if (!this.#due || this.#stopped || this.#isEmptying) return
-    this.#isEmptying = true
-    try {
-      if (!this.writes.isEmpty) {
-        await this.pending.to.flushAll()
-        // Else the next fsync would have to wait for the commit.
-        await this.durable()
-      }
-      // Only when it would not take along what the redo file lacks.
-      if (!this.#opaque && this.#redo.hasAll(this.#opCount)) await this.settle()
-    } catch { /* who syncs the file is told, and stopped, every caller learns from check() */ } finally {
-      this.#isEmptying = false
-    }
-  }
-
-  /** Commits, and makes that durable off the loop, whatever the redo file has. */
-  settle(): Promise<void> {
-    return this.whole(() => {
-      this.end()
-      return this.#sync()
-    })
-  }
-
-  /** Makes durable what is committed. */
-  #sync(): Promise<void> {
-    return this.#syncWal().catch((e: Error) => {
-      this.stop(e)
-      throw e
-    })
-  }
-
-  /**
-   * As `durable`, but in entries, as others get them: gives the last one of our log. Calls that come while the log is
-   * synced share the next round.
-   */
-  entered(): Promise<EntryPlace> {
-    if (this.#held) return this.#held.over.then(() => this.entered())
-    if (this.#entering === null) return this.#enter()
-    return (this.#enteringNext ??= this.#entering.catch(() => {}).then(() => {
-      this.#enteringNext = null
-      return this.entered()
-    }))
-  }
-
-  #enter(): Promise<EntryPlace> {
-    try { this.end() } catch (e) { return Promise.reject(e) }
-    const place = { log: this.#incarnation, seq: this.#log.head(this.#incarnation).seq }
-    if (this.#commits <= this.#durableCommit) return Promise.resolve(place)
-    const round = this.#sync().then(() => place)
-    this.#entering = round
-    const done = () => { if (this.#entering === round) this.#entering = null }
-    round.then(done, done)
-    return round
-  }
-
-  #settleLater(): void {
-    // The next commit comes by itself where files are in the making, and is not to be hurried.
-    const done = !this.#making.isEmpty ? this.#sync() : this.settle()
-    done.catch(() => { /* stopped; every caller learns from check() */ })
-  }
-
-  /** With what waits on the loop done first; no timer is as soon. Gives what cancels it. */
-  #scheduleSync(): void {
-    if (this.#isLive) this.#syncTimer.soon(() => this.#settleLater())
-    else this.#syncTimer.after(SYNC_AFTER_MS, () => this.#settleLater())
-  }
-
-  #syncWal(): Promise<void> {
-    this.#synced()
-    const commit = this.#commits
-    const heads = this.#heads
-    const { committedTo } = this.#redo
-    return this.#db.syncWal().then(() => {
-      if (commit < this.#durableCommit) return
-      this.#durableCommit = commit
-      this.#redo.durableTo = committedTo
-      this.synced.emit(heads)
-    })
-  }
-
-  /** A sync begins that covers every commit so far. */
-  #synced(): void {
-    this.#syncTimer.cancel()
-  }
-
-  /** Slow ones count at once, quick ones bit by bit. */
-  #took(ms: number): void {
-    this.#syncMs = ms > this.#syncMs ? ms : this.#syncMs * 0.8 + ms * 0.2
-  }
+  /** As Durability.settle. */
+  settle(): Promise<void> { return this.#durability.settle() }
 
   // --- another incarnation ------------------------------------------------
 
@@ -638,18 +385,10 @@ export class Journal {
     if (this.#held) throw new Error('invariant: the journal is held already')
     let end!: () => void
     this.#held = { over: new Promise((resolve) => { end = resolve }), end }
-    const first = this.#opCount > 0 ? this.#firstOp : this.#nextOp
-    const r = new Reader(this.#ops.take())
-    const codec: InodeCodec = { outgoing: () => { throw new Error('reading') }, incoming: (i) => this.#table[i]! }
-    const ops: Op[] = []
-    while (ops.length < this.#opCount) ops.push(decodeOp(r, codec))
-    this.#ops.reset()
-    this.#opCount = 0
-    this.#nextOp = first
-    this.#chunks = []
-    this.#table = [this.#incarnation]
+    const ops = this.#batch.takeBack()
+    const first = this.#nextOp -= ops.length
     this.#redo.giveUp()
-    this.#opaque = true
+    this.#durability.changedWithoutOp()
     this.#change()
     return { ops, first }
   }
@@ -661,8 +400,8 @@ export class Journal {
     if (incarnation !== this.#incarnation) {
       this.#incarnation = incarnation
       this.#nextOp = this.#nextIno = 1
-      this.#table = [incarnation]
-      this.#opaque = true
+      this.#batch.reset(incarnation)
+      this.#durability.changedWithoutOp()
       this.#change()
     }
     const held = this.#held
@@ -699,7 +438,7 @@ export class Journal {
     this.#redo.recovered(lost.last)
     noteRecovered(this.#db, { incarnation: this.incarnation, from, to: this.#nextOp - 1 })
     this.commit()
-    this.#synced()
+    this.#durability.cancelSync()
     this.#db.syncWalNow()
   }
 
@@ -713,7 +452,7 @@ export class Journal {
   stop(e: Error): void {
     if (this.#stopped) return
     this.#stopped = e
-    this.#synced()
+    this.#durability.cancelSync()
     this.#timer.cancel()
     this.failed.emit(e)
   }
@@ -726,41 +465,17 @@ export class Journal {
       this.#stopped = new Error('closed')
     }
     this.#redo.close()
-    this.#synced()
+    this.#durability.cancelSync()
     this.#timer.cancel()
   }
 
   #writeEntry(): number {
-    const head = this.#log.head(this.incarnation)
-    const clockMs = Math.floor(this.#clock.nowMs())
-    const first = this.#opCount > 0 ? this.#firstOp : this.#nextOp
-    const context = this.#context().map(([inc, seq]): [number, number] => [this.#codec.outgoing(inc), seq])
-    const own = this.#log.incarnationId(this.incarnation)
-    const sealed = this.#sealer.sealOps(this.#ops.take(), entryAad(this.#drive, own, head.seq + 1))
-    const header = encodeHeader({
-      drive: this.#drive,
-      incarnation: own,
-      seq: head.seq + 1,
-      previous: head.hash,
-      clockMs,
-      firstOp: first,
-      opCount: this.#opCount,
-      incarnations: this.#table.map((i) => this.#log.incarnationId(i)),
-      context,
-      chunks: this.#chunks,
-      opsHash: hashOf(sealed),
-    })
-    this.#log.append(this.incarnation, head.seq + 1, header, this.#sealer.sign(header), sealed)
-    const count = this.#opCount
+    const entry = this.#batch.writeEntry(this.#nextOp)
     this.#isForced = false
-    this.#ops.reset()
-    this.#opCount = 0
-    this.#chunks = []
-    this.#table = [this.incarnation]
+    this.entryClosed.emit(entry)
     // Half as hysteresis: truncation scans the sizes.
-    this.entryClosed.emit({ seq: head.seq + 1, clockMs, first, count })
     const keepBytes = this.canTruncate && this.room.isLow ? LOW_KEEP_LOG_BYTES : KEEP_LOG_BYTES
     if (this.canTruncate && this.#log.head(this.incarnation).bytes > keepBytes * 1.5) this.#log.truncate(this.incarnation, keepBytes)
-    return head.seq + 1
+    return entry.seq
   }
 }

@@ -194,7 +194,7 @@ export class DrivePlacement {
     if (name !== undefined) this.settings.setOfDevice(key, 'name', name)
     if (capacity !== undefined) this.settings.setOfDevice(key, 'capacity', capacity)
     if (zone !== undefined) this.settings.setOfDevice(key, 'zone', zone === '' ? null : zone)
-    if (isAside) this.#p.replica.setAside(key)
+    if (isAside) this.#p.replica.roster.setAside(key)
     if (isTrusted) this.settings.setOfDevice(key, 'doubted', null)
     if (isDrained !== undefined) this.settings.setOfDevice(key, 'drained', isDrained ? 'yes' : null)
     this.#changed()
@@ -204,7 +204,7 @@ export class DrivePlacement {
   /** Throws LAST_COPY, or what setting aside would throw in any case. */
   async #checkLeaving(key: Buffer, isAside: boolean): Promise<void> {
     const { replica } = this.#p
-    if (isAside && !replica.maySetAside(key)) return
+    if (isAside && !replica.roster.maySetAside(key)) return
     await this.#p.sync()
     replica.journal.end()
     await (isAside ? checkAside : checkDrain)(this.copies, key, this.#nameOf(key.toString('hex')))

@@ -131,7 +131,7 @@ export class Inbox {
       // The entry names the hash of our last one, so the giver has the same log up to there.
       if (seq > 0) by?.took(name, seq)
       // Those that follow have seen as much.
-      if (!good.some((g) => g !== undefined) && !replica.takes(inc, name.device, contextOf(engine.seen(inc), context, inc, seq))) {
+      if (!good.some((g) => g !== undefined) && !replica.roster.takes(inc, name.device, contextOf(engine.seen(inc), context, inc, seq))) {
         then = 'later'
         break
       }

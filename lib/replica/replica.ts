@@ -18,7 +18,7 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import type { Device } from '../keys/device.js'
 import { deviceNameIn } from '../keys/device-name.js'
 import { Alarm } from '../util/alarm.js'
-import { Fencing, MAX_TOLD_ENDED, type DeviceView } from './members/fencing.js'
+import { Fencing } from './members/fencing.js'
 import { headerIn } from '../log/entry.js'
 import { Forks } from './members/forks.js'
 import { Journal, KEEP_LOG_BYTES } from '../log/journal.js'
@@ -27,10 +27,9 @@ import { Members } from './members/members.js'
 import { Admission } from './members/admission.js'
 import type { ChunkRef } from '../log/ops.js'
 import { Liveness } from './members/liveness.js'
-import type { Vector } from '../log/version-vector.js'
 import { writeHead, type SnapshotLog } from './snapshot/manifest.js'
 import { LocalLog } from './local-log.js'
-import { ASIDE_AFTER_MS, ASIDE_UP_MS, MAX_DEVICE_NAME_BYTES } from '../limits.js'
+import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { EntrySealer, signEntry, verifyEntry } from '../seal/entry.js'
 import { SNAPSHOT_ID_BYTES, SnapshotSealer } from '../seal/snapshot.js'
 import { FreshSnapshot, type SnapshotGift } from './snapshot/snapshot.js'
@@ -49,6 +48,7 @@ import type { CommitRoom } from '../log/commit-size.js'
 import { Port } from '../util/port.js'
 import { Signal } from '../util/signal.js'
 import { ALWAYS_FINAL } from './finality.js'
+import { Roster } from './members/roster.js'
 
 /** Ops in one entry of a shared drive: what another device applies in one go. */
 const SHARED_ENTRY_OPS = 500
@@ -64,10 +64,6 @@ const STATE_SOON_MS = 2000
 /** After so many times within an hour a device takes the metadata of one with another history no sooner than after the time below. */
 const MAX_WAYS_GIVEN = 8
 const GIVES_WAY_AGAIN_MS = 600_000
-/** A device that was copied, and is silent for so long since, was put back to that copy: nobody waits for it. */
-const COPIED_SILENT_MS = 86_400_000
-/** Who was heard of within this is there: connected devices are heard of every few seconds. */
-const PRESENT_MS = 5000
 
 export interface ReplicaParts {
   db: Database
@@ -110,6 +106,7 @@ export class Replica {
   #sure: { incarnation: Buffer; seq: number } | undefined
   readonly #settling: Alarm
   readonly settings: Settings
+  readonly roster: Roster
   readonly finality = new Port(ALWAYS_FINAL)
   /** The removal of an inode can not be taken back any more. */
   readonly gone = new Signal<[ino: number]>()
@@ -187,6 +184,8 @@ export class Replica {
       db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
       log: this.log, journal, engine: this.engine, tree: this.tree, admission: this.admission, mayAppend: () => this.isShared && this.mayAppend(),
     })
+    const { log, engine, members, fencing, liveness, admission, localLog } = this
+    this.roster = new Roster({ ...p, log, journal, engine, members, fencing, liveness, admission, localLog })
   }
 
   /** Whose the shared log is, and all that is numbered in it. */
@@ -314,14 +313,9 @@ export class Replica {
       // What it says counts no more.
       if (this.isEnded || this.#isGivenUp) return
       const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld
-      if (hasSay) {
-        this.#setAside()
-        this.#countAgain()
-        this.#endRefused()
-        this.#endCopied()
-      }
+      if (hasSay) this.roster.review()
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
-      if (!this.finality.to.mayBeFinal() || engine.settle(this.awaited(), SETTLE_OPS) === 0) return
+      if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS) === 0) return
       // A device that comes back makes much final at once.
       this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
       for (const inc of this.log.heads().keys()) this.log.truncate(inc, this.#p.keepLogBytes ?? KEEP_LOG_BYTES, engine.finalSeq(inc))
@@ -386,151 +380,8 @@ export class Replica {
     return times < MAX_WAYS_GIVEN || Math.abs(clock.nowMs() - (db.getMeta('anew_at') as number)) >= GIVES_WAY_AGAIN_MS
   }
 
-  /** As devices tell each other in the handshake. */
-  get view(): DeviceView | undefined {
-    const writers = this.members.writers().map((c) => c.device).sort(Buffer.compare)
-    const awaited = writers.filter((device) => !this.fencing.isAway(device))
-    // The last ones first: it is they that may still be somebody's.
-    const ended = [...this.fencing.ended()].sort((a, b) => b - a).map((inc) => this.log.incarnationId(inc))
-    return awaited[0] && { writers: awaited.length, first: awaited[0], ended }
-  }
-
-  /** Whether all that is known of a device was ended: it is set aside, or welcomed and has not begun anew. */
-  hasEnded(device: Buffer): boolean {
-    const incs = this.#incarnationsOf(device)
-    return this.fencing.isAway(device) || (incs.length > 0 && incs.every((inc) => this.fencing.isEnded(inc)))
-  }
-
-  /** Whether others have ended a log that goes on here, and a log goes on there that was ended here: two sides. What is still on its way looks the same. */
-  isApartFrom({ ended }: DeviceView): boolean {
-    // Others than these may be ended there, too.
-    if (ended.length >= MAX_TOLD_ENDED) return false
-    const there = new Set(ended.map((id) => this.log.find(id)))
-    const isTheirs = [...there].some((inc) => inc >= 0 && !this.fencing.isEnded(inc) && this.log.head(inc).seq > 0)
-    return isTheirs && [...this.fencing.ended()].some((inc) => !there.has(inc))
-  }
-
   /** A device was met, or an entry of it has come. */
   heard(device: Buffer): void { this.liveness.hear(device) }
-
-  #incarnationsOf(device: Buffer): number[] {
-    return this.log.incarnations.flatMap((_, i) => (this.log.deviceOf(i).equals(device) ? [i] : []))
-  }
-
-  /** For whom what is final waits: the incarnations of each device that may write, and is not away. */
-  awaited(): number[][] {
-    const { fencing, members } = this
-    const devices = members.writers().filter((c) => !fencing.isGone(c.device)).map((c) => c.device)
-    // Of whom the certificate is still to come.
-    for (const device of fencing.welcomed()) if (!members.get(device)) devices.push(device)
-    return devices.map((device) => this.#incarnationsOf(device).filter((inc) => !fencing.isEnded(inc)))
-  }
-
-  /** Sets aside who was silent for so long that what it would hold up is as long. */
-  #setAside(): void {
-    const { afterMs, upMs } = this.#p.aside ?? { afterMs: ASIDE_AFTER_MS, upMs: ASIDE_UP_MS }
-    const { fencing, liveness } = this
-    const others = this.members.writers().filter((c) => !c.device.equals(this.#p.device.publicKey) && !fencing.isAway(c.device))
-    const now = this.#p.clock.nowMs()
-    const silent = others.filter((c) => now - liveness.heardMs(c.device) >= afterMs)
-    if (silent.length === 0 || !liveness.isSure(upMs) || this.engine.unsettledMs < afterMs) return
-    for (const { device } of silent) this.#end(device, false, silent.map((c) => c.device))
-    this.journal.commit()
-  }
-
-  /** Who was set aside before anything of it had come, as one that has just joined, is waited for once its log is taken. */
-  #countAgain(): void {
-    const { fencing } = this
-    for (const { device } of this.members.writers()) {
-      const isHere = fencing.isAway(device) && this.#incarnationsOf(device).some((inc) => !fencing.isEnded(inc) && this.engine.applied(inc) > 0)
-      if (!isHere) continue
-      this.#end(device, true, [device], [])
-      this.journal.commit()
-    }
-  }
-
-  /**
-   * A person says that a device is gone, or away for long: nobody waits for it any more. If it comes it begins anew.
-   * EINVAL: nobody waits for it. EBUSY: it was heard of a moment ago. EROFS.
-   */
-  setAside(device: Buffer): void {
-    if (!this.maySetAside(device)) return
-    this.#end(device, false, [device])
-    this.journal.commit()
-  }
-
-  /** False: it is set aside already. Throws as `setAside`. */
-  maySetAside(device: Buffer): boolean {
-    if (!this.engine.ownLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
-    if (!this.#p.keys.canWrite || this.isEnded || this.localLog.isHeld) throw fail('EROFS', 'this device says nothing in the drive now')
-    if (device.equals(this.#p.device.publicKey)) throw fail('EINVAL', 'this device cannot set itself aside')
-    if (this.members.get(device)?.role !== 'full') throw fail('EINVAL', 'nobody waits for a device that does not write the drive')
-    if (this.fencing.isAway(device)) return false
-    if (this.#p.clock.nowMs() - this.liveness.heardMs(device) < PRESENT_MS) throw fail('EBUSY', 'it was heard of a moment ago: end its dfs first, and wait for some seconds')
-    return true
-  }
-
-  /** Newcomers that have not seen what was called final without them: they begin anew. */
-  #endRefused(): void {
-    for (const device of this.admission.refused()) {
-      this.admission.forget(device)
-      this.#welcome(device)
-    }
-  }
-
-  /** The device that this one is a copy of is not there any more, or it is, and goes on by itself. */
-  #endCopied(): void {
-    const { db, clock } = this.#p
-    const device = db.getMeta('copy_of') as Buffer | undefined
-    if (!device || device.length === 0) return
-    const sinceMs = db.getMeta('copy_ms') as number
-    const isThere = this.liveness.heardMs(device) > sinceMs + COPIED_SILENT_MS / 100
-    if (!isThere && clock.nowMs() - sinceMs < COPIED_SILENT_MS) return
-    if (!isThere && !this.fencing.isAway(device)) this.#end(device, false, [device])
-    db.setMeta('copy_of', Buffer.alloc(0))
-    this.journal.touched()
-  }
-
-  /** All devices that are waited for, but for those in `but`, are asked what they have of the logs. */
-  #end(device: Buffer, isBack: boolean, but: Buffer[], incs = this.#incarnationsOf(device)): void {
-    const logs = incs.map((inc) => ({ id: this.log.incarnationId(inc), seq: this.engine.applied(inc) }))
-    const voters = this.members.writers().map((c) => c.device).filter((d) => !this.fencing.isAway(d) && !but.some((b) => b.equals(d)))
-    this.engine.ownLog!.submitNow({ type: 'aside', device, isBack, round: this.fencing.nextRound(device, isBack), logs, voters })
-  }
-
-  /**
-   * A device asks for all metadata. If it has written here before it begins anew, and what it has said it has counts no
-   * more. Before the snapshot is made. False: this device can not give one.
-   */
-  welcome(device: Buffer): boolean {
-    if (!this.engine.ownLog) return true
-    if (this.isEnded || this.localLog.isHeld) return false
-    if (!this.#p.keys.canWrite || this.members.get(device)?.role !== 'full') return true
-    // Somebody has said so before, and it has not begun yet.
-    if (!this.fencing.isAwaited(device) || !this.#incarnationsOf(device).every((inc) => this.fencing.isEnded(inc))) this.#welcome(device)
-    return true
-  }
-
-  /** Its logs end, if it has any; its next one is waited for, and taken. */
-  #welcome(device: Buffer): void {
-    this.#end(device, true, [device])
-    this.journal.commit()
-  }
-
-  /** This device has begun anew: its former logs end where they are known to others, also if none of these was who gave the metadata. */
-  endFormer(ids: Buffer[]): void {
-    const { publicKey: device } = this.#p.device
-    const logs = ids.map((id) => this.log.index(id, device)).filter((inc) => inc !== this.journal.incarnation && !this.fencing.isEnded(inc))
-    if (logs.length > 0) this.#end(device, true, [], logs)
-  }
-
-  /** Whether a log is taken that goes on here with an entry which had seen `context`. */
-  takes(inc: number, device: Buffer, context: Vector): boolean {
-    if (!this.engine.ownLog) return this.log.incarnationId(inc).equals(QUORUM_LOG)
-    if (this.log.head(inc).seq > 0) return this.admission.isTaken(inc, device, context, true)
-    const isKnown = this.#incarnationsOf(device).some((i) => i !== inc && this.log.head(i).seq > 0 && !this.fencing.isEnded(i))
-    return device.equals(this.#p.device.publicKey) || this.admission.isTaken(inc, device, context, isKnown)
-  }
 
   /** The number of a chunk that an op names: known, or added. */
   chunkNumber(ref: ChunkRef): number {

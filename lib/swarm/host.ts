@@ -96,7 +96,7 @@ export interface SwarmHost {
   /** For a device that joins, or (`withChunks`) for one that keeps it for others. KEY_KIND, ENOENT: there is none. */
   snapshot(withChunks: boolean): Promise<SnapshotGift>
   /** For when others hold more of our own log than we do (absent: it writes none), and for forks. */
-  readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'welcome' | 'heard' | 'fencing' | 'hasEnded' | 'isApartFrom' | 'view' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'>>
+  readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'>>
   /** Whether it holds, or means to hold, every chunk of the drive; absent: it does. */
   readonly keepsEverything?: boolean
   /** Of a device that keeps snapshots without reading them. */

@@ -190,7 +190,7 @@ export class Peers {
     const { keys, members, device, deviceName } = this.#drive
     // While it is alone it is not among the members yet, and must show what it holds all the same.
     const own = () => (keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined)
-    const view = this.#drive.replica.view
+    const view = this.#drive.replica.roster?.view
     return writeHello({ kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
   }
 

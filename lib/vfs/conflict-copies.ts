@@ -63,7 +63,7 @@ export class OpenCopies {
     const { tree, replica, engine, clock, keys } = this.#p
     const { inode } = file
     // What is flushed later is compared then.
-    if (!keys.canWrite || inode.nlink !== 1 || mayChange(file, 0) || !replica.applier.merge.equalsOriginal(inode)) return
+    if (!keys.canWrite || inode.nlink !== 1 || mayChange(file, 0) || !replica.applier.merge.copies.equalsOriginal(inode)) return
     const place = tree.rows.findName(inode.parent, inode.ino)
     if (!place) return
     const name = tree.openName(place.key, place.name)

@@ -15,27 +15,28 @@ import type { OpenFile } from '../file/file.js'
 import type { FlushEngine } from '../file/flush.js'
 import { opOfWrite } from '../file/lost-writes.js'
 import { MAX_CREATE_XATTRS, MAX_FILE_BYTES, MAX_SYMLINK_BYTES } from '../limits.js'
-import { WHATEVER, writtenAt, type ContentOp, type CreateOp, type Op, type Piece, type SetAttrOp, type XattrOp } from '../log/ops.js'
+import { WHATEVER, writtenAt, type CreateOp, type Op, type SetAttrOp, type XattrOp } from '../log/ops.js'
 import { OpenCopies, type OpenCopiesHost } from './conflict-copies.js'
-import type { Arrived, DriveEngine } from '../order/engine.js'
-import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import type { DriveEngine } from '../order/engine.js'
+import { type ChunkTable } from '../store/chunk-table.js'
 import type { Space } from '../store/space.js'
-import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl, inherit } from '../tree/acl.js'
-import { HAS_XATTRS, Inode, NEVER_LINKED, S_IFCHR, S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_ISGID, S_ISUID, S_IXGRP } from '../tree/inode.js'
+import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl } from '../tree/acl.js'
+import { HAS_XATTRS, Inode, NEVER_LINKED, S_IFCHR, S_IFREG, S_ISGID, S_ISUID, S_IXGRP } from '../tree/inode.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Outcome } from '../tree/tree.js'
-import type { LocalChunk } from '../log/ops.js'
-import { wholeContent } from '../tree/clone-content.js'
 import type { Replica } from '../replica/replica.js'
 import { EarlyAnswers } from './early-answers.js'
 import { Syncs, type SyncHost } from './syncs.js'
 import { Watchers } from './watchers.js'
 import { copyOf } from '../util/short-bytes.js'
+import { copyExtents, seekExtents } from './extent-calls.js'
+import { freshAttributes, opsIntroducing, type Owner } from './new-inodes.js'
+import type { OpenViews, StandIns } from './posix-ports.js'
 
 export type Result<T> = T | DfsErrorCode
 export type Soon<T> = T | Promise<T>
 
-export interface Owner { uid: number; gid: number }
+export type { Owner, StandIns }
 
 export interface MakeOptions {
   rdev?: number
@@ -69,8 +70,6 @@ export interface AttrChange {
 /** What a rename brings along without waiting for the disk: sealed on the spot, kept in the index. */
 const RENAME_INLINE_BYTES = 128 << 10
 const DAY_S = 86_400
-/** Extents that one copy_file_range moves. */
-const COPY_EXTENTS = 2048
 
 export interface PosixHost extends OpenCopiesHost, SyncHost {
   readonly space: Space
@@ -80,36 +79,6 @@ export interface PosixHost extends OpenCopiesHost, SyncHost {
   /** For content that is sealed on the spot. */
   readonly flusher: Pick<FlushEngine, 'sealInline'>
   readonly replica: Pick<Replica, 'applier' | 'applyLocal' | 'localLog' | 'mayAppend'>
-}
-
-/** Files whose new content is not here yet, and what stands for them meanwhile (history/former-content.ts). */
-export interface StandIns {
-  /** The inode that is seen in place of `ino`. */
-  shownFor(ino: number): number
-  /** Whether it is seen in place of another. */
-  isShown(ino: number): boolean
-  /** The inode whose size and content an open handle of `file` gets: a former version, or `file` itself. */
-  contentFor(file: Inode): Inode
-  /** The same, for a handle that is about to read. */
-  reading(file: Inode): Inode
-  /** Before `adopt`, when `ino` is opened to append. True: its name stands for another inode now. */
-  yieldToAppend(ino: number): boolean
-  /** It is about to be changed here. Throws. */
-  adopt(ino: number): void
-  /** What to await before `adopt`; undefined: nothing. */
-  ready(ino: number): Promise<void> | undefined
-  /** Ops of others were applied. */
-  received(changes: ChangeSet): void
-}
-
-/** Keeps open files steady while others change them (views/file-views.ts). */
-export interface OpenViews {
-  beforeMerge(slice: readonly Arrived[]): (() => void) | undefined
-  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean
-  received(changes: ChangeSet): void
-  written(inode: Inode, op: ContentOp): Soon<Outcome> | undefined
-  originalOf(ino: number): Inode | undefined
-  released(ino: number): void
 }
 
 export class Posix {
@@ -169,7 +138,7 @@ export class Posix {
     this.#writable()
     this.#p.space.takeMeta()
     if (extra.target && extra.target.length > MAX_SYMLINK_BYTES) return 'ENAMETOOLONG'
-    const fresh = this.#fresh(parent, mode, umask, owner)
+    const fresh = freshAttributes(this.#p, parent, mode, umask, owner)
     // Field by field: to copy an object takes longer than all else here.
     const op: CreateOp = {
       type: 'create', parent: parentIno, name: copyOf(name), ino: journal.newIno(), mode: fresh.mode, uid: fresh.uid, gid: fresh.gid, time: fresh.time, rdev: extra.rdev ?? 0,
@@ -207,7 +176,7 @@ export class Posix {
     if (!parent.isDir) return 'ENOTDIR'
     this.#writable()
     this.#p.space.takeMeta()
-    const inode = tree.createUnlinked({ ino: journal.newIno(), ...this.#fresh(parent, S_IFREG | (mode & 0o7777), umask, owner), rdev: 0 })
+    const inode = tree.createUnlinked({ ino: journal.newIno(), ...freshAttributes(this.#p, parent, S_IFREG | (mode & 0o7777), umask, owner), rdev: 0 })
     journal.touched()
     return inode
   }
@@ -233,7 +202,7 @@ export class Posix {
     const op: Op = { type: 'link', ino: inode.ino, parent, name, time: this.#p.clock.now() }
     // No other op may come between these.
     this.#p.journal.takeOwed()
-    return this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => this.#introduce(inode, parent, name))
+    return this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p, inode, parent, name))
   }
 
   unlink(parentIno: number, name: Buffer, dir: boolean): Soon<Outcome> {
@@ -463,59 +432,14 @@ export class Posix {
   /** All ops so far, without the content that files have beyond them. */
   syncNames(): Promise<void> { return this.#syncs.names() }
 
-  /**
-   * Copies extents, not bytes. At most what one op should hold; gives the bytes copied. EXDEV for content that is out of
-   * reach: the kernel then copies by reading.
-   */
+  /** As copyExtents. */
   async copy(from: Inode, offIn: number, to: Inode, offOut: number, length: number): Promise<number> {
-    const { files, tree, chunks, clock } = this.#p
     this.#writable()
-    if (!from.isFile || !to.isFile) throw fail('EINVAL', 'not a regular file')
-    let n = Math.max(0, Math.min(length, from.size - offIn))
-    if (n === 0) return 0
-    if (offOut + n > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
-    this.#p.space.takeMeta()
-    for (const i of from === to ? [from] : [from, to]) {
-      const file = files.find(i.ino)
-      if (file?.isDirty) await files.flush(file)
-    }
-    // Between the flush and here nothing has run: the tree has all of both files.
-    const extents = tree.rows.extents(from.ino, offIn, offIn + n, COPY_EXTENTS)
-    if (extents.length === COPY_EXTENTS) {
-      const last = extents[extents.length - 1]!
-      n = Math.min(n, last.off + last.len - offIn)
-    }
-    const refs = new Map<number, number>()
-    const list: LocalChunk[] = []
-    const pieces: Piece[] = []
-    let at = offIn
-    for (const e of extents) {
-      const a = Math.max(e.off, offIn)
-      const b = Math.min(e.off + e.len, offIn + n)
-      if (a >= b) continue
-      if (a > at) pieces.push({ off: offOut + at - offIn, len: a - at, chunk: -1, coff: 0 })
-      let index = refs.get(e.chunk)
-      if (index === undefined) {
-        const known = chunks.identity(e.chunk)
-        if (!known) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
-        // Should this device be set aside before others hear of the copy, they may drop the content with the original.
-        if (e.seg === ELSEWHERE && this.#p.engine.ownLog && !this.#p.receipts.isKept(known.id)) {
-          throw fail('EXDEV', 'the content is not on this device, and no device that keeps it is connected')
-        }
-        index = list.push({ ...known, num: e.chunk, seg: 0, off: 0 }) - 1
-        refs.set(e.chunk, index)
-      }
-      pieces.push({ off: offOut + a - offIn, len: b - a, chunk: index, coff: e.coff + a - e.off })
-      at = b
-    }
-    if (at < offIn + n) pieces.push({ off: offOut + at - offIn, len: offIn + n - at, chunk: -1, coff: 0 })
-    const t = clock.now()
-    const outcome = await this.content({
-      type: 'content', ino: to.ino, base: to.version, cut: Infinity, size: Math.max(to.size, offOut + n), chunks: list, pieces, mtime: t, ctime: t,
-    })
-    if (outcome !== '') throw fail(outcome, 'copy_file_range')
-    return n
+    return copyExtents(this.#p, { from, offIn, to, offOut, length }, (op) => this.content(op))
   }
+
+  /** As seekExtents. */
+  seek(inode: Inode, offset: number, data: boolean): Promise<number> { return seekExtents(this.#p, inode, offset, data) }
 
   /** A content op, through the engine or, for an inode without a name, past it. */
   content(op: Op & { type: 'content' }): Soon<Outcome> {
@@ -547,86 +471,12 @@ export class Posix {
     if (mayWrite) journal.closed()
   }
 
-  /** Offset of the next data (or hole) at or behind `offset`; ENXIO for what is no place in the file (lseek(2)). */
-  async seek(inode: Inode, offset: number, data: boolean): Promise<number> {
-    if (offset < 0 || offset >= inode.size) throw fail('ENXIO', 'no place in the file')
-    if (!inode.isFile) return data ? offset : inode.size
-    const file = this.#p.files.find(inode.ino)
-    if (file?.isDirty) await this.#p.files.flush(file)
-    let at = offset
-    for (;;) {
-      const extents = this.#p.tree.rows.extents(inode.ino, at, inode.size, 512)
-      if (extents.length === 0) {
-        if (data) throw fail('ENXIO', 'no data behind the offset')
-        return Math.min(at, inode.size)
-      }
-      for (const e of extents) {
-        if (e.off > at) return data ? e.off : at
-        if (data) return at
-        at = e.off + e.len
-      }
-      if (at >= inode.size) return inode.size
-    }
-  }
-
   // --- inside -------------------------------------------------------------
 
   #writable(): void {
     if (!this.#p.keys.canWrite) throw fail('EROFS', 'this store holds a key that cannot write')
     this.#p.journal.check()
     this.#p.space.takeRemoval()
-  }
-
-  #fresh(parent: Inode, mode: number, umask: number, owner: Owner): Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'time'> & { xattrs?: [Buffer, Buffer][] } {
-    const { tree, clock } = this.#p
-    const dir = (mode & S_IFMT) === S_IFDIR
-    const xattrs: [Buffer, Buffer][] = []
-    const inherited = (mode & S_IFMT) !== S_IFLNK ? tree.getXattr(parent, ACL_DEFAULT) : undefined
-    if (inherited) {
-      const acl = inherit(inherited, mode)
-      mode = acl.mode
-      if (acl.access) xattrs.push([ACL_ACCESS, acl.access])
-      if (dir) xattrs.push([ACL_DEFAULT, inherited])
-    } else {
-      mode &= ~umask
-    }
-    let { gid } = owner
-    if (parent.mode & S_ISGID) {
-      gid = parent.gid
-      if (dir) mode |= S_ISGID
-    }
-    const { uid } = owner
-    const time = clock.now()
-    return xattrs.length ? { mode, uid, gid, time, xattrs } : { mode, uid, gid, time }
-  }
-
-  /** The ops that make a formerly unnamed inode known to other devices. */
-  *#introduce(inode: Inode, parent: number, name: Buffer): Generator<Op> {
-    const { tree, chunks, journal } = this.#p
-    const xattrs = tree.xattrNames(inode).map((n): [Buffer, Buffer] => [n, tree.getXattr(inode, n)!])
-    const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
-    const mtime = { sec: inode.mtime, nsec: inode.mtimeNs }
-    const { ino } = inode
-    let id = journal.newOpId()
-    const made = xattrs.splice(0, MAX_CREATE_XATTRS)
-    yield { type: 'create', parent, name, ino, mode: inode.mode, uid: inode.uid, gid: inode.gid, rdev: inode.rdev, time: ctime, ...(made.length ? { xattrs: made } : {}) }
-    for (const [name, value] of xattrs) {
-      id++
-      yield { type: 'xattr', ino, name, value, ctime }
-    }
-    const size = inode.pending?.size ?? inode.size
-    // What was written so far gets the id of the op that tells of it.
-    tree.rows.touch(inode)
-    inode.version = 0
-    if (size === 0) {
-      if (mtime.sec !== ctime.sec || mtime.nsec !== ctime.nsec) yield { type: 'setattr', ino, mtime, ctime }
-      return
-    }
-    const chunk = (num: number): LocalChunk => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 })
-    for (const op of wholeContent({ ino, base: () => inode.version, size, extents: tree.rows.allExtents(ino), chunk, mtime, ctime })) {
-      inode.version = ++id
-      yield op
-    }
   }
 }
 

@@ -70,7 +70,7 @@ test('killed at each step of beginning anew', { timeout: 180_000 }, async (t) =>
   await b.setXattr('/new/file', Buffer.from('user.kept'), Buffer.from('with it'))
   await b.sync()
   // As if it had been silent for long: its log ends.
-  a.replica.welcome(b.device.publicKey)
+  a.replica.roster.welcome(b.device.publicKey)
   await write(a, '/both', 'of a')
   await a.rm('/dir/removed by others')
   await a.rm('/dir', { recursive: true })

@@ -100,7 +100,7 @@ for (const isKnown of [false, true]) {
       await program.ask(add('b'))
       await new MountedDevices([b, c]).part()
     }
-    c.drive.replica.welcome(a.drive.device.publicKey)
+    c.drive.replica.roster.welcome(a.drive.device.publicKey)
     const isReady = new Promise<void>((resolve) => { a.drive.onResync = resolve })
     await a.connect([await c.connect([])])
     await isReady

@@ -24,13 +24,12 @@ import { undo } from '../../tree/undo.js'
 import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
 import type { ChunkRef } from '../../log/ops.js'
 import type { Arrived, Closed, DriveEngine, EngineHost, LocalOps } from '../engine.js'
-import { commute, stampInOrder } from './commute.js'
-import { Footprints, inodesOf, type Names } from './footprints.js'
 import type { PlacedLogs, Places } from './places.js'
 import { PlacedRecords } from './placed-records.js'
 import { stable } from './stability.js'
 import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
+import { EntryApplier, recording } from './entry-applier.js'
 
 export class CausalEngine implements DriveEngine, LocalOps {
   readonly name: string
@@ -44,23 +43,14 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** And the ops. */
   #batchOps: Op[] = []
   #batchFirst = 0
-  readonly #footprints: Footprints
-  readonly #names: Names
+  readonly #applier: EntryApplier
   readonly #kept: PlacedRecords
   readonly #tailOps: TailOps
-  /** Whether entries that have nothing to do with those after them are applied without taking these back. Tests compare. */
-  appliesInPlace = true
-  /** Ops that were taken back and applied anew so far. */
-  redone = 0
-  /** Of the entry that is being applied. */
-  #under: { first: number; inc: number; records: UndoRecord[] } | null = null
   /** Set while nothing may be written, since part of our own log is on its way back: what programs want meanwhile. */
   #waiting: { op: Op; done: (outcome: Outcome) => void }[] | null = null
   /** Entries of others with ops since our last; those of an earlier session since the beginning of this one. */
   #owed = 0
   #owedSinceMs = 0
-  /** Rises when the tail has changed other than at its end. */
-  revision = 0
   /** Last entry applied of each incarnation. */
   readonly #applied: Vector = new Map()
   /** What the last entry of each incarnation had seen. */
@@ -76,13 +66,12 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.timeline = new Timeline((host.getMeta('base_key') as number | undefined) ?? 0)
     this.#tailOps = new TailOps(this.timeline, this.#kept)
     host.tree.shared = this.#shared
-    this.#names = { resolve: (ino) => host.tree.rows.resolve(ino), keyOf: (dir, name) => host.tree.keyOf(dir, name), movesDirectory: (op) => this.#movesDirectory(op) }
-    this.#footprints = new Footprints(this.#names)
     this.#places = makePlaces?.({
       contextOf: (inc, seq) => this.contextAt(inc, seq),
       firstOp: (inc, seq) => this.timeline.find(inc, seq)!.first,
       applied: (inc) => this.applied(inc),
     })
+    this.#applier = new EntryApplier(host, { timeline: this.timeline, kept: this.#kept, tailOps: this.#tailOps, places: this.#places })
     if (this.#shared) this.reload()
     host.applier.merge.order.bind({
       recordOf: (op) => this.#recordOf(op),
@@ -98,6 +87,9 @@ export class CausalEngine implements DriveEngine, LocalOps {
   readonly rules = { namesBindInodes: true, mergesContent: true, keepsWriteOrder: false }
   readonly ownLog: LocalOps = this
   readonly answersSoon = true
+  get revision(): number { return this.#applier.revision }
+  get redone(): number { return this.#applier.redone }
+  set appliesInPlace(isOn: boolean) { this.#applier.appliesInPlace = isOn }
 
   /** An entry of another device may come before what is applied. */
   get revises(): boolean { return this.#shared }
@@ -120,7 +112,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#owed = this.#unstated()
     this.#kept.clear()
     this.#tailOps.clear()
-    this.#footprints.reset(this.timeline.tail[this.timeline.tail.length - 1] ?? null)
+    this.#applier.footprints.reset(this.timeline.tail[this.timeline.tail.length - 1] ?? null)
   }
 
   /** `entries`, in order of their keys, where they stand. */
@@ -200,7 +192,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     }
     this.#host.applier.notes.add(op, id)
     const recorder = new UndoRecorder()
-    const outcome = this.#record(recorder, () => this.#host.applier.apply(op, id, this.#chunk))
+    const outcome = recording(this.#host.tree.rows, recorder, () => this.#host.applier.apply(op, id, this.#chunk))
     this.#host.applier.notes.complete(op, id, recorder.images)
     if (outcome === '') {
       this.#keep(op, id, recorder.images)
@@ -218,7 +210,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const recorder = new UndoRecorder()
     const id = this.#host.newId()
     const records = this.#shared || this.#isKept()
-    const outcome = records ? this.#record(recorder, () => apply(id)) : apply(id)
+    const outcome = records ? recording(this.#host.tree.rows, recorder, () => apply(id)) : apply(id)
     if (outcome !== '') return outcome
     let { images } = recorder
     for (const op of [...ops()]) {
@@ -233,7 +225,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   #alone(op: Op, id: number, apply: () => Outcome): Outcome {
     if (!this.#isKept()) return apply()
     const recorder = new UndoRecorder()
-    const outcome = this.#record(recorder, apply)
+    const outcome = recording(this.#host.tree.rows, recorder, apply)
     if (outcome === '') this.#host.history!.note(op, id, recorder.images, this.#nowMs())
     return outcome
   }
@@ -252,15 +244,9 @@ export class CausalEngine implements DriveEngine, LocalOps {
   redo(op: Op, id: number): Outcome {
     const recorder = new UndoRecorder()
     const apply = () => this.#host.applier.apply(op, id, this.#chunk)
-    const outcome = this.#shared ? this.#record(recorder, apply) : this.#alone(op, id, apply)
+    const outcome = this.#shared ? recording(this.#host.tree.rows, recorder, apply) : this.#alone(op, id, apply)
     if (outcome === '' && this.#shared) this.#remember(op, id, recorder.images)
     return outcome
-  }
-
-  #record(recorder: UndoRecorder, apply: () => Outcome): Outcome {
-    const { rows } = this.#host.tree
-    rows.recorder = recorder
-    try { return apply() } finally { rows.recorder = null }
   }
 
   #keep(op: Op, id: number, images: UndoRecord): void {
@@ -304,7 +290,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     this.#seen.set(inc, context)
     // Small content is in the index now, and would take many times the room of all else that is kept of an op.
     for (const op of this.#batchOps) if (op.type === 'content') for (const chunk of op.chunks as LocalChunk[]) chunk.data = undefined
-    this.#settleIn(entry, this.#batchOps, context, this.#batch)
+    this.#applier.settleIn(entry, this.#batchOps, context, this.#batch)
     this.#tellAsides(inc, e.seq, this.#batchOps)
     this.#places?.took(inc, e.seq, this.#batchOps, context)
     this.#batch = []
@@ -322,13 +308,6 @@ export class CausalEngine implements DriveEngine, LocalOps {
   #tellAsides(inc: number, seq: number, ops: Op[]): void {
     const fencing = ops.filter((op) => op.type === 'aside')
     if (fencing.length > 0) this.#host.aside?.(inc, seq, fencing)
-  }
-
-  /** Remembers what an entry does, and where; its ops are those that were applied. */
-  #settleIn(e: PlacedEntry, ops: Op[], context: Vector, records: UndoRecord[]): void {
-    this.#kept.put(e, { ops, records, context })
-    const { tail } = this.timeline
-    this.#footprints.note(e, ops, records, tail[tail.length - 1]!)
   }
 
   // --- entries of others --------------------------------------------------
@@ -411,28 +390,12 @@ export class CausalEngine implements DriveEngine, LocalOps {
       news.set(entry, { ops: a.ops, context })
       this.#tellAsides(a.inc, a.seq, a.ops)
     }
-    const order = [...news.keys()].sort(compare)
-    const { tail } = this.timeline
-    let end = tail.length - 1
-    while (end >= 0 && news.has(tail[end]!)) end--
-    const last = tail[end]
-    if (last && order[0] && compare(order[0], last) < 0) this.revision++
     const changes = new ChangeSet()
     rows.changes = changes
     try {
-      let n = 0
-      for (; n < order.length; n++) {
-        const e = order[n]!
-        const { ops, context } = news.get(e)!
-        const records = last === undefined || compare(e, last) > 0 ? this.#apply(e, ops, context) : this.#applyInPlace(e, ops, context)
-        if (!records) break
-        this.#settleIn(e, ops, context, records)
-      }
-      if (n < order.length) this.#applyAnew(order.slice(n), news)
-      this.#rearrange(news)
+      this.#applier.place(news)
     } finally {
       rows.changes = null
-      this.#under = null
     }
     this.#kept.flush()
     rows.clearLimbo()
@@ -440,127 +403,11 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return changes
   }
 
-  /** From the last one on. */
-  #takeBack(entries: readonly PlacedEntry[]): void {
-    const { rows } = this.#host.tree
-    for (let i = entries.length - 1; i >= 0; i--) {
-      const records = this.#kept.recordsOf(entries[i]!)
-      for (let j = records.length - 1; j >= 0; j--) undo(rows, records[j]!)
-    }
-  }
-
-  /** Entries of `news` were applied: where blocks have come among them, others may stand elsewhere. */
-  #rearrange(news: ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>): void {
-    const places = this.#places
-    if (!places) return
-    for (const [e, { ops, context }] of news) places.took(e.inc, e.seq, ops, context)
-    const height = places.advance()
-    if (height === undefined) return
-    const { tail } = this.timeline
-    let from = tail.length
-    while (from > 0 && (tail[from - 1]!.height ?? Infinity) > height) from--
-    const moved = tail.slice(from)
-    const was = tail.slice()
-    for (const e of moved) e.height = places.heightOf(e.inc, e.seq)
-    moved.sort(compare).forEach((e, i) => { tail[from + i] = e })
-    while (from < tail.length && tail[from] === was[from]) from++
-    if (from === tail.length) return
-    let end = tail.length
-    while (tail[end - 1] === was[end - 1]) end--
-    this.revision++
-    const { tree } = this.#host
-    const changed = this.appliesInPlace ? commute(was.slice(from, end), tail.slice(from, end), tail.slice(end), {
-      rows: tree.rows, names: this.#names, opsOf: (e) => this.#kept.opsOf(e), recordsOf: (e) => this.#kept.recordsOf(e),
-    }) : undefined
-    if (changed) for (const [e, records] of changed) this.#kept.mend(e, records)
-    else {
-      this.#takeBack(was.slice(from))
-      for (const e of tail.slice(from)) {
-        const ops = this.#kept.opsOf(e)
-        const context = this.#kept.contextOf(e)
-        this.redone += e.count
-        this.#settleIn(e, ops, context, this.#apply(e, ops, context))
-      }
-    }
-    // It goes by the order in which they were noted.
-    this.#footprints.reset(tail[tail.length - 1]!)
-  }
-
-  /** Takes back what comes after the first of `news`, applies these, and the others anew. */
-  #applyAnew(news: PlacedEntry[], of: ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>): void {
-    const fresh = new Set(news)
-    const from = this.timeline.after(news[0]!) - 1
-    const slice = this.timeline.tail.slice(from)
-    this.#takeBack(slice.filter((e) => !fresh.has(e)))
-    for (const e of slice) {
-      const arrived = fresh.has(e) ? of.get(e)! : undefined
-      const ops = arrived?.ops ?? this.#kept.opsOf(e)
-      const context = arrived?.context ?? this.#kept.contextOf(e)
-      if (!arrived) this.redone += e.count
-      this.#settleIn(e, ops, context, this.#apply(e, ops, context))
-    }
-    this.#footprints.lower(this.timeline.tail[from - 1] ?? null)
-  }
-
-  /**
-   * Applies an entry where the tree is now, with later ones in it; undefined, and
-   * nothing has changed: it has to do with one of them. Why it is the same:
-   * footprints.ts.
-   */
-  #applyInPlace(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[] | undefined {
-    if (!this.appliesInPlace || !this.#footprints.reaches(e)) return undefined
-    const { rows } = this.#host.tree
-    for (const op of ops) {
-      if (!this.#footprints.mayBeApart(e, op)) return undefined
-      if (rows.conflicts.size === 0) continue
-      for (const ino of inodesOf(op)) {
-        const stands = rows.resolve(ino)
-        if (rows.conflicts.has(stands) || rows.conflictsOf(stands)) return undefined
-      }
-    }
-    const records = this.#apply(e, ops, context, (record, op) => this.#footprints.isApart(e, op, record))
-    if (records) stampInOrder(records, { rows, nextIn: (dir) => this.#footprints.nextIn(dir, e), recordsOf: (next) => this.#kept.recordsOf(next), mend: (next, theirs) => this.#kept.mend(next, theirs) })
-    return records
-  }
-
-  #apply(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[]
-  /** With `accept`: undefined, and nothing has changed, once it does not take what an op did. */
-  #apply(e: PlacedEntry, ops: Op[], context: Vector, accept: (record: UndoRecord, op: Op) => boolean): UndoRecord[] | undefined
-  #apply(e: PlacedEntry, ops: Op[], context: Vector, accept?: (record: UndoRecord, op: Op) => boolean): UndoRecord[] | undefined {
-    const view = this.timeline.view(e.inc, context)
-    const { tree, applier } = this.#host
-    const records: UndoRecord[] = []
-    this.#under = { first: e.first, inc: e.inc, records }
-    this.#tailOps.begin(e, context, view)
-    for (let i = 0; i < ops.length; i++) {
-      const recorder = new UndoRecorder()
-      const op = unnumbered(ops[i]!)
-      let isAccepted = accept === undefined || !this.#movesDirectory(op) || this.#footprints.mayMoveDirectory(e)
-      if (isAccepted) {
-        const outcome = this.#record(recorder, () => applier.apply(op, e.inc * INO_HIGH + e.first + i, this.#chunk, view))
-        isAccepted = accept === undefined || accept(recorder.images, op)
-        if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
-      }
-      if (!isAccepted) {
-        for (let j = records.length - 1; j >= 0; j--) undo(tree.rows, records[j]!)
-        this.#under = null
-        return undefined
-      }
-      records.push(recorder.images)
-    }
-    this.#under = null
-    return records
-  }
-
-  #movesDirectory(op: Op): boolean {
-    return op.type === 'rename' && (op.exchange || this.#host.tree.get(op.ino)?.isDir === true)
-  }
-
   #recordOf(op: number): UndoRecord | undefined {
     const inc = Math.floor(op / INO_HIGH)
     const counter = op % INO_HIGH
-    const under = this.#under
-    if (under && under.inc === inc && counter >= under.first && counter < under.first + under.records.length) return under.records[counter - under.first]
+    const applying = this.#applier.recordBeingMade(inc, counter)
+    if (applying) return applying
     if (inc === this.#host.incarnation && this.#batch.length > 0 && counter >= this.#batchFirst) return this.#batch[counter - this.#batchFirst]
     const e = this.timeline.findOp(op)
     return e && this.#kept.recordsOf(e)[counter - e.first]
@@ -584,7 +431,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const limit = places?.finalHeight(members.map((incs) => this.#statedBy(incs)))
     const n = stable({ timeline: this.timeline, contextOf: (e) => this.#kept.contextOf(e), seen: (inc) => this.#seen.get(inc) }, members, maxOps, limit)
     if (n === 0) return 0
-    this.revision++
+    this.#applier.revision++
     const { tree, history } = this.#host
     const placed = this.#placed
     const { chunks } = tree.rows
@@ -604,7 +451,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
       placed.remove(e)
       this.#kept.letGo(e)
     }
-    this.#footprints.forget(new Set(tail.slice(0, n)))
+    this.#applier.footprints.forget(new Set(tail.slice(0, n)))
     for (const e of this.timeline.settle(n)) placed.setSeen(e.inc, this.timeline.finalOps(e.inc), encodeVector(this.#seen.get(e.inc)!))
     this.#tailOps.settled()
     this.#host.setMeta('base_key', this.timeline.baseKey)
@@ -661,9 +508,4 @@ export class CausalEngine implements DriveEngine, LocalOps {
   }
 
   async close(): Promise<void> {}
-}
-
-/** A content op without the chunk numbers of this device, which may have changed since it was applied. */
-function unnumbered(op: Op): Op {
-  return op.type === 'content' ? { ...op, chunks: op.chunks.map(({ id, h, len }) => ({ id, h, len })) } : op
 }

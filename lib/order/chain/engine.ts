@@ -55,7 +55,7 @@ export class ChainEngine extends CausalEngine {
     const inode = tree.get(ino)
     if (!inode?.isFile) return
     if (op.type !== 'content') op.version = inode.version
-    const copies = inode.flags & WAS_APPENDED_TO ? applier.merge.copiesOf(ino) : []
+    const copies = inode.flags & WAS_APPENDED_TO ? applier.merge.copies.copiesOf(ino) : []
     op.beside = copies.length > 0 ? copies.slice(0, MAX_BESIDE) : undefined
   }
 

@@ -128,10 +128,10 @@ export class AnewWatch {
     const { link, hello: { view }, certificate } = this.#p.peers.get(peer)!
     if (certificate?.role !== 'full' || !view) return false
     const id = this.#endedAs ?? log.incarnationId(journal.incarnation)
-    if (keys.canWrite ? !view.ended.some((e) => e.equals(id)) : !replica.isApartFrom?.(view)) return false
-    const own = replica.view
+    if (keys.canWrite ? !view.ended.some((e) => e.equals(id)) : !replica.roster?.isApartFrom(view)) return false
+    const own = replica.roster?.view
     if (!keys.canWrite) return !own || isOfMore(view, own) === true
-    if (!own || !replica.hasEnded?.(link.peer)) return true
+    if (!own || !replica.roster?.hasEnded(link.peer)) return true
     return isOfMore(view, own) ?? Buffer.compare(link.peer, device.publicKey) < 0
   }
 
@@ -180,7 +180,7 @@ export class AnewWatch {
         return `${certificate!.name} goes on without those whose changes this device has followed`
       }
       // The entry that says so would come, but what is before it may be nowhere any more.
-      return replica.hasEnded?.(link.peer) ? `this device and ${certificate!.name} were apart, and each goes on without the other` : `${certificate!.name} goes on without what this device has written since they met last, for it was away for too long`
+      return replica.roster?.hasEnded(link.peer) ? `this device and ${certificate!.name} were apart, and each goes on without the other` : `${certificate!.name} goes on without what this device has written since they met last, for it was away for too long`
     }
     return undefined
   }

@@ -73,7 +73,7 @@ export class SnapshotSender {
   async #open(peer: Peer, token: number): Promise<void> {
     let gift: SnapshotGift
     // Who has written here begins anew, and what is in the snapshot says so.
-    if (this.#drive.replica.welcome?.(Buffer.from(peer, 'hex')) === false) return this.#do(this.#giver.failed(token, 'none'))
+    if (this.#drive.replica.roster?.welcome(Buffer.from(peer, 'hex')) === false) return this.#do(this.#giver.failed(token, 'none'))
     try {
       // Whoever may not read has no use for rows, and keeps the chunks.
       gift = await this.#drive.snapshot(this.#kinds.get(peer) === 'storage')

@@ -98,7 +98,7 @@ export class ViewTree {
     const { inode, version } = snapshot
     if (snapshot.extents) return snapshot.extents
     const [holder] = inode.version === version ? [inode] : this.copiesOf(snapshot)
-    const earlier = holder ? undefined : applier.merge.versionOf(inode, version)?.extents
+    const earlier = holder ? undefined : applier.merge.versions.versionOf(inode, version)?.extents
     return (snapshot.extents = earlier ?? tree.rows.allExtents((holder ?? inode).ino))
   }
 

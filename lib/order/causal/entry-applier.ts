@@ -1,0 +1,216 @@
+/**
+ * Applies entries at their place in the order. Entries that come after that place are undone and applied again, unless the
+ * new one has nothing to do with them (footprints.ts).
+ */
+import type { Op } from '../../log/ops.js'
+import { INO_HIGH } from '../../log/ops.js'
+import { type PlacedEntry } from './unstable-entries.js'
+import { type Vector } from '../../log/version-vector.js'
+import type { Outcome } from '../../tree/tree.js'
+import { undo } from '../../tree/undo.js'
+import { UndoRecorder, type UndoRecord } from '../../tree/undo-record.js'
+import type { ChunkRef } from '../../log/ops.js'
+import type { EngineHost } from '../engine.js'
+import { commute, stampInOrder } from './commute.js'
+import { Footprints, inodesOf, type Names } from './footprints.js'
+import type { Places } from './places.js'
+import { PlacedRecords } from './placed-records.js'
+import { TailOps } from './tail-ops.js'
+import { compare, Timeline } from './timeline.js'
+import type { Rows } from '../../tree/rows.js'
+
+export interface EntryApplierParts { timeline: Timeline; kept: PlacedRecords; tailOps: TailOps; places: Places | undefined }
+
+type News = ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>
+
+export class EntryApplier {
+  readonly footprints: Footprints
+  /** Whether entries that have nothing to do with those after them are applied without taking these back. Tests compare. */
+  appliesInPlace = true
+  /** Ops that were taken back and applied anew so far. */
+  redone = 0
+  /** Of the entry that is being applied. */
+  #under: { first: number; inc: number; records: UndoRecord[] } | null = null
+  /** Rises when the tail has changed other than at its end. */
+  revision = 0
+  readonly #host: EngineHost
+  readonly #timeline: Timeline
+  readonly #kept: PlacedRecords
+  readonly #tailOps: TailOps
+  readonly #places: Places | undefined
+  readonly #names: Names
+  readonly #chunk = (ref: ChunkRef): number => this.#host.chunkNumber(ref)
+
+  constructor(host: EngineHost, { timeline, kept, tailOps, places }: EntryApplierParts) {
+    this.#host = host
+    this.#timeline = timeline
+    this.#kept = kept
+    this.#tailOps = tailOps
+    this.#places = places
+    this.#names = { resolve: (ino) => host.tree.rows.resolve(ino), keyOf: (dir, name) => host.tree.keyOf(dir, name), movesDirectory: (op) => this.#movesDirectory(op) }
+    this.footprints = new Footprints(this.#names)
+  }
+
+  /** Applies entries that have just been inserted into the timeline. */
+  place(news: News): void {
+    const order = [...news.keys()].sort(compare)
+    const { tail } = this.#timeline
+    let end = tail.length - 1
+    while (end >= 0 && news.has(tail[end]!)) end--
+    const last = tail[end]
+    if (last && order[0] && compare(order[0], last) < 0) this.revision++
+    try {
+      let n = 0
+      for (; n < order.length; n++) {
+        const e = order[n]!
+        const { ops, context } = news.get(e)!
+        const records = last === undefined || compare(e, last) > 0 ? this.#apply(e, ops, context) : this.#applyInPlace(e, ops, context)
+        if (!records) break
+        this.settleIn(e, ops, context, records)
+      }
+      if (n < order.length) this.#applyAnew(order.slice(n), news)
+      this.#rearrange(news)
+    } finally {
+      this.#under = null
+    }
+  }
+
+  /** The undo record of an earlier op of the entry that is being applied. */
+  recordBeingMade(inc: number, counter: number): UndoRecord | undefined {
+    return this.#under?.inc === inc ? this.#under.records[counter - this.#under.first] : undefined
+  }
+
+  /** Remembers what an entry does, and where; its ops are those that were applied. */
+  settleIn(e: PlacedEntry, ops: Op[], context: Vector, records: UndoRecord[]): void {
+    this.#kept.put(e, { ops, records, context })
+    const { tail } = this.#timeline
+    this.footprints.note(e, ops, records, tail[tail.length - 1]!)
+  }
+
+  /** From the last one on. */
+  #takeBack(entries: readonly PlacedEntry[]): void {
+    const { rows } = this.#host.tree
+    for (let i = entries.length - 1; i >= 0; i--) {
+      const records = this.#kept.recordsOf(entries[i]!)
+      for (let j = records.length - 1; j >= 0; j--) undo(rows, records[j]!)
+    }
+  }
+
+  /** Entries of `news` were applied: where blocks have come among them, others may stand elsewhere. */
+  #rearrange(news: News): void {
+    const places = this.#places
+    if (!places) return
+    for (const [e, { ops, context }] of news) places.took(e.inc, e.seq, ops, context)
+    const height = places.advance()
+    if (height === undefined) return
+    const { tail } = this.#timeline
+    let from = tail.length
+    while (from > 0 && (tail[from - 1]!.height ?? Infinity) > height) from--
+    const moved = tail.slice(from)
+    const was = tail.slice()
+    for (const e of moved) e.height = places.heightOf(e.inc, e.seq)
+    moved.sort(compare).forEach((e, i) => { tail[from + i] = e })
+    while (from < tail.length && tail[from] === was[from]) from++
+    if (from === tail.length) return
+    let end = tail.length
+    while (tail[end - 1] === was[end - 1]) end--
+    this.revision++
+    const { tree } = this.#host
+    const changed = this.appliesInPlace ? commute(was.slice(from, end), tail.slice(from, end), tail.slice(end), {
+      rows: tree.rows, names: this.#names, opsOf: (e) => this.#kept.opsOf(e), recordsOf: (e) => this.#kept.recordsOf(e),
+    }) : undefined
+    if (changed) for (const [e, records] of changed) this.#kept.mend(e, records)
+    else {
+      this.#takeBack(was.slice(from))
+      for (const e of tail.slice(from)) {
+        const ops = this.#kept.opsOf(e)
+        const context = this.#kept.contextOf(e)
+        this.redone += e.count
+        this.settleIn(e, ops, context, this.#apply(e, ops, context))
+      }
+    }
+    // It goes by the order in which they were noted.
+    this.footprints.reset(tail[tail.length - 1]!)
+  }
+
+  /** Takes back what comes after the first of `news`, applies these, and the others anew. */
+  #applyAnew(news: PlacedEntry[], of: News): void {
+    const fresh = new Set(news)
+    const from = this.#timeline.after(news[0]!) - 1
+    const slice = this.#timeline.tail.slice(from)
+    this.#takeBack(slice.filter((e) => !fresh.has(e)))
+    for (const e of slice) {
+      const arrived = fresh.has(e) ? of.get(e)! : undefined
+      const ops = arrived?.ops ?? this.#kept.opsOf(e)
+      const context = arrived?.context ?? this.#kept.contextOf(e)
+      if (!arrived) this.redone += e.count
+      this.settleIn(e, ops, context, this.#apply(e, ops, context))
+    }
+    this.footprints.lower(this.#timeline.tail[from - 1] ?? null)
+  }
+
+  /**
+   * Applies an entry where the tree is now, with later ones in it; undefined, and
+   * nothing has changed: it has to do with one of them. Why it is the same:
+   * footprints.ts.
+   */
+  #applyInPlace(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[] | undefined {
+    if (!this.appliesInPlace || !this.footprints.reaches(e)) return undefined
+    const { rows } = this.#host.tree
+    for (const op of ops) {
+      if (!this.footprints.mayBeApart(e, op)) return undefined
+      if (rows.conflicts.size === 0) continue
+      for (const ino of inodesOf(op)) {
+        const stands = rows.resolve(ino)
+        if (rows.conflicts.has(stands) || rows.conflictsOf(stands)) return undefined
+      }
+    }
+    const records = this.#apply(e, ops, context, (record, op) => this.footprints.isApart(e, op, record))
+    if (records) stampInOrder(records, { rows, nextIn: (dir) => this.footprints.nextIn(dir, e), recordsOf: (next) => this.#kept.recordsOf(next), mend: (next, theirs) => this.#kept.mend(next, theirs) })
+    return records
+  }
+
+  #apply(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[]
+  /** With `accept`: undefined, and nothing has changed, once it does not take what an op did. */
+  #apply(e: PlacedEntry, ops: Op[], context: Vector, accept: (record: UndoRecord, op: Op) => boolean): UndoRecord[] | undefined
+  #apply(e: PlacedEntry, ops: Op[], context: Vector, accept?: (record: UndoRecord, op: Op) => boolean): UndoRecord[] | undefined {
+    const view = this.#timeline.view(e.inc, context)
+    const { tree, applier } = this.#host
+    const records: UndoRecord[] = []
+    this.#under = { first: e.first, inc: e.inc, records }
+    this.#tailOps.begin(e, context, view)
+    for (let i = 0; i < ops.length; i++) {
+      const recorder = new UndoRecorder()
+      const op = unnumbered(ops[i]!)
+      let isAccepted = accept === undefined || !this.#movesDirectory(op) || this.footprints.mayMoveDirectory(e)
+      if (isAccepted) {
+        const outcome = recording(tree.rows, recorder, () => applier.apply(op, e.inc * INO_HIGH + e.first + i, this.#chunk, view))
+        isAccepted = accept === undefined || accept(recorder.images, op)
+        if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
+      }
+      if (!isAccepted) {
+        for (let j = records.length - 1; j >= 0; j--) undo(tree.rows, records[j]!)
+        this.#under = null
+        return undefined
+      }
+      records.push(recorder.images)
+    }
+    this.#under = null
+    return records
+  }
+
+  #movesDirectory(op: Op): boolean {
+    return op.type === 'rename' && (op.exchange || this.#host.tree.get(op.ino)?.isDir === true)
+  }
+}
+
+/** Runs `apply`, and gives its changes of rows to the recorder. */
+export function recording(rows: Rows, recorder: UndoRecorder, apply: () => Outcome): Outcome {
+  rows.recorder = recorder
+  try { return apply() } finally { rows.recorder = null }
+}
+
+/** A content op without the chunk numbers of this device, which may have changed since it was applied. */
+function unnumbered(op: Op): Op {
+  return op.type === 'content' ? { ...op, chunks: op.chunks.map(({ id, h, len }) => ({ id, h, len })) } : op
+}

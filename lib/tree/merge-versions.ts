@@ -1,0 +1,211 @@
+/** The steps by which a merge finds the version that a write was made to, and keeps appended lines in their order. */
+import type { ContentOp, SeenContent } from '../log/ops.js'
+import type { AppendedRun } from './appended.js'
+import { INO_HIGH, WAS_APPENDED_TO, type Inode } from './inode.js'
+import { COPY_INO, copyOf, type Appendix, type StateTest, type View } from './merge-steps.js'
+import type { Extent, Rows } from './rows.js'
+import type { Port } from '../util/port.js'
+import type { MergeCopies } from './merge-copies.js'
+import type { MergeOrder } from './merge-order.js'
+
+export class MergeVersions {
+  readonly #rows: Rows
+  readonly #copies: MergeCopies
+  readonly #order: Port<MergeOrder>
+
+  constructor(rows: Rows, copies: MergeCopies, order: Port<MergeOrder>) {
+    this.#rows = rows
+    this.#copies = copies
+    this.#order = order
+  }
+
+  /**
+   * `op` was written to another version than the one that is there. The later
+   * keeps the name: what is there goes into a copy, and the file becomes what the
+   * op was written to.
+   */
+  fork(inode: Inode, op: ContentOp, id: number, by: View, wasGone: boolean): Appendix[] {
+    const isAppended = inode.flags & WAS_APPENDED_TO && !this.isAnother(inode, op, by)
+    const { before, goesOn, runs } = isAppended ? this.#appendedBefore(inode, op, by) : this.#before(inode, op)
+    // What was appended by who had not seen what goes aside stays with the file.
+    if (before) this.#take(inode, (r) => runs.has(r.op))
+    if (!wasGone && (before || !this.seesContent(inode, by))) this.#copies.copy(inode, id)
+    // The version is beyond what is remembered: it was changed in place ever since.
+    if (!before) return []
+    this.#rows.touch(inode)
+    this.#rows.dropExtents(inode, 0, Infinity)
+    for (const e of before.extents) this.#rows.addExtent(inode, e.off, e.len, e.chunk, e.coff)
+    const view = inode.pending ?? inode
+    view.size = before.size
+    if (goesOn) this.#copies.discard(goesOn, id, op.ctime)
+    return [...runs.values()].filter((r) => !by.sees(r.op))
+  }
+
+  /** What `op` was written upon; `goesOn`: the copy that has it. */
+  #before(inode: Inode, op: ContentOp): Before {
+    const held = this.#rows.conflicts.get(copyOf(op.base))
+    const copy = held?.of === inode.ino ? this.#rows.get(copyOf(op.base)) : undefined
+    const goesOn = copy !== undefined && copy.nlink > 0 && copy.version === op.base ? copy : undefined
+    const before = goesOn ? { size: goesOn.size, extents: this.#rows.allExtents(goesOn.ino) } : this.versionOf(inode, op.base)
+    return { before, goesOn, runs: new Map() }
+  }
+
+  /** The same of a file that is appended to. */
+  #appendedBefore(inode: Inode, op: ContentOp, by: View): Before {
+    const then = this.versionOf(inode, op.base, by)
+    if (!then) return { before: undefined, goesOn: undefined, runs: new Map() }
+    const goesOn = this.#copyOf(inode, by, (root) => root === then.root)
+    const all = new Map<number, Appendix>()
+    for (const r of then.runs) all.set(r.op, { op: r.op, len: r.len, extents: within(then.extents, r) })
+    for (const r of [...then.since, ...(goesOn ? this.#runsOf(goesOn) : [])]) all.set(r.op, r)
+    const from = then.runs[0]?.off ?? then.size
+    const before: Then = { size: from, extents: within(then.extents, { off: 0, len: from }) }
+    for (const r of [...all.values()].sort((a, b) => this.#order.to.compare(a.op, b.op))) {
+      if (!by.sees(r.op)) continue
+      for (const e of r.extents) before.extents.push({ ...e, off: e.off + before.size })
+      before.size += r.len
+    }
+    return { before, goesOn, runs: all }
+  }
+
+  /**
+   * The file as an earlier version had it, from the undo records; undefined: they do not reach back so far. With `by`: from before anything was written that this had
+   * not seen, and `since` is what was appended after that by who had not seen it either.
+   * With `test`: the latest state that passes it.
+   */
+  versionOf(inode: Inode, version: number, by?: View, test?: StateTest): Earlier | undefined {
+    const extents = new Map<number, Extent>()
+    for (const e of this.#rows.allExtents(inode.ino)) extents.set(e.off, e)
+    const runs = new Map<number, AppendedRun>()
+    for (const run of this.#rows.appended.of(inode.ino)) runs.set(run.op, run)
+    let size = (inode.pending ?? inode).size
+    const since: Appendix[] = []
+    let root = 0
+    for (let at = inode.version, isReached = false; ;) {
+      isReached ||= at === version
+      const [first] = runs.values()
+      root = first?.root ?? at
+      const isSeen = !by || (first ? by.sees(first.root) : at === version || by.sees(at))
+      if (test ? test(root, (op) => runs.has(op)) : isReached && isSeen) break
+      const run = runs.get(at)
+      if (run && by && (run.isLoose || by.sees(at))) since.push({ op: at, len: run.len, extents: within([...extents.values()], run) })
+      const record = at === 0 ? undefined : this.#order.to.recordOf(at)
+      if (!record) return undefined
+      const from = at
+      for (let i = record.length - 1; i >= 0; i--) {
+        const im = record[i]!
+        if (im.t === 'extent' && im.ino === inode.ino) {
+          if (im.old) extents.set(im.off, { off: im.off, ...im.old })
+          else extents.delete(im.off)
+        } else if (im.t === 'run' && im.ino === inode.ino) {
+          if (im.old) runs.set(im.op, { op: im.op, ...im.old })
+          else runs.delete(im.op)
+        } else if (im.t === 'inode' && im.ino === inode.ino && im.row) {
+          size = im.row[6]!
+          at = im.row[8]!
+        }
+      }
+      if (at === from) return undefined
+    }
+    return { size, extents: [...extents.values()].sort(byOffset), runs: [...runs.values()].sort(byOffset), root, since }
+  }
+
+  /** Whether a file to which lines were appended has what stood beside it where an op was made that has seen all of it. */
+  isAnother(inode: Inode, { beside = [] }: SeenContent, view: View): boolean {
+    if (!this.#order.to.isReordered || !(inode.flags & WAS_APPENDED_TO)) return false
+    return this.#copies.copiesOf(inode.ino).some((ino) => view.sees(ino - COPY_INO) && !beside.includes(ino))
+  }
+
+  /** Whether all that the file holds was there for the device of an op. */
+  seesContent(inode: Inode, by: View): boolean {
+    const root = this.#rows.appended.root(inode.ino)
+    return by.sees(inode.version) && (root === undefined || (by.sees(root) && this.#rows.appended.lastOps(inode.ino).every((op) => by.sees(op))))
+  }
+
+  /** Where an append goes: to the file, whatever was written to it meanwhile; but if what it was appended to stands aside by now, there. */
+  appendedTo(inode: Inode, op: ContentOp, by: View): Inode {
+    const { appended } = this.#rows
+    if (by.sees(appended.root(inode.ino) ?? inode.version)) return inode
+    // A final append has no run any more, and every device has seen the root that it belongs to.
+    const isFinal = op.basis !== undefined && this.#order.to.unsettled.isFinal(op.base)
+    const isIt = (root: number, copy: Inode) =>
+      isFinal || op.base === root || op.base === copy.version || appended.has(copy.ino, op.base)
+    return this.#copyOf(inode, by, isIt) ?? inode
+  }
+
+  /** A copy beside a file that holds what the file was to a device which had not heard of the copy. `isIt`: by the version that was appended to. */
+  #copyOf(inode: Inode, by: View, isIt: (root: number, copy: Inode) => boolean): Inode | undefined {
+    for (const ino of this.#rows.conflictsOf(inode.ino) ?? []) {
+      const copy = ino % INO_HIGH >= COPY_INO && !by.sees(this.#rows.conflicts.get(ino)!.op) ? this.#rows.get(ino) : undefined
+      if (!copy || copy.nlink === 0) continue
+      const root = this.#rows.appended.root(ino) ?? copy.version
+      if (by.sees(root) && isIt(root, copy)) return copy
+    }
+    return undefined
+  }
+
+  #runsOf(inode: Inode): Appendix[] {
+    const runs = this.#rows.appended.of(inode.ino)
+    const extents = runs.length > 0 ? this.#rows.allExtents(inode.ino) : []
+    return runs.map((r) => ({ op: r.op, len: r.len, extents: within(extents, r) }))
+  }
+
+  /** Takes out of the file what others had appended, unseen by the device of an op. */
+  takeUnseen(inode: Inode, by: View): Appendix[] {
+    if (this.#rows.appended.lastOps(inode.ino).every((op) => by.sees(op))) return []
+    return this.#take(inode, (r) => !by.sees(r.op))
+  }
+
+  /** Takes runs out of the file; those that follow close up. */
+  #take(inode: Inode, isTaken: (r: AppendedRun) => boolean): Appendix[] {
+    const { appended } = this.#rows
+    const runs = appended.of(inode.ino)
+    const first = runs.findIndex(isTaken)
+    if (first < 0) return []
+    const from = runs[first]!.off
+    const extents = this.#rows.allExtents(inode.ino)
+    const moved = runs.slice(first).map((r) => ({ r, bytes: { op: r.op, len: r.len, extents: within(extents, r) } }))
+    this.#rows.touch(inode)
+    this.#rows.dropExtents(inode, from, Infinity)
+    ;(inode.pending ?? inode).size = from
+    for (const { r } of moved) appended.set(inode.ino, r.op, null)
+    for (const { r, bytes } of moved) if (!isTaken(r)) this.lay(inode, bytes, r.root, r.isLoose)
+    return moved.filter(({ r }) => isTaken(r)).map(({ bytes }) => bytes)
+  }
+
+  /** Behind a write that had not seen them. */
+  appendAgain(inode: Inode, runs: Appendix[], root: number): void {
+    for (const r of runs.sort((a, b) => this.#order.to.compare(a.op, b.op))) this.lay(inode, r, root, true)
+  }
+
+  /** At the end of the file. */
+  lay(inode: Inode, { op, len, extents }: Appendix, root: number, isLoose: boolean): void {
+    const view = inode.pending ?? inode
+    const off = view.size
+    for (const e of extents) this.#rows.addExtent(inode, off + e.off, e.len, e.chunk, e.coff)
+    view.size = off + len
+    this.#rows.appended.set(inode.ino, op, { off, len, root, isLoose })
+  }
+}
+
+/** A file as it was. */
+interface Then { size: number; extents: Extent[] }
+
+/** With what of it was appended to the version `root`, and what was elsewhere since. */
+interface Earlier extends Then { runs: AppendedRun[]; root: number; since: Appendix[] }
+
+/** `runs`, by their ops: what was appended to it, by whomever, or to what has come since without having seen that. */
+interface Before { before: Then | undefined; goesOn: Inode | undefined; runs: Map<number, Appendix> }
+
+/** The part of a file's extents that lies in a run, as from 0 on. */
+function within(extents: readonly Extent[], { off, len }: { off: number; len: number }): Extent[] {
+  const out: Extent[] = []
+  for (const e of extents) {
+    const from = Math.max(e.off, off)
+    const to = Math.min(e.off + e.len, off + len)
+    if (from < to) out.push({ off: from - off, len: to - from, chunk: e.chunk, coff: e.coff + from - e.off })
+  }
+  return out
+}
+
+function byOffset(a: { off: number }, b: { off: number }): number { return a.off - b.off }

@@ -1,0 +1,104 @@
+/** The calls that work on a file's extents instead of its bytes: copy_file_range(2), and lseek(2) for data and holes. */
+import { fail } from '../errors.js'
+import { MAX_FILE_BYTES } from '../limits.js'
+import { type ContentOp, type Piece } from '../log/ops.js'
+import type { DriveEngine } from '../order/engine.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import type { Space } from '../store/space.js'
+import { Inode } from '../tree/inode.js'
+import type { Outcome } from '../tree/tree.js'
+import type { LocalChunk } from '../log/ops.js'
+import type { Clock } from '../clock.js'
+import type { Files } from '../file/files.js'
+import type { Tree } from '../tree/tree.js'
+
+/** Extents that one copy_file_range moves. */
+const COPY_EXTENTS = 2048
+
+export interface ExtentsHost {
+  readonly clock: Clock
+  readonly tree: Tree
+  readonly files: Files
+  readonly space: Space
+  readonly chunks: ChunkTable
+  readonly engine: Pick<DriveEngine, 'ownLog'>
+  readonly receipts: { isKept(id: Buffer): boolean }
+}
+
+export interface CopyRange { from: Inode; offIn: number; to: Inode; offOut: number; length: number }
+
+/**
+ * Copies extents, not bytes. At most what one op should hold; gives the bytes copied. EXDEV for content that is out of
+ * reach: the kernel then copies by reading.
+ */
+export async function copyExtents(host: ExtentsHost, range: CopyRange, submit: (op: ContentOp) => Outcome | Promise<Outcome>): Promise<number> {
+  const { files, tree, chunks, clock } = host
+  const { from, offIn, to, offOut, length } = range
+  if (!from.isFile || !to.isFile) throw fail('EINVAL', 'not a regular file')
+  let n = Math.max(0, Math.min(length, from.size - offIn))
+  if (n === 0) return 0
+  if (offOut + n > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
+  host.space.takeMeta()
+  for (const i of from === to ? [from] : [from, to]) {
+    const file = files.find(i.ino)
+    if (file?.isDirty) await files.flush(file)
+  }
+  // Between the flush and here nothing has run: the tree has all of both files.
+  const extents = tree.rows.extents(from.ino, offIn, offIn + n, COPY_EXTENTS)
+  if (extents.length === COPY_EXTENTS) {
+    const last = extents[extents.length - 1]!
+    n = Math.min(n, last.off + last.len - offIn)
+  }
+  const refs = new Map<number, number>()
+  const list: LocalChunk[] = []
+  const pieces: Piece[] = []
+  let at = offIn
+  for (const e of extents) {
+    const a = Math.max(e.off, offIn)
+    const b = Math.min(e.off + e.len, offIn + n)
+    if (a >= b) continue
+    if (a > at) pieces.push({ off: offOut + at - offIn, len: a - at, chunk: -1, coff: 0 })
+    let index = refs.get(e.chunk)
+    if (index === undefined) {
+      const known = chunks.identity(e.chunk)
+      if (!known) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
+      // Should this device be set aside before others hear of the copy, they may drop the content with the original.
+      if (e.seg === ELSEWHERE && host.engine.ownLog && !host.receipts.isKept(known.id)) {
+        throw fail('EXDEV', 'the content is not on this device, and no device that keeps it is connected')
+      }
+      index = list.push({ ...known, num: e.chunk, seg: 0, off: 0 }) - 1
+      refs.set(e.chunk, index)
+    }
+    pieces.push({ off: offOut + a - offIn, len: b - a, chunk: index, coff: e.coff + a - e.off })
+    at = b
+  }
+  if (at < offIn + n) pieces.push({ off: offOut + at - offIn, len: offIn + n - at, chunk: -1, coff: 0 })
+  const t = clock.now()
+  const outcome = await submit({
+    type: 'content', ino: to.ino, base: to.version, cut: Infinity, size: Math.max(to.size, offOut + n), chunks: list, pieces, mtime: t, ctime: t,
+  })
+  if (outcome !== '') throw fail(outcome, 'copy_file_range')
+  return n
+}
+
+/** Offset of the next data (or hole) at or behind `offset`; ENXIO for what is no place in the file (lseek(2)). */
+export async function seekExtents(host: ExtentsHost, inode: Inode, offset: number, data: boolean): Promise<number> {
+  if (offset < 0 || offset >= inode.size) throw fail('ENXIO', 'no place in the file')
+  if (!inode.isFile) return data ? offset : inode.size
+  const file = host.files.find(inode.ino)
+  if (file?.isDirty) await host.files.flush(file)
+  let at = offset
+  for (;;) {
+    const extents = host.tree.rows.extents(inode.ino, at, inode.size, 512)
+    if (extents.length === 0) {
+      if (data) throw fail('ENXIO', 'no data behind the offset')
+      return Math.min(at, inode.size)
+    }
+    for (const e of extents) {
+      if (e.off > at) return data ? e.off : at
+      if (data) return at
+      at = e.off + e.len
+    }
+    if (at >= inode.size) return inode.size
+  }
+}
