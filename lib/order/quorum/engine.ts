@@ -2,7 +2,7 @@
  * Strong order: a quorum gives each call its place, and every device applies all calls in these places. Nothing is
  * merged, nothing taken back; an op that does not fit where it stands is refused, everywhere alike.
  *
- * All devices follow one log, whose entries each of them makes of the calls (lib/replica/shared-log.ts), or has from
+ * All devices follow one log, whose entries each of them makes of the calls (services/shared-log.ts), or has from
  * others. So the tree is what the entries of that log make of the tree that the drive began with.
  *
  * What a refused op leaves, unnamed inodes and the numbers of chunks are of this device alone, and no outcome on
