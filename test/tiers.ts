@@ -22,10 +22,10 @@ interface Suite {
 }
 
 const SUITES: Record<string, Suite> = {
-  network: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
+  network: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 4 },
   crash: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
   posix: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
-  order: { isQuick: false, load: 0.5, limitMinutes: 5, filesPerProcess: 1 },
+  order: { isQuick: false, load: 0.5, limitMinutes: 5, filesPerProcess: 3 },
   gateway: { isQuick: false, load: 0.75, limitMinutes: 5, filesPerProcess: 8 },
   sim: { isQuick: false, load: 1, limitMinutes: 10, filesPerProcess: 3 },
   unit: { isQuick: true, load: 0.75, limitMinutes: 5, filesPerProcess: 4 },

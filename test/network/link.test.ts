@@ -6,6 +6,7 @@ import { getPriority } from 'node:os'
 import { join } from 'node:path'
 import { BULK_WINDOW_BYTES, LOW_WATER_BYTES, MAX_MESSAGE_BYTES, MESSAGE_COST_BYTES, PACKET_BYTES } from '../../lib/limits.js'
 import { createDevice } from '../../lib/keys/device.js'
+import { IS_LONG } from '../helpers/long.js'
 import { addressOf, netChild, place, type Wire } from '../helpers/net.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -203,7 +204,7 @@ for (const wire of WIRES) {
 
 test('tcp: when both dial at once, one link remains on both sides and carries on', LONG, async (t) => {
   const here = await place(t, 'tcp')
-  for (let round = 0; round < 10; round++) {
+  for (let round = 0; round < (IS_LONG ? 10 : 5); round++) {
     const [a, b] = [await here.node(), await here.node()]
     a.net.addPeer(addressOf(b))
     b.net.addPeer(addressOf(a))

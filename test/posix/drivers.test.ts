@@ -8,11 +8,13 @@ import { chmodSync, chownSync, closeSync, existsSync, linkSync, lstatSync, mkdir
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { IS_LONG } from '../helpers/long.js'
 import { isMounted, LET_GO } from '../helpers/mount.js'
 import { compile, run, shell } from '../helpers/run.js'
 import { ServedMount, type DriverName } from '../helpers/served-mount.js'
 
 const NOBODY = 65534
+const ENTRIES = IS_LONG ? 10_000 : 3000
 const isRoot = process.getuid!() === 0
 
 /** Name of a case -> why fuse-native fails it. */
@@ -205,14 +207,14 @@ const CASES: Case[] = [
   probed('extended attributes', 'xattrs'),
   { ...probed('access control lists', 'acl'), rootOnly: true },
   {
-    name: 'a listing of 10,000 entries while others come and go',
+    name: `a listing of ${ENTRIES} entries while others come and go`,
     async run({ dir, probe }) {
-      const made = `${dir}/10000` // too much for `listing`
+      const made = `${dir}/many` // too much for `listing`
       mkdirSync(made)
-      for (const [from, to] of [[0, 4999], [5000, 9999]]) await shell(`cd ${made}; seq -f stays%.0f ${from} ${to} | xargs touch`)
+      for (const [from, to] of [[0, ENTRIES / 2 - 1], [ENTRIES / 2, ENTRIES - 1]]) await shell(`cd ${made}; seq -f stays%.0f ${from} ${to} | xargs touch`)
       await shell(`cd ${made}; seq -f goes%.0f 0 199 | xargs touch; seq -f moved%.0f 0 199 | xargs touch`)
-      equal(readdirSync(made).length, 10_400)
-      await probe('readdir', [made, '10000'])
+      equal(readdirSync(made).length, ENTRIES + 400)
+      await probe('readdir', [made, String(ENTRIES)])
     },
   },
   probed('unlinked files live while they are open', 'unlinked'),
@@ -439,7 +441,7 @@ async function refusal(action: () => unknown): Promise<string> {
 
 /** Names, kinds, modes, owners, sizes, links, times and targets of all, and the sum of each file's bytes. */
 async function listing(dir: string): Promise<string> {
-  return shell(`cd ${dir}; find . -name 10000 -prune -o -printf '%p %y %m %U:%G %n %i %l %TY-%Tm-%Td %TT %s\\n' | grep -v '^\\./case-[0-9]* d\\|^\\. d' | sort; find . -name 10000 -prune -o -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum`)
+  return shell(`cd ${dir}; find . -name many -prune -o -printf '%p %y %m %U:%G %n %i %l %TY-%Tm-%Td %TT %s\\n' | grep -v '^\\./case-[0-9]* d\\|^\\. d' | sort; find . -name many -prune -o -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum`)
 }
 
 suite('kernel')

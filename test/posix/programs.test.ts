@@ -5,6 +5,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, fsyncSync, linkSync, mkdirSync, openSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { IS_LONG } from '../helpers/long.js'
 import { makeMount, type TestMount } from '../helpers/mount.js'
 import { need } from '../helpers/programs.js'
 import { compile, must, REPOSITORY, run } from '../helpers/run.js'
@@ -168,9 +169,11 @@ test('two processes write one file through shared mappings', { timeout }, async 
   t.pass('each page has both halves')
 })
 
-test('dd of 256 MiB of random data comes back the same from a new mount', { timeout }, async (t) => {
+const DD_MIB = IS_LONG ? 256 : 96
+
+test(`dd of ${DD_MIB} MiB of random data comes back the same from a new mount`, { timeout }, async (t) => {
   const mount = await folder('dd')
-  const data = Buffer.concat(Array.from({ length: 16 }, () => randomBytes(16 * 1024 * 1024)))
+  const data = Buffer.concat(Array.from({ length: DD_MIB / 16 }, () => randomBytes(16 * 1024 * 1024)))
   await must('dd', [`of=${join(mount.dir, 'big')}`, 'bs=1M', 'iflag=fullblock', 'conv=fsync'], { input: data })
   await mount.remount()
   t.is((await must('sha256sum', [join(mount.dir, 'big')])).split(' ')[0], createHash('sha256').update(data).digest('hex'))
