@@ -1,6 +1,6 @@
 /**
- * The process in which run.ts runs test files: `node load.js [--quick] FILE...`. It loads one file after another, and
- * follows each with a test named `end of FILE`, by which the runner divides the output.
+ * The process in which run.ts runs test files: `node load.js [--quick] [--keep-threads] FILE...`. It loads one file
+ * after another, and follows each with a test named `end of FILE`, by which the runner divides the output.
  */
 import test, { Test, type Assert } from 'brittle'
 import childProcess, { ChildProcess } from 'node:child_process'
@@ -46,11 +46,14 @@ function skipTestsOfMissingPrograms(): void {
   }
 }
 
-const { values, positionals: files } = parseArgs({ options: { quick: { type: 'boolean' } }, allowPositionals: true })
+const { values, positionals: files } = parseArgs({
+  options: { quick: { type: 'boolean' }, 'keep-threads': { type: 'boolean' } },
+  allowPositionals: true,
+})
 if (values.quick) forbidProcessesAndMounts()
 skipTestsOfMissingPrograms()
 // As in a daemon. Starting threads for each drive would be half the work of a test that opens many.
-keepThreads()
+if (values['keep-threads']) keepThreads()
 for (const file of files) {
   // Brittle has set it if an earlier file failed, which the runner has counted.
   process.exitCode = 0

@@ -121,7 +121,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   const scratch = mkdtempSync(join(scratchParent(batch.isOnDisk), 'dfs-'))
   // Tests act as other users, too.
   chmodSync(scratch, 0o1777)
-  const args = [join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...batch.files]
+  const args = [join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
   running.add(child)
   const left = [...batch.files]

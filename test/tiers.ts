@@ -55,6 +55,9 @@ const ON_DISK = [
   'network/service',
 ]
 
+/** Files that watch threads start or end. The processes of all others keep threads for the next drive. */
+const NEW_THREADS = within('network', 'change link')
+
 /** The slowest files, slowest first. Each has a process of its own and starts early, so that none is left over. */
 const SLOWEST = [
   'sim/devices',
@@ -73,6 +76,7 @@ export interface Batch {
   files: string[]
   isQuick: boolean
   isOnDisk: boolean
+  keepsThreads: boolean
   load: number
   /** For each of the files. */
   limitMinutes: number
@@ -87,10 +91,11 @@ export function batches(isWanted: (file: string, isQuick: boolean) => boolean): 
       const isQuick = suite.isQuick !== OTHER_TIER.has(file)
       if (!isWanted(file, isQuick)) continue
       const isOnDisk = ON_DISK.some((prefix) => file.startsWith(prefix))
-      const kind = SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk}`
+      const keepsThreads = !NEW_THREADS.includes(file)
+      const kind = SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
       let batch = filling.get(kind)
       if (!batch || batch.files.length >= (isQuick ? QUICK_FILES_PER_PROCESS : suite.filesPerProcess)) {
-        batch = { files: [], isQuick, isOnDisk, load, limitMinutes }
+        batch = { files: [], isQuick, isOnDisk, keepsThreads, load, limitMinutes }
         filling.set(kind, batch)
         all.push(batch)
       }

@@ -54,10 +54,11 @@ async function deskAndLaptop(t: Assert, replication?: string): Promise<{ home: H
   const desk = await home.add('desk')
   if (replication) await desk.drive.setConfig('replication', replication)
   const lap = await home.add('lap', CACHE_BYTES)
+  await until('the desktop knows of the cache', () => desk.drive.reports.of(lap.drive.device.publicKey.toString('hex')))
   await write(desk.drive, '/photo', PHOTO)
   await desk.drive.waitPlaced()
   await until('the laptop knows the file', async () => (await lap.drive.stat('/photo')).size === PHOTO.length)
-  await until('the laptop has reported', () => desk.drive.reports.of(lap.drive.device.publicKey.toString('hex')))
+  t.is((await lap.drive.locality('/photo')).bytesHere, 0, 'the laptop has no copy')
   return { home, desk, lap }
 }
 
