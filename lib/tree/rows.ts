@@ -1,6 +1,6 @@
 /**
  * The tree's rows: inodes and names (through caches, written behind), extents,
- * xattrs, symlinks, orphans. The only code that reads or writes these tables.
+ * xattrs, symlinks, orphans. Only this class and its parts use these tables.
  *
  * Invariants:
  * - at most one Inode object per number exists while anybody holds it;
@@ -11,27 +11,20 @@
  *   that undoing the images in reverse gives back exactly the old rows.
  */
 import type { Database, Statement } from '../store/index/database.js'
-import { ManyRows } from '../store/index/many-rows.js'
 import type { ChunkTable } from '../store/chunk-table.js'
-import { HAS_XATTRS, Inode, ROOT_INO } from './inode.js'
+import { HAS_XATTRS, ROOT_INO, type Inode } from './inode.js'
+import { fill, InodeCache, rowOf } from './inode-cache.js'
+import { Orphans } from './orphans.js'
 import { Appended } from './appended.js'
 import type { ChangeSet } from './changes.js'
 import { bound, OVERLAPPING, ReadExtents, type Extent, type ReadExtent } from './read-extents.js'
 import { Dentries, type Place } from './dentries.js'
 import { ReapedInodes } from './reaped.js'
 import type { Conflict, Grave, Named, Stamp, UndoRecorder } from './undo-record.js'
-import { compact } from '../util/compact.js'
 import { Signal } from '../util/signal.js'
 
 export type { Extent, Place, ReadExtent }
 
-/** Inodes in memory besides those that are pinned or dirty: about 300 bytes each. */
-const CACHE_INODES = 32768
-/** A power of two. */
-const FRONT_INODES = 1024
-
-/** Orphans remembered besides those whose rows are not written yet. */
-const CACHE_ORPHANS = 65536
 const NOWHERE: Grave = { parent: 0, key: Buffer.alloc(0), name: Buffer.alloc(0), op: 0 }
 
 /** Who follows what directories are above which chunks (directory-factors.ts). */
@@ -60,32 +53,17 @@ export class Rows {
   changes: ChangeSet | null = null
   readonly chunks: ChunkTable
   readonly appended: Appended
-  #young = new Map<number, Inode>()
-  #old = new Map<number, Inode>()
-  /** Some of `#young`, by the low bits of their numbers: V8 looks up keys above 2^31 slowly. */
-  readonly #front = new Array<Inode | undefined>(FRONT_INODES).fill(undefined)
-  /** The number that had no row when last looked up: a create that a quorum has decided asks several times. */
-  #absent = 0
-  #rotateAt = CACHE_INODES / 2
-  readonly #dirty = new Set<Inode>()
+  readonly #inodes: InodeCache
   readonly #reads: ReadExtents
-  /** Unnamed inodes, and whether the orphan table has the row. */
-  readonly #orphans = new Map<number, { grave: Grave; stored: boolean }>()
-  /** Some orphans are in their table alone. */
-  #moreOrphans = false
+  readonly #orphans: Orphans
   /** Directories that merged into another: their number, and what it stands for. Few, so all are here. */
   readonly #aliases = new Map<number, number>()
   readonly #conflicts = new Map<number, Conflict>()
   readonly #conflictsOf = new Map<number, Set<number>>()
   readonly #dentries: Dentries
   readonly #reaped: ReapedInodes
-  /** Objects of inodes that were undone while somebody held them: an op that makes the inode again goes on with the same. */
-  readonly #limbo = new Map<number, Inode>()
 
   readonly #db: Database
-  readonly #getInode: Statement
-  readonly #putInodes: ManyRows
-  readonly #delInode: Statement
   readonly #overlap: Statement
   readonly #putExtent: Statement
   readonly #delExtent: Statement
@@ -96,9 +74,6 @@ export class Rows {
   readonly #getLink: Statement
   readonly #putLink: Statement
   readonly #delLink: Statement
-  readonly #putOrphan: Statement
-  readonly #delOrphan: Statement
-  readonly #getOrphan: Statement
   readonly #putAlias: Statement
   readonly #delAlias: Statement
   readonly #putConflict: Statement
@@ -109,13 +84,12 @@ export class Rows {
     this.chunks = chunks
     this.#dentries = new Dentries(db)
     this.#reaped = new ReapedInodes(db, chunks)
+    this.#inodes = new InodeCache(db, this.#reaped)
+    this.#orphans = new Orphans(db)
     this.appended = new Appended(db, () => this.recorder)
     chunks.moved.on(() => this.contentChanges(0))
     const p = (text: string) => db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => db.sql.prepare(text).raw(true) as unknown as Statement
-    this.#getInode = q('SELECT mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes FROM inode WHERE ino=?')
-    this.#putInodes = new ManyRows(db.sql, 'INSERT OR REPLACE INTO inode(ino,mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes)', 17)
-    this.#delInode = p('DELETE FROM inode WHERE ino=?')
     this.#overlap = q(`SELECT e.off,e.len,e.chunk,e.coff FROM extent e WHERE ${OVERLAPPING} ORDER BY e.off`)
     this.#reads = new ReadExtents(db, (ino) => this.#reaped.has(ino))
     this.#putExtent = p('INSERT OR REPLACE INTO extent VALUES (?,?,?,?,?)')
@@ -127,9 +101,6 @@ export class Rows {
     this.#getLink = q('SELECT target FROM symlink WHERE ino=?')
     this.#putLink = p('INSERT OR REPLACE INTO symlink VALUES (?,?)')
     this.#delLink = p('DELETE FROM symlink WHERE ino=?')
-    this.#putOrphan = p('INSERT OR REPLACE INTO orphan VALUES (?,?,?,?,?)')
-    this.#delOrphan = p('DELETE FROM orphan WHERE ino=?')
-    this.#getOrphan = q('SELECT parent,key,name,op FROM orphan WHERE ino=?')
     this.#putAlias = p('INSERT OR REPLACE INTO alias VALUES (?,?)')
     this.#delAlias = p('DELETE FROM alias WHERE ino=?')
     this.#putConflict = p('INSERT OR REPLACE INTO conflict VALUES (?,?,?)')
@@ -139,19 +110,15 @@ export class Rows {
 
   /** Reads what is kept whole in memory; again after the tables were filled from outside (a snapshot). */
   reload(): void {
-    this.#absent = 0
-    this.#young.clear()
-    this.#old.clear()
-    this.#front.fill(undefined)
+    this.#inodes.clear()
     this.#dentries.clear()
     this.#reaped.clear()
     this.contentChanges(0)
-    this.#orphans.clear()
+    this.#orphans.reload()
     this.#aliases.clear()
     this.#conflicts.clear()
     this.#conflictsOf.clear()
     this.appended.reload()
-    this.#moreOrphans = this.#db.sql.prepare('SELECT 1 FROM orphan LIMIT 1').get() !== undefined
     for (const [ino, target] of this.#db.sql.prepare('SELECT ino,target FROM alias').raw(true).all() as [number, number][]) this.#aliases.set(ino, target)
     for (const [ino, of, op] of this.#db.sql.prepare('SELECT ino,of,op FROM conflict').raw(true).all() as [number, number, number][]) this.#noteConflict(ino, { of, op })
   }
@@ -161,62 +128,25 @@ export class Rows {
   /** An alias gives the inode that it stands for. */
   get(ino: number): Inode | undefined {
     if (this.#aliases.size > 0) ino = this.resolve(ino)
-    const inode = this.#front[ino & (FRONT_INODES - 1)]
-    return inode !== undefined && inode.ino === ino ? inode : this.#load(ino)
-  }
-
-  #load(ino: number): Inode | undefined {
-    let inode = this.#young.get(ino)
-    if (inode !== undefined) return (this.#front[ino & (FRONT_INODES - 1)] = inode)
-    inode = this.#old.get(ino)
-    if (inode === undefined) {
-      if (ino === this.#absent || this.#reaped.has(ino)) return undefined
-      const r = this.#getInode.get(ino) as number[] | undefined
-      if (r === undefined) {
-        this.#absent = ino
-        return undefined
-      }
-      inode = new Inode(ino)
-      inode.mode = r[0]!; inode.nlink = r[1]!; inode.uid = r[2]!; inode.gid = r[3]!; inode.rdev = r[4]!; inode.size = r[5]!
-      inode.parent = r[6]!; inode.version = r[7]!
-      inode.atime = r[8]!; inode.atimeNs = r[9]!; inode.mtime = r[10]!; inode.mtimeNs = r[11]!; inode.ctime = r[12]!; inode.ctimeNs = r[13]!
-      inode.flags = r[14]!; inode.bytes = r[15]!
-    }
-    this.#remember(inode)
-    return inode
-  }
-
-  /** The inode of this very number. */
-  #exact(ino: number): Inode | undefined {
-    const target = this.#aliases.get(ino)
-    if (target === undefined) return this.get(ino)
-    this.#aliases.delete(ino)
-    const inode = this.get(ino)
-    this.#aliases.set(ino, target)
-    return inode
+    return this.#inodes.get(ino)
   }
 
   /** Lets go of objects kept for ops that did not come again. */
-  clearLimbo(): void { this.#limbo.clear() }
+  clearLimbo(): void { this.#inodes.clearLimbo() }
 
   /** A new inode, to be filled in by the caller. */
   add(ino: number): Inode {
     if (this.#reaped.has(ino)) this.#reaped.flush()
     this.recorder?.inode(ino, null)
     this.changes?.inode(ino, null)
-    const inode = this.#limbo.get(ino)?.reset() ?? new Inode(ino)
-    this.#limbo.delete(ino)
-    inode.dirty = true
-    this.#dirty.add(inode)
-    this.#remember(inode)
-    return inode
+    return this.#inodes.add(ino)
   }
 
   /** To be called BEFORE fields of `inode` that the tree keeps are changed. */
   touch(inode: Inode): void {
     this.recorder?.inode(inode.ino, rowOf(inode))
     this.changes?.inode(inode.ino, inode)
-    this.#soil(inode)
+    this.#inodes.markDirty(inode)
   }
 
   /** As `touch`, for what goes with a change of a directory's names: so many links more, and its times, which the caller sets after this. */
@@ -224,12 +154,12 @@ export class Rows {
     this.recorder?.names(dir.ino, links, dir)
     this.changes?.inode(dir.ino, dir)
     dir.nlink += links
-    this.#soil(dir)
+    this.#inodes.markDirty(dir)
   }
 
   /** Undo of that. */
   restoreNames(ino: number, links: number, old: Stamp): void {
-    const dir = this.#exact(ino)!
+    const dir = this.#inodes.get(ino)!
     this.changes?.inode(ino, dir)
     dir.nlink -= links
     this.setStamp(dir, old)
@@ -238,13 +168,7 @@ export class Rows {
   /** The times of a directory alone, unrecorded. */
   setStamp(dir: Inode, to: Stamp): void {
     dir.mtime = to.mtime; dir.mtimeNs = to.mtimeNs; dir.ctime = to.ctime; dir.ctimeNs = to.ctimeNs
-    this.#soil(dir)
-  }
-
-  #soil(inode: Inode): void {
-    if (inode.dirty) return
-    inode.dirty = true
-    this.#dirty.add(inode)
+    this.#inodes.markDirty(dir)
   }
 
   /** Removes the inode and everything that hangs on it but its names. */
@@ -259,60 +183,33 @@ export class Rows {
     if (inode.isLink) this.setTarget(inode.ino, null)
     if (inode.flags & HAS_XATTRS) for (const [key] of this.xattrs(inode.ino)) this.setXattr(inode.ino, key, null)
     this.setConflict(inode.ino, null)
-    this.#drop(inode)
+    this.#inodes.drop(inode)
     this.#reaped.add(inode)
     inode.bytes = 0
   }
 
-  #drop(inode: Inode): void {
-    inode.dirty = false
-    this.#dirty.delete(inode)
-    this.#front[inode.ino & (FRONT_INODES - 1)] = undefined
-    this.#young.delete(inode.ino)
-    this.#old.delete(inode.ino)
-    if (inode.pins > 0) this.#limbo.set(inode.ino, inode)
-  }
-
   /** Puts a before-image back (undo). */
   restoreInode(ino: number, row: number[] | null): void {
-    const inode = this.#exact(ino)
+    const inode = this.#inodes.get(ino)
     if (row === null) {
       if (inode) {
         this.changes?.inode(ino, inode)
-        this.#drop(inode)
+        this.#inodes.drop(inode)
       }
-      this.#delInode.run(ino)
+      this.#inodes.deleteRow(ino)
       return
     }
     if (inode) this.changes?.inode(ino, inode)
     const target = inode ?? this.add(ino)
     fill(target, row)
-    this.#soil(target)
+    this.#inodes.markDirty(target)
   }
 
   /** Writes what was changed behind the cache. Before each commit and each scan. */
   flush(): void {
     this.#dentries.flush()
-    const values = new Array<number>(this.#putInodes.most)
-    let at = 0
-    for (const inode of this.#dirty) {
-      for (const value of rowOf(inode)) values[at++] = value
-      if (at < values.length) continue
-      this.#putInodes.insert(values)
-      at = 0
-    }
-    this.#putInodes.insert(values.slice(0, at))
-    for (const inode of this.#dirty) inode.dirty = false
-    this.#dirty.clear()
-    for (const [ino, o] of this.#orphans) {
-      if (o.stored) continue
-      this.#putOrphan.run(ino, o.grave.parent, o.grave.key, o.grave.name, o.grave.op)
-      o.stored = true
-    }
-    if (this.#orphans.size > CACHE_ORPHANS) {
-      this.#orphans.clear()
-      this.#moreOrphans = true
-    }
+    this.#inodes.flush()
+    this.#orphans.flush()
     this.flushReferences()
     this.flushing.emit()
   }
@@ -326,37 +223,12 @@ export class Rows {
   /** Rows were changed behind the cache (fsck): what is clean is read again; objects that are held are refreshed. */
   forget(): void {
     this.flush()
-    this.#absent = 0
-    this.#front.fill(undefined)
+    this.#inodes.refresh()
     this.#dentries.clear()
     this.contentChanges(0)
-    for (const map of [this.#young, this.#old]) {
-      for (const [ino, inode] of map) {
-        if (inode.pins === 0) map.delete(ino)
-        else {
-          const row = this.#getInode.get(ino) as number[] | undefined
-          if (row) { inode.nlink = row[1]!; inode.bytes = row[15]! }
-        }
-      }
-    }
   }
 
-  get dirtyCount(): number { return this.#dirty.size + this.#dentries.unwrittenCount + this.#reaped.size }
-
-  #remember(inode: Inode): void {
-    this.#absent = 0
-    this.#young.set(inode.ino, inode)
-    this.#front[inode.ino & (FRONT_INODES - 1)] = inode
-    if (this.#young.size < this.#rotateAt) return
-    this.#front.fill(undefined)
-    const dropped = this.#old
-    this.#old = this.#young
-    this.#young = new Map()
-    for (const [ino, kept] of dropped) {
-      if ((kept.pins > 0 || kept.dirty) && !this.#old.has(ino)) this.#young.set(ino, kept)
-    }
-    this.#rotateAt = this.#young.size + CACHE_INODES / 2
-  }
+  get dirtyCount(): number { return this.#inodes.dirtyCount + this.#dentries.unwrittenCount + this.#reaped.size }
 
   // --- orphans ------------------------------------------------------------
 
@@ -364,23 +236,17 @@ export class Rows {
   addOrphan(ino: number, grave: Grave = NOWHERE): void {
     const old = this.orphan(ino)
     this.recorder?.orphan(ino, old ?? null)
-    if (!old || grave !== NOWHERE) this.#orphans.set(ino, { grave, stored: false })
+    if (!old || grave !== NOWHERE) this.#orphans.set(ino, grave)
   }
 
   removeOrphan(ino: number): void {
     const old = this.orphan(ino)
     if (!old) return
     this.recorder?.orphan(ino, old)
-    if (this.#moreOrphans || this.#orphans.get(ino)!.stored) this.#delOrphan.run(ino)
     this.#orphans.delete(ino)
   }
 
-  orphan(ino: number): Grave | undefined {
-    const o = this.#orphans.get(ino)
-    if (o !== undefined || !this.#moreOrphans) return o?.grave
-    const r = this.#getOrphan.get(ino) as [number, Buffer, Buffer, number] | undefined
-    return r && { parent: r[0], key: r[1], name: r[2], op: r[3] }
-  }
+  orphan(ino: number): Grave | undefined { return this.#orphans.get(ino) }
 
   isOrphan(ino: number): boolean { return this.orphan(ino) !== undefined }
 
@@ -410,8 +276,6 @@ export class Rows {
     for (let target = this.#aliases.get(at); target !== undefined; target = this.#aliases.get(at)) at = target
     return at
   }
-
-  get aliases(): ReadonlyMap<number, number> { return this.#aliases }
 
   /** 0: none any more. */
   setAlias(ino: number, target: number): void {
@@ -615,20 +479,4 @@ export class Rows {
     if (sealed) this.#putLink.run(ino, sealed)
     else this.#delLink.run(ino)
   }
-}
-
-/** As the inode table has it: the committed side of a file with pending writes. */
-function rowOf(i: Inode): number[] {
-  const d = i.decided ?? i
-  const p = i.pending ?? d
-  return [i.ino, d.mode, i.nlink, d.uid, d.gid, i.rdev, (i.pending ?? i).size, i.parent, i.version, i.atime, i.atimeNs, p.mtime, p.mtimeNs, p.ctime, p.ctimeNs, i.flags, i.bytes]
-}
-
-/** `r`: as rowOf gives it. */
-function fill(i: Inode, r: number[]): void {
-  const at = (column: number): number => compact(r[column]!)
-  i.mode = at(1); i.nlink = at(2); i.uid = at(3); i.gid = at(4); i.rdev = at(5); i.parent = at(7); i.version = at(8)
-  i.atime = at(9); i.atimeNs = at(10); i.flags = at(15); i.bytes = at(16)
-  const p = i.pending ?? i
-  p.size = at(6); p.mtime = at(11); p.mtimeNs = at(12); p.ctime = at(13); p.ctimeNs = at(14)
 }

@@ -43,7 +43,7 @@ export type ContentStep = Step & { what: 'content' }
 export type NameStep = Step & { what: 'name' }
 export type How = 'create' | 'link' | 'unlink' | 'rename' | 'other'
 
-/** In the row of an inode image (rowOf in rows.ts). */
+/** In the row of an inode image (rowOf in inode-cache.ts). */
 const SIZE = 6, VERSION = 8, MTIME = 11, MTIME_NS = 12, FLAGS = 15
 
 /** Steps of one inode are in order, even if clocks differ a little: `tMs`, or the time just after `lastMs`. */

@@ -60,7 +60,7 @@ export class UndoRecorder {
 }
 
 const TAGS = ['inode', 'dentry', 'extent', 'xattr', 'target', 'orphan', 'alias', 'conflict', 'names', 'run'] as const
-/** Columns of an inode row besides its number; rowOf in rows.ts. */
+/** Columns of an inode row besides its number; rowOf in inode-cache.ts. */
 const ROW_FIELDS = 17
 
 /** The records of one entry's ops, in their order, as one blob. */

@@ -1,0 +1,59 @@
+/**
+ * The orphan table: inodes without a name, each with the place where it was last. Rows are written at `flush`, because
+ * most orphans are removed before that. Part of Rows, which records the changes.
+ */
+import type { Database, Statement } from '../store/index/database.js'
+import type { Grave } from './undo-record.js'
+
+/** Orphans remembered besides those whose rows are not written yet. */
+const CACHE_ORPHANS = 65536
+
+export class Orphans {
+  /** Unnamed inodes, and whether the orphan table has the row. */
+  readonly #orphans = new Map<number, { grave: Grave; stored: boolean }>()
+  /** Some orphans are in their table alone. */
+  #moreOrphans = false
+  readonly #anyOrphan: Statement
+  readonly #putOrphan: Statement
+  readonly #delOrphan: Statement
+  readonly #getOrphan: Statement
+
+  constructor({ sql }: Database) {
+    this.#anyOrphan = sql.prepare('SELECT 1 FROM orphan LIMIT 1')
+    this.#putOrphan = sql.prepare('INSERT OR REPLACE INTO orphan VALUES (?,?,?,?,?)')
+    this.#delOrphan = sql.prepare('DELETE FROM orphan WHERE ino=?')
+    this.#getOrphan = sql.prepare('SELECT parent,key,name,op FROM orphan WHERE ino=?').raw(true)
+  }
+
+  reload(): void {
+    this.#orphans.clear()
+    this.#moreOrphans = this.#anyOrphan.get() !== undefined
+  }
+
+  get(ino: number): Grave | undefined {
+    const o = this.#orphans.get(ino)
+    if (o !== undefined || !this.#moreOrphans) return o?.grave
+    const r = this.#getOrphan.get(ino) as [number, Buffer, Buffer, number] | undefined
+    return r && { parent: r[0], key: r[1], name: r[2], op: r[3] }
+  }
+
+  set(ino: number, grave: Grave): void { this.#orphans.set(ino, { grave, stored: false }) }
+
+  /** `ino` must be an orphan. */
+  delete(ino: number): void {
+    if (this.#moreOrphans || this.#orphans.get(ino)!.stored) this.#delOrphan.run(ino)
+    this.#orphans.delete(ino)
+  }
+
+  flush(): void {
+    for (const [ino, o] of this.#orphans) {
+      if (o.stored) continue
+      this.#putOrphan.run(ino, o.grave.parent, o.grave.key, o.grave.name, o.grave.op)
+      o.stored = true
+    }
+    if (this.#orphans.size > CACHE_ORPHANS) {
+      this.#orphans.clear()
+      this.#moreOrphans = true
+    }
+  }
+}
