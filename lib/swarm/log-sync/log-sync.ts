@@ -66,7 +66,7 @@ export class LogSync {
     this.#own = logKey(own)
     this.#device = own.device
     for (const held of store.held()) this.#intake.settle(held)
-    for (const proof of store.forks()) this.#intake.prove(proof)
+    for (const proof of store.forks()) this.#intake.claims.prove(proof)
   }
 
   // --- events; each gives what is to be done now, in this order ---
@@ -166,7 +166,7 @@ export class LogSync {
   /** A verified proof of a fork: everybody is told. */
   forked(nowMs: number, proof: Forked): SyncEffect[] {
     this.#intake.nowMs = nowMs
-    this.#intake.prove(proof)
+    this.#intake.claims.prove(proof)
     for (const peer of this.#peers.keys()) this.#sendFork(peer, proof)
     return this.#end()
   }
@@ -197,50 +197,50 @@ export class LogSync {
   /** Others have ended a log: of what comes behind `seq` nothing is asked for or taken. */
   end(nowMs: number, name: LogName, seq: number): SyncEffect[] {
     this.#intake.nowMs = nowMs
-    this.#intake.end(name, seq)
+    this.#intake.claims.end(name, seq)
     return this.#end()
   }
 
   /** Whether it is being found out from where on a peer has another history, or no peer has said yet what it has. */
   get isComparing(): boolean {
-    if (![...this.#peers.keys()].some((peer) => this.#intake.hasClaims(peer))) return true
-    for (const log of this.#intake.all()) for (const { agreed } of log.claims.values()) if (agreed.search ? !agreed.isApart : agreed.wanted > agreed.upTo) return true
+    if (![...this.#peers.keys()].some((peer) => this.#intake.claims.hasClaims(peer))) return true
+    for (const log of this.#intake.claims.all()) for (const { agreed } of log.claims.values()) if (agreed.search ? !agreed.isApart : agreed.wanted > agreed.upTo) return true
     return false
   }
 
-  /** As Intake.sharedUpTo. */
-  sharedUpTo(name: LogName): number { return this.#intake.sharedUpTo(name) }
+  /** As LogComparison.sharedUpTo. */
+  sharedUpTo(name: LogName): number { return this.#intake.comparison.sharedUpTo(name) }
 
-  /** As Intake.lags. */
-  lags(peer: Peer): boolean { return this.#intake.lags(peer) }
+  /** As Claims.lags. */
+  lags(peer: Peer): boolean { return this.#intake.claims.lags(peer) }
 
-  /** As Intake.agrees. */
-  agrees(peer: Peer, name: LogName, seq: number): boolean { return this.#intake.agrees(peer, name, seq) }
+  /** As LogComparison.agrees. */
+  agrees(peer: Peer, name: LogName, seq: number): boolean { return this.#intake.comparison.agrees(peer, name, seq) }
 
   /** Whether somebody waits for `agrees` since the last call, and may ask again. */
   isAwaited(): boolean {
-    const { isAwaited } = this.#intake
-    this.#intake.isAwaited = false
+    const { isAwaited } = this.#intake.comparison
+    this.#intake.comparison.isAwaited = false
     return isAwaited
   }
 
-  /** As Intake.unsure. */
-  get unsure(): Set<Peer> { return this.#intake.unsure }
+  /** As LogComparison.unsure. */
+  get unsure(): Set<Peer> { return this.#intake.comparison.unsure }
 
-  /** As Intake.took. */
-  took(peer: Peer, name: LogName, seq: number): void { this.#intake.took(peer, name, seq) }
+  /** As LogComparison.took. */
+  took(peer: Peer, name: LogName, seq: number): void { this.#intake.comparison.took(peer, name, seq) }
 
   /** Whether a peer has said that it holds a log up to `seq`. */
-  holds(peer: Peer, name: LogName, seq: number): boolean { return (this.#intake.find(name)?.claims.get(peer)?.seq ?? 0) >= seq }
+  holds(peer: Peer, name: LogName, seq: number): boolean { return (this.#intake.claims.find(name)?.claims.get(peer)?.seq ?? 0) >= seq }
 
   /** Connected peers that hold each of these logs durably up to there. */
   haveAll(heads: readonly LogHead[]): Peer[] { return [...this.#peers.keys()].filter((peer) => heads.every((head) => this.holds(peer, head, head.seq))) }
 
   /** Whether a peer has another history of a log. */
-  isApart(peer: Peer): boolean { return this.#intake.isApart(peer) }
+  isApart(peer: Peer): boolean { return this.#intake.claims.isApart(peer) }
 
-  /** As Intake.stuck. */
-  stuck(isBelieved: (peer: Peer) => boolean): { log: LogName; seq: number }[] { return this.#intake.stuck(isBelieved) }
+  /** As Claims.stuck. */
+  stuck(isBelieved: (peer: Peer) => boolean): { log: LogName; seq: number }[] { return this.#intake.claims.stuck(isBelieved) }
 
   /** A link has room again. */
   drained(nowMs: number, peer: Peer): SyncEffect[] {
@@ -266,7 +266,7 @@ export class LogSync {
   /** Entries that the peer lacks of what is held here, and that we lack of what it holds, as far as it said. */
   owed(peer: Peer): { toPeer: number; fromPeer: number } {
     let toPeer = 0, fromPeer = 0
-    for (const log of this.#intake.all()) {
+    for (const log of this.#intake.claims.all()) {
       const seq = log.claims.get(peer)?.seq ?? 0
       const taken = Math.min(seq, log.endSeq)
       if (taken > log.durable) fromPeer += taken - log.durable
@@ -277,12 +277,12 @@ export class LogSync {
 
   /** Whether everything is here that peers have, as far as they said and it is taken; false while none has. */
   get hasCaughtUp(): boolean {
-    return [...this.#peers.values()].some((state) => state.isKnown) && ![...this.#intake.all()].some((log) => (log.isBehind || log.checking) && log.retryAtMs <= this.#intake.nowMs)
+    return [...this.#peers.values()].some((state) => state.isKnown) && ![...this.#intake.claims.all()].some((log) => (log.isBehind || log.checking) && log.retryAtMs <= this.#intake.nowMs)
   }
 
   /** Whether peers, but for some, say that they hold more of a log of this device than is applied here. */
   isBehindOwn(but: ReadonlySet<Peer>): boolean {
-    for (const log of this.#intake.all()) {
+    for (const log of this.#intake.claims.all()) {
       if (!log.name.device.equals(this.#device)) continue
       for (const [peer, claim] of log.claims) if (!but.has(peer) && log.taken(claim) > Math.max(log.durable, log.accepted)) return true
     }
@@ -293,20 +293,20 @@ export class LogSync {
 
   #onHave(peer: Peer, m: Have): void {
     if (m.isFull) {
-      this.#intake.forgetClaims(peer)
+      this.#intake.claims.forgetClaims(peer)
       this.#peers.get(peer)!.isKnown = true
     }
     for (const held of m.logs) {
       const claimed = this.#intake.claim(peer, held)
       if (!claimed || !held.device.equals(this.#device)) continue
       if (claimed.log.taken(held) > claimed.log.durable) this.#out.push({ type: 'ownAhead', peer, log: claimed.log.name, seq: held.seq })
-      else if (claimed.log.key === this.#own && held.seq > claimed.before && !this.#intake.isApart(peer)) this.#out.push({ type: 'receipt', peer, log: claimed.log.name, seq: held.seq })
+      else if (claimed.log.key === this.#own && held.seq > claimed.before && !this.#intake.claims.isApart(peer)) this.#out.push({ type: 'receipt', peer, log: claimed.log.name, seq: held.seq })
     }
   }
 
   #onForked(peer: Peer, m: Forked): void {
     const name = { incarnation: m.incarnation, device: m.device }
-    if (this.#intake.find(name)?.isForked || this.#intake.isLiar(peer, name)) return
+    if (this.#intake.claims.find(name)?.isForked || this.#intake.claims.isLiar(peer, name)) return
     this.#out.push({ type: 'suspect', peer, log: name, seq: 0, headers: [m.one, m.other], first: 0 })
   }
 
