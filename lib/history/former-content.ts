@@ -16,18 +16,16 @@
  *
  * A stand-in is an ordinary inode without a name, so garbage collection, scrub, fsck and snapshots need no rule for it.
  */
-import type { Time, Timers } from '../clock.js'
+import type { Timers } from '../clock.js'
 import { fail, type DfsErrorCode } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { Alarm } from '../util/alarm.js'
 import type { Posix } from '../vfs/posix.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
-import { ChangeSet } from '../tree/changes.js'
-import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
+import type { ChangeSet } from '../tree/changes.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { authorOf, Inode, S_IFMT, S_IFREG } from '../tree/inode.js'
-import type { Extent } from '../tree/rows.js'
+import { authorOf, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
 import { RecentMap } from '../util/recent-map.js'
 import { Ticker } from '../util/ticker.js'
 import type { Warnings } from '../util/warnings.js'
@@ -39,67 +37,17 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import { filesBelow } from '../tree/walk.js'
 import { finishedJournals } from './finished-journals.js'
 import { ReplacedNames } from './replaced-names.js'
+import { createStandIn, fixedAt, hasNewContent, hasOnlyGrown, isJournaled, namesOf, type Source } from './stand-in.js'
+import { EMPTIED_MS, SOON_MS, TrackedFile } from './tracked-file.js'
+import { unsettledChanges } from './unsettled-changes.js'
 
 /** It is looked this often what has come, and who is there, while there is any such file. */
 const PACE = { busyMs: 500, idleMs: 5000, restMs: 1000 }
 /** Of the loop, each time; and before entries become final. */
 const SLICE_MS = 8
 const FINAL_MS = 50
-/** Content that comes within this time needs no stand-in, and while some came within it more may come. */
-const SOON_MS = 2000
-/** A file that was emptied is written anew by most programs: if its writer has gone so soon after, that was to come. */
-const EMPTIED_MS = 10_000
-/** A former version larger than this is probably rewritten in several log entries. */
-const PIECEMEAL_BYTES = 1 << 20
-/** Images that are looked through at the start. */
-const MAX_IMAGES = 100_000
-/** A stand-in names no more: it is made in one go. Extents looked at in one go. */
-const MAX_EXTENTS = 16_384
-const LOOK_EXTENTS = 4096
 /** Stand-ins that are remembered after their end, because a kernel may still know them by their names. */
 const MAX_ENDED = 16_384
-
-interface Content { size: number; mtime: Time; extents: Extent[] }
-
-/** Where the former version is found until a stand-in holds it. */
-type Source =
-  /** All of another inode. */
-  | { kind: 'inode'; ino: number; size: number }
-  /** The first `size` bytes of a file that has only grown since. */
-  | { kind: 'prefix'; ino: number; size: number; mtime: Time }
-  /** The first `size` bytes of an earlier version, which undo records have until the change is final. */
-  | { kind: 'version'; ino: number; size: number; mtime: Time; version: number }
-
-interface Tracked {
-  source: Source
-  /** The file's version after the last change by others. Any other version was written here. */
-  version: number
-  sinceMs: number
-  /** When others last changed the file. */
-  changedMs: number
-  /** The same, or when some of the new content last arrived. */
-  movedMs: number
-  /** Up to here the new content is here. */
-  hereTo: number
-  /** It is empty, and its writer has gone. */
-  isCutShort: boolean
-  /** Since it was replaced, others have changed it in another way than at its end. */
-  isEdited: boolean
-  /** It has taken over another file's path, so the former version belongs to that name alone. */
-  isSuccessor: boolean
-  wasReachable: boolean
-  /** Number of the inode; 0: there is none yet. */
-  standIn: number
-  /** With a cache or a share: whether the new version is fetched. 'unknown' after each change. */
-  fetch: 'unknown' | 'yes' | 'no'
-  /** What the new version takes of the cache's room while it is fetched. */
-  reservedBytes: number
-  /**
-   * Handles that were open when the file was changed in place. 'idle' and 'reading' tell whether they have read since.
-   * 'former': they read the stand-in while it is shown. 'none': there are none, or they may have seen new content.
-   */
-  handles: 'none' | 'idle' | 'reading' | 'former'
-}
 
 export interface FormerContentHost {
   readonly db: Database
@@ -118,7 +66,7 @@ export interface FormerContentHost {
 
 export class FormerContent implements ReplacedFiles {
   readonly #p: FormerContentHost
-  readonly #tracked = new Map<number, Tracked>()
+  readonly #tracked = new Map<number, TrackedFile>()
   /** Tracked files that were changed since they were last looked at. */
   readonly #changed = new Set<number>()
   /** Stand-ins, by the file whose name they have now, and the other way round. */
@@ -127,7 +75,7 @@ export class FormerContent implements ReplacedFiles {
   readonly #ended = new RecentMap<number, true>(MAX_ENDED)
   readonly #names: ReplacedNames
   readonly #ticker: Ticker
-  /** The sum of `Tracked.reservedBytes`. */
+  /** The sum of `TrackedFile.reservedBytes`. */
   #reservedBytes = 0
   readonly #nextLook: Alarm
 
@@ -216,7 +164,7 @@ export class FormerContent implements ReplacedFiles {
   }
 
   /** `edited` is the file's state before the change, unless the file has only grown. */
-  #changedAgain(file: Inode, t: Tracked, edited: { version: number } | undefined): void {
+  #changedAgain(file: Inode, t: TrackedFile, edited: { version: number } | undefined): void {
     t.changedMs = t.movedMs = this.#p.timers.nowMs()
     if (t.version === file.version) return
     t.version = file.version
@@ -236,7 +184,7 @@ export class FormerContent implements ReplacedFiles {
     const found = [...files].map(([ino, from]): [number, Source, number] => {
       const before = tree.get(from)!
       const t = this.#tracked.get(from)
-      if (!t || (this.#isWhole(before, t) && !this.#isBeingFilled(before, t))) {
+      if (!t || (t.isWhole(tree.rows, before) && !t.isBeingFilled(before))) {
         return [ino, { kind: 'inode', ino: from, size: before.size }, 0]
       }
       // That version never became complete, so the one before it is still the last readable one.
@@ -250,14 +198,10 @@ export class FormerContent implements ReplacedFiles {
     }
   }
 
-  #track(ino: number, source: Source, version: number, standIn = 0): Tracked {
-    const nowMs = this.#p.timers.nowMs()
-    const isOpen = source.ino === ino && (this.#p.files.find(ino)?.opens ?? 0) > 0
-    const t: Tracked = {
-      source, version, standIn, sinceMs: nowMs, changedMs: nowMs, movedMs: nowMs, hereTo: 0, isCutShort: false,
-      isEdited: false, isSuccessor: false, wasReachable: true, fetch: 'unknown', reservedBytes: 0,
-      handles: isOpen ? 'idle' : 'none',
-    }
+  #track(ino: number, source: Source, version: number, standIn = 0): TrackedFile {
+    const t = new TrackedFile(this.#p.timers, source, version)
+    t.standIn = standIn
+    if (source.ino === ino && (this.#p.files.find(ino)?.opens ?? 0) > 0) t.handles = 'idle'
     this.#tracked.set(ino, t)
     if (standIn !== 0) this.#fileOf.set(standIn, ino)
     this.#changed.add(ino)
@@ -267,36 +211,23 @@ export class FormerContent implements ReplacedFiles {
 
   /** Tracks what a session that was killed had received and had not made a stand-in for. */
   #recover(): void {
-    const { engine, tree } = this.#p.replica
-    const changes = new ChangeSet()
-    for (let i = 0, images = 0; images < MAX_IMAGES; i++) {
-      const entry = engine.unsettled(i)
-      if (!entry) break
-      for (const im of entry.ops.flatMap(({ record }) => record)) {
-        images++
-        if (im.t === 'dentry') {
-          if (!this.#tracked.has(tree.rows.dentry(im.parent, im.key))) changes.dentry(im.parent, im.key, im.old)
-        } else if (im.t === 'extent') changes.extents(im.ino, im.off, im.off + (im.old?.len ?? 1))
-        else if (im.t === 'inode' && !this.#tracked.has(im.ino)) {
-          changes.inode(im.ino, im.row && inodeOf(im.ino, im.row))
-        }
-      }
-    }
-    this.received(changes)
+    const { tree } = this.#p.replica
+    this.received(unsettledChanges(this.#p.replica, this.#tracked))
     for (const ino of [...this.#tracked.keys()]) {
       const file = tree.get(ino)
       if (!file || this.#isWrittenHere(file)) this.#end(ino)
     }
   }
 
-  /** Entries are about to become final: then it is not known any more what they have replaced. False: that has to wait. */
+  /** Creates the stand-ins that need undo records, before their entries become final. False if time ran out. */
   mayBeFinal(): boolean {
+    const { tree } = this.#p.replica
     const isOver = this.#slice(FINAL_MS)
     for (const [ino, t] of this.#tracked) {
       if (t.standIn !== 0 || t.source.kind === 'prefix') continue
       if (isOver()) return false
-      const inode = this.#p.replica.tree.get(ino)
-      if (inode && (this.#isBeingFilled(inode, t) || !this.#isWhole(inode, t))) this.#keep(inode, t)
+      const inode = tree.get(ino)
+      if (inode && (t.isBeingFilled(inode) || !t.isWhole(tree.rows, inode))) this.#keep(inode, t)
     }
     return true
   }
@@ -366,7 +297,7 @@ export class FormerContent implements ReplacedFiles {
   }
 
   /** Adds to `toPin` what a cache has to keep or fetch from now on. */
-  #consider(ino: number, t: Tracked, peers: ReadonlySet<string>, toPin: Inode[]): void {
+  #consider(ino: number, t: TrackedFile, peers: ReadonlySet<string>, toPin: Inode[]): void {
     const { cache, timers, replica: { tree, log } } = this.#p
     const inode = tree.get(ino)
     // A stand-in must never hide what was written here.
@@ -382,8 +313,8 @@ export class FormerContent implements ReplacedFiles {
     if (t.wasReachable && !isReachable && inode.size === 0 && nowMs - t.movedMs < EMPTIED_MS) t.isCutShort = true
     if (isReachable || inode.size > 0) t.isCutShort = false
     t.wasReachable = isReachable
-    if (this.#isWhole(inode, t)) {
-      if (this.#isBeingFilled(inode, t)) this.#show(inode, t, false)
+    if (t.isWhole(tree.rows, inode)) {
+      if (t.isBeingFilled(inode)) this.#show(inode, t, false)
       else this.#end(ino)
       return
     }
@@ -394,25 +325,11 @@ export class FormerContent implements ReplacedFiles {
     if (!cache.keepsEverything && t.fetch !== 'yes') this.#fetch(inode, t, toPin)
     const isFetched = cache.keepsEverything || t.fetch === 'yes'
     const mayCome = isReachable || (peers.size > 0 && (!isFetched || nowMs - t.movedMs < SOON_MS))
-    this.#show(inode, t, !mayCome && !this.#isBeingWritten(inode) && (this.#shown.has(ino) || !this.#isJournaled(inode)))
-  }
-
-  /**
-   * Whether the file is a database's journal, or has one that is not empty. A journal that is replayed on another
-   * version of its database corrupts it, whereas a read that fails does no harm.
-   */
-  #isJournaled(file: Inode): boolean {
-    const { tree } = this.#p.replica
-    return this.#namesOf(file).some(({ parent, name }) => JOURNALS.some((suffix) => {
-      if (splitSuffix(name).suffix === suffix) return true
-      const dir = tree.get(parent)
-      const journal = dir && tree.lookup(dir, withSuffix(name, suffix))
-      return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
-    }))
+    this.#show(inode, t, !mayCome && !this.#isBeingWritten(inode) && (this.#shown.has(ino) || !isJournaled(tree, inode)))
   }
 
   /** Has the new version fetched if it is pinned, or if it fits into the cache beside the others that are fetched. */
-  #fetch(file: Inode, t: Tracked, toPin: Inode[]): void {
+  #fetch(file: Inode, t: TrackedFile, toPin: Inode[]): void {
     const { cache, timers, replica: { tree } } = this.#p
     const standIn = t.fetch === 'unknown' ? tree.get(t.standIn) : undefined
     if (standIn) toPin.push(standIn)
@@ -425,16 +342,9 @@ export class FormerContent implements ReplacedFiles {
     toPin.push(file)
   }
 
-  #reserve(t: Tracked, bytes: number): void {
+  #reserve(t: TrackedFile, bytes: number): void {
     this.#reservedBytes += bytes - t.reservedBytes
     t.reservedBytes = bytes
-  }
-
-  /** Whether the file is probably the beginning of a rewrite whose rest is still to come. */
-  #isBeingFilled(file: Inode, t: Tracked): boolean {
-    const quietMs = this.#p.timers.nowMs() - t.changedMs
-    if (file.size === 0) return quietMs < EMPTIED_MS
-    return !t.isEdited && t.source.size > Math.max(file.size, PIECEMEAL_BYTES) && quietMs < SOON_MS
   }
 
   #isBeingWritten(file: Inode): boolean {
@@ -452,49 +362,15 @@ export class FormerContent implements ReplacedFiles {
     return this.#p.replica.tree.rows.extents(ino, offset, offset + 1, 1)[0]?.seg !== ELSEWHERE
   }
 
-  /** Whether all of the file is here. */
-  #isWhole(inode: Inode, t: Tracked): boolean {
-    const { chunks, replica: { tree: { rows } } } = this.#p
-    if (t.isCutShort) return false
-    for (;;) {
-      const extents = rows.extents(inode.ino, t.hereTo, Infinity, LOOK_EXTENTS)
-      for (const e of extents) {
-        if (e.seg === ELSEWHERE || chunks.bad.has(e.chunk)) {
-          if (e.off > t.hereTo) this.#moved(t, e.off)
-          return false
-        }
-      }
-      if (extents.length < LOOK_EXTENTS) break
-      this.#moved(t, extents.at(-1)!.off + extents.at(-1)!.len)
-    }
-    // From the start: it may have been changed before that.
-    const isSure = t.hereTo === 0
-    t.hereTo = 0
-    return isSure || this.#isWhole(inode, t)
-  }
-
-  #moved(t: Tracked, to: number): void {
-    t.hereTo = to
-    t.movedMs = this.#p.timers.nowMs()
-  }
-
   // --- stand-ins ------------------------------------------------------------
 
   /** Makes the stand-in. False: the former version is unknown, incomplete or too large, and tracking ends. */
-  #keep(inode: Inode, t: Tracked): boolean {
-    const { chunks, replica: { tree, journal } } = this.#p
-    const { rows } = tree
-    const then = this.#contentOf(t.source)
-    const isMissing = (e: Extent) => (chunks.get(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk)
-    if (!then || then.size === 0 || then.extents.length > MAX_EXTENTS || then.extents.some(isMissing)) {
+  #keep(inode: Inode, t: TrackedFile): boolean {
+    const standIn = createStandIn(this.#p.replica, inode, t.source)
+    if (!standIn) {
       this.#untrack(inode.ino)
       return false
     }
-    const { mode, uid, gid } = inode
-    const standIn = tree.createUnlinked({ ino: journal.spareIno(), mode, uid, gid, rdev: 0, time: then.mtime })
-    rows.touch(standIn)
-    standIn.size = then.size
-    for (const e of then.extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
     t.standIn = standIn.ino
     this.#fileOf.set(standIn.ino, inode.ino)
     this.#store(inode.ino, standIn.ino)
@@ -508,51 +384,23 @@ export class FormerContent implements ReplacedFiles {
     this.#p.replica.journal.touched()
   }
 
-  #contentOf(source: Source): Content | undefined {
-    const { applier, tree } = this.#p.replica
-    const inode = tree.get(source.ino)
-    if (!inode || (source.kind === 'inode' && this.#isJournaled(inode))) return undefined
-    const now = inode.pending ?? inode
-    const { size, mtime } = source.kind === 'inode'
-      ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } }
-      : source
-    const extents: Extent[] | undefined = source.kind === 'version'
-      ? applier.merge.versions.versionOf(inode, source.version)?.extents
-      : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
-    const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
-    return within && { size, mtime, extents: within }
-  }
-
   /** Makes the name stand for the stand-in, or for the file itself. */
-  #show(file: Inode, t: Tracked, isShown: boolean): void {
+  #show(file: Inode, t: TrackedFile, isShown: boolean): void {
     if (this.#shown.has(file.ino) === isShown) return
+    const { posix, replica: { tree } } = this.#p
     const wasFormer = !isShown && t.handles === 'former'
     if (isShown) {
       this.#shown.set(file.ino, t.standIn)
       // A program that has read some of the new version must not go on in the former one.
-      if (t.handles === 'reading' && this.#hasNewContent(file, t)) t.handles = 'none'
+      if (t.handles === 'reading' && hasNewContent(tree, file, t.standIn)) t.handles = 'none'
       if (t.handles !== 'none') t.handles = 'former'
     } else this.#shown.delete(file.ino)
-    const { posix, replica: { tree } } = this.#p
-    for (const { parent, name } of this.#namesOf(file)) posix.watchers.tell(null, (w) => w.entryChanged(parent, name))
+    for (const { parent, name } of namesOf(tree, file)) posix.watchers.tell(null, (w) => w.entryChanged(parent, name))
     if (!wasFormer && t.handles !== 'former') return
     const formerSize = tree.get(t.standIn)?.size ?? 0
     tree.rows.contentChanges(file.ino)
     const isShorter = isShown ? formerSize < file.size : file.size < formerSize
     posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, 0, 0, isShorter))
-  }
-
-  /** Whether any content is here that the former version does not have at the same offset. */
-  #hasNewContent(file: Inode, t: Tracked): boolean {
-    const { rows } = this.#p.replica.tree
-    const former = new Set(rows.allExtents(t.standIn).map(placeOf))
-    const extents = rows.extents(file.ino, 0, Infinity, 2 * MAX_EXTENTS)
-    return extents.length === 2 * MAX_EXTENTS || extents.some((e) => e.seg !== ELSEWHERE && !former.has(placeOf(e)))
-  }
-
-  #namesOf(file: Inode): { parent: number; name: Buffer }[] {
-    const { tree } = this.#p.replica
-    return tree.rows.namesOf(file).map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
   }
 
   /** Stops tracking a file. Its stand-in, if it has one, is the caller's from now on. */
@@ -623,10 +471,7 @@ export class FormerContent implements ReplacedFiles {
     if (!this.isShown(ino)) return this.#isOutdated(ino)
     const { tree } = this.#p.replica
     const [file, standIn] = [tree.get(this.#fileOf.get(ino)!), tree.get(ino)]
-    if (!file || !standIn || file.size < standIn.size) return false
-    const former = tree.rows.allExtents(ino)
-    const now = tree.rows.extents(file.ino, 0, standIn.size, former.length + 1)
-    if (now.length !== former.length || now.some((e, i) => placeOf(e) !== placeOf(former[i]))) return false
+    if (!file || !standIn || !hasOnlyGrown(tree, file, standIn)) return false
     this.#end(file.ino)
     return true
   }
@@ -650,7 +495,7 @@ export class FormerContent implements ReplacedFiles {
     if (of === undefined) return
     const { posix, keys, replica: { tree, journal } } = this.#p
     const file = tree.get(of)
-    const [first, ...others] = file ? this.#namesOf(file) : []
+    const [first, ...others] = file ? namesOf(tree, file) : []
     const dir = first && tree.get(first.parent)
     if (!keys.canWrite) throw fail('EROFS', 'the drive is read-only here')
     if (!file || !dir || journal.isHeld) throw fail('EBUSY', 'what replaced the file is being taken in')
@@ -692,21 +537,7 @@ export class FormerContent implements ReplacedFiles {
   }
 }
 
-/** A source that stays valid when its file, which is at `version`, is changed in any way. */
-function fixedAt(source: Source, version: number): Source {
-  return source.kind === 'prefix' ? { ...source, kind: 'version', version } : source
-}
-
-/** Equal for extents that put the same chunk at the same place in a file. */
-function placeOf({ off, chunk, coff }: Extent): string { return `${chunk}@${off - coff}` }
-
 /** Throws what posix gives for an error; what is left to do is done later. */
 function check(outcome: unknown): void {
   if (typeof outcome === 'string' && outcome !== '') throw fail(outcome as DfsErrorCode, 'what replaced the file cannot be put beside it')
-}
-
-/** What watchers can see of an inode, from its row in an undo record (rowOf in tree/rows.ts). */
-function inodeOf(ino: number, row: number[]): Inode {
-  const [, mode, nlink, uid, gid, , size, , version, , , mtime, mtimeNs, ctime, ctimeNs] = row
-  return Object.assign(new Inode(ino), { mode, nlink, uid, gid, size, version, mtime, mtimeNs, ctime, ctimeNs })
 }

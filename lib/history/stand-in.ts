@@ -1,0 +1,93 @@
+/** Creates the stand-in for the former version of a file, and compares the two (see former-content.ts). */
+import type { Time } from '../clock.js'
+import type { Replica } from '../replica/replica.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
+import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
+import type { Inode } from '../tree/inode.js'
+import type { Extent } from '../tree/rows.js'
+import type { Tree } from '../tree/tree.js'
+
+/** The most extents that a stand-in may have, because it is created in one step. */
+const MAX_EXTENTS = 16_384
+
+interface Content { size: number; mtime: Time; extents: Extent[] }
+
+/** Where the former version is found until a stand-in holds it. */
+export type Source =
+  /** All of another inode. */
+  | { kind: 'inode'; ino: number; size: number }
+  /** The first `size` bytes of a file that has only grown since. */
+  | { kind: 'prefix'; ino: number; size: number; mtime: Time }
+  /** The first `size` bytes of an earlier version, which undo records have until the change is final. */
+  | { kind: 'version'; ino: number; size: number; mtime: Time; version: number }
+
+/** A source that stays valid when its file, which is at `version`, is changed in any way. */
+export function fixedAt(source: Source, version: number): Source {
+  return source.kind === 'prefix' ? { ...source, kind: 'version', version } : source
+}
+
+/** Creates an unnamed inode with the former content of `inode`, unless that is unknown, incomplete or too large. */
+export function createStandIn(replica: Replica, inode: Inode, source: Source): Inode | undefined {
+  const { tree, journal } = replica
+  const { rows } = tree
+  const { chunks } = rows
+  const then = contentOf(replica, source)
+  const isMissing = (e: Extent) => (chunks.get(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk)
+  if (!then || then.size === 0 || then.extents.length > MAX_EXTENTS || then.extents.some(isMissing)) return undefined
+  const { mode, uid, gid } = inode
+  const standIn = tree.createUnlinked({ ino: journal.spareIno(), mode, uid, gid, rdev: 0, time: then.mtime })
+  rows.touch(standIn)
+  standIn.size = then.size
+  for (const e of then.extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
+  return standIn
+}
+
+function contentOf({ applier, tree }: Replica, source: Source): Content | undefined {
+  const inode = tree.get(source.ino)
+  if (!inode || (source.kind === 'inode' && isJournaled(tree, inode))) return undefined
+  const now = inode.pending ?? inode
+  const { size, mtime } = source.kind === 'inode'
+    ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } }
+    : source
+  const extents: Extent[] | undefined = source.kind === 'version'
+    ? applier.merge.versions.versionOf(inode, source.version)?.extents
+    : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
+  const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
+  return within && { size, mtime, extents: within }
+}
+
+/**
+ * Whether the file is a database's journal, or has one that is not empty. A journal that is replayed on another
+ * version of its database corrupts it, whereas a read that fails does no harm.
+ */
+export function isJournaled(tree: Tree, file: Inode): boolean {
+  return namesOf(tree, file).some(({ parent, name }) => JOURNALS.some((suffix) => {
+    if (splitSuffix(name).suffix === suffix) return true
+    const dir = tree.get(parent)
+    const journal = dir && tree.lookup(dir, withSuffix(name, suffix))
+    return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
+  }))
+}
+
+/** Whether any content is here that the former version does not have at the same offset. */
+export function hasNewContent({ rows }: Tree, file: Inode, standIn: number): boolean {
+  const former = new Set(rows.allExtents(standIn).map(placeOf))
+  const extents = rows.extents(file.ino, 0, Infinity, 2 * MAX_EXTENTS)
+  return extents.length === 2 * MAX_EXTENTS || extents.some((e) => e.seg !== ELSEWHERE && !former.has(placeOf(e)))
+}
+
+/** Whether `file` is its stand-in with something appended. */
+export function hasOnlyGrown({ rows }: Tree, file: Inode, standIn: Inode): boolean {
+  if (file.size < standIn.size) return false
+  const former = rows.allExtents(standIn.ino)
+  const now = rows.extents(file.ino, 0, standIn.size, former.length + 1)
+  return now.length === former.length && now.every((e, i) => placeOf(e) === placeOf(former[i]))
+}
+
+/** All names of a file, decrypted. */
+export function namesOf(tree: Tree, file: Inode): { parent: number; name: Buffer }[] {
+  return tree.rows.namesOf(file).map(({ parent, key, name }) => ({ parent, name: tree.openName(key, name) }))
+}
+
+/** Equal for extents that put the same chunk at the same place in a file. */
+function placeOf({ off, chunk, coff }: Extent): string { return `${chunk}@${off - coff}` }

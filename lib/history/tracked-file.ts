@@ -1,0 +1,87 @@
+/** The state of a file that another device has changed, while its new content arrives (see former-content.ts). */
+import type { Timers } from '../clock.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
+import type { Inode } from '../tree/inode.js'
+import type { Rows } from '../tree/rows.js'
+import type { Source } from './stand-in.js'
+
+/** Content that arrives within this time needs no stand-in. If some arrived this recently, more may follow. */
+export const SOON_MS = 2000
+/** Most programs refill a file that they have emptied. A writer that disconnects within this time was cut short. */
+export const EMPTIED_MS = 10_000
+/** A former version larger than this is probably rewritten in several log entries. */
+const PIECEMEAL_BYTES = 1 << 20
+/** Extents that are read in one query. */
+const LOOK_EXTENTS = 4096
+
+export class TrackedFile {
+  source: Source
+  /** The file's version after the last change by others. Any other version was written here. */
+  version: number
+  readonly sinceMs: number
+  /** When others last changed the file. */
+  changedMs: number
+  /** The same, or when some of the new content last arrived. */
+  movedMs: number
+  /** The new content is on this device up to this offset. */
+  #hereTo = 0
+  /** It is empty, and its writer has gone. */
+  isCutShort = false
+  /** Since it was replaced, others have changed it in another way than at its end. */
+  isEdited = false
+  /** It has taken over another file's path, so the former version belongs to that name alone. */
+  isSuccessor = false
+  wasReachable = true
+  /** The inode number of the stand-in, or 0 if there is none yet. */
+  standIn = 0
+  /** With a cache or a share: whether the new version is fetched. 'unknown' after each change. */
+  fetch: 'unknown' | 'yes' | 'no' = 'unknown'
+  /** What the new version takes of the cache's room while it is fetched. */
+  reservedBytes = 0
+  /**
+   * Handles that were open when the file was changed in place. 'idle' and 'reading' tell whether they have read since.
+   * 'former': they read the stand-in while it is shown. 'none': there are none, or they may have seen new content.
+   */
+  handles: 'none' | 'idle' | 'reading' | 'former' = 'none'
+  readonly #timers: Timers
+
+  constructor(timers: Timers, source: Source, version: number) {
+    this.#timers = timers
+    this.source = source
+    this.version = version
+    this.sinceMs = this.changedMs = this.movedMs = timers.nowMs()
+  }
+
+  /** Whether the file is probably the beginning of a rewrite whose rest is still to come. */
+  isBeingFilled(file: Inode): boolean {
+    const quietMs = this.#timers.nowMs() - this.changedMs
+    if (file.size === 0) return quietMs < EMPTIED_MS
+    return !this.isEdited && this.source.size > Math.max(file.size, PIECEMEAL_BYTES) && quietMs < SOON_MS
+  }
+
+  /** Whether all of the file is here. */
+  isWhole(rows: Rows, inode: Inode): boolean {
+    const { chunks } = rows
+    if (this.isCutShort) return false
+    for (;;) {
+      const extents = rows.extents(inode.ino, this.#hereTo, Infinity, LOOK_EXTENTS)
+      for (const e of extents) {
+        if (e.seg === ELSEWHERE || chunks.bad.has(e.chunk)) {
+          if (e.off > this.#hereTo) this.#moved(e.off)
+          return false
+        }
+      }
+      if (extents.length < LOOK_EXTENTS) break
+      this.#moved(extents.at(-1)!.off + extents.at(-1)!.len)
+    }
+    // Check again from the start, because the part before `#hereTo` may have changed.
+    const isSure = this.#hereTo === 0
+    this.#hereTo = 0
+    return isSure || this.isWhole(rows, inode)
+  }
+
+  #moved(to: number): void {
+    this.#hereTo = to
+    this.movedMs = this.#timers.nowMs()
+  }
+}

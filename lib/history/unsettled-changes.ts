@@ -1,0 +1,31 @@
+import type { Replica } from '../replica/replica.js'
+import { ChangeSet } from '../tree/changes.js'
+import { Inode } from '../tree/inode.js'
+
+/** Limits the time that this takes when a drive is opened. */
+const MAX_IMAGES = 100_000
+
+/** Rebuilds what the entries that are not final have changed, from their undo records. Omits the `known` inodes. */
+export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<number, unknown>): ChangeSet {
+  const changes = new ChangeSet()
+  for (let i = 0, images = 0; images < MAX_IMAGES; i++) {
+    const entry = engine.unsettled(i)
+    if (!entry) break
+    for (const im of entry.ops.flatMap(({ record }) => record)) {
+      images++
+      if (im.t === 'dentry') {
+        if (!known.has(tree.rows.dentry(im.parent, im.key))) changes.dentry(im.parent, im.key, im.old)
+      } else if (im.t === 'extent') changes.extents(im.ino, im.off, im.off + (im.old?.len ?? 1))
+      else if (im.t === 'inode' && !known.has(im.ino)) {
+        changes.inode(im.ino, im.row && inodeOf(im.ino, im.row))
+      }
+    }
+  }
+  return changes
+}
+
+/** What watchers can see of an inode, from its row in an undo record (rowOf in tree/inode-cache.ts). */
+function inodeOf(ino: number, row: number[]): Inode {
+  const [, mode, nlink, uid, gid, , size, , version, , , mtime, mtimeNs, ctime, ctimeNs] = row
+  return Object.assign(new Inode(ino), { mode, nlink, uid, gid, size, version, mtime, mtimeNs, ctime, ctimeNs })
+}
