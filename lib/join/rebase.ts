@@ -13,50 +13,23 @@
  * twice, and what was made in part is made whole.
  */
 import type { Time } from '../clock.js'
-import type { LocalChunk } from '../log/ops.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { divergedDatabases, withData, type DivergedDatabase } from './diverged-databases.js'
 import { reapplyAppends, type Append } from './reapply-appends.js'
 import { MAX_NAME_BYTES } from '../limits.js'
-import { lastCommon } from '../log/last-common.js'
-import { headerIn } from '../log/entry.js'
-import { Forks } from '../replica/members/forks.js'
-import { Log, type EntrySealer as LogSealer } from '../log/log.js'
-import { recoveredIn, type Recovered } from '../log/recovered.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
-import { EntrySealer } from '../seal/entry.js'
-import { ChunkTable, ELSEWHERE } from '../store/chunk-table.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { conflictName, plainName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import { Rows, type Extent } from '../tree/rows.js'
-import { Tree, type Outcome, type TreeSealer } from '../tree/tree.js'
+import type { Extent } from '../tree/rows.js'
+import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
+import { FormerIndex } from './former-index.js'
 import { keepGuarding } from './guarded-databases.js'
-
-const FIELDS = ['mode', 'uid', 'gid', 'atime', 'mtime'] as const
-
-/** What the ops that nobody else has did to an inode. */
-interface Touched {
-  isCreated: boolean
-  /** It was given a name, or lost one. */
-  isNamed: boolean
-  /** It was given a further name. */
-  isLinked: boolean
-  fields: Set<(typeof FIELDS)[number]>
-  xattrs: Map<string, Buffer>
-  /** Version that the first of its contents was written to. */
-  base: number | undefined
-  /** This device's appends to it. */
-  appended: Append[]
-  /** This device did not change its content in any other way. */
-  isAppended: boolean
-}
-
-/** A log of which others have another history: what came after their last common entry has the numbers of something else there. */
-interface Split { seq: number; firstOp: number; inos: ReadonlySet<number> }
+import { UnsharedChanges } from './unshared-changes.js'
 
 interface Content { size: number; extents: Extent[] }
 interface Name { parent: number; name: Buffer; op: number }
@@ -74,61 +47,28 @@ export function rescue(old: Database, replica: Replica, keys: DriveKeys, sealer:
 export function rebased(db: Database): void { db.sql.exec('DROP TABLE IF EXISTS rescued') }
 
 class Rebase {
-  readonly #db: Database
+  readonly #old: FormerIndex
+  readonly #changes: UnsharedChanges
   readonly #m: Replica
-  readonly #tree: Tree
-  readonly #chunks: ChunkTable
-  readonly #log: Log
-  /** This device, and those whose store it has taken over. */
-  readonly #own: Buffer[]
   readonly #device: Buffer
-  readonly #touched = new Map<number, Touched>()
   /** Names before, by inode. */
   #names = new Map<number, Name[]>()
   /** Directories before, and where they are now. */
   readonly #dirs = new Map<number, number>()
-  readonly #bounds = new Map<number, number>()
-  readonly #forks: Forks
-  /** By the index of before. */
-  readonly #splits = new Map<number, Split>()
   // After a crash, a file whose name was committed and whose content was not would otherwise pass for another device's,
   // and be created again beside it.
   /** What has been made for an inode of before, by earlier runs too; `isWhole`: with all that it had. */
   readonly #made = new Map<number, { ino: number; isWhole: boolean }>()
   readonly #noteMade
   readonly #mayAppend: boolean
-  readonly #recovered: readonly Recovered[]
-  /** Files that other devices wrote to in entries that only the former index has. */
-  readonly #others = new Set<number>()
-  /** Files with lines from another device's refused history. That device may have been restored again, and lost them. */
-  readonly #withRefusedLines = new Set<number>()
-  /** Versions, as numbered now, that only the former index had turned into conflict copies. */
-  readonly #displaced = new Set<number>()
-  /** The named files of before that hold appended lines, by op. */
-  #holders: Map<number, number> | undefined
   #ops = 0
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer, mayAppend: boolean) {
-    this.#db = old
     this.#m = replica
     this.#device = device
     this.#mayAppend = mayAppend
-    this.#recovered = recoveredIn(old)
-    const former = (old.getMeta('formerly') as Buffer | undefined) ?? Buffer.alloc(0)
-    this.#own = [device]
-    for (let at = 0; at < former.length; at += 32) this.#own.push(former.subarray(at, at + 32))
-    this.#chunks = new ChunkTable(old)
-    const entries = new EntrySealer(keys)
-    const opener: LogSealer = {
-      openOps: (sealed, aad) => entries.openOps(sealed, aad), sealOps: never, sign: never, verify: never,
-    }
-    this.#log = new Log(old, opener)
-    this.#tree = new Tree({ rows: new Rows(old, this.#chunks), sealer, incarnationId: (i) => this.#log.incarnationId(i) })
-    for (const [inc, bound] of old.sql.prepare('SELECT inc, final_op FROM seen UNION ALL SELECT inc, max(first + count) FROM placed GROUP BY inc').raw(true).all() as [number, number][]) {
-      this.#bounds.set(inc, Math.max(bound, this.#bounds.get(inc) ?? 0))
-    }
-    this.#forks = new Forks(old)
-    for (const inc of this.#log.heads().keys()) this.#compare(inc)
+    this.#old = new FormerIndex(old, replica, keys, sealer, device)
+    this.#changes = new UnsharedChanges(this.#old, replica)
     const { sql } = replica.db
     sql.exec('CREATE TABLE IF NOT EXISTS rescued(was INTEGER PRIMARY KEY, ino INTEGER NOT NULL, whole INTEGER NOT NULL)')
     for (const [was, ino, whole] of sql.prepare('SELECT was, ino, whole FROM rescued').raw(true).all() as [number, number, number][]) this.#made.set(was, { ino, isWhole: whole === 1 })
@@ -136,14 +76,13 @@ class Rebase {
   }
 
   run(): number {
-    this.#m.roster.endFormer(this.#log.incarnations.filter((_, i) => this.#log.deviceOf(i).equals(this.#device)))
-    this.#gather()
-    this.#gatherDisplaced()
-    const inos = new Set(this.#touched.keys())
-    this.#names = namesOf(this.#tree, this.#db, inos)
+    this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
+    this.#changes.gather()
+    const inos = new Set(this.#changes.touched.keys())
+    this.#names = namesOf(this.#old.tree, this.#old.db, inos)
     const now = new Map<number, number>()
     for (const ino of inos) {
-      const inode = this.#now(ino)
+      const inode = this.#old.now(ino)
       if (inode) now.set(ino, inode.ino)
     }
     const names = namesOf(this.#m.tree, { sql: this.#m.db.sql }, new Set(now.values()))
@@ -155,174 +94,31 @@ class Rebase {
     const theirs = new Set(databases.flatMap((database) => [...database.now.values()].map(({ ino }) => ino)))
     for (const ino of inos) {
       if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) continue
-      const isLinked = (this.#tree.get(ino)?.nlink ?? 0) > 0
+      const isLinked = (this.#old.tree.get(ino)?.nlink ?? 0) > 0
       if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
       else removed.push(now.get(ino)!)
     }
     this.#remove(removed, names, false)
-    for (const ino of inos) if (this.#touched.get(ino)!.isCreated && this.#tree.get(ino)?.isDir && this.#tree.get(ino)!.nlink > 0) this.#dir(ino)
+    for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)
     this.#move(kept, now, names)
     for (const ino of kept) this.#change(ino, this.#m.tree.get(now.get(ino)!)!, names.get(now.get(ino)!)?.[0])
     // A copy is listed as one only if the file beside it is there first.
-    const { conflicts } = this.#tree.rows
+    const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
     for (const ino of missing) this.#bringBack(ino)
     for (const database of databases) this.#copyDatabase(database)
     keepGuarding({
-      old: { db: this.#db, tree: this.#tree }, replica: this.#m, submit: (op) => void this.#submit(op),
-      now: (was) => this.#m.tree.get(this.#made.get(was.ino)?.ino ?? 0) ?? this.#now(was.ino),
-      isUnchanged: (was, now) => this.#isThere(was.version) && this.#number(was.version) === now.version,
-      isOwn: (was) => this.#isOwn(Math.floor(was.version / INO_HIGH)),
+      old: { db: this.#old.db, tree: this.#old.tree }, replica: this.#m, submit: (op) => void this.#submit(op),
+      now: (was) => this.#m.tree.get(this.#made.get(was.ino)?.ino ?? 0) ?? this.#old.now(was.ino),
+      isUnchanged: (was, now) => this.#old.isThere(was.version) && this.#old.number(was.version) === now.version,
+      isOwn: (was) => this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     })
     this.#remove(removed, names, true)
     this.#m.journal.commit()
     return this.#ops
   }
 
-  /** Notes where a log of before goes another way than that of the others. */
-  #compare(inc: number): void {
-    const known = this.#m.log.find(this.#log.incarnationId(inc))
-    let seq = known < 0 ? undefined : lastCommon({ log: this.#log, inc }, { log: this.#m.log, inc: known })
-    // Others have dropped what could be compared: it was while they had it, or of our own log we know what they had.
-    const parted = seq === undefined && known >= 0 ? this.#forks.partedAt(this.#log.incarnationId(inc)) : undefined
-    if (parted !== undefined) seq = Math.max(this.#log.head(inc).first, parted) - 1
-    else if (seq === undefined && known >= 0 && this.#isOwn(inc)) {
-      seq = Math.max(this.#log.head(inc).first - 1, this.#forks.sharedUpTo(this.#log.incarnationId(inc)))
-    }
-    if (seq === undefined || seq >= Math.min(this.#log.head(inc).seq, this.#m.log.head(known).seq)) return
-    const inos = new Set<number>()
-    for (let s = seq + 1; s <= this.#log.head(inc).seq; s++) {
-      for (const op of this.#log.ops(inc, s)) if (op.type === 'create') inos.add(op.ino)
-    }
-    this.#splits.set(inc, { seq, firstOp: headerIn(this.#log.stored(inc, seq + 1, 1)[0]!.signed).firstOp, inos })
-  }
-
-  // --- what is only here ----------------------------------------------------
-
-  #gather(): void {
-    for (const [inc, seq] of this.#log.heads()) {
-      const known = this.#m.log.find(this.#log.incarnationId(inc))
-      const head = this.#log.head(inc)
-      const common = this.#splits.get(inc)?.seq ?? (known < 0 ? 0 : this.#m.log.head(known).seq)
-      for (let s = Math.max(head.first, common + 1); s <= seq; s++) {
-        const { firstOp } = headerIn(this.#log.stored(inc, s, 1)[0]!.signed)
-        this.#log.ops(inc, s).forEach((op, i) => {
-          const id = inc * INO_HIGH + firstOp + i
-          if (this.#isOwn(inc)) return this.#gatherOp(op, id)
-          if (op.type !== 'content') return
-          const ino = this.#tree.rows.resolve(op.appends ? this.#holderOf(op.ino, id) : op.ino)
-          this.#others.add(ino)
-          if (op.appends && this.#splits.has(inc)) this.#withRefusedLines.add(ino)
-        })
-      }
-    }
-    // Also what others have written whom nobody else has heard, if it has come.
-    for (const [ino, version] of this.#db.sql.prepare('SELECT ino, version FROM inode WHERE nlink > 0 AND version != 0').raw(true).iterate() as Iterable<[number, number]>) {
-      if (this.#isThere(version) && !this.#withRefusedLines.has(ino)) continue
-      const isOwn = !this.#isThere(version) && this.#isOwn(Math.floor(version / INO_HIGH))
-      if (isOwn || this.#tree.rows.allExtents(ino).every((e) => this.#chunks.get(e.chunk)!.seg !== ELSEWHERE)) this.#touch(ino)
-    }
-  }
-
-  /**
-   * This device may have merged entries of the others before it learned that its own are refused. A version of theirs
-   * that lost that merge was never under its name here, so nothing that was done here replaces or continues it.
-   */
-  #gatherDisplaced(): void {
-    for (const ino of this.#tree.rows.conflicts.keys()) {
-      const copy = this.#tree.get(ino)
-      if (!copy?.isFile || copy.nlink === 0) continue
-      // A line of theirs that was merged into this device's text gives the copy their version.
-      const { appended } = this.#tree.rows
-      const isOwn = [appended.root(ino) ?? 0, ...appended.lastOps(ino)].some((op) => !this.#isThere(op))
-      if (isOwn && !this.#now(ino)) this.#touch(ino).isCreated = true
-      if (copy.version === 0 || !this.#isThere(copy.version)) continue
-      if (!this.#m.tree.rows.conflicts.has(this.#now(ino)?.ino ?? 0)) this.#displaced.add(this.#number(copy.version)!)
-    }
-  }
-
-  #isOwn(inc: number): boolean { return this.#own.some((device) => this.#log.deviceOf(inc).equals(device)) }
-
-  #touch(ino: number): Touched {
-    ino = this.#tree.rows.resolve(ino)
-    let t = this.#touched.get(ino)
-    if (!t) this.#touched.set(ino, (t = { isCreated: false, isNamed: false, isLinked: false, fields: new Set(), xattrs: new Map(), base: undefined, appended: [], isAppended: true }))
-    return t
-  }
-
-  /** The file that has the lines of an append. A merge here may have moved them to a log of the same name. */
-  #holderOf(ino: number, append: number): number {
-    const isLinked = (one: number): boolean => (this.#tree.get(one)?.nlink ?? 0) > 0
-    if (isLinked(ino)) return ino
-    if (!this.#holders) {
-      const runs = this.#db.sql.prepare('SELECT op, ino FROM appended').raw(true).all() as [number, number][]
-      this.#holders = new Map(runs.filter(([, holder]) => isLinked(holder)))
-    }
-    return this.#holders.get(append) ?? ino
-  }
-
-  #gatherOp(op: Op, id: number): void {
-    switch (op.type) {
-      case 'create': {
-        const t = this.#touch(op.ino)
-        t.isCreated = t.isNamed = true
-        return
-      }
-      case 'link': Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true }); return
-      case 'unlink': this.#touch(op.ino).isNamed = true; return
-      case 'rename':
-        this.#touch(op.ino).isNamed = true
-        if (op.over !== 0) this.#touch(op.over).isNamed = true
-        return
-      case 'setattr': for (const field of FIELDS) if (op[field] !== undefined) this.#touch(op.ino).fields.add(field)
-        return
-      case 'content': {
-        const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
-        t.base ??= op.base
-        if (op.appends) t.appended.push({ id, op })
-        else t.isAppended = false
-        return
-      }
-      case 'xattr':
-        this.#touch(op.ino).xattrs.set(op.name.toString('latin1'), op.name)
-        if (op.mode !== undefined) this.#touch(op.ino).fields.add('mode')
-        return
-      case 'author': case 'aside':
-    }
-  }
-
-  // --- the same thing in the two trees ----------------------------------------
-
-  /** A number of before as it is now; undefined: others do not know the incarnation. */
-  #number(n: number): number | undefined {
-    if (n < INO_HIGH) return n
-    const inc = this.#m.log.find(this.#log.incarnationId(Math.floor(n / INO_HIGH)))
-    return inc < 0 ? undefined : inc * INO_HIGH + n % INO_HIGH
-  }
-
-  /** The inode as others have it, under a name. */
-  #now(ino: number): Inode | undefined {
-    const n = this.#splits.get(Math.floor(ino / INO_HIGH))?.inos.has(ino) ? undefined : this.#number(ino)
-    const inode = n === undefined ? undefined : this.#m.tree.get(n)
-    return inode && inode.nlink > 0 ? inode : undefined
-  }
-
-  /** Whether others have an op of before. */
-  #isThere(op: number): boolean {
-    const n = this.#number(op)
-    if (op % INO_HIGH >= (this.#splits.get(Math.floor(op / INO_HIGH))?.firstOp ?? Infinity)) return false
-    return op === 0 || (n !== undefined && n % INO_HIGH < this.#m.engine.nextOp(Math.floor(n / INO_HIGH)))
-  }
-
-  /** Whether an op of now was known here before, or is of this device since. */
-  #wasSeen(op: number): boolean {
-    if (op === 0) return true
-    if (this.#displaced.has(op)) return false
-    const inc = Math.floor(op / INO_HIGH)
-    if (inc === this.#m.journal.incarnation) return true
-    const before = this.#log.find(this.#m.log.incarnationId(inc))
-    return before >= 0 && op % INO_HIGH < Math.min(this.#bounds.get(before) ?? 0, this.#splits.get(before)?.firstOp ?? Infinity)
-  }
+  // --- names ------------------------------------------------------------------
 
   #lookup(parent: number, name: Buffer): Inode | undefined {
     const dir = this.#m.tree.get(parent)
@@ -330,7 +126,8 @@ class Rebase {
     return ino === 0 ? undefined : this.#m.tree.get(ino)
   }
 
-  // --- names ------------------------------------------------------------------
+  /** Whether an op of now was known here before, or is of this device since. */
+  #wasSeen(op: number): boolean { return !this.#changes.displaced.has(op) && this.#old.wasSeen(op) }
 
   /** Takes away what was removed here, unless others have changed it since. */
   #remove(inos: number[], names: ReadonlyMap<number, Name[]>, dirs: boolean): void {
@@ -352,10 +149,10 @@ class Rebase {
   #move(inos: number[], now: ReadonlyMap<number, number>, names: ReadonlyMap<number, Name[]>): void {
     const moves: Move[] = []
     for (const ino of inos) {
-      if (!this.#touched.get(ino)!.isNamed) continue
+      if (!this.#changes.touched.get(ino)!.isNamed) continue
       const here = names.get(now.get(ino)!) ?? []
       const before = (this.#names.get(ino) ?? []).flatMap(({ parent, name }) => {
-        const dir = this.#now(parent)?.ino ?? this.#dirs.get(parent)
+        const dir = this.#old.now(parent)?.ino ?? this.#dirs.get(parent)
         return dir === undefined ? [] : [{ parent: dir, name }]
       })
       if (before.length === 0 || !here.every((n) => this.#wasSeen(n.op))) continue
@@ -396,18 +193,18 @@ class Rebase {
 
   /** Where a directory of before is now; made again with those above it if it is not. */
   #dir(ino: number): number {
-    const was = this.#tree.get(ino)
+    const was = this.#old.tree.get(ino)
     const known = this.#dirs.get(was?.ino ?? ino)
     if (known !== undefined) return known
     // Should they turn in a circle.
     this.#dirs.set(was?.ino ?? ino, ROOT_INO)
     let to = ROOT_INO
-    const now = this.#now(was?.ino ?? ino)
+    const now = this.#old.now(was?.ino ?? ino)
     if (now?.isDir) to = now.ino
     else if (was?.isDir && was.nlink > 0 && was.ino !== ROOT_INO) {
-      const place = this.#tree.rows.findName(was.parent, was.ino)
+      const place = this.#old.tree.rows.findName(was.parent, was.ino)
       const parent = this.#dir(was.parent)
-      const name = place ? this.#tree.openName(place.key, place.name) : Buffer.from('recovered')
+      const name = place ? this.#old.tree.openName(place.key, place.name) : Buffer.from('recovered')
       const there = this.#made.has(was.ino) ? undefined : this.#lookup(parent, name)
       to = there?.isDir ? there.ino : this.#make(was, parent, name) ?? ROOT_INO
     }
@@ -427,12 +224,12 @@ class Rebase {
 
   /** What others have too: attributes and content as they were here. */
   #change(ino: number, now: Inode, place: Name | undefined): void {
-    const was = this.#tree.get(ino)!
-    const { fields, xattrs, base, appended, isAppended } = this.#touched.get(ino)!
-    if (was.isFile && now.isFile && this.#isChangedHere(was) && !this.#isEqual(was, now)) {
+    const was = this.#old.tree.get(ino)!
+    const { fields, xattrs, base, appended, isAppended } = this.#changes.touched.get(ino)!
+    if (was.isFile && now.isFile && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
       // The version of a file does not tell all that was appended to it.
-      const extends_ = base !== undefined && this.#isThere(base) && this.#number(base) === now.version && !(now.flags & WAS_APPENDED_TO)
-      const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#others.has(ino)
+      const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && !(now.flags & WAS_APPENDED_TO)
+      const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
       if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
       else this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered'))
     }
@@ -448,23 +245,13 @@ class Rebase {
     for (const name of xattrs.values()) this.#xattr(was, now, name)
   }
 
-  /**
-   * Whether a file of before has content that the others have not seen. If a merge here has replaced this device's write
-   * by their version, the write is in a conflict copy, and their version may be half of a transaction.
-   */
-  #isChangedHere(was: Inode): boolean {
-    if (!this.#isThere(was.version) || this.#withRefusedLines.has(was.ino)) return true
-    const isTheirs = was.version !== 0 && !this.#isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
-    return this.#touched.get(was.ino)?.base !== undefined && !isTheirs
-  }
-
   #divergedDatabases(): DivergedDatabase[] {
-    const isChangedHere = (was: Inode) => this.#isChangedHere(was)
-    const changed = [...this.#names].filter(([ino]) => this.#tree.get(ino)?.isFile).flatMap(([, names]) => names)
+    const isChangedHere = (was: Inode) => this.#changes.isChangedHere(was)
+    const changed = [...this.#names].filter(([ino]) => this.#old.tree.get(ino)?.isFile).flatMap(([, names]) => names)
     return divergedDatabases({
-      old: this.#tree, now: this.#m.tree, directoryNow: (ino) => this.#now(ino), isChangedHere,
-      isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#isEqual(was, now),
-      isWrittenByOthers: (was) => !this.#isOwn(Math.floor(was.version / INO_HIGH)),
+      old: this.#old.tree, now: this.#m.tree, directoryNow: (ino) => this.#old.now(ino), isChangedHere,
+      isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#old.isEqual(was, now),
+      isWrittenByOthers: (was) => !this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     }, changed)
   }
 
@@ -487,19 +274,19 @@ class Rebase {
 
   /** What others do not have, or have removed. */
   #bringBack(ino: number): void {
-    const was = this.#tree.get(ino)!
-    const { isCreated: isOnlyHere, isLinked } = this.#touched.get(ino)!
-    const isChanged = isOnlyHere || (was.isFile && this.#isChangedHere(was))
+    const was = this.#old.tree.get(ino)!
+    const { isCreated: isOnlyHere, isLinked } = this.#changes.touched.get(ino)!
+    const isChanged = isOnlyHere || (was.isFile && this.#changes.isChangedHere(was))
     // Directories: where something is in them, or were made above.
     if (was.isDir || !(isChanged || isLinked)) return
     let made: number | undefined
     for (const { parent, name, op } of this.#names.get(ino) ?? []) {
       // Others have removed the names that they knew, not a link that was made here.
-      if (!isChanged && this.#isThere(op)) continue
+      if (!isChanged && this.#old.isThere(op)) continue
       const dir = this.#dir(parent)
       const there = this.#lookup(dir, name)
       if (made === undefined) {
-        made = there && !this.#made.has(was.ino) && this.#isEqual(was, there) ? there.ino : this.#make(was, dir, name)
+        made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
         if (made === undefined) return
       } else if (there?.ino !== made) {
         this.#submit({ type: 'link', ino: made, parent: dir, name: this.#freeName(dir, name), time: this.#time(was) })
@@ -518,9 +305,9 @@ class Rebase {
     const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called)
     if (ino === undefined) return undefined
     const inode = this.#m.tree.get(ino)!
-    for (const n of was.flags & HAS_XATTRS ? this.#tree.xattrNames(was) : []) this.#xattr(was, inode, n)
+    for (const n of was.flags & HAS_XATTRS ? this.#old.tree.xattrNames(was) : []) this.#xattr(was, inode, n)
     if (lines) this.#write(was, ino, lines)
-    else if (was.isFile && !this.#isEqual(was, inode)) this.#write(was, ino)
+    else if (was.isFile && !this.#old.isEqual(was, inode)) this.#write(was, ino)
     this.#note(was.ino, ino, true)
     return ino
   }
@@ -530,18 +317,18 @@ class Rebase {
    * of all of it could not be read. Undefined for any other file.
    */
   #linesAlone(was: Inode): Content | undefined {
-    const touched = this.#touched.get(was.ino)
+    const touched = this.#changes.touched.get(was.ino)
     if (!was.isFile || !touched?.isAppended || touched.appended.length === 0) return undefined
     const { chunks: now } = this.#m.tree.rows
     const isGone = ({ chunk }: Extent): boolean => {
-      const { seg, h } = this.#chunks.get(chunk)!
+      const { seg, h } = this.#old.chunks.get(chunk)!
       return seg === ELSEWHERE && (now.identity(now.findByHash(h))?.refs ?? 0) <= 0
     }
-    if (!this.#tree.rows.allExtents(was.ino).some(isGone)) return undefined
+    if (!this.#old.tree.rows.allExtents(was.ino).some(isGone)) return undefined
     const lines: Content = { size: 0, extents: [] }
     for (const { op } of touched.appended) {
       for (const { off, len, chunk, coff } of op.pieces.filter((piece) => piece.chunk >= 0)) {
-        const num = this.#chunks.findByHash(op.chunks[chunk]!.h)
+        const num = this.#old.chunks.findByHash(op.chunks[chunk]!.h)
         if (num === 0) return undefined
         lines.extents.push({ off: lines.size + off, len, chunk: num, coff } as Extent)
       }
@@ -554,7 +341,7 @@ class Rebase {
     const ino = this.#m.journal.newIno()
     const op: Op = {
       type: 'create', parent, name: this.#freeName(parent, name), ino, mode: was.mode, uid: was.uid, gid: was.gid, rdev: was.rdev, time: this.#time(was),
-      ...((was.mode & S_IFMT) === S_IFLNK ? { target: this.#tree.readlink(was) } : {}),
+      ...((was.mode & S_IFMT) === S_IFLNK ? { target: this.#old.tree.readlink(was) } : {}),
     }
     // Before it: the op may be the last of its commit.
     this.#note(was.ino, ino, false)
@@ -579,47 +366,27 @@ class Rebase {
   }
 
   #xattr(was: Inode, now: Inode, name: Buffer): void {
-    const value = this.#tree.getXattr(was, name) ?? null
+    const value = this.#old.tree.getXattr(was, name) ?? null
     const there = this.#m.tree.getXattr(now, name)
     if (value === null ? there === undefined : there?.equals(value)) return
     this.#submit({ type: 'xattr', ino: now.ino, name, value, ctime: { sec: was.ctime, nsec: was.ctimeNs } })
   }
 
-  #write(was: Inode, ino: number, { size, extents }: Content = { size: was.size, extents: this.#tree.rows.allExtents(was.ino) }): void {
+  #write(was: Inode, ino: number, { size, extents }: Content = { size: was.size, extents: this.#old.tree.rows.allExtents(was.ino) }): void {
     const ctime = { sec: was.ctime, nsec: was.ctimeNs }
     const base = () => this.#m.tree.get(ino)!.version
-    for (const op of wholeContent({ ino, base, size, extents, chunk: (num) => this.#chunk(num), mtime: this.#time(was), ctime })) this.#submit(op)
+    for (const op of wholeContent({ ino, base, size, extents, chunk: (num) => this.#old.chunk(num), mtime: this.#time(was), ctime })) this.#submit(op)
   }
 
   #append(appends: readonly Append[], was: Inode, now: Inode): boolean {
     const { tree, log, journal } = this.#m
     return reapplyAppends({
-      old: this.#tree, now: tree, incarnationId: (i) => this.#log.incarnationId(i), chunk: (num) => this.#chunk(num), submit: (op) => void this.#submit(op),
-      mayHaveCopies: log.incarnations.some((id, inc) => inc !== journal.incarnation && this.#log.find(id) < 0),
-      isRecovered: (id) => this.#recovered.some((r) => r.incarnation === Math.floor(id / INO_HIGH) && r.from <= id % INO_HIGH && id % INO_HIGH <= r.to),
+      old: this.#old.tree, now: tree, incarnationId: (i) => this.#old.log.incarnationId(i), chunk: (num) => this.#old.chunk(num), submit: (op) => void this.#submit(op),
+      mayHaveCopies: log.incarnations.some((id, inc) => inc !== journal.incarnation && this.#old.log.find(id) < 0),
+      isRecovered: (id) => this.#old.recovered.some((r) => r.incarnation === Math.floor(id / INO_HIGH) && r.from <= id % INO_HIGH && id % INO_HIGH <= r.to),
       // Ops and inodes have numbers of the same range.
       isDone: (id) => this.#made.has(-id), note: (id, ino) => this.#note(-id, ino, true),
     }, appends, was, now)
-  }
-
-  #chunk(num: number): LocalChunk {
-    const { seg, off } = this.#chunks.get(num)!
-    const data = seg === 0 ? this.#chunks.inlineData(num) : undefined
-    return { ...this.#chunks.identity(num)!, num: 0, seg, off, ...(data && { data }) }
-  }
-
-  /** Whether a file, link or node of before and one of now are the same to read. */
-  #isEqual(was: Inode, now: Inode): boolean {
-    if ((was.mode & S_IFMT) !== (now.mode & S_IFMT) || was.isDir) return false
-    if (was.isLink) return this.#tree.readlink(was).equals(this.#m.tree.readlink(now))
-    if (!was.isFile) return was.rdev === now.rdev
-    if (was.size !== now.size) return false
-    const a = this.#tree.rows.allExtents(was.ino)
-    const b = this.#m.tree.rows.allExtents(now.ino)
-    return a.length === b.length && a.every((e, i) => {
-      const o = b[i]!
-      return e.off === o.off && e.len === o.len && e.coff === o.coff && this.#chunks.identity(e.chunk)!.h.equals(this.#m.tree.rows.chunks.identity(o.chunk)!.h)
-    })
   }
 
   #time(inode: Inode): Time { return { sec: inode.mtime, nsec: inode.mtimeNs } }
@@ -648,5 +415,3 @@ function namesOf(tree: Tree, db: Pick<Database, 'sql'>, inos: ReadonlySet<number
 function isSame(a: { parent: number; name: Buffer }, b: { parent: number; name: Buffer }): boolean {
   return a.parent === b.parent && a.name.equals(b.name)
 }
-
-function never(): never { throw new Error('invariant: only read') }

@@ -1,0 +1,132 @@
+/**
+ * The index that a device had before a resync (resync.ts), opened for reading. It translates the numbers of its inodes
+ * and ops to those of the new index, and tells which ops both have.
+ */
+import type { DriveKeys } from '../keys/derive.js'
+import { headerIn } from '../log/entry.js'
+import { lastCommon } from '../log/last-common.js'
+import { Log, type EntrySealer as LogSealer } from '../log/log.js'
+import { INO_HIGH, type LocalChunk } from '../log/ops.js'
+import { recoveredIn, type Recovered } from '../log/recovered.js'
+import { Forks } from '../replica/members/forks.js'
+import type { Replica } from '../replica/replica.js'
+import { EntrySealer } from '../seal/entry.js'
+import { ChunkTable } from '../store/chunk-table.js'
+import type { Database } from '../store/index/database.js'
+import { S_IFMT, type Inode } from '../tree/inode.js'
+import { Rows } from '../tree/rows.js'
+import { Tree, type TreeSealer } from '../tree/tree.js'
+
+/** A log that other devices have with another history. After entry `seq`, its numbers mean something else there. */
+interface Split { seq: number; firstOp: number; inos: ReadonlySet<number> }
+
+export class FormerIndex {
+  readonly db: Database
+  readonly tree: Tree
+  readonly chunks: ChunkTable
+  readonly log: Log
+  readonly recovered: readonly Recovered[]
+  /** By incarnation, as numbered in the former index. */
+  readonly splits = new Map<number, Split>()
+  readonly #replica: Replica
+  /** This device, and those whose store it has taken over. */
+  readonly #own: Buffer[]
+  /** For each incarnation, the first op that the former index had not seen. */
+  readonly #bounds = new Map<number, number>()
+  readonly #forks: Forks
+
+  constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
+    this.db = old
+    this.#replica = replica
+    this.recovered = recoveredIn(old)
+    const former = (old.getMeta('formerly') as Buffer | undefined) ?? Buffer.alloc(0)
+    this.#own = [device]
+    for (let at = 0; at < former.length; at += 32) this.#own.push(former.subarray(at, at + 32))
+    this.chunks = new ChunkTable(old)
+    const entries = new EntrySealer(keys)
+    const opener: LogSealer = {
+      openOps: (sealed, aad) => entries.openOps(sealed, aad), sealOps: never, sign: never, verify: never,
+    }
+    this.log = new Log(old, opener)
+    this.tree = new Tree({ rows: new Rows(old, this.chunks), sealer, incarnationId: (i) => this.log.incarnationId(i) })
+    for (const [inc, bound] of old.sql.prepare('SELECT inc, final_op FROM seen UNION ALL SELECT inc, max(first + count) FROM placed GROUP BY inc').raw(true).all() as [number, number][]) {
+      this.#bounds.set(inc, Math.max(bound, this.#bounds.get(inc) ?? 0))
+    }
+    this.#forks = new Forks(old)
+    for (const inc of this.log.heads().keys()) this.#compare(inc)
+  }
+
+  /** Notes where a former log diverges from the copy that the other devices have. */
+  #compare(inc: number): void {
+    const known = this.#replica.log.find(this.log.incarnationId(inc))
+    let seq = known < 0 ? undefined : lastCommon({ log: this.log, inc }, { log: this.#replica.log, inc: known })
+    // The others have dropped the entries to compare. Use a fork found earlier, or what they had of our own log.
+    const parted = seq === undefined && known >= 0 ? this.#forks.partedAt(this.log.incarnationId(inc)) : undefined
+    if (parted !== undefined) seq = Math.max(this.log.head(inc).first, parted) - 1
+    else if (seq === undefined && known >= 0 && this.isOwn(inc)) {
+      seq = Math.max(this.log.head(inc).first - 1, this.#forks.sharedUpTo(this.log.incarnationId(inc)))
+    }
+    if (seq === undefined || seq >= Math.min(this.log.head(inc).seq, this.#replica.log.head(known).seq)) return
+    const inos = new Set<number>()
+    for (let s = seq + 1; s <= this.log.head(inc).seq; s++) {
+      for (const op of this.log.ops(inc, s)) if (op.type === 'create') inos.add(op.ino)
+    }
+    this.splits.set(inc, { seq, firstOp: headerIn(this.log.stored(inc, seq + 1, 1)[0].signed).firstOp, inos })
+  }
+
+  /** Whether an incarnation of the former index belongs to this device. */
+  isOwn(inc: number): boolean { return this.#own.some((device) => this.log.deviceOf(inc).equals(device)) }
+
+  /** Translates a former inode or op number. Undefined if the other devices do not know its incarnation. */
+  number(n: number): number | undefined {
+    if (n < INO_HIGH) return n
+    const inc = this.#replica.log.find(this.log.incarnationId(Math.floor(n / INO_HIGH)))
+    return inc < 0 ? undefined : inc * INO_HIGH + n % INO_HIGH
+  }
+
+  /** The inode of the new index for a former inode number, if it still has a name. */
+  now(ino: number): Inode | undefined {
+    const n = this.splits.get(Math.floor(ino / INO_HIGH))?.inos.has(ino) ? undefined : this.number(ino)
+    const inode = n === undefined ? undefined : this.#replica.tree.get(n)
+    return inode && inode.nlink > 0 ? inode : undefined
+  }
+
+  /** Whether the other devices have an op of the former index. */
+  isThere(op: number): boolean {
+    const n = this.number(op)
+    if (op % INO_HIGH >= (this.splits.get(Math.floor(op / INO_HIGH))?.firstOp ?? Infinity)) return false
+    return op === 0 || (n !== undefined && n % INO_HIGH < this.#replica.engine.nextOp(Math.floor(n / INO_HIGH)))
+  }
+
+  /** Whether an op of the new index was in the former one, or was written by this device since. */
+  wasSeen(op: number): boolean {
+    if (op === 0) return true
+    const inc = Math.floor(op / INO_HIGH)
+    if (inc === this.#replica.journal.incarnation) return true
+    const before = this.log.find(this.#replica.log.incarnationId(inc))
+    return before >= 0 && op % INO_HIGH < Math.min(this.#bounds.get(before) ?? 0, this.splits.get(before)?.firstOp ?? Infinity)
+  }
+
+  /** A chunk of the former index, in the form that an op takes. */
+  chunk(num: number): LocalChunk {
+    const { seg, off } = this.chunks.get(num)!
+    const data = seg === 0 ? this.chunks.inlineData(num) : undefined
+    return { ...this.chunks.identity(num)!, num: 0, seg, off, ...(data && { data }) }
+  }
+
+  /** Whether a former file, symlink or device node has the same content as one of the new index. */
+  isEqual(was: Inode, now: Inode): boolean {
+    if ((was.mode & S_IFMT) !== (now.mode & S_IFMT) || was.isDir) return false
+    if (was.isLink) return this.tree.readlink(was).equals(this.#replica.tree.readlink(now))
+    if (!was.isFile) return was.rdev === now.rdev
+    if (was.size !== now.size) return false
+    const a = this.tree.rows.allExtents(was.ino)
+    const b = this.#replica.tree.rows.allExtents(now.ino)
+    return a.length === b.length && a.every((e, i) => {
+      const o = b[i]
+      return e.off === o.off && e.len === o.len && e.coff === o.coff && this.chunks.identity(e.chunk)!.h.equals(this.#replica.tree.rows.chunks.identity(o.chunk)!.h)
+    })
+  }
+}
+
+function never(): never { throw new Error('invariant: only read') }

@@ -1,0 +1,152 @@
+/** Finds the changes that only the former index has (see rebase.ts), by the inodes that they touched. */
+import { headerIn } from '../log/entry.js'
+import { INO_HIGH, type Op } from '../log/ops.js'
+import type { Replica } from '../replica/replica.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
+import { WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import type { FormerIndex } from './former-index.js'
+import type { Append } from './reapply-appends.js'
+
+const FIELDS = ['mode', 'uid', 'gid', 'atime', 'mtime'] as const
+
+/** What the ops that nobody else has did to an inode. */
+interface Touched {
+  isCreated: boolean
+  /** It was given a name, or lost one. */
+  isNamed: boolean
+  /** It was given a further name. */
+  isLinked: boolean
+  fields: Set<(typeof FIELDS)[number]>
+  xattrs: Map<string, Buffer>
+  /** The version on which the first content op was based. */
+  base: number | undefined
+  /** This device's appends to it. */
+  appended: Append[]
+  /** This device did not change its content in any other way. */
+  isAppended: boolean
+}
+
+export class UnsharedChanges {
+  readonly touched = new Map<number, Touched>()
+  /** Files that other devices wrote to in entries that only the former index has. */
+  readonly others = new Set<number>()
+  /** Files with lines from another device's refused history. A second restore of that device may have lost them. */
+  readonly #withRefusedLines = new Set<number>()
+  /** Versions, as numbered now, that only the former index had turned into conflict copies. */
+  readonly displaced = new Set<number>()
+  readonly #old: FormerIndex
+  readonly #replica: Replica
+  /** The named former files that hold appended lines, by op. */
+  #holders: Map<number, number> | undefined
+
+  constructor(old: FormerIndex, replica: Replica) {
+    this.#old = old
+    this.#replica = replica
+  }
+
+  /** Reads the former logs and tree. Call it once, before anything else is used. */
+  gather(): void {
+    this.#gatherEntries()
+    this.#gatherDisplaced()
+  }
+
+  /**
+   * Whether a former file has content that the others have not seen. If a merge here has replaced this device's write
+   * by their version, the write is in a conflict copy, and their version may be half of a transaction.
+   */
+  isChangedHere(was: Inode): boolean {
+    if (!this.#old.isThere(was.version) || this.#withRefusedLines.has(was.ino)) return true
+    const isTheirs = was.version !== 0 && !this.#old.isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
+    return this.touched.get(was.ino)?.base !== undefined && !isTheirs
+  }
+
+  #gatherEntries(): void {
+    for (const [inc, seq] of this.#old.log.heads()) {
+      const known = this.#replica.log.find(this.#old.log.incarnationId(inc))
+      const head = this.#old.log.head(inc)
+      const common = this.#old.splits.get(inc)?.seq ?? (known < 0 ? 0 : this.#replica.log.head(known).seq)
+      for (let s = Math.max(head.first, common + 1); s <= seq; s++) {
+        const { firstOp } = headerIn(this.#old.log.stored(inc, s, 1)[0].signed)
+        this.#old.log.ops(inc, s).forEach((op, i) => {
+          const id = inc * INO_HIGH + firstOp + i
+          if (this.#old.isOwn(inc)) return this.#gatherOp(op, id)
+          if (op.type !== 'content') return
+          const ino = this.#old.tree.rows.resolve(op.appends ? this.#holderOf(op.ino, id) : op.ino)
+          this.others.add(ino)
+          if (op.appends && this.#old.splits.has(inc)) this.#withRefusedLines.add(ino)
+        })
+      }
+    }
+    // Also files written by devices that the others have not heard from, if their content is here.
+    for (const [ino, version] of this.#old.db.sql.prepare('SELECT ino, version FROM inode WHERE nlink > 0 AND version != 0').raw(true).iterate() as Iterable<[number, number]>) {
+      if (this.#old.isThere(version) && !this.#withRefusedLines.has(ino)) continue
+      const isOwn = !this.#old.isThere(version) && this.#old.isOwn(Math.floor(version / INO_HIGH))
+      if (isOwn || this.#old.tree.rows.allExtents(ino).every((e) => this.#old.chunks.get(e.chunk)!.seg !== ELSEWHERE)) this.#touch(ino)
+    }
+  }
+
+  /**
+   * This device may have merged entries of the others before it learned that its own are refused. A version of theirs
+   * that lost that merge was never under its name here, so nothing that was done here replaces or continues it.
+   */
+  #gatherDisplaced(): void {
+    for (const ino of this.#old.tree.rows.conflicts.keys()) {
+      const copy = this.#old.tree.get(ino)
+      if (!copy?.isFile || copy.nlink === 0) continue
+      // A line of theirs that was merged into this device's text gives the copy their version.
+      const { appended } = this.#old.tree.rows
+      const isOwn = [appended.root(ino) ?? 0, ...appended.lastOps(ino)].some((op) => !this.#old.isThere(op))
+      if (isOwn && !this.#old.now(ino)) this.#touch(ino).isCreated = true
+      if (copy.version === 0 || !this.#old.isThere(copy.version)) continue
+      if (!this.#replica.tree.rows.conflicts.has(this.#old.now(ino)?.ino ?? 0)) this.displaced.add(this.#old.number(copy.version)!)
+    }
+  }
+
+  #touch(ino: number): Touched {
+    ino = this.#old.tree.rows.resolve(ino)
+    let t = this.touched.get(ino)
+    if (!t) this.touched.set(ino, (t = { isCreated: false, isNamed: false, isLinked: false, fields: new Set(), xattrs: new Map(), base: undefined, appended: [], isAppended: true }))
+    return t
+  }
+
+  /** The file that has the lines of an append. A merge here may have moved them to a log of the same name. */
+  #holderOf(ino: number, append: number): number {
+    const isLinked = (one: number): boolean => (this.#old.tree.get(one)?.nlink ?? 0) > 0
+    if (isLinked(ino)) return ino
+    if (!this.#holders) {
+      const runs = this.#old.db.sql.prepare('SELECT op, ino FROM appended').raw(true).all() as [number, number][]
+      this.#holders = new Map(runs.filter(([, holder]) => isLinked(holder)))
+    }
+    return this.#holders.get(append) ?? ino
+  }
+
+  #gatherOp(op: Op, id: number): void {
+    switch (op.type) {
+      case 'create': {
+        const t = this.#touch(op.ino)
+        t.isCreated = t.isNamed = true
+        return
+      }
+      case 'link': Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true }); return
+      case 'unlink': this.#touch(op.ino).isNamed = true; return
+      case 'rename':
+        this.#touch(op.ino).isNamed = true
+        if (op.over !== 0) this.#touch(op.over).isNamed = true
+        return
+      case 'setattr': for (const field of FIELDS) if (op[field] !== undefined) this.#touch(op.ino).fields.add(field)
+        return
+      case 'content': {
+        const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
+        t.base ??= op.base
+        if (op.appends) t.appended.push({ id, op })
+        else t.isAppended = false
+        return
+      }
+      case 'xattr':
+        this.#touch(op.ino).xattrs.set(op.name.toString('latin1'), op.name)
+        if (op.mode !== undefined) this.#touch(op.ino).fields.add('mode')
+        return
+      case 'author': case 'aside':
+    }
+  }
+}
