@@ -14,7 +14,8 @@ import { withIdMap } from '../mount/idmap.js'
 import type { Operations } from '../mount/operations.js'
 import { lackingOptions, parseMountOptions } from '../mount/options.js'
 import { copiesOf, placeOf } from '../mount/place.js'
-import { mountOf, mounts } from '../mount/table.js'
+import { mounts } from '../mount/table.js'
+import { mountOf } from '../lib/util/mount-table.js'
 
 export const DRIVERS = ['kernel', 'fuse-native'] as const
 

@@ -64,3 +64,8 @@ export async function ifThere<T>(looked: Promise<T>): Promise<T | undefined> {
     throw error
   }
 }
+
+/** The code of a system error, or the text of any other. */
+export function codeOf(e: unknown): string {
+  return (e as NodeJS.ErrnoException).code ?? String(e)
+}

@@ -27,7 +27,7 @@ import type { SoleCopies } from './placement/sole-copies.js'
 import type { Space } from './store/space.js'
 import type { Tiering } from './store/backends/tiering.js'
 import type { VerifiedHead } from './replica/snapshot/manifest.js'
-import { within } from './util/survey.js'
+import { within } from './util/wait.js'
 import type { Warnings } from './util/warnings.js'
 import { countAll, type Counts } from './store/counts.js'
 import { countMissing } from './maintenance/missing-chunks.js'
@@ -187,7 +187,8 @@ async function unsafeBytes({ journal, files, engine, timers }: DriveStatusHost):
     // In the same turn: a flush that ends later is not in this commit, and a later commit could cut the next file.
     const unflushed = files.dirtyBytes || (files.dirtyFiles().next().done ? 0 : 1)
     const entered = engine.settled()?.then(() => journal.entered()) ?? journal.entered()
-    return await within(timers, DURABLE_MS, entered) ? unflushed : Math.max(1, unflushed)
+    const isEntered = await within(DURABLE_MS, entered.then(() => true, () => false), timers)
+    return isEntered ? unflushed : Math.max(1, unflushed)
   })
 }
 

@@ -22,6 +22,7 @@ import { defaultMountOptions, type MountOptions } from './options.js'
 import type { Operations } from './operations.js'
 import { canUnmount } from './place.js'
 import { mountAt } from './table.js'
+import { raiseReadahead } from './kernel/mount.js'
 
 /** Character device 10:229 (Linux, Documentation/admin-guide/devices.txt). */
 const FUSE_DEVICE = (10 << 8) | 229
@@ -180,11 +181,6 @@ async function ended(path: string, fd: string | undefined): Promise<void> {
       }
   do await new Promise(resolve => setTimeout(resolve, WATCH_MS))
   while (await isAlive())
-}
-
-/** See mount/kernel/mount.ts. */
-async function raiseReadahead(device: string, kib: number): Promise<void> {
-  await fs.writeFile(`/sys/class/bdi/${device}/read_ahead_kb`, String(kib)).catch(() => {}) // a luxury
 }
 
 function warn(error: unknown): void {

@@ -4,7 +4,7 @@ import { promises as fs, type Dir } from 'node:fs'
 import { fail } from '../lib/errors.js'
 import { answered, canonicalDir } from '../lib/service/mountpoint.js'
 import type { Hidden } from '../lib/client/mounting.js'
-import { isBelow } from './table.js'
+import { isWithin } from '../lib/util/mount-table.js'
 
 const MAX_NAMES = 5
 /** A folder with more is not read to its end. */
@@ -40,8 +40,8 @@ export async function refuseStore(dir: string, path: string): Promise<void> {
   const [mountpoint, kept] = [ofDir[0], ofStore[0]]
   const isAbove = mountpoint !== undefined && ofStore.includes(mountpoint)
   const isInside = kept !== undefined && ofDir.includes(kept)
-  if (isAbove || isInside || isBelow(store, dir) || isBelow(dir, store)) {
-    throw fail('USAGE', `${dir} ${isAbove || isBelow(store, dir) ? 'holds' : 'lies in'} the drive's own store ${store}; mount on another folder`)
+  if (isAbove || isInside || isWithin(store, dir) || isWithin(dir, store)) {
+    throw fail('USAGE', `${dir} ${isAbove || isWithin(store, dir) ? 'holds' : 'lies in'} the drive's own store ${store}; mount on another folder`)
   }
 }
 

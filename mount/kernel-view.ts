@@ -7,6 +7,7 @@
 import type { Drive } from '../lib/drive.js'
 import { ROOT_INO, type Inode } from '../lib/tree/inode.js'
 import type { Watcher } from '../lib/vfs/watchers.js'
+import { within } from '../lib/util/wait.js'
 import { BelievedEnds } from './believed-ends.js'
 import { DoubleRenames } from './double-renames.js'
 import { GrownFiles, HOLD_MS } from './grown-files.js'
@@ -18,7 +19,6 @@ import { OrderedCaches } from './ordered-caches.js'
 import { PendingReads } from './pending-reads.js'
 import type { ShownNames } from './shown-names.js'
 import { ToldBlocks } from './told-blocks.js'
-import { within } from './within.js'
 
 /** Longest wait of an append for an invalidation that may itself be waiting for that append. */
 const LOCKED_MS = 2

@@ -1,6 +1,7 @@
 /** Who keeps a mount from being taken away. */
 import { promises as fs } from 'node:fs'
-import { isBelow, mounts } from './table.js'
+import { isWithin } from '../lib/util/mount-table.js'
+import { mounts } from './table.js'
 
 export interface Holder {
   pid: number
@@ -16,8 +17,8 @@ export async function usersOf(dir: string): Promise<{ pid?: number; command: str
   const [holders, table, disks] = await Promise.all([whoHolds(dir), mounts().catch(() => []), loopFiles()])
   return [
     ...holders,
-    ...table.filter(({ path }) => path !== dir && isBelow(path, dir)).map(({ type, path }) => ({ command: `another mount, ${type} on ${path}` })),
-    ...disks.filter(({ file }) => isBelow(file, dir)).map(({ device, file }) => ({ command: `the disk ${device}, made of ${file}` })),
+    ...table.filter(({ path }) => path !== dir && isWithin(path, dir)).map(({ type, path }) => ({ command: `another mount, ${type} on ${path}` })),
+    ...disks.filter(({ file }) => isWithin(file, dir)).map(({ device, file }) => ({ command: `the disk ${device}, made of ${file}` })),
   ]
 }
 
@@ -39,7 +40,7 @@ export async function whoHolds(dir: string): Promise<Holder[]> {
 }
 
 async function holding(pid: number, dir: string): Promise<Holder | undefined> {
-  const inside = (path: string | undefined) => path !== undefined && isBelow(path, dir)
+  const inside = (path: string | undefined) => path !== undefined && isWithin(path, dir)
   const found = async (by: Holder['by'], path: string): Promise<Holder> =>
     ({ pid, by, path, command: (await fs.readFile(`/proc/${pid}/comm`, 'utf8').catch(() => '?')).trim() })
   for (const by of ['cwd', 'root', 'exe'] as const) {

@@ -13,7 +13,7 @@
  * known. A file's name is dropped at once: under an expired name, the content of a file that is removed next would stay
  * on the disk.
  */
-import { within } from './within.js'
+import { within } from '../lib/util/wait.js'
 
 const HOLD_MS = 100
 /** Longer than the kernel keeps an old name (kernel/repeated-notifications.ts), and takes to drop it. */

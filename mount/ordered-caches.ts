@@ -9,8 +9,8 @@
  * without holding its lock, and that request waits for the rest. So does OPEN.
  */
 import { RecentMap } from '../lib/util/recent-map.js'
+import { within } from '../lib/util/wait.js'
 import type { Notifier } from './operations.js'
-import { within } from './within.js'
 
 /** For a request that may hold the lock which notifications wait for. */
 const LOCKED_MS = 2

@@ -4,7 +4,8 @@ import { promises as fs } from 'node:fs'
 import { fail } from '../lib/errors.js'
 import type { Place } from '../lib/service/mounts.js'
 import type { Copy } from '../lib/client/mounting.js'
-import { mountOf, mounts, type Mounted } from './table.js'
+import { mountOf } from '../lib/util/mount-table.js'
+import { mounts, type Mounted } from './table.js'
 
 /** `dir` as it was mounted, absolute and without symlinks. */
 export async function placeOf(dir: string, device: string): Promise<Place> {

@@ -3,6 +3,7 @@
  * over it, without asking its daemon. Source: proc(5), /proc/PID/mountinfo. Reading it touches no mount.
  */
 import { promises as fs } from 'node:fs'
+import { mountOf, unescape } from '../lib/util/mount-table.js'
 
 export interface Mounted {
   id: number
@@ -38,35 +39,8 @@ export function parseMountinfo(text: string): Mounted[] {
   })
 }
 
-/**
- * The mount that who opens `path` (absolute, without symlinks) comes into. The table's order says nothing, and a mount may
- * be hidden by one on a folder above it: so this walks down from the root as the kernel does.
- */
-export function mountOf(table: readonly Mounted[], path: string): Mounted | undefined {
-  const ids = new Set(table.map(mount => mount.id))
-  const onWay = table.filter(mount => isBelow(path, mount.path))
-  const first = (candidates: Mounted[]) => candidates.reduce<Mounted | undefined>((a, b) => (a && a.path.length <= b.path.length ? a : b), undefined)
-  let found = first(onWay.filter(mount => !ids.has(mount.parent) || mount.parent === mount.id))
-  for (const seen = new Set<Mounted>(); found && !seen.has(found);) {
-    seen.add(found)
-    const { id } = found
-    found = first(onWay.filter(mount => mount.parent === id && mount.id !== id)) ?? found
-  }
-  return found
-}
-
 /** The uppermost mount on exactly `path`, if it can be reached. */
 export async function mountAt(path: string): Promise<Mounted | undefined> {
   const found = mountOf(await mounts(), path)
   return found?.path === path ? found : undefined
-}
-
-/** Whether `path` is `dir` or lies below it. */
-export function isBelow(path: string, dir: string): boolean {
-  return path === dir || path.startsWith(dir === '/' ? dir : `${dir}/`)
-}
-
-/** Blanks and the like are written as octal. */
-function unescape(text: string): string {
-  return text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)))
 }

@@ -1,10 +1,11 @@
 /** `dfs cluster tour`: a file is uploaded to one node, that node is killed, and another gives the file. Answers come from standard input. */
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { createInterface } from 'node:readline/promises'
 import { fail } from '../../lib/errors.js'
 import type { Context } from '../context.js'
 import { formatBytes } from '../output.js'
 import { writeTable } from '../table.js'
+import { sha256 } from '../../lib/util/sigv4.js'
 import type { Cluster, ClusterOptions } from './cluster.js'
 import type { Node } from './folder.js'
 import { withNode } from './nodes.js'
@@ -99,5 +100,3 @@ async function ask(context: Context, question: string): Promise<boolean> {
     input.close()
   }
 }
-
-function sha256(data: Buffer): string { return createHash('sha256').update(data).digest('hex') }

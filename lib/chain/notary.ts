@@ -23,6 +23,7 @@ import type { Inbox } from '../replica/inbox.js'
 import type { Replica } from '../replica/replica.js'
 import type { Settings } from '../tree/settings.js'
 import type { Inode } from '../tree/inode.js'
+import { delay } from '../util/wait.js'
 import { Miner } from './miner.js'
 import { MAX_BLOCKS, writeProof } from './proof.js'
 import { Stamper } from './stamper.js'
@@ -111,7 +112,7 @@ export class Notary {
           `no block has come for ${Math.round(patienceMs / 1000)} s: does any device mine? (dfs config set mining 1)`
         )
       }
-      await new Promise<void>((go) => { timers.after(POLL_MS, go) })
+      await delay(timers, POLL_MS)
     }
   }
 
@@ -231,7 +232,7 @@ export class Notary {
       if (records.count(name) === undefined) throw missing(text)
       if (signal?.aborted) throw fail('EINTR', 'nobody waits for the record any more')
       if (this.#isClosed) throw fail('EIO', 'the drive is being closed')
-      await new Promise<void>((go) => { this.#p.timers.after(POLL_MS, go) })
+      await delay(this.#p.timers, POLL_MS)
     }
   }
 

@@ -7,6 +7,7 @@
  * the range instead.
  */
 import { pushed } from '../util/short-lists.js'
+import { firstEndingAfter } from '../util/search.js'
 import type { Slab, SlabPool } from './slab.js'
 
 export interface DirtyRange<F = object> {
@@ -35,14 +36,7 @@ export class DirtyMap<F = object> {
     const r = this.ranges
     // Appends and sequential readers ask for the end.
     if (r.length === 0 || r[r.length - 1]!.off + r[r.length - 1]!.len <= off) return r.length
-    let lo = 0
-    let hi = r.length - 1
-    while (lo < hi) {
-      const mid = (lo + hi) >>> 1
-      if (r[mid]!.off + r[mid]!.len > off) hi = mid
-      else lo = mid + 1
-    }
-    return lo
+    return firstEndingAfter(r, off)
   }
 
   /** Fills `bytes` from `off` on; undefined where not all of them are here. */

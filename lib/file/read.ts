@@ -15,6 +15,7 @@ import type { Extent, ReadExtent, Rows } from '../tree/rows.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
 import { pieceRange, sealedLength } from '../seal/chunk.js'
+import { firstEndingAfter } from '../util/search.js'
 import type { Files } from './files.js'
 import type { OpenFile } from './file.js'
 import { Loads, type Load, type LoadHost } from './loads.js'
@@ -173,7 +174,7 @@ export class ReadEngine {
     const jobs: (Buffer | Promise<Buffer>)[] = []
     try {
       let at = off
-      for (let i = firstBehind(extents, off); at < end; i++) {
+      for (let i = firstEndingAfter(extents, off); at < end; i++) {
         const x = extents[i]
         const from = Math.max(at, Math.min(x?.off ?? end, end))
         if (from > at) jobs.push(zeros(from - at))
@@ -369,16 +370,4 @@ const ZEROS = Buffer.alloc(1 << 20)
 
 function zeros(n: number): Buffer {
   return n <= ZEROS.length ? ZEROS.subarray(0, n) : Buffer.alloc(n)
-}
-
-/** The first that ends behind `off`. */
-function firstBehind(extents: readonly Extent[], off: number): number {
-  let low = 0
-  let high = extents.length
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if (extents[middle]!.off + extents[middle]!.len > off) high = middle
-    else low = middle + 1
-  }
-  return low
 }

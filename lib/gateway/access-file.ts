@@ -3,10 +3,11 @@
  * or without a daemon, and a daemon sees each change at its next request.
  */
 import Sqlite from 'better-sqlite3'
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, isDfsError } from '../errors.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
+import { fsyncPath } from '../util/fsync-path.js'
 import type { AccessRecords, Share, TokenRecord } from './access-records.js'
 
 const FILE = 'access'
@@ -101,16 +102,16 @@ export class AccessFile {
       if (this.#stampOf(name) === '') continue
       for (const file of [name, `${name}.new`]) rmSync(join(this.store, file), { force: true })
       // If it came back after a power cut, so would tokens that have been revoked since.
-      sync(this.store)
+      fsyncPath(this.store)
     }
   }
 
   #replace(name: string, bytes: Buffer): void {
     const path = join(this.store, name)
     writeFileSync(`${path}.new`, bytes, { mode: 0o600 })
-    sync(`${path}.new`)
+    fsyncPath(`${path}.new`)
     renameSync(`${path}.new`, path)
-    sync(this.store)
+    fsyncPath(this.store)
   }
 
   /** Differs after each replacement of the file; empty if there is none. */
@@ -129,9 +130,4 @@ function withMakers(tokens: TokenRecord[]): TokenRecord[] {
     return { ...above, makers: [...above.makers ?? [], maker.id] }
   }
   return tokens.map((token) => ({ ...token, ...originOf(token) }))
-}
-
-function sync(path: string): void {
-  const fd = openSync(path, 'r')
-  try { fsyncSync(fd) } finally { closeSync(fd) }
 }

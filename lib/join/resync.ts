@@ -11,7 +11,7 @@
  * once. Until then nothing was changed; from then on before.db stays until what
  * it had is elsewhere.
  */
-import { closeSync, copyFileSync, existsSync, fsyncSync, linkSync, openSync, renameSync, rmSync } from 'node:fs'
+import { copyFileSync, existsSync, linkSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock, Timers } from '../clock.js'
 import { fail } from '../errors.js'
@@ -21,6 +21,8 @@ import { newIncarnation, type Device } from '../keys/device.js'
 import { deviceNameIn } from '../keys/device-name.js'
 import { setIncarnation } from '../keys/keyfile.js'
 import { Backoff } from '../util/backoff.js'
+import { delay } from '../util/wait.js'
+import { fsyncPath } from '../util/fsync-path.js'
 import { becomeMember } from './join.js'
 import { SnapshotIntake, type Linked } from '../swarm/snapshots/download.js'
 import { Reader } from '../util/codec.js'
@@ -64,7 +66,7 @@ export async function resync(p: AnewParts): Promise<void> {
     if (endsLog(p.taken, p.incarnation)) return
     // What this device has stated would go on to count.
     p.onNotice('the metadata that came does not say that this device begins anew: asking again')
-    await new Promise<void>((resolve) => { p.timers.after(AGAIN_MS, resolve) })
+    await delay(p.timers, AGAIN_MS)
     if (p.signal.aborted) throw fail('EINTR', 'interrupted before another device gave its metadata')
   }
 }
@@ -264,11 +266,11 @@ function exchangeIndex(dir: string): void {
   }
   rmSync(before, { force: true })
   try { linkSync(index, before) } catch { copyFileSync(index, before) }
-  syncPath(before)
-  syncPath(taken)
-  syncPath(dir)
+  fsyncPath(before)
+  fsyncPath(taken)
+  fsyncPath(dir)
   renameSync(taken, index)
-  syncPath(dir)
+  fsyncPath(dir)
   // Of the index before.
   rmSync(join(dir, 'redo'), { force: true })
 }
@@ -285,10 +287,5 @@ export function formerIndexIn(dir: string, db: Database): FormerIndex | undefine
 
 function removeIndex(path: string): void {
   for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true })
-}
-
-function syncPath(path: string): void {
-  const fd = openSync(path, 'r')
-  try { fsyncSync(fd) } finally { closeSync(fd) }
 }
 

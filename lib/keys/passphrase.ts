@@ -5,7 +5,7 @@
 import { openSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { ReadStream } from 'node:tty'
-import { fail } from '../errors.js'
+import { codeOf, fail } from '../errors.js'
 import { MAX_PASSPHRASE_BYTES } from '../limits.js'
 import { decodeText } from '../util/text.js'
 import { normalPassphrase } from './passphrase-forms.js'
@@ -55,7 +55,7 @@ async function fromFile(path: string): Promise<Buffer> {
       await handle.close()
     }
   } catch (e) {
-    throw fail('PASSPHRASE_NEEDED', `the passphrase file ${path} cannot be read (${(e as NodeJS.ErrnoException).code ?? String(e)})`, e)
+    throw fail('PASSPHRASE_NEEDED', `the passphrase file ${path} cannot be read (${codeOf(e)})`, e)
   }
 }
 

@@ -21,6 +21,7 @@ import { fail } from '../errors.js'
 import { FORMER_REDO_HALF_BYTES, MAX_REDO_RECORD_BYTES, REDO_HALF_BYTES } from '../limits.js'
 import { OPS_OVERHEAD_BYTES } from '../seal/entry.js'
 import { Reader, Writer } from '../util/codec.js'
+import { fsyncPath } from '../util/fsync-path.js'
 import { hashOf } from './entry.js'
 import type { Covered, JournaledWrite } from './journaled-writes.js'
 import type { EntrySealer } from './log.js'
@@ -91,10 +92,7 @@ export class RedoFile {
     } finally {
       closeSync(fd)
     }
-    if (!made) {
-      const dir = openSync(dirname(path), 'r')
-      try { fsyncSync(dir) } finally { closeSync(dir) }
-    }
+    if (!made) fsyncPath(dirname(path))
     return new RedoFile(path, session, owner)
   }
 

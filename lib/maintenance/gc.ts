@@ -22,6 +22,7 @@ import type { FlushEngine } from '../file/flush.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import { Alarm } from '../util/alarm.js'
+import { delay } from '../util/wait.js'
 import { compactFile } from './defragment.js'
 import type { ContentHashes } from '../vfs/content-hashes.js'
 import type { Journal } from '../log/journal.js'
@@ -220,7 +221,7 @@ export class Collector {
         this.#inVainUntilMs = this.#timers.nowMs() + IN_VAIN_MS
         return false
       }
-      await new Promise<void>((go) => { this.#timers.after(FINAL_STEP_MS, go) })
+      await delay(this.#timers, FINAL_STEP_MS)
     }
     return this.#reclaim()
   }
@@ -237,7 +238,7 @@ export class Collector {
     if (report.segmentsDropped === 0) return false
     // Readers close the files a moment later.
     for (let waited = 0; waited < FREED_MS && space.freeBytes(files.dirtyBytes) <= before; waited += FREED_STEP_MS) {
-      await new Promise<void>((go) => { this.#timers.after(FREED_STEP_MS, go) })
+      await delay(this.#timers, FREED_STEP_MS)
     }
     return true
   }

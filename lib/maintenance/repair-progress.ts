@@ -7,6 +7,7 @@ import type { Danger, OnProgress } from '../api.js'
 import type { Timers } from '../clock.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
+import { delay } from '../util/wait.js'
 import { countMissing, listMissing, type Owed } from './missing-chunks.js'
 
 /** It is looked so often how much is left, or less where counting takes longer than this part of it. */
@@ -83,7 +84,7 @@ export class RepairProgress {
       if (askedBytes + heldBytes > 0) aliveMs = nowMs
       left = now
       if (left === 0 || nowMs - aliveMs > QUIET_MS || nowMs - cameMs > STALL_MS) return
-      await new Promise<void>((go) => void timers.after(Math.max(POLL_MS, tookMs * COUNT_SHARE), go))
+      await delay(timers, Math.max(POLL_MS, tookMs * COUNT_SHARE))
     }
   }
 

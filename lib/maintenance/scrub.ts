@@ -17,7 +17,7 @@
  * A position by chunk number stays valid when compaction moves chunks. It needs no index by place, which would enlarge
  * the largest table by a fifth. The rate belongs to the device, since it is about its disk.
  */
-import type { OnProgress } from '../api.js'
+import type { OnProgress, ScrubPass } from '../api.js'
 import type { Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
@@ -27,6 +27,7 @@ import type { Database, Statement } from '../store/index/database.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { Lent } from '../store/segments/stored-segments.js'
 import { Alarm } from '../util/alarm.js'
+import { nextTurn } from '../util/wait.js'
 import type { SealedPlace, Verdict } from './verifier.js'
 
 /** Bytes a second in the background: 1 TB in three days, and a small part of what any disk gives. */
@@ -52,18 +53,8 @@ const DOUBTS_AT_ONCE = 16
 /** A chunk that compaction moves away while it is looked at is looked at again so often. */
 const MAX_MOVES = 5
 
-export interface PassCounts {
-  /** Milliseconds since 1970. */
-  beganMs: number
-  /** Verified so far, and their sealed bytes. */
-  chunks: number
-  bytes: number
-  /** Found bad since it began, by it or by a reader; of these and earlier ones, replaced since. */
-  found: number
-  mended: number
-}
-export interface Pass extends PassCounts { /** Chunks up to this number are verified... */ at: number; /** ...of those up to this one. */ upTo: number; totalBytes: number }
-export interface EndedPass extends PassCounts { endedMs: number }
+export interface Pass extends ScrubPass { /** Chunks up to this number are verified... */ at: number; /** ...of those up to this one. */ upTo: number; totalBytes: number }
+export interface EndedPass extends ScrubPass { endedMs: number }
 
 export interface ScrubParts {
   readonly db: Database
@@ -165,7 +156,7 @@ export class Scrubber {
       for (const { num, seg, off, len } of rows) if (seg > 0 && !store.holds(seg, off, sealedLength(len))) chunks.bad.add(num)
       from = rows[rows.length - 1]!.num
       onProgress?.({ phase: 'places', done: from, total: 0, unit: 'chunks' })
-      await this.#turn()
+      await nextTurn(this.#p.timers)
     }
     await this.#lookAgain([...chunks.bad], onProgress)
   }
@@ -235,7 +226,7 @@ export class Scrubber {
         if (restMs <= 0) break
         await this.#sleep(Math.min(restMs, RETRY_MS))
       }
-      await this.#turn()
+      await nextTurn(this.#p.timers)
     }
   }
 
@@ -305,7 +296,7 @@ export class Scrubber {
       }
       for (const [num, verdict] of await this.#verify(batch)) if (verdict === 'sound' && chunks.bad.delete(num)) this.#count('found', -1)
       onProgress?.({ phase: 'looking again', done, total: list.length, unit: 'chunks' })
-      await this.#turn()
+      await nextTurn(this.#p.timers)
     }
   }
 
@@ -380,10 +371,6 @@ export class Scrubber {
     this.#savedMs = this.#p.timers.nowMs()
     this.#p.db.setMeta('scrub', JSON.stringify({ sinceMs: this.#sinceMs, pass: this.#pass, last: this.#last } satisfies Kept))
     this.#p.journal.touched('derived')
-  }
-
-  #turn(): Promise<void> {
-    return new Promise((resolve) => this.#p.timers.soon(resolve))
   }
 
   #sleep(ms: number): Promise<void> {

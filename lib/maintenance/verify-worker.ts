@@ -1,9 +1,9 @@
 /** The thread of verifier.ts. */
 import { giveWay } from '../util/give-way.js'
 import { serveThread } from '../util/thread.js'
+import { codeOf } from '../errors.js'
 import type { VerifyAnswer, VerifyJob } from './verify.js'
 import { verify } from './verify.js'
-import { codeOf } from '../store/segments/write.js'
 
 giveWay()
 serveThread<null, VerifyJob>((_, post) => ({

@@ -7,7 +7,7 @@ import { closeSync, constants, openSync, readSync } from 'node:fs'
 import { MAX_CHUNK_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
-import { codeOf } from '../store/segments/write.js'
+import { codeOf } from '../errors.js'
 
 /** `places`: offset, length pairs; `ids`: 32 bytes each. Answered by the index of a verdict for each, or `error`. */
 export interface VerifyJob { token: number; path: string; places: Float64Array; ids: Uint8Array }

@@ -14,6 +14,7 @@
 import type { Timers } from '../clock.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
+import { nextTurn } from '../util/wait.js'
 import type { ChunkFactor, FactorTable } from './factor-table.js'
 import { ROOT_INO } from '../tree/inode.js'
 import type { Follower } from '../tree/rows.js'
@@ -305,7 +306,7 @@ export class TreeFactors implements Follower {
   async #turn(): Promise<void> {
     const { timers } = this.#p
     this.#tookMs += timers.nowMs() - this.#sliceAtMs
-    await new Promise<void>((go) => void timers.soon(go))
+    await nextTurn(timers)
     this.#sliceAtMs = timers.nowMs()
   }
 

@@ -13,6 +13,7 @@ import { decodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import { Alarm } from '../util/alarm.js'
 import { Survey } from '../util/survey.js'
+import { delay } from '../util/wait.js'
 import { Fleet } from './fleet.js'
 import { KnownCopies, NOTHING_LOST, type KnownCopiesHost, type Lost } from './known-copies.js'
 import { checkAside, checkDrain, checkDrained, lostError } from './last-copy.js'
@@ -268,7 +269,7 @@ export class DrivePlacement {
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
       const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : ''}`)
       onProgress?.({ phase: `waiting for ${names.join(', ')}; owed`, done: owed, total: 0, unit: 'bytes' })
-      await new Promise<void>((go) => void timers.after(WAIT_MS, go))
+      await delay(timers, WAIT_MS)
     }
     if (lost.files > 0) throw lostError(lost)
     if (this.copies.remaining().some((d) => d.isLeaving)) await checkDrained(this.copies)

@@ -6,6 +6,7 @@ import type { Timers } from '../clock.js'
 import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import type { ChunkTable } from '../store/chunk-table.js'
+import { nextTurn } from '../util/wait.js'
 import { Awaited } from './awaited.js'
 import type { OwnShare } from './own-share.js'
 import type { Plan } from './plan.js'
@@ -135,7 +136,7 @@ export class ReplicationProgress {
         }
       }
       if (slice.length < SLICE_ROWS) return out
-      await this.#turn()
+      await nextTurn(this.#p.timers)
     }
   }
 
@@ -150,7 +151,7 @@ export class ReplicationProgress {
         if (entries.length === 0) break
         for (const { signed } of entries) {
           for (const id of headerIn(signed).chunks) {
-            if (++looked % SLICE_ROWS === 0) await this.#turn()
+            if (++looked % SLICE_ROWS === 0) await nextTurn(this.#p.timers)
             const group = plan.groupOf(id)
             if (!plan.holders(group).includes(device)) continue
             const num = chunks.findById(id)
@@ -159,12 +160,8 @@ export class ReplicationProgress {
           }
         }
         from += entries.length
-        await this.#turn()
+        await nextTurn(this.#p.timers)
       }
     }
-  }
-
-  #turn(): Promise<void> {
-    return new Promise((resolve) => this.#p.timers.soon(resolve))
   }
 }

@@ -19,6 +19,7 @@ import type { Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Arrived } from '../order/engine.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { nextTurn } from '../util/wait.js'
 import type { Replica } from './replica.js'
 import { Signal } from '../util/signal.js'
 import { Port } from '../util/port.js'
@@ -185,7 +186,7 @@ export class Inbox {
   async #run(): Promise<void> {
     try {
       // A turn for others who have something that belongs with it.
-      await this.#turn()
+      await nextTurn(this.#p.timers)
       while (!this.#p.replica.journal.stopped) {
         const slice = this.#next()
         for (const b of [...this.#batches]) if (b.entries.length === 0 && slice.length === 0) this.#end(b)
@@ -194,16 +195,12 @@ export class Inbox {
         await this.#p.replica.journal.whole(() => this.#take(slice))
         if (this.#p.replica.journal.stopped) return
         for (const b of [...this.#batches]) if (b.entries.length === 0) this.#end(b)
-        await this.#turn()
+        await nextTurn(this.#p.timers)
       }
     } finally {
       // With nothing in between: what is delivered from here on begins anew.
       this.#working = null
     }
-  }
-
-  #turn(): Promise<void> {
-    return new Promise((resolve) => this.#p.timers.soon(resolve))
   }
 
   /** What the writer of an entry had of a log before it knew that it ends, is taken. */
@@ -290,7 +287,7 @@ export class Inbox {
   async #take(slice: Waiting[]): Promise<void> {
     const { journal, engine, localLog } = this.#p.replica
     // The turn lets the calls that waited finish: one that has created a file has yet to open it.
-    const released = () => new Promise<void>((resolve) => localLog.whenReady(resolve)).then(() => this.#turn())
+    const released = () => new Promise<void>((resolve) => localLog.whenReady(resolve)).then(() => nextTurn(this.#p.timers))
     while (this.#isHeldBack(slice)) await released()
     const files = this.openFiles.to
     // Where a quorum decides, it is later than these entries, and has no part in them.

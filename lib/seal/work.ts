@@ -5,7 +5,7 @@
  * Owns: its descriptors of segment files, until `end`.
  */
 import { closeSync, constants, openSync, readSync } from 'node:fs'
-import { fail, isDfsError } from '../errors.js'
+import { codeOf, fail, isDfsError } from '../errors.js'
 import { DIRECT_READ_BYTES, MAX_CHUNK_BYTES, OPEN_SEGMENTS, READ_RUN_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
 import { BoundedMap } from '../util/bounded-map.js'
@@ -188,8 +188,4 @@ function readAll(fd: number, out: Buffer, position: number, path: string): void 
     if (n === 0) throw fail('EIO', `segment ${path} ends before the chunk`)
     done += n
   }
-}
-
-function codeOf(e: unknown): string {
-  return (e as NodeJS.ErrnoException).code ?? String(e)
 }

@@ -13,6 +13,7 @@
  */
 import type { DriveApi, DriveStatus, OnProgress } from '../api.js'
 import { fail } from '../errors.js'
+import { within } from '../util/wait.js'
 import type { ServiceApi } from './calls.js'
 import { SERVER_TITLES, type HttpAnswer, type HttpRequest, type ServerKind, type ServerSettings } from '../client/http-request.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
@@ -381,10 +382,7 @@ export class Daemon implements ServiceApi {
     } catch {
       await mounted.unmount({ lazy: true }).catch((error: unknown) => this.#options.log.fault(`hiding ${dir}`, error))
     }
-    let timer: NodeJS.Timeout | undefined
-    const grace = new Promise<void>((resolve) => (timer = setTimeout(resolve, GRACE_MS)))
-    await Promise.race([mount.over, grace])
-    clearTimeout(timer)
+    await within(GRACE_MS, mount.over)
     mounted.abandon()
   }
 }

@@ -1,5 +1,6 @@
 import { mkdir, realpath } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
+import { within } from '../util/wait.js'
 
 /** A mount whose daemon hangs answers nothing, for ever. */
 const ANSWER_MS = 2000
@@ -16,9 +17,7 @@ export async function canonicalDir(dir: string): Promise<string> {
 
 /** What a call on a file system gives; undefined if it fails, or does not end in time. */
 export function answered<T>(call: Promise<T>): Promise<T | undefined> {
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, ANSWER_MS, undefined)))
-  return Promise.race([call.catch(() => undefined), late]).finally(() => clearTimeout(timer))
+  return within(ANSWER_MS, call.catch(() => undefined))
 }
 
 /**

@@ -12,6 +12,7 @@ import type { DriveApi } from '../api.js'
 import { fail } from '../errors.js'
 import { Warnings } from '../util/warnings.js'
 import type { LeaveOptions, MountRequest, Hidden, MountAnswer, Copy } from '../client/mounting.js'
+import { within } from '../util/wait.js'
 import type { DaemonLog } from './log.js'
 
 /** lib knows no FUSE: whoever starts the daemon hands it this. */
@@ -190,16 +191,16 @@ export class Mounts {
    * system may last for ever. Then gives those that can be seen.
    */
   async ended({ request: { dir }, mounted, over }: Mount, drive: DriveApi, { waitMs = HELD_LIMIT_MS, signal, onNotice }: LeaveOptions): Promise<Copy[] | undefined> {
-    if (await within(over, HELD_MS)) return undefined
+    if (await isOverWithin(over, HELD_MS)) return undefined
     // A flush may take as long as it needs.
     await drive.sync()
-    if (await within(over, HELD_MS, signal)) return undefined
+    if (await isOverWithin(over, HELD_MS, signal)) return undefined
     const copies = async () => (await mounted.copies?.()) ?? []
     const limitMs = Math.min(waitMs, HELD_LIMIT_MS)
     const held = await copies()
     // Where there are none it may just be slow to end, on a busy machine.
     if (held.length > 0) onNotice?.(`${dir} is unmounted, but ${heldText(held)}; waiting for that to end, ctrl-C waits no longer`)
-    return (await within(over, limitMs, signal)) ? undefined : copies()
+    return (await isOverWithin(over, limitMs, signal)) ? undefined : copies()
   }
 
   /** All sessions, the last one first: one may lie on another. */
@@ -213,9 +214,7 @@ export class Mounts {
     if (!(await isThere())) throw notMounted(dir)
     while (await isThere()) {
       const mounts = this.#mounted().filter((mount) => mount.request.dir === dir)
-      let timer: NodeJS.Timeout | undefined
-      await Promise.race([...mounts.map((mount) => mount.over), new Promise((resolve) => (timer = setTimeout(resolve, LOOK_MS)))])
-      clearTimeout(timer)
+      await within(LOOK_MS, Promise.race(mounts.map((mount) => mount.over)))
     }
   }
 
@@ -309,7 +308,7 @@ export function heldText(copies: readonly Copy[]): string {
 }
 
 /** Whether `over` resolves within `ms`, and before `signal` is aborted. */
-async function within(over: Promise<void>, ms: number, signal?: AbortSignal): Promise<boolean> {
+async function isOverWithin(over: Promise<void>, ms: number, signal?: AbortSignal): Promise<boolean> {
   let stop = () => {}
   const late = new Promise<false>((resolve) => {
     const timer = setTimeout(resolve, ms, false)

@@ -25,6 +25,7 @@ import { readHead, type SnapshotLog, type VerifiedHead } from '../replica/snapsh
 import { MAX_CHUNK_BYTES } from '../limits.js'
 import { plainLength } from '../seal/chunk.js'
 import { verifyEntry } from '../seal/entry.js'
+import { nextTurn } from '../util/wait.js'
 import { SealedInbox } from './inbox.js'
 import { metaOfKept, readChunks, type SnapshotGift, type SnapshotMeta } from '../replica/snapshot/snapshot.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
@@ -158,7 +159,7 @@ export class SealedReplica {
         const kind = piece && PIECE_KINDS[piece.kind]
         if (!kind) return false
         hash.add(kind, piece.bytes)
-        await new Promise<void>((go) => this.#p.timers.soon(go))
+        await nextTurn(this.#p.timers)
       }
       return hash.digest().equals(head.hash)
     } finally {

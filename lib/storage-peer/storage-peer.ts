@@ -21,6 +21,7 @@ import { Database } from '../store/index/database.js'
 import { isUnreachable } from '../store/backends/unreachable.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import { addPeers, forgetPeer } from '../swarm/known-peers.js'
+import { nextTurn } from '../util/wait.js'
 import { Unreadable, unreadable } from './unreadable.js'
 import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
 
@@ -144,7 +145,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
       }
       onProgress?.({ phase: 'chunks', done: report.chunks, total, unit: 'chunks' })
       // Others have their turn.
-      await new Promise<void>((go) => this.timers.soon(go))
+      await nextTurn(this.timers)
     }
     if (repair) await this.sync()
     return report
@@ -170,7 +171,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
       }
       seq += entries.length
       report.entries += entries.length
-      await new Promise<void>((go) => this.timers.soon(go))
+      await nextTurn(this.timers)
     }
   }
 

@@ -12,6 +12,7 @@ import type { OwnShare } from '../placement/own-share.js'
 import type { Plan } from '../placement/plan.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
+import { nextTurn } from '../util/wait.js'
 
 /** Rows looked at in one go. */
 const SLICE_ROWS = 1024
@@ -99,7 +100,7 @@ export class Surplus {
         if (batch.length >= BATCH_CHUNKS) await go()
       }
       if (rows.length < SLICE_ROWS) break
-      await new Promise<void>((next) => timers.soon(next))
+      await nextTurn(timers)
     }
     if (batch.length > 0) await go()
     if (gone > 0 && !this.#isClosed) await this.#p.compact()

@@ -7,6 +7,7 @@
  */
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
+import { increment } from '../util/short-bytes.js'
 import type { History } from './history.js'
 import type { Extent } from './rows.js'
 import type { StepClock } from './step-clock.js'
@@ -193,16 +194,4 @@ function isSound({ size, extents }: ContentThen): boolean {
     end = e.off + e.len
   }
   return end <= size
-}
-
-/** Adds one to a big-endian number. False: it was the last. */
-function increment(key: Buffer): boolean {
-  for (let i = key.length - 1; i >= 0; i--) {
-    if (key[i] !== 255) {
-      key[i]!++
-      return true
-    }
-    key[i] = 0
-  }
-  return false
 }

@@ -1,6 +1,7 @@
 /** Where the content of files lies, for who reads it. What was asked for lately is remembered. */
 import type { Database, Statement } from '../store/index/database.js'
 import { RecentMap } from '../util/recent-map.js'
+import { firstEndingAfter } from '../util/search.js'
 
 export interface Extent { off: number; len: number; chunk: number; coff: number }
 /** An extent with what reading needs of its chunk. */
@@ -127,13 +128,7 @@ function readExtent(r: ExtentRow): ReadExtent {
 
 /** Members of a sorted list that overlap [from, to). */
 function slice(list: ReadExtent[], from: number, to: number, limit: number): ReadExtent[] {
-  let lo = 0
-  let hi = list.length
-  while (lo < hi) {
-    const mid = (lo + hi) >>> 1
-    if (list[mid].off + list[mid].len > from) hi = mid
-    else lo = mid + 1
-  }
+  const lo = firstEndingAfter(list, from)
   let end = lo
   while (end < list.length && end - lo < limit && list[end].off < to) end++
   return list.slice(lo, end)

@@ -7,6 +7,7 @@
 import blake from '@napi-rs/blake-hash'
 import { DIGEST_BYTES, MAX_TAIL_EXTENTS, type SeenFile } from '../log/basis.js'
 import { Writer } from '../util/codec.js'
+import { firstEndingAfter } from '../util/search.js'
 import { WAS_APPENDED_TO, type Inode } from './inode.js'
 import type { Appendix, Content, View } from './merge-steps.js'
 import type { Extent, Rows } from './rows.js'
@@ -31,12 +32,7 @@ export function rootOf(rows: Rows, inode: Inode): number { return rows.appended.
 
 /** The parts of sorted extents that lie in [from, to), moved so that `from` is at `at`. */
 export function slice(extents: readonly Extent[], from: number, to: number, at = from): Extent[] {
-  let [low, high] = [0, extents.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (extents[middle].off + extents[middle].len > from) high = middle
-    else low = middle + 1
-  }
+  const low = firstEndingAfter(extents, from)
   const out: Extent[] = []
   for (let i = low; i < extents.length && extents[i].off < to && from < to; i++) {
     const { off, len, chunk, coff } = extents[i]

@@ -15,6 +15,7 @@ import { MAX_FILE_BYTES } from '../limits.js'
 import { WHATEVER } from '../log/ops.js'
 import type { AuthorOp, ChunkRef, ContentOp, CreateOp, LinkOp, Op, RenameOp, SetAttrOp, UnlinkOp, XattrOp } from '../log/ops.js'
 import type { Time } from '../clock.js'
+import { increment } from '../util/short-bytes.js'
 import { HAS_XATTRS, Inode, INO_HIGH, NEVER_LINKED, ROOT_INO, S_IFDIR, S_IFMT, WAS_APPENDED_TO } from './inode.js'
 import type { Rows } from './rows.js'
 import type { Grave } from './undo-record.js'
@@ -461,17 +462,6 @@ export class Tree {
       name: this.#sealer.sealValue('xattr-name', context, name),
       value: this.#sealer.sealValue('xattr-value', context, value),
     })
-  }
-}
-
-/** Adds one to a big-endian number. */
-function increment(key: Buffer): void {
-  for (let i = key.length - 1; i >= 0; i--) {
-    if (key[i] !== 255) {
-      key[i]!++
-      return
-    }
-    key[i] = 0
   }
 }
 

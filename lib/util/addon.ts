@@ -1,9 +1,9 @@
 /** Loads the addon of mount/native: a build made here (mount/native/build) before the committed one (prebuilds). */
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { fail } from '../errors.js'
+import { packageRoot } from './installation.js'
 
 let loaded: object | undefined
 
@@ -24,15 +24,4 @@ function load(): object {
     }
   }
   throw fail('MOUNT_FAILED', `no addon for ${process.platform}-${process.arch}: run "npm run build:addon"`, cause)
-}
-
-/** The folder with package.json, whether we run from dist or from sources. */
-function packageRoot(): string {
-  let dir = dirname(fileURLToPath(import.meta.url))
-  while (!existsSync(join(dir, 'package.json'))) {
-    const parent = dirname(dir)
-    if (parent === dir) throw fail('MOUNT_FAILED', 'package.json of dfs not found')
-    dir = parent
-  }
-  return dir
 }

@@ -43,7 +43,7 @@ function command(what: 'rebuild' | 'install', root: string): string {
 }
 
 /** The folder with package.json, whether we run from dist or from sources. */
-function packageRoot(): string {
+export function packageRoot(): string {
   let dir = dirname(fileURLToPath(import.meta.url))
   while (!existsSync(join(dir, 'package.json')) && dirname(dir) !== dir) dir = dirname(dir)
   return dir

@@ -41,18 +41,24 @@ export function parseMountTable(text: string): Mount[] {
 }
 
 /** Which mount the kernel reaches at `path`, which is absolute and without symlinks. Undefined in a table without '/'. */
-export function mountOf(table: readonly Mount[], path: string): Mount | undefined {
+export function mountOf<M extends Pick<Mount, 'id' | 'parent' | 'path'>>(
+  table: readonly M[],
+  path: string,
+): M | undefined {
   // What lies on no mount of the table is what a process sees first.
   const known = new Set(table.map((mount) => mount.id))
-  let at: Mount | undefined
+  let at: M | undefined
+  // A table that changed while it was read may repeat an id, which would otherwise lead in a circle.
+  const passed = new Set<M>()
   let candidates = table.filter((mount) => mount.parent === mount.id || !known.has(mount.parent))
   for (;;) {
     // On its way the kernel meets the shortest mount point first: what lies below another mount is hidden.
-    let next: Mount | undefined
+    let next: M | undefined
     for (const mount of candidates) if (isWithin(path, mount.path) && (!next || mount.path.length < next.path.length)) next = mount
     if (!next) return at
     at = next
-    candidates = table.filter((mount) => mount.parent === at!.id && mount.id !== at!.id)
+    passed.add(at)
+    candidates = table.filter((mount) => mount.parent === at!.id && mount.id !== at!.id && !passed.has(mount))
   }
 }
 
@@ -67,6 +73,6 @@ export function deviceNumber(major: number, minor: number): number {
 }
 
 /** Blanks and the like are written as octal. */
-function unescape(text: string): string {
+export function unescape(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)))
 }

@@ -11,3 +11,15 @@ export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
   for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix[i]) return false
   return true
 }
+
+/** Adds one to a big-endian number. Returns false if it wrapped around to zero. */
+export function increment(key: Buffer): boolean {
+  for (let i = key.length - 1; i >= 0; i--) {
+    if (key[i] !== 255) {
+      key[i]++
+      return true
+    }
+    key[i] = 0
+  }
+  return false
+}

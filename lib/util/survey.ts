@@ -1,5 +1,6 @@
 /** A result that takes long to compute in a large drive, for callers such as `dfs status` that ask often. */
 import type { Timers } from '../clock.js'
+import { within } from './wait.js'
 
 /** After a run it rests this many times as long as the run took. */
 const REST_TIMES = 20
@@ -23,7 +24,7 @@ export class Survey<T> {
   async get(waitMs: number, isOutdated: (result: T) => boolean = () => false): Promise<T | undefined> {
     const isDue = this.#latest === undefined || isOutdated(this.#latest) || this.#timers.nowMs() >= this.#restUntilMs
     if (isDue) this.#running ??= this.#run()
-    if (this.#running) await within(this.#timers, waitMs, this.#running)
+    if (this.#running) await within(waitMs, this.#running, this.#timers)
     return this.#latest
   }
 
@@ -34,15 +35,4 @@ export class Survey<T> {
     this.#restUntilMs = this.#timers.nowMs() + (this.#timers.nowMs() - startMs) * REST_TIMES
     this.#running = undefined
   }
-}
-
-/** Whether `work` has succeeded within `waitMs`. It goes on either way. */
-export function within(timers: Timers, waitMs: number, work: Promise<unknown>): Promise<boolean> {
-  return new Promise((resolve) => {
-    const cancel = timers.after(waitMs, () => resolve(false))
-    void work.then(() => true, () => false).then((isDone) => {
-      cancel()
-      resolve(isDone)
-    })
-  })
 }

@@ -2,6 +2,7 @@
 import { isSame, seen, type ChangeSet } from '../tree/changes.js'
 import { S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
+import { within } from '../util/wait.js'
 
 /** Who changed something and looks at it through a mount waits no longer for that to be told. */
 const TOLD_MS = 500
@@ -55,8 +56,7 @@ export class Watchers {
   async told(limitMs = TOLD_MS): Promise<void> {
     if (this.#all.size === 0) return
     const all = Promise.all([...this.#all].map(async (w) => w.told?.()))
-    let timer: NodeJS.Timeout | undefined
-    await Promise.race([all, new Promise<void>((go) => { timer = setTimeout(go, limitMs) })]).finally(() => clearTimeout(timer))
+    await within(limitMs, all)
   }
 
   /** Tells all what ops of other devices have changed. */

@@ -156,6 +156,6 @@ async function mountAsRoot(path: string, options: MountOptions, ready: () => Pro
 }
 
 /** Best done through sysfs: INIT can only lower what the kernel offers, 128 KiB. */
-async function raiseReadahead(device: string, kib: number): Promise<void> {
+export async function raiseReadahead(device: string, kib: number): Promise<void> {
   await fs.writeFile(`/sys/class/bdi/${device}/read_ahead_kb`, String(kib)).catch(() => {}) // a luxury
 }

@@ -5,7 +5,9 @@ import { fail } from '../../lib/errors.js'
 import { canonicalDir } from '../../lib/service/mountpoint.js'
 import { isFromDeadMount } from '../../lib/util/system-errors.js'
 import { native } from '../native/index.js'
-import { mountOf, mounts } from '../table.js'
+import { mounts } from '../table.js'
+import { within } from '../../lib/util/wait.js'
+import { mountOf } from '../../lib/util/mount-table.js'
 import { abortDead, connectionOf } from './connection.js'
 import { unmountAsUser } from './fusermount.js'
 
@@ -72,9 +74,7 @@ async function look(path: string, mayHang: boolean): Promise<'directory' | 'othe
     throw fail('MOUNT_FAILED', `cannot look at ${path}: ${error.code}`, error)
   })
   if (!mayHang) return stat
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<'stuck'>(resolve => (timer = setTimeout(resolve, ANSWER_MS, 'stuck')))
-  return Promise.race([stat, late]).finally(() => clearTimeout(timer))
+  return (await within(ANSWER_MS, stat)) ?? 'stuck'
 }
 
 async function clear(path: string): Promise<void> {

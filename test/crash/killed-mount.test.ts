@@ -5,11 +5,12 @@ import { chmodSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { abortDead, connectionOf } from '../../mount/kernel/connection.js'
-import { mountOf, mounts } from '../../mount/table.js'
+import { mounts } from '../../mount/table.js'
 import { ended, inUserland, mountInChild, mountpoint } from '../helpers/memmount.js'
 import { isAlive, kill } from '../helpers/mount.js'
 import { must, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
+import { mountOf } from '../../lib/util/mount-table.js'
 
 const LONG = { timeout: 60_000 }
 const NOBODY = 65534

@@ -7,8 +7,9 @@ import { DaemonLog } from '../../lib/service/log.js'
 import { Mounts, type Mounted, type Mounter, type Place } from '../../lib/service/mounts.js'
 import { filesIn, refuseStore } from '../../mount/hidden.js'
 import { lackingOptions } from '../../mount/options.js'
-import { mountOf, parseMountinfo } from '../../mount/table.js'
+import { parseMountinfo } from '../../mount/table.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { mountOf } from '../../lib/util/mount-table.js'
 
 /** Mounts that the test takes away, or hides, as others do. */
 class Table implements Mounter {

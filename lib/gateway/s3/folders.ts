@@ -6,6 +6,7 @@ import { slicer } from '../../clock.js'
 import { TEMPORARY } from '../../vfs/temporary-names.js'
 import type { PathApi } from '../../vfs/path-api.js'
 import type { Inode } from '../../tree/inode.js'
+import { firstIndex } from '../../util/search.js'
 
 /** Names as latin1. */
 export interface Folder { readonly names: readonly string[]; readonly inos: ReadonlyMap<string, number> }
@@ -134,12 +135,5 @@ function inOrder(names: readonly string[], isFolder: (name: string) => boolean):
 
 /** Where the first name stands that is not before `key`. */
 export function placeOf({ names }: Folder, key: string, isFolder: (name: string) => boolean): number {
-  let low = 0
-  for (let high = names.length; low < high;) {
-    const middle = (low + high) >> 1
-    const name = names[middle]
-    if ((name < key && key.startsWith(name) && isFolder(name) ? `${name}/` : name) < key) low = middle + 1
-    else high = middle
-  }
-  return low
+  return firstIndex(names, (name) => (name < key && key.startsWith(name) && isFolder(name) ? `${name}/` : name) >= key)
 }

@@ -13,6 +13,7 @@ import { ifThere, isDfsError } from '../../errors.js'
 import type { Host, OnFault } from '../host.js'
 import { FOLDER } from '../drive-uploads.js'
 import { compose } from '../incoming.js'
+import { BoundedMap } from '../../util/bounded-map.js'
 import type { ChecksumPlan, StoredChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
 import { encodeNote, NOTE } from './notes.js'
@@ -52,7 +53,7 @@ const MAX_REMEMBERED = 1000
 
 export class Uploads {
   readonly #host: Host
-  readonly #done = new Map<string, Completed & Pick<Upload, 'bucket' | 'key'>>()
+  readonly #done = new BoundedMap<string, Completed & Pick<Upload, 'bucket' | 'key'>>(MAX_REMEMBERED)
   readonly #completing = new Set<string>()
   readonly #timer: NodeJS.Timeout
 
@@ -119,7 +120,6 @@ export class Uploads {
     try {
       const completed = await work(upload)
       this.#done.set(id, { ...completed, bucket, key })
-      if (this.#done.size > MAX_REMEMBERED) this.#done.delete(this.#done.keys().next().value!)
       await this.remove(id)
       return completed
     } finally {

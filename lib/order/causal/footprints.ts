@@ -29,6 +29,7 @@
  * later in the order; and each directory that it changed names of in `lists`.
  */
 import type { Op } from '../../log/ops.js'
+import { firstIndex } from '../../util/search.js'
 import type { PlacedEntry } from './unstable-entries.js'
 import type { UndoRecord } from '../../tree/undo-record.js'
 import { compare } from './timeline.js'
@@ -189,14 +190,7 @@ function note<K>(map: Map<K, PlacedEntry>, e: PlacedEntry, k: K): void {
 
 /** Index of the first that comes after `e`. */
 function firstAfter(list: readonly PlacedEntry[], e: PlacedEntry): number {
-  let lo = 0
-  let hi = list.length
-  while (lo < hi) {
-    const mid = (lo + hi) >>> 1
-    if (compare(list[mid]!, e) > 0) hi = mid
-    else lo = mid + 1
-  }
-  return lo
+  return firstIndex(list, (other) => compare(other, e) > 0)
 }
 
 /** The inodes that an op is about. */

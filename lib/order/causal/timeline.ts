@@ -11,6 +11,7 @@
  *   have it, so that whatever comes yet has a greater key;
  * - the entries of one incarnation stand in the order of their seq.
  */
+import { firstIndex } from '../../util/search.js'
 import type { Place, PlacedEntry } from './unstable-entries.js'
 import type { View } from '../../tree/merge.js'
 import { INO_HIGH } from '../../log/ops.js'
@@ -67,13 +68,7 @@ export class Timeline {
     const at = this.tail[index]
     const list = this.#byInc.get(inc)
     if (!at || !list) return undefined
-    let lo = 0
-    let hi = list.length
-    while (lo < hi) {
-      const mid = (lo + hi) >>> 1
-      if (compare(list[mid]!, at) >= 0) hi = mid
-      else lo = mid + 1
-    }
+    let lo = firstIndex(list, (entry) => compare(entry, at) >= 0)
     while (lo < list.length && list[lo]!.count === 0) lo++
     return list[lo]
   }
@@ -83,14 +78,7 @@ export class Timeline {
     const list = this.#byInc.get(Math.floor(op / INO_HIGH))
     if (!list) return undefined
     const counter = op % INO_HIGH
-    let lo = 0
-    let hi = list.length
-    while (lo < hi) {
-      const mid = (lo + hi) >>> 1
-      if (list[mid]!.first + list[mid]!.count > counter) hi = mid
-      else lo = mid + 1
-    }
-    const e = list[lo]
+    const e = list[firstIndex(list, (entry) => entry.first + entry.count > counter)]
     return e && e.first <= counter ? e : undefined
   }
 
@@ -104,14 +92,7 @@ export class Timeline {
 
   /** Index in `tail` of the first entry that comes after `place`. */
   after(place: Place): number {
-    let lo = 0
-    let hi = this.tail.length
-    while (lo < hi) {
-      const mid = (lo + hi) >>> 1
-      if (compare(this.tail[mid]!, place) > 0) hi = mid
-      else lo = mid + 1
-    }
-    return lo
+    return firstIndex(this.tail, (entry) => compare(entry, place) > 0)
   }
 
   insert(e: PlacedEntry): void {

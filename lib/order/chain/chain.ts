@@ -18,6 +18,7 @@
 import { isDfsError } from '../../errors.js'
 import type { Op, StampOp } from '../../log/ops.js'
 import type { Vector } from '../../log/version-vector.js'
+import { firstIndex } from '../../util/search.js'
 import { type Block, type Head, openBlock } from './block.js'
 import { fork, heaviest, keyOf, type ChainState, type Node } from './node.js'
 import { costOf, firstPace, genesisOf, isChange, paceWith, parseChain, workAfter, type ChainSettings } from './rules.js'
@@ -135,14 +136,7 @@ export class Chain {
   heightOf(inc: number, seq: number): number | undefined {
     const list = this.#places.get(inc)
     if (!list || list.length === 0 || list[list.length - 1].seq < seq) return undefined
-    let lo = 0
-    let hi = list.length - 1
-    while (lo < hi) {
-      const mid = (lo + hi) >>> 1
-      if (list[mid].seq >= seq) hi = mid
-      else lo = mid + 1
-    }
-    return list[lo].height
+    return list[firstIndex(list, (place) => place.seq >= seq)].height
   }
 
   // --- entries and blocks that come -------------------------------------------

@@ -19,6 +19,7 @@ import type { Outcome } from '../../tree/tree.js'
 import { MAX_CALL_BYTES } from '../../limits.js'
 import { Alarm } from '../../util/alarm.js'
 import { Backoff } from '../../util/backoff.js'
+import { delay } from '../../util/wait.js'
 import { opBytes, type CallChunk } from './call.js'
 import type { Sequencer } from './sequencer.js'
 
@@ -281,7 +282,7 @@ export class Proposer {
         await this.#sequencer!.put(name, value)
         break
       } catch {
-        if (this.#sent.includes(sent)) await new Promise<void>((go) => { this.#p.timers.after(pause.next(), go) })
+        if (this.#sent.includes(sent)) await delay(this.#p.timers, pause.next())
       }
     }
     sent.hasPlace = true

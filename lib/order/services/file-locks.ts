@@ -17,6 +17,7 @@ import type { Sequencer } from '../quorum/sequencer.js'
 import { SessionWatch } from '../quorum/session-watch.js'
 import type { LockRequest, MountLocks } from '../../vfs/locks/mount-locks.js'
 import type { Watchers } from '../../vfs/watchers.js'
+import { within } from '../../util/wait.js'
 
 /** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
 const TOLD_MS = 10_000
@@ -117,9 +118,7 @@ export class FileLocks implements MountLocks {
   async close(): Promise<void> {
     const engine = this.#engine
     if (engine.lockedFiles().length > 0 && engine.answersSoon) {
-      let cancel = () => {}
-      const late = new Promise<void>((go) => { cancel = this.#p.timers.after(END_MS, go) })
-      await Promise.race([engine.endSession(), late]).finally(cancel)
+      await within(END_MS, engine.endSession(), this.#p.timers)
     }
     for (const ask of [...this.#asks.keys()]) this.#answer(ask, 'ENOLCK')
     await this.#watch.close()

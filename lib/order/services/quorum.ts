@@ -24,6 +24,7 @@ import { Alarm } from '../../util/alarm.js'
 import type { Warnings } from '../../util/warnings.js'
 import type { Inbox } from '../../replica/inbox.js'
 import type { Replica } from '../../replica/replica.js'
+import { delay } from '../../util/wait.js'
 import { SharedLog } from './shared-log.js'
 import { Signal } from '../../util/signal.js'
 
@@ -156,7 +157,7 @@ export class Quorum {
     while (!proposer.isRefusing) {
       if (proposer.isUp && await this.#sequencer.caughtUp().then(() => true, () => false)) return
       if (this.#p.timers.nowMs() > untilMs) break
-      await this.#pause()
+      await delay(this.#p.timers, AGAIN_MS)
     }
     throw fail('EIO', 'the quorum of the drive does not answer')
   }
@@ -182,7 +183,7 @@ export class Quorum {
         this.#enter(era)
       },
     })
-    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; eraIn(tree)?.id !== this.#era?.id; await this.#pause()) {
+    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; eraIn(tree)?.id !== this.#era?.id; await delay(timers, AGAIN_MS)) {
       if (timers.nowMs() > untilMs) throw fail('EIO', 'the drive is moved, but the cluster takes no change yet; see `dfs status`')
     }
     return isMoved
@@ -215,8 +216,6 @@ export class Quorum {
     this.giveUp()
     await this.#sequencer.close()
   }
-
-  #pause(): Promise<void> { return new Promise((go) => { this.#p.timers.after(AGAIN_MS, go) }) }
 
   #latestEra(): Era | undefined {
     const [known, begun] = [eraIn(this.#p.replica.tree), parseEra(this.#p.db.getMeta(BEGUN))]

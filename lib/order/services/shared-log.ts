@@ -18,6 +18,7 @@ import { chunkId } from '../../seal/chunk.js'
 import { signEntry } from '../../seal/entry.js'
 import { Writer } from '../../util/codec.js'
 import type { Waiting } from '../../replica/inbox.js'
+import { nextTurn } from '../../util/wait.js'
 
 /** Applied in one turn of the loop: some milliseconds. */
 const SLICE_CALLS = 32
@@ -86,7 +87,7 @@ export class SharedLog implements Follower {
       // Who waited for it is to see the tree as it is at this place: the next call may take away what it has made.
       if (engine.answered === answered && ++inTurn < SLICE_CALLS) continue
       inTurn = 0
-      await new Promise<void>((go) => { timers.soon(go) })
+      await nextTurn(timers)
     }
     if (this.#isStuck || this.#p.isStopped()) return
     if (upTo >= engine.place) this.#checkHistory()

@@ -14,6 +14,7 @@ import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, 
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
 import { trimHeap } from '../../util/idle-memory.js'
+import { fsyncPath } from '../../util/fsync-path.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey } from './meta.js'
@@ -355,8 +356,7 @@ export class Database {
     this.#walFd = openSync(this.path + '-wal', 'r+')
     if (mapsWalIndex(this.sql)) this.#shmFd = openSync(this.path + '-shm', 'r+')
     this.#extendWal()
-    const dir = openSync(dirname(this.path), 'r')
-    try { fsyncSync(dir) } finally { closeSync(dir) }
+    fsyncPath(dirname(this.path))
   }
 }
 

@@ -1,5 +1,5 @@
 /** The directory of a store: which files it has, who holds it, and what a `create` that was killed has left in it. */
-import { closeSync, existsSync, fsyncSync, openSync, rmSync, statfsSync } from 'node:fs'
+import { existsSync, rmSync, statfsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fail } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'
@@ -10,6 +10,7 @@ import { Database } from '../index/database.js'
 import { StoreLock } from '../lock.js'
 import { storedSegments } from '../object-table.js'
 import { Space } from '../space.js'
+import { fsyncPath } from '../../util/fsync-path.js'
 import { SegmentStore } from './segments.js'
 
 const MIN_SEGMENT_BYTES = 4 << 20
@@ -67,8 +68,7 @@ export function openSegments(dir: string, driveId: Buffer, stored: ReadonlyMap<n
 /** Makes the names of directories that were just made durable, from `first` down to `dir`. */
 export function syncPath(dir: string, first: string): void {
   for (let at = dir; ; at = dirname(at)) {
-    const parent = openSync(dirname(at), 'r')
-    try { fsyncSync(parent) } finally { closeSync(parent) }
+    fsyncPath(dirname(at))
     if (at === first || at === dirname(at)) return
   }
 }

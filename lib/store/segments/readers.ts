@@ -4,10 +4,9 @@
  */
 import { closeSync, openSync, read, readSync } from 'node:fs'
 import { promisify } from 'node:util'
-import { fail, isDfsError } from '../../errors.js'
+import { codeOf, fail, isDfsError } from '../../errors.js'
 import { OPEN_SEGMENTS } from '../../limits.js'
 import { BoundedMap } from '../../util/bounded-map.js'
-import { codeOf } from './write.js'
 import { addon } from '../../util/addon.js'
 import { RecentMap } from '../../util/recent-map.js'
 

@@ -22,19 +22,20 @@
  * - After a failed sync nothing is written any more: the kernel may have dropped
  *   the dirty pages, and a second fdatasync would report success (fsyncgate).
  */
-import { closeSync, constants, fdatasync, fsync, fsyncSync, ftruncateSync, mkdirSync, openSync, unlinkSync } from 'node:fs'
+import { closeSync, constants, fdatasync, fsync, ftruncateSync, mkdirSync, openSync, unlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { DfsError, fail, isDfsError } from '../../errors.js'
+import { codeOf, DfsError, fail, isDfsError } from '../../errors.js'
 import { BULK_BATCH_BYTES, MAX_BATCH_BYTES, SEGMENT_BYTES, WRITEBACK_BYTES } from '../../limits.js'
 import { BlockPool, pageEnd } from '../../util/block-pool.js'
+import { fsyncPath } from '../../util/fsync-path.js'
 import { bytesOf, checkRecord, gather, type RecordRun, type SegmentRecord } from './batch.js'
 import { writeMark } from './mark.js'
 import { openSegmentFiles, type CutTail } from './open.js'
 import { HEADER_BYTES, RECORD_BYTES, recordHeader, segmentHeader } from './record.js'
 import { segmentOf, type Segment } from './segment.js'
 import { StoredSegments } from './stored-segments.js'
-import { asFull, codeOf, writeAll, writeAllSync } from './write.js'
+import { asFull, writeAll, writeAllSync } from './write.js'
 import { Signal } from '../../util/signal.js'
 
 const HEADS = ['small', 'bulk', 'kept'] as const
@@ -118,7 +119,7 @@ export class SegmentStore extends StoredSegments {
    * STORE_NEWER for segments of a later format, STORE_DAMAGED for a foreign one.
    */
   static open(dir: string, options: SegmentOptions): SegmentStore {
-    if (mkdirSync(dir, { recursive: true, mode: 0o700 }) !== undefined) syncDirectory(dirname(dir))
+    if (mkdirSync(dir, { recursive: true, mode: 0o700 }) !== undefined) fsyncPath(dirname(dir))
     return new SegmentStore(dir, options)
   }
 
@@ -583,15 +584,6 @@ export class SegmentStore extends StoredSegments {
   #stop(why: string, cause: unknown): DfsError {
     if (!this.#stopped) this.failed.emit(this.#stopped = fail('STORE_STOPPED', `${why}; the store has stopped`, cause))
     return this.#stopped
-  }
-}
-
-function syncDirectory(path: string): void {
-  const fd = openSync(path, constants.O_RDONLY | constants.O_DIRECTORY)
-  try {
-    fsyncSync(fd)
-  } finally {
-    closeSync(fd)
   }
 }
 

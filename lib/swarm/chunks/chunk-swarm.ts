@@ -13,6 +13,7 @@ import type { Arrived } from '../../order/engine.js'
 import { chunkId, sealedLength } from '../../seal/chunk.js'
 import type { Holders } from '../../cache/cache.js'
 import type { ChunkFetcher } from '../../maintenance/repair-progress.js'
+import { delay } from '../../util/wait.js'
 import { Confirmer, proofOf, type Audited } from './confirm-copies.js'
 import { Possession, type CustodyEffect } from './possession.js'
 import { ChunkExchange, type ExchangeEffect, type WantedChunk } from './chunk-exchange.js'
@@ -322,7 +323,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const has = () => new Set(this.#links.haveAll(heads))
     let have = has()
     for (let n = 0; n < CAUGHT_UP_TIMES && !this.#isClosed && [...this.#peers].some((peer) => !have.has(peer)); n++) {
-      await new Promise<void>((go) => void timers.after(CAUGHT_UP_MS, go))
+      await delay(timers, CAUGHT_UP_MS)
       have = has()
     }
     return (peer) => have.has(peer)

@@ -6,6 +6,7 @@ import { ELSEWHERE, type ChunkTable } from '../../store/chunk-table.js'
 import type { SegmentStore } from '../../store/segments/segments.js'
 import { Signal } from '../../util/signal.js'
 import type { Space } from '../../store/space.js'
+import { delay } from '../../util/wait.js'
 
 /** Sealed bytes that wait for the disk; what comes meanwhile is read and not kept, and fetched again another time. */
 const MAX_WAITING_BYTES = 48 << 20
@@ -66,7 +67,7 @@ export class Arrivals {
         await Promise.race(batches)
         continue
       }
-      if (this.#waitingBytes < BATCH_BYTES && !this.#isClosed) await new Promise<void>((go) => void this.#p.timers.after(GATHER_MS, go))
+      if (this.#waitingBytes < BATCH_BYTES && !this.#isClosed) await delay(this.#p.timers, GATHER_MS)
       let bytes = 0
       let n = 0
       while (n < this.#waiting.length && (n === 0 || bytes + this.#waiting[n]!.sealed.length <= BATCH_BYTES)) bytes += this.#waiting[n++]!.sealed.length

@@ -17,6 +17,7 @@ import { systemTimers } from '../../clock.js'
 import { MAX_CONNECTIONS, MAX_DHT_HANDSHAKES, MAX_DHT_HANDSHAKES_PER_S } from '../../limits.js'
 import { Alarm } from '../../util/alarm.js'
 import { BoundedMap } from '../../util/bounded-map.js'
+import { within } from '../../util/wait.js'
 import { Allowance } from './token-bucket.js'
 import { FrameGuard } from './frame-guard.js'
 import type { Role } from './handshake.js'
@@ -132,8 +133,8 @@ export class Dht {
     this.#refreshTimer.close()
     this.#relay.close()
     // Without a node that answers there is nobody to be told, and it would wait for them in vain.
-    if (this.#dht.toArray().length > 0) await withinMs(CLOSE_TIMEOUT_MS, this.#swarm.destroy())
-    await withinMs(FORCED_CLOSE_MS, this.#swarm.destroy({ force: true }))
+    if (this.#dht.toArray().length > 0) await within(CLOSE_TIMEOUT_MS, this.#swarm.destroy().catch(() => {}))
+    await within(FORCED_CLOSE_MS, this.#swarm.destroy({ force: true }).catch(() => {}))
   }
 
   /**
@@ -187,12 +188,4 @@ export class Dht {
       if (!this.#isClosed) this.#refreshLater()
     })
   }
-}
-
-async function withinMs(limitMs: number, work: Promise<unknown>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined
-  await Promise.race([work.catch(() => {}), new Promise((resolve) => {
-    timer = setTimeout(resolve, limitMs)
-  })])
-  clearTimeout(timer)
 }

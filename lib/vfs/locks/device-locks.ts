@@ -15,6 +15,7 @@ import type { Settings } from '../../tree/settings.js'
 import type { FileView } from '../views/file-view.js'
 import type { FileViews } from '../views/file-views.js'
 import type { Watchers } from '../watchers.js'
+import { delay } from '../../util/wait.js'
 import { Delegations, includes, isSame, type FileKey } from './delegations.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
 
@@ -135,7 +136,7 @@ export class DeviceLocks {
       // A permit for reading must not outlast the discovery that the database cannot be shared.
       if (mode !== call.mode) this.delegations.forget(file)
       if (!call.waits) return result
-      await new Promise<void>((resolve) => this.#host.timers.after(RETRY_MS * (1 + Math.random()), resolve))
+      await delay(this.#host.timers, RETRY_MS * (1 + Math.random()))
     }
     return 'EINTR'
   }

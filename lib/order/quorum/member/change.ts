@@ -7,6 +7,7 @@
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
 import type { Member } from '../etcd-api.js'
+import { delay } from '../../../util/wait.js'
 import type { MemberAdmin } from './admin.js'
 import { idOf, peerUrl } from './folder.js'
 import type { QuorumAnswer, QuorumRequest } from './request.js'
@@ -138,7 +139,7 @@ async function add(p: ChangeParts, id: string, removed: Member | undefined, voti
       } catch (e) {
         if (p.timers.nowMs() > untilMs || !p.isConnected(id)) throw fail('EIO', `${name} ${failure}: ${explain(e as Error)}`, e)
       }
-      await new Promise<void>((go) => { p.timers.after(POLL_MS, go) })
+      await delay(p.timers, POLL_MS)
       await check?.()
       tell()
     }

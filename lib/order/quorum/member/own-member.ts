@@ -3,6 +3,7 @@ import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
 import type { Warnings } from '../../../util/warnings.js'
+import { delay } from '../../../util/wait.js'
 import { MemberAdmin } from './admin.js'
 import { CLIENT_URL, idOf, peerUrl, type QuorumFolder, type QuorumView } from './folder.js'
 import { paceFor, type Pace } from './pace.js'
@@ -100,7 +101,7 @@ export class OwnMember {
       if (this.failure || timers.nowMs() > untilMs) throw fail(
         'EIO', `the etcd member of this device does not begin to work: ${warnings.all.at(-1) ?? this.#process?.logPath}`
       )
-      await new Promise<void>((go) => { timers.after(POLL_MS, go) })
+      await delay(timers, POLL_MS)
     }
   }
 

@@ -1,0 +1,19 @@
+/** Promises that wait on `Timers`, so that the simulator controls them. */
+import { systemTimers, type Timers } from '../clock.js'
+
+/** Resolves after `delayMs`. */
+export function delay(timers: Timers, delayMs: number): Promise<void> {
+  return new Promise((resolve) => void timers.after(delayMs, resolve))
+}
+
+/** Resolves after the callbacks that are already waiting on the event loop. */
+export function nextTurn(timers: Timers): Promise<void> {
+  return new Promise((resolve) => timers.soon(resolve))
+}
+
+/** Settles as `work` does, or resolves to undefined after `limitMs`. The work continues either way. */
+export function within<T>(limitMs: number, work: Promise<T>, timers = systemTimers): Promise<T | undefined> {
+  let cancel: () => void
+  const late = new Promise<undefined>((resolve) => (cancel = timers.after(limitMs, () => resolve(undefined))))
+  return Promise.race([work, late]).finally(() => cancel())
+}
