@@ -128,8 +128,6 @@ export interface Notifier {
    * another name now: what the kernel has below can stay. It says later whether nothing has the name.
    */
   invalEntry(parent: number, name: Buffer, isFree?: () => boolean): void
-  /** The name was deleted; tells watchers. */
-  deleted(parent: number, child: number, name: Buffer): void
   /** Resolves when the kernel has taken in all of these that came before. */
   drained(): Promise<void>
   /** Answers reads by itself where it is told what; absent: the driver hands over all of them. */

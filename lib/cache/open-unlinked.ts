@@ -57,8 +57,6 @@ export class OpenUnlinked {
     return [...this.#files.values()].map((f) => f.inode)
   }
 
-  get isEmpty(): boolean { return this.#files.size === 0 }
-
   /** Whether one of them, or a former version that is kept here, has this chunk. */
   async has(num: number): Promise<boolean> {
     try {

@@ -95,17 +95,6 @@ export async function isKeyFileSealed(path: string): Promise<boolean> {
   return (await readKeyFile(path)).sealed !== undefined
 }
 
-/** Seals the file under `next`, or leaves it open if there is none. `current` is asked if the file is sealed now. Errors as openKeyFile. */
-export async function changePassphrase(path: string, { current, next, cost }: {
-  current?: () => Promise<Buffer>
-  next?: Buffer
-  cost?: PassphraseCost
-}): Promise<void> {
-  const file = await readKeyFile(path)
-  const secrets = await unpack(file, path, current)
-  await writeKeyFile(path, { ...await pack(secrets, hex(file.incarnation, 16, path), next, cost), ...(file.another && { another: file.another }) })
-}
-
 /** The device goes on as a new incarnation (16 bytes). Needs no passphrase. */
 export async function setIncarnation(path: string, incarnation: Buffer): Promise<void> {
   const file = await readKeyFile(path)

@@ -17,7 +17,7 @@
 import { turn } from '../clock.js'
 import type { GcReport, OnProgress } from '../api.js'
 import { isDfsError } from '../errors.js'
-import { systemTimers, type Timers } from '../clock.js'
+import type { Timers } from '../clock.js'
 import type { FlushEngine } from '../file/flush.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
@@ -84,7 +84,7 @@ export interface CollectorHost {
   readonly posix: Posix
   readonly contentHashes: Pick<ContentHashes, 'across'>
   readonly tiering?: { has(segment: number): boolean }
-  readonly timers?: Timers
+  readonly timers: Timers
   /** `history`: while what was is kept, a file that is cut anew would keep its former chunks, too. */
   readonly replica: Pick<Replica, 'isShared' | 'history'>
 }
@@ -115,7 +115,7 @@ export class Collector {
 
   constructor(host: CollectorHost) {
     this.#p = host
-    this.#timers = host.timers ?? systemTimers
+    this.#timers = host.timers
     this.#ticker = new Alarm(this.#timers)
     const { db, chunks, store, journal, flusher, pool } = host
     const isStored = (segment: number) => host.tiering?.has(segment) ?? false

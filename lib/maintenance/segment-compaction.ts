@@ -50,7 +50,7 @@ export interface CompactorParts {
     passed(last: number): Promise<void>
   }
   /** A back end has the segment. */
-  isStored?(segment: number): boolean
+  isStored(segment: number): boolean
   /** A segment has gone. */
   removed?(path: string): void
   /** All chunks were looked at: bytes of each segment that something refers to. */
@@ -94,7 +94,7 @@ export class Compactor {
     for (const [n, size] of sizes) {
       const alive = live.get(n) ?? 0
       if (alive === 0) empty.push(n)
-      else if (alive < (size - HEADER_BYTES) * (this.#p.isStored?.(n) ? BELOW_STORED : BELOW)[why] || (sealed.has(n) && size < SMALL_SEGMENT_BYTES)) thin.push(n)
+      else if (alive < (size - HEADER_BYTES) * (this.#p.isStored(n) ? BELOW_STORED : BELOW)[why] || (sealed.has(n) && size < SMALL_SEGMENT_BYTES)) thin.push(n)
     }
     const inSegments = db.sql.prepare('SELECT num, off, len, id FROM chunk WHERE seg = ? AND num > ? ORDER BY num LIMIT 512')
     await this.#removeSegments(empty, report)

@@ -10,7 +10,7 @@ import { S_IFDIR, S_IFLNK, S_IFMT, S_IFREG } from '../log/fields.js'
 import { INO_HIGH } from '../log/ops.js'
 
 export { S_IFBLK, S_IFCHR, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG, S_IFSOCK } from '../log/fields.js'
-export const S_ISUID = 0o4000, S_ISGID = 0o2000, S_ISVTX = 0o1000, S_IXGRP = 0o0010
+export const S_ISUID = 0o4000, S_ISGID = 0o2000, S_IXGRP = 0o0010
 
 /** Inode flags, local to this device. */
 export const NEVER_LINKED = 1

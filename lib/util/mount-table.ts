@@ -21,9 +21,9 @@ export interface Mount {
 }
 
 /** Undefined where the system has no such table (macOS). */
-export async function readMountTable(pid: number | 'self' = 'self'): Promise<Mount[] | undefined> {
+export async function readMountTable(): Promise<Mount[] | undefined> {
   try {
-    return parseMountTable(await fs.readFile(`/proc/${pid}/mountinfo`, 'latin1'))
+    return parseMountTable(await fs.readFile('/proc/self/mountinfo', 'latin1'))
   } catch {
     return undefined
   }

@@ -83,7 +83,6 @@ export class Handlers {
     return {
       invalInode: () => {},
       invalEntry: (parent, name) => this.#paths.drop(parent, name),
-      deleted: (parent, _child, name) => this.#paths.drop(parent, name),
       drained: () => Promise.resolve(),
     }
   }

@@ -80,13 +80,6 @@ export class KernelNotifier implements Notifier {
     this.#send(parent, `e${at}`, invalEntry(parent, Buffer.from(at.slice(slash + 1), 'latin1'), flags))
   }
 
-  /** Also drops the parent's listing, and the child's attributes: the kernel sets nlink to 0, wrong where other links exist. */
-  deleted(parent: number, child: number, name: Buffer): void {
-    this.#send(parent, `d${parent}/${child}/${name.toString('latin1')}`, deleted(parent, child, name))
-    this.invalInode(parent, 0, 0)
-    this.invalInode(child, -1, 0)
-  }
-
   /** Resolves when all that was sent has been written to the kernel. */
   drained(): Promise<void> {
     return (this.#draining ??= this.#drain().finally(() => (this.#draining = undefined)))
@@ -154,14 +147,5 @@ export function invalEntry(parent: number, name: Buffer, flags = 0): Buffer {
   words[6] = name.length
   words[7] = flags
   bytes.set(name, OUT_HEADER + 16)
-  return bytes
-}
-
-export function deleted(parent: number, child: number, name: Buffer): Buffer {
-  const { bytes, words } = begin(Notify.DELETE, 24 + name.length + 1)
-  putU64(words, 4, parent)
-  putU64(words, 6, child)
-  words[8] = name.length
-  bytes.set(name, OUT_HEADER + 24)
   return bytes
 }

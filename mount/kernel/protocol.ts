@@ -19,7 +19,7 @@ export const Op = {
 } as const
 
 /** FUSE_NOTIFY_* */
-export const Notify = { INVAL_INODE: 2, INVAL_ENTRY: 3, DELETE: 6, INC_EPOCH: 8 } as const
+export const Notify = { INVAL_INODE: 2, INVAL_ENTRY: 3, INC_EPOCH: 8 } as const
 
 /** INIT flags. Those above bit 31 go into flags2, here as their number minus 32. */
 export const Init = {

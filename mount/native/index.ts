@@ -52,12 +52,8 @@ export interface Native {
   close(fd: number): number
   /** fallocate(2). mode: 0, or a sum of FALLOC_FL_KEEP_SIZE 1, PUNCH_HOLE 2, ZERO_RANGE 16. Blocks this thread. */
   fallocate(fd: number, mode: number, offset: number, length: number): number
-  /** sync_file_range(2): starts or awaits writing of pages; says nothing about durability. Blocks when asked to wait. */
-  syncFileRange(fd: number, offset: number, length: number, flags: number): number
   /** flock(2), exclusive, without waiting: -EAGAIN (-11) when another open file holds it. */
   lock(fd: number): number
-  /** preadv2(2) with RWF_NOWAIT: bytes read, or -EAGAIN (-11) when they are not in the page cache. */
-  preadNoWait(fd: number, buffer: Uint8Array, offset: number): number
   /** listxattr(2): the names, each with its closing NUL. Follows symlinks. Blocks this thread, as the next two. */
   listXattr(path: Uint8Array): Buffer | number
   /** getxattr(2). Follows symlinks. */

@@ -43,7 +43,7 @@ test('cached data, sizes, names, missing names and listings are believed until t
   t.alike((await fs.readdir(dir)).sort(), ['f', 'later', 'unheard-of'], 'a name the kernel did not know changes the listing')
 
   memfs.unlink(1, Buffer.from('later'))
-  mount.notifier.deleted(1, (await fs.stat(join(dir, 'later'))).ino, Buffer.from('later'))
+  mount.notifier.invalEntry(1, Buffer.from('later'))
   await mount.notifier.drained()
   await t.exception(fs.stat(join(dir, 'later')), /ENOENT/)
 })

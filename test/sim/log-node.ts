@@ -124,7 +124,7 @@ export class LogNode {
     }
     this.disk.sync()
     for (const log of logs) this.#delivered.delete(logKey(log.name))
-    this.#do(this.sync.adopted(this.net.nowMs, logs.map((log) => this.disk.heldLog(log))))
+    this.#do(this.sync.durable(this.net.nowMs, logs.map((log) => this.disk.heldLog(log))))
   }
 
   // --- effects ---

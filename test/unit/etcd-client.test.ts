@@ -4,9 +4,12 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type ServerHttp2Stream } from 'node:http2'
 import { connect, type AddressInfo } from 'node:net'
-import { CANCELLED, DEADLINE_EXCEEDED, EtcdClient, INTERNAL, UNAVAILABLE, type GrpcError } from '../../lib/order/quorum/etcd-client.js'
+import { CANCELLED, DEADLINE_EXCEEDED, EtcdClient, UNAVAILABLE, type GrpcError } from '../../lib/order/quorum/etcd-client.js'
 import { ended } from '../helpers/memmount.js'
 import { sleep } from '../helpers/run.js'
+
+/** The gRPC status of an answer that cannot be decoded. */
+const INTERNAL = 13
 
 /** { header: { revision: 7 } } */
 const ANSWER = Buffer.from([0, 0, 0, 0, 4, 0x0a, 0x02, 0x18, 0x07])

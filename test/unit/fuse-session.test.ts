@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import type { Interrupt, Operations } from '../../mount/operations.js'
 import { DirentSink } from '../../mount/kernel/dirents.js'
 import { PendingCall, asksToStop } from '../../mount/kernel/interrupt.js'
-import { deleted, invalEntry, invalInode } from '../../mount/kernel/notify.js'
+import { invalEntry, invalInode } from '../../mount/kernel/notify.js'
 import { Init, Op, getI64, getU64, putU64 } from '../../mount/kernel/protocol.js'
 import { Session, type SessionOptions } from '../../mount/kernel/session.js'
 import { MemFs } from '../helpers/memfs.js'
@@ -280,6 +280,4 @@ test('notifications have the layout of fuse.h', t => {
   const e = invalEntry(1, Buffer.from('abc'))
   t.alike([e.length, e.readUInt32LE(0), e.readInt32LE(4), e.readUInt32LE(24), e.readUInt32LE(28), e.toString('latin1', 32)], [36, 36, 3, 3, 0, 'abc\0'])
   t.is(invalEntry(1, Buffer.from('abc'), 1).readUInt32LE(28), 1)
-  const d = deleted(1, 2, Buffer.from('abc'))
-  t.alike([d.length, d.readInt32LE(4), d.readBigUInt64LE(24), d.readUInt32LE(32), d.toString('latin1', 40)], [44, 6, 2n, 3, 'abc\0'])
 })

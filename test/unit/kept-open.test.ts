@@ -53,7 +53,7 @@ test('what is elsewhere is named, and waited for until it is here', async (t) =>
   w.close(7)
   kept.tick()
   t.is(w.fewer, 1)
-  t.ok(kept.isEmpty)
+  t.is(kept.inodes.length, 0)
   await kept.close()
 })
 

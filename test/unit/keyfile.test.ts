@@ -3,7 +3,7 @@ import { chmodSync, readFileSync, readdirSync, statSync, writeFileSync } from 'n
 import { join } from 'node:path'
 import { createDevice, newIncarnation } from '../../lib/keys/device.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
-import { changePassphrase, createKeyFile, isKeyFileSealed, openKeyFile, setIncarnation } from '../../lib/keys/keyfile.js'
+import { createKeyFile, isKeyFileSealed, openKeyFile, setIncarnation } from '../../lib/keys/keyfile.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
@@ -62,19 +62,6 @@ test('with a passphrase nothing secret is in the file, and only the right one op
   const opened = await openKeyFile(path, { passphrase: say('correct horse') })
   t.is(opened.keys.capability(), keys.capability())
   t.ok(opened.isSealed)
-})
-
-test('the passphrase can be changed, taken away and set again', async (t) => {
-  const path = join(scratchDir(t), 'key')
-  await createKeyFile(path, { keys, device, passphrase: Buffer.from('one'), cost })
-  t.is(await codeOf(() => changePassphrase(path, { current: say('two'), next: Buffer.from('three'), cost })), 'PASSPHRASE_WRONG')
-  await changePassphrase(path, { current: say('one'), next: Buffer.from('two'), cost })
-  t.is(await codeOf(() => openKeyFile(path, { passphrase: say('one') })), 'PASSPHRASE_WRONG')
-  await changePassphrase(path, { current: say('two') })
-  t.is((await openKeyFile(path)).isSealed, false)
-  await changePassphrase(path, { next: Buffer.from('three'), cost })
-  t.alike((await openKeyFile(path, { passphrase: say('three') })).device, device)
-  t.is(statSync(path).mode & 0o777, 0o600)
 })
 
 test('a new incarnation needs no passphrase', async (t) => {

@@ -10,8 +10,7 @@ import type { EtcdAddress } from './address.js'
 import { ETCD_API } from './etcd-api.js'
 
 /** gRPC's status codes. */
-export const CANCELLED = 1, INVALID_ARGUMENT = 3, DEADLINE_EXCEEDED = 4, RESOURCE_EXHAUSTED = 8, INTERNAL = 13
-export const UNAVAILABLE = 14
+export const CANCELLED = 1, INVALID_ARGUMENT = 3, DEADLINE_EXCEEDED = 4, RESOURCE_EXHAUSTED = 8, UNAVAILABLE = 14
 
 /** The texts of etcd's api/v3rpc/rpctypes/error.go, by which its own client goes, too. */
 const AUTH_IS_OFF = 'authentication is not enabled'

@@ -2,10 +2,8 @@
  * Where whole segments can lie instead of the store's disk: the contract that every back end keeps, and that test/unit/backends.test.ts
  * tries on each. docs/backends.md is the guide for writing one.
  *
- * Names are given by dfs: lower-case letters, digits and slashes, at most MAX_NAME_CHARS. An object is put once and never changed.
+ * Names are given by dfs: lower-case letters, digits and slashes, at most 80 characters. An object is put once and never changed.
  */
-
-export const MAX_NAME_CHARS = 80
 
 export interface StoredObject { name: string; bytes: number }
 

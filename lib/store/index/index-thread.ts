@@ -9,8 +9,7 @@ import { fail } from '../../errors.js'
 import { areThreadsKept, endThread, startThread } from '../../util/threads.js'
 import type { Database } from './database.js'
 
-type Value = string | number | Buffer | null
-export type IndexJob = { id: number } & ({ type: 'checkpoint' } | { type: 'query'; text: string; values: Value[]; isRaw: boolean })
+export type IndexJob = { id: number } & ({ type: 'checkpoint' } | { type: 'query'; text: string })
 export type IndexAnswer = { id: number } & ({ rows: unknown[] } | { error: { message: string; code: string | undefined } })
 type NewJob = IndexJob extends infer J ? (J extends IndexJob ? Omit<J, 'id'> : never) : never
 interface Pending { job: NewJob; resolve(rows: unknown[]): void; reject(e: Error): void }
@@ -46,9 +45,9 @@ export class IndexThread {
     return done as { log: number; checkpointed: number }
   }
 
-  /** Rows of a query that changes nothing, as objects, or as arrays if `raw`. */
-  async all<T>(text: string, values: Value[] = [], { raw = false } = {}): Promise<T[]> {
-    return await this.#ask({ type: 'query', text, values, isRaw: raw }) as T[]
+  /** Rows of a query that changes nothing, as objects. */
+  async all<T>(text: string): Promise<T[]> {
+    return await this.#ask({ type: 'query', text }) as T[]
   }
 
   #ask(job: NewJob): Promise<unknown[]> {
@@ -96,7 +95,7 @@ export class IndexThread {
   }
 
   #doHere(job: NewJob): unknown[] {
-    if (job.type === 'query') return this.#db.sql.prepare(job.text).raw(job.isRaw).all(...job.values)
+    if (job.type === 'query') return this.#db.sql.prepare(job.text).all()
     // Within the open transaction there is none to be made: the log grows until there is a thread again.
     return [{ log: 0, checkpointed: 0 }]
   }

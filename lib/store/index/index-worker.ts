@@ -11,7 +11,7 @@ serveThread<{ path: string }, IndexJob>(({ path }, post) => {
     take(job) {
       let answer: IndexAnswer
       try {
-        const rows = job.type === 'checkpoint' ? sql.pragma('wal_checkpoint(PASSIVE)') as unknown[] : sql.prepare(job.text).raw(job.isRaw).all(...job.values)
+        const rows = job.type === 'checkpoint' ? sql.pragma('wal_checkpoint(PASSIVE)') as unknown[] : sql.prepare(job.text).all()
         answer = { id: job.id, rows }
       } catch (e) {
         answer = { id: job.id, error: { message: (e as Error).message, code: (e as { code?: string }).code } }

@@ -21,7 +21,7 @@ export type SyncEffect =
    * ones have come by `deliver` (which proves it), then go on as a new incarnation and call `setOwn`.
    */
   | { type: 'ownAhead'; peer: Peer; log: LogName; seq: number }
-  /** Nobody connected can serve entry `from`, this peer has dropped it after stability: take a snapshot, then call `adopted`. */
+  /** Nobody connected can serve entry `from`, this peer has dropped it after stability: take a snapshot, then call `durable`. */
   | { type: 'needSnapshot'; peer: Peer; log: LogName; from: number }
   /** A peer holds our own log durably up to `seq`. */
   | { type: 'receipt'; peer: Peer; log: LogName; seq: number }

@@ -143,11 +143,6 @@ export class LogSync {
     return this.#end()
   }
 
-  /** A snapshot was taken in, or our state was replaced: as `durable`, with logs that may have jumped ahead. */
-  adopted(nowMs: number, logs: HeldLog[]): SyncEffect[] {
-    return this.durable(nowMs, logs)
-  }
-
   /** Logs are shorter than they were, for others have another history: everybody is told, and the rest is asked for again. */
   cutBack(nowMs: number, logs: { name: LogName; seq: number }[], held: HeldLog[]): SyncEffect[] {
     this.#intake.nowMs = nowMs
@@ -235,9 +230,6 @@ export class LogSync {
 
   /** Connected peers that hold each of these logs durably up to there. */
   haveAll(heads: readonly LogHead[]): Peer[] { return [...this.#peers.keys()].filter((peer) => heads.every((head) => this.holds(peer, head, head.seq))) }
-
-  /** Whether a peer has another history of a log. */
-  isApart(peer: Peer): boolean { return this.#intake.claims.isApart(peer) }
 
   /** As Claims.stuck. */
   stuck(isBelieved: (peer: Peer) => boolean): { log: LogName; seq: number }[] { return this.#intake.claims.stuck(isBelieved) }

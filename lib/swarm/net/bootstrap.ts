@@ -59,8 +59,6 @@ export class Bootstrap {
   get address(): string { return `${this.host}:${this.port}` }
   /** All UDP ports that must be open. */
   get ports(): number[] { return this.#nodes.map((_, i) => this.port + i) }
-  /** Nodes of the DHT that the first one knows; its own others among them. */
-  get known(): number { return this.#nodes[0]?.toArray().length ?? 0 }
 
   async close(): Promise<void> {
     await Promise.allSettled(this.#nodes.splice(0).reverse().map((node) => node.destroy()))

@@ -87,11 +87,6 @@ export class Dht {
     this.#refreshLater()
   }
 
-  /** When this device is announced and the first look-up is over. */
-  async announced(): Promise<void> {
-    await this.#discovery.flushed()
-  }
-
   /** A device that is a member: it is let in, and where it has no TCP link, reached for. */
   want(peer: Buffer, isWanted: boolean): void {
     const name = b4a.toString(peer, 'hex')

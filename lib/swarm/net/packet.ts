@@ -27,7 +27,7 @@ export const KIND = {
 /** From this length on a message lies in lent memory. */
 const LENT_MESSAGE_BYTES = 16 * 1024
 
-export const LANES = ['now', 'bulk'] as const
+/** 0 is the lane 'now', 1 the lane 'bulk'. */
 export type LaneIndex = 0 | 1
 
 /** kind, version, MAC */

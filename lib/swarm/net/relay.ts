@@ -50,8 +50,6 @@ export class Relay {
     }
   }
 
-  get relayed(): number { return this.#users.size }
-
   isUser(publicKey: Uint8Array): boolean { return b4a.equals(publicKey, this.#user) }
   /** False: there are too many. */
   get hasRoom(): boolean { return this.#users.size < MAX_RELAYED }
