@@ -5,6 +5,7 @@
  */
 import type { DriveApi, Path } from '../api.js'
 import { isDfsError } from '../errors.js'
+import { bytes as bytesOf } from '../vfs/paths.js'
 
 export interface Match {
   path: Path
@@ -153,10 +154,6 @@ async function keep(paths: Buffer[], test: (path: Buffer) => Promise<boolean>): 
 
 function unique(paths: Buffer[]): Buffer[] {
   return [...new Map(paths.map((path) => [path.toString('latin1'), path])).values()]
-}
-
-function bytesOf(path: Path): Buffer {
-  return typeof path === 'string' ? Buffer.from(path) : path
 }
 
 function split(path: Path): Buffer[] {

@@ -1,5 +1,7 @@
 /** Server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
 import type { FastifyReply } from 'fastify'
+import { Alarm } from '../util/alarm.js'
+import { systemTimers } from '../clock.js'
 import { onClosed } from './cancellation.js'
 
 /** Progress is for eyes. */
@@ -12,15 +14,15 @@ export const UNBUFFERED = { 'cache-control': 'no-store', 'x-accel-buffering': 'n
 
 export class Events {
   readonly #reply: FastifyReply
-  readonly #timer: NodeJS.Timeout
+  readonly #alarm = new Alarm(systemTimers)
   #toldMs = -Infinity
 
   constructor(reply: FastifyReply) {
     this.#reply = reply.hijack()
     reply.raw.writeHead(200, { ...UNBUFFERED, 'content-type': 'text/event-stream', 'x-content-type-options': 'nosniff' })
     reply.raw.flushHeaders()
-    this.#timer = setInterval(() => reply.raw.write(':\n\n'), ALIVE_MS).unref()
-    onClosed(reply.raw, () => clearInterval(this.#timer))
+    this.#alarm.every(ALIVE_MS, () => reply.raw.write(':\n\n'))
+    onClosed(reply.raw, () => this.#alarm.close())
   }
 
   progress(progress: object): void {
@@ -33,7 +35,7 @@ export class Events {
   send(event: string, value: unknown): void { this.#reply.raw.write(`event: ${event}\ndata: ${JSON.stringify(value)}\n\n`) }
 
   end(event: 'done' | 'failed', value: unknown): void {
-    clearInterval(this.#timer)
+    this.#alarm.close()
     this.send(event, value)
     this.#reply.raw.end()
   }

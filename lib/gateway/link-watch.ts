@@ -5,11 +5,12 @@
  * through, and how long the logs were then. If the inodes are others now, the ops since then tell for how long the path
  * was empty. That also holds for changes that were made while the server was off, or arrive from another device in one go.
  */
-import { toMs } from '../clock.js'
+import { systemTimers, toMs } from '../clock.js'
 import { Drive } from '../drive.js'
 import type { Op } from '../log/ops.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { split } from '../vfs/path-api.js'
+import { Alarm } from '../util/alarm.js'
 import type { AccessFile } from './access-file.js'
 import type { LinkTarget, Share } from './access-records.js'
 import { pathFrom } from './answers.js'
@@ -26,7 +27,7 @@ interface Event { timeMs: number; isGiven: boolean }
 export class LinkWatch {
   readonly #host: Host
   readonly #access: AccessFile
-  readonly #timer: NodeJS.Timeout
+  readonly #alarm = new Alarm(systemTimers)
   /** By secret: later log heads than the stored ones, at which the link's target was still the same. */
   readonly #heads = new Map<string, LinkTarget['heads']>()
   /** By secret: since when the path has been seen to be empty. */
@@ -38,7 +39,7 @@ export class LinkWatch {
     this.#host = host
     this.#access = access
     let hasFailed = false
-    this.#timer = setInterval(() => {
+    this.#alarm.every(CHECK_MS, () => {
       try {
         if (!host.ready?.()) this.#tick()
         hasFailed = false
@@ -46,7 +47,7 @@ export class LinkWatch {
         if (!hasFailed) onFault('checking the links', error)
         hasFailed = true
       }
-    }, CHECK_MS).unref()
+    })
   }
 
   /** Brings these links up to date in the access file; by default all that work. */
@@ -65,7 +66,7 @@ export class LinkWatch {
 
   /** Stores the log heads, so that the next server need not read further back. May be called twice. */
   close(): void {
-    clearInterval(this.#timer)
+    this.#alarm.close()
     const changes = new Map<string, Pick<Share, 'target'>>()
     for (const { secret, target } of this.#heads.size > 0 ? this.#access.read().shares : []) {
       const heads = this.#heads.get(secret)

@@ -7,7 +7,7 @@
  */
 import type { NetworkStatus, PeerStatus } from '../api.js'
 import type { NetworkConfig } from '../config.js'
-import type { Clock } from '../clock.js'
+import { systemTimers, type Clock } from '../clock.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import { isDfsError } from '../errors.js'
 import type { Database } from '../store/index/database.js'
@@ -16,6 +16,7 @@ import { keepAddresses, keptAddresses, knownPeers, lastPort, noteSeen, rememberP
 import type { NetStatus } from '../swarm/net/link.js'
 import { Swarm, type SwarmOptions } from '../swarm/swarm.js'
 import type { Journal } from '../log/journal.js'
+import { Alarm } from '../util/alarm.js'
 
 /** So often it is noted who is connected; a daemon that is killed has lost no more. */
 const NOTE_MS = 600_000
@@ -42,13 +43,13 @@ export class ServedNetwork implements DriveNetwork {
   readonly #drive: Served
   readonly #swarm: Swarm
   readonly #config: NetworkConfig
-  readonly #timer: NodeJS.Timeout
+  readonly #alarm = new Alarm(systemTimers)
 
   private constructor(drive: Served, swarm: Swarm, config: NetworkConfig) {
     this.#drive = drive
     this.#swarm = swarm
     this.#config = config
-    this.#timer = setInterval(() => this.#note(), NOTE_MS).unref()
+    this.#alarm.every(NOTE_MS, () => this.#note())
   }
 
   /**
@@ -103,7 +104,7 @@ export class ServedNetwork implements DriveNetwork {
   }
 
   close(): Promise<void> {
-    clearInterval(this.#timer)
+    this.#alarm.close()
     this.#note()
     return this.#swarm.close()
   }

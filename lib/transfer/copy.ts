@@ -13,6 +13,7 @@
  */
 import type { Dirent, FileHandle, OnProgress, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
+import { bytes as bytesOf } from '../vfs/paths.js'
 import { blocksOf } from './content.js'
 import { HostFiles, join, type Files } from './host.js'
 import { Group, Slots } from './slots.js'
@@ -335,10 +336,6 @@ export async function destinations(from: Pick<Files, 'stat'> | undefined, to: Pi
 /** Tells a file that may be copied under another of its names already. */
 export function linkKey({ type, nlink, dev, ino }: Stats & { dev?: number }): string | undefined {
   return type === 'file' && nlink > 1 ? `${dev ?? 0}:${ino}` : undefined
-}
-
-function bytesOf(path: Path): Buffer {
-  return typeof path === 'string' ? Buffer.from(path) : path
 }
 
 function withoutSlashes(path: Path): Path {

@@ -6,7 +6,7 @@ import { closeSync, constants, lstatSync, openSync, readdirSync, readSync, type 
 import * as fs from 'node:fs/promises'
 import type { Dirent, DriveApi, FileHandle, FileType, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
-import { beside } from '../vfs/paths.js'
+import { beside, bytes as bytesOf } from '../vfs/paths.js'
 import { clearDead, ourselves, temporaryName } from './temporary.js'
 
 /** A disk or a server had to be asked: the next ones are asked for side by side, by other threads. */
@@ -194,8 +194,6 @@ export class HostFiles implements Files {
     return temporary
   }
 }
-
-const bytesOf = (path: Path) => (typeof path === 'string' ? Buffer.from(path) : path)
 
 /** Linux errno values that the calls for extended attributes give. */
 const XATTR_CODES: Record<number, DfsErrorCode> = {

@@ -14,6 +14,8 @@ import type { Host, OnFault } from '../host.js'
 import { FOLDER } from '../drive-uploads.js'
 import { compose } from '../incoming.js'
 import { BoundedMap } from '../../util/bounded-map.js'
+import { Alarm } from '../../util/alarm.js'
+import { systemTimers } from '../../clock.js'
 import type { ChecksumPlan, StoredChecksum } from './checksums.js'
 import { S3Error } from './errors.js'
 import { encodeNote, NOTE } from './notes.js'
@@ -55,16 +57,16 @@ export class Uploads {
   readonly #host: Host
   readonly #done = new BoundedMap<string, Completed & Pick<Upload, 'bucket' | 'key'>>(MAX_REMEMBERED)
   readonly #completing = new Set<string>()
-  readonly #timer: NodeJS.Timeout
+  readonly #alarm = new Alarm(systemTimers)
 
   constructor(host: Host, onFault: OnFault) {
     this.#host = host
     const sweep = (): void => void this.#sweep().catch((error: unknown) => onFault('removing old uploads of S3', error))
     sweep()
-    this.#timer = setInterval(sweep, SWEEP_MS).unref()
+    this.#alarm.every(SWEEP_MS, sweep)
   }
 
-  close(): void { clearInterval(this.#timer) }
+  close(): void { this.#alarm.close() }
 
   async begin(wish: Omit<Upload, 'id' | 'startedMs'>): Promise<Upload> {
     if ((await this.#ids()).length >= MAX_UPLOADS) throw new S3Error('SlowDown', `${MAX_UPLOADS} multipart uploads have begun and not ended; end some`)
