@@ -51,8 +51,9 @@ const ON_DISK = [
   ...within('posix', 'fsrand past-cache addon-reads write-paths'),
   ...within('unit', 'checkpoint journaled-writes mapped-sync redo segments'),
   'order/mounts',
-  // The systemd that it boots has its own /dev.
+  // These replace /dev, and with it /dev/shm.
   'network/service',
+  'crash/bad-input-mount',
 ]
 
 /** Files that watch threads start or end. The processes of all others keep threads for the next drive. */
