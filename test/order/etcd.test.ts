@@ -28,7 +28,8 @@ test('a name is taken once on two mounts, and a restarted daemon goes on', {
   mkdirSync(a.path('lock'))
   t.is(errnoOf(() => mkdirSync(b.path('lock'))), 'EEXIST')
   rmdirSync(b.path('lock'))
-  t.is(errnoOf(() => mkdirSync(a.path('lock'))), 'none')
+  // The kernel refuses by itself until it hears that the name is gone.
+  t.ok(await until('the name is free', () => errnoOf(() => mkdirSync(a.path('lock'))) === 'none'))
 
   writeFileSync(a.path('small'), 'a few words')
   writeFileSync(a.path('large'), Buffer.alloc(300_000, 'large '))
