@@ -323,12 +323,6 @@ export class CausalEngine implements DriveEngine, LocalOps {
     return e ? e.seq - 1 : this.applied(inc)
   }
 
-  /** Whether everything that an entry with this context has seen is applied. */
-  isReady(context: Iterable<[inc: number, seq: number]>): boolean {
-    for (const [inc, seq] of context) if ((this.#applied.get(inc) ?? 0) < seq) return false
-    return true
-  }
-
   /** Counter of the op that the next entry of an incarnation begins with. */
   nextOp(inc: number): number {
     const e = this.timeline.find(inc, this.applied(inc))
