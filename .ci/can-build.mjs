@@ -22,8 +22,10 @@ function address() {
 
 if (!existsSync('node_modules/typescript')) {
   const isFetched = /[\\/]git-clone[^\\/]*$/.test(process.cwd())
-  console.error(isFetched
-    ? `dfs: npm cannot build a package from git with -g; run npm install -g "$(npm pack --silent '${address()}')"`
-    : `dfs: the tools of the build are missing; run npm ci --prefix ${process.cwd()}`)
+  console.error(
+    isFetched
+      ? `dfs: npm cannot build a package from git with -g; run npm install -g "$(npm pack --silent '${address()}')"`
+      : `dfs: the tools of the build are missing; run npm ci --prefix ${process.cwd()}`,
+  )
   process.exit(1)
 }

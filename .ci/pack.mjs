@@ -14,7 +14,11 @@ const modules = ['bin', 'lib', 'mount']
   .filter((name) => name.endsWith('.js') && !name.startsWith(join('lib', 'gateway', 'page', '/')))
   .sort()
 /** Threads are started from files of their own. */
-const threads = new Map(modules.filter((name) => /(^|\/|-)worker\.js$/.test(name)).map((name) => [name, name.replaceAll('/', '-').replace(/\.js$/, '')]))
+const threads = new Map(
+  modules
+    .filter((name) => /(^|\/|-)worker\.js$/.test(name))
+    .map((name) => [name, name.replaceAll('/', '-').replace(/\.js$/, '')]),
+)
 /** As whoever runs what was compiled calls it. */
 const id = await (await import(join(dist, 'lib/util/program.js'))).runningProgram()
 
@@ -23,11 +27,20 @@ const id = await (await import(join(dist, 'lib/util/program.js'))).runningProgra
  * each thread: that takes as long as they do.
  */
 const REQUIRED = [
-  'sodium-native', '@napi-rs/blake-hash', 'better-sqlite3', 'commander', 'b4a', 'noise-handshake', 'noise-curve-ed', 'hyperdht', 'hyperswarm',
+  'sodium-native',
+  '@napi-rs/blake-hash',
+  'better-sqlite3',
+  'commander',
+  'b4a',
+  'noise-handshake',
+  'noise-curve-ed',
+  'hyperdht',
+  'hyperswarm',
   'blind-relay',
 ]
 const imports = new RegExp(`^import (.+) from '(${REQUIRED.join('|')})';$`, 'gm')
-const required = (whole, names, name) => `const ${names.replaceAll(' as ', ': ')} = /* @__PURE__ */ packageOf('${name}');`
+const required = (whole, names, name) =>
+  `const ${names.replaceAll(' as ', ': ')} = /* @__PURE__ */ packageOf('${name}');`
 
 /** All packed files lie in one folder: a module finds what lies beside it as if it were still where it was compiled. */
 const placed = {
@@ -49,12 +62,26 @@ const placed = {
 
 const { metafile } = await build({
   entryPoints: {
-    'command-line': join(dist, 'bin/command-line.js'), 'daemon-process': join(dist, 'bin/daemon-process.js'),
+    'command-line': join(dist, 'bin/command-line.js'),
+    'daemon-process': join(dist, 'bin/daemon-process.js'),
     ...Object.fromEntries([...threads].map(([name, thread]) => [thread, join(dist, name)])),
   },
-  outdir: out, bundle: true, splitting: true, format: 'esm', platform: 'node', target: 'node20', packages: 'external', chunkNames: 'part-[hash]', legalComments: 'none',
-  banner: { js: "import { createRequire as requireFrom } from 'node:module'; const packageOf = requireFrom(import.meta.url);" },
-  define: { PACKED_PROGRAM: JSON.stringify(id) }, plugins: [placed], metafile: true, logLevel: 'warning',
+  outdir: out,
+  bundle: true,
+  splitting: true,
+  format: 'esm',
+  platform: 'node',
+  target: 'node20',
+  packages: 'external',
+  chunkNames: 'part-[hash]',
+  legalComments: 'none',
+  banner: {
+    js: "import { createRequire as requireFrom } from 'node:module'; const packageOf = requireFrom(import.meta.url);",
+  },
+  define: { PACKED_PROGRAM: JSON.stringify(id) },
+  plugins: [placed],
+  metafile: true,
+  logLevel: 'warning',
 })
 writeFileSync(join(out, 'id'), id)
 const made = new Set(['id', ...Object.keys(metafile.outputs).map((path) => relative(out, resolve(path)))])

@@ -14,7 +14,8 @@ function clean(dir) {
     if (path === PAGE) continue
     if (entry.isDirectory()) clean(path)
     // Tests keep programs here that they compiled from C.
-    else if (/\.(?:js|d\.ts)$/.test(path) && !existsSync(path.replace(/\.(?:js|d\.ts)$/, '.ts'))) rmSync(join('dist', path))
+    else if (/\.(?:js|d\.ts)$/.test(path) && !existsSync(path.replace(/\.(?:js|d\.ts)$/, '.ts')))
+      rmSync(join('dist', path))
   }
   if (!existsSync(dir) && readdirSync(join('dist', dir)).length === 0) rmdirSync(join('dist', dir))
 }

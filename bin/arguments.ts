@@ -57,5 +57,7 @@ export function escaped(bytes: Buffer): string {
 export function pathOf(argument: string): Path {
   // With this flag only those that are alone match.
   if (!/[\udc80-\udcff]/u.test(argument)) return argument
-  return Buffer.concat([...argument].map((c) => (/^[\udc80-\udcff]$/u.test(c) ? Buffer.from([c.charCodeAt(0) - 0xdc00]) : Buffer.from(c))))
+  return Buffer.concat(
+    [...argument].map((c) => (/^[\udc80-\udcff]$/u.test(c) ? Buffer.from([c.charCodeAt(0) - 0xdc00]) : Buffer.from(c))),
+  )
 }

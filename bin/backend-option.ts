@@ -7,18 +7,25 @@ import { parseSize } from './amounts.js'
 import type { Context } from './context.js'
 
 export function backendOption(): Option {
-  return new Option('--backend <address>', 'where content is kept: s3://BUCKET/PREFIX?endpoint=URL, or a folder on any mounted file system (see dfs backend)')
+  return new Option(
+    '--backend <address>',
+    'where content is kept: s3://BUCKET/PREFIX?endpoint=URL, or a folder on any mounted file system (see dfs backend)',
+  )
 }
 
 /** A path, 'disk', or a URL. USAGE if it names nothing, or there are no access keys. */
-export async function readBackend(context: Pick<Context, 'notice'>, text: string, cache?: string): Promise<SetBackendOptions> {
+export async function readBackend(
+  context: Pick<Context, 'notice'>,
+  text: string,
+  cache?: string,
+): Promise<SetBackendOptions> {
   const cacheBytes = cache === undefined ? {} : { cacheBytes: parseSize('--cache', cache, '', true) }
   if (text === 'disk') return { address: null, ...cacheBytes }
   const { tryBackend } = await import('../lib/store/backends/probe.js')
   const { loadModule, parseAddress } = await import('../lib/store/backends/load.js')
   const address = parseAddress(/^\.{0,2}\//.test(text) ? pathToFileURL(resolve(text)).href : text)
   const module = await loadModule(address)
-  const credentials = await module.credentials?.(address, process.env) ?? {}
+  const credentials = (await module.credentials?.(address, process.env)) ?? {}
   // The address alone must say where content lies: `dfs backend status` shows it, and it tells two providers apart.
   if (address.protocol === 's3:' && credentials.endpoint && !address.searchParams.has('endpoint')) {
     address.search += `${address.search && '&'}endpoint=${encodeURIComponent(credentials.endpoint).replace(/%3A|%2F/g, decodeURIComponent)}`

@@ -14,11 +14,18 @@ const COLUMNS = [14, 9, ID_CHARS] as const
 export async function writeChunks(page: NextPage, nameOf: NameOf): Promise<void> {
   const first = await page(0)
   await writeLine(`SHA-256:      ${first.hash ?? UNKNOWN}\n`)
-  await writeLine(`${'offset'.padStart(COLUMNS[0])}  ${'length'.padStart(COLUMNS[1])}  ${'chunk'.padEnd(COLUMNS[2])}  on`)
+  await writeLine(
+    `${'offset'.padStart(COLUMNS[0])}  ${'length'.padStart(COLUMNS[1])}  ${'chunk'.padEnd(COLUMNS[2])}  on`,
+  )
   const names = (holders: readonly ChunkHolder[]): string => holders.map((holder) => visible(nameOf(holder))).join(', ')
   for await (const { offset, length, id, holders, planned } of chunksFrom(first, page)) {
-    const where = [names(holders) || 'no device that is known', ...(planned.length > 0 ? [`to come: ${names(planned)}`] : [])].join('; ')
-    await writeLine(`${String(offset).padStart(COLUMNS[0])}  ${String(length).padStart(COLUMNS[1])}  ${id.slice(0, ID_CHARS)}  ${where}`)
+    const where = [
+      names(holders) || 'no device that is known',
+      ...(planned.length > 0 ? [`to come: ${names(planned)}`] : []),
+    ].join('; ')
+    await writeLine(
+      `${String(offset).padStart(COLUMNS[0])}  ${String(length).padStart(COLUMNS[1])}  ${id.slice(0, ID_CHARS)}  ${where}`,
+    )
   }
 }
 
@@ -42,4 +49,3 @@ async function* chunksFrom(first: FileChunks, page: NextPage): AsyncGenerator<Fi
     next = more.next
   }
 }
-

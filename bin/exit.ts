@@ -11,7 +11,9 @@ export function exit(code: number): never {
     try {
       // A terminal that hung up is none any more.
       if (fstatSync(fd).isCharacterDevice() && !isatty(fd)) closeSync(fd)
-    } catch { /* closed already */ }
+    } catch {
+      /* closed already */
+    }
   }
   process.exit(code)
 }

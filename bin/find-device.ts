@@ -16,17 +16,34 @@ export async function findDevice(drive: DriveApi, given: string): Promise<{ id: 
   const devices = await drive.devices()
   const alike = (text: string): string => text.normalize('NFC').trim().toLowerCase()
   const named = (isIt: (name: string) => boolean): DeviceStatus[] =>
-    devices.filter((d) => (given.length >= MIN_PREFIX_CHARS && d.device.startsWith(given.toLowerCase())) || (d.role !== 'guest' && isIt(d.name)))
+    devices.filter(
+      (d) =>
+        (given.length >= MIN_PREFIX_CHARS && d.device.startsWith(given.toLowerCase())) ||
+        (d.role !== 'guest' && isIt(d.name)),
+    )
   const exactly = named((name) => name === given)
   const matching = exactly.length > 0 ? exactly : named((name) => alike(name) === alike(given))
   if (matching.length === 1) return { id: matching[0].device, name: matching[0].name }
-  if (matching.length > 1) throw usage(`${matching.length} devices are called ${given}, or begin with it; give the id: ${matching.map(described).join(', ')}`)
+  if (matching.length > 1)
+    throw usage(
+      `${matching.length} devices are called ${given}, or begin with it; give the id: ${matching.map(described).join(', ')}`,
+    )
   if (given.length >= 52) return { id: given, name: given.slice(0, SHOWN_CHARS) }
   throw fail('ENOENT', `no device is called ${given}, or begins with it; dfs devices lists them, or give its whole id`)
 }
 
 /** One of several that have the same name. */
-function described(d: DeviceStatus): string { return `${d.device.slice(0, SHOWN_CHARS)} (${d.name}, ${seen(d)})` }
+function described(d: DeviceStatus): string {
+  return `${d.device.slice(0, SHOWN_CHARS)} (${d.name}, ${seen(d)})`
+}
 
 /** When the others have last heard of it. */
-export function seen({ isThisDevice, isConnected, lastSeenMs }: DeviceStatus): string { return isThisDevice ? 'this device' : isConnected ? 'connected' : lastSeenMs === null ? 'never' : formatAge(lastSeenMs) }
+export function seen({ isThisDevice, isConnected, lastSeenMs }: DeviceStatus): string {
+  return isThisDevice
+    ? 'this device'
+    : isConnected
+      ? 'connected'
+      : lastSeenMs === null
+        ? 'never'
+        : formatAge(lastSeenMs)
+}

@@ -3,7 +3,26 @@ import type { Command } from 'commander'
 import type { Config } from '../lib/config.js'
 import { fail } from '../lib/errors.js'
 
-const HERE = new Set(['create', 'join', 'mount', 'unmount', 'key', 'serve', 'http', 's3', 'webdav', 'token', 'web', 'share', 'service', 'stop', 'bootstrap', 'completion', 'cluster', 'verify'])
+const HERE = new Set([
+  'create',
+  'join',
+  'mount',
+  'unmount',
+  'key',
+  'serve',
+  'http',
+  's3',
+  'webdav',
+  'token',
+  'web',
+  'share',
+  'service',
+  'stop',
+  'bootstrap',
+  'completion',
+  'cluster',
+  'verify',
+])
 /** They touch no drive, whatever the environment says. */
 const WITHOUT_DRIVE = new Set(['bootstrap', 'completion', 'cluster', 'verify'])
 
@@ -11,7 +30,10 @@ const WITHOUT_DRIVE = new Set(['bootstrap', 'completion', 'cluster', 'verify'])
 export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): void {
   const name = nameOf(command)
   if (!node || !HERE.has(name) || (node.from === 'environment' && WITHOUT_DRIVE.has(name))) return
-  throw fail('USAGE', `dfs ${name} is about this machine, and not for a node elsewhere; ${node.from === 'option' ? 'leave out --node' : 'unset DFS_NODE, or name the store with --store'}`)
+  throw fail(
+    'USAGE',
+    `dfs ${name} is about this machine, and not for a node elsewhere; ${node.from === 'option' ? 'leave out --node' : 'unset DFS_NODE, or name the store with --store'}`,
+  )
 }
 
 /** The names of all commands that work on a store. `command` is any command of the program. */
@@ -21,4 +43,6 @@ export function storeCommands(command: Command): string[] {
 }
 
 /** Of `dfs service install`: service. */
-function nameOf(command: Command): string { return command.parent?.parent ? nameOf(command.parent) : command.name() }
+function nameOf(command: Command): string {
+  return command.parent?.parent ? nameOf(command.parent) : command.name()
+}

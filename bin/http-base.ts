@@ -8,12 +8,16 @@ import type { Context } from './context.js'
 import { httpRequest } from './http-options.js'
 
 /** `local`: its address for this machine; `outer`: for others, null while it serves this one alone. */
-export interface HttpBase { local: string; outer: string | null }
+export interface HttpBase {
+  local: string
+  outer: string | null
+}
 
 /** Starts the server if it is off. */
 export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { daemon: Client }> {
   const daemon = await context.daemon()
-  if (!daemon) throw fail('DAEMON_UNREACHABLE', 'no daemon runs for this store; start one with dfs mount DIR, or dfs serve')
+  if (!daemon)
+    throw fail('DAEMON_UNREACHABLE', 'no daemon runs for this store; start one with dfs mount DIR, or dfs serve')
   const address = (await daemon.status()).http ?? (await daemon.http(httpRequest(undefined, context.config))).address!
   return { daemon, ...baseOf(address, access.read().http) }
 }

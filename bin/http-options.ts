@@ -1,12 +1,27 @@
 /** Where HTTP is served, as commands and settings say it. */
 import { resolve } from 'node:path'
 import { Option, type Command } from 'commander'
-import { DEFAULT_HTTP_HOST, DEFAULT_HTTP_PORT, DEFAULT_PORTS, SERVER_TITLES, type HttpRequest, type ServerKind, type ServerSettings } from '../lib/client/http-request.js'
+import {
+  DEFAULT_HTTP_HOST,
+  DEFAULT_HTTP_PORT,
+  DEFAULT_PORTS,
+  SERVER_TITLES,
+  type HttpRequest,
+  type ServerKind,
+  type ServerSettings,
+} from '../lib/client/http-request.js'
 import type { Config } from '../lib/config.js'
 import { formatAddress } from '../lib/swarm/net/address.js'
 import { usage } from './context.js'
 
-export interface ServerOptions { allowHost?: string[]; publicUrl?: string; tls?: boolean; tlsCert?: string; tlsKey?: string; cors?: string[] }
+export interface ServerOptions {
+  allowHost?: string[]
+  publicUrl?: string
+  tls?: boolean
+  tlsCert?: string
+  tlsKey?: string
+  cors?: string[]
+}
 
 const collect = (value: string, all: string[] | undefined): string[] => [...(all ?? []), value]
 
@@ -20,7 +35,10 @@ export function addServerOptions(command: Command): Command {
 }
 
 export function corsOption(): Option {
-  return new Option('--cors <origin>', 'let web pages from this origin use WebDAV, as https://app.example; may be given again').argParser(collect)
+  return new Option(
+    '--cors <origin>',
+    'let web pages from this origin use WebDAV, as https://app.example; may be given again',
+  ).argParser(collect)
 }
 
 /** Has only what the options say. USAGE. */
@@ -39,8 +57,15 @@ export function serverSettings({ allowHost, publicUrl, tls, tlsCert, tlsKey, cor
 export function publicUrlIn(text: string, option: string): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   // The path ends up in cookies and in the page.
-  const isPlain = url && /^https?:$/.test(url.protocol) && /^(\/[\w.~-]+)*\/?$/.test(url.pathname) && url.href === url.origin + url.pathname
-  if (!isPlain) throw usage(`${option} wants an address like https://nas.example or https://nas.example/dfs, without a user or a query`)
+  const isPlain =
+    url &&
+    /^https?:$/.test(url.protocol) &&
+    /^(\/[\w.~-]+)*\/?$/.test(url.pathname) &&
+    url.href === url.origin + url.pathname
+  if (!isPlain)
+    throw usage(
+      `${option} wants an address like https://nas.example or https://nas.example/dfs, without a user or a query`,
+    )
   return url.href.replace(/\/$/, '')
 }
 
@@ -51,19 +76,28 @@ function originIn(text: string): string {
 }
 
 /** `given`: PORT or HOST:PORT; else HTTP_PORT says it, and a node has it on the port of the devices. USAGE if it is neither. */
-export function httpRequest(given: string | undefined, config: Config, settings: ServerSettings = {}): HttpRequest & { address: string } {
+export function httpRequest(
+  given: string | undefined,
+  config: Config,
+  settings: ServerSettings = {},
+): HttpRequest & { address: string } {
   const { host = DEFAULT_HTTP_HOST, port } = config.network
   const text = given ?? config.http ?? (config.isNode && port ? formatAddress({ host, port }) : DEFAULT_HTTP_PORT)
   return { ...settings, address: addressIn(text, given === undefined ? 'HTTP_PORT' : 'HTTP') }
 }
 
 /** The same for S3 and WebDAV, which have ports of their own. */
-export function gatewayRequest(kind: Exclude<ServerKind, 'http'>, given = DEFAULT_PORTS[kind], settings: ServerSettings = {}): HttpRequest & { address: string } {
+export function gatewayRequest(
+  kind: Exclude<ServerKind, 'http'>,
+  given = DEFAULT_PORTS[kind],
+  settings: ServerSettings = {},
+): HttpRequest & { address: string } {
   return { ...settings, kind, address: addressIn(given, SERVER_TITLES[kind]) }
 }
 
 function addressIn(text: string, what: string): string {
   const match = /^(?:(\[[\da-fA-F:.]+\]|[^:\s/[\]]+):)?(\d{1,5})$/.exec(text)
-  if (!match || Number(match[2]) > 65535) throw usage(`${what} wants PORT or HOST:PORT (IPv6 as [ADDRESS]:PORT), not '${text}'`)
+  if (!match || Number(match[2]) > 65535)
+    throw usage(`${what} wants PORT or HOST:PORT (IPv6 as [ADDRESS]:PORT), not '${text}'`)
   return `${match[1] ?? DEFAULT_HTTP_HOST}:${match[2]}`
 }

@@ -7,7 +7,11 @@ const FIRST_MS = 2000
 const LONGEST_MS = 60_000
 
 /** `write`: to standard error, which is a terminal or not. */
-export function leaveProgress(isQuiet: boolean, write: (text: string) => unknown = (text) => process.stderr.write(text), isTerminal = process.stderr.isTTY): ProgressLine {
+export function leaveProgress(
+  isQuiet: boolean,
+  write: (text: string) => unknown = (text) => process.stderr.write(text),
+  isTerminal = process.stderr.isTTY,
+): ProgressLine {
   if (isQuiet) return progressLine(true)
   let phase: string | undefined
   let line: ProgressLine | undefined
@@ -42,19 +46,28 @@ function lines(write: (text: string) => unknown): ProgressLine {
       if (nowMs < nextMs) return
       waitMs = Math.min(2 * waitMs, LONGEST_MS)
       nextMs = nowMs + waitMs
-      write(`dfs: ${visible(progress.phase)}: ${formatProgress({ ...progress, phase: '' }, (nowMs - startMs) / 1000).trimEnd()}\n`)
+      write(
+        `dfs: ${visible(progress.phase)}: ${formatProgress({ ...progress, phase: '' }, (nowMs - startMs) / 1000).trimEnd()}\n`,
+      )
     },
     end() {},
   }
 }
 
 /** For a daemon in the foreground: its log, and its progress when it ends, which do not run into each other. */
-export function foreground(write: (text: string) => unknown, isTerminal: boolean): { line(text: string): void; progress: ProgressLine } {
+export function foreground(
+  write: (text: string) => unknown,
+  isTerminal: boolean,
+): { line(text: string): void; progress: ProgressLine } {
   let isShown = false
-  const progress = leaveProgress(false, (text) => {
-    isShown = isTerminal
-    write(text)
-  }, isTerminal)
+  const progress = leaveProgress(
+    false,
+    (text) => {
+      isShown = isTerminal
+      write(text)
+    },
+    isTerminal,
+  )
   return {
     progress,
     line(text) {

@@ -11,7 +11,9 @@ import type { Context } from './context.js'
 import { leaveProgress } from './leave-progress.js'
 import { formatBytes, visible } from './output.js'
 
-export interface LeaveFlags { wait?: string | false }
+export interface LeaveFlags {
+  wait?: string | false
+}
 
 /** A person waits this long for a film on a local network; whoever has more to give says so. */
 const WAIT_S = 60
@@ -20,22 +22,39 @@ const ANSWER_MS = 3000
 
 export function addLeaveOptions(command: Command): Command {
   return command
-    .option('--wait <seconds>', `how long connected devices may take to get what only this one has (default: ${WAIT_S})`)
+    .option(
+      '--wait <seconds>',
+      `how long connected devices may take to get what only this one has (default: ${WAIT_S})`,
+    )
     .option('--no-wait', 'do not wait for that, only say what it is')
 }
 
 /** Ctrl-C ends the waiting; the work itself is seen through. */
-export async function leaving<T>(context: Context, { wait }: LeaveFlags, work: (options: LeaveOptions) => Promise<T>): Promise<T> {
+export async function leaving<T>(
+  context: Context,
+  { wait }: LeaveFlags,
+  work: (options: LeaveOptions) => Promise<T>,
+): Promise<T> {
   const waitMs = wait === false ? 0 : 1000 * (wait === undefined ? WAIT_S : parseSeconds('--wait', wait, 0, 999_999))
   const progress = leaveProgress(context.quiet)
   // One that has brought us here has done its work; another ends the process.
   const signal = context.signal.aborted ? undefined : context.signal
-  const late = new Promise<never>((_, reject) => signal?.addEventListener('abort', () => {
-    void sleep(ANSWER_MS).then(() => reject(fail('EINTR', 'interrupted; the daemon goes on with it')))
-  }))
+  const late = new Promise<never>((_, reject) =>
+    signal?.addEventListener('abort', () => {
+      void sleep(ANSWER_MS).then(() => reject(fail('EINTR', 'interrupted; the daemon goes on with it')))
+    }),
+  )
   late.catch(() => {})
   try {
-    return await Promise.race([work({ waitMs, ...(signal && { signal }), onProgress: progress.update, onNotice: (text) => context.notice(text) }), late])
+    return await Promise.race([
+      work({
+        waitMs,
+        ...(signal && { signal }),
+        onProgress: progress.update,
+        onNotice: (text) => context.notice(text),
+      }),
+      late,
+    ])
   } finally {
     progress.end()
   }
@@ -90,12 +109,18 @@ function processOf(pid: number): { started: string; hasEnded: boolean } | undefi
 export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): void {
   if (!onlyHere) return
   const { files, bytes, paths, changes, connected } = onlyHere
-  const names = paths.slice(0, 3).map((path) => visible(path)).join(', ')
-  const what = files > 0
-    ? `${files === 1 ? '1 file' : `${files} files`} (${formatBytes(bytes)}${names && `: ${names}${files > Math.min(3, paths.length) ? ', ...' : ''}`})`
-    : `${changes === 1 ? '1 change' : `${changes} changes`} of names or attributes`
+  const names = paths
+    .slice(0, 3)
+    .map((path) => visible(path))
+    .join(', ')
+  const what =
+    files > 0
+      ? `${files === 1 ? '1 file' : `${files} files`} (${formatBytes(bytes)}${names && `: ${names}${files > Math.min(3, paths.length) ? ', ...' : ''}`})`
+      : `${changes === 1 ? '1 change' : `${changes} changes`} of names or attributes`
   const why = connected > 0 ? 'the others have not got all of it in time' : 'no other device is connected'
-  context.say(`Only this device has ${what}: ${why}. Mount the drive or run dfs serve here when another device can be reached.`)
+  context.say(
+    `Only this device has ${what}: ${why}. Mount the drive or run dfs serve here when another device can be reached.`,
+  )
 }
 
 /** As JSON has it: names that are not UTF-8 as far as they are. */

@@ -13,7 +13,9 @@ export class LinkServer {
     this.#onFault = onFault
   }
 
-  get warnings(): string[] { return this.#warning ? [this.#warning] : [] }
+  get warnings(): string[] {
+    return this.#warning ? [this.#warning] : []
+  }
 
   /** Calls `start` if links need the server. A failure becomes a warning, because the drive is usable without it. */
   async resume(start: (request: HttpRequest) => Promise<unknown>): Promise<void> {
@@ -31,7 +33,10 @@ export class LinkServer {
     this.#warning = undefined
     const http = { ...settings, address, isOn: true }
     try {
-      if (JSON.stringify(http) !== JSON.stringify(this.#access.read().http)) this.#access.update((records) => { records.http = http })
+      if (JSON.stringify(http) !== JSON.stringify(this.#access.read().http))
+        this.#access.update((records) => {
+          records.http = http
+        })
     } catch (error) {
       // On a full disk the server is still of use.
       this.#onFault('noting where HTTP is served', error)
@@ -40,6 +45,9 @@ export class LinkServer {
 
   turnedOff(): void {
     this.#warning = undefined
-    if (this.#access.read().http?.isOn) this.#access.update(({ http }) => { http!.isOn = false })
+    if (this.#access.read().http?.isOn)
+      this.#access.update(({ http }) => {
+        http!.isOn = false
+      })
   }
 }

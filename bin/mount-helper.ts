@@ -8,15 +8,37 @@ import { EXIT } from './exit-codes.js'
 
 /** Meant for mount(8) and systemd, which read them from /etc/fstab; or true of each mount of a drive. */
 const GENERIC = new Set([
-  'auto', 'noauto', 'nofail', '_netdev', 'user', 'nouser', 'users', 'nousers', 'owner', 'noowner', 'group', 'nogroup',
-  'defaults', 'async', 'atime', 'relatime', 'nodiratime', 'nolazytime', 'noiversion', 'nomand', 'silent', 'loud', 'default_permissions',
+  'auto',
+  'noauto',
+  'nofail',
+  '_netdev',
+  'user',
+  'nouser',
+  'users',
+  'nousers',
+  'owner',
+  'noowner',
+  'group',
+  'nogroup',
+  'defaults',
+  'async',
+  'atime',
+  'relatime',
+  'nodiratime',
+  'nolazytime',
+  'noiversion',
+  'nomand',
+  'silent',
+  'loud',
+  'default_permissions',
 ])
 /** A remount names all that the kernel knows of a FUSE mount. */
 const OF_KERNEL = /^(fd|rootmode|user_id|group_id|max_read|blksize)=/
 /** A store is named by its folder; what else stands there is only a name for the table of mounts. */
 const NAMES = new Set(['dfs', 'none', 'fuse', 'fuse.dfs'])
 /** Exit codes of mount(8). */
-const MOUNT_USAGE = 1, MOUNT_FAILED = 32
+const MOUNT_USAGE = 1,
+  MOUNT_FAILED = 32
 
 /** The arguments of `dfs` that do what mount(8) asks; undefined: `args` are not from there. */
 export function fromMount(args: readonly string[]): string[] | undefined {
@@ -32,12 +54,25 @@ export function fromMount(args: readonly string[]): string[] | undefined {
   if (given.length === 0) return undefined
   const isRemount = given.includes('remount')
   const file = given.findLast((option) => option.startsWith('passphrase_file='))
-  const options = withoutAdded(given).filter((option) => option !== '' && option !== file && !GENERIC.has(option) && !OF_KERNEL.test(option) && !/^(x-|X-|comment=)/.test(option))
+  const options = withoutAdded(given)
+    .filter(
+      (option) =>
+        option !== '' &&
+        option !== file &&
+        !GENERIC.has(option) &&
+        !OF_KERNEL.test(option) &&
+        !/^(x-|X-|comment=)/.test(option),
+    )
     // It repeats those of /etc/fstab, which stay as they are.
     .filter((option) => !isRemount || option === 'remount' || canRemount(option))
   return [
-    '--quiet', ...(source.startsWith('/') ? ['--store', source] : []), ...(file ? ['--passphrase-file', file.slice(file.indexOf('=') + 1)] : []),
-    'mount', ...(options.length > 0 ? ['-o', options.join(',')] : []), '--', dir,
+    '--quiet',
+    ...(source.startsWith('/') ? ['--store', source] : []),
+    ...(file ? ['--passphrase-file', file.slice(file.indexOf('=') + 1)] : []),
+    'mount',
+    ...(options.length > 0 ? ['-o', options.join(',')] : []),
+    '--',
+    dir,
   ]
 }
 

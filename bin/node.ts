@@ -17,7 +17,11 @@ export async function joinByKeyFile(context: Context): Promise<void> {
   const passphrase = await context.newPassphrase(false)
   const { prepareJoin } = await import('../lib/join/join.js')
   process.umask(0o077)
-  const { drive } = await prepareJoin(store, key, { peers: network.peers, ...(passphrase && { passphrase }), ...(deviceName && { deviceName }) })
+  const { drive } = await prepareJoin(store, key, {
+    peers: network.peers,
+    ...(passphrase && { passphrase }),
+    ...(deviceName && { deviceName }),
+  })
   context.say(`Joined the drive ${drive} in ${store}.`)
 }
 
@@ -26,9 +30,17 @@ function keyIn(path: string): string {
   try {
     bytes = readFileSync(path)
   } catch (error) {
-    throw fail('KEY_INVALID', `cannot read ${path}, which DFS_KEY_FILE names (${(error as NodeJS.ErrnoException).code}); dfs key > FILE writes it on another node`, error)
+    throw fail(
+      'KEY_INVALID',
+      `cannot read ${path}, which DFS_KEY_FILE names (${(error as NodeJS.ErrnoException).code}); dfs key > FILE writes it on another node`,
+      error,
+    )
   }
-  if (bytes.length > MAX_KEY_FILE_BYTES) throw fail('KEY_INVALID', `${path}, which DFS_KEY_FILE names, holds no key; dfs key > FILE writes it on another node`)
+  if (bytes.length > MAX_KEY_FILE_BYTES)
+    throw fail(
+      'KEY_INVALID',
+      `${path}, which DFS_KEY_FILE names, holds no key; dfs key > FILE writes it on another node`,
+    )
   return decodeText(bytes).trim()
 }
 
@@ -40,16 +52,29 @@ export async function tellNode(context: Context, created: boolean): Promise<void
   if (!client) return
   try {
     const status = await client.status()
-    if (created) context.say('Its drive was made just now. dfs key > FILE writes its key; a node with DFS_KEY_FILE=FILE joins it.')
+    if (created)
+      context.say('Its drive was made just now. dfs key > FILE writes its key; a node with DFS_KEY_FILE=FILE joins it.')
     const url = status.servers?.http?.url
-    if (url) context.say(`HTTP: ${url}, for example curl -F 'file=@photo.jpg' ${url.replace('//127.0.0.1:', '//localhost:')}/upload`)
-    if (deviceName !== undefined && deviceName !== status.deviceName) context.notice(`this node is called ${status.deviceName}, and NODE_ID says ${deviceName}: a device keeps the name that it began with`)
+    if (url)
+      context.say(
+        `HTTP: ${url}, for example curl -F 'file=@photo.jpg' ${url.replace('//127.0.0.1:', '//localhost:')}/upload`,
+      )
+    if (deviceName !== undefined && deviceName !== status.deviceName)
+      context.notice(
+        `this node is called ${status.deviceName}, and NODE_ID says ${deviceName}: a device keeps the name that it began with`,
+      )
     const current = (await client.config()).find(({ name }) => name === 'replication')
     const copies = current?.value ?? current?.default
-    if (replication !== undefined && replication !== copies) context.notice(`replication of the drive is ${copies}, and REPLICATION_FACTOR says ${replication}; change it with dfs config set replication ${replication}`)
+    if (replication !== undefined && replication !== copies)
+      context.notice(
+        `replication of the drive is ${copies}, and REPLICATION_FACTOR says ${replication}; change it with dfs config set replication ${replication}`,
+      )
     if (keyFile !== undefined && existsSync(keyFile)) {
       const { DriveKeys } = await import('../lib/keys/derive.js')
-      if (DriveKeys.fromCapability(keyIn(keyFile)).driveName !== status.drive) context.notice(`DFS_KEY_FILE holds the key of another drive than that in ${store}; join that one in another folder`)
+      if (DriveKeys.fromCapability(keyIn(keyFile)).driveName !== status.drive)
+        context.notice(
+          `DFS_KEY_FILE holds the key of another drive than that in ${store}; join that one in another folder`,
+        )
     }
   } catch (error) {
     // The node runs all the same.

@@ -6,7 +6,10 @@ import { shellWord } from './shell-word.js'
 
 /** Matches `dfs ` before a command, except in a usage message and in quotes, which name another store's mount. */
 function beforeCommand(commands: readonly string[]): RegExp {
-  return new RegExp(`(?<!['"\\w/-]|\\ba )dfs (?=(?:${commands.join('|')})\\b(?! (?:\\w+ )?(?:wants|takes|--help)\\b))`, 'g')
+  return new RegExp(
+    `(?<!['"\\w/-]|\\ba )dfs (?=(?:${commands.join('|')})\\b(?! (?:\\w+ )?(?:wants|takes|--help)\\b))`,
+    'g',
+  )
 }
 
 /** What is to be run on another device. */
@@ -19,7 +22,5 @@ export function aboutStore(text: string, store: string, commands: readonly strin
   const option = `dfs --store ${shellWord(Buffer.from(store))} `
   const command = beforeCommand(commands)
   const clauses = text.slice(start).split(/(?<=[;,.:] )/)
-  return (
-    text.slice(0, start) + clauses.map((c) => (ELSEWHERE.test(c) ? c : c.replace(command, () => option))).join('')
-  )
+  return text.slice(0, start) + clauses.map((c) => (ELSEWHERE.test(c) ? c : c.replace(command, () => option))).join('')
 }

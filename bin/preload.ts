@@ -7,5 +7,10 @@ import { keepThreads } from '../lib/util/threads.js'
 /** Before the store is opened. The driver that is not there, or not for this system, is missed when somebody mounts with it. */
 export function preload(): void {
   keepThreads()
-  if (process.platform === 'linux') void import('../mount/kernel/mount.js').then(async () => { (await import('../mount/native/index.js')).native() }).catch(() => {})
+  if (process.platform === 'linux')
+    void import('../mount/kernel/mount.js')
+      .then(async () => {
+        ;(await import('../mount/native/index.js')).native()
+      })
+      .catch(() => {})
 }

@@ -7,7 +7,11 @@ import { statSync } from 'node:fs'
 /** Where the module `name` of this folder is to be loaded from. */
 export function program(name: string): string {
   const packed = new URL(`../packed/${name}.js`, import.meta.url)
-  return changedMs(packed) > changedMs(new URL('../tsconfig.tsbuildinfo', import.meta.url)) ? packed.href : new URL(`./${name}.js`, import.meta.url).href
+  return changedMs(packed) > changedMs(new URL('../tsconfig.tsbuildinfo', import.meta.url))
+    ? packed.href
+    : new URL(`./${name}.js`, import.meta.url).href
 }
 
-function changedMs(file: URL): number { return statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0 }
+function changedMs(file: URL): number {
+  return statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0
+}

@@ -7,18 +7,32 @@ import { gatewayRequest, httpRequest, serverSettings, type ServerOptions } from 
 
 export type Options = GlobalOptions & ServerOptions
 
-export function turnServer(command: Command, kind: ServerKind, action: string, address: string | undefined, options: Options): Promise<void> {
+export function turnServer(
+  command: Command,
+  kind: ServerKind,
+  action: string,
+  address: string | undefined,
+  options: Options,
+): Promise<void> {
   return run(command, async (context) => {
     if (action !== 'on' && action !== 'off') throw usage(`${kind} wants on or off, not '${action}'`)
     const settings = serverSettings(options)
-    if (action === 'off' && (address !== undefined || Object.keys(settings).length > 0)) throw usage(`${kind} off takes no address and no options`)
+    if (action === 'off' && (address !== undefined || Object.keys(settings).length > 0))
+      throw usage(`${kind} off takes no address and no options`)
     const daemon = await context.daemon()
-    if (!daemon) throw fail('DAEMON_UNREACHABLE', `no daemon runs for this store; start one with dfs serve --${kind}, or dfs mount`)
-    const on = kind === 'http' ? httpRequest(address, context.config, settings) : gatewayRequest(kind, address, settings)
+    if (!daemon)
+      throw fail(
+        'DAEMON_UNREACHABLE',
+        `no daemon runs for this store; start one with dfs serve --${kind}, or dfs mount`,
+      )
+    const on =
+      kind === 'http' ? httpRequest(address, context.config, settings) : gatewayRequest(kind, address, settings)
     const answer = await daemon.http(action === 'on' ? on : { address: null, kind })
     if (!answer.address) return context.say(`${SERVER_TITLES[kind]} is off.`)
     const scheme = answer.fingerprint ? 'https' : 'http'
-    context.say(`${SERVER_TITLES[kind]} is served on ${scheme}://${answer.address}${settings.publicUrl ? `, as ${settings.publicUrl}` : ''}`)
+    context.say(
+      `${SERVER_TITLES[kind]} is served on ${scheme}://${answer.address}${settings.publicUrl ? `, as ${settings.publicUrl}` : ''}`,
+    )
     if (answer.fingerprint) context.say(`The SHA-256 fingerprint of its certificate is ${answer.fingerprint}`)
   })
 }

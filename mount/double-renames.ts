@@ -51,7 +51,9 @@ export class DoubleRenames {
   }
 
   /** A listing must not bring such an inode into the kernel's cache under its new name. */
-  isMoving(ino: number): boolean { return this.#moving.has(ino) }
+  isMoving(ino: number): boolean {
+    return this.#moving.has(ino)
+  }
 
   /**
    * Whether a lookup that finds `ino` seems to revalidate a cached name. The kernel ignores ESTALE for those, and then does

@@ -11,7 +11,8 @@ const MAX_NAMES = 5
 const MAX_COUNT = 10_000
 
 /** Left behind in folders by desktops and file managers; nobody misses them. */
-const OF_DESKTOPS = /^(\.DS_Store|\.localized|\._.*|\.directory|\.hidden|\.Trash(-\d+)?|\.fseventsd|\.Spotlight-V100|\.TemporaryItems|desktop\.ini|Thumbs\.db|lost\+found)$/i
+const OF_DESKTOPS =
+  /^(\.DS_Store|\.localized|\._.*|\.directory|\.hidden|\.Trash(-\d+)?|\.fseventsd|\.Spotlight-V100|\.TemporaryItems|desktop\.ini|Thumbs\.db|lost\+found)$/i
 
 /** What lies in a folder that was opened before it was mounted on, but for what desktops put there. Closes it. Nothing where it cannot be read. */
 export async function filesIn(folder: Dir | undefined): Promise<Hidden> {
@@ -21,7 +22,8 @@ export async function filesIn(folder: Dir | undefined): Promise<Hidden> {
     for await (const { name } of folder ?? []) {
       if (OF_DESKTOPS.test(name)) continue
       count++
-      if (names.length < MAX_NAMES || name < names[MAX_NAMES - 1]) names.splice(0, Infinity, ...[...names, name].sort().slice(0, MAX_NAMES))
+      if (names.length < MAX_NAMES || name < names[MAX_NAMES - 1])
+        names.splice(0, Infinity, ...[...names, name].sort().slice(0, MAX_NAMES))
       if (count === MAX_COUNT) break
     }
   } catch {
@@ -41,13 +43,16 @@ export async function refuseStore(dir: string, path: string): Promise<void> {
   const isAbove = mountpoint !== undefined && ofStore.includes(mountpoint)
   const isInside = kept !== undefined && ofDir.includes(kept)
   if (isAbove || isInside || isWithin(store, dir) || isWithin(dir, store)) {
-    throw fail('USAGE', `${dir} ${isAbove || isWithin(store, dir) ? 'holds' : 'lies in'} the drive's own store ${store}; mount on another folder`)
+    throw fail(
+      'USAGE',
+      `${dir} ${isAbove || isWithin(store, dir) ? 'holds' : 'lies in'} the drive's own store ${store}; mount on another folder`,
+    )
   }
 }
 
 /** The identity of `path` and of each folder above it, the nearest first; undefined for what is not there. */
 function wayTo(path: string): Promise<(string | undefined)[]> {
   const way = [path]
-  for (let at = path; at !== '/';) way.push(at = at.slice(0, at.lastIndexOf('/')) || '/')
-  return Promise.all(way.map(at => answered(fs.stat(at, { bigint: true }).then(({ dev, ino }) => `${dev}:${ino}`))))
+  for (let at = path; at !== '/';) way.push((at = at.slice(0, at.lastIndexOf('/')) || '/'))
+  return Promise.all(way.map((at) => answered(fs.stat(at, { bigint: true }).then(({ dev, ino }) => `${dev}:${ino}`))))
 }

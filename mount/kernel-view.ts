@@ -32,7 +32,10 @@ export class KernelView {
   readonly grown = new GrownFiles()
   readonly ends = new BelievedEnds()
   readonly moved = new MovedDirs()
-  readonly merged = new MergedDirs((ino) => this.#drive.tree.rows.resolve(ino), (ino) => this.held.has(ino))
+  readonly merged = new MergedDirs(
+    (ino) => this.#drive.tree.rows.resolve(ino),
+    (ino) => this.held.has(ino),
+  )
   /** Undefined if the driver cannot send notifications. */
   notifier: Notifier | undefined
   /** These two exist only on a drive with strong order. */
@@ -58,7 +61,10 @@ export class KernelView {
     this.notifier = notifier
     if (hasStrongOrder) {
       this.ordered = new OrderedCaches(notifier, posix.watchers)
-      this.renames = new DoubleRenames(() => notifier.drained(), (ino) => this.held.has(ino))
+      this.renames = new DoubleRenames(
+        () => notifier.drained(),
+        (ino) => this.held.has(ino),
+      )
     }
     this.#watcher = {
       rebound: (was, is) => {
@@ -95,7 +101,7 @@ export class KernelView {
   /** The attributes to give the kernel for `inode`, which it knows as `node`. A stand-in appears to have a name. */
   attr(inode: Inode, node: number): Attr {
     this.#blocks.answered(inode)
-    const numbered = node === inode.ino ? inode : Object.create(inode, { ino: { value: node } }) as Attr
+    const numbered = node === inode.ino ? inode : (Object.create(inode, { ino: { value: node } }) as Attr)
     const { size, mtime, mtimeNs, ino } = this.#drive.posix.standIns?.contentFor(inode) ?? inode
     if (ino !== inode.ino) return Object.assign(Object.create(numbered) as Attr, { size, mtime, mtimeNs })
     const attr = this.grown.attr(numbered)
@@ -118,7 +124,9 @@ export class KernelView {
   }
 
   /** Whether other watchers must hear of this mount's changes before the program continues. */
-  get isWatched(): boolean { return this.#drive.posix.watchers.isAny(this.#watcher) }
+  get isWatched(): boolean {
+    return this.#drive.posix.watchers.isAny(this.#watcher)
+  }
 
   /** Tells the other watchers that this mount has changed a name. */
   named(parent: number, name: Buffer, moved = 0): void {
@@ -161,9 +169,13 @@ export class KernelView {
   }
 
   /** All numbers under which the kernel may know an inode. */
-  #nodes(ino: number): readonly number[] { return this.merged.nodes(this.#names.nodeOf(ino)) }
+  #nodes(ino: number): readonly number[] {
+    return this.merged.nodes(this.#names.nodeOf(ino))
+  }
 
-  #knows(node: number): boolean { return node === ROOT_INO || this.held.has(node) }
+  #knows(node: number): boolean {
+    return node === ROOT_INO || this.held.has(node)
+  }
 
   /** Invalidates a name in the node `dir` that now refers to something else; see Watcher.entryChanged. */
   #renamed(notifier: Notifier, dir: number, name: Buffer, moved: number): void {

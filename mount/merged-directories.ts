@@ -44,6 +44,6 @@ export class MergedDirs {
 
   /** The number under which names show the inode. */
   shown(ino: number): number {
-    return this.#nodes.size === 0 ? ino : this.nodes(ino)[0] ?? ino
+    return this.#nodes.size === 0 ? ino : (this.nodes(ino)[0] ?? ino)
   }
 }

@@ -15,11 +15,17 @@ export class OpenHandles {
   readonly #handles: (Handle | undefined)[] = [undefined]
   readonly #free: number[] = []
 
-  get all(): number[] { return this.#handles.flatMap((handle, fh) => (handle ? [fh] : [])) }
+  get all(): number[] {
+    return this.#handles.flatMap((handle, fh) => (handle ? [fh] : []))
+  }
 
-  file(fh: number): OpenFile | undefined { return this.#handles[fh]?.file }
+  file(fh: number): OpenFile | undefined {
+    return this.#handles[fh]?.file
+  }
 
-  isDirect(fh: number): boolean { return this.#handles[fh]?.isDirect === true }
+  isDirect(fh: number): boolean {
+    return this.#handles[fh]?.isDirect === true
+  }
 
   /** Returns the number of the handle. */
   open(handle: Handle): number {

@@ -42,11 +42,11 @@ export class OrderedCaches {
     const told = this.#told()
     if (!told) return undefined
     this.#walkers.add(pid)
-    const owed: Promise<void> = this.#owed = told.then(() => {
+    const owed: Promise<void> = (this.#owed = told.then(() => {
       if (this.#owed !== owed) return
       this.#owed = undefined
       this.#walkers.clear()
-    })
+    }))
     return within(LOCKED_MS, owed)
   }
 
@@ -80,6 +80,10 @@ export class OrderedCaches {
 
   #told(): Promise<void> | undefined {
     const { count } = this.#watchers
-    return count === this.#toldCount ? undefined : this.#notifier.drained().then(() => { this.#toldCount = count })
+    return count === this.#toldCount
+      ? undefined
+      : this.#notifier.drained().then(() => {
+          this.#toldCount = count
+        })
   }
 }

@@ -12,7 +12,7 @@ export async function placeOf(dir: string, device: string): Promise<Place> {
   const table = await mounts()
   const seen = mountOf(table, dir)
   if (seen?.path === dir && seen.device === device) return { state: 'here', isReadOnly: seen.isReadOnly }
-  const isThere = table.some(mount => mount.path === dir && mount.device === device && mount.root === '/')
+  const isThere = table.some((mount) => mount.path === dir && mount.device === device && mount.root === '/')
   return isThere ? { state: 'covered', by: seen ? `${seen.type} on ${seen.path}` : 'another mount' } : { state: 'gone' }
 }
 
@@ -22,7 +22,8 @@ export async function placeOf(dir: string, device: string): Promise<Place> {
  */
 export async function canUnmount(dir: string, device: string): Promise<boolean> {
   const place = await placeOf(dir, device)
-  if (place.state === 'covered') throw fail('MOUNTPOINT_BUSY', `the drive on ${dir} is hidden by another mount (${place.by}); unmount that first`)
+  if (place.state === 'covered')
+    throw fail('MOUNTPOINT_BUSY', `the drive on ${dir} is hidden by another mount (${place.by}); unmount that first`)
   return place.state === 'here'
 }
 
@@ -39,9 +40,12 @@ export async function isSeen(dir: string, device?: string): Promise<boolean> {
 export async function copiesOf(device: string): Promise<Copy[]> {
   const own = await namespaceOf('self')
   const seen = new Set([own])
-  const has = (table: readonly Mounted[]) => table.filter(mount => mount.device === device)
+  const has = (table: readonly Mounted[]) => table.filter((mount) => mount.device === device)
   const copies: Copy[] = has(await mounts()).map(({ path }) => ({ path }))
-  const pids = (await fs.readdir('/proc')).filter(name => /^\d+$/.test(name)).map(Number).sort((a, b) => a - b)
+  const pids = (await fs.readdir('/proc'))
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number)
+    .sort((a, b) => a - b)
   for (const pid of pids) {
     const namespace = await namespaceOf(pid)
     if (namespace === undefined || seen.has(namespace)) continue

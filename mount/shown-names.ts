@@ -16,17 +16,27 @@ export class ShownNames {
   }
 
   /** Undefined while all names mean what they mean in the tree. */
-  get #views(): FileViews | undefined { return this.#drive.order.views?.isPlain === false ? this.#drive.order.views : undefined }
+  get #views(): FileViews | undefined {
+    return this.#drive.order.views?.isPlain === false ? this.#drive.order.views : undefined
+  }
 
-  inodeOf(node: number): number { return this.#drive.order.views?.nodes.inodeOf(node) ?? node }
+  inodeOf(node: number): number {
+    return this.#drive.order.views?.nodes.inodeOf(node) ?? node
+  }
 
-  nodeOf(ino: number): number { return this.#drive.order.views?.nodes.nodeOf(ino) ?? ino }
+  nodeOf(ino: number): number {
+    return this.#drive.order.views?.nodes.nodeOf(ino) ?? ino
+  }
 
   /** Whether an inode that has no name in the tree is shown under one. */
-  hasName(ino: number): boolean { return this.#drive.posix.standIns?.isShown(ino) === true || this.#views?.isClone(ino) === true }
+  hasName(ino: number): boolean {
+    return this.#drive.posix.standIns?.isShown(ino) === true || this.#views?.isClone(ino) === true
+  }
 
   /** Whether the kernel has reached the inode by a name that means another one now, so that writes to it would be lost. */
-  isStale(inode: Inode): boolean { return this.#drive.tree.isPutAway(inode) || this.#drive.order.views?.isAbandoned(inode) === true }
+  isStale(inode: Inode): boolean {
+    return this.#drive.tree.isPutAway(inode) || this.#drive.order.views?.isAbandoned(inode) === true
+  }
 
   lookup(parent: number, name: Buffer): Result<Inode> {
     const views = this.#views
@@ -39,12 +49,22 @@ export class ShownNames {
   /** What a listing shows for a name that stands for `inode` in the tree. */
   listed(parent: number, name: Buffer, inode: Inode): Inode | undefined {
     const views = this.#views
-    const found = views?.shownAt(parent, name) ? this.lookup(parent, name) : views?.shownFor(inode) ?? inode
+    const found = views?.shownAt(parent, name) ? this.lookup(parent, name) : (views?.shownFor(inode) ?? inode)
     return typeof found === 'string' ? undefined : found
   }
 
-  make(parent: number, name: Buffer, mode: number, umask: number, owner: Owner, options?: MakeOptions): Soon<Result<Inode>> {
-    const { posix, order: { views } } = this.#drive
+  make(
+    parent: number,
+    name: Buffer,
+    mode: number,
+    umask: number,
+    owner: Owner,
+    options?: MakeOptions,
+  ): Soon<Result<Inode>> {
+    const {
+      posix,
+      order: { views },
+    } = this.#drive
     const shown = views?.shownForNew(parent, name)
     if (!views || !shown) return posix.make(parent, name, mode, umask, owner, options)
     if (shown.kind === 'private' && shown.inode) return 'EEXIST'
@@ -74,7 +94,15 @@ export class ShownNames {
     return typeof place === 'string' ? place : this.#drive.posix.unlink(place.dir, place.name, false)
   }
 
-  rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, owner: Owner, options: NameOptions): Soon<Outcome> {
+  rename(
+    parent: number,
+    name: Buffer,
+    newParent: number,
+    newName: Buffer,
+    flags: number,
+    owner: Owner,
+    options: NameOptions,
+  ): Soon<Outcome> {
     const views = this.#views
     if (!views) return this.#drive.posix.rename(parent, name, newParent, newName, flags, owner, options)
     const [from, to] = [views.placeToChange(parent, name), views.placeToChange(newParent, newName)]

@@ -27,16 +27,25 @@ export async function mounts(pid: number | 'self' = 'self'): Promise<Mounted[]> 
 }
 
 export function parseMountinfo(text: string): Mounted[] {
-  return text.split('\n').filter(Boolean).map(line => {
-    const fields = line.split(' ')
-    // Any number of optional fields stands before the hyphen.
-    const rest = fields.indexOf('-', 6)
-    const options = fields[5].split(',')
-    return {
-      id: Number(fields[0]), parent: Number(fields[1]), device: fields[2], root: unescape(fields[3]), path: unescape(fields[4]),
-      options, type: fields[rest + 1], isReadOnly: options.includes('ro') || (fields[rest + 3] ?? '').split(',').includes('ro'),
-    }
-  })
+  return text
+    .split('\n')
+    .filter(Boolean)
+    .map((line) => {
+      const fields = line.split(' ')
+      // Any number of optional fields stands before the hyphen.
+      const rest = fields.indexOf('-', 6)
+      const options = fields[5].split(',')
+      return {
+        id: Number(fields[0]),
+        parent: Number(fields[1]),
+        device: fields[2],
+        root: unescape(fields[3]),
+        path: unescape(fields[4]),
+        options,
+        type: fields[rest + 1],
+        isReadOnly: options.includes('ro') || (fields[rest + 3] ?? '').split(',').includes('ro'),
+      }
+    })
 }
 
 /** The uppermost mount on exactly `path`, if it can be reached. */

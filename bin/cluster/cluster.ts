@@ -9,7 +9,11 @@ import { progressLine } from '../output.js'
 import { makeNode, nodesIn, refuseForeign, removeCluster, removeNode, writeKey, type Node } from './folder.js'
 import { killNode, startNode, stopNode, withNode, type StartOptions } from './nodes.js'
 
-export interface ClusterOptions extends StartOptions { /** Of the nodes that are made. */ firstPort?: number; /** Of the drive that is made. */ replication?: string; order?: string }
+export interface ClusterOptions extends StartOptions {
+  /** Of the nodes that are made. */ firstPort?: number
+  /** Of the drive that is made. */ replication?: string
+  order?: string
+}
 
 /** For the others to get what only a node that leaves has. */
 const LEAVE_MS = 60_000
@@ -32,11 +36,14 @@ export class Cluster {
     this.dir = dir
   }
 
-  get nodes(): Node[] { return nodesIn(this.#context, this.dir) }
+  get nodes(): Node[] {
+    return nodesIn(this.#context, this.dir)
+  }
 
   /** ENOENT; USAGE for what is no number. */
   node(number: string | undefined, action: string): Node {
-    if (number === undefined || !/^(node)?\d+$/.test(number)) throw usage(`dfs cluster ${action} wants the number of a node, as 2`)
+    if (number === undefined || !/^(node)?\d+$/.test(number))
+      throw usage(`dfs cluster ${action} wants the number of a node, as 2`)
     const all = this.some()
     const found = all.find((node) => node.number === Number(number.replace('node', '')))
     if (!found) throw fail('ENOENT', `there is no node ${number}; there is ${all.map(({ name }) => name).join(', ')}`)
@@ -46,7 +53,11 @@ export class Cluster {
   /** ENOENT without a cluster. */
   some(): Node[] {
     const { nodes } = this
-    if (nodes.length === 0) throw fail('ENOENT', `there is no cluster in ${this.dir}; make one with dfs cluster up, or name its folder with --dir`)
+    if (nodes.length === 0)
+      throw fail(
+        'ENOENT',
+        `there is no cluster in ${this.dir}; make one with dfs cluster up, or name its folder with --dir`,
+      )
     return nodes
   }
 
@@ -56,10 +67,18 @@ export class Cluster {
     const before = this.nodes
     const wanted = count ?? (before.length || 3)
     if (wanted > MAX_NODES) throw usage(`a cluster has at most ${MAX_NODES} nodes`)
-    if (wanted < before.length) throw usage(`the cluster in ${this.dir} has ${before.length} nodes; dfs cluster remove takes one away`)
-    if (before.length > 0 && options.replication !== undefined) throw usage(`the drive of this cluster is there already; in ${before[0].folder} run dfs config set replication ${options.replication}`)
-    if (before.length > 0 && options.order !== undefined) throw usage('the drive of this cluster is there already, and its order is fixed; dfs cluster up --dir DIR makes another cluster')
-    if (wanted === before.length && options.firstPort !== undefined) throw usage('--port is for nodes that are made, and all are there; the port of one is in its .env')
+    if (wanted < before.length)
+      throw usage(`the cluster in ${this.dir} has ${before.length} nodes; dfs cluster remove takes one away`)
+    if (before.length > 0 && options.replication !== undefined)
+      throw usage(
+        `the drive of this cluster is there already; in ${before[0].folder} run dfs config set replication ${options.replication}`,
+      )
+    if (before.length > 0 && options.order !== undefined)
+      throw usage(
+        'the drive of this cluster is there already, and its order is fixed; dfs cluster up --dir DIR makes another cluster',
+      )
+    if (wanted === before.length && options.firstPort !== undefined)
+      throw usage('--port is for nodes that are made, and all are there; the port of one is in its .env')
     for (const node of before) await this.start(node, options)
     const isNew = !existsSync(this.dir)
     if (isNew) mkdirSync(this.dir, { recursive: true, mode: 0o700 })
@@ -77,7 +96,9 @@ export class Cluster {
 
   async start(node: Node, options: StartOptions): Promise<void> {
     await startNode(this.#context, node, this.nodes, options)
-    this.#context.say(`${node.name} runs: http://localhost:${node.port}${options.mount ? `, mounted on ${node.mountpoint}` : ''}`)
+    this.#context.say(
+      `${node.name} runs: http://localhost:${node.port}${options.mount ? `, mounted on ${node.mountpoint}` : ''}`,
+    )
   }
 
   /** One more, which takes part when this returns. */
@@ -94,10 +115,18 @@ export class Cluster {
     }
   }
 
-  async #createDrive({ name, store }: Node, { replication = DEFAULT_REPLICATION, order }: ClusterOptions): Promise<void> {
+  async #createDrive(
+    { name, store }: Node,
+    { replication = DEFAULT_REPLICATION, order }: ClusterOptions,
+  ): Promise<void> {
     const { Drive } = await import('../../lib/drive.js')
     process.env.NODE_ID = name
-    const drive = await Drive.create(store, { name: 'cluster', replication, ...(order !== undefined && { order }), ...await defaultLocks(order) })
+    const drive = await Drive.create(store, {
+      name: 'cluster',
+      replication,
+      ...(order !== undefined && { order }),
+      ...(await defaultLocks(order)),
+    })
     try {
       writeKey(this.dir, await drive.key('full'))
     } finally {
@@ -107,7 +136,7 @@ export class Cluster {
 
   /** An odd number of them: one more could not lose more. */
   async #chooseVoters(nodes: readonly Node[]): Promise<void> {
-    const count = Math.min(MAX_VOTERS, nodes.length - (nodes.length + 1) % 2)
+    const count = Math.min(MAX_VOTERS, nodes.length - ((nodes.length + 1) % 2))
     const all = await Promise.all(nodes.slice(0, count).map((node) => this.statusOf(node)))
     await withNode(nodes[0], (client) => client.setVoters(all.map((status) => status!.device)))
   }
@@ -123,7 +152,12 @@ export class Cluster {
     const all = this.nodes
     const others = all.filter(({ number }) => number !== node.number)
     if (others.length === 0) throw usage(`${node.name} is the last one; dfs cluster down --delete removes the cluster`)
-    for (const one of all) if (!(await this.statusOf(one))) throw fail('DAEMON_UNREACHABLE', `${one.name} does not run, and all have to while a node leaves; run dfs cluster start ${one.number} first`)
+    for (const one of all)
+      if (!(await this.statusOf(one)))
+        throw fail(
+          'DAEMON_UNREACHABLE',
+          `${one.name} does not run, and all have to while a node leaves; run dfs cluster start ${one.number} first`,
+        )
     const { device, quorum, order } = (await this.statusOf(node))!
     const drain = (isDrained: boolean) => withNode(others[0], (client) => client.setDevice(device, { isDrained }))
     await drain(true)
@@ -160,9 +194,17 @@ export class Cluster {
           throw fail('EINTR', `interrupted; ${node.name} stays`)
         })
         const [own, ...rest] = await Promise.all([node, ...others].map((one) => this.statusOf(one)))
-        if (!own || rest.includes(undefined)) throw fail('DAEMON_UNREACHABLE', `a node has ended meanwhile; ${node.name} stays`)
-        const owed = Math.max(own.onlyHere?.bytes ?? 0, ...rest.map((status) => status!.placement?.bytesOwed ?? status!.chunks.owedBytes))
-        const isMoved = own.dirtyBytes === 0 && own.onlyHere?.files === 0 && own.onlyHere.changes === 0 && rest.every((status) => isSettled(status!))
+        if (!own || rest.includes(undefined))
+          throw fail('DAEMON_UNREACHABLE', `a node has ended meanwhile; ${node.name} stays`)
+        const owed = Math.max(
+          own.onlyHere?.bytes ?? 0,
+          ...rest.map((status) => status!.placement?.bytesOwed ?? status!.chunks.owedBytes),
+        )
+        const isMoved =
+          own.dirtyBytes === 0 &&
+          own.onlyHere?.files === 0 &&
+          own.onlyHere.changes === 0 &&
+          rest.every((status) => isSettled(status!))
         calm = isMoved ? calm + 1 : 0
         progress.update({ phase: `until others have what ${node.name} holds`, done: owed, total: 0, unit: 'bytes' })
       }
@@ -172,7 +214,9 @@ export class Cluster {
   }
 
   /** Undefined: it does not run. */
-  statusOf(node: Node): Promise<DriveStatus | undefined> { return withNode(node, (client) => client.status()) }
+  statusOf(node: Node): Promise<DriveStatus | undefined> {
+    return withNode(node, (client) => client.status())
+  }
 
   async kill(node: Node): Promise<void> {
     if (!(await killNode(node))) throw fail('NOT_MOUNTED', `${node.name} does not run`)
@@ -189,18 +233,33 @@ export class Cluster {
     removeCluster(this.dir)
   }
 
-  async rows(): Promise<{ node: string; isRunning: boolean; url: string; mountpoint: string | null; peers: number; holdsBytes: number }[]> {
-    return Promise.all(this.some().map(async (node) => {
-      const status = await this.statusOf(node)
-      return { node: node.name, isRunning: status !== undefined, url: `http://localhost:${node.port}`, mountpoint: status?.mountpoints[0]?.dir ?? null, peers: status?.peers.length ?? 0, holdsBytes: status?.chunks.hereBytes ?? 0 }
-    }))
+  async rows(): Promise<
+    { node: string; isRunning: boolean; url: string; mountpoint: string | null; peers: number; holdsBytes: number }[]
+  > {
+    return Promise.all(
+      this.some().map(async (node) => {
+        const status = await this.statusOf(node)
+        return {
+          node: node.name,
+          isRunning: status !== undefined,
+          url: `http://localhost:${node.port}`,
+          mountpoint: status?.mountpoints[0]?.dir ?? null,
+          peers: status?.peers.length ?? 0,
+          holdsBytes: status?.chunks.hereBytes ?? 0,
+        }
+      }),
+    )
   }
 
   /** Until every node that runs has its share of what was written. EINTR. */
   async settled(): Promise<void> {
     for (let calm = 0; calm < CALM_LOOKS;) {
-      await sleep(POLL_MS, undefined, { signal: this.#context.signal }).catch(() => { throw fail('EINTR', 'interrupted') })
-      const all = (await Promise.all(this.nodes.map((node) => this.statusOf(node)))).filter((status) => status !== undefined)
+      await sleep(POLL_MS, undefined, { signal: this.#context.signal }).catch(() => {
+        throw fail('EINTR', 'interrupted')
+      })
+      const all = (await Promise.all(this.nodes.map((node) => this.statusOf(node)))).filter(
+        (status) => status !== undefined,
+      )
       calm = all.every(isSettled) ? calm + 1 : 0
     }
   }
@@ -208,5 +267,7 @@ export class Cluster {
 
 /** It knows of no copy that is still to be made. */
 function isSettled({ placement, chunks }: DriveStatus): boolean {
-  return placement ? placement.copiesOwed === 0 && placement.lacking === 0 && placement.silent.length === 0 : chunks.owed === 0
+  return placement
+    ? placement.copiesOwed === 0 && placement.lacking === 0 && placement.silent.length === 0
+    : chunks.owed === 0
 }

@@ -25,18 +25,25 @@ const KEY_FILE = 'drive.key'
 const DEFAULT_PORT = 4000
 const MAX_PORT = 65_535
 
-export function addressOf({ port }: Node): string { return `${HOST}:${port}` }
+export function addressOf({ port }: Node): string {
+  return `${HOST}:${port}`
+}
 
 /** In the order of their numbers. */
 export function nodesIn(context: Context, dir: string): Node[] {
   if (!existsSync(join(dir, KEY_FILE))) return []
-  const numbers = readdirSync(dir).flatMap((name) => /^node([1-9]\d{0,3})$/.exec(name)?.[1] ?? []).map(Number).sort((a, b) => a - b)
-  return numbers.filter((number) => existsSync(join(dir, `node${number}`, '.env'))).map((number) => {
-    const name = `node${number}`
-    const folder = join(dir, name)
-    const { store, network } = context.ofNode(folder).config
-    return { number, name, folder, store, mountpoint: join(folder, 'drive'), port: network.port ?? 0 }
-  })
+  const numbers = readdirSync(dir)
+    .flatMap((name) => /^node([1-9]\d{0,3})$/.exec(name)?.[1] ?? [])
+    .map(Number)
+    .sort((a, b) => a - b)
+  return numbers
+    .filter((number) => existsSync(join(dir, `node${number}`, '.env')))
+    .map((number) => {
+      const name = `node${number}`
+      const folder = join(dir, name)
+      const { store, network } = context.ofNode(folder).config
+      return { number, name, folder, store, mountpoint: join(folder, 'drive'), port: network.port ?? 0 }
+    })
 }
 
 /** USAGE for a folder that holds something else. */
@@ -50,16 +57,29 @@ export function writeKey(dir: string, key: string): void {
 }
 
 /** The folder and the `.env` of a node that is to be. */
-export async function makeNode(dir: string, others: readonly Node[], firstPort = Math.max(DEFAULT_PORT, ...others.map((node) => node.port + 1))): Promise<Node> {
+export async function makeNode(
+  dir: string,
+  others: readonly Node[],
+  firstPort = Math.max(DEFAULT_PORT, ...others.map((node) => node.port + 1)),
+): Promise<Node> {
   const number = Math.max(0, ...others.map((node) => node.number)) + 1
   const name = `node${number}`
   const folder = join(dir, name)
   const port = await freePort(firstPort, others)
   mkdirSync(folder, { mode: 0o700 })
-  writeFileSync(join(folder, '.env'), [
-    `NODE_ID=${name}`, `NODE_PORT=${port}`, `NODE_HOST=${HOST}`, 'DFS_STORE=.dfs', `DFS_KEY_FILE=../${KEY_FILE}`, 'DFS_DISCOVERY=none',
-    ...(others.length > 0 ? [`DFS_PEERS=${others.map(addressOf).join(',')}`] : []), '',
-  ].join('\n'))
+  writeFileSync(
+    join(folder, '.env'),
+    [
+      `NODE_ID=${name}`,
+      `NODE_PORT=${port}`,
+      `NODE_HOST=${HOST}`,
+      'DFS_STORE=.dfs',
+      `DFS_KEY_FILE=../${KEY_FILE}`,
+      'DFS_DISCOVERY=none',
+      ...(others.length > 0 ? [`DFS_PEERS=${others.map(addressOf).join(',')}`] : []),
+      '',
+    ].join('\n'),
+  )
   return { number, name, folder, store: join(folder, '.dfs'), mountpoint: join(folder, 'drive'), port }
 }
 
@@ -81,7 +101,11 @@ function isFree(port: number): Promise<boolean> {
 /** MOUNTPOINT_BUSY while something is mounted there: its files would go, too. */
 export async function removeNode({ folder }: Node): Promise<void> {
   const mounted = (await readMountTable())?.find(({ path }) => isWithin(path, Buffer.from(folder).toString('latin1')))
-  if (mounted) throw fail('MOUNTPOINT_BUSY', `${Buffer.from(mounted.path, 'latin1').toString()} is still mounted; unmount it first`)
+  if (mounted)
+    throw fail(
+      'MOUNTPOINT_BUSY',
+      `${Buffer.from(mounted.path, 'latin1').toString()} is still mounted; unmount it first`,
+    )
   rmSync(folder, { recursive: true, force: true })
 }
 

@@ -11,10 +11,18 @@ import { addressOf, type Node } from './folder.js'
 
 const POLL_MS = 50
 
-export interface StartOptions { mount: boolean; isSeenThrough?: boolean }
+export interface StartOptions {
+  mount: boolean
+  isSeenThrough?: boolean
+}
 
 /** Runs when this returns, in the background. One that runs already is left as it is. */
-export async function startNode(context: Context, node: Node, all: readonly Node[], { mount, isSeenThrough = false }: StartOptions): Promise<void> {
+export async function startNode(
+  context: Context,
+  node: Node,
+  all: readonly Node[],
+  { mount, isSeenThrough = false }: StartOptions,
+): Promise<void> {
   const own = context.ofNode(node.folder, { isSeenThrough })
   const running = await Client.connect(node.store)
   await running?.close()
@@ -22,10 +30,24 @@ export async function startNode(context: Context, node: Node, all: readonly Node
   await freeFolder(node.mountpoint)
   await freeStore(node.store)
   if (mount) await makeMountpoint(node.mountpoint)
-  const request = mount ? { mount: { dir: await canonicalDir(node.mountpoint), driver: 'kernel' as const, options: [] } } : {}
+  const request = mount
+    ? { mount: { dir: await canonicalDir(node.mountpoint), driver: 'kernel' as const, options: [] } }
+    : {}
   // Ports may have changed since they met.
   own.config.network.peers = all.filter(({ number }) => number !== node.number).map(addressOf)
-  const reached = await startDaemon(own, {}, { ...request, create: false, lifetime: 'until-stopped', foreground: false, http: httpRequest(undefined, own.config), wantsPassphrase: false, cache: undefined })
+  const reached = await startDaemon(
+    own,
+    {},
+    {
+      ...request,
+      create: false,
+      lifetime: 'until-stopped',
+      foreground: false,
+      http: httpRequest(undefined, own.config),
+      wantsPassphrase: false,
+      cache: undefined,
+    },
+  )
   if (reached.state === 'running') await reached.client.close()
 }
 

@@ -27,18 +27,29 @@ export async function tour(context: Context, cluster: Cluster, options: ClusterO
   }
 }
 
-async function show(context: Context, cluster: Cluster, options: ClusterOptions, first: Node, second: Node): Promise<void> {
+async function show(
+  context: Context,
+  cluster: Cluster,
+  options: ClusterOptions,
+  first: Node,
+  second: Node,
+): Promise<void> {
   const content = randomBytes(FILE_BYTES)
   const path = await upload(context, first, content)
-  context.say(`\n2. Uploaded ${formatBytes(FILE_BYTES)} to ${first.name}, as curl does: curl -F 'file=@${NAME}' http://localhost:${first.port}/upload`)
+  context.say(
+    `\n2. Uploaded ${formatBytes(FILE_BYTES)} to ${first.name}, as curl does: curl -F 'file=@${NAME}' http://localhost:${first.port}/upload`,
+  )
   await cluster.settled()
-  context.say('   Its content was cut into chunks and encrypted. These nodes hold each (the first keeps what it has written for two more minutes):\n')
+  context.say(
+    '   Its content was cut into chunks and encrypted. These nodes hold each (the first keeps what it has written for two more minutes):\n',
+  )
   await showHolders(cluster.nodes, path)
 
   await cluster.kill(first)
   context.say(`\n3. Killed ${first.name}, with kill -9.`)
   try {
-    if (!(await ask(context, 'Do you want to download the file? (yes/y) '))) return context.say('It was not downloaded.')
+    if (!(await ask(context, 'Do you want to download the file? (yes/y) ')))
+      return context.say('It was not downloaded.')
     const url = `http://localhost:${second.port}/files${path}`
     const got = await request(context, url)
     const isSame = got.equals(content)
@@ -71,17 +82,30 @@ async function request(context: Context, url: string, init: RequestInit = {}): P
 
 async function showHolders(nodes: readonly Node[], path: string): Promise<void> {
   // Each node knows best what it has itself.
-  const known = await Promise.all(nodes.map(async (node) => {
-    const chunks = await withNode(node, async (client) => {
-      const { device } = await client.status()
-      return (await client.chunksOf(path)).chunks.map(({ id, length, holders }) => ({ id, length, isHere: holders.some((holder) => holder.device === device) }))
-    })
-    return { node, chunks: chunks ?? [] }
-  }))
+  const known = await Promise.all(
+    nodes.map(async (node) => {
+      const chunks = await withNode(node, async (client) => {
+        const { device } = await client.status()
+        return (await client.chunksOf(path)).chunks.map(({ id, length, holders }) => ({
+          id,
+          length,
+          isHere: holders.some((holder) => holder.device === device),
+        }))
+      })
+      return { node, chunks: chunks ?? [] }
+    }),
+  )
   const all = known.find(({ chunks }) => chunks.length > 0)?.chunks ?? []
   await writeTable([
     ['   CHUNK', 'SIZE', 'HELD BY'],
-    ...all.map(({ id, length }, i) => [`   ${id.slice(0, 12)}`, formatBytes(length), known.filter(({ chunks }) => chunks[i]?.isHere).map(({ node }) => node.name).join(', ')]),
+    ...all.map(({ id, length }, i) => [
+      `   ${id.slice(0, 12)}`,
+      formatBytes(length),
+      known
+        .filter(({ chunks }) => chunks[i]?.isHere)
+        .map(({ node }) => node.name)
+        .join(', '),
+    ]),
   ])
 }
 

@@ -5,15 +5,21 @@ import { RECORD_BYTES } from '../../lib/limits.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { visible, write, writeJson, writeLine } from '../output.js'
 
-interface Options extends GlobalOptions { json?: boolean }
+interface Options extends GlobalOptions {
+  json?: boolean
+}
 
 export function define(command: Command): void {
   command
-    .description(`Record files of a drive that was made with --order chain: one flat list of files, each of up to 65,535 records
+    .description(
+      `Record files of a drive that was made with --order chain: one flat list of files, each of up to 65,535 records
 of 512 bytes, which are appended and never changed. A name is made once, however many devices ask for it.
-create, append and delete return when enough blocks follow.`)
+create, append and delete return when enough blocks follow.`,
+    )
     .option('--json', 'print one JSON object')
-    .addHelpText('after', `
+    .addHelpText(
+      'after',
+      `
 Actions:
   list                 the files
   create NAME          a new one
@@ -25,17 +31,18 @@ Actions:
 Examples:
   dfs records create visits
   dfs records append visits 'ada 2026-05-01'
-  dfs records read visits | grep ada`)
-    .action((
-      action: string, name: string | undefined, value: string | undefined, options: Options
-    ) => run(command, async (context) => {
-      const request = await requestOf(action, name, value)
-      const drive = await context.drive()
-      if (!drive.record) throw usage('records are for a device that can read the drive')
-      if (request.call === 'read' && value === undefined) return all(drive, request.name, options)
-      const answer = await drive.record(request)
-      return options.json ? writeJson(answer) : show(answer)
-    }))
+  dfs records read visits | grep ada`,
+    )
+    .action((action: string, name: string | undefined, value: string | undefined, options: Options) =>
+      run(command, async (context) => {
+        const request = await requestOf(action, name, value)
+        const drive = await context.drive()
+        if (!drive.record) throw usage('records are for a device that can read the drive')
+        if (request.call === 'read' && value === undefined) return all(drive, request.name, options)
+        const answer = await drive.record(request)
+        return options.json ? writeJson(answer) : show(answer)
+      }),
+    )
 }
 
 async function requestOf(action: string, name: string | undefined, value: string | undefined): Promise<RecordRequest> {

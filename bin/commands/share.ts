@@ -12,44 +12,61 @@ import { httpRequest } from '../http-options.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
-type Options = GlobalOptions & { expires: string; password?: boolean; passwordFile?: string; list?: boolean; end?: string; json?: boolean }
+type Options = GlobalOptions & {
+  expires: string
+  password?: boolean
+  passwordFile?: string
+  list?: boolean
+  end?: string
+  json?: boolean
+}
 
 export function define(command: Command): void {
   command
-    .description(`Shares a file or folder by a link: whoever has it can look at it in a browser and download it, and
+    .description(
+      `Shares a file or folder by a link: whoever has it can look at it in a browser and download it, and
 change nothing. The link leads to this device, which has to be on. Its address is printed, on a
-terminal as a QR code, too. It ends when the file or folder is removed or renamed.`)
+terminal as a QR code, too. It ends when the file or folder is removed or renamed.`,
+    )
     .option('--expires <time>', 'it works for so long: 30m, 12h, 7d, 4w, or never', '7d')
     .option('--password', 'whoever opens it has to give a password, which is asked for')
     .option('--password-file <file>', 'the same, from a file; - is standard input')
     .option('--list', 'show the links, and whether they work')
     .option('--end <id>', 'end a link; --list shows the ids')
     .option('--json', 'print JSON')
-    .addHelpText('after', `
+    .addHelpText(
+      'after',
+      `
 Examples:
   dfs share /photos/summer
   dfs share --expires 4w --password /plans.pdf
   dfs share --list
-  dfs share --end 3f09ab`)
-    .action((path: string | undefined, options: Options) => run(command, async (context) => {
-      if ([path, options.list, options.end].filter((one) => one !== undefined).length !== 1) throw usage('share wants one path, --list, or --end ID')
-      const access = await openAccess(context)
-      const shares = new Shares(access)
-      if (options.list) return list(context, access, options)
-      if (options.end !== undefined) return context.say(`The link to ${visible(shares.end(options.end).path)} does not work any more.`)
-      const { daemon, local, outer } = await httpBase(context, access)
-      const meant = rooted(await context.path(path!, 'followed'))
-      const { type } = await daemon.stat(meant)
-      if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `${path} is a ${type}, which cannot be shared`)
-      const expiresMs = options.expires === 'never' ? null : Date.now() + parseSpan('--expires', options.expires)
-      const password = await passwordOf(options)
-      const share = await shares.create(meant, { expiresMs, ...(password !== undefined && { password }) })
-      const url = addressOf(share, outer ?? local)
-      if (options.json) return writeJson({ id: idOf(share), url, expiresMs })
-      if (process.stdout.isTTY && outer) process.stdout.write(`${(await import('uqr')).renderUnicodeCompact(url)}\n`)
-      await writeLine(url)
-      if (!outer) context.notice(OPEN_NETWORK)
-    }))
+  dfs share --end 3f09ab`,
+    )
+    .action((path: string | undefined, options: Options) =>
+      run(command, async (context) => {
+        if ([path, options.list, options.end].filter((one) => one !== undefined).length !== 1)
+          throw usage('share wants one path, --list, or --end ID')
+        const access = await openAccess(context)
+        const shares = new Shares(access)
+        if (options.list) return list(context, access, options)
+        if (options.end !== undefined)
+          return context.say(`The link to ${visible(shares.end(options.end).path)} does not work any more.`)
+        const { daemon, local, outer } = await httpBase(context, access)
+        const meant = rooted(await context.path(path!, 'followed'))
+        const { type } = await daemon.stat(meant)
+        if (type !== 'file' && type !== 'directory')
+          throw fail('EOPNOTSUPP', `${path} is a ${type}, which cannot be shared`)
+        const expiresMs = options.expires === 'never' ? null : Date.now() + parseSpan('--expires', options.expires)
+        const password = await passwordOf(options)
+        const share = await shares.create(meant, { expiresMs, ...(password !== undefined && { password }) })
+        const url = addressOf(share, outer ?? local)
+        if (options.json) return writeJson({ id: idOf(share), url, expiresMs })
+        if (process.stdout.isTTY && outer) process.stdout.write(`${(await import('uqr')).renderUnicodeCompact(url)}\n`)
+        await writeLine(url)
+        if (!outer) context.notice(OPEN_NETWORK)
+      }),
+    )
 }
 
 async function list(context: Context, access: AccessFile, { json }: Options): Promise<void> {
@@ -57,21 +74,37 @@ async function list(context: Context, access: AccessFile, { json }: Options): Pr
   const { http } = access.read()
   const { local, outer } = baseOf(served ?? http?.address ?? httpRequest(undefined, context.config).address, http)
   const rows = new Shares(access).list().map((share) => ({
-    id: idOf(share), path: share.path, url: addressOf(share, outer ?? local), expiresMs: share.expiresMs,
-    hasPassword: share.password !== undefined, endedMs: share.endedMs ?? null, isServed: Boolean(served),
+    id: idOf(share),
+    path: share.path,
+    url: addressOf(share, outer ?? local),
+    expiresMs: share.expiresMs,
+    hasPassword: share.password !== undefined,
+    endedMs: share.endedMs ?? null,
+    isServed: Boolean(served),
   }))
-  if (!served && rows.some(({ endedMs }) => endedMs === null)) context.notice('HTTP is off, so no link works; dfs http on starts it')
+  if (!served && rows.some(({ endedMs }) => endedMs === null))
+    context.notice('HTTP is off, so no link works; dfs http on starts it')
   if (json) return writeJson(rows)
   if (rows.length === 0) return context.say('Nothing is shared.')
-  await writeTable([['ID', 'PATH', 'ENDS', 'ADDRESS'], ...rows.map(({ id, path, url, expiresMs, endedMs }) => {
-    if (endedMs !== null) return [id, visible(path), 'ended', 'what was shared has been removed or renamed']
-    return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), url]
-  })])
+  await writeTable([
+    ['ID', 'PATH', 'ENDS', 'ADDRESS'],
+    ...rows.map(({ id, path, url, expiresMs, endedMs }) => {
+      if (endedMs !== null) return [id, visible(path), 'ended', 'what was shared has been removed or renamed']
+      return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), url]
+    }),
+  ])
 }
 
-function addressOf({ secret }: Share, base: string): string { return `${base}/s/${secret}` }
+function addressOf({ secret }: Share, base: string): string {
+  return `${base}/s/${secret}`
+}
 
 async function passwordOf({ password, passwordFile }: Options): Promise<string | undefined> {
-  if (passwordFile !== undefined) return (await readPassphrase(passwordFile === '-' ? { from: 'stdin' } : { from: 'file', path: passwordFile })).toString()
-  return password ? (await readPassphrase({ from: 'prompt', prompt: 'Password of the link: ', confirm: true })).toString() : undefined
+  if (passwordFile !== undefined)
+    return (
+      await readPassphrase(passwordFile === '-' ? { from: 'stdin' } : { from: 'file', path: passwordFile })
+    ).toString()
+  return password
+    ? (await readPassphrase({ from: 'prompt', prompt: 'Password of the link: ', confirm: true })).toString()
+    : undefined
 }

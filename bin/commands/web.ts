@@ -10,26 +10,38 @@ type Options = GlobalOptions & { open: boolean; json?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Opens the page of this device in a browser: files with previews and former versions, conflicts,
+    .description(
+      `Opens the page of this device in a browser: files with previews and former versions, conflicts,
 links, and whether everything is safe. The address that is printed logs a browser in, once, within
-ten minutes. Turns the HTTP server of the daemon on if it is off.`)
+ten minutes. Turns the HTTP server of the daemon on if it is off.`,
+    )
     .option('--no-open', 'print the address alone')
     .option('--json', 'print one JSON object')
-    .addHelpText('after', `
+    .addHelpText(
+      'after',
+      `
 Examples:
   dfs web
-  dfs http on 0.0.0.0:4000 && dfs web --no-open`)
-    .action((options: Options) => run(command, async (context) => {
-      const access = await openAccess(context)
-      const { local, outer } = await httpBase(context, access)
-      const expiresMs = Date.now() + LOGIN_MS
-      const { secret } = createToken(access, { name: 'dfs web', mayWrite: true, kind: 'login', expiresMs })
-      const url = `${local}/#login=${secret}`
-      if (options.json) return writeJson({ url, expiresMs, ...(outer && { outerUrl: `${outer}/#login=${secret}` }) })
-      // Whoever cannot see a browser here needs the address; a program that reads it gets nothing else.
-      process.stdout.write(`${url}\n`)
-      if (options.open && process.stdout.isTTY && (process.env.DISPLAY || process.env.WAYLAND_DISPLAY || process.platform === 'darwin')) openBrowser(url)
-    }))
+  dfs http on 0.0.0.0:4000 && dfs web --no-open`,
+    )
+    .action((options: Options) =>
+      run(command, async (context) => {
+        const access = await openAccess(context)
+        const { local, outer } = await httpBase(context, access)
+        const expiresMs = Date.now() + LOGIN_MS
+        const { secret } = createToken(access, { name: 'dfs web', mayWrite: true, kind: 'login', expiresMs })
+        const url = `${local}/#login=${secret}`
+        if (options.json) return writeJson({ url, expiresMs, ...(outer && { outerUrl: `${outer}/#login=${secret}` }) })
+        // Whoever cannot see a browser here needs the address; a program that reads it gets nothing else.
+        process.stdout.write(`${url}\n`)
+        if (
+          options.open &&
+          process.stdout.isTTY &&
+          (process.env.DISPLAY || process.env.WAYLAND_DISPLAY || process.platform === 'darwin')
+        )
+          openBrowser(url)
+      }),
+    )
 }
 
 /** What goes wrong is of no matter: the address stands there. */

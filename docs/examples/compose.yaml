@@ -21,40 +21,40 @@ services:
       dockerfile: docs/examples/Dockerfile
     environment:
       NODE_ID: node1
-      REPLICATION_FACTOR: "2"
-    command: ["sh", "-ec", "test -e /data/keys || dfs create; dfs key > /keys/drive.key"]
-    volumes: ["node1:/data", "keys:/keys"]
+      REPLICATION_FACTOR: '2'
+    command: ['sh', '-ec', 'test -e /data/keys || dfs create; dfs key > /keys/drive.key']
+    volumes: ['node1:/data', 'keys:/keys']
 
   node1:
     <<: *node
     environment:
       NODE_ID: node1
-      NODE_PORT: "4000"
+      NODE_PORT: '4000'
       DFS_DISCOVERY: none
-    ports: ["127.0.0.1:4000:4000"]
-    volumes: ["node1:/data"]
+    ports: ['127.0.0.1:4000:4000']
+    volumes: ['node1:/data']
 
   node2:
     <<: *node
     environment:
       NODE_ID: node2
-      NODE_PORT: "4000"
+      NODE_PORT: '4000'
       DFS_DISCOVERY: none
       DFS_KEY_FILE: /keys/drive.key
       DFS_PEERS: node1:4000
-    ports: ["127.0.0.1:4001:4000"]
-    volumes: ["node2:/data", "keys:/keys:ro"]
+    ports: ['127.0.0.1:4001:4000']
+    volumes: ['node2:/data', 'keys:/keys:ro']
 
   node3:
     <<: *node
     environment:
       NODE_ID: node3
-      NODE_PORT: "4000"
+      NODE_PORT: '4000'
       DFS_DISCOVERY: none
       DFS_KEY_FILE: /keys/drive.key
       DFS_PEERS: node1:4000,node2:4000
-    ports: ["127.0.0.1:4002:4000"]
-    volumes: ["node3:/data", "keys:/keys:ro"]
+    ports: ['127.0.0.1:4002:4000']
+    volumes: ['node3:/data', 'keys:/keys:ro']
 
 volumes:
   keys:

@@ -35,7 +35,9 @@ async function upload(name) {
 const watcher = watch(from, (_, name) => {
   if (name === null || pending.has(name)) return
   pending.add(name)
-  upload(name).catch((error) => console.error(`${name}: ${error.message}`)).finally(() => pending.delete(name))
+  upload(name)
+    .catch((error) => console.error(`${name}: ${error.message}`))
+    .finally(() => pending.delete(name))
 })
 process.once('SIGINT', () => {
   watcher.close()

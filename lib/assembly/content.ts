@@ -53,14 +53,44 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   const receipts = life.own('network', new Receipts(below))
   const replicatedSync = new ReplicatedSync({ ...below, receipts })
   // The flusher comes later because it reads, and it submits its ops through Posix.
-  const arrivals: Arrivals = life.own('upkeep', new Arrivals({ ...below, files, flusher: { guard: () => flusher.guard() } }))
-  const reader = life.own('upkeep', new ReadEngine({ tree, chunks, store, pool, sealer, files, source, arrivals, readDeadlineMs }))
+  const arrivals: Arrivals = life.own(
+    'upkeep',
+    new Arrivals({ ...below, files, flusher: { guard: () => flusher.guard() } }),
+  )
+  const reader = life.own(
+    'upkeep',
+    new ReadEngine({ tree, chunks, store, pool, sealer, files, source, arrivals, readDeadlineMs }),
+  )
   const flusher: FlushEngine = new FlushEngine({
-    tree, chunks, store, space, journal, engine, pool, sealer, files, reader, posix: { content: (op) => posix.content(op) },
+    tree,
+    chunks,
+    store,
+    space,
+    journal,
+    engine,
+    pool,
+    sealer,
+    files,
+    reader,
+    posix: { content: (op) => posix.content(op) },
   })
   const named = new NamedContent({ space, engine, replica, flusher })
   files.connect(flusher, named)
-  const posix: Posix = new Posix({ keys, clock, timers, space, chunks, replica, tree, journal, engine, files, flusher, receipts, replicatedSync })
+  const posix: Posix = new Posix({
+    keys,
+    clock,
+    timers,
+    space,
+    chunks,
+    replica,
+    tree,
+    journal,
+    engine,
+    files,
+    flusher,
+    receipts,
+    replicatedSync,
+  })
   const contentHashes = life.own('upkeep', new ContentHashes({ ...below, files, reader }))
   const unfinished = new Unfinished(db, () => journal.touched())
 
@@ -70,15 +100,40 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   inbox.applied.on((_arrived, changes) => posix.received(changes))
   replica.gone.on((ino) => posix.forget(ino))
   replica.settings.submitted.on((ino) => posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0)))
-  replica.localLog.holding.on(() => { for (const ino of journal.writes.files) void files.leaveJournal(ino) })
+  replica.localLog.holding.on(() => {
+    for (const ino of journal.writes.files) void files.leaveJournal(ino)
+  })
   replica.localLog.renumbered.on((ino, to) => files.renumbered(ino, to))
   files.pool.streaming.on(() => queueMicrotask(() => db.releaseCache()))
   life.defer('flush', () => journal.stopped ?? posix.sync())
-  return { pool, sealer, files, flusher, reader, source, arrivals, receipts, replicatedSync, posix, contentHashes, unfinished, readDeadlineMs }
+  return {
+    pool,
+    sealer,
+    files,
+    flusher,
+    reader,
+    source,
+    arrivals,
+    receipts,
+    replicatedSync,
+    posix,
+    contentHashes,
+    unfinished,
+    readDeadlineMs,
+  }
 }
 
 /** Applies the changes that only the redo file has after a crash. Call it before any part starts. */
 export function recover(parts: Disk & Metadata & Content): void {
-  const { platform: { redoPath }, journal, replica } = parts
-  if (redoPath) journal.recover(redoPath, (op, id) => replica.redo(op, id), (write) => opOfWrite(parts, write))
+  const {
+    platform: { redoPath },
+    journal,
+    replica,
+  } = parts
+  if (redoPath)
+    journal.recover(
+      redoPath,
+      (op, id) => replica.redo(op, id),
+      (write) => opOfWrite(parts, write),
+    )
 }

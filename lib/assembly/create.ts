@@ -38,11 +38,22 @@ const FIRST_SETTINGS = ['replication', 'locks'] as const
 
 /** Throws STORE_EXISTS, STORE_LOCKED, or USAGE for an unknown order or a bad setting. */
 export async function createDrive(storeDir: string, options: CreateOptions): Promise<Parts> {
-  const { order = 'causal', name = '', passphrase, uid = process.getuid?.() ?? 0, gid = process.getgid?.() ?? 0 } = options
+  const {
+    order = 'causal',
+    name = '',
+    passphrase,
+    uid = process.getuid?.() ?? 0,
+    gid = process.getgid?.() ?? 0,
+  } = options
   checkOrder(order)
-  const settings = FIRST_SETTINGS.flatMap((setting) => (options[setting] === undefined ? [] : { setting, value: options[setting] }))
+  const settings = FIRST_SETTINGS.flatMap((setting) =>
+    options[setting] === undefined ? [] : { setting, value: options[setting] },
+  )
   for (const { setting, value } of settings) SETTINGS[setting].normal(value)
-  checkNewSettings(order, settings.map(({ setting }) => setting))
+  checkNewSettings(
+    order,
+    settings.map(({ setting }) => setting),
+  )
   const deviceName = chosenDeviceName()
   const dir = resolve(storeDir)
   if (isStore(dir)) throw fail('STORE_EXISTS', `there is already a drive in ${dir}; use another --store`)
@@ -54,19 +65,35 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
     clearUnfinished(dir)
     const platform = systemPlatform(dir)
     const [keys, device, warnings] = [DriveKeys.create(), createDevice(), new Warnings()]
-    const founding = await foundOrder(order, { dir, keys, device, timers: platform.timers, warnings, life }, options.sequencer)
+    const founding = await foundOrder(
+      order,
+      { dir, keys, device, timers: platform.timers, warnings, life },
+      options.sequencer,
+    )
     const db = life.own('disk', Database.create(join(dir, 'index.db')))
-    const meta = { drive: keys.driveId, order, creator_uid: uid, creator_gid: gid, name, device_name: deviceName } satisfies Partial<Meta>
+    const meta = {
+      drive: keys.driveId,
+      order,
+      creator_uid: uid,
+      creator_gid: gid,
+      name,
+      device_name: deviceName,
+    } satisfies Partial<Meta>
     for (const [key, value] of Object.entries(meta)) db.setMeta(key as keyof Meta, value)
     setOwnIncarnation(db, device)
     const store = life.own('disk', openSegments(dir, keys.driveId))
-    const parts = assemble(openDisk(platform, { dir, keys, device, db, store }, life, warnings), { ...options, founding })
+    const parts = assemble(openDisk(platform, { dir, keys, device, db, store }, life, warnings), {
+      ...options,
+      founding,
+    })
     const { space, tree, journal } = parts
     start(parts)
     await space.refill()
     tree.makeRoot(uid, gid, platform.clock.now())
     tree.rows.setAuthor(1, parts.replica.deviceName)
-    parts.order.found(() => { for (const { setting, value } of settings) parts.settings.set(setting, value) })
+    parts.order.found(() => {
+      for (const { setting, value } of settings) parts.settings.set(setting, value)
+    })
     journal.touched()
     await journal.durable()
     // Until `finished` is set, a store without a key file may be created again. After that it is left alone.

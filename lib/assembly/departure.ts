@@ -24,14 +24,22 @@ export class Departure implements Restarts {
   constructor(parts: Parts) {
     this.#parts = parts
     this.device = parts.device
-    const { life, dir, connection, journal, files, replica: { localLog } } = parts
+    const {
+      life,
+      dir,
+      connection,
+      journal,
+      files,
+      replica: { localLog },
+    } = parts
     const isDirty = (): boolean => files.dirtyBytes > 0
     // The next index reapplies what is written from here on. Peers that had it already would have it twice.
     const isReplaced = (): boolean => this.#isAnother || this.#resync?.isReady === true
     const hasPeers = (): boolean => connection.network !== null && !isReplaced() && !journal.stopped
     life.inTurn('handOver', [
       () => this.#resync?.end(),
-      () => (isReplaced() ? connection.network?.close() : journal.stopped ?? localLog.settled(isDirty(), MAX_HELD_MS)),
+      () =>
+        isReplaced() ? connection.network?.close() : (journal.stopped ?? localLog.settled(isDirty(), MAX_HELD_MS)),
       () => journal.stopped ?? localLog.end(isReplaced() || isDirty()),
       () => hasPeers() && parts.posix.sync(),
       () => hasPeers() && parts.leaving.end(),
@@ -51,10 +59,18 @@ export class Departure implements Restarts {
     const { life, dir, keys, device, clock, timers, log, journal, order } = this.#parts
     if (this.#resync || life.isClosing) return
     this.#resync = Resync.begin({
-      dir, keys, device, clock, timers, links, onNotice,
+      dir,
+      keys,
+      device,
+      clock,
+      timers,
+      links,
+      onNotice,
       check: order.historyCheck(),
       incarnation: log.incarnationId(journal.incarnation),
-      onReady: () => { if (!life.isClosing) this.reopenNeeded.emit() },
+      onReady: () => {
+        if (!life.isClosing) this.reopenNeeded.emit()
+      },
     })
   }
 

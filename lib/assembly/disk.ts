@@ -44,7 +44,23 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
   const replaced = platform.replacedIndex(db)
   const space = life.own('release', platform.makeSpace({ index: db, segments: store, isWritten: keys.canRead }))
   const chunks = new ChunkTable(db)
-  return { dir, keys, device, db, store, platform, life, clock, timers, space, chunks, replaced, warnings, notices: new Signal(), connection: { network: null } }
+  return {
+    dir,
+    keys,
+    device,
+    db,
+    store,
+    platform,
+    life,
+    clock,
+    timers,
+    space,
+    chunks,
+    replaced,
+    warnings,
+    notices: new Signal(),
+    connection: { network: null },
+  }
 }
 
 /** Closes the journal with the disk, and stops it when the disk fails or the device cannot be opened. */

@@ -30,7 +30,14 @@ export interface Metadata {
 
 export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: MetadataOptions): Metadata {
   const { platform, life, db, keys, store, timers } = disk
-  const replica = new Replica({ ...disk, aside, stating, keepLogBytes, sealer: treeSealer(keys), makeEngine: engineOf(db) })
+  const replica = new Replica({
+    ...disk,
+    aside,
+    stating,
+    keepLogBytes,
+    sealer: treeSealer(keys),
+    makeEngine: engineOf(db),
+  })
   const { tree, log, journal, engine, members, settings } = replica
   ownJournal(disk, journal)
   life.own('order', engine)
@@ -41,9 +48,11 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
   store.segmentRemoved.on(() => tree.rows.contentChanges(0))
   let noting = Promise.resolve()
   replica.localLog.renewed.on((id) => {
-    noting = Promise.all([noting, journal.settle()]).then(() => platform.noteIncarnation(id)).catch((error: Error) => {
-      if (!journal.stopped) process.emitWarning(`the key file: ${error.message}`)
-    })
+    noting = Promise.all([noting, journal.settle()])
+      .then(() => platform.noteIncarnation(id))
+      .catch((error: Error) => {
+        if (!journal.stopped) process.emitWarning(`the key file: ${error.message}`)
+      })
   })
   life.defer('disk', () => noting)
   return { replica, tree, log, journal, engine, members, settings, features, inbox }
@@ -52,10 +61,13 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
 /** Call it after crash recovery. */
 export function startMetadata(parts: Disk & Metadata): void {
   const { platform, db, replaced, warnings, replica, journal, features } = parts
-  replica.start(replaced && (() => {
-    replaced()
-    journal.touched('derived')
-  }))
+  replica.start(
+    replaced &&
+      (() => {
+        replaced()
+        journal.touched('derived')
+      }),
+  )
   finishResync({ ...parts, former: platform.formerIndex(db) })
   if (replica.copyNote) warnings.set('copy', replica.copyNote)
   features.start()

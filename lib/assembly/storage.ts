@@ -24,7 +24,9 @@ import type { SwarmHost } from '../swarm/host.js'
 import { ownJournal, type Disk } from './disk.js'
 import type { UpkeepOptions } from './upkeep.js'
 
-export type StorageOptions = UpkeepOptions & Pick<SealedParts, 'keepLogBytes' | 'renewBytes'> & Pick<SwarmHost, 'random' | 'freshMs'>
+export type StorageOptions = UpkeepOptions &
+  Pick<SealedParts, 'keepLogBytes' | 'renewBytes'> &
+  Pick<SwarmHost, 'random' | 'freshMs'>
 
 export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'reports' | 'factors'> {
   /** The sealed metadata. The next four are its parts. */
@@ -44,18 +46,32 @@ export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'repo
 }
 
 /** Builds and starts the parts. If this throws, close those that exist with the disk's lifetime. */
-export function assembleStorage(disk: Disk, { graceMs, keepLogBytes, renewBytes, random, freshMs }: StorageOptions): StorageParts {
+export function assembleStorage(
+  disk: Disk,
+  { graceMs, keepLogBytes, renewBytes, random, freshMs }: StorageOptions,
+): StorageParts {
   const { platform, life, keys, db, store, space, chunks, timers, replaced, notices, connection } = disk
   const kept = new SealedReplica({ ...disk, driveId: keys.driveId, keepLogBytes, renewBytes })
   const { log, journal, members, inbox, forks } = kept
-  const below = { ...disk, kept, log, journal, members, inbox, replica: { forks }, files: { dirtyBytes: 0, isLive: false } }
+  const below = {
+    ...disk,
+    kept,
+    log,
+    journal,
+    members,
+    inbox,
+    replica: { forks },
+    files: { dirtyBytes: 0, isLive: false },
+  }
   ownJournal(disk, journal)
   life.defer('flush', () => journal.stopped ?? journal.durable())
 
   const writing = new InUse(store)
   const arrivals = life.own('upkeep', new SealedArrivals({ ...below, flusher: { guard: () => writing.begin() } }, kept))
   let fullUntilMs = 0
-  arrivals.diskFull.on(() => { fullUntilMs = timers.nowMs() + FULL_MS })
+  arrivals.diskFull.on(() => {
+    fullUntilMs = timers.nowMs() + FULL_MS
+  })
   const isFull = (): boolean => timers.nowMs() < fullUntilMs
   const tiering = new Tiering(below)
   space.roomMaker.bind({ ...NO_ROOM_MAKER, droppableBytes: () => tiering.droppableBytes })
@@ -68,9 +84,15 @@ export function assembleStorage(disk: Disk, { graceMs, keepLogBytes, renewBytes,
     journal.touched()
   }
   forgetLostChunks(below)
-  const repair = life.own('upkeep', new Repair({
-    ...below, owed: () => (ownShare.plan ? 'planned' : 'everything'), onNotice: (text) => notices.emit(text), verifier: platform.makeVerifier(),
-  }))
+  const repair = life.own(
+    'upkeep',
+    new Repair({
+      ...below,
+      owed: () => (ownShare.plan ? 'planned' : 'everything'),
+      onNotice: (text) => notices.emit(text),
+      verifier: platform.makeVerifier(),
+    }),
+  )
   life.own('upkeep', kept)
   life.own('upkeep', share)
   life.own('upkeep', tiering)
@@ -88,30 +110,66 @@ export function assembleStorage(disk: Disk, { graceMs, keepLogBytes, renewBytes,
     return run
   }
   const garbageCollector = new GarbageCollector({
-    chunks, log, journal, timers, afterMs: graceMs,
+    chunks,
+    log,
+    journal,
+    timers,
+    afterMs: graceMs,
     head: () => kept.head,
     knowsAllChunks: () => kept.knowsAllChunks,
-    lacked: (limit) => ownShare.lacked(limit) ?? chunks.lacking(limit).map(({ id }) => ({ num: chunks.findById(id), id })),
+    lacked: (limit) =>
+      ownShare.lacked(limit) ?? chunks.lacking(limit).map(({ id }) => ({ num: chunks.findById(id), id })),
     marked: () => reports.changed(),
     compact: (isAsked, report, onProgress) => compact(isAsked ? 'full' : 'idle', report, onProgress),
   })
-  const cache: NonNullable<SwarmHost['cache']> = { get keepsEverything() { return share.keepsEverything }, get isFull() { return isFull() }, holders: null }
+  const cache: NonNullable<SwarmHost['cache']> = {
+    get keepsEverything() {
+      return share.keepsEverything
+    },
+    get isFull() {
+      return isFull()
+    },
+    holders: null,
+  }
   const surplus = new Surplus({
-    chunks, ownShare, journal, timers, graceMs: graceMs ?? GRACE_MS,
+    chunks,
+    ownShare,
+    journal,
+    timers,
+    graceMs: graceMs ?? GRACE_MS,
     holders: () => cache.holders,
     sinceMs: () => (db.getMeta('plan_since') as number | undefined) ?? 0,
     compact: () => compact('shrink', { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }),
   })
-  life.inTurn('upkeep', [() => compactor.stop(), () => garbageCollector.close(), () => surplus.close(), () => compacting])
+  life.inTurn('upkeep', [
+    () => compactor.stop(),
+    () => garbageCollector.close(),
+    () => surplus.close(),
+    () => compacting,
+  ])
 
   const voter = storageVoter(below)
   life.defer('handOver', () => voter.retire())
   life.inTurn('network', [() => connection.network?.close(), () => voter.close()])
   const swarmHost: SwarmHost = {
-    ...below, arrivals, cache, ownShare, reports, factors, repair, garbageCollector, voter, random, freshMs,
+    ...below,
+    arrivals,
+    cache,
+    ownShare,
+    reports,
+    factors,
+    repair,
+    garbageCollector,
+    voter,
+    random,
+    freshMs,
     source: new SourceSlot(null),
-    get deviceName() { return deviceNameIn(db) },
-    get keepsEverything() { return share.keepsEverything },
+    get deviceName() {
+      return deviceNameIn(db)
+    },
+    get keepsEverything() {
+      return share.keepsEverything
+    },
     takePlan: (plan) => share.takePlan(plan),
     share: () => {},
     snapshot: () => kept.snapshot(),
@@ -123,7 +181,10 @@ export function assembleStorage(disk: Disk, { graceMs, keepLogBytes, renewBytes,
 /** Marks the chunks that the disk has lost, by a truncated or missing segment, so that they are fetched again. */
 function forgetLostChunks({ db, store, journal }: Disk & { journal: Journal }): void {
   const sizes = store.usage()
-  const ends = db.sql.prepare('SELECT seg, max(off + len) AS end FROM chunk WHERE seg > 0 GROUP BY seg').all() as { seg: number; end: number }[]
+  const ends = db.sql.prepare('SELECT seg, max(off + len) AS end FROM chunk WHERE seg > 0 GROUP BY seg').all() as {
+    seg: number
+    end: number
+  }[]
   const lost = db.sql.prepare(`UPDATE chunk SET seg = ${ELSEWHERE}, off = 0 WHERE seg = ? AND off + len > ?`)
   for (const { seg, end } of ends) {
     const size = sizes.get(seg) ?? 0

@@ -13,12 +13,28 @@ export type Restarts = Required<Pick<SwarmHost, 'beginResync' | 'becomeAnother'>
 type Above = Omit<SwarmHost, keyof Disk | keyof Metadata | keyof Restarts | 'deviceName' | 'share' | 'snapshot'>
 
 export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: Restarts): SwarmHost {
-  const { keys, device, timers, clock, db, chunks, store, space, replica, log, journal, members, features, inbox } = below
+  const { keys, device, timers, clock, db, chunks, store, space, replica, log, journal, members, features, inbox } =
+    below
   return {
-    keys, device, timers, chunks, store, space, replica, log, journal, members, features, inbox,
+    keys,
+    device,
+    timers,
+    chunks,
+    store,
+    space,
+    replica,
+    log,
+    journal,
+    members,
+    features,
+    inbox,
     ...above,
-    get deviceName() { return replica.deviceName },
-    get mayBeginResync() { return mayBeginResync(db, clock.nowMs()) },
+    get deviceName() {
+      return replica.deviceName
+    },
+    get mayBeginResync() {
+      return mayBeginResync(db, clock.nowMs())
+    },
     share: () => replica.share(),
     snapshot: (withChunks) => replica.snapshot(withChunks),
     beginResync: (links, onNotice) => restarts.beginResync(links, onNotice),
@@ -27,12 +43,32 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
 }
 
 /** `tuning` is for the simulator. */
-export function swarmHostOf(parts: Parts, restarts: Restarts, tuning: Pick<SwarmHost, 'random' | 'freshMs'> = {}): SwarmHost {
+export function swarmHostOf(
+  parts: Parts,
+  restarts: Restarts,
+  tuning: Pick<SwarmHost, 'random' | 'freshMs'> = {},
+): SwarmHost {
   const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
   const { delegations, follower, voter } = order
-  return metadataHostOf(parts, {
-    files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, delegations, follower, voter,
-    deadChunks: (ids) => deadChunks(parts, ids),
-    ...tuning,
-  }, restarts)
+  return metadataHostOf(
+    parts,
+    {
+      files,
+      source,
+      arrivals,
+      receipts,
+      cache,
+      ownShare,
+      fleet,
+      reports,
+      factors,
+      repair,
+      delegations,
+      follower,
+      voter,
+      deadChunks: (ids) => deadChunks(parts, ids),
+      ...tuning,
+    },
+    restarts,
+  )
 }

@@ -40,21 +40,48 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   clearLeftovers(): Promise<void>
 }
 
-export function openUpkeep(below: Disk & Metadata & Content & { order: OrderServices }, { graceMs }: UpkeepOptions): Upkeep {
-  const { platform, life, keys, space, notices, connection, replica, journal, engine, files, reader, arrivals, posix, order } = below
+export function openUpkeep(
+  below: Disk & Metadata & Content & { order: OrderServices },
+  { graceMs }: UpkeepOptions,
+): Upkeep {
+  const {
+    platform,
+    life,
+    keys,
+    space,
+    notices,
+    connection,
+    replica,
+    journal,
+    engine,
+    files,
+    reader,
+    arrivals,
+    posix,
+    order,
+  } = below
   const onNotice = (text: string): void => notices.emit(text)
   const tiering = life.own('upkeep', new Tiering(below))
   const collector = new Collector({ ...below, tiering })
   life.defer('upkeep', () => collector.stop())
   // Placement decides what the cache may hold, and reports what the cache does hold.
-  const placement: DrivePlacement = life.own('intake', new DrivePlacement({
-    ...below,
-    onNotice,
-    sync: () => posix.sync(),
-    get cache() { return cache },
-    get repair() { return repair },
-    get diskBytes() { return cache.usedBytes + space.freeBytes(files.dirtyBytes) },
-  }))
+  const placement: DrivePlacement = life.own(
+    'intake',
+    new DrivePlacement({
+      ...below,
+      onNotice,
+      sync: () => posix.sync(),
+      get cache() {
+        return cache
+      },
+      get repair() {
+        return repair
+      },
+      get diskBytes() {
+        return cache.usedBytes + space.freeBytes(files.dirtyBytes)
+      },
+    }),
+  )
   const { ownShare, fleet, reports, factors } = placement
   const cache: Cache = life.own('upkeep', new Cache({ ...below, collector, ownShare, fleet, graceMs }))
   const owed = (): Owed => (ownShare.plan ? 'planned or pinned' : cache.keepsEverything ? 'everything' : 'pinned')
@@ -62,18 +89,26 @@ export function openUpkeep(below: Disk & Metadata & Content & { order: OrderServ
   const soles = new SoleCopies({ ...below, placement, ownShare, reports })
   const leaving = new HandOver({ ...below, soles, reports })
   const former = life.own('intake', new FormerContent({ ...below, cache }))
-  const wishes = new SyncWishes({ isConnected: () => connection.network !== null, checkConfirms: () => order.checkConfirms() })
+  const wishes = new SyncWishes({
+    isConnected: () => connection.network !== null,
+    checkConfirms: () => order.checkConfirms(),
+  })
   const paths = new PathApi({ ...below, cache, wishes })
   let clearing: Promise<void> | undefined
   const clearLeftovers = async (): Promise<void> => {
     if (!keys.canWrite) return
-    await (clearing ??= paths.clearUnfinished(() => !life.isClosing && !journal.stopped).finally(() => { clearing = undefined }))
+    await (clearing ??= paths
+      .clearUnfinished(() => !life.isClosing && !journal.stopped)
+      .finally(() => {
+        clearing = undefined
+      }))
   }
   life.defer('intake', () => clearing?.catch(() => {}))
   const retention = life.own('intake', new Retention({ ...below, collector, paths }))
 
   space.roomMaker.bind({
-    makeRoom: (bytes) => tiering.makeRoom()?.then((isMade) => isMade || (cache.makeRoomFor(bytes) ?? false)) ?? cache.makeRoomFor(bytes),
+    makeRoom: (bytes) =>
+      tiering.makeRoom()?.then((isMade) => isMade || (cache.makeRoomFor(bytes) ?? false)) ?? cache.makeRoomFor(bytes),
     reclaimableBytes: () => collector.reclaimableBytes(),
     droppableBytes: () => tiering.droppableBytes,
     mayKeep: (chunk, bytes) => cache.mayKeep(chunk, bytes),
@@ -87,5 +122,23 @@ export function openUpkeep(below: Disk & Metadata & Content & { order: OrderServ
   if (engine.rules.mergesContent) posix.standIns = former
   reader.chunkUsed.on((chunk) => cache.used(chunk))
   arrivals.diskFull.on(() => cache.full())
-  return { tiering, collector, placement, ownShare, fleet, reports, factors, cache, repair, soles, leaving, former, wishes, paths, retention, owed, clearLeftovers }
+  return {
+    tiering,
+    collector,
+    placement,
+    ownShare,
+    fleet,
+    reports,
+    factors,
+    cache,
+    repair,
+    soles,
+    leaving,
+    former,
+    wishes,
+    paths,
+    retention,
+    owed,
+    clearLeftovers,
+  }
 }

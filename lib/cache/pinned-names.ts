@@ -30,7 +30,10 @@ export interface PinnedNamesHost {
   readonly posix: { readonly holders: Set<(ino: number) => boolean>; forget(ino: number): void }
 }
 
-export interface Entry { parent: Inode; name: Buffer }
+export interface Entry {
+  parent: Inode
+  name: Buffer
+}
 
 interface Pin {
   readonly id: number
@@ -64,10 +67,14 @@ export class PinnedNames {
     host.posix.holders.add((ino) => this.#inodes.has(ino))
   }
 
-  get isEmpty(): boolean { return this.#pins.size === 0 }
+  get isEmpty(): boolean {
+    return this.#pins.size === 0
+  }
 
   /** The inodes that the paths stood for at the last refresh. */
-  get inodes(): ReadonlySet<number> { return this.#inodes }
+  get inodes(): ReadonlySet<number> {
+    return this.#inodes
+  }
 
   /** Pins the path of `inode`. For a file with several names, `entry` says which one. */
   add(inode: Inode, entry?: Entry): void {
@@ -209,7 +216,7 @@ export function carryPins(old: Database, taken: Database): void {
   const indexOf = new Map(logsOf(taken).map(([index, id]) => [id, index]))
   const renumbered = (ino: number): number => {
     const index = ino < INO_HIGH ? 0 : indexOf.get(idOf.get(Math.floor(ino / INO_HIGH)) ?? '')
-    return index === undefined ? 0 : index * INO_HIGH + ino % INO_HIGH
+    return index === undefined ? 0 : index * INO_HIGH + (ino % INO_HIGH)
   }
   taken.sql.exec(TABLES)
   if (has('pinned_name')) {

@@ -97,7 +97,11 @@ export function packParams(call: Call, params: readonly unknown[]): Outgoing {
  * the parameters, or else to the drive's method of that name.
  */
 export async function dispatch(
-  name: string, call: Call, request: Incoming, handlers: object, context: { readonly drive: DriveApi },
+  name: string,
+  call: Call,
+  request: Incoming,
+  handlers: object,
+  context: { readonly drive: DriveApi },
 ): Promise<unknown> {
   const params = call.params.map((param) => param.unpack(request))
   const handler: unknown = Reflect.get(handlers, name)
@@ -125,4 +129,8 @@ type Whole = Buffer | AbortSignal | unknown[] | ((...params: never[]) => unknown
 type Complete<T> = T extends Whole ? T : T extends object ? { [Key in keyof Required<T>]: T[Key] } : T
 type ResultFor<T> = [BytesIn<T>] extends [never] ? unknown : { result: Result<T> }
 type BytesIn<T> = T extends Buffer ? T : T extends (infer Item)[] ? BytesIn<Item> : BytesInProperties<T>
-type BytesInProperties<T> = T extends Whole ? never : T extends object ? { [K in keyof T]-?: BytesIn<T[K]> }[keyof T] : never
+type BytesInProperties<T> = T extends Whole
+  ? never
+  : T extends object
+    ? { [K in keyof T]-?: BytesIn<T[K]> }[keyof T]
+    : never

@@ -3,8 +3,16 @@ import { findNonce } from '../order/chain/block.js'
 import { serveThread } from '../util/thread.js'
 
 /** `share`: of a core, more than 0 and at most 1. */
-export interface MineJob { id: number; seal: Uint8Array; work: number; share: number }
-export interface Found { id: number; nonce: number }
+export interface MineJob {
+  id: number
+  seal: Uint8Array
+  work: number
+  share: number
+}
+export interface Found {
+  id: number
+  nonce: number
+}
 
 /** It works for so long, and rests for as long as its share asks. */
 const TURN_MS = 4

@@ -29,7 +29,9 @@ export interface MinerHost {
   readonly device: Pick<Device, 'publicKey' | 'secretKey'>
   readonly journal: Pick<Journal, 'stopped' | 'whole' | 'end' | 'stop'>
   readonly replica: {
-    readonly isEnded: boolean; readonly isGivenUp: boolean; readonly localLog: { readonly isHeld: boolean }
+    readonly isEnded: boolean
+    readonly isGivenUp: boolean
+    readonly localLog: { readonly isHeld: boolean }
   }
   readonly inbox: { made(entries: []): void }
 }
@@ -54,7 +56,9 @@ export class Miner {
     this.#engine = engine
     this.#share = share
     const { GenOpBlockTimeout: aimMs } = engine.chain.settings
-    this.#ticker = new Alarm(host.timers).every(Math.max(MIN_LOOK_MS, Math.min(LOOK_MS, aimMs / 10)), () => this.#look())
+    this.#ticker = new Alarm(host.timers).every(Math.max(MIN_LOOK_MS, Math.min(LOOK_MS, aimMs / 10)), () =>
+      this.#look(),
+    )
   }
 
   async close(): Promise<void> {
@@ -66,8 +70,14 @@ export class Miner {
   get #isAllowed(): boolean {
     const { journal, replica } = this.#p
     // While a drive is being made, its order has no beginning yet.
-    return this.#engine.isShared && !this.#isClosed && !journal.stopped && !replica.isEnded && !replica.isGivenUp &&
+    return (
+      this.#engine.isShared &&
+      !this.#isClosed &&
+      !journal.stopped &&
+      !replica.isEnded &&
+      !replica.isGivenUp &&
       !replica.localLog.isHeld
+    )
   }
 
   #look(): void {
@@ -81,7 +91,8 @@ export class Miner {
     const nowMs = this.#p.timers.nowMs()
     const job = this.#job
     if (job?.share === share && job.template.previous.equals(chain.tip.hash)) {
-      if (nowMs - job.sinceMs < Math.min(STALE_MS, job.taken === chain.taken ? Infinity : job.tookMs * REST_TIMES)) return
+      if (nowMs - job.sinceMs < Math.min(STALE_MS, job.taken === chain.taken ? Infinity : job.tookMs * REST_TIMES))
+        return
     }
     if (nowMs < this.#notBeforeMs) return
     const template = this.#engine.template(this.#p.device.publicKey)
@@ -113,9 +124,10 @@ export class Miner {
     const worker = startThread(SCRIPT, 'dfs miner', null)
     worker.on(
       'message',
-      (found: Found) => void this.#take(found).catch(
-        (e: Error) => { if (!this.#p.journal.stopped) process.emitWarning(`mining: ${e.message}`) }
-      )
+      (found: Found) =>
+        void this.#take(found).catch((e: Error) => {
+          if (!this.#p.journal.stopped) process.emitWarning(`mining: ${e.message}`)
+        }),
     )
     worker.on('error', (e) => this.#failed(e))
     return worker
@@ -137,7 +149,9 @@ export class Miner {
     const job = this.#job
     if (job?.id !== id) return
     this.#job = undefined
-    const { template: { header, heads, previous } } = job
+    const {
+      template: { header, heads, previous },
+    } = job
     const { journal, device } = this.#p
     // Files that programs are making just now are not to be cut off from their content.
     await journal.whole(() => {

@@ -61,23 +61,33 @@ export class Notary {
     this.stamper = new Stamper(host, engine)
     if (host.keys.canWrite) {
       this.#miner = new Miner(
-        { timers, device, inbox, replica, journal: replica.journal }, engine, () => this.miningShare
+        { timers, device, inbox, replica, journal: replica.journal },
+        engine,
+        () => this.miningShare,
       )
     }
   }
 
   /** Percent of a core, as it was set; undefined: it was not. */
-  get mining(): string | undefined { return this.#p.settings.ofDevice(this.#p.device.publicKey, 'mining') }
-  set mining(percent: string | null) { this.#p.settings.setOfDevice(this.#p.device.publicKey, 'mining', percent) }
+  get mining(): string | undefined {
+    return this.#p.settings.ofDevice(this.#p.device.publicKey, 'mining')
+  }
+  set mining(percent: string | null) {
+    this.#p.settings.setOfDevice(this.#p.device.publicKey, 'mining', percent)
+  }
 
   get miningSetting(): SettingStatus {
     return {
-      name: 'mining', value: this.mining ?? null, default: DEFAULT_MINING,
+      name: 'mining',
+      value: this.mining ?? null,
+      default: DEFAULT_MINING,
       about: 'of this device: percent of a core that it may take to make blocks; 0: it makes none, and earns no coins',
     }
   }
 
-  get miningShare(): number { return Number(this.mining ?? DEFAULT_MINING) / 100 }
+  get miningShare(): number {
+    return Number(this.mining ?? DEFAULT_MINING) / 100
+  }
 
   async close(): Promise<void> {
     this.#isClosed = true
@@ -109,7 +119,7 @@ export class Notary {
       else if (timers.nowMs() - sinceMs > patienceMs) {
         throw fail(
           'EIO',
-          `no block has come for ${Math.round(patienceMs / 1000)} s: does any device mine? (dfs config set mining 1)`
+          `no block has come for ${Math.round(patienceMs / 1000)} s: does any device mine? (dfs config set mining 1)`,
         )
       }
       await delay(timers, POLL_MS)
@@ -120,14 +130,19 @@ export class Notary {
 
   /** A proof of what a file holds now (proof.ts), when a block has its stamp. Waits as `confirmed`. */
   async prove(inode: Inode, name: string, signal?: AbortSignal): Promise<string> {
-    const { files, replica: { members, tree }, keys, device } = this.#p
+    const {
+      files,
+      replica: { members, tree },
+      keys,
+      device,
+    } = this.#p
     const { tables, chain } = this.engine
     const file = files.find(inode.ino)
     if (file?.isDirty) await files.flush(file)
     const { version } = inode
     const made = tables.stampOf(inode.ino, version) ? undefined : await this.stamper.make(inode)
     if (made) await this.confirmed(made.id, 0, signal)
-    const content = made?.content ?? await this.stamper.hash(inode)
+    const content = made?.content ?? (await this.stamper.hash(inode))
     // Where it stands may have changed while the file was read.
     const row = tables.stampOf(inode.ino, version)
     if (!row || content.version !== version || tree.get(inode.ino)?.version !== version) {
@@ -135,7 +150,8 @@ export class Notary {
     }
     if (!this.stamper.stamp(inode.ino, content).equals(row.stamp)) {
       throw fail(
-        'EIO', 'the stamp of this file is of another content: the device that wrote it has stamped something else'
+        'EIO',
+        'the stamp of this file is of another content: the device that wrote it has stamped something else',
       )
     }
     const writers = members.writers().length
@@ -159,8 +175,16 @@ export class Notary {
     const maker = members.get(device.publicKey)?.role === 'full' ? device : undefined
     if (maker) signers.set(maker.publicKey.toString('hex'), maker.publicKey)
     return writeProof({
-      drive: keys.driveId, name, size: content.size, writer, salt: this.stamper.salt(inode.ino, version), way, blocks, writers,
-      maker, certificates: [...signers.values()].flatMap((key) => members.bytesOf(key) ?? []),
+      drive: keys.driveId,
+      name,
+      size: content.size,
+      writer,
+      salt: this.stamper.salt(inode.ino, version),
+      way,
+      blocks,
+      writers,
+      maker,
+      certificates: [...signers.values()].flatMap((key) => members.bytesOf(key) ?? []),
     })
   }
 
@@ -178,19 +202,23 @@ export class Notary {
       if (count !== undefined) throw exists(request.name)
       const made = await this.#submit(
         { type: 'record', action: 'create', name, data: Buffer.alloc(0) },
-        this.engine.chain.settings.ConfirmsPerFileCreate, signal
+        this.engine.chain.settings.ConfirmsPerFileCreate,
+        signal,
       )
       if (made === undefined) throw exists(request.name)
       return {}
     }
     if (count === undefined) throw missing(request.name)
     switch (request.call) {
-      case 'count': return { number: count }
-      case 'read': return { data: (await this.#read(name, request.name, request.number, signal)).toString('base64') }
+      case 'count':
+        return { number: count }
+      case 'read':
+        return { data: (await this.#read(name, request.name, request.number, signal)).toString('base64') }
       case 'delete':
         await this.#submit(
           { type: 'record', action: 'delete', name, data: Buffer.alloc(0) },
-          this.engine.chain.settings.ConfirmsPerFileCreate, signal
+          this.engine.chain.settings.ConfirmsPerFileCreate,
+          signal,
         )
         return {}
       case 'append': {
@@ -199,10 +227,13 @@ export class Notary {
         if (data.length > RECORD_BYTES) throw fail('EINVAL', `a record has ${RECORD_BYTES} bytes, not ${data.length}`)
         const number = await this.#submit(
           {
-            type: 'record', action: 'append', name,
+            type: 'record',
+            action: 'append',
+            name,
             data: Buffer.concat([data, Buffer.alloc(RECORD_BYTES - data.length)]),
           },
-          this.engine.chain.settings.ConfirmsPerFileAppend, signal
+          this.engine.chain.settings.ConfirmsPerFileAppend,
+          signal,
         )
         if (number !== undefined) return { number }
         throw (records.count(name) ?? 0) >= MAX_RECORDS ? full(request.name) : missing(request.name)
@@ -212,7 +243,10 @@ export class Notary {
 
   /** Gives what it has done, when it is confirmed; undefined: nothing. */
   async #submit(op: RecordOp, confirms: number, signal: AbortSignal | undefined): Promise<number | undefined> {
-    const { keys, replica: { journal } } = this.#p
+    const {
+      keys,
+      replica: { journal },
+    } = this.#p
     if (!keys.canWrite) throw fail('EROFS', 'this device may only read the drive')
     if (this.engine.isHeld) {
       throw fail('EBUSY', 'part of what this device has written is on its way back; try again in a moment')
@@ -226,7 +260,7 @@ export class Notary {
 
   async #read(name: Buffer, text: string, number: number, signal: AbortSignal | undefined): Promise<Buffer> {
     const { records } = this.engine.tables
-    for (; ;) {
+    for (;;) {
       const data = records.read(name, number)
       if (data) return data
       if (records.count(name) === undefined) throw missing(text)
@@ -241,13 +275,15 @@ export class Notary {
   async status(shown = SHOWN_BLOCKS): Promise<ChainStatus> {
     const { chain, tables } = this.engine
     const { tip } = chain
-    const { replica: { members, deviceName }, device } = this.#p
-    const named = (key: Buffer) => (
-      {
-        device: encodeZ32(key), isThisDevice: key.equals(device.publicKey),
-        name: key.equals(device.publicKey) ? deviceName : members.get(key)?.name ?? '',
-      }
-    )
+    const {
+      replica: { members, deviceName },
+      device,
+    } = this.#p
+    const named = (key: Buffer) => ({
+      device: encodeZ32(key),
+      isThisDevice: key.equals(device.publicKey),
+      name: key.equals(device.publicKey) ? deviceName : (members.get(key)?.name ?? ''),
+    })
     const last = tables.blocks(Math.max(1, tip.height - shown + 1), shown)
     const main = new Set<Node>()
     for (let n: Node | undefined = tip; n; n = n.parent) main.add(n)
@@ -258,23 +294,37 @@ export class Notary {
     let waiting = 0
     for (const [inc, seq] of this.engine.has()) waiting += Math.max(0, seq - (tip.covered.get(inc) ?? 0))
     const status: ChainStatus = {
-      height: tip.height, hash: tip.hash.toString('hex'), final: chain.base.height, waiting,
-      branches: others.filter((n) => !parents.has(n)).map(
-        (n) => (
-          { height: n.height, hash: n.hash.toString('hex'), miner: named(n.block!.miner), behind: n.total - tip.total }
-        )
-      ),
-      reorganised: chain.reorganised, deepest: chain.deepest, refused: { ...chain.refused },
+      height: tip.height,
+      hash: tip.hash.toString('hex'),
+      final: chain.base.height,
+      waiting,
+      branches: others
+        .filter((n) => !parents.has(n))
+        .map((n) => ({
+          height: n.height,
+          hash: n.hash.toString('hex'),
+          miner: named(n.block!.miner),
+          behind: n.total - tip.total,
+        })),
+      reorganised: chain.reorganised,
+      deepest: chain.deepest,
+      refused: { ...chain.refused },
       mining: { percent: Number(this.mining ?? DEFAULT_MINING), found: this.#miner?.found ?? 0 },
-      coins: [...coins].map(
-        ([key, n]) => ({ ...named(Buffer.from(key, 'hex')), coins: n })
-      ), settings: { ...chain.settings }, blocks: [],
+      coins: [...coins].map(([key, n]) => ({ ...named(Buffer.from(key, 'hex')), coins: n })),
+      settings: { ...chain.settings },
+      blocks: [],
     }
     const pause = slicer()
     for (const bytes of last.reverse()) {
       const { height, hash, timeMs, miner, work, changes, heads } = openBlock(bytes)
       status.blocks.push({
-        height, hash: hash.toString('hex'), timeMs, miner: named(miner), work, changes, logs: heads.length,
+        height,
+        hash: hash.toString('hex'),
+        timeMs,
+        miner: named(miner),
+        work,
+        changes,
+        logs: heads.length,
         confirms: tip.height - height,
       })
       await pause()
@@ -283,8 +333,12 @@ export class Notary {
   }
 }
 
-function exists(name: string) { return fail('EEXIST', `there is a record file ${JSON.stringify(name)} already`) }
-function missing(name: string) { return fail('ENOENT', `there is no record file ${JSON.stringify(name)}`) }
+function exists(name: string) {
+  return fail('EEXIST', `there is a record file ${JSON.stringify(name)} already`)
+}
+function missing(name: string) {
+  return fail('ENOENT', `there is no record file ${JSON.stringify(name)}`)
+}
 function full(name: string) {
   return fail('EFBIG', `the record file ${JSON.stringify(name)} has ${MAX_RECORDS} records, and takes no more`)
 }

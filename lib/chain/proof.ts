@@ -58,8 +58,14 @@ export interface ProofParts {
 export function writeProof({ drive, writer, salt, way, blocks, certificates, maker, ...rest }: ProofParts): string {
   const text = (bytes: Buffer) => bytes.toString('base64')
   const proof: Proof = {
-    format: PROOF_FORMAT, version: VERSION, drive: encodeZ32(drive), ...rest, writer: encodeZ32(writer),
-    salt: text(salt), way: way.map(({ hash, isLeft }) => ({ hash: text(hash), isLeft })), blocks: blocks.map(text),
+    format: PROOF_FORMAT,
+    version: VERSION,
+    drive: encodeZ32(drive),
+    ...rest,
+    writer: encodeZ32(writer),
+    salt: text(salt),
+    way: way.map(({ hash, isLeft }) => ({ hash: text(hash), isLeft })),
+    blocks: blocks.map(text),
     certificates: certificates.map(text),
   }
   if (maker) {
@@ -75,7 +81,10 @@ function statementOf({ drive, name, writer, writers, salt, blocks }: Proof): Buf
   return Buffer.from(STATEMENT_DOMAIN + JSON.stringify([drive, name, writer, writers, salt, blocks[0]]))
 }
 
-interface Member { device: string; name: string }
+interface Member {
+  device: string
+  name: string
+}
 
 export interface Verified {
   drive: string
@@ -141,8 +150,14 @@ export function verifyProof(text: string, content: { size: number; hash: Buffer 
   const signed = [...signers.values()]
   const maker = proof.maker ? { ...member(makerOf(proof, proof.maker)), writers: proof.writers } : null
   return {
-    drive: encodeZ32(drive), timeMs: signed.at(-1)!.timeMs, height: first.height, writer: member(writer),
-    signers: signed, confirms: headers.length - 1, maker, isMajority: maker !== null && signed.length > maker.writers / 2,
+    drive: encodeZ32(drive),
+    timeMs: signed.at(-1)!.timeMs,
+    height: first.height,
+    writer: member(writer),
+    signers: signed,
+    confirms: headers.length - 1,
+    maker,
+    isMajority: maker !== null && signed.length > maker.writers / 2,
   }
 }
 
@@ -150,27 +165,36 @@ export function verifyProof(text: string, content: { size: number; hash: Buffer 
 function makerOf(proof: Proof, maker: NonNullable<Proof['maker']>): Buffer {
   const key = decode(maker.device)
   const signature = Buffer.from(maker.signature, 'base64')
-  const isSigned = signature.length === SIGNATURE_BYTES &&
-    sodium.crypto_sign_verify_detached(signature, statementOf(proof), key)
+  const isSigned =
+    signature.length === SIGNATURE_BYTES && sodium.crypto_sign_verify_detached(signature, statementOf(proof), key)
   if (!isSigned) throw wrong('it was changed after its maker signed it')
   return key
 }
 
 function parse(text: string): Proof {
   let proof: Partial<Proof> | null
-  try { proof = JSON.parse(text) as Partial<Proof> | null } catch { throw wrong('it is no JSON') }
+  try {
+    proof = JSON.parse(text) as Partial<Proof> | null
+  } catch {
+    throw wrong('it is no JSON')
+  }
   if (proof?.format !== PROOF_FORMAT) throw wrong('it is none; dfs log PATH --proof FILE makes one')
   if (proof.version !== VERSION) {
     throw fail(
-      'EINVAL', `the proof has version ${String(proof.version).slice(0, 9)}, which this dfs does not know; update dfs`
+      'EINVAL',
+      `the proof has version ${String(proof.version).slice(0, 9)}, which this dfs does not know; update dfs`,
     )
   }
   const isText = (value: unknown) => typeof value === 'string'
   const areTexts = (list: unknown) => Array.isArray(list) && list.length <= MAX_BLOCKS && list.every(isText)
   const { way, maker } = proof
-  const isGood = [proof.drive, proof.writer, proof.salt].every(isText) &&
-    [proof.size, proof.writers].every((n) => Number.isSafeInteger(n)) && areTexts(proof.blocks) &&
-    areTexts(proof.certificates) && Array.isArray(way) && way.length <= MAX_WAY &&
+  const isGood =
+    [proof.drive, proof.writer, proof.salt].every(isText) &&
+    [proof.size, proof.writers].every((n) => Number.isSafeInteger(n)) &&
+    areTexts(proof.blocks) &&
+    areTexts(proof.certificates) &&
+    Array.isArray(way) &&
+    way.length <= MAX_WAY &&
     way.every((step) => isText((step as { hash?: unknown } | null)?.hash)) &&
     (maker === undefined || (isText(maker?.device) && isText(maker.signature)))
   if (!isGood) throw wrong('something in it is missing')
@@ -181,8 +205,12 @@ function decode(id: string): Buffer {
   try {
     const bytes = decodeZ32(id)
     if (bytes.length === 32) return bytes
-  } catch { /* told below */ }
+  } catch {
+    /* told below */
+  }
   throw wrong('an id in it is none')
 }
 
-function wrong(why: string) { return fail('EINVAL', `the proof does not hold: ${why}`) }
+function wrong(why: string) {
+  return fail('EINVAL', `the proof does not hold: ${why}`)
+}

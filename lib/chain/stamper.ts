@@ -42,7 +42,11 @@ export interface StamperHost {
   readonly reader: Pick<ReadEngine, 'read'>
 }
 
-export interface Content { size: number; hash: Buffer; version: number }
+export interface Content {
+  size: number
+  hash: Buffer
+  version: number
+}
 
 export class Stamper {
   readonly #p: StamperHost
@@ -71,9 +75,13 @@ export class Stamper {
     })
     this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => {
       if (this.#waiting.size > 0) {
-        this.#working ??= this.#run().catch(
-          (e: Error) => { if (!host.replica.journal.stopped) process.emitWarning(`stamping: ${e.message}`) }
-        ).finally(() => { this.#working = undefined })
+        this.#working ??= this.#run()
+          .catch((e: Error) => {
+            if (!host.replica.journal.stopped) process.emitWarning(`stamping: ${e.message}`)
+          })
+          .finally(() => {
+            this.#working = undefined
+          })
       }
     })
   }
@@ -86,7 +94,10 @@ export class Stamper {
   }
 
   async #run(): Promise<void> {
-    const { timers, replica: { tree, journal } } = this.#p
+    const {
+      timers,
+      replica: { tree, journal },
+    } = this.#p
     for (const [ino, writtenMs] of this.#waiting) {
       const nowMs = timers.nowMs()
       if (this.#isClosed || journal.stopped || this.#engine.isHeld) return
@@ -110,16 +121,22 @@ export class Stamper {
     return new Promise((resolve) => {
       if (this.#isClosed) return resolve()
       const cancel = this.#p.timers.after(ms, resolve)
-      this.#endRest = () => { cancel(); resolve() }
+      this.#endRest = () => {
+        cancel()
+        resolve()
+      }
     })
   }
 
   /** Gives the id of the op. */
   #say(inode: Inode, { size, hash, version }: Content): number {
     const id = this.#p.replica.journal.newOpId()
-    this.#engine.submitNow(
-      { type: 'stamp', ino: inode.ino, version, stamp: this.stamp(inode.ino, { size, hash, version }) }
-    )
+    this.#engine.submitNow({
+      type: 'stamp',
+      ino: inode.ino,
+      version,
+      stamp: this.stamp(inode.ino, { size, hash, version }),
+    })
     return id
   }
 
@@ -128,7 +145,7 @@ export class Stamper {
     if (!this.#p.keys.canWrite) {
       throw fail(
         'EROFS',
-        'the file has no stamp, and this device may not make one; ask for the proof on a device with the full key'
+        'the file has no stamp, and this device may not make one; ask for the proof on a device with the full key',
       )
     }
     const content = await this.hash(inode)
@@ -156,7 +173,7 @@ export class Stamper {
   salt(ino: number, version: number): Buffer {
     const context = Buffer.concat([this.#idOf(ino), this.#idOf(version)])
     return Buffer.concat(
-      [0, 1].map((half) => this.#sealer.xattrKey(context, Buffer.concat([PURPOSE, Buffer.from([half])])))
+      [0, 1].map((half) => this.#sealer.xattrKey(context, Buffer.concat([PURPOSE, Buffer.from([half])]))),
     )
   }
 
@@ -165,7 +182,9 @@ export class Stamper {
   }
 
   /** Who wrote a version. */
-  writerOf(version: number): Buffer { return this.#p.replica.log.deviceOf(Math.floor(version / INO_HIGH)) }
+  writerOf(version: number): Buffer {
+    return this.#p.replica.log.deviceOf(Math.floor(version / INO_HIGH))
+  }
 
   #idOf(id: number): Buffer {
     const counter = Buffer.alloc(6)

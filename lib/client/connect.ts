@@ -29,9 +29,18 @@ export interface ConnectOptions {
  * A drive: that of the store in the directory `where`, or that of another machine's node, `http://HOST:PORT`. By default what the command
  * line takes. Close it: a store that was opened here is free for others only then. Throws as Drive.open; of a node EACCES, DAEMON_UNREACHABLE.
  */
-export async function connect(where?: string, { passphrase, token, fingerprint }: ConnectOptions = {}): Promise<ConnectedDrive> {
-  if (where !== undefined && isNodeUrl(where)) return Client.connectNode({ url: where, ...(token !== undefined && { token }), ...(fingerprint !== undefined && { fingerprint }) })
-  if ((token ?? fingerprint) !== undefined) throw fail('USAGE', 'a token or a fingerprint is for the address of a node, http://HOST:PORT')
+export async function connect(
+  where?: string,
+  { passphrase, token, fingerprint }: ConnectOptions = {},
+): Promise<ConnectedDrive> {
+  if (where !== undefined && isNodeUrl(where))
+    return Client.connectNode({
+      url: where,
+      ...(token !== undefined && { token }),
+      ...(fingerprint !== undefined && { fingerprint }),
+    })
+  if ((token ?? fingerprint) !== undefined)
+    throw fail('USAGE', 'a token or a fingerprint is for the address of a node, http://HOST:PORT')
   const { store, node } = where === undefined ? loadConfig() : { store: where }
   return node ? Client.connectNode(node) : connectStore(store, passphrase)
 }

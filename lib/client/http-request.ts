@@ -2,7 +2,7 @@
 
 /** That of docs/http.md, and the gateways of docs/gateways.md. */
 export const SERVERS = ['http', 's3', 'webdav'] as const
-export type ServerKind = typeof SERVERS[number]
+export type ServerKind = (typeof SERVERS)[number]
 export const SERVER_TITLES: Record<ServerKind, string> = { http: 'HTTP', s3: 'S3', webdav: 'WebDAV' }
 
 /** 'own': a certificate that dfs makes. Otherwise the absolute paths of a certificate and its key. */
@@ -19,10 +19,16 @@ export interface ServerSettings {
 }
 
 /** `address`: HOST:PORT; null: no server any more. `kind` is 'http' by default. */
-export interface HttpRequest extends ServerSettings { address: string | null; kind?: ServerKind }
+export interface HttpRequest extends ServerSettings {
+  address: string | null
+  kind?: ServerKind
+}
 
 /** `address` is null if the server is off. `fingerprint` is that of its certificate, if it uses TLS. */
-export interface HttpAnswer { address: string | null; fingerprint?: string }
+export interface HttpAnswer {
+  address: string | null
+  fingerprint?: string
+}
 
 /** Where it listens if nothing is said. */
 export const DEFAULT_HTTP_HOST = '127.0.0.1'

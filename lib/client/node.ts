@@ -19,7 +19,9 @@ export interface NodeAddress {
   localAddress?: string
 }
 
-export function isNodeUrl(text: string): boolean { return /^https?:\/\//i.test(text) }
+export function isNodeUrl(text: string): boolean {
+  return /^https?:\/\//i.test(text)
+}
 
 /** USAGE for what is no such address. A token in it would end in logs and histories. */
 export function parseNodeUrl(text: string): URL {
@@ -28,24 +30,40 @@ export function parseNodeUrl(text: string): URL {
     if (!isNodeUrl(text)) throw new TypeError('another protocol')
     url = new URL(text)
   } catch {
-    throw fail('USAGE', `the address of a node looks like http://nas.local:4000, not '${text.replace(/\/\/[^/]*@/, '//')}'`)
+    throw fail(
+      'USAGE',
+      `the address of a node looks like http://nas.local:4000, not '${text.replace(/\/\/[^/]*@/, '//')}'`,
+    )
   }
-  if (url.username || url.password || url.search || url.hash) throw fail('USAGE', 'the address of a node has no user, password or query; the token comes from DFS_TOKEN')
+  if (url.username || url.password || url.search || url.hash)
+    throw fail('USAGE', 'the address of a node has no user, password or query; the token comes from DFS_TOKEN')
   return url
 }
 
 /** USAGE; EACCES if the node refuses; DAEMON_UNREACHABLE. */
 export async function connectNode({ url: text, token, fingerprint, localAddress }: NodeAddress): Promise<Connection> {
   const url = parseNodeUrl(text)
-  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw fail('USAGE', 'the token is none: it is one word, as dfs token create has printed it')
+  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
+    throw fail('USAGE', 'the token is none: it is one word, as dfs token create has printed it')
   // Loaded for this alone: every command goes through here at its start.
   const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'))
-  const headers = { connection: 'Upgrade', upgrade: 'dfs', ...(token !== undefined && { authorization: `Bearer ${token}` }) }
+  const headers = {
+    connection: 'Upgrade',
+    upgrade: 'dfs',
+    ...(token !== undefined && { authorization: `Bearer ${token}` }),
+  }
   const local = localAddress === undefined ? {} : { localAddress }
-  const pinned = fingerprint === undefined ? undefined : await (await import('./pinned.js')).connectPinned(url, fingerprint, { ...local, timeout: ANSWER_TIMEOUT_MS })
+  const pinned =
+    fingerprint === undefined
+      ? undefined
+      : await (await import('./pinned.js')).connectPinned(url, fingerprint, { ...local, timeout: ANSWER_TIMEOUT_MS })
   const way = pinned ? { createConnection: () => pinned } : { agent: false, ...local }
   const socket = await new Promise<Socket>((resolve, reject) => {
-    const sent = request(new URL(`${url.pathname.replace(/\/+$/, '')}/control`, url), { ...way, headers, timeout: ANSWER_TIMEOUT_MS })
+    const sent = request(new URL(`${url.pathname.replace(/\/+$/, '')}/control`, url), {
+      ...way,
+      headers,
+      timeout: ANSWER_TIMEOUT_MS,
+    })
     sent.on('upgrade', (_: IncomingMessage, upgraded: Socket, head: Buffer) => {
       upgraded.setTimeout(0)
       upgraded.setKeepAlive(true, 60_000)
@@ -57,14 +75,22 @@ export async function connectNode({ url: text, token, fingerprint, localAddress 
     sent.on('error', (error: NodeJS.ErrnoException) => reject(unreachable(url, error)))
     sent.end()
   })
-  return { socket, ...await greeting(socket, url.origin), node: url.origin }
+  return { socket, ...(await greeting(socket, url.origin)), node: url.origin }
 }
 
 async function refusal(answer: IncomingMessage, { origin }: URL): Promise<DfsError> {
   let text = ''
   for await (const part of answer.setEncoding('utf8')) if ((text += part).length > MAX_REFUSAL_BYTES) break
   let message: unknown
-  try { message = (JSON.parse(text) as { message?: unknown } | null)?.message } catch { /* a page of something else */ }
-  if (typeof message !== 'string' || answer.statusCode === 404) return fail('DAEMON_UNREACHABLE', `what answers at ${origin} (status ${answer.statusCode}) is no node of dfs of this version; check the address`)
+  try {
+    message = (JSON.parse(text) as { message?: unknown } | null)?.message
+  } catch {
+    /* a page of something else */
+  }
+  if (typeof message !== 'string' || answer.statusCode === 404)
+    return fail(
+      'DAEMON_UNREACHABLE',
+      `what answers at ${origin} (status ${answer.statusCode}) is no node of dfs of this version; check the address`,
+    )
   return fail([401, 403, 421].includes(answer.statusCode!) ? 'EACCES' : 'DAEMON_UNREACHABLE', `${origin}: ${message}`)
 }

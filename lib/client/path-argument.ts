@@ -48,7 +48,9 @@ export class PathArguments {
   async resolve(argument: Path, last: Last = 'itself'): Promise<Path> {
     const found = await this.#resolve(argument, last)
     // Only a directory can be meant by it, and who copies to it looks whether there is one.
-    return found === argument || latin1(argument).at(-1) !== '/' || latin1(found).at(-1) === '/' ? found : fromLatin1(`${latin1(found)}/`)
+    return found === argument || latin1(argument).at(-1) !== '/' || latin1(found).at(-1) === '/'
+      ? found
+      : fromLatin1(`${latin1(found)}/`)
   }
 
   async #resolve(argument: Path, last: Last): Promise<Path> {
@@ -84,7 +86,9 @@ export class PathArguments {
   async #walk(mounts: Mounts, start: string, argument: Path, followsLast: boolean): Promise<Path | undefined> {
     let at = start
     // What is mounted in a folder of the drive lies on the way, too.
-    let wasOn = prefixesOf(start).map((path) => mountOf(mounts.table, path)).find((mount) => mount?.type === DFS)
+    let wasOn = prefixesOf(start)
+      .map((path) => mountOf(mounts.table, path))
+      .find((mount) => mount?.type === DFS)
     let links = 0
     const todo = namesOf(latin1(argument))
     while (todo.length > 0) {
@@ -106,7 +110,8 @@ export class PathArguments {
       const there = await this.#look(mounts, at, mount)
       if (there === 'directory') continue
       if (there === 'none') {
-        if (mount?.type === DFS && todo.includes('..')) throw fail('ENOENT', `${shown(argument)}: no such file or directory`)
+        if (mount?.type === DFS && todo.includes('..'))
+          throw fail('ENOENT', `${shown(argument)}: no such file or directory`)
         // What is missing, or is no directory, has nothing below it: the drive says so.
         at = [at, ...todo].join('/')
         break
@@ -119,11 +124,18 @@ export class PathArguments {
     if (mount?.type === DFS) {
       if (!mounts.ours.has(mount.device)) throw this.#ofAnother(argument, mount)
       if (mount.root !== '/' && !(await this.#isBoundTo(mount))) {
-        throw fail('USAGE', `${shown(argument)} lies on ${decoded(mount.path)}, a bind mount of a folder that was moved or removed since; write the path from the drive's root`)
+        throw fail(
+          'USAGE',
+          `${shown(argument)} lies on ${decoded(mount.path)}, a bind mount of a folder that was moved or removed since; write the path from the drive's root`,
+        )
       }
       return fromLatin1(inside(mount, at))
     }
-    if (wasOn) throw fail('USAGE', `${shown(argument)} leads from the mount on ${decoded(wasOn.path)} to ${decoded(at)}, which is not in the drive; for a path from the drive's root begin with /`)
+    if (wasOn)
+      throw fail(
+        'USAGE',
+        `${shown(argument)} leads from the mount on ${decoded(wasOn.path)} to ${decoded(at)}, which is not in the drive; for a path from the drive's root begin with /`,
+      )
     return undefined
   }
 
@@ -134,16 +146,28 @@ export class PathArguments {
     return named !== undefined && (there === undefined || there.ino === named.ino)
   }
 
-  async #look(mounts: Mounts, at: string, mount: Mount | undefined): Promise<'directory' | 'none' | { target: string }> {
+  async #look(
+    mounts: Mounts,
+    at: string,
+    mount: Mount | undefined,
+  ): Promise<'directory' | 'none' | { target: string }> {
     const isOurs = mount !== undefined && mounts.ours.has(mount.device)
     const path = Buffer.from(isOurs ? inside(mount, at) : at, 'latin1')
     try {
       if (isOurs) {
         const { type } = await this.#options.drive.lstat(path)
-        return type === 'directory' ? type : type === 'symlink' ? { target: (await this.#options.drive.readlink(path)).toString('latin1') } : 'none'
+        return type === 'directory'
+          ? type
+          : type === 'symlink'
+            ? { target: (await this.#options.drive.readlink(path)).toString('latin1') }
+            : 'none'
       }
       const stats = await fs.lstat(path)
-      return stats.isDirectory() ? 'directory' : stats.isSymbolicLink() ? { target: (await fs.readlink(path, { encoding: 'buffer' })).toString('latin1') } : 'none'
+      return stats.isDirectory()
+        ? 'directory'
+        : stats.isSymbolicLink()
+          ? { target: (await fs.readlink(path, { encoding: 'buffer' })).toString('latin1') }
+          : 'none'
     } catch (error) {
       // Not there, or not for us to see: then nobody has told us of a mount there either.
       if (/^E[A-Z]+$/.test((error as { code?: string }).code ?? '')) return 'none'
@@ -152,15 +176,24 @@ export class PathArguments {
   }
 
   async #isDirectory(path: Path): Promise<boolean> {
-    return this.#options.drive.stat(path).then((stats) => stats.type === 'directory', () => false)
+    return this.#options.drive.stat(path).then(
+      (stats) => stats.type === 'directory',
+      () => false,
+    )
   }
 
   /** The current folder, by the kernel's word. USAGE if its name does not lead there. */
   async #current(mounts: Mounts, argument: Path): Promise<string> {
-    const refused = (why: string) => fail('USAGE', `${shown(argument)} is meant from the current folder, ${why}; cd to it again, or begin with / for a path from the drive's root`)
+    const refused = (why: string) =>
+      fail(
+        'USAGE',
+        `${shown(argument)} is meant from the current folder, ${why}; cd to it again, or begin with / for a path from the drive's root`,
+      )
     try {
       const cwd = process.cwd()
-      const at = (await fs.readlink('/proc/self/cwd', { encoding: 'buffer' }).catch(() => Buffer.from(cwd))).toString('latin1')
+      const at = (await fs.readlink('/proc/self/cwd', { encoding: 'buffer' }).catch(() => Buffer.from(cwd))).toString(
+        'latin1',
+      )
       const mount = mountOf(mounts.table, at)
       const here = await fs.stat('.')
       if (mount?.type !== DFS && !mounts.ofDfs.has(here.dev)) return at
@@ -175,16 +208,29 @@ export class PathArguments {
 
   /** The drive may have the very path, too: folders named after the mount point. */
   async #tellTwin(argument: Path, found: Path): Promise<void> {
-    if (latin1(argument) === latin1(found) || !(await this.#options.drive.lstat(argument).then(() => true, () => false))) return
+    if (
+      latin1(argument) === latin1(found) ||
+      !(await this.#options.drive.lstat(argument).then(
+        () => true,
+        () => false,
+      ))
+    )
+      return
     const mount = mountOf((await this.#table()).table, latin1(argument))
-    const through = mount?.type === DFS && mount.root === '/' ? `; that is ${decoded(mount.path)}${shown(argument)}` : ''
-    this.#options.onNotice(`${shown(argument)} is taken for what is mounted there, ${shown(found)} of the drive, which also has a ${shown(argument)} of its own${through}`)
+    const through =
+      mount?.type === DFS && mount.root === '/' ? `; that is ${decoded(mount.path)}${shown(argument)}` : ''
+    this.#options.onNotice(
+      `${shown(argument)} is taken for what is mounted there, ${shown(found)} of the drive, which also has a ${shown(argument)} of its own${through}`,
+    )
   }
 
   #ofAnother(argument: Path, mount: Mount): Error {
     const { store, daemon } = this.#options
     const why = daemon ? `which is not a mount of the drive in ${store}` : `but the drive in ${store} is not mounted`
-    return fail('USAGE', `${shown(argument)} lies on ${decoded(mount.path)}, ${why}; name the store of that mount with --store, or mount it again if its daemon has ended`)
+    return fail(
+      'USAGE',
+      `${shown(argument)} lies on ${decoded(mount.path)}, ${why}; name the store of that mount with --store, or mount it again if its daemon has ended`,
+    )
   }
 
   #table(): Promise<Mounts> {
@@ -197,12 +243,23 @@ export class PathArguments {
     if (!table) {
       // No table: what the daemon says it has mounted.
       const dirs = daemon ? (await daemon.status()).mountpoints : []
-      const told = dirs.map(({ dir }, i): Mount => ({ id: i + 1, parent: 0, device: -1 - i, root: '/', path: latin1(dir), type: DFS }))
+      const told = dirs.map(({ dir }, i): Mount => ({
+        id: i + 1,
+        parent: 0,
+        device: -1 - i,
+        root: '/',
+        path: latin1(dir),
+        type: DFS,
+      }))
       const devices = new Set(told.map((mount) => mount.device))
       return { table: told, ofDfs: devices, ours: devices }
     }
     const ofDfs = new Set(table.filter((mount) => mount.type === DFS).map((mount) => mount.device))
-    return { table, ofDfs, ours: daemon && ofDfs.size > 0 ? await devicesOf(daemon, this.#options.store, table) : new Set() }
+    return {
+      table,
+      ofDfs,
+      ours: daemon && ofDfs.size > 0 ? await devicesOf(daemon, this.#options.store, table) : new Set(),
+    }
   }
 }
 
@@ -227,7 +284,9 @@ async function devicesOf(daemon: Pick<Client, 'pid' | 'status'>, store: string, 
       isIt ||= open?.dev === index.dev && open.ino === index.ino
     }
     if (target !== '/dev/fuse') continue
-    const connection = /^fuse_connection:\s*(\d+)$/m.exec(await fs.readFile(`/proc/${daemon.pid}/fdinfo/${fd}`, 'latin1').catch(() => ''))
+    const connection = /^fuse_connection:\s*(\d+)$/m.exec(
+      await fs.readFile(`/proc/${daemon.pid}/fdinfo/${fd}`, 'latin1').catch(() => ''),
+    )
     if (connection) served.add(deviceNumber(0, Number(connection[1])))
   }
   if (isIt && served.size > 0) return served

@@ -5,23 +5,43 @@ import { fail } from '../errors.js'
 import { unreachable } from './unreachable.js'
 
 /** Nothing is sent before the certificate has been compared. USAGE; EACCES for another certificate; DAEMON_UNREACHABLE. */
-export async function connectPinned(url: URL, fingerprint: string, options: { timeout: number; localAddress?: string }): Promise<TLSSocket> {
+export async function connectPinned(
+  url: URL,
+  fingerprint: string,
+  options: { timeout: number; localAddress?: string },
+): Promise<TLSSocket> {
   const wanted = digitsOf(fingerprint)
-  if (!/^[\da-f]{64}$/.test(wanted)) throw fail('USAGE', 'a fingerprint has 32 pairs of hexadecimal digits, as dfs status shows it on the node')
-  if (url.protocol !== 'https:') throw fail('USAGE', 'a fingerprint is for a node with TLS; begin its address with https://')
+  if (!/^[\da-f]{64}$/.test(wanted))
+    throw fail('USAGE', 'a fingerprint has 32 pairs of hexadecimal digits, as dfs status shows it on the node')
+  if (url.protocol !== 'https:')
+    throw fail('USAGE', 'a fingerprint is for a node with TLS; begin its address with https://')
   const host = url.hostname.replace(/^\[|\]$/g, '')
-  const socket = connect({ ...options, host, port: Number(url.port || 443), rejectUnauthorized: false, ...(!isIP(host) && { servername: host }) })
+  const socket = connect({
+    ...options,
+    host,
+    port: Number(url.port || 443),
+    rejectUnauthorized: false,
+    ...(!isIP(host) && { servername: host }),
+  })
   await new Promise<void>((resolve, reject) => {
     const giveUp = (): void => void socket.destroy(new Error(`no answer within ${options.timeout / 1000} s`))
-    socket.once('timeout', giveUp).once('error', (error: Error) => reject(unreachable(url, error))).once('secureConnect', () => {
-      socket.off('timeout', giveUp)
-      resolve()
-    })
+    socket
+      .once('timeout', giveUp)
+      .once('error', (error: Error) => reject(unreachable(url, error)))
+      .once('secureConnect', () => {
+        socket.off('timeout', giveUp)
+        resolve()
+      })
   })
   const found = socket.getPeerCertificate().fingerprint256
   if (found !== undefined && digitsOf(found) === wanted) return socket
   socket.destroy()
-  throw fail('EACCES', `${url.origin} has another certificate (${found}); compare it with what dfs status shows on the node`)
+  throw fail(
+    'EACCES',
+    `${url.origin} has another certificate (${found}); compare it with what dfs status shows on the node`,
+  )
 }
 
-function digitsOf(fingerprint: string): string { return fingerprint.replace(/[:\s]/g, '').toLowerCase() }
+function digitsOf(fingerprint: string): string {
+  return fingerprint.replace(/[:\s]/g, '').toLowerCase()
+}

@@ -14,7 +14,10 @@ export { MAX_RECORD_NAME_BYTES, RECORD_BYTES }
 /** The node cannot be reached any more. */
 export class DisconnectedError extends Error {
   override readonly name = 'DisconnectedError'
-  constructor(readonly minerAddr: string, cause?: unknown) {
+  constructor(
+    readonly minerAddr: string,
+    cause?: unknown,
+  ) {
     super(`RFS: Disconnected from the miner [${minerAddr}]`, { cause })
   }
 }
@@ -22,44 +25,57 @@ export class DisconnectedError extends Error {
 /** The name is empty, or has more than 64 bytes. */
 export class BadFilenameError extends Error {
   override readonly name = 'BadFilenameError'
-  constructor(readonly fname: string) { super(`RFS: Filename [${fname}] has the wrong length`) }
+  constructor(readonly fname: string) {
+    super(`RFS: Filename [${fname}] has the wrong length`)
+  }
 }
 
 export class FileDoesNotExistError extends Error {
   override readonly name = 'FileDoesNotExistError'
-  constructor(readonly fname: string) { super(`RFS: Cannot open file [${fname}], it does not exist`) }
+  constructor(readonly fname: string) {
+    super(`RFS: Cannot open file [${fname}], it does not exist`)
+  }
 }
 
 export class FileExistsError extends Error {
   override readonly name = 'FileExistsError'
-  constructor(readonly fname: string) { super(`RFS: Cannot create file with filename [${fname}], it already exists`) }
+  constructor(readonly fname: string) {
+    super(`RFS: Cannot create file with filename [${fname}], it already exists`)
+  }
 }
 
 /** It has 65,535 records. */
 export class FileMaxLenReachedError extends Error {
   override readonly name = 'FileMaxLenReachedError'
-  constructor(readonly fname: string) { super(`RFS: File [${fname}] has reached its maximum length`) }
+  constructor(readonly fname: string) {
+    super(`RFS: File [${fname}] has reached its maximum length`)
+  }
 }
 
 /** `token`: as `dfs token create` gives it; a node on this machine needs none for its own user. */
-export interface InitializeOptions { token?: string; /** Of the certificate of a node with `--tls`. */ fingerprint?: string }
+export interface InitializeOptions {
+  token?: string
+  /** Of the certificate of a node with `--tls`. */ fingerprint?: string
+}
 
 /**
  * Connects to a node. `localAddr`: the IP address of this machine to come from; '': any. `minerAddr`: the node's URL,
  * as http://localhost:4000. Throws DisconnectedError, and EACCES for a bad token.
  */
 export async function Initialize(
-  localAddr: string, minerAddr: string, { token, fingerprint }: InitializeOptions = {}
+  localAddr: string,
+  minerAddr: string,
+  { token, fingerprint }: InitializeOptions = {},
 ): Promise<RFS> {
   try {
     return new RFS(
-      await Client.connectNode(
-        {
-          url: minerAddr, ...(token !== undefined && { token }), ...(fingerprint !== undefined && { fingerprint }),
-          ...(localAddr !== '' && { localAddress: localAddr }),
-        }
-      ),
-      minerAddr
+      await Client.connectNode({
+        url: minerAddr,
+        ...(token !== undefined && { token }),
+        ...(fingerprint !== undefined && { fingerprint }),
+        ...(localAddr !== '' && { localAddress: localAddr }),
+      }),
+      minerAddr,
     )
   } catch (e) {
     throw isOwn(e) ? e : new DisconnectedError(minerAddr, e)
@@ -69,7 +85,9 @@ export async function Initialize(
 const OWN = new Set(['EEXIST', 'ENOENT', 'EFBIG', 'EINVAL', 'USAGE', 'EROFS', 'EACCES', 'KEY_KIND'])
 
 /** Whether an error says what was wrong with the request, as a bad token; else the connection, or the node, is the trouble. */
-function isOwn(e: unknown): boolean { return isDfsError(e) && OWN.has(e.code) }
+function isOwn(e: unknown): boolean {
+  return isDfsError(e) && OWN.has(e.code)
+}
 
 export class RFS {
   readonly #drive: DriveApi
@@ -88,7 +106,9 @@ export class RFS {
   }
 
   /** DisconnectedError. */
-  async ListFiles(): Promise<string[]> { return (await this.#ask({ call: 'list' }, '')).names! }
+  async ListFiles(): Promise<string[]> {
+    return (await this.#ask({ call: 'list' }, '')).names!
+  }
 
   /** DisconnectedError, FileDoesNotExistError. */
   async TotalRecs(fname: string): Promise<number> {
@@ -105,15 +125,18 @@ export class RFS {
    * FileMaxLenReachedError.
    */
   async AppendRec(fname: string, record: Uint8Array): Promise<number> {
-    return (
-      await this.#ask({ call: 'append', name: fname, data: Buffer.from(record).toString('base64') }, fname)
-    ).number!
+    return (await this.#ask({ call: 'append', name: fname, data: Buffer.from(record).toString('base64') }, fname))
+      .number!
   }
 
   /** DisconnectedError, FileDoesNotExistError. */
-  async DeleteFile(fname: string): Promise<void> { await this.#ask({ call: 'delete', name: fname }, fname) }
+  async DeleteFile(fname: string): Promise<void> {
+    await this.#ask({ call: 'delete', name: fname }, fname)
+  }
 
-  close(): Promise<void> { return this.#drive.close() }
+  close(): Promise<void> {
+    return this.#drive.close()
+  }
 
   async #ask(request: RecordRequest, fname: string): Promise<RecordAnswer> {
     try {

@@ -7,5 +7,9 @@ export function unreachable({ origin }: URL, error: NodeJS.ErrnoException): DfsE
     const advice = 'if it was made by --tls, set DFS_FINGERPRINT to the fingerprint that dfs status shows there'
     return fail('DAEMON_UNREACHABLE', `the certificate of ${origin} is not trusted (${why}); ${advice}`, error)
   }
-  return fail('DAEMON_UNREACHABLE', `no node answers at ${origin} (${why}); dfs http on starts its HTTP server there`, error)
+  return fail(
+    'DAEMON_UNREACHABLE',
+    `no node answers at ${origin} (${why}); dfs http on starts its HTTP server there`,
+    error,
+  )
 }

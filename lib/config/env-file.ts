@@ -141,12 +141,7 @@ function distance(a: string, b: string): number {
       const swapped =
         i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1] ? rows[i - 2][j - 2] + 1 : Infinity
       rows[i].push(
-        Math.min(
-          rows[i - 1][j] + 1,
-          rows[i][j - 1] + 1,
-          rows[i - 1][j - 1] + (a[i - 1] === b[j - 1] ? 0 : 1),
-          swapped,
-        ),
+        Math.min(rows[i - 1][j] + 1, rows[i][j - 1] + 1, rows[i - 1][j - 1] + (a[i - 1] === b[j - 1] ? 0 : 1), swapped),
       )
     }
   }

@@ -135,7 +135,9 @@ export class AddonReads {
 }
 
 /** How often a range was tried after so many reads. */
-function times(reads: number): number { return reads < AFTER_READS ? 0 : Math.floor(Math.log2(reads / AFTER_READS)) + 1 }
+function times(reads: number): number {
+  return reads < AFTER_READS ? 0 : Math.floor(Math.log2(reads / AFTER_READS)) + 1
+}
 
 /** Bytes [from, to) of a file, as the struct `extent` of mount/native/extent.h. */
 export function packExtents(extents: readonly ReadExtent[], from: number, to: number): Buffer {

@@ -69,8 +69,11 @@ export class FlushSchedule {
     for (const f of this.fresh) if (f.opens === 0 && !f.error && !this.#files.isTakenAlong(f)) due.push(f)
     if (due.length === 0) return
     try {
-      if (due.length <= FEW_CLOSED) for (const f of due.splice(0)) if (!this.#files.flusher.inline(f, SMALL_CLOSED_BYTES)) due.push(f)
-    } catch { /* told to whoever syncs the file; the ticker tries again */ }
+      if (due.length <= FEW_CLOSED)
+        for (const f of due.splice(0)) if (!this.#files.flusher.inline(f, SMALL_CLOSED_BYTES)) due.push(f)
+    } catch {
+      /* told to whoever syncs the file; the ticker tries again */
+    }
     const under = due.length === 0 ? [] : this.#files.flusher.start(due)
     if (under.length === 0) return
     this.#isFlushingClosed = true

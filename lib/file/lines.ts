@@ -60,8 +60,12 @@ export class Lines {
     try {
       const parts = this.#host.reader.readThen({ size: end, extents }, end - 1, 1)
       if (Array.isArray(parts)) return parts[0][0] === NEWLINE
-      parts.catch(() => { /* A program that reads this content gets the error. */ })
-    } catch { /* The same holds here. */ }
+      parts.catch(() => {
+        /* A program that reads this content gets the error. */
+      })
+    } catch {
+      /* The same holds here. */
+    }
     return true
   }
 }

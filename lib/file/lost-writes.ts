@@ -5,7 +5,10 @@ import type { Rows } from '../tree/rows.js'
 import type { FlushEngine } from './flush.js'
 
 /** Undefined: the file has no name any more. */
-export function opOfWrite({ tree, flusher }: { tree: { rows: Pick<Rows, 'get'> }; flusher: Pick<FlushEngine, 'sealInline'> }, { ino, pieces, mtime, ctime }: JournaledWrite): ContentOp | undefined {
+export function opOfWrite(
+  { tree, flusher }: { tree: { rows: Pick<Rows, 'get'> }; flusher: Pick<FlushEngine, 'sealInline'> },
+  { ino, pieces, mtime, ctime }: JournaledWrite,
+): ContentOp | undefined {
   const inode = tree.rows.get(ino)
   if (!inode || inode.nlink === 0) return undefined
   return {

@@ -31,7 +31,9 @@ export class NamedContent implements NamedFiles {
     this.#p = host
   }
 
-  get isEmpty(): boolean { return this.#files.size === 0 }
+  get isEmpty(): boolean {
+    return this.#files.size === 0
+  }
 
   mayFollow(file: OpenFile, limitBytes: number): boolean {
     const { engine, replica, space } = this.#p

@@ -22,7 +22,9 @@ export interface Run {
 }
 
 /** Whether they are cut in one go. */
-export function isAlike(a: Run, b: Run): boolean { return a.slab === b.slab && a.cut === b.cut }
+export function isAlike(a: Run, b: Run): boolean {
+  return a.slab === b.slab && a.cut === b.cut
+}
 
 /** Lays out what is cut and what is packed; holes are pieces at once. */
 export function plan(flushes: FileFlush[], piecesOf: (flush: FileFlush) => Piece[]): Run[] {
@@ -77,7 +79,9 @@ function slabOrder(slab: Slab): number {
 }
 
 /** Ranges that follow each other in the file as one; `parts` null: a hole. */
-export function joined(ranges: DirtyRange<FileFlush>[]): { off: number; len: number; parts: DirtyRange<FileFlush>[] | null }[] {
+export function joined(
+  ranges: DirtyRange<FileFlush>[],
+): { off: number; len: number; parts: DirtyRange<FileFlush>[] | null }[] {
   const out: { off: number; len: number; parts: DirtyRange<FileFlush>[] | null }[] = []
   for (const r of ranges) {
     const last = out[out.length - 1]
@@ -99,7 +103,8 @@ export function gather(parts: DirtyRange<FileFlush>[], at: number, len: number):
   for (const r of parts) {
     const from = Math.max(r.off - base, at)
     const to = Math.min(r.off - base + r.len, at + len)
-    if (from < to) out.set(r.slab!.bytes.subarray(r.pos + from - (r.off - base), r.pos + to - (r.off - base)), from - at)
+    if (from < to)
+      out.set(r.slab!.bytes.subarray(r.pos + from - (r.off - base), r.pos + to - (r.off - base)), from - at)
   }
   return out
 }

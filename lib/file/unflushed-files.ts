@@ -35,11 +35,23 @@ export class UnflushedFiles implements PendingContent {
   flush(ino: number): void {
     const file = this.#p.files.find(ino)
     if (!file?.isFresh || file.error || file.flushes.length > 0 || !file.isSmall) return
-    try { this.#p.flusher.inline(file, SMALL_FILE_BYTES) } catch { /* The next sync of the file retries, and reports the error. */ }
+    try {
+      this.#p.flusher.inline(file, SMALL_FILE_BYTES)
+    } catch {
+      /* The next sync of the file retries, and reports the error. */
+    }
   }
 
-  flushAll(): Promise<void> { return this.#p.files.flushAll() }
-  get isOwed(): boolean { return !this.#p.named.isEmpty }
-  submitOwed(): void { this.#p.named.submit() }
-  submitWritten(): Promise<void> | undefined { return this.#p.flusher.submitWritten() }
+  flushAll(): Promise<void> {
+    return this.#p.files.flushAll()
+  }
+  get isOwed(): boolean {
+    return !this.#p.named.isEmpty
+  }
+  submitOwed(): void {
+    this.#p.named.submit()
+  }
+  submitWritten(): Promise<void> | undefined {
+    return this.#p.flusher.submitWritten()
+  }
 }

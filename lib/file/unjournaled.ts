@@ -31,7 +31,12 @@ export function unjournaledOf({ inode, unjournaled, error, dirty }: OpenFile): J
     if (!data) return undefined
     pieces.push({ off, data })
   }
-  return { ino: inode.ino, pieces, mtime: { sec: inode.mtime, nsec: inode.mtimeNs }, ctime: { sec: inode.ctime, nsec: inode.ctimeNs } }
+  return {
+    ino: inode.ino,
+    pieces,
+    mtime: { sec: inode.mtime, nsec: inode.mtimeNs },
+    ctime: { sec: inode.ctime, nsec: inode.ctimeNs },
+  }
 }
 
 /** Sorted, each byte once. */

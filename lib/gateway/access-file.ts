@@ -65,20 +65,32 @@ export class AccessFile {
   #load(): AccessRecords {
     const records = this.#loadSealed() ?? { tokens: [], shares: [] }
     // Both forms exist after a crash during the migration.
-    const tokens = this.#loadPlain<TokenRecord>(PLAIN.tokens).filter(({ id }) => !records.tokens.some((t) => t.id === id))
-    const shares = this.#loadPlain<Share>(PLAIN.shares).filter(({ secret }) => !records.shares.some((s) => s.secret === secret))
+    const tokens = this.#loadPlain<TokenRecord>(PLAIN.tokens).filter(
+      ({ id }) => !records.tokens.some((t) => t.id === id),
+    )
+    const shares = this.#loadPlain<Share>(PLAIN.shares).filter(
+      ({ secret }) => !records.shares.some((s) => s.secret === secret),
+    )
     return { ...records, tokens: [...records.tokens, ...withMakers(tokens)], shares: [...records.shares, ...shares] }
   }
 
   #loadSealed(): AccessRecords | undefined {
     const key = this.#key
-    return key && this.#parse(FILE, (bytes) => {
-      if (bytes[0] > VERSION) throw fail('STORE_NEWER', `the file ${FILE} of the store is from a newer dfs; upgrade this one`)
-      return JSON.parse(openRandom(key, bytes.subarray(1), Buffer.concat([LABEL, bytes.subarray(0, 1)])).toString()) as AccessRecords
-    })
+    return (
+      key &&
+      this.#parse(FILE, (bytes) => {
+        if (bytes[0] > VERSION)
+          throw fail('STORE_NEWER', `the file ${FILE} of the store is from a newer dfs; upgrade this one`)
+        return JSON.parse(
+          openRandom(key, bytes.subarray(1), Buffer.concat([LABEL, bytes.subarray(0, 1)])).toString(),
+        ) as AccessRecords
+      })
+    )
   }
 
-  #loadPlain<T>(name: string): T[] { return this.#parse(name, (bytes) => [...JSON.parse(bytes.toString()) as T[]]) ?? [] }
+  #loadPlain<T>(name: string): T[] {
+    return this.#parse(name, (bytes) => [...(JSON.parse(bytes.toString()) as T[])]) ?? []
+  }
 
   #parse<T>(name: string, parse: (bytes: Buffer) => T): T | undefined {
     try {
@@ -92,7 +104,8 @@ export class AccessFile {
 
   #save(records: AccessRecords): void {
     if (!this.#key) {
-      for (const list of ['tokens', 'shares'] as const) this.#replace(PLAIN[list], Buffer.from(JSON.stringify(records[list])))
+      for (const list of ['tokens', 'shares'] as const)
+        this.#replace(PLAIN[list], Buffer.from(JSON.stringify(records[list])))
       return
     }
     const version = Buffer.of(VERSION)
@@ -127,7 +140,7 @@ function withMakers(tokens: TokenRecord[]): TokenRecord[] {
     const maker = tokens.find(({ id }) => id === from)
     if (makers || !maker) return { ...(makers && { makers }), ...(limitMs !== undefined && { limitMs }) }
     const above = maker.kind ? originOf(maker) : { limitMs: maker.expiresMs }
-    return { ...above, makers: [...above.makers ?? [], maker.id] }
+    return { ...above, makers: [...(above.makers ?? []), maker.id] }
   }
   return tokens.map((token) => ({ ...token, ...originOf(token) }))
 }

@@ -2,7 +2,10 @@
 import type { ServerSettings } from '../client/http-request.js'
 
 /** What a token allows; `folder`: an absolute path in the drive, with all below it. */
-export interface Scope { mayWrite: boolean; folder: string }
+export interface Scope {
+  mayWrite: boolean
+  folder: string
+}
 
 export interface Token extends Scope {
   /** Names it in lists. It is no secret. */

@@ -33,17 +33,22 @@ export function absolute(path: Path): Buffer {
 }
 
 /** `pathIn` the other way round. */
-export function encodePath(path: Buffer): string { return percentEncode(path, true) }
+export function encodePath(path: Buffer): string {
+  return percentEncode(path, true)
+}
 
 /** The paths that a parameter of a URL's query names, byte by byte: the usual parsers accept only UTF-8. */
 export function pathsInQuery(url: string, name: string): Buffer[] {
   const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
-  return query.replaceAll('+', ' ').split('&').flatMap((pair) => {
-    const [key, ...rest] = pair.split('=')
-    const value = rest.join('=')
-    if (percentDecode(key)?.toString() !== name) return []
-    return [checked(percentDecode(value) ?? Buffer.from(value))]
-  })
+  return query
+    .replaceAll('+', ' ')
+    .split('&')
+    .flatMap((pair) => {
+      const [key, ...rest] = pair.split('=')
+      const value = rest.join('=')
+      if (percentDecode(key)?.toString() !== name) return []
+      return [checked(percentDecode(value) ?? Buffer.from(value))]
+    })
 }
 
 /** As `pathIn`, for the target in a header such as Destination. Some clients send UTF-8 there without encoding it. */
@@ -53,10 +58,14 @@ export function pathInHeader(target: string): Buffer {
   return pathIn(target.replace(/[\x80-\xff]/g, (char) => percentEncode(Buffer.from(char, 'latin1'))))
 }
 
-export function parentOf(path: Buffer): Buffer { return path.subarray(0, Math.max(1, path.lastIndexOf(SLASH))) }
+export function parentOf(path: Buffer): Buffer {
+  return path.subarray(0, Math.max(1, path.lastIndexOf(SLASH)))
+}
 
 /** The last name of a path; empty for the root. */
-export function nameOf(path: Buffer): Buffer { return path.subarray(path.lastIndexOf(SLASH) + 1) }
+export function nameOf(path: Buffer): Buffer {
+  return path.subarray(path.lastIndexOf(SLASH) + 1)
+}
 
 /** Whether `path` is `folder` or lies below it. Symlinks are not resolved. */
 export function contains(folder: Buffer, path: Buffer): boolean {
@@ -65,7 +74,9 @@ export function contains(folder: Buffer, path: Buffer): boolean {
 }
 
 /** The folder of a token, or of a link. A Buffer can hold names that are not UTF-8. */
-export interface Confinement extends Partial<Omit<Scope, 'folder'>> { folder: Path }
+export interface Confinement extends Partial<Omit<Scope, 'folder'>> {
+  folder: Path
+}
 
 /** Whether a path is one of the folders above that of a token. */
 export function isAbove({ folder }: Confinement, path: Buffer): boolean {
@@ -84,7 +95,10 @@ export function checkWhole({ folder }: Scope): void {
  * `isItself`: the last name may be a symlink, because the request does not follow it.
  */
 export async function checkScope(
-  drive: DriveApi, { folder }: Confinement, path: Buffer, { isItself = false }: { isItself?: boolean } = {},
+  drive: DriveApi,
+  { folder }: Confinement,
+  path: Buffer,
+  { isItself = false }: { isItself?: boolean } = {},
 ): Promise<void> {
   if (folder === '/') return
   if (!contains(absolute(folder), path)) throw fail('EACCES', 'the token is for another folder')

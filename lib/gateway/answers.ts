@@ -6,19 +6,44 @@ import { nameFields } from '../util/names.js'
 import { encodePath } from './address.js'
 
 const STATUS: Partial<Record<DfsErrorCode, number>> = {
-  USAGE: 400, EINVAL: 400, ENAMETOOLONG: 400, E2BIG: 413, EFBIG: 413,
-  EACCES: 403, EPERM: 403, EROFS: 403, KEY_KIND: 403,
-  ENOENT: 404, ENODATA: 404,
-  EEXIST: 409, ENOTDIR: 409, EISDIR: 409, ENOTEMPTY: 409, ELOOP: 409, EXDEV: 409, EBUSY: 409, EMLINK: 409, EOPNOTSUPP: 409,
-  LAST_COPY: 409, CONTENT_LOST: 409,
-  DAEMON_UNREACHABLE: 503, STORE_JOINING: 503, STORE_STOPPED: 503,
+  USAGE: 400,
+  EINVAL: 400,
+  ENAMETOOLONG: 400,
+  E2BIG: 413,
+  EFBIG: 413,
+  EACCES: 403,
+  EPERM: 403,
+  EROFS: 403,
+  KEY_KIND: 403,
+  ENOENT: 404,
+  ENODATA: 404,
+  EEXIST: 409,
+  ENOTDIR: 409,
+  EISDIR: 409,
+  ENOTEMPTY: 409,
+  ELOOP: 409,
+  EXDEV: 409,
+  EBUSY: 409,
+  EMLINK: 409,
+  EOPNOTSUPP: 409,
+  LAST_COPY: 409,
+  CONTENT_LOST: 409,
+  DAEMON_UNREACHABLE: 503,
+  STORE_JOINING: 503,
+  STORE_STOPPED: 503,
   ENOSPC: 507,
 }
 
-export interface Failure { code: string; message: string }
+export interface Failure {
+  code: string
+  message: string
+}
 
 /** Of this program: nobody outside is told more. */
-export const FAULT: Failure = { code: 'DAEMON_FAILED', message: 'the daemon failed at this request; its log daemon.log in the store says where' }
+export const FAULT: Failure = {
+  code: 'DAEMON_FAILED',
+  message: 'the daemon failed at this request; its log daemon.log in the store says where',
+}
 
 /** Undefined: a fault. */
 export function failureOf(error: unknown): { status: number; body: Failure } | undefined {
@@ -39,8 +64,14 @@ export function entryFields(base: string, folder: Buffer, { name, stats }: Diren
   return { ...nameFields(name), ...statsFields(stats), url: base + urlOf(join(folder, name)) }
 }
 
-export function statsFields({ type, size, mode, mtimeMs }: Stats): Record<string, unknown> { return { type, size, mode: mode & 0o7777, mtimeMs } }
+export function statsFields({ type, size, mode, mtimeMs }: Stats): Record<string, unknown> {
+  return { type, size, mode: mode & 0o7777, mtimeMs }
+}
 
-export function urlOf(path: Buffer): string { return `/files${encodePath(path)}` }
+export function urlOf(path: Buffer): string {
+  return `/files${encodePath(path)}`
+}
 
-export function hashUrlOf(hash: string): string { return `/hash/${hash}` }
+export function hashUrlOf(hash: string): string {
+  return `/hash/${hash}`
+}

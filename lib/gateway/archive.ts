@@ -20,22 +20,29 @@ const MODE_MASK = 0o170777
 
 export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
   const path = {
-    anyOf: [{ type: 'string' }, { type: 'array', items: { type: 'string' } }], description: 'may be given again',
+    anyOf: [{ type: 'string' }, { type: 'array', items: { type: 'string' } }],
+    description: 'may be given again',
   }
-  app.get('/archive', {
-    schema: {
-      summary: 'Files and folders as one zip archive',
-      querystring: { type: 'object', required: ['path'], additionalProperties: false, properties: { path } },
+  app.get(
+    '/archive',
+    {
+      schema: {
+        summary: 'Files and folders as one zip archive',
+        querystring: { type: 'object', required: ['path'], additionalProperties: false, properties: { path } },
+      },
     },
-  }, async (request, reply) => {
-    const drive = scopedTo(whole(), request.scope)
-    const paths = pathsInQuery(request.originalUrl, 'path')
-    for (const one of paths) {
-      await checkScope(whole(), request.scope, one, { isItself: true })
-      await drive.lstat(one)
-    }
-    return sendArchive(nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply, () => selection(drive, paths))
-  })
+    async (request, reply) => {
+      const drive = scopedTo(whole(), request.scope)
+      const paths = pathsInQuery(request.originalUrl, 'path')
+      for (const one of paths) {
+        await checkScope(whole(), request.scope, one, { isItself: true })
+        await drive.lstat(one)
+      }
+      return sendArchive(nameOf(paths.length === 1 ? paths[0] : parentOf(paths[0])), reply, () =>
+        selection(drive, paths),
+      )
+    },
+  )
 }
 
 /** For the visitor of a link. Leaves out symlinks that lead out of the folder: their targets name what is not shared. */
@@ -53,14 +60,21 @@ export function sendSharedArchive(drive: DriveApi, path: Buffer, reply: FastifyR
 }
 
 /** `name` is that of the archive, without .zip. */
-function sendArchive(name: Buffer, reply: FastifyReply, entries: () => AsyncGenerator<ZipEntry>): Promise<FastifyReply> {
+function sendArchive(
+  name: Buffer,
+  reply: FastifyReply,
+  entries: () => AsyncGenerator<ZipEntry>,
+): Promise<FastifyReply> {
   const fileName = Buffer.concat([name.length > 0 ? name : Buffer.from('files'), Buffer.from('.zip')])
   const headers = { ...contentHeaders(fileName), 'cache-control': 'no-store' }
   return sendStreamed(reply, headers, () => zip(entries()))
 }
 
 /** A folder of the archive: its path with a closing slash (empty at the top), and the names that it has so far. */
-interface Folder { prefix: string; names: Set<string> }
+interface Folder {
+  prefix: string
+  names: Set<string>
+}
 
 async function* selection(drive: DriveApi, paths: readonly Buffer[]): AsyncGenerator<ZipEntry> {
   const top: Folder = { prefix: '', names: new Set() }
@@ -77,7 +91,7 @@ async function* children(drive: DriveApi, path: Buffer, into: Folder): AsyncGene
 
 /** Leaves out sockets, pipes and devices, and files that are deleted before their turn comes. */
 async function* tree(drive: DriveApi, path: Buffer, stats: Stats, into: Folder): AsyncGenerator<ZipEntry> {
-  const name = into.prefix + await freeName(drive, path, into)
+  const name = into.prefix + (await freeName(drive, path, into))
   const about = { name, mode: stats.mode & MODE_MASK, mtimeMs: stats.mtimeMs }
   if (stats.type === 'directory') {
     yield { ...about, name: `${name}/`, content: Buffer.alloc(0) }
@@ -118,7 +132,14 @@ async function freeName(drive: DriveApi, path: Buffer, { prefix, names }: Folder
     if (names.has(name)) continue
     // A file that has this name in the drive keeps it, even if it comes later.
     const isChanged = !own.equals(Buffer.from(name))
-    if (isChanged && await drive.lstat(join(parentOf(path), name)).then(() => true, () => false)) continue
+    if (
+      isChanged &&
+      (await drive.lstat(join(parentOf(path), name)).then(
+        () => true,
+        () => false,
+      ))
+    )
+      continue
     names.add(name)
     return name
   }

@@ -18,10 +18,14 @@ export function wholeBody(stream: Readable): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     if (stream.destroyed) return reject(fail('EINTR', 'the connection ended before the body'))
     const parts: Buffer[] = []
-    stream.on('data', (part: Buffer) => { parts.push(part) })
+    stream.on('data', (part: Buffer) => {
+      parts.push(part)
+    })
     stream.once('end', () => resolve(parts.length === 1 ? parts[0] : Buffer.concat(parts)))
     stream.once('error', reject)
-    stream.once('close', () => { if (!stream.readableEnded) reject(fail('EINTR', 'the connection ended before the body')) })
+    stream.once('close', () => {
+      if (!stream.readableEnded) reject(fail('EINTR', 'the connection ended before the body'))
+    })
   })
 }
 
@@ -63,4 +67,6 @@ export async function* bodyBlocks(parts: AsyncIterable<Buffer>): AsyncGenerator<
   if (!isTaken(block)) giveBlock(block)
 }
 
-function isTaken(block: Buffer): boolean { return block.length === 0 }
+function isTaken(block: Buffer): boolean {
+  return block.length === 0
+}

@@ -8,9 +8,12 @@ import type { Scope } from './tokens.js'
 
 export function addByHash(app: FastifyInstance, drive: () => DriveApi): void {
   app.route<{ Params: { hash: string } }>({
-    method: ['GET', 'HEAD'], url: '/hash/:hash',
+    method: ['GET', 'HEAD'],
+    url: '/hash/:hash',
     schema: {
-      summary: 'Read a file by its content', description: 'As GET /files/PATH, by the SHA-256 of what the file holds. Finds files that any device of the drive has hashed: uploads over HTTP, copies of /api/copy, and files whose hash was asked for.',
+      summary: 'Read a file by its content',
+      description:
+        'As GET /files/PATH, by the SHA-256 of what the file holds. Finds files that any device of the drive has hashed: uploads over HTTP, copies of /api/copy, and files whose hash was asked for.',
       params: { type: 'object', properties: { hash: { type: 'string', pattern: '^[0-9a-fA-F]{64}$' } } },
     },
     handler: async (request, reply) => {
@@ -19,13 +22,20 @@ export function addByHash(app: FastifyInstance, drive: () => DriveApi): void {
         const file = await openIfAllowed(drive(), request.scope, found)
         if (file) return send(file, found.path, request, reply, { tag: `"${hash}"`, hash: async () => hash })
       }
-      throw fail('ENOENT', 'no file with a known hash has this content now; GET /api/chunks?path=PATH finds out the hash of a file')
+      throw fail(
+        'ENOENT',
+        'no file with a known hash has this content now; GET /api/chunks?path=PATH finds out the hash of a file',
+      )
     },
   })
 }
 
 /** Undefined: it is not for this token, and nothing is said of it; or it has changed just now. */
-async function openIfAllowed(drive: DriveApi, scope: Scope, { path, open }: HashedFile): Promise<FileHandle | undefined> {
+async function openIfAllowed(
+  drive: DriveApi,
+  scope: Scope,
+  { path, open }: HashedFile,
+): Promise<FileHandle | undefined> {
   try {
     await checkScope(drive, scope, path)
     return await open()

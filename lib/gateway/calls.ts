@@ -39,13 +39,25 @@ const HANDLERS: Handlers = {
   },
   async versions({ drive }, path, options) {
     const log = await drive.versions(path, options)
-    return { ...log, events: log.events.map((e) => ({ ...e, ...pathFields(e.path), from: e.from && pathFields(e.from) })) }
+    return {
+      ...log,
+      events: log.events.map((e) => ({ ...e, ...pathFields(e.path), from: e.from && pathFields(e.from) })),
+    }
   },
 }
 
 /** An argument of a route. `key` is its name in the request, and `name` its name in the call. */
-interface Input { key: string; name: string; field: Field<unknown> }
-interface Endpoint { name: string; call: Call; inputs: Input[]; isReading: boolean }
+interface Input {
+  key: string
+  name: string
+  field: Field<unknown>
+}
+interface Endpoint {
+  name: string
+  call: Call
+  inputs: Input[]
+  isReading: boolean
+}
 type CallRequest = FastifyRequest<{ Querystring: Args; Body: Args }>
 
 export function addCalls(app: FastifyInstance, host: Host, onFault: OnFault): void {
@@ -55,11 +67,15 @@ export function addCalls(app: FastifyInstance, host: Host, onFault: OnFault): vo
     const inputs = inputsOf(call, rest)
     const isReading = call.access.startsWith('read')
     app.route({
-      method: isReading ? 'GET' : 'POST', url: `/api/${rest.name ?? name}`,
+      method: isReading ? 'GET' : 'POST',
+      url: `/api/${rest.name ?? name}`,
       schema: { summary: rest.summary, [isReading ? 'querystring' : 'body']: schemaOf(inputs) },
       // A call without arguments needs no body.
-      preValidation: async (request: CallRequest) => { if (!isReading) request.body ??= {} },
-      handler: (request: CallRequest, reply) => answer(host, { name, call, inputs, isReading }, request, reply, onFault),
+      preValidation: async (request: CallRequest) => {
+        if (!isReading) request.body ??= {}
+      },
+      handler: (request: CallRequest, reply) =>
+        answer(host, { name, call, inputs, isReading }, request, reply, onFault),
     })
   }
 }
@@ -91,7 +107,11 @@ function argsOf(inputs: Input[], given: Args): Args {
 }
 
 async function answer(
-  host: Host, { name, call, inputs, isReading }: Endpoint, request: CallRequest, reply: FastifyReply, onFault: OnFault,
+  host: Host,
+  { name, call, inputs, isReading }: Endpoint,
+  request: CallRequest,
+  reply: FastifyReply,
+  onFault: OnFault,
 ): Promise<unknown> {
   const whole = host.drive
   const args = argsOf(inputs, isReading ? request.query : request.body)

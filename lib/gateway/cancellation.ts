@@ -27,7 +27,8 @@ export function signalOf(response: ServerResponse): AbortSignal {
 
 /** Runs work that may send nothing for longer than the idle timeout. Its signal is aborted if the client goes. */
 export async function whileConnected<T>(
-  response: ServerResponse, work: (signal: AbortSignal) => Promise<T>,
+  response: ServerResponse,
+  work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const connection = response.req.socket as Socket | null
   const idleMs = connection?.timeout ?? 0

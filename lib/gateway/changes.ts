@@ -13,28 +13,42 @@ import { scopedTo } from './scoped-drive.js'
 const GATHER_MS = 250
 
 export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: Guard): void {
-  app.get<{ Querystring: { path?: string; pathBase64?: string } }>('/changes', {
-    schema: {
-      summary: 'Hear when a folder changes', description: 'Server-sent events: `changed` after names, attributes or content in the folder have changed.',
-      querystring: { type: 'object', additionalProperties: false, properties: { path: { type: 'string' }, pathBase64: { type: 'string' } } },
+  app.get<{ Querystring: { path?: string; pathBase64?: string } }>(
+    '/changes',
+    {
+      schema: {
+        summary: 'Hear when a folder changes',
+        description: 'Server-sent events: `changed` after names, attributes or content in the folder have changed.',
+        querystring: {
+          type: 'object',
+          additionalProperties: false,
+          properties: { path: { type: 'string' }, pathBase64: { type: 'string' } },
+        },
+      },
     },
-  }, async (request, reply) => {
-    const path = absolute(pathFrom(request.query, 'path'))
-    await checkScope(drive(), request.scope, path)
-    const served = scopedTo(drive(), request.scope)
-    if (!served.onChange) throw fail('EOPNOTSUPP', 'this device cannot tell of changes')
-    request.socket.setTimeout(0)
-    let timer: NodeJS.Timeout | undefined
-    const stop = served.onChange(path, () => { timer ??= setTimeout(() => {
-      timer = undefined
-      // The token may have ended since.
-      guard.judge(request.raw).then((verdict) => ('scope' in verdict ? events.send('changed', {}) : reply.raw.end()), () => reply.raw.end())
-    }, GATHER_MS) })
-    const events = new Events(reply)
-    onClosed(reply.raw, () => {
-      stop()
-      clearTimeout(timer)
-    })
-    return reply
-  })
+    async (request, reply) => {
+      const path = absolute(pathFrom(request.query, 'path'))
+      await checkScope(drive(), request.scope, path)
+      const served = scopedTo(drive(), request.scope)
+      if (!served.onChange) throw fail('EOPNOTSUPP', 'this device cannot tell of changes')
+      request.socket.setTimeout(0)
+      let timer: NodeJS.Timeout | undefined
+      const stop = served.onChange(path, () => {
+        timer ??= setTimeout(() => {
+          timer = undefined
+          // The token may have ended since.
+          guard.judge(request.raw).then(
+            (verdict) => ('scope' in verdict ? events.send('changed', {}) : reply.raw.end()),
+            () => reply.raw.end(),
+          )
+        }, GATHER_MS)
+      })
+      const events = new Events(reply)
+      onClosed(reply.raw, () => {
+        stop()
+        clearTimeout(timer)
+      })
+      return reply
+    },
+  )
 }

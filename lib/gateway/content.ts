@@ -8,10 +8,33 @@ import { fail } from '../errors.js'
 
 /** What browsers show without running it. */
 const TYPES: Record<string, string> = {
-  '.txt': 'text/plain; charset=utf-8', '.md': 'text/plain; charset=utf-8', '.log': 'text/plain; charset=utf-8', '.csv': 'text/csv; charset=utf-8', '.json': 'application/json',
-  '.png': 'image/png', '.jpg': 'image/jpeg', '.jpeg': 'image/jpeg', '.gif': 'image/gif', '.webp': 'image/webp', '.avif': 'image/avif', '.bmp': 'image/bmp', '.ico': 'image/x-icon',
-  '.mp4': 'video/mp4', '.m4v': 'video/mp4', '.webm': 'video/webm', '.mov': 'video/quicktime', '.mp3': 'audio/mpeg', '.m4a': 'audio/mp4', '.ogg': 'audio/ogg', '.opus': 'audio/ogg',
-  '.flac': 'audio/flac', '.wav': 'audio/wav', '.pdf': 'application/pdf', '.zip': 'application/zip', '.gz': 'application/gzip', '.tar': 'application/x-tar',
+  '.txt': 'text/plain; charset=utf-8',
+  '.md': 'text/plain; charset=utf-8',
+  '.log': 'text/plain; charset=utf-8',
+  '.csv': 'text/csv; charset=utf-8',
+  '.json': 'application/json',
+  '.png': 'image/png',
+  '.jpg': 'image/jpeg',
+  '.jpeg': 'image/jpeg',
+  '.gif': 'image/gif',
+  '.webp': 'image/webp',
+  '.avif': 'image/avif',
+  '.bmp': 'image/bmp',
+  '.ico': 'image/x-icon',
+  '.mp4': 'video/mp4',
+  '.m4v': 'video/mp4',
+  '.webm': 'video/webm',
+  '.mov': 'video/quicktime',
+  '.mp3': 'audio/mpeg',
+  '.m4a': 'audio/mp4',
+  '.ogg': 'audio/ogg',
+  '.opus': 'audio/ogg',
+  '.flac': 'audio/flac',
+  '.wav': 'audio/wav',
+  '.pdf': 'application/pdf',
+  '.zip': 'application/zip',
+  '.gz': 'application/gzip',
+  '.tar': 'application/x-tar',
 }
 const SHOWN = /^(text\/|image\/|video\/|audio\/|application\/(json|pdf))/
 
@@ -20,12 +43,18 @@ const PLAIN = /^[\w.-]+$/
 
 export function contentHeaders(name: Buffer): Record<string, string> {
   const text = name.toString()
-  const [ascii, encoded] = PLAIN.test(text) ? [text, text] : [text.replace(/[^\x20-\x7e]|["\\%]/g, '_'), encodeURIComponent(text).replace(/['()*]/g, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`)]
+  const [ascii, encoded] = PLAIN.test(text)
+    ? [text, text]
+    : [
+        text.replace(/[^\x20-\x7e]|["\\%]/g, '_'),
+        encodeURIComponent(text).replace(/['()*]/g, (c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`),
+      ]
   const type = TYPES[extname(text).toLowerCase()] ?? 'application/octet-stream'
   return {
     'content-type': type,
     'content-disposition': `${SHOWN.test(type) ? 'inline' : 'attachment'}; filename="${ascii}"; filename*=UTF-8''${encoded}`,
-    'content-security-policy': "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'",
+    'content-security-policy':
+      "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'",
     'x-content-type-options': 'nosniff',
     'cross-origin-resource-policy': 'same-origin',
     'referrer-policy': 'no-referrer',
@@ -33,7 +62,9 @@ export function contentHeaders(name: Buffer): Record<string, string> {
 }
 
 /** Another one for another content: a change moves ctime. */
-export function etagOf({ ino, size, ctimeMs }: Stats): string { return `"${ino.toString(36)}-${size.toString(36)}-${Math.round(ctimeMs * 1e3).toString(36)}"` }
+export function etagOf({ ino, size, ctimeMs }: Stats): string {
+  return `"${ino.toString(36)}-${size.toString(36)}-${Math.round(ctimeMs * 1e3).toString(36)}"`
+}
 
 const FIRST_DATE_MS = Date.parse('0001-01-01T00:00:00Z')
 const LAST_DATE_MS = Date.parse('9999-12-31T23:59:59Z')
@@ -56,12 +87,27 @@ export function rangeIn(header: string | undefined, size: number): Range | 'none
 }
 
 /** Whether a condition of RFC 9110, 13 keeps the request from being done: what is answered then. */
-export function conditionOf(headers: Record<string, string | string[] | undefined>, etag: string | undefined, mtimeMs: number, isReading: boolean): 304 | 412 | undefined {
-  const names = (value: string | string[] | undefined): string[] | undefined => (value === undefined ? undefined : String(value).split(',').map((tag) => tag.trim().replace(/^W\//, '')))
+export function conditionOf(
+  headers: Record<string, string | string[] | undefined>,
+  etag: string | undefined,
+  mtimeMs: number,
+  isReading: boolean,
+): 304 | 412 | undefined {
+  const names = (value: string | string[] | undefined): string[] | undefined =>
+    value === undefined
+      ? undefined
+      : String(value)
+          .split(',')
+          .map((tag) => tag.trim().replace(/^W\//, ''))
   const has = (tags: string[]): boolean => etag !== undefined && (tags.includes('*') || tags.includes(etag))
   const wanted = names(headers['if-match'])
   if (wanted && !has(wanted)) return 412
-  if (!wanted && etag !== undefined && Math.floor(mtimeMs / 1000) * 1000 > Date.parse(String(headers['if-unmodified-since'] ?? ''))) return 412
+  if (
+    !wanted &&
+    etag !== undefined &&
+    Math.floor(mtimeMs / 1000) * 1000 > Date.parse(String(headers['if-unmodified-since'] ?? ''))
+  )
+    return 412
   const known = names(headers['if-none-match'])
   if (known) return has(known) ? (isReading ? 304 : 412) : undefined
   const since = Date.parse(String(headers['if-modified-since'] ?? ''))

@@ -20,7 +20,13 @@ const MAX_CONNECTIONS = 256
 /** A quiet connection is in order; one whose other end has gone is found by the kernel. */
 const KEEP_ALIVE_MS = 60_000
 
-export interface ControlGateOptions { server: Server; site: Site; guard: Guard; host: Host; onFault(what: string, error: unknown): void }
+export interface ControlGateOptions {
+  server: Server
+  site: Site
+  guard: Guard
+  host: Host
+  onFault(what: string, error: unknown): void
+}
 
 export class ControlGate {
   readonly #options: ControlGateOptions
@@ -29,21 +35,31 @@ export class ControlGate {
   constructor(options: ControlGateOptions) {
     this.#options = options
     this.#connections = new Connections((call, error) => options.onFault(`the call ${call} over HTTP`, error))
-    options.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => void this.#upgrade(request, socket, head).catch(() => socket.destroy()))
+    options.server.on(
+      'upgrade',
+      (request: IncomingMessage, socket: Socket, head: Buffer) =>
+        void this.#upgrade(request, socket, head).catch(() => socket.destroy()),
+    )
   }
 
   /** Who has something open is cut off. */
-  reset(): void { this.#connections.reset() }
+  reset(): void {
+    this.#connections.reset()
+  }
 
-  close(): Promise<void> { return this.#connections.close() }
+  close(): Promise<void> {
+    return this.#connections.close()
+  }
 
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy())
     const [path] = this.#options.site.targetOf(request.url ?? '/', request.headers).split('?', 1)
-    if (request.headers.upgrade?.toLowerCase() !== 'dfs' || path !== '/control') return this.#asUsual(request, socket, head)
+    if (request.headers.upgrade?.toLowerCase() !== 'dfs' || path !== '/control')
+      return this.#asUsual(request, socket, head)
     const verdict = await this.#judge(request)
     if (!('scope' in verdict)) return refuse(socket, verdict.status, verdict.message)
-    if (this.#connections.count >= MAX_CONNECTIONS) return refuse(socket, 503, `${MAX_CONNECTIONS} programs are connected already`)
+    if (this.#connections.count >= MAX_CONNECTIONS)
+      return refuse(socket, 503, `${MAX_CONNECTIONS} programs are connected already`)
     socket.setTimeout(0)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     // Sockets of an HTTP server stay half open.
@@ -54,15 +70,20 @@ export class ControlGate {
   }
 
   /** As one that changes something: a browser needs a token for that. */
-  #judge({ headers, socket }: IncomingMessage): Promise<Verdict> { return this.#options.guard.judge({ method: 'POST', headers, socket }) }
+  #judge({ headers, socket }: IncomingMessage): Promise<Verdict> {
+    return this.#options.guard.judge({ method: 'POST', headers, socket })
+  }
 
   /** What belongs to the machine of the daemon is refused by `permit`, and here once more. */
   #serviceFor(request: IncomingMessage, { folder }: Scope): ServiceApi {
     const { host } = this.#options
-    const refused = (): Promise<never> => Promise.reject(fail('EACCES', 'this is for commands on the machine of the daemon alone'))
+    const refused = (): Promise<never> =>
+      Promise.reject(fail('EACCES', 'this is for commands on the machine of the daemon alone'))
     return {
       // The token stays the same, and so does its folder.
-      get drive() { return scopedTo(host.drive, { folder }) },
+      get drive() {
+        return scopedTo(host.drive, { folder })
+      },
       ready: () => host.ready?.(),
       status: () => host.status(),
       permit: async (call, args) => {
@@ -70,14 +91,19 @@ export class ControlGate {
         if (!('scope' in verdict)) throw fail('EACCES', verdict.message)
         await permit(host.drive, verdict.scope, call, args)
       },
-      mount: refused, unmount: refused, unmounted: refused, http: refused, stop: refused,
+      mount: refused,
+      unmount: refused,
+      unmounted: refused,
+      http: refused,
+      stop: refused,
     }
   }
 
   /** Clients offer other protocols, such as h2c, and are content if nobody takes them up: the request is read again without its offer. */
   #asUsual({ method, url, httpVersion, rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
     const lines = [`${method} ${url} HTTP/${httpVersion}`]
-    for (let i = 0; i < rawHeaders.length; i += 2) if (rawHeaders[i].toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
+    for (let i = 0; i < rawHeaders.length; i += 2)
+      if (rawHeaders[i].toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`)
     socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
     this.#options.server.emit(socket instanceof TLSSocket ? 'secureConnection' : 'connection', socket)
   }
@@ -85,8 +111,15 @@ export class ControlGate {
 
 function refuse(socket: Socket, status: number, message: string): void {
   const body = Buffer.from(JSON.stringify({ code: 'REFUSED', message }))
-  const headers = ['Content-Type: application/json', `Content-Length: ${body.length}`, 'Connection: close', ...(status === 401 ? ['WWW-Authenticate: Bearer'] : [])]
-  socket.end(Buffer.concat([Buffer.from(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers.join('\r\n')}\r\n\r\n`), body]))
+  const headers = [
+    'Content-Type: application/json',
+    `Content-Length: ${body.length}`,
+    'Connection: close',
+    ...(status === 401 ? ['WWW-Authenticate: Bearer'] : []),
+  ]
+  socket.end(
+    Buffer.concat([Buffer.from(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers.join('\r\n')}\r\n\r\n`), body]),
+  )
   // Nobody listens to what else may come.
   socket.resume()
 }

@@ -15,7 +15,10 @@ const MAX_DIRECT = 2
 /** Below this it is not worth it. */
 export const MIN_DIRECT_BYTES = 4 << 20
 
-interface Descriptors { duplicate(fd: number): number; close(fd: number): number }
+interface Descriptors {
+  duplicate(fd: number): number
+  close(fd: number): number
+}
 
 let active = 0
 
@@ -52,7 +55,11 @@ export async function sendDirectly(file: FileHandle, out: ServerResponse, from: 
 
 /** Undefined where there is no addon. */
 function descriptorCalls(): Descriptors | undefined {
-  try { return addon() as Descriptors } catch { return undefined }
+  try {
+    return addon() as Descriptors
+  } catch {
+    return undefined
+  }
 }
 
 /** Node has no public name for it. */

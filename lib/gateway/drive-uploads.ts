@@ -33,7 +33,9 @@ export interface Wish {
   expected: string | undefined
 }
 
-export interface Stored extends Received { path: Buffer }
+export interface Stored extends Received {
+  path: Buffer
+}
 
 /** As it is in ID.json. */
 interface Note {
@@ -88,10 +90,14 @@ export class DriveUploads extends DataStore {
   }
 
   /** What was expected did not come. */
-  forget(id: string): void { this.#wishes.delete(id) }
+  forget(id: string): void {
+    this.#wishes.delete(id)
+  }
 
   /** Where an upload goes. ENOENT if there is none. */
-  async pathOf(id: string): Promise<Buffer> { return (await this.#entry(id)).wish.path }
+  async pathOf(id: string): Promise<Buffer> {
+    return (await this.#entry(id)).wish.path
+  }
 
   override async create(upload: Upload): Promise<Upload> {
     const { id, metadata, size } = upload
@@ -135,7 +141,12 @@ export class DriveUploads extends DataStore {
   /** Gives the file its name, durably. EINVAL if the content is not what was expected; the upload is gone then. */
   async finish(id: string): Promise<Stored> {
     const entry = await this.#entry(id)
-    return entry.stored ?? await (entry.storing ??= this.#store(id, entry).finally(() => { delete entry.storing }))
+    return (
+      entry.stored ??
+      (await (entry.storing ??= this.#store(id, entry).finally(() => {
+        delete entry.storing
+      })))
+    )
   }
 
   override async getUpload(id: string): Promise<Upload> {
@@ -159,14 +170,16 @@ export class DriveUploads extends DataStore {
     await this.#clear(id)
   }
 
-  override getExpiration(): number { return this.#expiryMs }
+  override getExpiration(): number {
+    return this.#expiryMs
+  }
 
   /** Also of other nodes, and of servers that are no more. */
   override async deleteExpired(): Promise<number> {
     const isOver = (touchedMs: number): boolean => Date.now() - touchedMs > this.#expiryMs
     for (const [id, { stored, touchedMs }] of this.#entries) if (stored && isOver(touchedMs)) this.#entries.delete(id)
     const lastMs = (id: string, touchedMs: number): number => Math.max(touchedMs, this.#entries.get(id)?.touchedMs ?? 0)
-    const over = [...await this.#kept()].filter(([id, touchedMs]) => isOver(lastMs(id, touchedMs)))
+    const over = [...(await this.#kept())].filter(([id, touchedMs]) => isOver(lastMs(id, touchedMs)))
     try {
       for (const [id] of over) await this.remove(id)
     } catch (error) {
@@ -195,7 +208,7 @@ export class DriveUploads extends DataStore {
     const known = this.#entries.get(id)
     if (known?.stored || known?.storing || known?.isWriting) return known
     const content = ID.test(id) ? await ifThere(this.#drive().stat(contentAt(id))) : undefined
-    const entry = content && (known ?? await this.#readNote(id))
+    const entry = content && (known ?? (await this.#readNote(id)))
     if (!entry) {
       this.#entries.delete(id)
       throw fail('ENOENT', 'there is no such upload, or not any more; begin it anew')
@@ -279,6 +292,10 @@ export class DriveUploads extends DataStore {
   }
 }
 
-function contentAt(id: string): string { return `${FOLDER}/${id}` }
+function contentAt(id: string): string {
+  return `${FOLDER}/${id}`
+}
 
-function noteAt(id: string): string { return `${FOLDER}/${id}.json` }
+function noteAt(id: string): string {
+  return `${FOLDER}/${id}.json`
+}

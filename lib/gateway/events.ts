@@ -19,7 +19,11 @@ export class Events {
 
   constructor(reply: FastifyReply) {
     this.#reply = reply.hijack()
-    reply.raw.writeHead(200, { ...UNBUFFERED, 'content-type': 'text/event-stream', 'x-content-type-options': 'nosniff' })
+    reply.raw.writeHead(200, {
+      ...UNBUFFERED,
+      'content-type': 'text/event-stream',
+      'x-content-type-options': 'nosniff',
+    })
     reply.raw.flushHeaders()
     this.#alarm.every(ALIVE_MS, () => reply.raw.write(':\n\n'))
     onClosed(reply.raw, () => this.#alarm.close())
@@ -32,7 +36,9 @@ export class Events {
     this.send('progress', progress)
   }
 
-  send(event: string, value: unknown): void { this.#reply.raw.write(`event: ${event}\ndata: ${JSON.stringify(value)}\n\n`) }
+  send(event: string, value: unknown): void {
+    this.#reply.raw.write(`event: ${event}\ndata: ${JSON.stringify(value)}\n\n`)
+  }
 
   end(event: 'done' | 'failed', value: unknown): void {
     this.#alarm.close()

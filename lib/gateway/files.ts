@@ -33,9 +33,17 @@ export function routeOf(url: string): string {
   return path === PREFIX || path.startsWith(`${PREFIX}/`) ? `${PREFIX}/-${url.slice(path.length)}` : url
 }
 
-const parameters = { type: 'object', properties: { path: { type: 'string', description: 'from the root of the drive; names percent-encoded, byte by byte' } } }
+const parameters = {
+  type: 'object',
+  properties: {
+    path: { type: 'string', description: 'from the root of the drive; names percent-encoded, byte by byte' },
+  },
+}
 
-interface Target { path: Buffer; drive: () => DriveApi }
+interface Target {
+  path: Buffer
+  drive: () => DriveApi
+}
 
 export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   const { base } = app.site
@@ -47,12 +55,26 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   }
 
   app.route<{ Querystring: { after?: number; limit?: number; locality?: boolean; atMs?: number } }>({
-    method: ['GET', 'HEAD'], url: `${PREFIX}/:path`,
+    method: ['GET', 'HEAD'],
+    url: `${PREFIX}/:path`,
     schema: {
-      summary: 'Read a file, or list a folder', description: 'A file: its bytes, with ranges, ETag and conditional requests. A folder: {path, entries, next}; `next` is the `after` of the next page, null at the end.', params: parameters,
-      querystring: { type: 'object', additionalProperties: false, properties: { after: { type: 'integer', minimum: 0 }, limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES, default: DEFAULT_ENTRIES },
-        locality: { type: 'boolean', description: 'say of each file how many bytes are `here` and `elsewhere`, and how it is `pinned`' },
-        atMs: { type: 'number', description: 'a file as it was then: milliseconds since 1970' } } },
+      summary: 'Read a file, or list a folder',
+      description:
+        'A file: its bytes, with ranges, ETag and conditional requests. A folder: {path, entries, next}; `next` is the `after` of the next page, null at the end.',
+      params: parameters,
+      querystring: {
+        type: 'object',
+        additionalProperties: false,
+        properties: {
+          after: { type: 'integer', minimum: 0 },
+          limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES, default: DEFAULT_ENTRIES },
+          locality: {
+            type: 'boolean',
+            description: 'say of each file how many bytes are `here` and `elsewhere`, and how it is `pinned`',
+          },
+          atMs: { type: 'number', description: 'a file as it was then: milliseconds since 1970' },
+        },
+      },
     },
     handler: async (request, reply) => {
       const { path, drive } = await target(request)
@@ -63,62 +85,104 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
         return send(await drive().openThen!(path, atMs), path, request, reply, { hash: async () => null })
       }
       const stats = await drive().stat(path)
-      if (stats.type === 'directory') return list(drive(), path, { after, limit, fieldsOf: async (entry) => ({ ...entryFields(base, path, entry), ...(locality && entry.type === 'file' && await localityFields(drive(), join(path, entry.name))) }) })
+      if (stats.type === 'directory')
+        return list(drive(), path, {
+          after,
+          limit,
+          fieldsOf: async (entry) => ({
+            ...entryFields(base, path, entry),
+            ...(locality && entry.type === 'file' && (await localityFields(drive(), join(path, entry.name)))),
+          }),
+        })
       if (stats.type !== 'file') throw fail('EOPNOTSUPP', `${path.toString()} is a ${stats.type}`)
-      return send(await drive().open(path), path, request, reply, { hash: async () => (await drive().chunksOf(path, { limit: 1 })).hash ?? null })
+      return send(await drive().open(path), path, request, reply, {
+        hash: async () => (await drive().chunksOf(path, { limit: 1 })).hash ?? null,
+      })
     },
   })
 
-  app.put<{ Querystring: { parents?: boolean }; Body: Readable | undefined }>(`${PREFIX}/:path`, {
-    schema: {
-      summary: 'Write a file', description: 'The file appears, or gets its new content, when all is here and matches Repr-Digest or Content-Digest (sha-256), if one is sent. If-Match and If-None-Match are heeded. With a closing / a folder is made.', params: parameters,
-      querystring: { type: 'object', additionalProperties: false, properties: { parents: { type: 'boolean', default: false, description: 'make the folders on the way' } } },
+  app.put<{ Querystring: { parents?: boolean }; Body: Readable | undefined }>(
+    `${PREFIX}/:path`,
+    {
+      schema: {
+        summary: 'Write a file',
+        description:
+          'The file appears, or gets its new content, when all is here and matches Repr-Digest or Content-Digest (sha-256), if one is sent. If-Match and If-None-Match are heeded. With a closing / a folder is made.',
+        params: parameters,
+        querystring: {
+          type: 'object',
+          additionalProperties: false,
+          properties: { parents: { type: 'boolean', default: false, description: 'make the folders on the way' } },
+        },
+      },
     },
-  }, async (request, reply) => {
-    const { path, drive } = await target(request)
-    if (request.headers['content-range'] !== undefined) throw fail('EINVAL', 'a file is written as a whole; leave out Content-Range')
-    const isFolder = /\/$/.test(request.originalUrl.split(/[?#]/, 1)[0])
-    const parent = parentOf(path)
-    if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
-    if (isFolder) {
-      await drive().mkdir(path)
+    async (request, reply) => {
+      const { path, drive } = await target(request)
+      if (request.headers['content-range'] !== undefined)
+        throw fail('EINVAL', 'a file is written as a whole; leave out Content-Range')
+      const isFolder = /\/$/.test(request.originalUrl.split(/[?#]/, 1)[0])
+      const parent = parentOf(path)
+      if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
+      if (isFolder) {
+        await drive().mkdir(path)
+        await settle(drive(), 'names')
+        return reply.code(201).send({ ...pathFields(path), url: base + urlOf(path) })
+      }
+      const before = await ifThere(drive().stat(path))
+      if (conditionOf(request.headers, before && etagOf(before), before?.mtimeMs ?? 0, false))
+        return reply.code(412).send(changed(path))
+      const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
+      const real = await writtenAt(drive(), path)
+      const body = request.body ?? Readable.from([])
+      const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), async (temporary) => {
+        // What the client meant may be gone by now.
+        const now = await ifThere(drive().stat(real))
+        if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
+        await place(drive(), temporary, real, placing)
+      })
       await settle(drive(), 'names')
-      return reply.code(201).send({ ...pathFields(path), url: base + urlOf(path) })
-    }
-    const before = await ifThere(drive().stat(path))
-    if (conditionOf(request.headers, before && etagOf(before), before?.mtimeMs ?? 0, false)) return reply.code(412).send(changed(path))
-    const placing: Placing = request.headers['if-none-match'] === '*' ? 'create' : 'replace'
-    const real = await writtenAt(drive(), path)
-    const body = request.body ?? Readable.from([])
-    const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), async (temporary) => {
-      // What the client meant may be gone by now.
-      const now = await ifThere(drive().stat(real))
-      if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
-      await place(drive(), temporary, real, placing)
-    })
-    await settle(drive(), 'names')
-    const stats = await drive().stat(path)
-    return reply.code(before ? 200 : 201).header('etag', etagOf(stats)).send({ ...pathFields(path), size, hash, url: base + urlOf(path), hashUrl: base + hashUrlOf(hash) })
-  })
+      const stats = await drive().stat(path)
+      return reply
+        .code(before ? 200 : 201)
+        .header('etag', etagOf(stats))
+        .send({ ...pathFields(path), size, hash, url: base + urlOf(path), hashUrl: base + hashUrlOf(hash) })
+    },
+  )
 
-  app.delete<{ Querystring: { recursive?: boolean } }>(`${PREFIX}/:path`, {
-    schema: { summary: 'Remove a file, or a folder', params: parameters, querystring: { type: 'object', additionalProperties: false, properties: { recursive: { type: 'boolean', default: false, description: 'with all that is in the folder' } } } },
-  }, async (request, reply) => {
-    const { path, drive } = await target(request, true)
-    if (path.length === 1) throw fail('EBUSY', 'the root of the drive cannot be removed')
-    const stats = await drive().lstat(path)
-    await checkConditions(drive(), path, request)
-    if (stats.type === 'directory' && !request.query.recursive) throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it with all that is in it`)
-    await drive().rm(path, { recursive: request.query.recursive ?? false })
-    await settle(drive(), 'names')
-    return reply.code(204).send()
-  })
+  app.delete<{ Querystring: { recursive?: boolean } }>(
+    `${PREFIX}/:path`,
+    {
+      schema: {
+        summary: 'Remove a file, or a folder',
+        params: parameters,
+        querystring: {
+          type: 'object',
+          additionalProperties: false,
+          properties: { recursive: { type: 'boolean', default: false, description: 'with all that is in the folder' } },
+        },
+      },
+    },
+    async (request, reply) => {
+      const { path, drive } = await target(request, true)
+      if (path.length === 1) throw fail('EBUSY', 'the root of the drive cannot be removed')
+      const stats = await drive().lstat(path)
+      await checkConditions(drive(), path, request)
+      if (stats.type === 'directory' && !request.query.recursive)
+        throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it with all that is in it`)
+      await drive().rm(path, { recursive: request.query.recursive ?? false })
+      await settle(drive(), 'names')
+      return reply.code(204).send()
+    },
+  )
 
   for (const method of ['MOVE', 'COPY'] as const) {
     app.addHttpMethod(method)
     // OpenAPI 3.0 has no place for them; /api/rename and /api/copy are the same.
     app.route({
-      method, url: `${PREFIX}/:path`, schema: { hide: true }, handler: async (request, reply) => {
+      method,
+      url: `${PREFIX}/:path`,
+      schema: { hide: true },
+      handler: async (request, reply) => {
         const { path: from, drive } = await target(request)
         const to = destination(request)
         await checkScope(whole(), request.scope, to, { isItself: method === 'MOVE' })
@@ -148,15 +212,25 @@ async function checkConditions(drive: DriveApi, path: Buffer, { headers }: Fasti
 /** The path in the header Destination, which may be a whole address of this server (RFC 4918, 10.3). */
 function destination(request: FastifyRequest): Buffer {
   const text = request.headers['destination']
-  if (typeof text !== 'string') throw fail('EINVAL', 'the header Destination is missing; it says where to, as /files/PATH')
+  if (typeof text !== 'string')
+    throw fail('EINVAL', 'the header Destination is missing; it says where to, as /files/PATH')
   const url = request.server.site.targetIn(text.replace(/^https?:\/\/[^/]*/i, ''), request.headers)
   if (!url?.startsWith(`${PREFIX}/`)) throw fail('EINVAL', 'Destination wants /files/PATH')
   return pathInHeader(url.slice(PREFIX.length))
 }
 
-export interface Listing { after: number; limit: number; /** What is told of an entry. */ fieldsOf(entry: Dirent): object | Promise<object>; /** The path that is told, if it is another. */ shown?: Buffer }
+export interface Listing {
+  after: number
+  limit: number
+  /** What is told of an entry. */ fieldsOf(entry: Dirent): object | Promise<object>
+  /** The path that is told, if it is another. */ shown?: Buffer
+}
 
-export async function list(drive: DriveApi, path: Buffer, { after, limit, fieldsOf, shown = path }: Listing): Promise<object> {
+export async function list(
+  drive: DriveApi,
+  path: Buffer,
+  { after, limit, fieldsOf, shown = path }: Listing,
+): Promise<object> {
   const entries: object[] = []
   let next: number | null = null
   let place = after
@@ -186,4 +260,6 @@ export class Changed extends Error {
   }
 }
 
-function changed(path: Path): object { return { code: 'CHANGED', message: `${path.toString()} is not as the request expects it` } }
+function changed(path: Path): object {
+  return { code: 'CHANGED', message: `${path.toString()} is not as the request expects it` }
+}

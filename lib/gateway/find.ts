@@ -16,27 +16,46 @@ const MAX_FOUND = 1000
 const ENTRIES_A_TURN = 500
 
 export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
-  app.get<{ Querystring: { words: string; path?: string; pathBase64?: string; limit?: number } }>('/find', {
-    schema: {
-      summary: 'Find files by their names', description: 'All words occur in the name, whatever their case and accents. A line of JSON for each, as in a listing, with its `path`; the last line is {searched, isAll}.',
-      querystring: { type: 'object', required: ['words'], additionalProperties: false, properties: {
-        words: { type: 'string', minLength: 1, maxLength: 200 }, path: { type: 'string', default: '/', description: 'the folder that is searched' }, pathBase64: { type: 'string' }, limit: { type: 'integer', minimum: 1, maximum: MAX_FOUND, default: 200 },
-      } },
+  app.get<{ Querystring: { words: string; path?: string; pathBase64?: string; limit?: number } }>(
+    '/find',
+    {
+      schema: {
+        summary: 'Find files by their names',
+        description:
+          'All words occur in the name, whatever their case and accents. A line of JSON for each, as in a listing, with its `path`; the last line is {searched, isAll}.',
+        querystring: {
+          type: 'object',
+          required: ['words'],
+          additionalProperties: false,
+          properties: {
+            words: { type: 'string', minLength: 1, maxLength: 200 },
+            path: { type: 'string', default: '/', description: 'the folder that is searched' },
+            pathBase64: { type: 'string' },
+            limit: { type: 'integer', minimum: 1, maximum: MAX_FOUND, default: 200 },
+          },
+        },
+      },
     },
-  }, async (request, reply) => {
-    const { words, limit = 200 } = request.query
-    const [given] = request.query.pathBase64 === undefined ? pathsInQuery(request.originalUrl, 'path') : []
-    const folder = given ?? absolute(pathFrom(request.query, 'path'))
-    await checkScope(drive(), request.scope, folder)
-    const scoped = scopedTo(drive(), request.scope)
-    if ((await scoped.stat(folder)).type !== 'directory') throw fail('ENOTDIR', `${folder.toString()} is not a folder`)
-    const search = { words: plain(words).split(/\s+/).filter(Boolean), limit, base: app.site.base }
-    const headers = { ...UNBUFFERED, 'content-type': 'application/x-ndjson' }
-    return sendStreamed(reply, headers, (signal) => find(scoped, folder, search, signal))
-  })
+    async (request, reply) => {
+      const { words, limit = 200 } = request.query
+      const [given] = request.query.pathBase64 === undefined ? pathsInQuery(request.originalUrl, 'path') : []
+      const folder = given ?? absolute(pathFrom(request.query, 'path'))
+      await checkScope(drive(), request.scope, folder)
+      const scoped = scopedTo(drive(), request.scope)
+      if ((await scoped.stat(folder)).type !== 'directory')
+        throw fail('ENOTDIR', `${folder.toString()} is not a folder`)
+      const search = { words: plain(words).split(/\s+/).filter(Boolean), limit, base: app.site.base }
+      const headers = { ...UNBUFFERED, 'content-type': 'application/x-ndjson' }
+      return sendStreamed(reply, headers, (signal) => find(scoped, folder, search, signal))
+    },
+  )
 }
 
-interface Search { words: readonly string[]; limit: number; base: string }
+interface Search {
+  words: readonly string[]
+  limit: number
+  base: string
+}
 
 async function* find(drive: DriveApi, top: Buffer, search: Search, signal: AbortSignal): AsyncGenerator<string> {
   const { words, limit, base } = search
@@ -63,4 +82,6 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
 }
 
 /** Without what people leave out when they type. */
-function plain(text: string): string { return text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase() }
+function plain(text: string): string {
+  return text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase()
+}

@@ -24,7 +24,10 @@ export interface GuardOptions {
   uid: number
 }
 
-export interface Refusal { status: 401 | 403 | 421; message: string }
+export interface Refusal {
+  status: 401 | 403 | 421
+  message: string
+}
 export type Verdict = { scope: Grant } | Refusal
 
 type Asking = Pick<IncomingMessage, 'method' | 'headers' | 'socket'>
@@ -33,7 +36,9 @@ const ALL: Scope = { mayWrite: true, folder: '/' }
 const READING: Scope = { mayWrite: false, folder: '/' }
 
 /** Whether a request with this method leaves everything as it is. */
-export function isReading(method: string): boolean { return ['GET', 'HEAD', 'OPTIONS'].includes(method) }
+export function isReading(method: string): boolean {
+  return ['GET', 'HEAD', 'OPTIONS'].includes(method)
+}
 
 export class Guard {
   readonly #options: GuardOptions
@@ -55,40 +60,63 @@ export class Guard {
     const site = headers['sec-fetch-site']
     if (authorization !== undefined) {
       const secret = secretIn(authorization)
-      const scope = secret && await this.#grantOf(secret, request)
-      return scope ? { scope } : { status: 401, message: 'this token is not valid, or not any more; dfs token create makes one' }
+      const scope = secret && (await this.#grantOf(secret, request))
+      return scope
+        ? { scope }
+        : { status: 401, message: 'this token is not valid, or not any more; dfs token create makes one' }
     }
     const cookie = cookieIn(headers)
     const session = cookie === undefined ? undefined : await this.#grantOf(cookie, request)
     if (session?.token?.kind === 'session') {
       // What sends no Sec-Fetch-Site is old, and tells the origin of all that changes something.
-      const isOwnOrigin = origin !== undefined && (hostOf(origin) === headers.host || origin === this.#options.site.publicUrl?.origin)
+      const isOwnOrigin =
+        origin !== undefined && (hostOf(origin) === headers.host || origin === this.#options.site.publicUrl?.origin)
       const isOwnPage = isReading(method) || site === 'same-origin' || (site === undefined && isOwnOrigin)
       return isOwnPage ? { scope: session } : { status: 403, message: 'only the page of this server may do this' }
     }
-    if (!(await this.isOwnUser(request))) return { status: 401, message: 'a token is needed: Authorization: Bearer TOKEN; dfs token create makes one' }
+    if (!(await this.isOwnUser(request)))
+      return { status: 401, message: 'a token is needed: Authorization: Bearer TOKEN; dfs token create makes one' }
     const isBrowser = origin !== undefined || site !== undefined
-    if (!isReading(method) && isBrowser) return { status: 403, message: 'a browser has to log in to change something; dfs web opens the page so that it may' }
+    if (!isReading(method) && isBrowser)
+      return {
+        status: 403,
+        message: 'a browser has to log in to change something; dfs web opens the page so that it may',
+      }
     return { scope: isBrowser ? READING : ALL }
   }
 
   async #grantOf(secret: string, request: Asking): Promise<Grant | undefined> {
     const token = this.#options.tokens.find(secret)
-    return token && (!token.isLocal || await this.isOwnUser(request)) ? { mayWrite: token.mayWrite, folder: token.folder, token } : undefined
+    return token && (!token.isLocal || (await this.isOwnUser(request)))
+      ? { mayWrite: token.mayWrite, folder: token.folder, token }
+      : undefined
   }
 
   /** Of what is for everybody: why not even that. */
-  refusePublic(request: Asking): Refusal | undefined { return this.#refuse(request, true) }
+  refusePublic(request: Asking): Refusal | undefined {
+    return this.#refuse(request, true)
+  }
 
   #refuse({ method = 'GET', headers, socket }: Asking, isPublic: boolean): Refusal | undefined {
     const { host, origin } = headers
     if (host === undefined || !(this.#isOurs(host) || isAddressOf(socket, host))) {
-      return { status: 421, message: `this server does not go by the name ${JSON.stringify(host ?? '')}; start it with --allow-host NAME if it should` }
+      return {
+        status: 421,
+        message: `this server does not go by the name ${JSON.stringify(host ?? '')}; start it with --allow-host NAME if it should`,
+      }
     }
     // Somebody has followed a link.
-    if (isPublic && method === 'GET' && headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document') return undefined
+    if (
+      isPublic &&
+      method === 'GET' &&
+      headers['sec-fetch-mode'] === 'navigate' &&
+      headers['sec-fetch-dest'] === 'document'
+    )
+      return undefined
     const site = headers['sec-fetch-site']
-    const isForeign = (site !== undefined && site !== 'none' && site !== 'same-origin') || (origin !== undefined && !this.#isOurOrigin(origin, host))
+    const isForeign =
+      (site !== undefined && site !== 'none' && site !== 'same-origin') ||
+      (origin !== undefined && !this.#isOurOrigin(origin, host))
     return isForeign ? { status: 403, message: 'requests from pages of other sites are refused' } : undefined
   }
 
@@ -117,11 +145,15 @@ export class Guard {
 function secretIn(authorization: string): string | undefined {
   const [, kind, value] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? []
   if (kind?.toLowerCase() !== 'basic') return value
-  return Buffer.from(value, 'base64').toString().replace(/^[^:]*:/, '')
+  return Buffer.from(value, 'base64')
+    .toString()
+    .replace(/^[^:]*:/, '')
 }
 
 /** Two servers on one machine have a cookie each. */
-export function cookieName(host: string | undefined): string { return `dfs_${/:(\d+)$/.exec(host ?? '')?.[1] ?? '80'}` }
+export function cookieName(host: string | undefined): string {
+  return `dfs_${/:(\d+)$/.exec(host ?? '')?.[1] ?? '80'}`
+}
 
 /** `name`: by default that of a session. */
 export function cookieIn({ cookie, host }: IncomingHttpHeaders, name?: string): string | undefined {
@@ -135,10 +167,16 @@ export function cookieIn({ cookie, host }: IncomingHttpHeaders, name?: string): 
 }
 
 function hostOf(origin: string): string | undefined {
-  try { return new URL(origin).host } catch { return undefined }
+  try {
+    return new URL(origin).host
+  } catch {
+    return undefined
+  }
 }
 
-function nameOf(host: string): string { return host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '') }
+function nameOf(host: string): string {
+  return host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '')
+}
 
 /** A number is nobody's own name, so no rebinding leads here by it. */
 function isAddressOf(socket: Pick<Socket, 'localAddress'>, host: string): boolean {

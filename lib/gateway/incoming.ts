@@ -7,11 +7,18 @@ import { fail, ifThere } from '../errors.js'
 import { contentOf } from '../transfer/content.js'
 import { bodyBlocks, bodyParts, SMALL_BYTES } from './body.js'
 
-export interface Received { size: number; /** SHA-256 of the content, hex. */ hash: string }
+export interface Received {
+  size: number
+  /** SHA-256 of the content, hex. */ hash: string
+}
 
 /** `choose` is asked when the content is here. EINVAL if it is not what `expected` (SHA-256, hex) says. */
 export async function receive(
-  drive: DriveApi, beside: Path, stream: AsyncIterable<Buffer>, expected: string | undefined, choose: (temporary: Path, received: Received) => Promise<void>,
+  drive: DriveApi,
+  beside: Path,
+  stream: AsyncIterable<Buffer>,
+  expected: string | undefined,
+  choose: (temporary: Path, received: Received) => Promise<void>,
 ): Promise<Received> {
   const temporary = await drive.temporary(beside)
   try {
@@ -43,7 +50,11 @@ export type Composed = Pick<UnnamedFile, 'setXattr' | 'place'> & { stat(): Promi
 
 /** `parts`: as of body.ts, or all there is. `onBlock` gets each block when it is written, and may take its memory (body.ts); `finish` gives the file its name. Whatever throws, nothing stays. */
 export async function compose<T>(
-  drive: DriveApi, path: Path, parts: AsyncIterable<Buffer> | Buffer, onBlock: (block: Buffer) => void | Promise<void>, finish: (file: Composed, size: number) => Promise<T>,
+  drive: DriveApi,
+  path: Path,
+  parts: AsyncIterable<Buffer> | Buffer,
+  onBlock: (block: Buffer) => void | Promise<void>,
+  finish: (file: Composed, size: number) => Promise<T>,
 ): Promise<T> {
   if (Buffer.isBuffer(parts)) {
     await onBlock(parts)
@@ -101,7 +112,8 @@ export async function place(drive: DriveApi, temporary: Path, path: Path, placin
 /** What the new file does not have itself: it is the same one, with other content. */
 async function keepXattrs(drive: DriveApi, from: Path, to: Path): Promise<void> {
   const own = new Set((await drive.listXattrs(to)).map((name) => name.toString('latin1')))
-  for (const name of await drive.listXattrs(from)) if (!own.has(name.toString('latin1'))) await drive.setXattr(to, name, await drive.getXattr(from, name))
+  for (const name of await drive.listXattrs(from))
+    if (!own.has(name.toString('latin1'))) await drive.setXattr(to, name, await drive.getXattr(from, name))
 }
 
 /** The SHA-256 that a request names, by RFC 9530, hex; undefined: none. */
@@ -132,5 +144,9 @@ export async function hashOf(drive: DriveApi, path: Path): Promise<string> {
 
 /** EINVAL unless the content has the hash that the client named, if it did. */
 export function checkDigest(hash: string, expected: string | undefined): void {
-  if (expected !== undefined && expected !== hash) throw fail('EINVAL', `the content does not match its digest: its SHA-256 is ${hash}, not ${expected}; send it again`)
+  if (expected !== undefined && expected !== hash)
+    throw fail(
+      'EINVAL',
+      `the content does not match its digest: its SHA-256 is ${hash}, not ${expected}; send it again`,
+    )
 }

@@ -22,7 +22,10 @@ export const MAX_EMPTY_MS = 2000
 const CHECK_MS = 1000
 
 /** A name was taken away, or given. A rename over a file does both at once. */
-interface Event { timeMs: number; isGiven: boolean }
+interface Event {
+  timeMs: number
+  isGiven: boolean
+}
 
 export class LinkWatch {
   readonly #host: Host
@@ -83,12 +86,18 @@ export class LinkWatch {
     const state = `${[...drive.log.heads()].join()} ${drive.journal.nextOpCounter}`
     if (this.#checked?.state === state && this.#checked.shares === shares && this.#emptySinceMs.size === 0) return
     const known = new Set(shares.filter(isWorking).map(({ secret }) => secret))
-    for (const map of [this.#heads, this.#emptySinceMs]) for (const secret of map.keys()) if (!known.has(secret)) map.delete(secret)
+    for (const map of [this.#heads, this.#emptySinceMs])
+      for (const secret of map.keys()) if (!known.has(secret)) map.delete(secret)
     this.check(shares)
     this.#checked = { state, shares }
   }
 
-  #judge(share: Share, drive: Drive, log: OpsByName, heads: LinkTarget['heads']): Pick<Share, 'target' | 'endedMs'> | undefined {
+  #judge(
+    share: Share,
+    drive: Drive,
+    log: OpsByName,
+    heads: LinkTarget['heads'],
+  ): Pick<Share, 'target' | 'endedMs'> | undefined {
     const { secret, target } = share
     const nowMs = Date.now()
     const names = split(pathFrom({ ...share }, 'path'))
@@ -117,7 +126,9 @@ export class LinkWatch {
 
   #save(changes: ReadonlyMap<string, Pick<Share, 'target' | 'endedMs'>>): void {
     if (changes.size === 0) return
-    this.#access.update(({ shares }) => { for (const share of shares) Object.assign(share, changes.get(share.secret)) })
+    this.#access.update(({ shares }) => {
+      for (const share of shares) Object.assign(share, changes.get(share.secret))
+    })
   }
 }
 
@@ -191,5 +202,8 @@ function eventsOf(op: Op): (Event & { dir: number; name: Buffer })[] {
   const timeMs = toMs(op.time.sec, op.time.nsec)
   const own = { dir: op.parent, name: op.name, timeMs }
   if (op.type !== 'rename') return [{ ...own, isGiven: op.type !== 'unlink' }]
-  return [{ ...own, isGiven: op.exchange }, { dir: op.newParent, name: op.newName, timeMs, isGiven: true }]
+  return [
+    { ...own, isGiven: op.exchange },
+    { dir: op.newParent, name: op.newName, timeMs, isGiven: true },
+  ]
 }

@@ -15,7 +15,10 @@ import { Certificate } from './tls.js'
 import { listTokens } from './tokens.js'
 
 declare module 'fastify' {
-  interface FastifyInstance { site: Site; certificate: Certificate | undefined }
+  interface FastifyInstance {
+    site: Site
+    certificate: Certificate | undefined
+  }
 }
 
 export interface ListenOptions extends ServerSettings {
@@ -44,12 +47,17 @@ const sentUrls = new WeakMap<IncomingMessage, string>()
 export async function makeApp(options: ListenOptions, routeOf: (url: string) => string): Promise<FastifyInstance> {
   const { address, access, tls, idleMs = IDLE_MS, onFault } = options
   const site = new Site(address, options)
-  const certificate = tls && await Certificate.open(tls, access, site.names)
+  const certificate = tls && (await Certificate.open(tls, access, site.names))
   const limits = { maxHeaderSize: MAX_HEADER_BYTES }
   const app = Fastify({
-    ...(certificate ? { https: { ...limits, ...certificate.pem, handshakeTimeout: idleMs } } : { http: limits }) as object,
+    ...((certificate
+      ? { https: { ...limits, ...certificate.pem, handshakeTimeout: idleMs } }
+      : { http: limits }) as object),
     // Node ends requests whose body takes longer than its limit: a stalled one is found by its silence instead.
-    requestTimeout: 0, connectionTimeout: idleMs, forceCloseConnections: true, bodyLimit: MAX_BODY_BYTES,
+    requestTimeout: 0,
+    connectionTimeout: idleMs,
+    forceCloseConnections: true,
+    bodyLimit: MAX_BODY_BYTES,
     ajv: { customOptions: { removeAdditional: false, coerceTypes: true } },
     rewriteUrl: (request) => {
       const sent = request.url ?? '/'
@@ -65,13 +73,17 @@ export async function makeApp(options: ListenOptions, routeOf: (url: string) => 
 }
 
 /** The target of a request as it arrived. */
-export function sentUrlOf(request: FastifyRequest): string { return sentUrls.get(request.raw) ?? request.originalUrl }
+export function sentUrlOf(request: FastifyRequest): string {
+  return sentUrls.get(request.raw) ?? request.originalUrl
+}
 
 function keepTls(app: FastifyInstance, certificate: Certificate, onFault: OnFault): void {
   const server = app.server as unknown as HttpsServer
   // The HTTP server does not know a connection until its handshake is over, and would wait for it when it closes.
   const sockets = new Set<Socket>()
-  app.addHook('preClose', async () => { for (const socket of sockets) socket.destroy() })
+  app.addHook('preClose', async () => {
+    for (const socket of sockets) socket.destroy()
+  })
   server.prependListener('connection', (socket: Socket) => {
     sockets.add(socket.once('close', () => sockets.delete(socket)))
     try {
@@ -96,13 +108,18 @@ export async function makeGateway(options: ListenOptions): Promise<FastifyInstan
 }
 
 /** Of a gateway; empty if there is none. */
-export function streamOf({ body }: FastifyRequest): Readable { return (body as Readable | null | undefined) ?? Readable.from([]) }
+export function streamOf({ body }: FastifyRequest): Readable {
+  return (body as Readable | null | undefined) ?? Readable.from([])
+}
 
-export function goOn({ headers }: FastifyRequest, { raw }: FastifyReply): void { if (headers.expect !== undefined) raw.writeContinue() }
+export function goOn({ headers }: FastifyRequest, { raw }: FastifyReply): void {
+  if (headers.expect !== undefined) raw.writeContinue()
+}
 
 /** Before an answer to a request whose body nobody wants: a long one is cut off with the connection. */
 export function leaveBody({ raw, headers }: FastifyRequest, reply: FastifyReply): void {
-  const isShort = Number(headers['content-length'] ?? (headers['transfer-encoding'] === undefined ? 0 : Infinity)) <= MAX_BODY_BYTES
+  const isShort =
+    Number(headers['content-length'] ?? (headers['transfer-encoding'] === undefined ? 0 : Infinity)) <= MAX_BODY_BYTES
   if (!raw.complete && (!isShort || headers.expect !== undefined)) reply.header('connection', 'close')
 }
 
@@ -110,7 +127,10 @@ export function leaveBody({ raw, headers }: FastifyRequest, reply: FastifyReply)
 export function checkTokens({ address, access }: ListenOptions): void {
   const { host } = parseAddress(address, 0)
   if (!isLoopback(host) && host !== 'localhost' && listTokens(access).length === 0) {
-    throw fail('USAGE', `${address} can be reached by others, and there is no token that would let them in; make one with dfs token create`)
+    throw fail(
+      'USAGE',
+      `${address} can be reached by others, and there is no token that would let them in; make one with dfs token create`,
+    )
   }
 }
 
@@ -131,13 +151,28 @@ export async function listen(app: FastifyInstance, address: string, what: string
   } catch (error) {
     await app.close()
     const { code } = error as NodeJS.ErrnoException
-    const why = code === 'EADDRINUSE' ? 'is in use by another program' : code === 'EACCES' ? 'is for root alone' : `cannot be had (${code})`
+    const why =
+      code === 'EADDRINUSE'
+        ? 'is in use by another program'
+        : code === 'EACCES'
+          ? 'is for root alone'
+          : `cannot be had (${code})`
     throw fail('USAGE', `the address ${address} for ${what} ${why}; name another HOST:PORT`, error)
   }
   return listening(app, formatAddress({ host, port: (app.server.address() as AddressInfo).port }))
 }
 
 export function listening(app: FastifyInstance, address: string): Listening {
-  const { site: { publicUrl, base }, certificate } = app
-  return { address, publicUrl: publicUrl && publicUrl.origin + base, get fingerprint() { return certificate?.fingerprint }, close: () => app.close() }
+  const {
+    site: { publicUrl, base },
+    certificate,
+  } = app
+  return {
+    address,
+    publicUrl: publicUrl && publicUrl.origin + base,
+    get fingerprint() {
+      return certificate?.fingerprint
+    },
+    close: () => app.close(),
+  }
 }

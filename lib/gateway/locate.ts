@@ -25,10 +25,12 @@ export async function locate(drive: DriveApi, path: Buffer): Promise<Location> {
   const folder = (await resolve(drive, [], names)).names
   const entry = pathOf([...folder, ...last])
   const isLink = (await lstatIfAny(drive, entry))?.type === 'symlink'
-  const target = !isLink ? undefined : await resolve(drive, folder, last).catch((error: unknown) => {
-    // Such a symlink can still be renamed and removed.
-    if (!isDfsError(error, 'ELOOP') && !isDfsError(error, 'EACCES')) throw error
-  })
+  const target = !isLink
+    ? undefined
+    : await resolve(drive, folder, last).catch((error: unknown) => {
+        // Such a symlink can still be renamed and removed.
+        if (!isDfsError(error, 'ELOOP') && !isDfsError(error, 'EACCES')) throw error
+      })
   return { path, entry, real: target ? pathOf(target.names) : entry, isLink, leavesDrive: target?.leavesDrive ?? false }
 }
 
@@ -62,7 +64,9 @@ export async function lstatIfAny(drive: DriveApi, path: Buffer): Promise<Stats |
 
 /** Follows `names` from the folder `start`. Names after one that is missing, or is no folder, stay as they are. */
 async function resolve(
-  drive: DriveApi, start: readonly string[], names: readonly string[],
+  drive: DriveApi,
+  start: readonly string[],
+  names: readonly string[],
 ): Promise<{ names: string[]; leavesDrive: boolean }> {
   let done = [...start]
   const todo = [...names]
@@ -92,7 +96,12 @@ async function resolve(
 }
 
 function namesOf(path: Buffer): string[] {
-  return path.toString('latin1').split('/').filter((name) => name !== '' && name !== '.')
+  return path
+    .toString('latin1')
+    .split('/')
+    .filter((name) => name !== '' && name !== '.')
 }
 
-function pathOf(names: readonly string[]): Buffer { return Buffer.from(`/${names.join('/')}`, 'latin1') }
+function pathOf(names: readonly string[]): Buffer {
+  return Buffer.from(`/${names.join('/')}`, 'latin1')
+}

@@ -9,31 +9,81 @@ type Sample = [value: number | null | undefined, labels?: Labels]
 const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ['dfs_files', 'Files in the drive', (s) => [[s.files]]],
   ['dfs_content_bytes', 'Sum of the sizes of all files', (s) => [[s.logicalBytes]]],
-  ['dfs_chunks', 'Chunks of content, by where they are', (s) => [[s.chunks.here, { place: 'here' }], [s.chunks.owed, { place: 'elsewhere' }]]],
-  ['dfs_chunk_bytes', 'Bytes of content, by where they are', (s) => [[s.chunks.hereBytes, { place: 'here' }], [s.chunks.owedBytes, { place: 'elsewhere' }]]],
+  [
+    'dfs_chunks',
+    'Chunks of content, by where they are',
+    (s) => [
+      [s.chunks.here, { place: 'here' }],
+      [s.chunks.owed, { place: 'elsewhere' }],
+    ],
+  ],
+  [
+    'dfs_chunk_bytes',
+    'Bytes of content, by where they are',
+    (s) => [
+      [s.chunks.hereBytes, { place: 'here' }],
+      [s.chunks.owedBytes, { place: 'elsewhere' }],
+    ],
+  ],
   ['dfs_damaged_chunks', 'Chunks here that are damaged and not mended yet', (s) => [[s.damaged]]],
-  ['dfs_disk_bytes', 'Bytes that the store takes up, by part', (s) => [[s.disk.segments, { part: 'segments' }], [s.disk.index, { part: 'index' }], [s.disk.wal, { part: 'wal' }]]],
+  [
+    'dfs_disk_bytes',
+    'Bytes that the store takes up, by part',
+    (s) => [
+      [s.disk.segments, { part: 'segments' }],
+      [s.disk.index, { part: 'index' }],
+      [s.disk.wal, { part: 'wal' }],
+    ],
+  ],
   ['dfs_disk_free_bytes', 'Free bytes on the disk of the store', (s) => [[s.disk.freeBytes]]],
   ['dfs_dirty_bytes', 'Bytes written by programs that would not survive a power cut yet', (s) => [[s.dirtyBytes]]],
-  ['dfs_known_copies', 'Devices on which all content is known to be, at least; caches do not count', (s) => [[s.copies]]],
+  [
+    'dfs_known_copies',
+    'Devices on which all content is known to be, at least; caches do not count',
+    (s) => [[s.copies]],
+  ],
   ['dfs_lost_files', 'Files with content that no device of the drive has', (s) => [[s.lost?.files ?? 0]]],
   ['dfs_cache_limit_bytes', 'Bytes that this device keeps at most; absent: everything', (s) => [[s.cache.limitBytes]]],
   ['dfs_cache_used_bytes', 'Bytes of content that this device keeps', (s) => [[s.cache.usedBytes]]],
   ['dfs_log_entries', 'Entries in the log', (s) => [[s.log.entries]]],
   ['dfs_only_here_bytes', 'Bytes of content that no other device is known to have', (s) => [[s.onlyHere?.bytes]]],
   ['dfs_only_here_changes', 'Log entries that no other device is known to have', (s) => [[s.onlyHere?.changes]]],
-  ['dfs_copies_owed', 'Copies of chunks that are missing for the replication factor', (s) => [[s.placement?.copiesOwed]]],
+  [
+    'dfs_copies_owed',
+    'Copies of chunks that are missing for the replication factor',
+    (s) => [[s.placement?.copiesOwed]],
+  ],
   ['dfs_copies_owed_bytes', 'Bytes of the copies that are missing', (s) => [[s.placement?.bytesOwed]]],
-  ['dfs_warnings', 'Things that a person should know and do something about; dfs status names them', (s) => [[s.warnings?.length ?? 0]]],
+  [
+    'dfs_warnings',
+    'Things that a person should know and do something about; dfs status names them',
+    (s) => [[s.warnings?.length ?? 0]],
+  ],
   ['dfs_mounts', 'Folders where the drive is mounted on this device', (s) => [[s.mountpoints.length]]],
   ['dfs_peers', 'Connected devices', (s) => [[s.peers.length]]],
-  ['dfs_peer_round_trip_seconds', 'Round trip to a connected device', (s) => s.peers.map((p) => [p.rttMs / 1000, { device: p.device, name: p.name }])],
-  ['dfs_peer_owed_entries', 'Log entries that one side has and the other lacks', (s) => s.peers.flatMap((p): Sample[] => [
-    [p.owedToPeer, { device: p.device, name: p.name, to: 'peer' }], [p.owedFromPeer, { device: p.device, name: p.name, to: 'here' }],
-  ])],
-  ['dfs_peer_transferred_bytes', 'Bytes that went over the present connection to a device', (s) => s.peers.flatMap((p): Sample[] => [
-    [p.bytesIn, { device: p.device, name: p.name, direction: 'in' }], [p.bytesOut, { device: p.device, name: p.name, direction: 'out' }],
-  ])],
+  [
+    'dfs_peer_round_trip_seconds',
+    'Round trip to a connected device',
+    (s) => s.peers.map((p) => [p.rttMs / 1000, { device: p.device, name: p.name }]),
+  ],
+  [
+    'dfs_peer_owed_entries',
+    'Log entries that one side has and the other lacks',
+    (s) =>
+      s.peers.flatMap((p): Sample[] => [
+        [p.owedToPeer, { device: p.device, name: p.name, to: 'peer' }],
+        [p.owedFromPeer, { device: p.device, name: p.name, to: 'here' }],
+      ]),
+  ],
+  [
+    'dfs_peer_transferred_bytes',
+    'Bytes that went over the present connection to a device',
+    (s) =>
+      s.peers.flatMap((p): Sample[] => [
+        [p.bytesIn, { device: p.device, name: p.name, direction: 'in' }],
+        [p.bytesOut, { device: p.device, name: p.name, direction: 'out' }],
+      ]),
+  ],
 ]
 
 /** Of the process, once: what watches it does not end. */
@@ -52,19 +102,33 @@ export class Metrics {
       // prom-client wants to know all names of labels before the first value.
       const labelNames = ['place', 'part', 'device', 'name', 'to', 'direction']
       new Gauge({
-        name, help, labelNames, registers, collect() {
+        name,
+        help,
+        labelNames,
+        registers,
+        collect() {
           this.reset()
           for (const [value, labels = {}] of read()) if (typeof value === 'number') this.set(labels, value)
         },
       })
     }
-    this.#requests = new Histogram({ name: 'dfs_http_request_duration_seconds', help: 'Requests to this server, until the last byte of the answer', labelNames: ['method', 'route', 'status'], buckets: [0.001, 0.01, 0.1, 1, 10, 100], registers })
+    this.#requests = new Histogram({
+      name: 'dfs_http_request_duration_seconds',
+      help: 'Requests to this server, until the last byte of the answer',
+      labelNames: ['method', 'route', 'status'],
+      buckets: [0.001, 0.01, 0.1, 1, 10, 100],
+      registers,
+    })
   }
 
-  get type(): string { return this.#registry.contentType }
+  get type(): string {
+    return this.#registry.contentType
+  }
 
   /** `route`: as the server has it, so that there are few. */
-  count(method: string, route: string, status: number, seconds: number): void { this.#requests.observe({ method, route, status }, seconds) }
+  count(method: string, route: string, status: number, seconds: number): void {
+    this.#requests.observe({ method, route, status }, seconds)
+  }
 
   async text(status: DriveStatus): Promise<string> {
     this.#status = status

@@ -22,7 +22,9 @@ const WHOLE_BYTES = 64 << 10
 let active = 0
 
 /** Whether there is memory for two blocks of each download. */
-function isRoomy(): boolean { return 2 * active * MIN_BLOCK_BYTES <= BUDGET_BYTES }
+function isRoomy(): boolean {
+  return 2 * active * MIN_BLOCK_BYTES <= BUDGET_BYTES
+}
 
 /**
  * For a download that has sent so much: blocks grow as it goes on, for of many that begin at once the first do not know yet of the
@@ -35,7 +37,10 @@ function blockFor(sentBytes: number): Buffer {
 }
 
 /** Of a file, in the block that holds it. */
-interface Piece { block: Buffer; bytes: Buffer }
+interface Piece {
+  block: Buffer
+  bytes: Buffer
+}
 
 async function readPiece(file: FileHandle, at: number, to: number, sentBytes: number): Promise<Piece> {
   const block = blockFor(sentBytes)
@@ -45,7 +50,9 @@ async function readPiece(file: FileHandle, at: number, to: number, sentBytes: nu
   return { block, bytes }
 }
 
-function shorter(): DfsError { return fail('EIO', 'the file became shorter while it was read; ask for it again') }
+function shorter(): DfsError {
+  return fail('EIO', 'the file became shorter while it was read; ask for it again')
+}
 
 /** Downloads that want to read a piece. */
 const waiting: (() => void)[] = []
@@ -71,15 +78,16 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
     isGone = true
     settle(false)
   })
-  const write = ({ block, bytes }: Piece): Promise<boolean> => new Promise((resolve) => {
-    if (isGone) return resolve(false)
-    settle = resolve
-    out.write(bytes, (error) => {
-      // Until then the kernel may read it.
-      if (!error) giveBlock(block)
-      resolve(!error)
+  const write = ({ block, bytes }: Piece): Promise<boolean> =>
+    new Promise((resolve) => {
+      if (isGone) return resolve(false)
+      settle = resolve
+      out.write(bytes, (error) => {
+        // Until then the kernel may read it.
+        if (!error) giveBlock(block)
+        resolve(!error)
+      })
     })
-  })
   const read = async (at: number): Promise<Piece | undefined> => {
     if (at >= to) return undefined
     await turnToRead()
@@ -88,7 +96,7 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
   /** By the event loop, up to `until`. Gives how far it came; undefined: the client is gone. */
   const sendPieces = async (begun: Piece | undefined, start: number, until: number): Promise<number | undefined> => {
     let at = start
-    let piece = begun ?? await read(at)
+    let piece = begun ?? (await read(at))
     while (piece) {
       const sending = write(piece)
       at += piece.bytes.length
@@ -129,7 +137,13 @@ export interface SendOptions {
 }
 
 /** Answers with the content, or the part that is asked for. Closes the file. */
-export async function send(file: FileHandle, path: Buffer, request: FastifyRequest, reply: FastifyReply, { tag, hash, headers: own }: SendOptions): Promise<FastifyReply> {
+export async function send(
+  file: FileHandle,
+  path: Buffer,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  { tag, hash, headers: own }: SendOptions,
+): Promise<FastifyReply> {
   let isPumped = false
   try {
     const stats = await file.stat()
@@ -148,7 +162,11 @@ export async function send(file: FileHandle, path: Buffer, request: FastifyReque
     if (refused) return await reply.code(refused).headers(headers).send()
     const ifRange = request.headers['if-range']
     const range = ifRange === undefined || ifRange === etag ? rangeIn(request.headers.range, stats.size) : undefined
-    if (range === 'none') return await reply.code(416).header('content-range', `bytes */${stats.size}`).send({ code: 'EINVAL', message: `the file has ${stats.size} bytes` })
+    if (range === 'none')
+      return await reply
+        .code(416)
+        .header('content-range', `bytes */${stats.size}`)
+        .send({ code: 'EINVAL', message: `the file has ${stats.size} bytes` })
     const { from, to } = range ?? { from: 0, to: stats.size }
     const begin = (): FastifyReply => {
       headers['content-length'] = to - from

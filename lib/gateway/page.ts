@@ -6,14 +6,25 @@ import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import { fail } from '../errors.js'
 
-const TYPES: Record<string, string> = { '.js': 'text/javascript; charset=utf-8', '.css': 'text/css; charset=utf-8', '.svg': 'image/svg+xml' }
+const TYPES: Record<string, string> = {
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.svg': 'image/svg+xml',
+}
 const HEADERS = {
   // Scripts and styles from here alone; a PDF is shown by the browser, from memory.
-  'content-security-policy': "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; media-src 'self'; connect-src 'self'; frame-src blob:; manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
-  'referrer-policy': 'no-referrer', 'cross-origin-opener-policy': 'same-origin', 'x-content-type-options': 'nosniff',
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; media-src 'self'; connect-src 'self'; frame-src blob:; manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
+  'referrer-policy': 'no-referrer',
+  'cross-origin-opener-policy': 'same-origin',
+  'x-content-type-options': 'nosniff',
 }
 
-interface Asset { type: string; plain: Buffer; zipped: Buffer }
+interface Asset {
+  type: string
+  plain: Buffer
+  zipped: Buffer
+}
 
 export class Page {
   readonly #dir: string
@@ -28,21 +39,35 @@ export class Page {
   }
 
   /** Whether somebody looks, and no program. */
-  isWanted({ headers }: FastifyRequest): boolean { return headers.accept?.includes('text/html') ?? false }
+  isWanted({ headers }: FastifyRequest): boolean {
+    return headers.accept?.includes('text/html') ?? false
+  }
 
   send(reply: FastifyReply): FastifyReply {
     const page = this.#find('index.html')
-    return reply.headers({ ...HEADERS, 'cache-control': 'no-cache' }).type('text/html; charset=utf-8').send(page.plain.toString().replaceAll('="/page/', `="${this.#base}/page/`))
+    return reply
+      .headers({ ...HEADERS, 'cache-control': 'no-cache' })
+      .type('text/html; charset=utf-8')
+      .send(page.plain.toString().replaceAll('="/page/', `="${this.#base}/page/`))
   }
 
   add(app: FastifyInstance): void {
-    app.get<{ Params: { name: string } }>('/page/:name', { config: { isPublic: true }, schema: { hide: true } }, async (request, reply) => {
-      const { type, plain, zipped } = this.#find(request.params.name)
-      const isZipped = /\bgzip\b/.test(String(request.headers['accept-encoding']))
-      // Their names change with what they hold.
-      reply.headers({ ...HEADERS, 'cache-control': 'public, max-age=31536000, immutable', vary: 'accept-encoding', ...(isZipped && { 'content-encoding': 'gzip' }) })
-      return reply.type(type).send(isZipped ? zipped : plain)
-    })
+    app.get<{ Params: { name: string } }>(
+      '/page/:name',
+      { config: { isPublic: true }, schema: { hide: true } },
+      async (request, reply) => {
+        const { type, plain, zipped } = this.#find(request.params.name)
+        const isZipped = /\bgzip\b/.test(String(request.headers['accept-encoding']))
+        // Their names change with what they hold.
+        reply.headers({
+          ...HEADERS,
+          'cache-control': 'public, max-age=31536000, immutable',
+          vary: 'accept-encoding',
+          ...(isZipped && { 'content-encoding': 'gzip' }),
+        })
+        return reply.type(type).send(isZipped ? zipped : plain)
+      },
+    )
   }
 
   #find(name: string): Asset {
@@ -54,10 +79,12 @@ export class Page {
 
   #read(): ReadonlyMap<string, Asset> {
     try {
-      return new Map(readdirSync(this.#dir).map((name) => {
-        const plain = readFileSync(join(this.#dir, name))
-        return [name, { type: TYPES[extname(name)] ?? 'application/octet-stream', plain, zipped: gzipSync(plain) }]
-      }))
+      return new Map(
+        readdirSync(this.#dir).map((name) => {
+          const plain = readFileSync(join(this.#dir, name))
+          return [name, { type: TYPES[extname(name)] ?? 'application/octet-stream', plain, zipped: gzipSync(plain) }]
+        }),
+      )
     } catch (error) {
       throw fail('ENOENT', 'the page was not built; run npm run build', error)
     }

@@ -7,7 +7,9 @@ const coming = new Map<string, Promise<string>>()
 const latest = new Map<string, Promise<unknown>>()
 
 /** Undefined: the other end is not on this machine, or is gone. */
-export async function userAt(socket: Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>): Promise<number | undefined> {
+export async function userAt(
+  socket: Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>,
+): Promise<number | undefined> {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   if (!remoteAddress || !localAddress || !isLoopback(remoteAddress)) return undefined
   // Their end of it: what is local there is remote here.
@@ -33,11 +35,16 @@ function tableFromNow(path: string): Promise<string> {
     return readFile(path, 'latin1')
   })
   coming.set(path, next)
-  latest.set(path, next.catch(() => {}))
+  latest.set(
+    path,
+    next.catch(() => {}),
+  )
   return next
 }
 
-export function isLoopback(address: string): boolean { return /^(127\.|::1$|::ffff:127\.)/.test(address) }
+export function isLoopback(address: string): boolean {
+  return /^(127\.|::1$|::ffff:127\.)/.test(address)
+}
 
 /** As the table has it: words of 32 bits in the machine's order, which is little-endian wherever dfs runs. */
 function hexOf(address: string, port: number): string {

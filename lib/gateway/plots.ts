@@ -4,7 +4,14 @@ import { checkWhole } from './address.js'
 import type { Host } from './host.js'
 
 /** `in`, `out`: bytes since the sample before. `rttMs`: to the nearest device; null: none is connected. `usedBytes`: content here. */
-export interface Sample { timeMs: number; in: number; out: number; rttMs: number | null; usedBytes: number; freeBytes: number }
+export interface Sample {
+  timeMs: number
+  in: number
+  out: number
+  rttMs: number | null
+  usedBytes: number
+  freeBytes: number
+}
 
 const EVERY_MS = 10_000
 const HOUR_SAMPLES = 360
@@ -30,9 +37,13 @@ export class Plots {
     void this.#look()
   }
 
-  close(): void { clearInterval(this.#timer) }
+  close(): void {
+    clearInterval(this.#timer)
+  }
 
-  get all(): { everyMs: number; hour: Sample[]; day: Sample[] } { return { everyMs: EVERY_MS, hour: this.#hour, day: this.#day } }
+  get all(): { everyMs: number; hour: Sample[]; day: Sample[] } {
+    return { everyMs: EVERY_MS, hour: this.#hour, day: this.#day }
+  }
 
   async #look(): Promise<void> {
     try {
@@ -40,11 +51,16 @@ export class Plots {
       const peers = await drive.peers()
       const begunMs = performance.now()
       const storage = begunMs >= this.#storageAtMs ? await drive.status() : undefined
-      if (storage) this.#storageAtMs = begunMs + Math.max(STORAGE_EVERY_MS, STORAGE_REST_TIMES * (performance.now() - begunMs))
+      if (storage)
+        this.#storageAtMs = begunMs + Math.max(STORAGE_EVERY_MS, STORAGE_REST_TIMES * (performance.now() - begunMs))
       const last = this.#hour.at(-1)
       const sample: Sample = {
-        timeMs: Date.now(), in: 0, out: 0, rttMs: peers.length > 0 ? Math.min(...peers.map((peer) => peer.rttMs)) : null,
-        usedBytes: storage?.cache.usedBytes ?? last?.usedBytes ?? 0, freeBytes: storage?.disk.freeBytes ?? last?.freeBytes ?? 0,
+        timeMs: Date.now(),
+        in: 0,
+        out: 0,
+        rttMs: peers.length > 0 ? Math.min(...peers.map((peer) => peer.rttMs)) : null,
+        usedBytes: storage?.cache.usedBytes ?? last?.usedBytes ?? 0,
+        freeBytes: storage?.disk.freeBytes ?? last?.freeBytes ?? 0,
       }
       for (const { device, bytesIn, bytesOut } of peers) {
         const before = this.#moved.get(device)
@@ -58,8 +74,11 @@ export class Plots {
         this.#moved.set(device, { in: bytesIn, out: bytesOut })
       }
       this.#hour = [...this.#hour.slice(1 - HOUR_SAMPLES), sample]
-      if (++this.#count % GATHERED === 0) this.#day = [...this.#day.slice(1 - DAY_SAMPLES), gathered(this.#hour.slice(-GATHERED))]
-    } catch { /* the drive is being replaced, or has stopped: there is nothing to tell */ }
+      if (++this.#count % GATHERED === 0)
+        this.#day = [...this.#day.slice(1 - DAY_SAMPLES), gathered(this.#hour.slice(-GATHERED))]
+    } catch {
+      /* the drive is being replaced, or has stopped: there is nothing to tell */
+    }
   }
 }
 
@@ -72,8 +91,12 @@ function gathered(samples: readonly Sample[]): Sample {
 export function addPlots(app: FastifyInstance, host: Host): void {
   const plots = new Plots(host)
   app.addHook('onClose', async () => plots.close())
-  app.get('/history', { schema: { summary: 'Traffic, storage and round trips of the last hour and day' } }, async (request) => {
-    checkWhole(request.scope)
-    return plots.all
-  })
+  app.get(
+    '/history',
+    { schema: { summary: 'Traffic, storage and round trips of the last hour and day' } },
+    async (request) => {
+      checkWhole(request.scope)
+      return plots.all
+    },
+  )
 }

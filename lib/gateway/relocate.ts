@@ -78,8 +78,14 @@ function overlapping(from: Buffer, to: Buffer): Error {
 
 function copier(drive: DriveApi, signal: AbortSignal): Copier {
   return new Copier(drive, hashing(drive, signal), {
-    isRecursive: true, keepOwners: true, modeMask: 0o7777, signal,
-    keepsXattr: () => true, onXattrsLost: () => {}, onSkip: () => {}, onProgress: () => {},
+    isRecursive: true,
+    keepOwners: true,
+    modeMask: 0o7777,
+    signal,
+    keepsXattr: () => true,
+    onXattrsLost: () => {},
+    onSkip: () => {},
+    onProgress: () => {},
   })
 }
 
@@ -106,4 +112,6 @@ async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnythi
   await drive.rm(obsolete, { recursive: true })
 }
 
-function isFolder({ type }: Stats): boolean { return type === 'directory' }
+function isFolder({ type }: Stats): boolean {
+  return type === 'directory'
+}

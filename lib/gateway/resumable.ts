@@ -18,29 +18,49 @@ const SWEEP_MS = 60_000
 /** For what is under way when another connection takes the upload over. */
 const TAKE_OVER_MS = 200
 
-export interface ResumableOptions { drive: () => DriveApi; onFault(what: string, error: unknown): void; /** How long an upload may be silent. */ expiryMs?: number }
+export interface ResumableOptions {
+  drive: () => DriveApi
+  onFault(what: string, error: unknown): void
+  /** How long an upload may be silent. */ expiryMs?: number
+}
 
-export async function addResumable(app: FastifyInstance, { drive, onFault, expiryMs = DAY_MS }: ResumableOptions): Promise<void> {
+export async function addResumable(
+  app: FastifyInstance,
+  { drive, onFault, expiryMs = DAY_MS }: ResumableOptions,
+): Promise<void> {
   const uploads = new DriveUploads(drive, expiryMs)
   const ids = new WeakMap<IncomingMessage, string>()
   const tus = new Server({
-    path: PATH, datastore: uploads, generateUrl: (_request, { id }) => `${app.site.base}${PATH}/${id}`, lockDrainTimeout: TAKE_OVER_MS,
+    path: PATH,
+    datastore: uploads,
+    generateUrl: (_request, { id }) => `${app.site.base}${PATH}/${id}`,
+    lockDrainTimeout: TAKE_OVER_MS,
     // The guard decides which pages may ask.
     allowedOrigins: () => false,
     namingFunction: (request) => ids.get(request.runtime!.node!.req as IncomingMessage)!,
     onUploadFinish: async (_request, { id }) => {
       const { path, size, hash } = await uploads.finish(id)
-      return { headers: { 'Content-Location': app.site.base + urlOf(path), 'Repr-Digest': digestField(hash), 'Upload-Offset': String(size) } }
+      return {
+        headers: {
+          'Content-Location': app.site.base + urlOf(path),
+          'Repr-Digest': digestField(hash),
+          'Upload-Offset': String(size),
+        },
+      }
     },
     onResponseError: (_request, error) => {
-      if ('status_code' in error) return { status_code: error.status_code, body: JSON.stringify({ code: 'USAGE', message: error.body.trim() }) }
+      if ('status_code' in error)
+        return { status_code: error.status_code, body: JSON.stringify({ code: 'USAGE', message: error.body.trim() }) }
       const failure = failureOf(error)
       if (failure) return { status_code: failure.status, body: JSON.stringify(failure.body) }
       onFault('a resumable upload', error)
       return { status_code: 500, body: JSON.stringify(FAULT) }
     },
   })
-  const sweep = setInterval(() => void uploads.deleteExpired().catch((error: unknown) => onFault('ending old uploads', error)), Math.min(SWEEP_MS, expiryMs))
+  const sweep = setInterval(
+    () => void uploads.deleteExpired().catch((error: unknown) => onFault('ending old uploads', error)),
+    Math.min(SWEEP_MS, expiryMs),
+  )
   sweep.unref()
   app.addHook('onClose', async () => clearInterval(sweep))
 
@@ -58,24 +78,53 @@ export async function addResumable(app: FastifyInstance, { drive, onFault, expir
     }
   }
 
-  app.post<{ Querystring: Target }>(PATH, {
-    schema: { summary: 'Begin a resumable upload (tus 1.0)', description: 'Upload-Metadata has the `filename`. Repr-Digest (sha-256) has the whole content checked. The last answer names the file in Content-Location.', querystring: targetOptions },
-  }, async (request, reply) => {
-    if (request.headers['upload-checksum'] !== undefined) throw fail('EINVAL', 'Upload-Checksum is not understood; send the SHA-256 of the whole file as Repr-Digest with the first request')
-    const { replace = false } = request.query
-    const folder = await folderFor(drive(), request)
-    const path = join(folder, nameIn(metadataOf(request)['filename'] ?? undefined))
-    const id = randomUUID()
-    await uploads.expect(id, { path, scope: request.scope.folder, replace, expected: digestIn({ 'repr-digest': request.headers['repr-digest'] }) })
-    ids.set(request.raw, id)
-    try { await hand(request, reply) } finally { uploads.forget(id) }
-  })
+  app.post<{ Querystring: Target }>(
+    PATH,
+    {
+      schema: {
+        summary: 'Begin a resumable upload (tus 1.0)',
+        description:
+          'Upload-Metadata has the `filename`. Repr-Digest (sha-256) has the whole content checked. The last answer names the file in Content-Location.',
+        querystring: targetOptions,
+      },
+    },
+    async (request, reply) => {
+      if (request.headers['upload-checksum'] !== undefined)
+        throw fail(
+          'EINVAL',
+          'Upload-Checksum is not understood; send the SHA-256 of the whole file as Repr-Digest with the first request',
+        )
+      const { replace = false } = request.query
+      const folder = await folderFor(drive(), request)
+      const path = join(folder, nameIn(metadataOf(request)['filename'] ?? undefined))
+      const id = randomUUID()
+      await uploads.expect(id, {
+        path,
+        scope: request.scope.folder,
+        replace,
+        expected: digestIn({ 'repr-digest': request.headers['repr-digest'] }),
+      })
+      ids.set(request.raw, id)
+      try {
+        await hand(request, reply)
+      } finally {
+        uploads.forget(id)
+      }
+    },
+  )
 
-  for (const [method, summary] of [['HEAD', 'How much of an upload has arrived'], ['PATCH', 'Send what follows'], ['DELETE', 'Give an upload up']] as const) {
+  for (const [method, summary] of [
+    ['HEAD', 'How much of an upload has arrived'],
+    ['PATCH', 'Send what follows'],
+    ['DELETE', 'Give an upload up'],
+  ] as const) {
     app.route<{ Params: { id: string } }>({
-      method, url: `${PATH}/:id`, schema: { summary, params: { type: 'object', properties: { id: { type: 'string' } } } },
+      method,
+      url: `${PATH}/:id`,
+      schema: { summary, params: { type: 'object', properties: { id: { type: 'string' } } } },
       handler: async (request, reply) => {
-        if (request.headers['upload-checksum'] !== undefined) throw fail('EINVAL', 'Upload-Checksum is not understood; send Repr-Digest with the first request')
+        if (request.headers['upload-checksum'] !== undefined)
+          throw fail('EINVAL', 'Upload-Checksum is not understood; send Repr-Digest with the first request')
         await checkScope(drive(), request.scope, await uploads.pathOf(request.params.id), { isItself: true })
         return hand(request, reply)
       },

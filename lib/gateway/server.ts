@@ -33,9 +33,14 @@ import { TokenBook, type Grant, type Scope } from './tokens.js'
 import { addUpload } from './upload.js'
 
 declare module 'fastify' {
-  interface FastifyRequest { scope: Grant }
+  interface FastifyRequest {
+    scope: Grant
+  }
   /** `isPublic`: for everybody who may come here at all. `isLink`: for the visitors of a link. */
-  interface FastifyContextConfig { isPublic?: boolean; isLink?: boolean }
+  interface FastifyContextConfig {
+    isPublic?: boolean
+    isLink?: boolean
+  }
 }
 
 export interface HttpOptions extends ListenOptions {
@@ -53,7 +58,11 @@ const NOTHING: Scope = { mayWrite: false, folder: '/nothing' }
  */
 export async function serveHttp(options: HttpOptions): Promise<Listening & { reset(): void }> {
   const { address, tls, relayedTo } = options
-  if (tls && relayedTo !== undefined) throw fail('USAGE', `${address} is the port of the devices, which cannot be used with TLS; name another port for HTTP`)
+  if (tls && relayedTo !== undefined)
+    throw fail(
+      'USAGE',
+      `${address} is the port of the devices, which cannot be used with TLS; name another port for HTTP`,
+    )
   const { app, control } = await build(options)
   if (relayedTo !== undefined) await listenRelayed(app, relayedTo)
   const server = relayedTo === undefined ? await listen(app, address, 'HTTP') : listening(app, address)
@@ -80,7 +89,9 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   app.decorateRequest('scope')
   app.addHook('onRequest', async (request, reply) => {
     const { isPublic } = request.routeOptions.config
-    const verdict: Verdict = isPublic ? guard.refusePublic(request.raw) ?? { scope: NOTHING } : await guard.judge(request.raw)
+    const verdict: Verdict = isPublic
+      ? (guard.refusePublic(request.raw) ?? { scope: NOTHING })
+      : await guard.judge(request.raw)
     if (!('scope' in verdict)) {
       if (verdict.status === 401) reply.header('www-authenticate', 'Bearer')
       // Nobody reads a body that is not wanted.
@@ -94,20 +105,38 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     request.scope = verdict.scope
     await host.ready?.()
   })
-  app.addHook('onSend', async (_request, reply) => { reply.header('x-content-type-options', 'nosniff') })
-  app.addHook('onResponse', async (request, reply) => { metrics.count(request.method, request.routeOptions.url ?? 'none', reply.statusCode, reply.elapsedTime / 1000) })
+  app.addHook('onSend', async (_request, reply) => {
+    reply.header('x-content-type-options', 'nosniff')
+  })
+  app.addHook('onResponse', async (request, reply) => {
+    metrics.count(request.method, request.routeOptions.url ?? 'none', reply.statusCode, reply.elapsedTime / 1000)
+  })
   app.setErrorHandler(async (error, request, reply) => {
     if (error instanceof Changed) return reply.code(412).send(error.body)
     const failure = failureOf(error)
-    if (failure) return reply.code(failure.status).send({ ...failure.body, ...(request.routeOptions.config.isLink && { message: linkMessage(error) }) })
+    if (failure)
+      return reply
+        .code(failure.status)
+        .send({ ...failure.body, ...(request.routeOptions.config.isLink && { message: linkMessage(error) }) })
     const { statusCode = 500, message } = error as { statusCode?: number; message: string }
     if (statusCode < 500) return reply.code(statusCode).send({ code: 'USAGE', message })
     if (!request.raw.aborted) onFault(`${request.method} ${request.routeOptions.url}`, error)
     return reply.code(500).send(FAULT)
   })
-  app.setNotFoundHandler(async (_request, reply) => reply.code(404).send({ code: 'ENOENT', message: 'there is nothing at this address; /openapi.json lists what there is' }))
+  app.setNotFoundHandler(async (_request, reply) =>
+    reply
+      .code(404)
+      .send({ code: 'ENOENT', message: 'there is nothing at this address; /openapi.json lists what there is' }),
+  )
 
-  await app.register(swagger, { openapi: { info: { title: 'dfs', description: 'A node of a dfs drive', version: '1' }, ...(site.base !== '' && { servers: [{ url: site.base }] }), components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } }, security: [{ token: [] }] } })
+  await app.register(swagger, {
+    openapi: {
+      info: { title: 'dfs', description: 'A node of a dfs drive', version: '1' },
+      ...(site.base !== '' && { servers: [{ url: site.base }] }),
+      components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
+      security: [{ token: [] }],
+    },
+  })
   await app.register(async (files) => {
     // Whatever its type says, a body is the file's.
     files.removeAllContentTypeParsers()
@@ -118,24 +147,56 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
   addFind(app, drive)
   addChanges(app, drive, guard)
   addPlots(app, host)
-  const reach = (): Reach => reachOf(relayedTo === undefined ? formatAddress({ host: parseAddress(address, 0).host, port: (app.server.address() as AddressInfo).port }) : address, options)
+  const reach = (): Reach =>
+    reachOf(
+      relayedTo === undefined
+        ? formatAddress({ host: parseAddress(address, 0).host, port: (app.server.address() as AddressInfo).port })
+        : address,
+      options,
+    )
   addSession(app, { guard, tokens, access, site, host, reach })
   const page = new Page(site.base)
   page.add(app)
   const watch = new LinkWatch(host, access, onFault)
-  app.addHook('onClose', async () => { try { watch.close() } catch (error) { onFault('saving the state of the links', error) } })
+  app.addHook('onClose', async () => {
+    try {
+      watch.close()
+    } catch (error) {
+      onFault('saving the state of the links', error)
+    }
+  })
   addShares(app, { host, shares: new Shares(access), watch, site, page, reach })
   addArchive(app, drive)
   await app.register(async (upload) => addUpload(upload, drive))
-  await app.register(async (resumable) => addResumable(resumable, { drive, onFault, ...(uploadExpiryMs && { expiryMs: uploadExpiryMs }) }))
+  await app.register(async (resumable) =>
+    addResumable(resumable, { drive, onFault, ...(uploadExpiryMs && { expiryMs: uploadExpiryMs }) }),
+  )
   await app.register(async (calls) => addCalls(calls, host, onFault))
   app.get('/metrics', { schema: { summary: 'For Prometheus' } }, async (request, reply) => {
     checkWhole(request.scope)
     return reply.type(metrics.type).send(await metrics.text(await host.status()))
   })
-  app.get('/control', { schema: { hide: true } }, async (_request, reply) => reply.code(426).header('upgrade', 'dfs').send({ code: 'USAGE', message: 'this address is for dfs --node, and wants the header Upgrade: dfs, which a proxy on the way has to pass on' }))
+  app.get('/control', { schema: { hide: true } }, async (_request, reply) =>
+    reply
+      .code(426)
+      .header('upgrade', 'dfs')
+      .send({
+        code: 'USAGE',
+        message:
+          'this address is for dfs --node, and wants the header Upgrade: dfs, which a proxy on the way has to pass on',
+      }),
+  )
   app.get('/openapi.json', { schema: { hide: true } }, async () => app.swagger())
-  app.get('/', { config: { isPublic: true }, schema: { hide: true } }, async (request, reply) => (page.isWanted(request) ? page.send(reply) : { files: `${site.base}/files/`, upload: `${site.base}/upload`, api: `${site.base}/openapi.json`, metrics: `${site.base}/metrics` }))
+  app.get('/', { config: { isPublic: true }, schema: { hide: true } }, async (request, reply) =>
+    page.isWanted(request)
+      ? page.send(reply)
+      : {
+          files: `${site.base}/files/`,
+          upload: `${site.base}/upload`,
+          api: `${site.base}/openapi.json`,
+          metrics: `${site.base}/metrics`,
+        },
+  )
   await app.ready()
   return { app, control }
 }

@@ -9,7 +9,14 @@ import type { Reach } from './reach.js'
 import type { Site } from './site.js'
 import { createToken, LOGIN_MS, type Token, type TokenBook } from './tokens.js'
 
-export interface SessionOptions { guard: Guard; tokens: TokenBook; access: AccessFile; site: Site; host: Host; reach: () => Reach }
+export interface SessionOptions {
+  guard: Guard
+  tokens: TokenBook
+  access: AccessFile
+  site: Site
+  host: Host
+  reach: () => Reach
+}
 
 /** Who guesses has 256 bits before him; this is for the disk, which the list of tokens is read from. */
 const MAX_SECRET_CHARS = 200
@@ -17,24 +24,48 @@ const MAX_SECRET_CHARS = 200
 export function addSession(app: FastifyInstance, { guard, tokens, access, site, host, reach }: SessionOptions): void {
   const about = async ({ scope }: Pick<FastifyRequest, 'scope'>): Promise<object> => {
     const { name, deviceName, device, keyKind, store: path, cache, chunks } = await host.status()
-    return { mayWrite: scope.mayWrite && keyKind === 'full', folder: scope.folder, drive: name, device, deviceName, isAllHere: cache.limitBytes === null && chunks.owed === 0, ...(scope.folder === '/' && { store: path }) }
+    return {
+      mayWrite: scope.mayWrite && keyKind === 'full',
+      folder: scope.folder,
+      drive: name,
+      device,
+      deviceName,
+      isAllHere: cache.limitBytes === null && chunks.owed === 0,
+      ...(scope.folder === '/' && { store: path }),
+    }
   }
-  app.get('/session', { schema: { summary: 'What the caller may', description: '{mayWrite, folder, drive, device, deviceName}' } }, about)
+  app.get(
+    '/session',
+    { schema: { summary: 'What the caller may', description: '{mayWrite, folder, drive, device, deviceName}' } },
+    about,
+  )
 
-  app.post<{ Body: { secret: string } }>('/session', {
-    config: { isPublic: true },
-    schema: {
-      summary: 'Log a browser in', description: 'With a token, or the secret that `dfs web` opens the page with. The answer sets a cookie.',
-      body: { type: 'object', required: ['secret'], properties: { secret: { type: 'string', maxLength: MAX_SECRET_CHARS } } },
+  app.post<{ Body: { secret: string } }>(
+    '/session',
+    {
+      config: { isPublic: true },
+      schema: {
+        summary: 'Log a browser in',
+        description: 'With a token, or the secret that `dfs web` opens the page with. The answer sets a cookie.',
+        body: {
+          type: 'object',
+          required: ['secret'],
+          properties: { secret: { type: 'string', maxLength: MAX_SECRET_CHARS } },
+        },
+      },
     },
-  }, async (request, reply) => {
-    const { headers } = request
-    const isLocal = await guard.isOwnUser(request.raw)
-    const session = tokens.logIn(request.body.secret, { name: browserOf(headers['user-agent']), ...(isLocal && { isLocal }) })
-    if (!session) throw fail('EACCES', 'this link was used before, or is too old; dfs web gives another one')
-    setCookie(site, request, reply, session.secret, session.token)
-    return about({ scope: session.token })
-  })
+    async (request, reply) => {
+      const { headers } = request
+      const isLocal = await guard.isOwnUser(request.raw)
+      const session = tokens.logIn(request.body.secret, {
+        name: browserOf(headers['user-agent']),
+        ...(isLocal && { isLocal }),
+      })
+      if (!session) throw fail('EACCES', 'this link was used before, or is too old; dfs web gives another one')
+      setCookie(site, request, reply, session.secret, session.token)
+      return about({ scope: session.token })
+    },
+  )
 
   app.delete('/session', { config: { isPublic: true }, schema: { summary: 'Log out' } }, async (request, reply) => {
     const known = cookieIn(request.headers)
@@ -43,15 +74,33 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
     return reply.code(204).send()
   })
 
-  app.post('/session/invitation', { schema: { summary: 'A link that logs another browser in', description: '{urls, expiresMs}; it works once. `urls` is empty while only this machine is served.' } }, async (request) => {
-    checkWhole(request.scope)
-    const { mayWrite, token: maker } = request.scope
-    const { secret, token: { expiresMs } } = createToken(access, { name: 'invitation', mayWrite, expiresMs: Date.now() + LOGIN_MS, kind: 'login', maker })
-    return { urls: reach().outer.map((url) => `${url}/#login=${secret}`), expiresMs }
-  })
+  app.post(
+    '/session/invitation',
+    {
+      schema: {
+        summary: 'A link that logs another browser in',
+        description: '{urls, expiresMs}; it works once. `urls` is empty while only this machine is served.',
+      },
+    },
+    async (request) => {
+      checkWhole(request.scope)
+      const { mayWrite, token: maker } = request.scope
+      const {
+        secret,
+        token: { expiresMs },
+      } = createToken(access, { name: 'invitation', mayWrite, expiresMs: Date.now() + LOGIN_MS, kind: 'login', maker })
+      return { urls: reach().outer.map((url) => `${url}/#login=${secret}`), expiresMs }
+    },
+  )
 }
 
-function setCookie(site: Site, request: FastifyRequest, reply: FastifyReply, value: string, token: Pick<Token, 'expiresMs'> | undefined): void {
+function setCookie(
+  site: Site,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  value: string,
+  token: Pick<Token, 'expiresMs'> | undefined,
+): void {
   const seconds = token ? Math.round(((token.expiresMs ?? 0) - Date.now()) / 1000) : 0
   const attributes = `Path=${site.base || '/'}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${site.isSecure(request.headers) ? '; Secure' : ''}`
   reply.header('set-cookie', `${cookieName(request.headers.host)}=${value}; ${attributes}`)

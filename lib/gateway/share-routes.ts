@@ -21,7 +21,14 @@ import { holderOf, type Grant } from './tokens.js'
 
 const WEEK_MS = 7 * 86_400_000
 
-export interface ShareOptions { host: Host; shares: Shares; watch: LinkWatch; site: Site; page: Page; reach: () => Reach }
+export interface ShareOptions {
+  host: Host
+  shares: Shares
+  watch: LinkWatch
+  site: Site
+  page: Page
+  reach: () => Reach
+}
 
 export function addShares(app: FastifyInstance, options: ShareOptions): void {
   const { host, shares, watch, site, reach } = options
@@ -32,44 +39,94 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
     const { createdMs, expiresMs, endedMs = null, password, secret, makers } = share
     // With the address of somebody else's link, a token would keep its access after it has ended.
     const holder = holderOf(scope)
-    const addresses = (holder === undefined || makers?.includes(holder)) && { address: `${site.base}/s/${secret}`, ...(outer && { url: `${outer}/s/${secret}` }) }
-    return { id: idOf(share), ...pathFields(path), createdMs, expiresMs, endedMs, hasPassword: password !== undefined, ...addresses }
+    const addresses = (holder === undefined || makers?.includes(holder)) && {
+      address: `${site.base}/s/${secret}`,
+      ...(outer && { url: `${outer}/s/${secret}` }),
+    }
+    return {
+      id: idOf(share),
+      ...pathFields(path),
+      createdMs,
+      expiresMs,
+      endedMs,
+      hasPassword: password !== undefined,
+      ...addresses,
+    }
   }
 
-  app.get('/shares', { schema: { summary: 'List the links', description: '`endedMs` is null for a link that works. A token gets the addresses of its own links only.' } }, async ({ scope }) => {
-    watch.check()
-    const own: Share[] = []
-    for (const share of shares.list()) if (await isWithin(drive(), scope, share)) own.push(share)
-    return own.map((share) => told(share, scope))
-  })
-  app.post<{ Body: Record<string, unknown> & { expiresMs?: number | null; password?: string } }>('/shares', {
-    schema: {
-      summary: 'Share a file or folder by a link', description: '{id, address, url, expiresMs}; `url` is absent while only this machine is served.',
-      body: { type: 'object', properties: {
-        path: { type: 'string' }, pathBase64: { type: 'string' }, expiresMs: { type: 'number', nullable: true, description: 'milliseconds since 1970, null: never; default: in a week' }, password: { type: 'string' },
-      } },
+  app.get(
+    '/shares',
+    {
+      schema: {
+        summary: 'List the links',
+        description: '`endedMs` is null for a link that works. A token gets the addresses of its own links only.',
+      },
     },
-  }, async (request, reply) => {
-    const path = absolute(pathFrom(request.body, 'path'))
-    await checkScope(drive(), request.scope, path)
-    const { type } = await drive().lstat(path)
-    if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `a ${type} cannot be shared`)
-    const { expiresMs = Date.now() + WEEK_MS, password } = request.body
-    const share = await shares.create(path, { expiresMs, maker: request.scope.token, ...(password !== undefined && { password }) })
-    watch.check([share])
-    return reply.code(201).send(told(share, request.scope))
-  })
-  app.delete<{ Params: { id: string } }>('/shares/:id', { schema: { summary: 'End a link' } }, async (request, reply) => {
-    const share = shares.list().find((one) => idOf(one) === request.params.id)
-    if (share && !(await isWithin(drive(), request.scope, share))) throw fail('EACCES', 'the token is for another folder')
-    shares.end(request.params.id)
-    return reply.code(204).send()
-  })
+    async ({ scope }) => {
+      watch.check()
+      const own: Share[] = []
+      for (const share of shares.list()) if (await isWithin(drive(), scope, share)) own.push(share)
+      return own.map((share) => told(share, scope))
+    },
+  )
+  app.post<{ Body: Record<string, unknown> & { expiresMs?: number | null; password?: string } }>(
+    '/shares',
+    {
+      schema: {
+        summary: 'Share a file or folder by a link',
+        description: '{id, address, url, expiresMs}; `url` is absent while only this machine is served.',
+        body: {
+          type: 'object',
+          properties: {
+            path: { type: 'string' },
+            pathBase64: { type: 'string' },
+            expiresMs: {
+              type: 'number',
+              nullable: true,
+              description: 'milliseconds since 1970, null: never; default: in a week',
+            },
+            password: { type: 'string' },
+          },
+        },
+      },
+    },
+    async (request, reply) => {
+      const path = absolute(pathFrom(request.body, 'path'))
+      await checkScope(drive(), request.scope, path)
+      const { type } = await drive().lstat(path)
+      if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `a ${type} cannot be shared`)
+      const { expiresMs = Date.now() + WEEK_MS, password } = request.body
+      const share = await shares.create(path, {
+        expiresMs,
+        maker: request.scope.token,
+        ...(password !== undefined && { password }),
+      })
+      watch.check([share])
+      return reply.code(201).send(told(share, request.scope))
+    },
+  )
+  app.delete<{ Params: { id: string } }>(
+    '/shares/:id',
+    { schema: { summary: 'End a link' } },
+    async (request, reply) => {
+      const share = shares.list().find((one) => idOf(one) === request.params.id)
+      if (share && !(await isWithin(drive(), request.scope, share)))
+        throw fail('EACCES', 'the token is for another folder')
+      shares.end(request.params.id)
+      return reply.code(204).send()
+    },
+  )
 
   addShared(app, options)
 }
 
-interface Shared { share: Share; top: Buffer; path: Buffer; stats: Stats; /** As far as the link goes. */ drive: DriveApi }
+interface Shared {
+  share: Share
+  top: Buffer
+  path: Buffer
+  stats: Stats
+  /** As far as the link goes. */ drive: DriveApi
+}
 type Asked = FastifyRequest<{ Params: { secret: string } }>
 
 /** What is behind a link. Its paths begin at what is shared, and nothing above that is told. */
@@ -79,10 +136,15 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     watch.check([shares.find(request.params.secret)])
     return shares.find(request.params.secret)
   }
-  const locked = (request: Asked, share: Share): boolean => !shares.isUnlocked(share, cookieIn(request.headers, cookieOf(share)))
+  const locked = (request: Asked, share: Share): boolean =>
+    !shares.isUnlocked(share, cookieIn(request.headers, cookieOf(share)))
   const open = async (request: Asked, inner: Buffer = Buffer.from('/')): Promise<Shared> => {
     const share = find(request)
-    if (locked(request, share)) throw new LinkError('EACCES', 'this link has a password: POST {"password": "..."} to its address first, and keep the cookie')
+    if (locked(request, share))
+      throw new LinkError(
+        'EACCES',
+        'this link has a password: POST {"password": "..."} to its address first, and keep the cookie',
+      )
     const top = absolute(pathFrom({ ...share }, 'path'))
     const path = inner.length === 1 ? top : join(top, inner.subarray(1))
     const scope = { mayWrite: false, folder: top }
@@ -90,49 +152,120 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     const drive = scopedTo(host.drive, scope)
     return { share, top, path, drive, stats: await drive.lstat(path) }
   }
-  const answer = async ({ share, path, stats, top, drive }: Shared, request: Asked, reply: FastifyReply): Promise<unknown> => {
+  const answer = async (
+    { share, path, stats, top, drive }: Shared,
+    request: Asked,
+    reply: FastifyReply,
+  ): Promise<unknown> => {
     if (stats.type === 'file') return send(await drive.open(path), path, request, reply, { hash: async () => null })
     if (stats.type !== 'directory') throw fail('EOPNOTSUPP', `this is a ${stats.type}`)
     const { after = 0, limit = DEFAULT_ENTRIES } = request.query as { after?: number; limit?: number }
     const shown = path.length === top.length ? Buffer.from('/') : path.subarray(top.length === 1 ? 0 : top.length)
-    return list(drive, path, { after, limit, shown, fieldsOf: ({ name, stats: its }) => ({ ...nameFields(name), ...statsFields(its), url: `${site.base}/s/${share.secret}/files${encodePath(join(shown, name))}` }) })
+    return list(drive, path, {
+      after,
+      limit,
+      shown,
+      fieldsOf: ({ name, stats: its }) => ({
+        ...nameFields(name),
+        ...statsFields(its),
+        url: `${site.base}/s/${share.secret}/files${encodePath(join(shown, name))}`,
+      }),
+    })
   }
-  const querystring = { type: 'object', properties: { after: { type: 'integer', minimum: 0 }, limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES } } }
+  const querystring = {
+    type: 'object',
+    properties: {
+      after: { type: 'integer', minimum: 0 },
+      limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES },
+    },
+  }
 
-  app.get<{ Params: { secret: string } }>('/s/:secret', { config, schema: { summary: 'What a link leads to', description: 'A page for browsers; else the file, or the listing of the folder.', querystring } }, async (request, reply) => {
-    if (page.isWanted(request)) return page.send(reply)
-    return answer(await open(request), request, reply)
-  })
-  app.get<{ Params: { secret: string } }>('/s/:secret/about', { config, schema: { summary: 'What a link is for', description: '{name, type, size, expiresMs, isLocked}' } }, async (request) => {
-    const share = find(request)
-    if (locked(request, share)) return { isLocked: true, expiresMs: share.expiresMs }
-    const { path, stats } = await open(request)
-    return { isLocked: false, expiresMs: share.expiresMs, ...nameFields(path.subarray(path.lastIndexOf('/') + 1)), ...statsFields(stats) }
-  })
-  app.post<{ Params: { secret: string }; Body: { password: string } }>('/s/:secret', {
-    config, schema: { summary: 'Give the password of a link', body: { type: 'object', required: ['password'], properties: { password: { type: 'string' } } } },
-  }, async (request, reply) => {
-    const share = find(request)
-    const proof = await shares.unlock(share, request.body.password)
-    return reply.code(204).header('set-cookie', `${cookieOf(share)}=${proof}; Path=${site.base}/s/${share.secret}; HttpOnly; SameSite=Lax${site.isSecure(request.headers) ? '; Secure' : ''}`).send()
-  })
-  app.get<{ Params: { secret: string } }>('/s/:secret/files/:path', { config, schema: { summary: 'Read or list what is in a shared folder', querystring } }, async (request, reply) =>
-    answer(await open(request, pathIn(request.originalUrl.replace(/^\/s\/[^/]+\/files/, ''))), request, reply))
-  app.get<{ Params: { secret: string }; Querystring: { path?: string } }>('/s/:secret/archive', { config, schema: { summary: 'A shared folder as a zip archive' } }, async (request, reply) => {
-    const { path, drive } = await open(request, pathsInQuery(request.originalUrl, 'path')[0])
-    return sendSharedArchive(drive, path, reply)
-  })
+  app.get<{ Params: { secret: string } }>(
+    '/s/:secret',
+    {
+      config,
+      schema: {
+        summary: 'What a link leads to',
+        description: 'A page for browsers; else the file, or the listing of the folder.',
+        querystring,
+      },
+    },
+    async (request, reply) => {
+      if (page.isWanted(request)) return page.send(reply)
+      return answer(await open(request), request, reply)
+    },
+  )
+  app.get<{ Params: { secret: string } }>(
+    '/s/:secret/about',
+    { config, schema: { summary: 'What a link is for', description: '{name, type, size, expiresMs, isLocked}' } },
+    async (request) => {
+      const share = find(request)
+      if (locked(request, share)) return { isLocked: true, expiresMs: share.expiresMs }
+      const { path, stats } = await open(request)
+      return {
+        isLocked: false,
+        expiresMs: share.expiresMs,
+        ...nameFields(path.subarray(path.lastIndexOf('/') + 1)),
+        ...statsFields(stats),
+      }
+    },
+  )
+  app.post<{ Params: { secret: string }; Body: { password: string } }>(
+    '/s/:secret',
+    {
+      config,
+      schema: {
+        summary: 'Give the password of a link',
+        body: { type: 'object', required: ['password'], properties: { password: { type: 'string' } } },
+      },
+    },
+    async (request, reply) => {
+      const share = find(request)
+      const proof = await shares.unlock(share, request.body.password)
+      return reply
+        .code(204)
+        .header(
+          'set-cookie',
+          `${cookieOf(share)}=${proof}; Path=${site.base}/s/${share.secret}; HttpOnly; SameSite=Lax${site.isSecure(request.headers) ? '; Secure' : ''}`,
+        )
+        .send()
+    },
+  )
+  app.get<{ Params: { secret: string } }>(
+    '/s/:secret/files/:path',
+    { config, schema: { summary: 'Read or list what is in a shared folder', querystring } },
+    async (request, reply) =>
+      answer(await open(request, pathIn(request.originalUrl.replace(/^\/s\/[^/]+\/files/, ''))), request, reply),
+  )
+  app.get<{ Params: { secret: string }; Querystring: { path?: string } }>(
+    '/s/:secret/archive',
+    { config, schema: { summary: 'A shared folder as a zip archive' } },
+    async (request, reply) => {
+      const { path, drive } = await open(request, pathsInQuery(request.originalUrl, 'path')[0])
+      return sendSharedArchive(drive, path, reply)
+    },
+  )
 }
 
 /** The message of an error for the visitor of a link. Errors of the drive name paths and devices, which are not shared. */
 export function linkMessage(error: unknown): string {
   const { code, message } = understood(error)!
   if (error instanceof LinkError) return message
-  return ['ENOENT', 'ENOTDIR', 'EACCES'].includes(code) ? 'there is no such file or folder behind this link' : `this cannot be read through the link (${code})`
+  return ['ENOENT', 'ENOTDIR', 'EACCES'].includes(code)
+    ? 'there is no such file or folder behind this link'
+    : `this cannot be read through the link (${code})`
 }
 
 async function isWithin(drive: DriveApi, scope: FastifyRequest['scope'], share: Share): Promise<boolean> {
-  return scope.folder === '/' || checkScope(drive, scope, absolute(pathFrom({ ...share }, 'path'))).then(() => true, () => false)
+  return (
+    scope.folder === '/' ||
+    checkScope(drive, scope, absolute(pathFrom({ ...share }, 'path'))).then(
+      () => true,
+      () => false,
+    )
+  )
 }
 
-function cookieOf(share: Share): string { return `dfs_share_${idOf(share)}` }
+function cookieOf(share: Share): string {
+  return `dfs_share_${idOf(share)}`
+}

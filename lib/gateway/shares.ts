@@ -9,7 +9,11 @@ import { earlier, originOf } from './tokens.js'
 
 export type { Share }
 
-export interface ShareOptions { expiresMs: number | null; password?: string; /** The token with which it is made. */ maker?: TokenRecord | undefined }
+export interface ShareOptions {
+  expiresMs: number | null
+  password?: string
+  /** The token with which it is made. */ maker?: TokenRecord | undefined
+}
 
 const SECRET_BYTES = 16
 const ID_CHARS = 6
@@ -36,14 +40,22 @@ export class Shares {
 
   /** `path`: absolute. USAGE for a password that is none. */
   async create(path: Buffer, { expiresMs, password, maker }: ShareOptions): Promise<Share> {
-    if (password !== undefined && (password === '' || password.length > MAX_PASSWORD_CHARS)) throw fail('USAGE', `a password has 1 to ${MAX_PASSWORD_CHARS} characters`)
+    if (password !== undefined && (password === '' || password.length > MAX_PASSWORD_CHARS))
+      throw fail('USAGE', `a password has 1 to ${MAX_PASSWORD_CHARS} characters`)
     const salt = randomBytes(SECRET_BYTES).toString('hex')
-    const hashed = password === undefined ? undefined : { salt, hash: (await hashOf(password.normalize('NFC'), salt, HASH_BYTES)).toString('hex') }
+    const hashed =
+      password === undefined
+        ? undefined
+        : { salt, hash: (await hashOf(password.normalize('NFC'), salt, HASH_BYTES)).toString('hex') }
     return this.#access.update((records) => {
       const { makers, limitMs } = originOf(records, maker)
       const share: Share = {
-        secret: randomBytes(SECRET_BYTES).toString('base64url'), ...pathFields(path), createdMs: Date.now(),
-        expiresMs: earlier(expiresMs, limitMs), ...(hashed && { password: hashed }), ...(makers && { makers }),
+        secret: randomBytes(SECRET_BYTES).toString('base64url'),
+        ...pathFields(path),
+        createdMs: Date.now(),
+        expiresMs: earlier(expiresMs, limitMs),
+        ...(hashed && { password: hashed }),
+        ...(makers && { makers }),
       }
       const all = records.shares.filter(isListed)
       if (all.length >= MAX_SHARES) throw fail('USAGE', `there are ${MAX_SHARES} links already; end some first`)
@@ -53,13 +65,18 @@ export class Shares {
   }
 
   /** Those that work or have ended lately, the newest last. */
-  list(): Share[] { return this.#access.read().shares.filter(isListed) }
+  list(): Share[] {
+    return this.#access.read().shares.filter(isListed)
+  }
 
   /** ENOENT unless the link works. */
   find(secret: string): Share {
     const given = Buffer.from(secret)
-    const found = this.#access.read().shares.find((share) => given.length === share.secret.length && timingSafeEqual(given, Buffer.from(share.secret)))
-    if (!found || !isWorking(found)) throw new LinkError('ENOENT', 'this link does not work any more; ask for another one')
+    const found = this.#access
+      .read()
+      .shares.find((share) => given.length === share.secret.length && timingSafeEqual(given, Buffer.from(share.secret)))
+    if (!found || !isWorking(found))
+      throw new LinkError('ENOENT', 'this link does not work any more; ask for another one')
     return found
   }
 
@@ -79,11 +96,13 @@ export class Shares {
     if (!hashed) return ''
     const before = this.#wrong.get(secret)
     const isFresh = before !== undefined && Date.now() - before.atMs < REST_MS
-    if (isFresh && before.count >= MAX_WRONG) throw new LinkError('EBUSY', 'too many wrong passwords; try again in half a minute')
+    if (isFresh && before.count >= MAX_WRONG)
+      throw new LinkError('EBUSY', 'too many wrong passwords; try again in half a minute')
     // Counted before it is known, so that many at once count, too.
     this.#wrong.set(secret, { count: (isFresh ? before.count : 0) + 1, atMs: Date.now() })
     const hash = await hashOf(password.slice(0, MAX_PASSWORD_CHARS).normalize('NFC'), hashed.salt, HASH_BYTES)
-    if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex'))) throw new LinkError('EACCES', 'this is not the password')
+    if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex')))
+      throw new LinkError('EACCES', 'this is not the password')
     this.#wrong.delete(secret)
     return proofOf(share)
   }
@@ -96,13 +115,19 @@ export class Shares {
   }
 }
 
-export function isWorking(share: Share): boolean { return share.endedMs === undefined && isListed(share) }
+export function isWorking(share: Share): boolean {
+  return share.endedMs === undefined && isListed(share)
+}
 
 function isListed({ expiresMs, endedMs = Infinity }: Share): boolean {
   return Math.min(expiresMs ?? Infinity, endedMs + ENDED_MS) > Date.now()
 }
 
 /** Names a link in lists, without opening it. */
-export function idOf({ secret }: Share): string { return createHmac('sha256', secret).update('id').digest('hex').slice(0, ID_CHARS) }
+export function idOf({ secret }: Share): string {
+  return createHmac('sha256', secret).update('id').digest('hex').slice(0, ID_CHARS)
+}
 
-function proofOf({ secret, password }: Share): string { return createHmac('sha256', password!.hash).update(secret).digest('base64url') }
+function proofOf({ secret, password }: Share): string {
+  return createHmac('sha256', password!.hash).update(secret).digest('base64url')
+}

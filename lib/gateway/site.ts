@@ -5,7 +5,8 @@ import { parseAddress } from '../swarm/net/address.js'
 
 const LOCAL_NAMES = ['localhost', '127.0.0.1', '[::1]']
 /** Headers that only a proxy or a tunnel adds. */
-const FORWARDING = /^(forwarded|via|x-forwarded-.*|x-real-ip|x-original-.*|x-client-ip|true-client-ip|cf-connecting-ip)$/
+const FORWARDING =
+  /^(forwarded|via|x-forwarded-.*|x-real-ip|x-original-.*|x-client-ip|true-client-ip|cf-connecting-ip)$/
 
 export class Site {
   /** The path of the public URL, without a slash at its end; empty at the root. Paths in responses begin with it. */
@@ -25,7 +26,11 @@ export class Site {
     const { host } = parseAddress(address, 0)
     const outer = [...allowHosts, ...(this.publicUrl ? [this.publicUrl.hostname] : [])].map(nameIn)
     this.#outerNames = new Set(outer.filter((name) => !LOCAL_NAMES.includes(name)))
-    this.names = new Set([...LOCAL_NAMES, ...outer, ...(/^(0\.0\.0\.0|\[?::\]?)$/.test(host) ? [] : [host.toLowerCase()])])
+    this.names = new Set([
+      ...LOCAL_NAMES,
+      ...outer,
+      ...(/^(0\.0\.0\.0|\[?::\]?)$/.test(host) ? [] : [host.toLowerCase()]),
+    ])
   }
 
   /** Whether a request may come from somebody else than the program that made the connection. */
@@ -43,7 +48,9 @@ export class Site {
 
   /** The address of the server's root for the client of a request, without a slash at its end. */
   urlFor(headers: IncomingHttpHeaders): string {
-    return this.publicUrl ? this.publicUrl.origin + this.base : `${this.isSecure(headers) ? 'https' : 'http'}://${headers.host}`
+    return this.publicUrl
+      ? this.publicUrl.origin + this.base
+      : `${this.isSecure(headers) ? 'https' : 'http'}://${headers.host}`
   }
 
   /**
@@ -51,7 +58,9 @@ export class Site {
    * told apart where the rest begins like `base`, unless the proxy says by X-Forwarded-Prefix what it has removed.
    */
   targetOf(url: string, headers: IncomingHttpHeaders): string {
-    return this.base !== '' && String(headers['x-forwarded-prefix']).replace(/\/+$/, '') === this.base ? url : this.#withoutBase(url)
+    return this.base !== '' && String(headers['x-forwarded-prefix']).replace(/\/+$/, '') === this.base
+      ? url
+      : this.#withoutBase(url)
   }
 
   /**
@@ -72,4 +81,6 @@ export class Site {
 }
 
 /** The name in a Host header. */
-export function nameIn(host: string): string { return host.toLowerCase().replace(/:\d*$/, '') }
+export function nameIn(host: string): string {
+  return host.toLowerCase().replace(/:\d*$/, '')
+}

@@ -10,7 +10,8 @@ import { signalOf } from './cancellation.js'
  * The generator is always ended, so its `finally` blocks run. It needs `signal` only if it works long between parts.
  */
 export async function sendStreamed(
-  reply: FastifyReply, headers: Record<string, string>,
+  reply: FastifyReply,
+  headers: Record<string, string>,
   generate: (signal: AbortSignal) => AsyncIterable<Buffer | string>,
 ): Promise<FastifyReply> {
   const { raw: response, request } = reply

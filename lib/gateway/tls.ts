@@ -18,7 +18,10 @@ const VALID_MS = 800 * DAY_MS
 const RENEW_BEFORE_MS = 30 * DAY_MS
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 
-export interface Pem { cert: string; key: string }
+export interface Pem {
+  cert: string
+  key: string
+}
 
 export class Certificate {
   #pem: Pem
@@ -38,10 +41,14 @@ export class Certificate {
     return new Certificate(readPem(settings), settings, stamp)
   }
 
-  get pem(): Pem { return this.#pem }
+  get pem(): Pem {
+    return this.#pem
+  }
 
   /** SHA-256 of the certificate, as browsers show it. */
-  get fingerprint(): string { return new X509Certificate(this.#pem.cert).fingerprint256 }
+  get fingerprint(): string {
+    return new X509Certificate(this.#pem.cert).fingerprint256
+  }
 
   /** Reads the files again if they have changed, and returns whether they have. USAGE, once for each change, if they cannot be used. */
   reload(): boolean {
@@ -54,14 +61,16 @@ export class Certificate {
 }
 
 function stampOf({ cert, key }: Pem): string {
-  return [cert, key].map((path) => {
-    try {
-      const { ctimeMs, ino, size } = statSync(path)
-      return `${ctimeMs} ${ino} ${size}`
-    } catch {
-      return ''
-    }
-  }).join()
+  return [cert, key]
+    .map((path) => {
+      try {
+        const { ctimeMs, ino, size } = statSync(path)
+        return `${ctimeMs} ${ino} ${size}`
+      } catch {
+        return ''
+      }
+    })
+    .join()
 }
 
 function readPem(files: Pem): Pem {
@@ -74,7 +83,11 @@ function readPem(files: Pem): Pem {
     return pem
   } catch (error) {
     const why = (error as Error).message
-    throw fail('USAGE', `${files.cert} and ${files.key} cannot be used for TLS (${why}); name a certificate and its unencrypted key, both as PEM`, error)
+    throw fail(
+      'USAGE',
+      `${files.cert} and ${files.key} cannot be used for TLS (${why}); name a certificate and its unencrypted key, both as PEM`,
+      error,
+    )
   }
 }
 
@@ -85,8 +98,13 @@ async function ownCertificate(access: AccessFile, given: Iterable<string>): Prom
   const old = known && new X509Certificate(known.cert)
   const isCovered = (name: string): boolean => (isIP(name) ? old?.checkIP(name) : old?.checkHost(name)) !== undefined
   const isGood = old && Date.parse(old.validTo) > Date.now() + RENEW_BEFORE_MS && names.every(isCovered)
-  const pem = isGood ? known : await selfSigned([...names, ...namesIn(old), hostname(), `${hostname()}.local`, ...ownAddresses('::')])
-  if (!isGood) access.update((records) => { records.certificate = pem })
+  const pem = isGood
+    ? known
+    : await selfSigned([...names, ...namesIn(old), hostname(), `${hostname()}.local`, ...ownAddresses('::')])
+  if (!isGood)
+    access.update((records) => {
+      records.certificate = pem
+    })
   writeFileSync(join(access.store, CERTIFICATE_FILE), pem.cert)
   return pem
 }
@@ -100,10 +118,17 @@ async function selfSigned(names: string[]): Promise<Pem> {
   await import('reflect-metadata')
   const x509 = await import('@peculiar/x509')
   const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
-  const alternatives = [...new Set(names)].map((value) => ({ type: isIP(value) ? 'ip' as const : 'dns' as const, value }))
+  const alternatives = [...new Set(names)].map((value) => ({
+    type: isIP(value) ? ('ip' as const) : ('dns' as const),
+    value,
+  }))
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    serialNumber: `01${randomBytes(15).toString('hex')}`, name: `CN=dfs ${randomBytes(4).toString('hex')}`,
-    notBefore: new Date(Date.now() - DAY_MS), notAfter: new Date(Date.now() + VALID_MS), signingAlgorithm: ALGORITHM, keys,
+    serialNumber: `01${randomBytes(15).toString('hex')}`,
+    name: `CN=dfs ${randomBytes(4).toString('hex')}`,
+    notBefore: new Date(Date.now() - DAY_MS),
+    notAfter: new Date(Date.now() + VALID_MS),
+    signingAlgorithm: ALGORITHM,
+    keys,
     extensions: [
       // It is no authority: a client that trusts it trusts this server alone.
       new x509.BasicConstraintsExtension(false, undefined, true),

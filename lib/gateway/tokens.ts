@@ -12,14 +12,19 @@ import type { AccessRecords, Origin, Scope, Token, TokenRecord } from './access-
 export type { Scope, Token }
 
 /** What a request may do, and by which token. A program of the daemon's own user has none. */
-export interface Grant extends Scope { token?: TokenRecord }
+export interface Grant extends Scope {
+  token?: TokenRecord
+}
 
 export type TokenOptions = Partial<Pick<Token, 'name' | 'mayWrite' | 'folder' | 'expiresMs' | 'kind' | 'isLocal'>> & {
   /** The token with which this one is made. */
   maker?: TokenRecord | undefined
 }
 
-export interface NewToken { token: Token; secret: string }
+export interface NewToken {
+  token: Token
+  secret: string
+}
 
 const PREFIX = 'dfst_'
 const SECRET_BYTES = 32
@@ -50,7 +55,11 @@ export function revokeToken(access: AccessFile, idOrName: string): Token {
     const found = records.tokens.filter((t) => t.id === idOrName)
     const meant = found.length > 0 ? found : records.tokens.filter((t) => t.name === idOrName)
     if (meant.length === 0) throw fail('ENOENT', `there is no token ${idOrName}; dfs token list shows them`)
-    if (meant.length > 1) throw fail('USAGE', `${meant.length} tokens are called ${idOrName}; name one by its id: ${meant.map((t) => t.id).join(', ')}`)
+    if (meant.length > 1)
+      throw fail(
+        'USAGE',
+        `${meant.length} tokens are called ${idOrName}; name one by its id: ${meant.map((t) => t.id).join(', ')}`,
+      )
     const [token] = meant
     records.tokens = records.tokens.filter((t) => t !== token && !t.makers?.includes(token.id))
     records.shares = records.shares.filter((share) => !share.makers?.includes(token.id))
@@ -63,12 +72,12 @@ export function originOf({ tokens }: AccessRecords, maker: TokenRecord | undefin
   if (!maker) return {}
   if (!tokens.some(({ id }) => id === maker.id)) throw fail('EACCES', 'this token is not valid any more')
   const limitMs = maker.kind ? maker.limitMs : maker.expiresMs
-  return { makers: [...maker.makers ?? [], maker.id], ...(limitMs !== undefined && { limitMs }) }
+  return { makers: [...(maker.makers ?? []), maker.id], ...(limitMs !== undefined && { limitMs }) }
 }
 
 /** The earlier of two ends; null is never. */
 export function earlier(expiresMs: number | null, limitMs: number | null | undefined): number | null {
-  return expiresMs === null ? limitMs ?? null : Math.min(expiresMs, limitMs ?? Infinity)
+  return expiresMs === null ? (limitMs ?? null) : Math.min(expiresMs, limitMs ?? Infinity)
 }
 
 /** The id of the token of `dfs token create` that a grant goes back to. Undefined for the daemon's user and `dfs web`. */
@@ -94,7 +103,9 @@ export class TokenBook {
   /** What an S3 key allows now, and its secret; undefined: nothing. */
   findS3(accessKeyId: string): { token: Token; secretAccessKey: string } | undefined {
     const found = this.#access.read().tokens.find((token) => token.accessKeyId === accessKeyId)
-    return found?.secretAccessKey !== undefined && isValid(found) ? { token: found, secretAccessKey: found.secretAccessKey } : undefined
+    return found?.secretAccessKey !== undefined && isValid(found)
+      ? { token: found, secretAccessKey: found.secretAccessKey }
+      : undefined
   }
 
   /** Begins a session with a token, or with the secret of a login, which works once. `isLocal`: the daemon's user asks. */
@@ -104,22 +115,34 @@ export class TokenBook {
       return found?.isLocal && !session.isLocal ? undefined : found
     }
     // A wrong guess must not cost a write.
-    return matching(this.#access.read()) && this.#access.update((records) => {
-      const maker = matching(records)
-      if (!maker) return undefined
-      const isLogin = maker.kind === 'login'
-      const expiresMs = earlier(Date.now() + SESSION_MS, isLogin ? null : maker.expiresMs)
-      const made = add(records, { ...session, mayWrite: maker.mayWrite, folder: maker.folder, expiresMs, kind: 'session', maker })
-      if (isLogin) records.tokens = records.tokens.filter((token) => token !== maker)
-      return made
-    })
+    return (
+      matching(this.#access.read()) &&
+      this.#access.update((records) => {
+        const maker = matching(records)
+        if (!maker) return undefined
+        const isLogin = maker.kind === 'login'
+        const expiresMs = earlier(Date.now() + SESSION_MS, isLogin ? null : maker.expiresMs)
+        const made = add(records, {
+          ...session,
+          mayWrite: maker.mayWrite,
+          folder: maker.folder,
+          expiresMs,
+          kind: 'session',
+          maker,
+        })
+        if (isLogin) records.tokens = records.tokens.filter((token) => token !== maker)
+        return made
+      })
+    )
   }
 
   /** Ends a session. Its links, and the browsers that it has invited, stay. */
   logOut(secret: string): void {
     const session = this.find(secret)
     if (session?.kind !== 'session') return
-    this.#access.update((records) => { records.tokens = records.tokens.filter(({ id }) => id !== session.id) })
+    this.#access.update((records) => {
+      records.tokens = records.tokens.filter(({ id }) => id !== session.id)
+    })
   }
 }
 
@@ -129,19 +152,32 @@ function add(records: AccessRecords, options: TokenOptions): NewToken {
   const all = records.tokens.filter(isValid)
   const [first] = origin.makers ?? []
   if (first !== undefined && all.filter(({ makers }) => makers?.[0] === first).length >= MAX_MADE) {
-    throw fail('USAGE', `${MAX_MADE} browsers are logged in with this token already; log some out with dfs token revoke`)
+    throw fail(
+      'USAGE',
+      `${MAX_MADE} browsers are logged in with this token already; log some out with dfs token revoke`,
+    )
   }
-  if (all.length >= MAX_TOKENS) throw fail('USAGE', `there are ${MAX_TOKENS} tokens already; revoke some with dfs token revoke`)
+  if (all.length >= MAX_TOKENS)
+    throw fail('USAGE', `there are ${MAX_TOKENS} tokens already; revoke some with dfs token revoke`)
   if (name.length > MAX_NAME_CHARS) throw fail('USAGE', `a token's name has at most ${MAX_NAME_CHARS} characters`)
-  if (!folder.startsWith('/')) throw fail('USAGE', `the folder of a token begins with /, as ${JSON.stringify(`/${folder}`)}`)
+  if (!folder.startsWith('/'))
+    throw fail('USAGE', `the folder of a token begins with /, as ${JSON.stringify(`/${folder}`)}`)
   const isS3 = kind === 's3'
   // Some clients stumble over signs in the secret that have a meaning in addresses.
-  const secret = isS3 ? randomBytes(S3_SECRET_BYTES).toString('base64').replace(/[+/]/g, 'x') : PREFIX + randomBytes(SECRET_BYTES).toString('base64url')
+  const secret = isS3
+    ? randomBytes(S3_SECRET_BYTES).toString('base64').replace(/[+/]/g, 'x')
+    : PREFIX + randomBytes(SECRET_BYTES).toString('base64url')
   const hash = hashOf(secret)
   const token: Token = {
-    id: hash.slice(0, ID_CHARS), name, mayWrite, folder: folder.replace(/\/+$/, '') || '/',
-    createdMs: Date.now(), expiresMs: earlier(expiresMs, origin.limitMs),
-    ...(kind && { kind }), ...(isLocal && { isLocal }), ...(maker && maker.kind !== 'login' && { from: maker.id }),
+    id: hash.slice(0, ID_CHARS),
+    name,
+    mayWrite,
+    folder: folder.replace(/\/+$/, '') || '/',
+    createdMs: Date.now(),
+    expiresMs: earlier(expiresMs, origin.limitMs),
+    ...(kind && { kind }),
+    ...(isLocal && { isLocal }),
+    ...(maker && maker.kind !== 'login' && { from: maker.id }),
     ...(isS3 && { accessKeyId: `DFS${randomBytes(S3_ID_BYTES).toString('hex').toUpperCase()}` }),
   }
   records.tokens = [...all, { ...token, ...origin, hash, ...(isS3 && { secretAccessKey: secret }) }]
@@ -156,8 +192,14 @@ function match({ tokens }: AccessRecords, secret: string): TokenRecord | undefin
   return found && found.kind !== 's3' && isValid(found) ? found : undefined
 }
 
-function publicPart({ hash, secretAccessKey, makers, limitMs, ...token }: TokenRecord): Token { return token }
+function publicPart({ hash, secretAccessKey, makers, limitMs, ...token }: TokenRecord): Token {
+  return token
+}
 
-function isValid({ expiresMs }: Token): boolean { return expiresMs === null || expiresMs > Date.now() }
+function isValid({ expiresMs }: Token): boolean {
+  return expiresMs === null || expiresMs > Date.now()
+}
 
-function hashOf(secret: string): string { return createHash('sha256').update(secret).digest('hex') }
+function hashOf(secret: string): string {
+  return createHash('sha256').update(secret).digest('hex')
+}

@@ -18,43 +18,65 @@ const MAX_FILES = 1000
 const MAX_NAME_BYTES = 255
 
 /** Where uploads go. */
-export interface Target { to?: string; replace?: boolean }
+export interface Target {
+  to?: string
+  replace?: boolean
+}
 
-export const targetOptions = { type: 'object', additionalProperties: false, properties: {
-  to: { type: 'string', default: '/', description: 'the folder' },
-  replace: { type: 'boolean', default: false, description: 'take the place of a file that has the name' },
-} }
+export const targetOptions = {
+  type: 'object',
+  additionalProperties: false,
+  properties: {
+    to: { type: 'string', default: '/', description: 'the folder' },
+    replace: { type: 'boolean', default: false, description: 'take the place of a file that has the name' },
+  },
+}
 
 export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Promise<void> {
-  await app.register(multipart, { limits: { fileSize: Infinity, files: MAX_FILES, fields: 0, headerPairs: 100 }, throwFileSizeLimit: false })
-
-  app.post<{ Querystring: Target }>('/upload', {
-    schema: {
-      summary: 'Upload files of a form',
-      description: 'Answers {path, size, hash, url, hashUrl} of the file, or a list of these for several. If other content has the name, the new file gets a free one, as `photo (1).jpg`.', consumes: ['multipart/form-data'],
-      querystring: targetOptions,
-    },
-  }, async (request, reply) => {
-    if (!request.isMultipart()) throw fail('USAGE', "a form is wanted: curl -F 'file=@photo.jpg'")
-    const { replace = false } = request.query
-    const drive = (): DriveApi => scopedTo(whole(), request.scope)
-    const folder = await folderFor(whole(), request)
-    const here = app.site.urlFor(request.headers)
-    const stored: object[] = []
-    for await (const part of refusingMalformed(() => request.files())) {
-      const wanted = join(folder, nameIn(part.filename))
-      let path = wanted
-      const content = refusingMalformed(() => part.file)
-      const { size, hash } = await receive(drive(), wanted, content, undefined, async (temporary, received) => {
-        if (replace) await place(drive(), temporary, await writtenAt(drive(), wanted), 'replace')
-        else path = await placeFreely(drive(), temporary, wanted, received.size, received.hash)
-      })
-      stored.push({ ...pathFields(path), size, hash, url: `${here}${urlOf(path)}`, hashUrl: `${here}${hashUrlOf(hash)}` })
-    }
-    if (stored.length === 0) throw fail('USAGE', "the form holds no file: curl -F 'file=@photo.jpg'")
-    await settle(drive(), 'content')
-    return reply.code(201).send(stored.length === 1 ? stored[0] : stored)
+  await app.register(multipart, {
+    limits: { fileSize: Infinity, files: MAX_FILES, fields: 0, headerPairs: 100 },
+    throwFileSizeLimit: false,
   })
+
+  app.post<{ Querystring: Target }>(
+    '/upload',
+    {
+      schema: {
+        summary: 'Upload files of a form',
+        description:
+          'Answers {path, size, hash, url, hashUrl} of the file, or a list of these for several. If other content has the name, the new file gets a free one, as `photo (1).jpg`.',
+        consumes: ['multipart/form-data'],
+        querystring: targetOptions,
+      },
+    },
+    async (request, reply) => {
+      if (!request.isMultipart()) throw fail('USAGE', "a form is wanted: curl -F 'file=@photo.jpg'")
+      const { replace = false } = request.query
+      const drive = (): DriveApi => scopedTo(whole(), request.scope)
+      const folder = await folderFor(whole(), request)
+      const here = app.site.urlFor(request.headers)
+      const stored: object[] = []
+      for await (const part of refusingMalformed(() => request.files())) {
+        const wanted = join(folder, nameIn(part.filename))
+        let path = wanted
+        const content = refusingMalformed(() => part.file)
+        const { size, hash } = await receive(drive(), wanted, content, undefined, async (temporary, received) => {
+          if (replace) await place(drive(), temporary, await writtenAt(drive(), wanted), 'replace')
+          else path = await placeFreely(drive(), temporary, wanted, received.size, received.hash)
+        })
+        stored.push({
+          ...pathFields(path),
+          size,
+          hash,
+          url: `${here}${urlOf(path)}`,
+          hashUrl: `${here}${hashUrlOf(hash)}`,
+        })
+      }
+      if (stored.length === 0) throw fail('USAGE', "the form holds no file: curl -F 'file=@photo.jpg'")
+      await settle(drive(), 'content')
+      return reply.code(201).send(stored.length === 1 ? stored[0] : stored)
+    },
+  )
 }
 
 /** The parser of forms throws plain errors for a malformed one, which would count as faults of the daemon. */
@@ -76,12 +98,19 @@ export async function folderFor(drive: DriveApi, { originalUrl, scope }: Fastify
 }
 
 /** Under the name, or a free one like it; where the same content has one of these, that stays, and is the answer. */
-export async function placeFreely(drive: DriveApi, temporary: string | Buffer, wanted: Buffer, size: number, hash: string): Promise<Buffer> {
+export async function placeFreely(
+  drive: DriveApi,
+  temporary: string | Buffer,
+  wanted: Buffer,
+  size: number,
+  hash: string,
+): Promise<Buffer> {
   const slash = wanted.lastIndexOf('/')
   const dot = wanted.lastIndexOf('.')
   const end = dot > slash + 1 ? dot : wanted.length
   for (let n = 0; n < MAX_TRIES; n++) {
-    const path = n === 0 ? wanted : Buffer.concat([wanted.subarray(0, end), Buffer.from(` (${n})`), wanted.subarray(end)])
+    const path =
+      n === 0 ? wanted : Buffer.concat([wanted.subarray(0, end), Buffer.from(` (${n})`), wanted.subarray(end)])
     try {
       await place(drive, temporary, path, 'create')
       return path
@@ -102,6 +131,7 @@ export async function placeFreely(drive: DriveApi, temporary: string | Buffer, w
 export function nameIn(filename: string | undefined): Buffer {
   const name = Buffer.from((filename ?? '').replace(/^.*[/\\]/s, ''))
   const text = name.toString()
-  if (text === '' || text === '.' || text === '..' || text.includes('\0') || name.length > MAX_NAME_BYTES) throw fail('EINVAL', 'a file of the form has no name that a file can have')
+  if (text === '' || text === '.' || text === '..' || text.includes('\0') || name.length > MAX_NAME_BYTES)
+    throw fail('EINVAL', 'a file of the form has no name that a file can have')
   return name
 }

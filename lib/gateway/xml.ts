@@ -64,12 +64,17 @@ export function parseXml(body: Buffer): Element | undefined {
     last.text += part
     last.outer += escapeXml(part)
   }
-  parser.onerror = (error) => { throw invalid(error.message.split('\n')[0]) }
-  parser.ondoctype = () => { throw fail('EINVAL', 'XML with a DOCTYPE is refused') }
+  parser.onerror = (error) => {
+    throw invalid(error.message.split('\n')[0])
+  }
+  parser.ondoctype = () => {
+    throw fail('EINVAL', 'XML with a DOCTYPE is refused')
+  }
   parser.onopentag = (node) => {
     const tag = node as sax.QualifiedTag
     if (root && open.length === 0) throw invalid('it has more than one root element')
-    if (open.length >= MAX_DEPTH || ++count > MAX_ELEMENTS) throw fail('EINVAL', `XML with more than ${MAX_DEPTH} levels or ${MAX_ELEMENTS} elements is refused`)
+    if (open.length >= MAX_DEPTH || ++count > MAX_ELEMENTS)
+      throw fail('EINVAL', `XML with more than ${MAX_DEPTH} levels or ${MAX_ELEMENTS} elements is refused`)
     const outer = startTag(tag, quoteSpace)
     const element: Element = { name: tag.local, space: tag.uri, children: [], text: '', outer }
     if (open.length > 0) open.at(-1)!.children.push(element)
@@ -136,11 +141,14 @@ function escapeAttribute(text: string): string {
 export function escapeXml(text: string): string {
   if (!/[^\x20\x21\x23-\x25\x27-\x3b\x3d\x3f-\x7e]/.test(text)) return text
   // eslint-disable-next-line no-control-regex
-  return text.replace(/[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g, '\ufffd')
+  return text
+    .replace(/[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g, '\ufffd')
     .replace(/[&<>"\r]/g, (char) => ({ '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' })[char] ?? '&#13;')
 }
 
 /** `<name>text</name>`. */
-export function element(name: string, text: string | number | boolean): string { return `<${name}>${escapeXml(String(text))}</${name}>` }
+export function element(name: string, text: string | number | boolean): string {
+  return `<${name}>${escapeXml(String(text))}</${name}>`
+}
 
 export const XML_HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'

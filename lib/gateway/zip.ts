@@ -18,7 +18,12 @@ export interface ZipEntry {
 
 /** What the headers say about an entry. */
 interface Description {
-  name: Buffer; mode: number; mtimeMs: number; offset: number; size: number; crc: number
+  name: Buffer
+  mode: number
+  mtimeMs: number
+  offset: number
+  size: number
+  crc: number
   /** The checksum and the size follow the content. */
   hasDescriptor: boolean
   isZip64: boolean
@@ -72,7 +77,9 @@ class Parts {
   heldBytes = 0
   #held: Buffer[] = []
 
-  get isFull(): boolean { return this.heldBytes >= PART_BYTES }
+  get isFull(): boolean {
+    return this.heldBytes >= PART_BYTES
+  }
 
   add(part: Buffer): void {
     this.#held.push(part)
@@ -116,8 +123,14 @@ function centralHeader(about: Description): Buffer {
   const isZip64 = about.isZip64 || offset >= MAX_32
   const extra = Buffer.concat([timestampField(mtimeMs), isZip64 ? zip64Field([size, size, offset]) : NOTHING])
   return Buffer.concat([
-    u32(0x02014b50), u16(MADE_BY_UNIX), sharedFields(about, isZip64, extra),
-    u16(0, 0, 0), u16(0, mode), u32(isZip64 ? MAX_32 : offset), name, extra,
+    u32(0x02014b50),
+    u16(MADE_BY_UNIX),
+    sharedFields(about, isZip64, extra),
+    u16(0, 0, 0),
+    u16(0, mode),
+    u32(isZip64 ? MAX_32 : offset),
+    name,
+    extra,
   ])
 }
 
@@ -127,7 +140,8 @@ function sharedFields(about: Description, isZip64: boolean, extra: Buffer): Buff
   const flags = IS_UTF8 | (about.hasDescriptor ? HAS_DESCRIPTOR : 0)
   return Buffer.concat([
     u16(isZip64 ? VERSION_ZIP64 : VERSION, flags, 0, ...dosTime(about.mtimeMs)),
-    u32(about.crc, size, size), u16(about.name.length, extra.length),
+    u32(about.crc, size, size),
+    u16(about.name.length, extra.length),
   ])
 }
 
@@ -135,17 +149,30 @@ function sharedFields(about: Description, isZip64: boolean, extra: Buffer): Buff
 function endRecords(count: number, size: number, offset: number): Buffer {
   const shortCount = Math.min(count, MAX_16)
   const end = [
-    u32(0x06054b50), u16(0, 0, shortCount, shortCount), u32(Math.min(size, MAX_32), Math.min(offset, MAX_32)),
+    u32(0x06054b50),
+    u16(0, 0, shortCount, shortCount),
+    u32(Math.min(size, MAX_32), Math.min(offset, MAX_32)),
   ]
-  const zip64 = count < MAX_16 && size < MAX_32 && offset < MAX_32 ? [] : [
-    u32(0x06064b50), u64(44), u16(MADE_BY_UNIX, VERSION_ZIP64), u32(0, 0), u64(count, count, size, offset),
-    u32(0x07064b50, 0), u64(offset + size), u32(1),
-  ]
+  const zip64 =
+    count < MAX_16 && size < MAX_32 && offset < MAX_32
+      ? []
+      : [
+          u32(0x06064b50),
+          u64(44),
+          u16(MADE_BY_UNIX, VERSION_ZIP64),
+          u32(0, 0),
+          u64(count, count, size, offset),
+          u32(0x07064b50, 0),
+          u64(offset + size),
+          u32(1),
+        ]
   return Buffer.concat([...zip64, ...end, u16(0)])
 }
 
 /** 4.5.3 */
-function zip64Field(values: number[]): Buffer { return Buffer.concat([u16(1, 8 * values.length), u64(...values)]) }
+function zip64Field(values: number[]): Buffer {
+  return Buffer.concat([u16(1, 8 * values.length), u64(...values)])
+}
 
 /** Info-ZIP's extended timestamp: signed seconds in 32 bits. From 2038 on there is only the DOS time. */
 function timestampField(mtimeMs: number): Buffer {
@@ -173,15 +200,27 @@ function crc32(): { update(data: Buffer): void; value(): number } {
   }
   let value = 0
   // zlib takes the null pointer of an empty buffer for a request to start again.
-  return { update: (data) => { if (data.length > 0) value = zlib.crc32(data, value) }, value: () => value }
+  return {
+    update: (data) => {
+      if (data.length > 0) value = zlib.crc32(data, value)
+    },
+    value: () => value,
+  }
 }
 
-function u16(...values: number[]): Buffer { return littleEndian(2, values) }
+function u16(...values: number[]): Buffer {
+  return littleEndian(2, values)
+}
 
-function u32(...values: number[]): Buffer { return littleEndian(4, values) }
+function u32(...values: number[]): Buffer {
+  return littleEndian(4, values)
+}
 
 function u64(...values: number[]): Buffer {
-  return littleEndian(4, values.flatMap((value) => [value % 2 ** 32, Math.floor(value / 2 ** 32)]))
+  return littleEndian(
+    4,
+    values.flatMap((value) => [value % 2 ** 32, Math.floor(value / 2 ** 32)]),
+  )
 }
 
 function littleEndian(width: number, values: number[]): Buffer {

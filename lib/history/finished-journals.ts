@@ -7,7 +7,10 @@ import { JOURNALS, splitSuffix } from '../tree/companions.js'
 import type { Tree } from '../tree/tree.js'
 
 /** `main` is the file that has the database's name now. `since` is the op that created the journal, or 0 if it is unknown. */
-export interface FinishedJournal { main: number; since: number }
+export interface FinishedJournal {
+  main: number
+  since: number
+}
 
 export function finishedJournals(changes: ChangeSet, tree: Tree): FinishedJournal[] {
   const found: FinishedJournal[] = []
@@ -22,7 +25,8 @@ export function finishedJournals(changes: ChangeSet, tree: Tree): FinishedJourna
   // In its TRUNCATE mode, SQLite empties the journal and keeps it.
   for (const [ino, old] of changes.inodes) {
     const inode = old && old.size > 0 ? tree.get(ino) : undefined
-    const place = inode?.isFile && inode.size === 0 && inode.nlink > 0 ? tree.rows.findName(inode.parent, ino) : undefined
+    const place =
+      inode?.isFile && inode.size === 0 && inode.nlink > 0 ? tree.rows.findName(inode.parent, ino) : undefined
     if (place) note(place.parent, place.key, place.name, 0)
   }
   return found

@@ -91,7 +91,13 @@ export class FormerContent implements ReplacedFiles {
 
   /** Goes on with the former versions that the last session has kept. */
   start(): void {
-    const { db, posix, chunks, cache, replica: { tree } } = this.#p
+    const {
+      db,
+      posix,
+      chunks,
+      cache,
+      replica: { tree },
+    } = this.#p
     db.sql.exec('CREATE TABLE IF NOT EXISTS former(ino INTEGER PRIMARY KEY, stand_in INTEGER NOT NULL)')
     const rows = db.sql.prepare('SELECT ino, stand_in FROM former').raw(true).all() as [number, number][]
     for (const [ino, standIn] of rows) {
@@ -106,7 +112,9 @@ export class FormerContent implements ReplacedFiles {
   }
 
   /** The inode that a name stands for which the tree gives to `ino`. */
-  shownFor(ino: number): number { return this.#shown.size === 0 ? ino : this.#shown.get(ino) ?? ino }
+  shownFor(ino: number): number {
+    return this.#shown.size === 0 ? ino : (this.#shown.get(ino) ?? ino)
+  }
 
   isShown(ino: number): boolean {
     const of = this.#fileOf.get(ino)
@@ -135,7 +143,11 @@ export class FormerContent implements ReplacedFiles {
 
   /** Ops of others were applied. */
   received(changes: ChangeSet): void {
-    const { cache, timers, replica: { applier, tree } } = this.#p
+    const {
+      cache,
+      timers,
+      replica: { applier, tree },
+    } = this.#p
     cache.pins.changed()
     if (cache.roomBytes === 0) return
     for (const [ino, old] of changes.inodes) {
@@ -241,7 +253,11 @@ export class FormerContent implements ReplacedFiles {
   }
 
   #look(): void {
-    const { cache, connection: { network }, replica: { journal } } = this.#p
+    const {
+      cache,
+      connection: { network },
+      replica: { journal },
+    } = this.#p
     if (journal.stopped) return
     if (this.#tracked.size === 0) return this.#warn()
     const peers = new Set(network?.peers().map((peer) => peer.device))
@@ -277,16 +293,20 @@ export class FormerContent implements ReplacedFiles {
   }
 
   #warn(): void {
-    const { warnings, replica: { tree } } = this.#p
+    const {
+      warnings,
+      replica: { tree },
+    } = this.#p
     const [ino] = this.#shown.keys()
     const first = ino === undefined ? undefined : tree.get(ino)
     if (!first) return warnings.clear('former')
     const place = tree.rows.findName(first.parent, first.ino)
     const name = place ? tree.openName(place.key, place.name).toString() : ''
     const author = tree.rows.author(authorOf(first)) || 'another device'
-    const what = this.#shown.size === 1
-      ? `"${name}" has its former content`
-      : `${this.#shown.size} files, "${name}" among them, have their former content`
+    const what =
+      this.#shown.size === 1
+        ? `"${name}" has its former content`
+        : `${this.#shown.size} files, "${name}" among them, have their former content`
     warnings.set('former', `${what} here: what replaced it is on ${author} alone, which is not connected`)
   }
 
@@ -298,7 +318,11 @@ export class FormerContent implements ReplacedFiles {
 
   /** Adds to `toPin` what a cache has to keep or fetch from now on. */
   #consider(ino: number, t: TrackedFile, peers: ReadonlySet<string>, toPin: Inode[]): void {
-    const { cache, timers, replica: { tree, log } } = this.#p
+    const {
+      cache,
+      timers,
+      replica: { tree, log },
+    } = this.#p
     const inode = tree.get(ino)
     // A stand-in must never hide what was written here.
     if (!inode || inode.version !== t.version || cache.roomBytes === 0) return this.#end(ino)
@@ -325,12 +349,20 @@ export class FormerContent implements ReplacedFiles {
     if (!cache.keepsEverything && t.fetch !== 'yes') this.#fetch(inode, t, toPin)
     const isFetched = cache.keepsEverything || t.fetch === 'yes'
     const mayCome = isReachable || (peers.size > 0 && (!isFetched || nowMs - t.movedMs < SOON_MS))
-    this.#show(inode, t, !mayCome && !this.#isBeingWritten(inode) && (this.#shown.has(ino) || !isJournaled(tree, inode)))
+    this.#show(
+      inode,
+      t,
+      !mayCome && !this.#isBeingWritten(inode) && (this.#shown.has(ino) || !isJournaled(tree, inode)),
+    )
   }
 
   /** Has the new version fetched if it is pinned, or if it fits into the cache beside the others that are fetched. */
   #fetch(file: Inode, t: TrackedFile, toPin: Inode[]): void {
-    const { cache, timers, replica: { tree } } = this.#p
+    const {
+      cache,
+      timers,
+      replica: { tree },
+    } = this.#p
     const standIn = t.fetch === 'unknown' ? tree.get(t.standIn) : undefined
     if (standIn) toPin.push(standIn)
     this.#reserve(t, 0)
@@ -387,7 +419,10 @@ export class FormerContent implements ReplacedFiles {
   /** Makes the name stand for the stand-in, or for the file itself. */
   #show(file: Inode, t: TrackedFile, isShown: boolean): void {
     if (this.#shown.has(file.ino) === isShown) return
-    const { posix, replica: { tree } } = this.#p
+    const {
+      posix,
+      replica: { tree },
+    } = this.#p
     const wasFormer = !isShown && t.handles === 'former'
     if (isShown) {
       this.#shown.set(file.ino, t.standIn)
@@ -405,7 +440,11 @@ export class FormerContent implements ReplacedFiles {
 
   /** Stops tracking a file. Its stand-in, if it has one, is the caller's from now on. */
   #untrack(ino: number): void {
-    const { cache, db, replica: { tree, journal } } = this.#p
+    const {
+      cache,
+      db,
+      replica: { tree, journal },
+    } = this.#p
     const t = this.#tracked.get(ino)
     if (!t) return
     const inode = tree.get(ino)
@@ -432,7 +471,9 @@ export class FormerContent implements ReplacedFiles {
 
   // --- with a cache ---------------------------------------------------------
 
-  standIns(): Inode[] { return this.#inodes(this.#fileOf.keys()) }
+  standIns(): Inode[] {
+    return this.#inodes(this.#fileOf.keys())
+  }
 
   kept(): Inode[] {
     if (this.#p.cache.keepsEverything) return []
@@ -440,14 +481,19 @@ export class FormerContent implements ReplacedFiles {
     return [...this.standIns(), ...this.#inodes(fetched).filter((file) => file.nlink > 0)]
   }
 
-  fileOf(inode: Inode): Inode { return this.#p.replica.tree.get(this.#fileOf.get(inode.ino) ?? inode.ino) ?? inode }
+  fileOf(inode: Inode): Inode {
+    return this.#p.replica.tree.get(this.#fileOf.get(inode.ino) ?? inode.ino) ?? inode
+  }
 
   makeRoom(): void {
     for (const [ino, t] of [...this.#tracked]) if (t.fetch === 'no') this.#giveUp(ino)
   }
 
   async evicting(inode: Inode): Promise<void> {
-    const { cache, replica: { tree } } = this.#p
+    const {
+      cache,
+      replica: { tree },
+    } = this.#p
     if (this.#tracked.size === 0) return
     for await (const file of filesBelow(tree, inode)) {
       if (this.#tracked.has(file.ino) && cache.pins.of(file) === 'no') this.#giveUp(file.ino)
@@ -459,7 +505,9 @@ export class FormerContent implements ReplacedFiles {
     if (!this.#shown.has(ino) && (this.#p.connection.network?.peers().length ?? 0) > 0) this.#end(ino)
   }
 
-  #inodes(inos: Iterable<number>): Inode[] { return [...inos].flatMap((ino) => this.#p.replica.tree.get(ino) ?? []) }
+  #inodes(inos: Iterable<number>): Inode[] {
+    return [...inos].flatMap((ino) => this.#p.replica.tree.get(ino) ?? [])
+  }
 
   // --- changes here ---------------------------------------------------------
 
@@ -477,12 +525,18 @@ export class FormerContent implements ReplacedFiles {
   }
 
   /** Whether `ino` is a stand-in whose name has gone back to the file. What is written to it would be lost. */
-  #isOutdated(ino: number): boolean { return !this.isShown(ino) && (this.#fileOf.has(ino) || this.#ended.has(ino)) }
+  #isOutdated(ino: number): boolean {
+    return !this.isShown(ino) && (this.#fileOf.has(ino) || this.#ended.has(ino))
+  }
 
   /** Resolves when the stand-in `ino` can be adopted; undefined if it can be now. Adopting needs log entries. */
   ready(ino: number): Promise<void> | undefined {
     const { journal, localLog } = this.#p.replica
-    return journal.isHeld && this.isShown(ino) ? new Promise((resolve) => { localLog.whenReady(resolve) }) : undefined
+    return journal.isHeld && this.isShown(ino)
+      ? new Promise((resolve) => {
+          localLog.whenReady(resolve)
+        })
+      : undefined
   }
 
   /**
@@ -493,21 +547,34 @@ export class FormerContent implements ReplacedFiles {
     if (this.#isOutdated(ino)) throw fail('EBUSY', 'a newer version of the file has just arrived; open it again')
     const of = this.#fileOf.get(ino)
     if (of === undefined) return
-    const { posix, keys, replica: { tree, journal } } = this.#p
+    const {
+      posix,
+      keys,
+      replica: { tree, journal },
+    } = this.#p
     const file = tree.get(of)
     const [first, ...others] = file ? namesOf(tree, file) : []
     const dir = first && tree.get(first.parent)
     if (!keys.canWrite) throw fail('EROFS', 'the drive is read-only here')
     if (!file || !dir || journal.isHeld) throw fail('EBUSY', 'what replaced the file is being taken in')
     const { name } = first
-    const aside = conflictName(name, tree.rows.author(authorOf(file)), file.mtime, (free) => tree.lookup(dir, free) !== 0)
+    const aside = conflictName(
+      name,
+      tree.rows.author(authorOf(file)),
+      file.mtime,
+      (free) => tree.lookup(dir, free) !== 0,
+    )
     this.#shown.delete(of)
-    const renamed = (from: Buffer, to: Buffer) => { check(posix.rename(dir.ino, from, dir.ino, to, 0)) }
+    const renamed = (from: Buffer, to: Buffer) => {
+      check(posix.rename(dir.ino, from, dir.ino, to, 0))
+    }
     // Without its entry it is an ordinary file to the calls below.
     this.#fileOf.delete(ino)
     try {
       renamed(name, aside)
-      try { check(posix.link(ino, dir.ino, name)) } catch (e) {
+      try {
+        check(posix.link(ino, dir.ino, name))
+      } catch (e) {
         renamed(aside, name)
         throw e
       }
@@ -539,5 +606,6 @@ export class FormerContent implements ReplacedFiles {
 
 /** Throws what posix gives for an error; what is left to do is done later. */
 function check(outcome: unknown): void {
-  if (typeof outcome === 'string' && outcome !== '') throw fail(outcome as DfsErrorCode, 'what replaced the file cannot be put beside it')
+  if (typeof outcome === 'string' && outcome !== '')
+    throw fail(outcome as DfsErrorCode, 'what replaced the file cannot be put beside it')
 }

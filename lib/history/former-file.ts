@@ -19,12 +19,26 @@ export class FormerFile implements FileHandle {
     this.#reader = reader
   }
 
-  async stat(): Promise<Stats> { return this.#stats }
-  async read(offset: number, length: number): Promise<Buffer> { return Buffer.concat(await this.#reader.readThen(this.#content, offset, length)) }
-  write(): Promise<void> { return refused() }
-  truncate(): Promise<void> { return refused() }
-  async sync(): Promise<void> { /* nothing was written */ }
-  async close(): Promise<void> { /* nothing is held */ }
+  async stat(): Promise<Stats> {
+    return this.#stats
+  }
+  async read(offset: number, length: number): Promise<Buffer> {
+    return Buffer.concat(await this.#reader.readThen(this.#content, offset, length))
+  }
+  write(): Promise<void> {
+    return refused()
+  }
+  truncate(): Promise<void> {
+    return refused()
+  }
+  async sync(): Promise<void> {
+    /* nothing was written */
+  }
+  async close(): Promise<void> {
+    /* nothing is held */
+  }
 }
 
-async function refused(): Promise<never> { throw fail('EBADF', 'what was cannot be changed; restore it first') }
+async function refused(): Promise<never> {
+  throw fail('EBADF', 'what was cannot be changed; restore it first')
+}

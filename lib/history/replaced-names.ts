@@ -12,7 +12,10 @@ const MAX_REMEMBERED = 16_384
 /** Entries of replaced directories that are compared for one batch of changes, which holds the event loop. */
 const MAX_COMPARED = 16_384
 
-interface Remembered { ino: number; untilMs: number }
+interface Remembered {
+  ino: number
+  untilMs: number
+}
 
 export class ReplacedNames {
   readonly #tree: Tree
@@ -91,4 +94,6 @@ function recall<K>(map: RecentMap<K, Remembered>, key: K, nowMs: number): number
   return found && found.untilMs > nowMs ? found.ino : 0
 }
 
-function placeOf(parent: number, key: Buffer): string { return `${parent}/${key.toString('latin1')}` }
+function placeOf(parent: number, key: Buffer): string {
+  return `${parent}/${key.toString('latin1')}`
+}

@@ -10,7 +10,11 @@ import type { Tree } from '../tree/tree.js'
 /** The most extents that a stand-in may have, because it is created in one step. */
 const MAX_EXTENTS = 16_384
 
-interface Content { size: number; mtime: Time; extents: Extent[] }
+interface Content {
+  size: number
+  mtime: Time
+  extents: Extent[]
+}
 
 /** Where the former version is found until a stand-in holds it. */
 export type Source =
@@ -46,12 +50,12 @@ function contentOf({ applier, tree }: Replica, source: Source): Content | undefi
   const inode = tree.get(source.ino)
   if (!inode || (source.kind === 'inode' && isJournaled(tree, inode))) return undefined
   const now = inode.pending ?? inode
-  const { size, mtime } = source.kind === 'inode'
-    ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } }
-    : source
-  const extents: Extent[] | undefined = source.kind === 'version'
-    ? applier.merge.versions.versionOf(inode, source.version)?.extents
-    : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
+  const { size, mtime } =
+    source.kind === 'inode' ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } } : source
+  const extents: Extent[] | undefined =
+    source.kind === 'version'
+      ? applier.merge.versions.versionOf(inode, source.version)?.extents
+      : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
   const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
   return within && { size, mtime, extents: within }
 }
@@ -61,12 +65,14 @@ function contentOf({ applier, tree }: Replica, source: Source): Content | undefi
  * version of its database corrupts it, whereas a read that fails does no harm.
  */
 export function isJournaled(tree: Tree, file: Inode): boolean {
-  return namesOf(tree, file).some(({ parent, name }) => JOURNALS.some((suffix) => {
-    if (splitSuffix(name).suffix === suffix) return true
-    const dir = tree.get(parent)
-    const journal = dir && tree.lookup(dir, withSuffix(name, suffix))
-    return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
-  }))
+  return namesOf(tree, file).some(({ parent, name }) =>
+    JOURNALS.some((suffix) => {
+      if (splitSuffix(name).suffix === suffix) return true
+      const dir = tree.get(parent)
+      const journal = dir && tree.lookup(dir, withSuffix(name, suffix))
+      return journal ? (tree.get(journal)?.size ?? 0) > 0 : false
+    }),
+  )
 }
 
 /** Whether any content is here that the former version does not have at the same offset. */
@@ -90,4 +96,6 @@ export function namesOf(tree: Tree, file: Inode): { parent: number; name: Buffer
 }
 
 /** Equal for extents that put the same chunk at the same place in a file. */
-function placeOf({ off, chunk, coff }: Extent): string { return `${chunk}@${off - coff}` }
+function placeOf({ off, chunk, coff }: Extent): string {
+  return `${chunk}@${off - coff}`
+}

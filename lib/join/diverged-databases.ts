@@ -62,7 +62,7 @@ export function withData(members: Members): [Suffix, Inode][] {
 
 function membersOf(tree: Tree, dir: Inode | undefined, stem: Buffer): Members {
   const members: Members = new Map()
-  for (const suffix of dir?.isDir ? ['', ...COMPANIONS] as const : []) {
+  for (const suffix of dir?.isDir ? (['', ...COMPANIONS] as const) : []) {
     const ino = tree.lookup(dir!, withSuffix(stem, suffix))
     const inode = ino === 0 ? undefined : tree.get(ino)
     if (inode?.isFile) members.set(suffix, inode)
@@ -76,7 +76,9 @@ function foreignJournals(parts: DivergedParts, was: Members): Suffix[] {
   if (!main || !parts.isChangedHere(main) || parts.isWrittenByOthers(main)) return []
   const isForeign = (inode: Inode): boolean =>
     inode.size > 0 && !parts.isChangedHere(inode) && parts.isWrittenByOthers(inode)
-  return withData(was).filter(([, inode]) => isForeign(inode)).map(([suffix]) => suffix)
+  return withData(was)
+    .filter(([, inode]) => isForeign(inode))
+    .map(([suffix]) => suffix)
 }
 
 function hasDiverged(parts: DivergedParts, was: Members, now: Members): boolean {
@@ -84,7 +86,8 @@ function hasDiverged(parts: DivergedParts, was: Members, now: Members): boolean 
   const main = was.get('')
   if (!main || [...ours, ...theirs].every(([suffix]) => suffix === '')) return false
   if (!ours.some(([, inode]) => parts.isChangedHere(inode))) return false
-  const isSame = ([suffix, inode]: [Suffix, Inode]): boolean => now.has(suffix) && parts.isEqual(inode, now.get(suffix)!)
+  const isSame = ([suffix, inode]: [Suffix, Inode]): boolean =>
+    now.has(suffix) && parts.isEqual(inode, now.get(suffix)!)
   if (ours.length === theirs.length && ours.every(isSame)) return false
   // A journal that only this device has written to needs the main file, which the others have removed.
   if (!now.has('') && !parts.isChangedHere(main)) return true

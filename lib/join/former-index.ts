@@ -18,7 +18,11 @@ import { Rows } from '../tree/rows.js'
 import { Tree, type TreeSealer } from '../tree/tree.js'
 
 /** A log that other devices have with another history. After entry `seq`, its numbers mean something else there. */
-interface Split { seq: number; firstOp: number; inos: ReadonlySet<number> }
+interface Split {
+  seq: number
+  firstOp: number
+  inos: ReadonlySet<number>
+}
 
 export class FormerIndex {
   readonly db: Database
@@ -45,11 +49,17 @@ export class FormerIndex {
     this.chunks = new ChunkTable(old)
     const entries = new EntrySealer(keys)
     const opener: LogSealer = {
-      openOps: (sealed, aad) => entries.openOps(sealed, aad), sealOps: never, sign: never, verify: never,
+      openOps: (sealed, aad) => entries.openOps(sealed, aad),
+      sealOps: never,
+      sign: never,
+      verify: never,
     }
     this.log = new Log(old, opener)
     this.tree = new Tree({ rows: new Rows(old, this.chunks), sealer, incarnationId: (i) => this.log.incarnationId(i) })
-    for (const [inc, bound] of old.sql.prepare('SELECT inc, final_op FROM seen UNION ALL SELECT inc, max(first + count) FROM placed GROUP BY inc').raw(true).all() as [number, number][]) {
+    for (const [inc, bound] of old.sql
+      .prepare('SELECT inc, final_op FROM seen UNION ALL SELECT inc, max(first + count) FROM placed GROUP BY inc')
+      .raw(true)
+      .all() as [number, number][]) {
       this.#bounds.set(inc, Math.max(bound, this.#bounds.get(inc) ?? 0))
     }
     this.#forks = new Forks(old)
@@ -75,13 +85,15 @@ export class FormerIndex {
   }
 
   /** Whether an incarnation of the former index belongs to this device. */
-  isOwn(inc: number): boolean { return this.#own.some((device) => this.log.deviceOf(inc).equals(device)) }
+  isOwn(inc: number): boolean {
+    return this.#own.some((device) => this.log.deviceOf(inc).equals(device))
+  }
 
   /** Translates a former inode or op number. Undefined if the other devices do not know its incarnation. */
   number(n: number): number | undefined {
     if (n < INO_HIGH) return n
     const inc = this.#replica.log.find(this.log.incarnationId(Math.floor(n / INO_HIGH)))
-    return inc < 0 ? undefined : inc * INO_HIGH + n % INO_HIGH
+    return inc < 0 ? undefined : inc * INO_HIGH + (n % INO_HIGH)
   }
 
   /** The inode of the new index for a former inode number, if it still has a name. */
@@ -104,7 +116,10 @@ export class FormerIndex {
     const inc = Math.floor(op / INO_HIGH)
     if (inc === this.#replica.journal.incarnation) return true
     const before = this.log.find(this.#replica.log.incarnationId(inc))
-    return before >= 0 && op % INO_HIGH < Math.min(this.#bounds.get(before) ?? 0, this.splits.get(before)?.firstOp ?? Infinity)
+    return (
+      before >= 0 &&
+      op % INO_HIGH < Math.min(this.#bounds.get(before) ?? 0, this.splits.get(before)?.firstOp ?? Infinity)
+    )
   }
 
   /** A chunk of the former index, in the form that an op takes. */
@@ -122,11 +137,21 @@ export class FormerIndex {
     if (was.size !== now.size) return false
     const a = this.tree.rows.allExtents(was.ino)
     const b = this.#replica.tree.rows.allExtents(now.ino)
-    return a.length === b.length && a.every((e, i) => {
-      const o = b[i]
-      return e.off === o.off && e.len === o.len && e.coff === o.coff && this.chunks.identity(e.chunk)!.h.equals(this.#replica.tree.rows.chunks.identity(o.chunk)!.h)
-    })
+    return (
+      a.length === b.length &&
+      a.every((e, i) => {
+        const o = b[i]
+        return (
+          e.off === o.off &&
+          e.len === o.len &&
+          e.coff === o.coff &&
+          this.chunks.identity(e.chunk)!.h.equals(this.#replica.tree.rows.chunks.identity(o.chunk)!.h)
+        )
+      })
+    )
   }
 }
 
-function never(): never { throw new Error('invariant: only read') }
+function never(): never {
+  throw new Error('invariant: only read')
+}

@@ -24,7 +24,10 @@ export interface GuardedParts {
 
 /** Call it after the changes of the former index have been reapplied. */
 export function keepGuarding(parts: GuardedParts): void {
-  const { old, replica: { db, tree, clock } } = parts
+  const {
+    old,
+    replica: { db, tree, clock },
+  } = parts
   const guarded = new GuardedTable(db)
   for (const was of new GuardedTable(old.db).all().flatMap((ino) => old.tree.get(ino) ?? [])) {
     const main = parts.now(was)
@@ -38,7 +41,15 @@ export function keepGuarding(parts: GuardedParts): void {
       const newName = withSuffix(home.name, suffix)
       if (!journal || !from || tree.lookup(home.dir, newName) !== 0) continue
       parts.submit({
-        type: 'rename', parent: from.dir.ino, name: from.name, ino: journal.ino, newParent: home.dir.ino, newName, over: 0, exchange: false, time: clock.now(),
+        type: 'rename',
+        parent: from.dir.ino,
+        name: from.name,
+        ino: journal.ino,
+        newParent: home.dir.ino,
+        newName,
+        over: 0,
+        exchange: false,
+        time: clock.now(),
       })
     }
   }

@@ -9,7 +9,10 @@ import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 
 /** An op of the former index, with its id there. */
-export interface Append { id: number; op: ContentOp }
+export interface Append {
+  id: number
+  op: ContentOp
+}
 
 export interface ReapplyParts {
   /** The former tree, and the current one. */
@@ -34,7 +37,9 @@ export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was:
   const numbers = appends.map(({ op }) => op.chunks.map((c) => p.old.rows.chunks.findByHash(c.h)))
   if (numbers.some((nums) => nums.includes(0))) return false
   const isDoubted = (id: number) => p.mayHaveCopies || p.isRecovered(id)
-  const present = appends.some(({ id }) => isDoubted(id)) ? countPresent(p, appends, was, now) : new Map<string, number>()
+  const present = appends.some(({ id }) => isDoubted(id))
+    ? countPresent(p, appends, was, now)
+    : new Map<string, number>()
   appends.forEach(({ id, op }, i) => {
     if (p.isDone(id)) return
     const key = keyOf(op)
@@ -43,7 +48,13 @@ export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was:
     // The note comes first: the op may be the last of its commit.
     p.note(id, now.ino)
     const again = originOf(op, id, p.incarnationId(Math.floor(id / INO_HIGH)))
-    p.submit({ ...op, ...(again && { again }), ino: now.ino, base: p.now.get(now.ino)!.version, chunks: numbers[i].map((num) => p.chunk(num)) })
+    p.submit({
+      ...op,
+      ...(again && { again }),
+      ino: now.ino,
+      base: p.now.get(now.ino)!.version,
+      chunks: numbers[i].map((num) => p.chunk(num)),
+    })
   })
   return true
 }
@@ -70,4 +81,6 @@ function countPresent(p: ReapplyParts, appends: readonly Append[], was: Inode, n
   return present
 }
 
-function keyOf(op: ContentOp): string { return op.chunks[0]?.h.toString('latin1') ?? '' }
+function keyOf(op: ContentOp): string {
+  return op.chunks[0]?.h.toString('latin1') ?? ''
+}

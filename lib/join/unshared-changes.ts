@@ -56,7 +56,8 @@ export class UnsharedChanges {
    */
   isChangedHere(was: Inode): boolean {
     if (!this.#old.isThere(was.version) || this.#withRefusedLines.has(was.ino)) return true
-    const isTheirs = was.version !== 0 && !this.#old.isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
+    const isTheirs =
+      was.version !== 0 && !this.#old.isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
     return this.touched.get(was.ino)?.base !== undefined && !isTheirs
   }
 
@@ -78,10 +79,14 @@ export class UnsharedChanges {
       }
     }
     // Also files written by devices that the others have not heard from, if their content is here.
-    for (const [ino, version] of this.#old.db.sql.prepare('SELECT ino, version FROM inode WHERE nlink > 0 AND version != 0').raw(true).iterate() as Iterable<[number, number]>) {
+    for (const [ino, version] of this.#old.db.sql
+      .prepare('SELECT ino, version FROM inode WHERE nlink > 0 AND version != 0')
+      .raw(true)
+      .iterate() as Iterable<[number, number]>) {
       if (this.#old.isThere(version) && !this.#withRefusedLines.has(ino)) continue
       const isOwn = !this.#old.isThere(version) && this.#old.isOwn(Math.floor(version / INO_HIGH))
-      if (isOwn || this.#old.tree.rows.allExtents(ino).every((e) => this.#old.chunks.get(e.chunk)!.seg !== ELSEWHERE)) this.#touch(ino)
+      if (isOwn || this.#old.tree.rows.allExtents(ino).every((e) => this.#old.chunks.get(e.chunk)!.seg !== ELSEWHERE))
+        this.#touch(ino)
     }
   }
 
@@ -98,14 +103,28 @@ export class UnsharedChanges {
       const isOwn = [appended.root(ino) ?? 0, ...appended.lastOps(ino)].some((op) => !this.#old.isThere(op))
       if (isOwn && !this.#old.now(ino)) this.#touch(ino).isCreated = true
       if (copy.version === 0 || !this.#old.isThere(copy.version)) continue
-      if (!this.#replica.tree.rows.conflicts.has(this.#old.now(ino)?.ino ?? 0)) this.displaced.add(this.#old.number(copy.version)!)
+      if (!this.#replica.tree.rows.conflicts.has(this.#old.now(ino)?.ino ?? 0))
+        this.displaced.add(this.#old.number(copy.version)!)
     }
   }
 
   #touch(ino: number): Touched {
     ino = this.#old.tree.rows.resolve(ino)
     let t = this.touched.get(ino)
-    if (!t) this.touched.set(ino, (t = { isCreated: false, isNamed: false, isLinked: false, fields: new Set(), xattrs: new Map(), base: undefined, appended: [], isAppended: true }))
+    if (!t)
+      this.touched.set(
+        ino,
+        (t = {
+          isCreated: false,
+          isNamed: false,
+          isLinked: false,
+          fields: new Set(),
+          xattrs: new Map(),
+          base: undefined,
+          appended: [],
+          isAppended: true,
+        }),
+      )
     return t
   }
 
@@ -127,13 +146,18 @@ export class UnsharedChanges {
         t.isCreated = t.isNamed = true
         return
       }
-      case 'link': Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true }); return
-      case 'unlink': this.#touch(op.ino).isNamed = true; return
+      case 'link':
+        Object.assign(this.#touch(op.ino), { isNamed: true, isLinked: true })
+        return
+      case 'unlink':
+        this.#touch(op.ino).isNamed = true
+        return
       case 'rename':
         this.#touch(op.ino).isNamed = true
         if (op.over !== 0) this.#touch(op.over).isNamed = true
         return
-      case 'setattr': for (const field of FIELDS) if (op[field] !== undefined) this.#touch(op.ino).fields.add(field)
+      case 'setattr':
+        for (const field of FIELDS) if (op[field] !== undefined) this.#touch(op.ino).fields.add(field)
         return
       case 'content': {
         const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
@@ -146,7 +170,8 @@ export class UnsharedChanges {
         this.#touch(op.ino).xattrs.set(op.name.toString('latin1'), op.name)
         if (op.mode !== undefined) this.#touch(op.ino).fields.add('mode')
         return
-      case 'author': case 'aside':
+      case 'author':
+      case 'aside':
     }
   }
 }

@@ -7,7 +7,10 @@ import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 export function chosenDeviceName(name = process.env['NODE_ID']): string {
   if (!name) return nearestDeviceName(hostname())
   if (Buffer.byteLength(name) > MAX_DEVICE_NAME_BYTES) {
-    throw fail('USAGE', `NODE_ID: the name of a device has at most ${MAX_DEVICE_NAME_BYTES} bytes, and this one has ${Buffer.byteLength(name)}`)
+    throw fail(
+      'USAGE',
+      `NODE_ID: the name of a device has at most ${MAX_DEVICE_NAME_BYTES} bytes, and this one has ${Buffer.byteLength(name)}`,
+    )
   }
   return name
 }

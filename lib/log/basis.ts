@@ -12,7 +12,12 @@ export const DIGEST_BYTES = 16
 export const MAX_TAIL_EXTENTS = 8192
 export const MAX_KEPT = 64
 
-export interface TailExtent { off: number; len: number; coff: number; chunk: { id: Buffer; h: Buffer; len: number } }
+export interface TailExtent {
+  off: number
+  len: number
+  coff: number
+  chunk: { id: Buffer; h: Buffer; len: number }
+}
 
 /** The content that a write changes, or that a removal takes away. */
 export interface SeenFile {
@@ -30,7 +35,10 @@ export interface SeenFile {
   }
 }
 
-export interface Kept { ino: number; version: number }
+export interface Kept {
+  ino: number
+  version: number
+}
 
 export interface Basis {
   file?: SeenFile
@@ -61,8 +69,13 @@ const LINKED = 64
 export function encodeBasis(w: Writer, basis: Basis, putId: (id: number) => void): void {
   const { file, isRaw, replaces, keeps, isCopy, isLinked } = basis
   w.byte(
-    (file ? FILE : 0) | (file?.appended ? APPENDED : 0) | (isRaw ? RAW : 0) | (replaces ? REPLACES : 0) |
-    (keeps ? KEEPS : 0) | (isCopy ? COPY : 0) | (isLinked ? LINKED : 0)
+    (file ? FILE : 0) |
+      (file?.appended ? APPENDED : 0) |
+      (isRaw ? RAW : 0) |
+      (replaces ? REPLACES : 0) |
+      (keeps ? KEEPS : 0) |
+      (isCopy ? COPY : 0) |
+      (isLinked ? LINKED : 0),
   )
   if (file) {
     putId(file.root)
@@ -119,4 +132,6 @@ function decodeAppended(r: Reader, size: number): NonNullable<SeenFile['appended
   return { from, digest, tail }
 }
 
-function malformed(): Error { return fail('EIO', 'log entry: the basis of an op is malformed') }
+function malformed(): Error {
+  return fail('EIO', 'log entry: the basis of an op is malformed')
+}

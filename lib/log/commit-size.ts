@@ -49,7 +49,9 @@ export class CommitSize {
   }
 
   /** Counts the changed rows, after work that is no op. `unwritten`: changed rows that SQLite has not seen yet. */
-  countRows(unwritten: number): void { this.#rows = (this.#totalChanges.get() as number) - this.#changes + unwritten }
+  countRows(unwritten: number): void {
+    this.#rows = (this.#totalChanges.get() as number) - this.#changes + unwritten
+  }
 
   committed(): void {
     this.#pages = this.#db.pages()

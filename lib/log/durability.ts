@@ -30,7 +30,10 @@ const SYNC_AFTER_MS = 2000
 const QUICK_SYNC_MS = 1
 
 /** Local index of an incarnation, and a seq of its log. */
-export interface EntryPlace { log: number; seq: number }
+export interface EntryPlace {
+  log: number
+  seq: number
+}
 
 /** As Journal. */
 export interface Committer {
@@ -49,7 +52,14 @@ export interface Committer {
   stop(error: Error): void
 }
 
-export interface DurabilityParts { db: Database; log: Log; timers: Timers; redo: RedoTail; batch: OpBatch; isMakingFiles(): boolean }
+export interface DurabilityParts {
+  db: Database
+  log: Log
+  timers: Timers
+  redo: RedoTail
+  batch: OpBatch
+  isMakingFiles(): boolean
+}
 
 export class Durability {
   readonly #journal: Committer
@@ -85,7 +95,9 @@ export class Durability {
   }
 
   /** The open transaction has a change that the redo file cannot hold. */
-  changedWithoutOp(): void { this.#opaque = true }
+  changedWithoutOp(): void {
+    this.#opaque = true
+  }
 
   /** The journal has committed. `isRedone`: the redo file has all of its ops. `isLive`: other devices wait for it. */
   committed(isRedone: boolean, isLive: boolean): void {
@@ -100,7 +112,9 @@ export class Durability {
   }
 
   /** Cancels the scheduled sync, because one begins that covers every commit so far, or the journal has ended. */
-  cancelSync(): void { this.#syncTimer.cancel() }
+  cancelSync(): void {
+    this.#syncTimer.cancel()
+  }
 
   /**
    * Resolves when everything appended so far survives power loss. `alone`: the
@@ -110,10 +124,12 @@ export class Durability {
   durable(alone = false): Promise<void> {
     if (this.#syncing === null) return alone && this.#syncMs < QUICK_SYNC_MS ? this.#now() : this.#round()
     // A sync is under way and may have started before our commit: share the round after it.
-    return (this.#queued ??= this.#syncing.catch(() => {}).then(() => {
-      this.#queued = null
-      return this.#round()
-    }))
+    return (this.#queued ??= this.#syncing
+      .catch(() => {})
+      .then(() => {
+        this.#queued = null
+        return this.#round()
+      }))
   }
 
   async #now(): Promise<void> {
@@ -148,7 +164,9 @@ export class Durability {
     const { number } = this.#p.redo
     if (!alone || this.#syncMs >= QUICK_SYNC_MS) return { number, done: this.#under(this.#p.redo.write()) }
     const start = this.#p.timers.nowMs()
-    try { this.#p.redo.writeNow() } catch (e) {
+    try {
+      this.#p.redo.writeNow()
+    } catch (e) {
       this.#journal.stop(e as Error)
       throw e
     }
@@ -158,7 +176,11 @@ export class Durability {
 
   #round(): Promise<void> {
     let way: 'nothing' | 'redo' | 'commit'
-    try { way = this.#prepare() } catch (e) { return Promise.reject(e) }
+    try {
+      way = this.#prepare()
+    } catch (e) {
+      return Promise.reject(e)
+    }
     if (way === 'nothing') return Promise.resolve()
     return this.#under(way === 'redo' ? this.#p.redo.write() : this.#syncWal())
   }
@@ -166,12 +188,17 @@ export class Durability {
   /** Who comes while `writing` goes on shares the round after it. */
   #under(writing: Promise<void>): Promise<void> {
     const start = this.#p.timers.nowMs()
-    const round = writing.then(() => this.#took(this.#p.timers.nowMs() - start), (e: Error) => {
-      this.#journal.stop(e)
-      throw e
-    })
+    const round = writing.then(
+      () => this.#took(this.#p.timers.nowMs() - start),
+      (e: Error) => {
+        this.#journal.stop(e)
+        throw e
+      },
+    )
     this.#syncing = round
-    const done = () => { if (this.#syncing === round) this.#syncing = null }
+    const done = () => {
+      if (this.#syncing === round) this.#syncing = null
+    }
     round.then(done, done)
     return round
   }
@@ -196,7 +223,10 @@ export class Durability {
     if (room === 'none') return false
     if (room === 'turned') this.#due = true
     // After the reply.
-    if (this.#due) this.#p.timers.soon(() => { void this.#empty() })
+    if (this.#due)
+      this.#p.timers.soon(() => {
+        void this.#empty()
+      })
     return true
   }
 
@@ -212,7 +242,9 @@ export class Durability {
       }
       // Only when it would not take along what the redo file lacks.
       if (!this.#opaque && this.#p.redo.hasAll(this.#p.batch.count)) await this.settle()
-    } catch { /* who syncs the file is told, and stopped, every caller learns from check() */ } finally {
+    } catch {
+      /* who syncs the file is told, and stopped, every caller learns from check() */
+    } finally {
       this.#isEmptying = false
     }
   }
@@ -239,19 +271,27 @@ export class Durability {
    */
   entered(): Promise<EntryPlace> {
     if (this.#entering === null) return this.#enter()
-    return (this.#enteringNext ??= this.#entering.catch(() => {}).then(() => {
-      this.#enteringNext = null
-      return this.#journal.entered()
-    }))
+    return (this.#enteringNext ??= this.#entering
+      .catch(() => {})
+      .then(() => {
+        this.#enteringNext = null
+        return this.#journal.entered()
+      }))
   }
 
   #enter(): Promise<EntryPlace> {
-    try { this.#journal.end() } catch (e) { return Promise.reject(e) }
+    try {
+      this.#journal.end()
+    } catch (e) {
+      return Promise.reject(e)
+    }
     const place = { log: this.#journal.incarnation, seq: this.#p.log.head(this.#journal.incarnation).seq }
     if (this.#commits <= this.#durableCommit) return Promise.resolve(place)
     const round = this.#sync().then(() => place)
     this.#entering = round
-    const done = () => { if (this.#entering === round) this.#entering = null }
+    const done = () => {
+      if (this.#entering === round) this.#entering = null
+    }
     round.then(done, done)
     return round
   }
@@ -259,7 +299,9 @@ export class Durability {
   #settleLater(): void {
     // The next commit comes by itself where files are in the making, and is not to be hurried.
     const done = this.#p.isMakingFiles() ? this.#sync() : this.settle()
-    done.catch(() => { /* stopped; every caller learns from check() */ })
+    done.catch(() => {
+      /* stopped; every caller learns from check() */
+    })
   }
 
   #syncWal(): Promise<void> {

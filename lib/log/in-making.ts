@@ -30,9 +30,15 @@ export class InMaking {
     this.#nowMs = nowMs
   }
 
-  get isEmpty(): boolean { return this.#made.size === 0 }
-  get isDue(): boolean { return this.#dueMs !== undefined }
-  has(ino: number): boolean { return this.#made.has(ino) }
+  get isEmpty(): boolean {
+    return this.#made.size === 0
+  }
+  get isDue(): boolean {
+    return this.#dueMs !== undefined
+  }
+  has(ino: number): boolean {
+    return this.#made.has(ino)
+  }
 
   /** An op of the batch. */
   note(op: Op): void {
@@ -60,7 +66,9 @@ export class InMaking {
   }
 
   /** Before the batch ends; `but` one inode. */
-  flush(but: number): void { for (const ino of this.#made) if (ino !== but) this.#files.to.flush(ino) }
+  flush(but: number): void {
+    for (const ino of this.#made) if (ino !== but) this.#files.to.flush(ino)
+  }
 
   /** The batch has ended. Gives its files. */
   clear(): ReadonlySet<number> {

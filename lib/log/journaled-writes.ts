@@ -14,10 +14,16 @@ export interface JournaledWrite {
 }
 
 /** Up to record `upTo`, the tree has what was written to the file. */
-export interface Covered { ino: number; upTo: number }
+export interface Covered {
+  ino: number
+  upTo: number
+}
 
 /** As of a commit: all records after `last` are needed, and before that those of some files. In the index, as JSON. */
-interface State { last: number; still: [ino: number, after: number][] }
+interface State {
+  last: number
+  still: [ino: number, after: number][]
+}
 
 export class JournaledWrites {
   /** Files with writes that no content op has yet: up to which record one has, and the file's last. */
@@ -38,14 +44,22 @@ export class JournaledWrites {
   }
 
   /** By their numbers. */
-  get files(): number[] { return [...this.#files.keys()] }
+  get files(): number[] {
+    return [...this.#files.keys()]
+  }
 
-  has(ino: number): boolean { return this.#files.has(ino) }
+  has(ino: number): boolean {
+    return this.#files.has(ino)
+  }
 
   /** The file is gone, and nobody misses its bytes. */
-  drop(ino: number): void { this.#files.delete(ino) }
+  drop(ino: number): void {
+    this.#files.delete(ino)
+  }
 
-  get isEmpty(): boolean { return this.#files.size === 0 }
+  get isEmpty(): boolean {
+    return this.#files.size === 0
+  }
 
   /** Nothing up to this record is needed. `last`: the newest one. */
   doneTo(last: number): number {
@@ -69,7 +83,7 @@ export class LostWrites {
 
   /** `state`: as JournaledWrites.state gave it at that commit. */
   constructor(state: string | undefined) {
-    const { last, still } = state ? JSON.parse(state) as State : { last: 0, still: [] }
+    const { last, still } = state ? (JSON.parse(state) as State) : { last: 0, still: [] }
     this.last = last
     this.#still = new Map(still)
   }
@@ -82,5 +96,7 @@ export class LostWrites {
     this.#writes = this.#writes.filter(({ write, number }) => write.ino !== ino || number > upTo)
   }
 
-  get all(): JournaledWrite[] { return this.#writes.map(({ write }) => write) }
+  get all(): JournaledWrite[] {
+    return this.#writes.map(({ write }) => write)
+  }
 }

@@ -6,7 +6,10 @@
 import type { Log } from './log.js'
 
 /** A copy of a log: its index among the incarnations of `log`. */
-export interface Copy { log: Log; inc: number }
+export interface Copy {
+  log: Log
+  inc: number
+}
 
 /** The last entry that both have; undefined if it can not be told from what both still hold. */
 export function lastCommon(a: Copy, b: Copy): number | undefined {

@@ -35,7 +35,9 @@ export class OpBatch {
     this.#table = [incarnation]
   }
 
-  get bytes(): number { return this.#ops.length }
+  get bytes(): number {
+    return this.#ops.length
+  }
 
   add(op: Op): void {
     encodeOp(this.#ops, op, this.#codec)
@@ -44,7 +46,9 @@ export class OpBatch {
   }
 
   /** `nextOp` is the counter of the op after the batch. */
-  forRedo(nextOp: number): Parameters<RedoTail['record']>[0] { return { opCount: this.count, nextOp, ops: this.#ops, table: this.#table } }
+  forRedo(nextOp: number): Parameters<RedoTail['record']>[0] {
+    return { opCount: this.count, nextOp, ops: this.#ops, table: this.#table }
+  }
 
   /** Empties the batch, and returns its ops. */
   takeBack(): Op[] {
@@ -72,8 +76,17 @@ export class OpBatch {
     const context = this.#p.context().map(([other, seen]): [number, number] => [this.#codec.outgoing(other), seen])
     const sealed = sealer.sealOps(this.#ops.take(), entryAad(drive, incarnation, seq))
     const header = encodeHeader({
-      drive, incarnation, seq, previous: head.hash, clockMs, firstOp: first, opCount: count,
-      incarnations: this.#table.map((i) => log.incarnationId(i)), context, chunks: this.#chunks, opsHash: hashOf(sealed),
+      drive,
+      incarnation,
+      seq,
+      previous: head.hash,
+      clockMs,
+      firstOp: first,
+      opCount: count,
+      incarnations: this.#table.map((i) => log.incarnationId(i)),
+      context,
+      chunks: this.#chunks,
+      opsHash: hashOf(sealed),
     })
     log.append(inc, seq, header, sealer.sign(header), sealed)
     this.reset()

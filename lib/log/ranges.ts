@@ -6,8 +6,19 @@
  */
 import { isStorableTime, type Time } from '../clock.js'
 import {
-  MAX_ASIDE_LOGS, MAX_BLOCK_BYTES, MAX_CREATE_XATTRS, MAX_DEVICE_NAME_BYTES, MAX_FILE_BYTES, MAX_ORIGIN, MAX_PIECES, MAX_RECORD_NAME_BYTES,
-  MAX_SYMLINK_BYTES, MAX_VOTERS, MAX_XATTR_NAME_BYTES, MAX_XATTR_VALUE_BYTES, RECORD_BYTES,
+  MAX_ASIDE_LOGS,
+  MAX_BLOCK_BYTES,
+  MAX_CREATE_XATTRS,
+  MAX_DEVICE_NAME_BYTES,
+  MAX_FILE_BYTES,
+  MAX_ORIGIN,
+  MAX_PIECES,
+  MAX_RECORD_NAME_BYTES,
+  MAX_SYMLINK_BYTES,
+  MAX_VOTERS,
+  MAX_XATTR_NAME_BYTES,
+  MAX_XATTR_VALUE_BYTES,
+  RECORD_BYTES,
 } from '../limits.js'
 import { isMode, isWithin, MAX_U32, nameFault, S_IFLNK, S_IFMT, type Fault } from './fields.js'
 import type { Op } from './ops.js'
@@ -19,17 +30,29 @@ const NUL = 0
 export function faultOf(op: Op): Fault {
   switch (op.type) {
     case 'create':
-      return nameFault(op.name) || (isMode(op.mode) && isU32(op.uid) && isU32(op.gid) && isU32(op.rdev) && isStorableTime(op.time) ? '' : 'EINVAL') ||
-        targetFault(op.mode, op.target) || inheritedFault(op.xattrs ?? [])
-    case 'link': case 'unlink': return nameFault(op.name) || timeFault(op.time)
-    case 'rename': return nameFault(op.name) || nameFault(op.newName) || timeFault(op.time)
+      return (
+        nameFault(op.name) ||
+        (isMode(op.mode) && isU32(op.uid) && isU32(op.gid) && isU32(op.rdev) && isStorableTime(op.time)
+          ? ''
+          : 'EINVAL') ||
+        targetFault(op.mode, op.target) ||
+        inheritedFault(op.xattrs ?? [])
+      )
+    case 'link':
+    case 'unlink':
+      return nameFault(op.name) || timeFault(op.time)
+    case 'rename':
+      return nameFault(op.name) || nameFault(op.newName) || timeFault(op.time)
     case 'setattr': {
-      const isGood = (op.mode === undefined || isWithin(op.mode, MAX_PERMISSIONS)) && isOptionalU32(op.uid) && isOptionalU32(op.gid)
+      const isGood =
+        (op.mode === undefined || isWithin(op.mode, MAX_PERMISSIONS)) && isOptionalU32(op.uid) && isOptionalU32(op.gid)
       return isGood ? timeFault(op.atime, op.mtime, op.ctime) : 'EINVAL'
     }
     case 'content': {
       if (op.size > MAX_FILE_BYTES || op.pieces.length > MAX_PIECES) return 'EFBIG'
-      const isGood = isWithin(op.size, MAX_FILE_BYTES) && (op.cut === Infinity || (!op.appends && isWithin(op.cut, MAX_FILE_BYTES))) &&
+      const isGood =
+        isWithin(op.size, MAX_FILE_BYTES) &&
+        (op.cut === Infinity || (!op.appends && isWithin(op.cut, MAX_FILE_BYTES))) &&
         (op.again === undefined || (op.appends === true && op.again > 0 && isWithin(op.again, MAX_ORIGIN)))
       return isGood ? timeFault(op.mtime, op.ctime) : 'EINVAL'
     }
@@ -37,20 +60,35 @@ export function faultOf(op: Op): Fault {
       const isGood = op.mode === undefined || isWithin(op.mode, MAX_PERMISSIONS)
       return xattrFault(op.name, op.value) || (isGood ? timeFault(op.ctime) : 'EINVAL')
     }
-    case 'author': return op.name.length <= MAX_DEVICE_NAME_BYTES ? '' : 'EINVAL'
+    case 'author':
+      return op.name.length <= MAX_DEVICE_NAME_BYTES ? '' : 'EINVAL'
     case 'record': {
-      const isGood = op.name.length > 0 && op.name.length <= MAX_RECORD_NAME_BYTES && op.data.length === (op.action === 'append' ? RECORD_BYTES : 0)
+      const isGood =
+        op.name.length > 0 &&
+        op.name.length <= MAX_RECORD_NAME_BYTES &&
+        op.data.length === (op.action === 'append' ? RECORD_BYTES : 0)
       return isGood ? '' : 'EINVAL'
     }
     // Made by no program.
-    case 'call': case 'end': case 'stamp': return ''
-    case 'block': return op.bytes.length <= MAX_BLOCK_BYTES ? '' : 'EINVAL'
+    case 'call':
+    case 'end':
+    case 'stamp':
+      return ''
+    case 'block':
+      return op.bytes.length <= MAX_BLOCK_BYTES ? '' : 'EINVAL'
     case 'lock': {
-      const isGood = [op.start, op.pid, op.ask].every((n) => isWithin(n, Number.MAX_SAFE_INTEGER))
-        && (op.end === Infinity || isWithin(op.end, Number.MAX_SAFE_INTEGER)) && op.start < op.end
+      const isGood =
+        [op.start, op.pid, op.ask].every((n) => isWithin(n, Number.MAX_SAFE_INTEGER)) &&
+        (op.end === Infinity || isWithin(op.end, Number.MAX_SAFE_INTEGER)) &&
+        op.start < op.end
       return isGood ? '' : 'EINVAL'
     }
-    case 'aside': return isWithin(op.round, Number.MAX_SAFE_INTEGER) && op.logs.length <= MAX_ASIDE_LOGS && op.voters.length <= MAX_VOTERS ? '' : 'EINVAL'
+    case 'aside':
+      return isWithin(op.round, Number.MAX_SAFE_INTEGER) &&
+        op.logs.length <= MAX_ASIDE_LOGS &&
+        op.voters.length <= MAX_VOTERS
+        ? ''
+        : 'EINVAL'
   }
 }
 
@@ -82,6 +120,10 @@ function timeFault(...times: (Time | undefined)[]): Fault {
   return ''
 }
 
-function isU32(n: number): boolean { return isWithin(n, MAX_U32) }
+function isU32(n: number): boolean {
+  return isWithin(n, MAX_U32)
+}
 
-function isOptionalU32(n: number | undefined): boolean { return n === undefined || isU32(n) }
+function isOptionalU32(n: number | undefined): boolean {
+  return n === undefined || isU32(n)
+}

@@ -5,7 +5,11 @@
 import type { Database } from '../store/index/database.js'
 
 /** Counters of ops, from the first to the last. `incarnation`: its local index. */
-export interface Recovered { incarnation: number; from: number; to: number }
+export interface Recovered {
+  incarnation: number
+  from: number
+  to: number
+}
 
 const KEY = 'recovered'
 /** Crashes since the copy was made, mostly one. */
@@ -18,5 +22,5 @@ export function noteRecovered(db: Database, range: Recovered): void {
 
 export function recoveredIn(db: Database): Recovered[] {
   const known = db.getMeta(KEY) as string | undefined
-  return known ? JSON.parse(known) as Recovered[] : []
+  return known ? (JSON.parse(known) as Recovered[]) : []
 }

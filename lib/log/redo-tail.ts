@@ -13,10 +13,17 @@ import type { ContentOp, Op, PlacedChunk } from './ops.js'
 import { readRedo, RedoFile, SESSION_BYTES, type Batch, type RedoOwner } from './redo.js'
 
 /** `nextOp`: counter of the op that comes after it. */
-export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> { nextOp: number; ops: Writer }
+export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> {
+  nextOp: number
+  ops: Writer
+}
 
 /** What a crash took from the index. `last`: number of the last record. */
-export interface Lost { ops: Op[]; writes: JournaledWrite[]; last: number }
+export interface Lost {
+  ops: Op[]
+  writes: JournaledWrite[]
+  last: number
+}
 
 export class RedoTail {
   readonly #db: Database
@@ -49,9 +56,13 @@ export class RedoTail {
   }
 
   /** Of the record that was written last. */
-  get number(): number { return this.#last }
+  get number(): number {
+    return this.#last
+  }
 
-  hasAll(opCount: number): boolean { return this.#ops === opCount }
+  hasAll(opCount: number): boolean {
+    return this.#ops === opCount
+  }
 
   /** An op of the open batch. */
   add({ ino, chunks, covers }: ContentOp): void {
@@ -76,9 +87,20 @@ export class RedoTail {
   record(batch: OpenBatch, writes: JournaledWrite[], commit: number, synced: number): 'none' | 'same' | 'turned' {
     if (this.#file === null || this.#placed === null) return 'none'
     const opCount = batch.opCount - this.#ops
-    const room = this.#file.prepare({
-      firstOp: batch.nextOp - opCount, opCount, ops: batch.ops.since(this.#bytes), table: batch.table, chunks: this.#placed, covered: this.#covered, writes,
-    }, commit, synced, this.durableTo)
+    const room = this.#file.prepare(
+      {
+        firstOp: batch.nextOp - opCount,
+        opCount,
+        ops: batch.ops.since(this.#bytes),
+        table: batch.table,
+        chunks: this.#placed,
+        covered: this.#covered,
+        writes,
+      },
+      commit,
+      synced,
+      this.durableTo,
+    )
     if (room === 'none') return room
     this.#last = this.#file.number
     for (const { ino } of writes) this.writes.add(ino, this.#last)
@@ -87,9 +109,13 @@ export class RedoTail {
     return room
   }
 
-  write(): Promise<void> { return this.#file!.write() }
+  write(): Promise<void> {
+    return this.#file!.write()
+  }
 
-  writeNow(): void { this.#file!.writeNow() }
+  writeNow(): void {
+    this.#file!.writeNow()
+  }
 
   /** Within the transaction of a commit. */
   note(): void {
@@ -102,7 +128,9 @@ export class RedoTail {
   }
 
   /** The next batch begins. */
-  begin(): void { this.#reset(0, 0) }
+  begin(): void {
+    this.#reset(0, 0)
+  }
 
   #reset(ops: number, bytes: number): void {
     this.#ops = ops
@@ -129,7 +157,9 @@ export class RedoTail {
     for (const record of readRedo(path, session, this.#owner())) {
       const next = nextOp + ops.length
       if (record.firstOp > next || record.number > last + 1) {
-        process.emitWarning(`${path}: a record before op ${record.firstOp} is damaged; what followed the last good commit is lost`)
+        process.emitWarning(
+          `${path}: a record before op ${record.firstOp} is damaged; what followed the last good commit is lost`,
+        )
         break
       }
       last = Math.max(last, record.number)
@@ -141,7 +171,9 @@ export class RedoTail {
   }
 
   /** The next commit has all up to record `last`. */
-  recovered(last: number): void { this.#last = last }
+  recovered(last: number): void {
+    this.#last = last
+  }
 
   /** Whether a file was made just now. Its records bear the number of a session, which the commit to come makes known. */
   open(): boolean {
@@ -162,5 +194,7 @@ export class RedoTail {
   }
 
   /** May be called twice. */
-  close(): void { this.#file?.close() }
+  close(): void {
+    this.#file?.close()
+  }
 }

@@ -12,7 +12,9 @@ import { INO_HIGH } from './ops.js'
 /** The first spare counter, and the size of their range. Conflict copies have the numbers above it. */
 const SPARE = 2 ** 30
 
-export function isSpare(ino: number): boolean { return ino % INO_HIGH >= SPARE }
+export function isSpare(ino: number): boolean {
+  return ino % INO_HIGH >= SPARE
+}
 
 export class SpareNumbers {
   readonly #clock: Clock
@@ -27,11 +29,13 @@ export class SpareNumbers {
   next(incarnation: number): number {
     for (;;) {
       this.#last = Math.max(this.#last + 1, Math.floor(this.#clock.nowMs()))
-      const ino = incarnation * INO_HIGH + SPARE + this.#last % SPARE
+      const ino = incarnation * INO_HIGH + SPARE + (this.#last % SPARE)
       if (!this.#exists(ino)) return ino
     }
   }
 
   /** Whether a number from the counter is in use already, which is possible after a billion files. */
-  isTaken(ino: number): boolean { return isSpare(ino) && this.#exists(ino) }
+  isTaken(ino: number): boolean {
+    return isSpare(ino) && this.#exists(ino)
+  }
 }

@@ -9,6 +9,17 @@ serveThread<string, never>((path, post) => {
   const sql = connect(path, { readonly: true })
   sql.pragma('temp_store = MEMORY')
   sql.exec('BEGIN')
-  try { post(checkIndex(sql)) } finally { sql.close() }
-  return { take() { /* nothing more is asked */ }, end() { /* all is closed */ } }
+  try {
+    post(checkIndex(sql))
+  } finally {
+    sql.close()
+  }
+  return {
+    take() {
+      /* nothing more is asked */
+    },
+    end() {
+      /* all is closed */
+    },
+  }
 })

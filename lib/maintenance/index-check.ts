@@ -20,10 +20,17 @@ export interface IndexReport {
 }
 
 export function checkIndex(sql: Db): IndexReport {
-  const out: IndexReport = { problems: [], findings: [], segments: [], rows: { inode: 0, dentry: 0, extent: 0, chunk: 0 } }
+  const out: IndexReport = {
+    problems: [],
+    findings: [],
+    segments: [],
+    rows: { inode: 0, dentry: 0, extent: 0, chunk: 0 },
+  }
   /** A page that cannot be read is a finding, not the end. */
   const reading = (what: string, check: () => void): void => {
-    try { check() } catch (e) {
+    try {
+      check()
+    } catch (e) {
       const damage = understood(e)
       if (!damage) throw e
       out.problems.push({ kind: 'index', detail: `${what}: ${damage.message}`, mended: false })
@@ -37,9 +44,13 @@ export function checkIndex(sql: Db): IndexReport {
   reading('the tree', () => {
     out.findings = checkTree({ sql } as Database).map(({ mend, ...f }) => ({ ...f, isMendable: mend !== undefined }))
   })
-  reading('the places of chunks', () => { out.segments = sql.prepare('SELECT DISTINCT seg FROM chunk WHERE seg > 0').pluck().all() as number[] })
+  reading('the places of chunks', () => {
+    out.segments = sql.prepare('SELECT DISTINCT seg FROM chunk WHERE seg > 0').pluck().all() as number[]
+  })
   for (const table of ['inode', 'dentry', 'extent', 'chunk'] as const) {
-    reading(table, () => { out.rows[table] = sql.prepare(`SELECT count(*) FROM ${table}`).pluck().get() as number })
+    reading(table, () => {
+      out.rows[table] = sql.prepare(`SELECT count(*) FROM ${table}`).pluck().get() as number
+    })
   }
   return out
 }
@@ -48,7 +59,7 @@ const SCRIPT = new URL('./index-check-worker.js', import.meta.url)
 
 /** Of what was committed so far. */
 export async function checkIndexAside(db: Database): Promise<IndexReport> {
-  return await inThread(db.path) ?? checkIndex(db.sql)
+  return (await inThread(db.path)) ?? checkIndex(db.sql)
 }
 
 /** Undefined: no thread can be had, or it could not open the index. */
@@ -63,7 +74,9 @@ async function inThread(path: string): Promise<IndexReport | undefined> {
   try {
     return await new Promise<IndexReport | undefined>((resolve) => {
       worker.on('message', resolve)
-      worker.on('error', () => { /* 'exit' follows */ })
+      worker.on('error', () => {
+        /* 'exit' follows */
+      })
       worker.on('exit', () => resolve(undefined))
     })
   } finally {

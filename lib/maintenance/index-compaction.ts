@@ -15,12 +15,17 @@ const COMMIT_STEPS = 4
 const MIN_FREE_PAGES = 1024
 const MIN_FREE_SHARE = 0.1
 
-export interface IndexCompactorHost { readonly db: Database; readonly journal: Pick<Journal, 'stopped' | 'touched' | 'settle'> }
+export interface IndexCompactorHost {
+  readonly db: Database
+  readonly journal: Pick<Journal, 'stopped' | 'touched' | 'settle'>
+}
 
 export class IndexCompactor {
   readonly #p: IndexCompactorHost
 
-  constructor(host: IndexCompactorHost) { this.#p = host }
+  constructor(host: IndexCompactorHost) {
+    this.#p = host
+  }
 
   /** Whether so much is free that it is worth the work. False for an index that an older dfs made: SQLite cannot shrink it in steps. */
   get isWorthIt(): boolean {

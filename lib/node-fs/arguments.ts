@@ -5,20 +5,26 @@ import type { Path } from '../api.js'
 import { fail } from '../errors.js'
 
 /** Options, or an encoding alone. */
-export type Options<T> = (T & { encoding?: BufferEncoding | 'buffer' | null }) | BufferEncoding | 'buffer' | null | undefined
+export type Options<T> =
+  (T & { encoding?: BufferEncoding | 'buffer' | null }) | BufferEncoding | 'buffer' | null | undefined
 
 export function optionsOf<T>(options: Options<T>): T & { encoding?: BufferEncoding | 'buffer' | null } {
-  return (typeof options === 'string' ? { encoding: options } : options ?? {}) as T & { encoding?: BufferEncoding | 'buffer' | null }
+  return (typeof options === 'string' ? { encoding: options } : (options ?? {})) as T & {
+    encoding?: BufferEncoding | 'buffer' | null
+  }
 }
 
 /** EINVAL for what is none, such as a file handle of node's: those are of this machine. */
 export function pathOf(path: PathLike): Path {
   if (path instanceof URL) return fileURLToPath(path)
-  if (typeof path !== 'string' && !Buffer.isBuffer(path)) throw fail('EINVAL', 'a path is a string, a Buffer or a file: URL')
+  if (typeof path !== 'string' && !Buffer.isBuffer(path))
+    throw fail('EINVAL', 'a path is a string, a Buffer or a file: URL')
   return path
 }
 
-export function modeOf(mode: Mode | null | undefined): number | undefined { return typeof mode === 'string' ? parseInt(mode, 8) : mode ?? undefined }
+export function modeOf(mode: Mode | null | undefined): number | undefined {
+  return typeof mode === 'string' ? parseInt(mode, 8) : (mode ?? undefined)
+}
 
 /** Seconds since 1970, or a date, to milliseconds. */
 export function msOf(time: TimeLike): number {
@@ -31,15 +37,25 @@ export function encoded(bytes: Buffer, encoding: BufferEncoding | 'buffer' | nul
   return encoding === 'buffer' || !encoding ? bytes : bytes.toString(encoding)
 }
 
-export type Data = string | NodeJS.ArrayBufferView | Iterable<string | NodeJS.ArrayBufferView> | AsyncIterable<string | NodeJS.ArrayBufferView>
+export type Data =
+  | string
+  | NodeJS.ArrayBufferView
+  | Iterable<string | NodeJS.ArrayBufferView>
+  | AsyncIterable<string | NodeJS.ArrayBufferView>
 
-export function bytesOf(data: string | NodeJS.ArrayBufferView, encoding: BufferEncoding | 'buffer' | null | undefined): Buffer {
-  if (typeof data === 'string') return Buffer.from(data, encoding === 'buffer' ? undefined : encoding ?? undefined)
+export function bytesOf(
+  data: string | NodeJS.ArrayBufferView,
+  encoding: BufferEncoding | 'buffer' | null | undefined,
+): Buffer {
+  if (typeof data === 'string') return Buffer.from(data, encoding === 'buffer' ? undefined : (encoding ?? undefined))
   if (!ArrayBuffer.isView(data)) throw fail('EINVAL', 'only text and bytes can be written')
   return Buffer.from(data.buffer, data.byteOffset, data.byteLength)
 }
 
-export async function* piecesOf(data: Data, encoding: BufferEncoding | 'buffer' | null | undefined): AsyncGenerator<Buffer> {
+export async function* piecesOf(
+  data: Data,
+  encoding: BufferEncoding | 'buffer' | null | undefined,
+): AsyncGenerator<Buffer> {
   if (typeof data === 'string' || ArrayBuffer.isView(data)) yield bytesOf(data, encoding)
   else for await (const part of data) yield bytesOf(part, encoding)
 }

@@ -6,8 +6,10 @@ import { ifThere, isDfsError } from '../errors.js'
 import { nodeError } from './errors.js'
 import { joined, parentOf } from './paths.js'
 
-type Fs = Pick<typeof node,
-  'chmod' | 'copyFile' | 'lstat' | 'mkdir' | 'readdir' | 'readlink' | 'stat' | 'symlink' | 'unlink' | 'utimes'>
+type Fs = Pick<
+  typeof node,
+  'chmod' | 'copyFile' | 'lstat' | 'mkdir' | 'readdir' | 'readlink' | 'stat' | 'symlink' | 'unlink' | 'utimes'
+>
 
 export async function copyTree(fs: Fs, from: Buffer, to: Buffer, options: CopyOptions): Promise<void> {
   const { filter } = options
@@ -47,7 +49,7 @@ async function copyOne(fs: Fs, from: Buffer, to: Buffer, options: CopyOptions): 
     if (!there) await fs.mkdir(to)
     for (const name of await fs.readdir(from, { encoding: 'buffer' })) {
       const [child, copy] = [joined(from, name), joined(to, name)]
-      if (!filter || await filter(child.toString(), copy.toString())) await copyOne(fs, child, copy, options)
+      if (!filter || (await filter(child.toString(), copy.toString()))) await copyOne(fs, child, copy, options)
     }
     if (!there) await fs.chmod(to, source.mode)
   } else if (source.isSymbolicLink()) await copyLink(fs, from, to, there !== undefined, options)
@@ -63,7 +65,11 @@ async function copyOne(fs: Fs, from: Buffer, to: Buffer, options: CopyOptions): 
 
 /** A relative one leads to the same as before, unless it is to be copied as it is. */
 async function copyLink(
-  fs: Fs, from: Buffer, to: Buffer, isThere: boolean, { verbatimSymlinks = false }: CopyOptions,
+  fs: Fs,
+  from: Buffer,
+  to: Buffer,
+  isThere: boolean,
+  { verbatimSymlinks = false }: CopyOptions,
 ): Promise<void> {
   const text = (await fs.readlink(from, { encoding: 'buffer' })).toString('latin1')
   const target = verbatimSymlinks || isAbsolute(text) ? text : resolve('/', parentOf(from).toString('latin1'), text)

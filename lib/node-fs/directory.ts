@@ -43,7 +43,9 @@ export class Directory implements DriveDirectory {
   #isClosed = false
 
   private constructor(
-    path: string, entries: AsyncGenerator<Found, void>, encoding: BufferEncoding | 'buffer',
+    path: string,
+    entries: AsyncGenerator<Found, void>,
+    encoding: BufferEncoding | 'buffer',
     first: IteratorResult<Found, void>,
   ) {
     this.path = path
@@ -54,7 +56,10 @@ export class Directory implements DriveDirectory {
 
   /** ENOENT, ENOTDIR. */
   static async open(
-    drive: DriveApi, path: Buffer, isRecursive: boolean, encoding: BufferEncoding | 'buffer',
+    drive: DriveApi,
+    path: Buffer,
+    isRecursive: boolean,
+    encoding: BufferEncoding | 'buffer',
   ): Promise<Directory> {
     const entries = entriesOf(drive, path, isRecursive)
     return new Directory(path.toString(), entries, encoding, await entries.next())
@@ -62,7 +67,7 @@ export class Directory implements DriveDirectory {
 
   async read(): Promise<NodeDirent | null> {
     this.#check()
-    const next = this.#first ?? await this.#entries.next()
+    const next = this.#first ?? (await this.#entries.next())
     this.#first = undefined
     return next.done ? null : direntOf(next.value, this.#encoding)
   }

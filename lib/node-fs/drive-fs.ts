@@ -28,11 +28,43 @@ const MAX_TRIES = 100
 /** A path, or a file of this drive that is open. */
 type Target = PathLike | DriveFileHandle
 
-export interface DriveFs extends Pick<typeof node,
-  'access' | 'chmod' | 'chown' | 'constants' | 'copyFile' | 'cp' | 'lchmod' | 'lchown' | 'link' | 'lstat' | 'lutimes' | 'mkdir' | 'mkdtemp' | 'readdir' | 'readlink' | 'realpath' | 'rename' | 'rm' |
-  'rmdir' | 'stat' | 'statfs' | 'symlink' | 'truncate' | 'unlink' | 'utimes' | 'watch'> {
-  readFile(path: Target, options?: { encoding?: null; flag?: string | number; signal?: AbortSignal } | null): Promise<Buffer>
-  readFile(path: Target, options: BufferEncoding | { encoding: BufferEncoding; flag?: string | number; signal?: AbortSignal }): Promise<string>
+export interface DriveFs extends Pick<
+  typeof node,
+  | 'access'
+  | 'chmod'
+  | 'chown'
+  | 'constants'
+  | 'copyFile'
+  | 'cp'
+  | 'lchmod'
+  | 'lchown'
+  | 'link'
+  | 'lstat'
+  | 'lutimes'
+  | 'mkdir'
+  | 'mkdtemp'
+  | 'readdir'
+  | 'readlink'
+  | 'realpath'
+  | 'rename'
+  | 'rm'
+  | 'rmdir'
+  | 'stat'
+  | 'statfs'
+  | 'symlink'
+  | 'truncate'
+  | 'unlink'
+  | 'utimes'
+  | 'watch'
+> {
+  readFile(
+    path: Target,
+    options?: { encoding?: null; flag?: string | number; signal?: AbortSignal } | null,
+  ): Promise<Buffer>
+  readFile(
+    path: Target,
+    options: BufferEncoding | { encoding: BufferEncoding; flag?: string | number; signal?: AbortSignal },
+  ): Promise<string>
   readFile(path: Target, options?: Options<{ flag?: string | number; signal?: AbortSignal }>): Promise<string | Buffer>
   writeFile(path: Target, data: Data, options?: Options<Writing>): Promise<void>
   appendFile(path: Target, data: Data, options?: Options<Writing>): Promise<void>
@@ -42,7 +74,12 @@ export interface DriveFs extends Pick<typeof node,
   createWriteStream(path: PathLike, options?: WriteStreamOptions): Writable
 }
 
-interface Writing { mode?: Mode; flag?: string | number; signal?: AbortSignal; flush?: boolean }
+interface Writing {
+  mode?: Mode
+  flag?: string | number
+  signal?: AbortSignal
+  flush?: boolean
+}
 
 export function fsOf(drive: DriveApi): DriveFs {
   const open = async (path: PathLike, flags?: string | number, mode?: Mode): Promise<OpenFile> => {
@@ -53,7 +90,12 @@ export function fsOf(drive: DriveApi): DriveFs {
     }
   }
 
-  const withFile = async <T>(target: Target, flags: string | number, mode: Mode | undefined, work: (file: OpenFile) => Promise<T>): Promise<T> => {
+  const withFile = async <T>(
+    target: Target,
+    flags: string | number,
+    mode: Mode | undefined,
+    work: (file: OpenFile) => Promise<T>,
+  ): Promise<T> => {
     if (target instanceof OpenFile) return work(target)
     const file = await open(target as PathLike, flags, mode)
     try {
@@ -63,20 +105,26 @@ export function fsOf(drive: DriveApi): DriveFs {
     }
   }
 
-  const put = (standard: string) => async (path: Target, data: Data, options?: Options<Writing>): Promise<void> => {
-    const { mode, flag, ...rest } = optionsOf(options)
-    checkAborted(rest.signal)
-    await withFile(path, flag ?? standard, mode, (file) => file.writeFile(data, rest))
-  }
+  const put =
+    (standard: string) =>
+    async (path: Target, data: Data, options?: Options<Writing>): Promise<void> => {
+      const { mode, flag, ...rest } = optionsOf(options)
+      checkAborted(rest.signal)
+      await withFile(path, flag ?? standard, mode, (file) => file.writeFile(data, rest))
+    }
 
   /** The first folder that it had to make. */
-  const mkdir = async (path: PathLike, options?: Mode | { recursive?: boolean; mode?: Mode } | null): Promise<string | undefined> => {
+  const mkdir = async (
+    path: PathLike,
+    options?: Mode | { recursive?: boolean; mode?: Mode } | null,
+  ): Promise<string | undefined> => {
     const { recursive = false, mode } = typeof options === 'object' && options !== null ? options : { mode: options }
     const bits = modeOf(mode)
     const target = pathOf(path)
     const first = recursive ? await firstMissing(drive, target) : undefined
     if (recursive && first === undefined) {
-      if ((await drive.stat(target)).type !== 'directory') throw fail('EEXIST', `${target.toString()}: it exists already`)
+      if ((await drive.stat(target)).type !== 'directory')
+        throw fail('EEXIST', `${target.toString()}: it exists already`)
       return undefined
     }
     await drive.mkdir(target, { recursive, ...(bits !== undefined && { mode: bits }) })
@@ -85,7 +133,8 @@ export function fsOf(drive: DriveApi): DriveFs {
 
   const mkdtemp = async (prefix: string, options?: Options<object>): Promise<Buffer | string> => {
     for (let n = 0; ; n++) {
-      const path = prefix + Array.from({ length: 6 }, () => LETTERS[Math.floor(Math.random() * LETTERS.length)]).join('')
+      const path =
+        prefix + Array.from({ length: 6 }, () => LETTERS[Math.floor(Math.random() * LETTERS.length)]).join('')
       try {
         await drive.mkdir(path, { mode: 0o700 })
         return encoded(Buffer.from(path), optionsOf(options).encoding ?? 'utf8')
@@ -95,11 +144,15 @@ export function fsOf(drive: DriveApi): DriveFs {
     }
   }
 
-  const rm = async (path: PathLike, { recursive = false, force = false }: { recursive?: boolean; force?: boolean } = {}): Promise<void> => {
+  const rm = async (
+    path: PathLike,
+    { recursive = false, force = false }: { recursive?: boolean; force?: boolean } = {},
+  ): Promise<void> => {
     try {
       await drive.rm(pathOf(path), { recursive, force })
     } catch (error) {
-      if ((error as { code?: string }).code === 'EISDIR') throw nodeError('ERR_FS_EISDIR', `${path.toString()} is a folder; give { recursive: true }`)
+      if ((error as { code?: string }).code === 'EISDIR')
+        throw nodeError('ERR_FS_EISDIR', `${path.toString()} is a folder; give { recursive: true }`)
       throw error
     }
   }
@@ -109,42 +162,63 @@ export function fsOf(drive: DriveApi): DriveFs {
     const { files, disk } = await drive.status()
     const free = Math.floor(disk.freeBytes / BLOCK_BYTES)
     const blocks = free + Math.ceil((disk.segments + disk.index + disk.wal) / BLOCK_BYTES)
-    const found = { type: FUSE_TYPE, bsize: BLOCK_BYTES, frsize: BLOCK_BYTES, blocks, bfree: free, bavail: free, files: MAX_INODES, ffree: MAX_INODES - files }
+    const found = {
+      type: FUSE_TYPE,
+      bsize: BLOCK_BYTES,
+      frsize: BLOCK_BYTES,
+      blocks,
+      bfree: free,
+      bavail: free,
+      files: MAX_INODES,
+      ffree: MAX_INODES - files,
+    }
     return bigint ? bigFields(found) : found
   }
 
-  const setTimes = async (path: Path, atime: TimeLike, mtime: TimeLike): Promise<void> => drive.utimes(path, msOf(atime), msOf(mtime))
+  const setTimes = async (path: Path, atime: TimeLike, mtime: TimeLike): Promise<void> =>
+    drive.utimes(path, msOf(atime), msOf(mtime))
 
   const calls = {
-    mkdir, rm, statfs,
+    mkdir,
+    rm,
+    statfs,
     readdir: async (path: PathLike, options?: Options<{ withFileTypes?: boolean; recursive?: boolean }>) => {
       const { encoding, withFileTypes = false, recursive = false } = optionsOf(options)
       const found: unknown[] = []
-      for await (const entry of entriesOf(drive, Buffer.from(pathOf(path)), recursive)) found.push(withFileTypes ? direntOf(entry, encoding ?? 'utf8') : encoded(entry.below, encoding ?? 'utf8'))
+      for await (const entry of entriesOf(drive, Buffer.from(pathOf(path)), recursive))
+        found.push(withFileTypes ? direntOf(entry, encoding ?? 'utf8') : encoded(entry.below, encoding ?? 'utf8'))
       return found
     },
     opendir: async (path: PathLike, options?: Options<{ recursive?: boolean }>) => {
       const { encoding, recursive = false } = optionsOf(options)
       return Directory.open(drive, Buffer.from(pathOf(path)), recursive, encoding ?? 'utf8')
     },
-    stat: async (path: PathLike, options?: { bigint?: boolean }) => (options?.bigint ? bigStats : nodeStats)(await drive.stat(pathOf(path))),
-    lstat: async (path: PathLike, options?: { bigint?: boolean }) => (options?.bigint ? bigStats : nodeStats)(await drive.lstat(pathOf(path))),
-    realpath: async (path: PathLike, options?: Options<object>) => encoded(await realPath(drive, pathOf(path)), optionsOf(options).encoding ?? 'utf8'),
+    stat: async (path: PathLike, options?: { bigint?: boolean }) =>
+      (options?.bigint ? bigStats : nodeStats)(await drive.stat(pathOf(path))),
+    lstat: async (path: PathLike, options?: { bigint?: boolean }) =>
+      (options?.bigint ? bigStats : nodeStats)(await drive.lstat(pathOf(path))),
+    realpath: async (path: PathLike, options?: Options<object>) =>
+      encoded(await realPath(drive, pathOf(path)), optionsOf(options).encoding ?? 'utf8'),
     access: async (path: PathLike, mode = constants.F_OK) => {
       // A drive checks no owners: who has it may all, but run what nobody may.
       const stats = await drive.stat(pathOf(path))
-      if (mode & constants.X_OK && stats.type === 'file' && !(stats.mode & 0o111)) throw fail('EACCES', `${pathOf(path).toString()}: it is no program`)
+      if (mode & constants.X_OK && stats.type === 'file' && !(stats.mode & 0o111))
+        throw fail('EACCES', `${pathOf(path).toString()}: it is no program`)
     },
-    rmdir: async (path: PathLike, { recursive = false }: { recursive?: boolean } = {}) => drive.rm(pathOf(path), recursive ? { recursive } : { isEmptyDirectory: true }),
+    rmdir: async (path: PathLike, { recursive = false }: { recursive?: boolean } = {}) =>
+      drive.rm(pathOf(path), recursive ? { recursive } : { isEmptyDirectory: true }),
     unlink: async (path: PathLike) => drive.rm(pathOf(path)),
     rename: async (from: PathLike, to: PathLike) => drive.rename(pathOf(from), pathOf(to)),
     link: async (existing: PathLike, path: PathLike) => drive.link(pathOf(existing), pathOf(path)),
     symlink: async (target: PathLike, path: PathLike) => drive.symlink(pathOf(target), pathOf(path)),
-    readlink: async (path: PathLike, options?: Options<object>) => encoded(await drive.readlink(pathOf(path)), optionsOf(options).encoding ?? 'utf8'),
+    readlink: async (path: PathLike, options?: Options<object>) =>
+      encoded(await drive.readlink(pathOf(path)), optionsOf(options).encoding ?? 'utf8'),
     chmod: async (path: PathLike, mode: Mode) => drive.chmod(pathOf(path), modeOf(mode)!),
-    chown: async (path: PathLike, uid: number, gid: number) => drive.chown(await followed(drive, pathOf(path)), uid, gid),
+    chown: async (path: PathLike, uid: number, gid: number) =>
+      drive.chown(await followed(drive, pathOf(path)), uid, gid),
     lchown: async (path: PathLike, uid: number, gid: number) => drive.chown(pathOf(path), uid, gid),
-    utimes: async (path: PathLike, atime: TimeLike, mtime: TimeLike) => setTimes(await followed(drive, pathOf(path)), atime, mtime),
+    utimes: async (path: PathLike, atime: TimeLike, mtime: TimeLike) =>
+      setTimes(await followed(drive, pathOf(path)), atime, mtime),
     lutimes: async (path: PathLike, atime: TimeLike, mtime: TimeLike) => setTimes(pathOf(path), atime, mtime),
     copyFile: async (from: PathLike, to: PathLike, mode = 0) => {
       const source = await drive.stat(pathOf(from))
@@ -158,36 +232,57 @@ export function fsOf(drive: DriveApi): DriveFs {
     },
   }
   const functions = {
-    ...describing(calls), constants, writeFile: put('w'), appendFile: put('a'), mkdtemp,
+    ...describing(calls),
+    constants,
+    writeFile: put('w'),
+    appendFile: put('a'),
+    mkdtemp,
     readFile: async (path: Target, options?: Options<{ flag?: string | number; signal?: AbortSignal }>) => {
       const { flag = 'r', ...rest } = optionsOf(options)
       checkAborted(rest.signal)
       return withFile(path, flag, undefined, (file) => file.readFile(rest))
     },
     truncate: async (path: PathLike, length = 0) => withFile(path, 'r+', undefined, (file) => file.truncate(length)),
-    cp: async (from: string | URL, to: string | URL, options: CopyOptions = {}) => copyTree(functions, rooted(pathOf(from)), rooted(pathOf(to)), options),
+    cp: async (from: string | URL, to: string | URL, options: CopyOptions = {}) =>
+      copyTree(functions, rooted(pathOf(from)), rooted(pathOf(to)), options),
     // As on Linux.
-    lchmod: async () => { throw nodeError('ERR_METHOD_NOT_IMPLEMENTED', 'The lchmod() method is not implemented') },
-    watch: (path: PathLike, options?: Options<object>) => watchPath(drive, Buffer.from(pathOf(path)), optionsOf(options)),
+    lchmod: async () => {
+      throw nodeError('ERR_METHOD_NOT_IMPLEMENTED', 'The lchmod() method is not implemented')
+    },
+    watch: (path: PathLike, options?: Options<object>) =>
+      watchPath(drive, Buffer.from(pathOf(path)), optionsOf(options)),
     open,
-    createReadStream: (path: PathLike, options?: ReadStreamOptions) => readStream(() => open(path, options?.flags), options),
-    createWriteStream: (path: PathLike, options?: WriteStreamOptions) => writeStream(() => open(path, options?.flags ?? 'w', options?.mode), options),
-  // What each gives depends on its options: node's types say so in overloads, which an object like this cannot have.
+    createReadStream: (path: PathLike, options?: ReadStreamOptions) =>
+      readStream(() => open(path, options?.flags), options),
+    createWriteStream: (path: PathLike, options?: WriteStreamOptions) =>
+      writeStream(() => open(path, options?.flags ?? 'w', options?.mode), options),
+    // What each gives depends on its options: node's types say so in overloads, which an object like this cannot have.
   } as unknown as DriveFs
   return functions
 }
 
 /** The names that node gives to the calls of the system, where they are others. */
-const SYSCALLS: Record<string, string> = { readdir: 'scandir', utimes: 'utime', lutimes: 'lutime', copyFile: 'copyfile', rm: 'lstat' }
+const SYSCALLS: Record<string, string> = {
+  readdir: 'scandir',
+  utimes: 'utime',
+  lutimes: 'lutime',
+  copyFile: 'copyfile',
+  rm: 'lstat',
+}
 const OF_TWO_PATHS = ['rename', 'link', 'symlink', 'copyFile']
 
 /** The same functions, whose errors say what node's do. */
 function describing<T extends Record<string, (...args: never[]) => Promise<unknown>>>(calls: T): T {
-  return Object.fromEntries(Object.entries(calls).map(([name, call]) => [name, async (...args: never[]) => {
-    try {
-      return await call(...args)
-    } catch (error) {
-      throw described(error, SYSCALLS[name] ?? name, args[0], OF_TWO_PATHS.includes(name) ? args[1] : undefined)
-    }
-  }])) as T
+  return Object.fromEntries(
+    Object.entries(calls).map(([name, call]) => [
+      name,
+      async (...args: never[]) => {
+        try {
+          return await call(...args)
+        } catch (error) {
+          throw described(error, SYSCALLS[name] ?? name, args[0], OF_TWO_PATHS.includes(name) ? args[1] : undefined)
+        }
+      },
+    ]),
+  ) as T
 }

@@ -25,4 +25,6 @@ export function described(error: unknown, syscall: string, path?: unknown, dest?
   return Object.assign(error, { errno, syscall, ...paths })
 }
 
-function textOf(path: unknown): string { return Buffer.isBuffer(path) ? path.toString() : String(path) }
+function textOf(path: unknown): string {
+  return Buffer.isBuffer(path) ? path.toString() : String(path)
+}

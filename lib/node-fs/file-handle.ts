@@ -12,17 +12,45 @@ import { bigStats, nodeStats } from './stats.js'
 import { PIECE_BYTES, readStream, writeStream, type ReadStreamOptions, type WriteStreamOptions } from './streams.js'
 
 /** Without what belongs to a file descriptor of this machine. */
-export type DriveFileHandle = Pick<NodeFileHandle,
-  'appendFile' | 'chmod' | 'chown' | 'close' | 'datasync' | 'read' | 'readFile' | 'readLines' | 'readv' | 'stat' | 'sync' | 'truncate' | 'utimes' | 'write' | 'writeFile' | 'writev' | typeof Symbol.asyncDispose> & {
+export type DriveFileHandle = Pick<
+  NodeFileHandle,
+  | 'appendFile'
+  | 'chmod'
+  | 'chown'
+  | 'close'
+  | 'datasync'
+  | 'read'
+  | 'readFile'
+  | 'readLines'
+  | 'readv'
+  | 'stat'
+  | 'sync'
+  | 'truncate'
+  | 'utimes'
+  | 'write'
+  | 'writeFile'
+  | 'writev'
+  | typeof Symbol.asyncDispose
+> & {
   createReadStream(options?: ReadStreamOptions): Readable
   createWriteStream(options?: WriteStreamOptions): Writable
 }
 
-interface Place { offset?: number | null; length?: number | null; position?: number | bigint | null }
+interface Place {
+  offset?: number | null
+  length?: number | null
+  position?: number | bigint | null
+}
 type Writing = Options<{ signal?: AbortSignal; flush?: boolean }>
 
 /** What open(2) is to do. Whoever may write may read, too. */
-interface Wish { write?: boolean; create?: boolean; exclusive?: boolean; truncate?: boolean; append?: boolean }
+interface Wish {
+  write?: boolean
+  create?: boolean
+  exclusive?: boolean
+  truncate?: boolean
+  append?: boolean
+}
 
 const write = true
 const create = true
@@ -31,8 +59,16 @@ const truncate = true
 const append = true
 /** As node knows them, without 's' for synchronous and with the letters of 'ax' and 'wx' in this order. */
 const FLAGS: Record<string, Wish> = {
-  'r': {}, 'r+': { write }, 'w': { write, create, truncate }, 'w+': { write, create, truncate }, 'wx': { write, create, exclusive }, 'wx+': { write, create, exclusive },
-  'a': { write, create, append }, 'a+': { write, create, append }, 'ax': { write, create, append, exclusive }, 'ax+': { write, create, append, exclusive },
+  r: {},
+  'r+': { write },
+  w: { write, create, truncate },
+  'w+': { write, create, truncate },
+  wx: { write, create, exclusive },
+  'wx+': { write, create, exclusive },
+  a: { write, create, append },
+  'a+': { write, create, append },
+  ax: { write, create, append, exclusive },
+  'ax+': { write, create, append, exclusive },
 }
 
 function wishOf(flags: string | number): Wish {
@@ -43,10 +79,21 @@ function wishOf(flags: string | number): Wish {
   }
   const has = (bits: number): boolean => (flags & bits) !== 0
   const { O_APPEND, O_CREAT, O_EXCL, O_RDWR, O_TRUNC, O_WRONLY } = constants
-  return { write: has(O_WRONLY | O_RDWR), create: has(O_CREAT), exclusive: has(O_CREAT) && has(O_EXCL), truncate: has(O_TRUNC), append: has(O_APPEND) }
+  return {
+    write: has(O_WRONLY | O_RDWR),
+    create: has(O_CREAT),
+    exclusive: has(O_CREAT) && has(O_EXCL),
+    truncate: has(O_TRUNC),
+    append: has(O_APPEND),
+  }
 }
 
-export async function openFile(drive: DriveApi, path: Path, flags: string | number = 'r', mode = 0o666): Promise<OpenFile> {
+export async function openFile(
+  drive: DriveApi,
+  path: Path,
+  flags: string | number = 'r',
+  mode = 0o666,
+): Promise<OpenFile> {
   // As node creates files under the usual umask.
   return new OpenFile(drive, path, await openAs(drive, path, wishOf(flags), mode & ~0o022))
 }
@@ -93,12 +140,23 @@ export class OpenFile {
   }
 
   /** Where reads and writes without a position go on. */
-  get place(): number { return this.#at }
+  get place(): number {
+    return this.#at
+  }
 
-  async read<T extends NodeJS.ArrayBufferView>(first?: T | (Place & { buffer?: T }) | null, second?: number | Place | null, length?: number | null, position?: number | bigint | null): Promise<{ bytesRead: number; buffer: T }> {
+  async read<T extends NodeJS.ArrayBufferView>(
+    first?: T | (Place & { buffer?: T }) | null,
+    second?: number | Place | null,
+    length?: number | null,
+    position?: number | bigint | null,
+  ): Promise<{ bytesRead: number; buffer: T }> {
     const isBuffer = ArrayBuffer.isView(first)
     const buffer = (isBuffer ? first : first?.buffer) ?? (Buffer.alloc(16_384) as unknown as T)
-    const place: Place = isBuffer ? (typeof second === 'object' && second !== null ? second : { offset: second, length, position }) : first ?? {}
+    const place: Place = isBuffer
+      ? typeof second === 'object' && second !== null
+        ? second
+        : { offset: second, length, position }
+      : (first ?? {})
     const into = bytesOf(buffer, null).subarray(place.offset ?? 0)
     const wanted = Math.min(place.length ?? into.length, into.length)
     const at = placeOf(place.position)
@@ -108,10 +166,20 @@ export class OpenFile {
     return { bytesRead: bytes.length, buffer }
   }
 
-  async write<T extends NodeJS.ArrayBufferView | string>(data: T, second?: number | Place | null, third?: number | BufferEncoding | null, position?: number | null): Promise<{ bytesWritten: number; buffer: T }> {
+  async write<T extends NodeJS.ArrayBufferView | string>(
+    data: T,
+    second?: number | Place | null,
+    third?: number | BufferEncoding | null,
+    position?: number | null,
+  ): Promise<{ bytesWritten: number; buffer: T }> {
     const isText = typeof data === 'string'
     // Text: position, encoding. Bytes: offset, length, position, or these in an object.
-    const place: Place = typeof second === 'object' && second !== null ? second : isText ? { position: second } : { offset: second, length: third as number | null | undefined, position }
+    const place: Place =
+      typeof second === 'object' && second !== null
+        ? second
+        : isText
+          ? { position: second }
+          : { offset: second, length: third as number | null | undefined, position }
     const all = bytesOf(data, isText ? (third as BufferEncoding | null | undefined) : null)
     const from = place.offset ?? 0
     const bytes = all.subarray(from, from + (place.length ?? all.length))
@@ -121,16 +189,40 @@ export class OpenFile {
     return { bytesWritten: bytes.length, buffer: data }
   }
 
-  async readv<T extends readonly NodeJS.ArrayBufferView[]>(buffers: T, position?: number | null): Promise<{ bytesRead: number; buffers: T }> {
-    return { bytesRead: await this.#each(buffers, position, async (buffer, at) => (await this.read(buffer, 0, undefined, at)).bytesRead), buffers }
+  async readv<T extends readonly NodeJS.ArrayBufferView[]>(
+    buffers: T,
+    position?: number | null,
+  ): Promise<{ bytesRead: number; buffers: T }> {
+    return {
+      bytesRead: await this.#each(
+        buffers,
+        position,
+        async (buffer, at) => (await this.read(buffer, 0, undefined, at)).bytesRead,
+      ),
+      buffers,
+    }
   }
 
-  async writev<T extends readonly NodeJS.ArrayBufferView[]>(buffers: T, position?: number | null): Promise<{ bytesWritten: number; buffers: T }> {
-    return { bytesWritten: await this.#each(buffers, position, async (buffer, at) => (await this.write(buffer, 0, undefined, at)).bytesWritten), buffers }
+  async writev<T extends readonly NodeJS.ArrayBufferView[]>(
+    buffers: T,
+    position?: number | null,
+  ): Promise<{ bytesWritten: number; buffers: T }> {
+    return {
+      bytesWritten: await this.#each(
+        buffers,
+        position,
+        async (buffer, at) => (await this.write(buffer, 0, undefined, at)).bytesWritten,
+      ),
+      buffers,
+    }
   }
 
   /** Until one is not filled. */
-  async #each(buffers: readonly NodeJS.ArrayBufferView[], position: number | null | undefined, one: (buffer: NodeJS.ArrayBufferView, at: number | undefined) => Promise<number>): Promise<number> {
+  async #each(
+    buffers: readonly NodeJS.ArrayBufferView[],
+    position: number | null | undefined,
+    one: (buffer: NodeJS.ArrayBufferView, at: number | undefined) => Promise<number>,
+  ): Promise<number> {
     const from = placeOf(position)
     let bytes = 0
     for (const buffer of buffers) {
@@ -165,29 +257,54 @@ export class OpenFile {
     if (flush) await this.file.sync()
   }
 
-  appendFile(data: Data, options?: Writing): Promise<void> { return this.writeFile(data, options) }
+  appendFile(data: Data, options?: Writing): Promise<void> {
+    return this.writeFile(data, options)
+  }
 
-  async stat({ bigint = false }: { bigint?: boolean } = {}): Promise<Stats | BigIntStats> { return (bigint ? bigStats : nodeStats)(await this.file.stat()) }
+  async stat({ bigint = false }: { bigint?: boolean } = {}): Promise<Stats | BigIntStats> {
+    return (bigint ? bigStats : nodeStats)(await this.file.stat())
+  }
 
-  truncate(length = 0): Promise<void> { return this.file.truncate(length) }
-  sync(): Promise<void> { return this.file.sync() }
-  datasync(): Promise<void> { return this.file.sync() }
-  close(): Promise<void> { return this.file.close() }
-  [Symbol.asyncDispose](): Promise<void> { return this.close() }
+  truncate(length = 0): Promise<void> {
+    return this.file.truncate(length)
+  }
+  sync(): Promise<void> {
+    return this.file.sync()
+  }
+  datasync(): Promise<void> {
+    return this.file.sync()
+  }
+  close(): Promise<void> {
+    return this.file.close()
+  }
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
 
   /** A drive changes these by path. ENOENT if another file has it by now. */
-  async chmod(mode: Mode): Promise<void> { await this.#drive.chmod(await this.#pathNow(), modeOf(mode)!) }
-  async chown(uid: number, gid: number): Promise<void> { await this.#drive.chown(await this.#pathNow(), uid, gid) }
-  async utimes(atime: TimeLike, mtime: TimeLike): Promise<void> { await this.#drive.utimes(await this.#pathNow(), msOf(atime), msOf(mtime)) }
+  async chmod(mode: Mode): Promise<void> {
+    await this.#drive.chmod(await this.#pathNow(), modeOf(mode)!)
+  }
+  async chown(uid: number, gid: number): Promise<void> {
+    await this.#drive.chown(await this.#pathNow(), uid, gid)
+  }
+  async utimes(atime: TimeLike, mtime: TimeLike): Promise<void> {
+    await this.#drive.utimes(await this.#pathNow(), msOf(atime), msOf(mtime))
+  }
 
   async #pathNow(): Promise<Path> {
     const path = await followed(this.#drive, this.#path)
-    if ((await this.#drive.lstat(path)).ino !== (await this.file.stat()).ino) throw fail('ENOENT', `${path.toString()} is another file by now`)
+    if ((await this.#drive.lstat(path)).ino !== (await this.file.stat()).ino)
+      throw fail('ENOENT', `${path.toString()} is another file by now`)
     return path
   }
 
-  createReadStream(options?: ReadStreamOptions): Readable { return readStream(async () => this, options) }
-  createWriteStream(options?: WriteStreamOptions): Writable { return writeStream(async () => this, options) }
+  createReadStream(options?: ReadStreamOptions): Readable {
+    return readStream(async () => this, options)
+  }
+  createWriteStream(options?: WriteStreamOptions): Writable {
+    return writeStream(async () => this, options)
+  }
 
   readLines(options: ReadStreamOptions = {}): Interface {
     return createInterface({ input: this.createReadStream({ encoding: 'utf8', ...options }), crlfDelay: Infinity })

@@ -47,7 +47,10 @@ export async function followed(drive: DriveApi, path: Path): Promise<Path> {
 
 /** One byte a character. */
 function namesIn(path: Path): string[] {
-  return Buffer.from(path).toString('latin1').split('/').filter((name) => name !== '' && name !== '.')
+  return Buffer.from(path)
+    .toString('latin1')
+    .split('/')
+    .filter((name) => name !== '' && name !== '.')
 }
 
 /** From the root, without symlinks, '.' and '..'. ENOENT, ENOTDIR, ELOOP. */

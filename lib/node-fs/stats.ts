@@ -13,19 +13,42 @@ class Typed {
     this.#type = type
   }
 
-  isFile(): boolean { return this.#type === 'file' }
-  isDirectory(): boolean { return this.#type === 'directory' }
-  isSymbolicLink(): boolean { return this.#type === 'symlink' }
-  isFIFO(): boolean { return this.#type === 'fifo' }
-  isSocket(): boolean { return this.#type === 'socket' }
-  isCharacterDevice(): boolean { return this.#type === 'chardev' }
-  isBlockDevice(): boolean { return this.#type === 'blockdev' }
+  isFile(): boolean {
+    return this.#type === 'file'
+  }
+  isDirectory(): boolean {
+    return this.#type === 'directory'
+  }
+  isSymbolicLink(): boolean {
+    return this.#type === 'symlink'
+  }
+  isFIFO(): boolean {
+    return this.#type === 'fifo'
+  }
+  isSocket(): boolean {
+    return this.#type === 'socket'
+  }
+  isCharacterDevice(): boolean {
+    return this.#type === 'chardev'
+  }
+  isBlockDevice(): boolean {
+    return this.#type === 'blockdev'
+  }
 }
 
 /** A drive keeps no time of birth: as node does then, the last change stands for it. */
-function times({ atimeMs, mtimeMs, ctimeMs }: Stats) { return { atimeMs, mtimeMs, ctimeMs, birthtimeMs: ctimeMs } }
+function times({ atimeMs, mtimeMs, ctimeMs }: Stats) {
+  return { atimeMs, mtimeMs, ctimeMs, birthtimeMs: ctimeMs }
+}
 
-function dates(stats: Stats) { return { atime: new Date(stats.atimeMs), mtime: new Date(stats.mtimeMs), ctime: new Date(stats.ctimeMs), birthtime: new Date(stats.ctimeMs) } }
+function dates(stats: Stats) {
+  return {
+    atime: new Date(stats.atimeMs),
+    mtime: new Date(stats.mtimeMs),
+    ctime: new Date(stats.ctimeMs),
+    birthtime: new Date(stats.ctimeMs),
+  }
+}
 
 function numbers({ ino, mode, nlink, uid, gid, rdev, size }: Stats) {
   return { dev: 0, ino, mode, nlink, uid, gid, rdev, size, blksize: BLOCK_BYTES, blocks: Math.ceil(size / UNIT_BYTES) }
@@ -41,10 +64,21 @@ export function bigFields(fields: Record<string, number>): Record<string, bigint
 
 export function bigStats(stats: Stats): BigIntStats {
   const all = bigFields({ ...numbers(stats), ...times(stats) })
-  const ns = Object.entries(times(stats)).map(([name, ms]) => [name.replace(/Ms$/, 'Ns'), BigInt(Math.trunc(ms)) * 1_000_000n + BigInt(Math.round((ms % 1) * 1e6))])
-  return Object.assign(new Typed(stats.type), { ...all, ...Object.fromEntries(ns) } as Omit<BigIntStats, keyof Typed | 'atime' | 'mtime' | 'ctime' | 'birthtime'>, dates(stats))
+  const ns = Object.entries(times(stats)).map(([name, ms]) => [
+    name.replace(/Ms$/, 'Ns'),
+    BigInt(Math.trunc(ms)) * 1_000_000n + BigInt(Math.round((ms % 1) * 1e6)),
+  ])
+  return Object.assign(
+    new Typed(stats.type),
+    { ...all, ...Object.fromEntries(ns) } as Omit<BigIntStats, keyof Typed | 'atime' | 'mtime' | 'ctime' | 'birthtime'>,
+    dates(stats),
+  )
 }
 
-export function nodeDirent<N extends string | Buffer>(name: N, parentPath: string, type: FileType): NodeDirent & { name: N } {
+export function nodeDirent<N extends string | Buffer>(
+  name: N,
+  parentPath: string,
+  type: FileType,
+): NodeDirent & { name: N } {
   return Object.assign(new Typed(type), { name, parentPath, path: parentPath }) as unknown as NodeDirent & { name: N }
 }

@@ -5,16 +5,41 @@ import type { FileHandle } from '../api.js'
 export const PIECE_BYTES = 1 << 20
 
 /** `end`: the last byte that is wanted. Without `autoClose` the file stays open. */
-export interface ReadStreamOptions { flags?: string; encoding?: BufferEncoding; start?: number; end?: number; highWaterMark?: number; autoClose?: boolean; signal?: AbortSignal }
+export interface ReadStreamOptions {
+  flags?: string
+  encoding?: BufferEncoding
+  start?: number
+  end?: number
+  highWaterMark?: number
+  autoClose?: boolean
+  signal?: AbortSignal
+}
 /** `flush`: it survives a power cut before `finish`. */
-export interface WriteStreamOptions { flags?: string; encoding?: BufferEncoding; mode?: number; start?: number; highWaterMark?: number; flush?: boolean; autoClose?: boolean; signal?: AbortSignal }
+export interface WriteStreamOptions {
+  flags?: string
+  encoding?: BufferEncoding
+  mode?: number
+  start?: number
+  highWaterMark?: number
+  flush?: boolean
+  autoClose?: boolean
+  signal?: AbortSignal
+}
 
 /** An open file; `place`: where reads and writes go on. */
-interface Source { file: FileHandle; place: number; sync(): Promise<void>; close(): Promise<void> }
+interface Source {
+  file: FileHandle
+  place: number
+  sync(): Promise<void>
+  close(): Promise<void>
+}
 type Open = () => Promise<Source>
 
 /** Begins where the file was read last, unless `start` says otherwise. */
-export function readStream(open: Open, { start, end = Infinity, highWaterMark = PIECE_BYTES, autoClose = true, ...options }: ReadStreamOptions = {}): Readable {
+export function readStream(
+  open: Open,
+  { start, end = Infinity, highWaterMark = PIECE_BYTES, autoClose = true, ...options }: ReadStreamOptions = {},
+): Readable {
   const content = async function* (): AsyncGenerator<Buffer> {
     const opened = await open()
     const { file } = opened
@@ -33,7 +58,10 @@ export function readStream(open: Open, { start, end = Infinity, highWaterMark = 
   return Readable.from(content(), { objectMode: false, highWaterMark, ...options })
 }
 
-export function writeStream(open: Open, { start, encoding, flush = false, autoClose = true, ...options }: WriteStreamOptions = {}): Writable {
+export function writeStream(
+  open: Open,
+  { start, encoding, flush = false, autoClose = true, ...options }: WriteStreamOptions = {},
+): Writable {
   let opened: Source | undefined
   let at = 0
   const write = async (piece: Buffer): Promise<void> => {
@@ -44,13 +72,22 @@ export function writeStream(open: Open, { start, encoding, flush = false, autoCl
     opened = await open()
     at = start ?? opened.place
   }
-  const told = (work: Promise<unknown>, done: (error?: Error | null) => void): void => void work.then(() => done(), done)
+  const told = (work: Promise<unknown>, done: (error?: Error | null) => void): void =>
+    void work.then(() => done(), done)
   return new Writable({
-    highWaterMark: PIECE_BYTES, ...options, ...(encoding && { defaultEncoding: encoding }),
+    highWaterMark: PIECE_BYTES,
+    ...options,
+    ...(encoding && { defaultEncoding: encoding }),
     construct: (done) => told(begin(), done),
     write: (piece: Buffer, _encoding, done) => told(write(piece), done),
     writev: (pieces, done) => told(write(Buffer.concat(pieces.map(({ chunk }) => chunk as Buffer))), done),
     final: (done) => told(flush ? opened!.sync() : Promise.resolve(), done),
-    destroy: (error, done) => told(((autoClose && opened?.close()) || Promise.resolve()).then(() => { if (error) throw error }), done),
+    destroy: (error, done) =>
+      told(
+        ((autoClose && opened?.close()) || Promise.resolve()).then(() => {
+          if (error) throw error
+        }),
+        done,
+      ),
   })
 }

@@ -15,7 +15,10 @@ export interface WatchOptions {
   encoding?: BufferEncoding | 'buffer' | null
   signal?: AbortSignal
 }
-export interface WatchEvent { eventType: 'rename' | 'change'; filename: string | Buffer | null }
+export interface WatchEvent {
+  eventType: 'rename' | 'change'
+  filename: string | Buffer | null
+}
 
 const MIN_PAUSE_MS = 250
 /** A look takes at most one part in so many of the time. */
@@ -25,11 +28,15 @@ const PAUSE_SHARE = 10
 type Look = Map<string, { ino: number; state: string; ctimeMs: number }>
 
 export async function* watchPath(
-  drive: DriveApi, path: Buffer, { recursive = false, persistent = true, encoding, signal }: WatchOptions = {},
+  drive: DriveApi,
+  path: Buffer,
+  { recursive = false, persistent = true, encoding, signal }: WatchOptions = {},
 ): AsyncGenerator<WatchEvent> {
   checkAborted(signal)
-  const event = (eventType: WatchEvent['eventType'], name: string): WatchEvent => (
-    { eventType, filename: encoded(Buffer.from(name, 'latin1'), encoding ?? 'utf8') })
+  const event = (eventType: WatchEvent['eventType'], name: string): WatchEvent => ({
+    eventType,
+    filename: encoded(Buffer.from(name, 'latin1'), encoding ?? 'utf8'),
+  })
   const begunMs = performance.timeOrigin + performance.now()
   let before: Look
   try {

@@ -39,26 +39,55 @@ export interface FileChunksHost {
 }
 
 /** Another device, and which of the chunks in question its report does not cover yet. */
-interface Other { key: string; shown: ChunkHolder; report: Report | undefined; isStoring: boolean; uncovered: Set<string> | 'all' }
+interface Other {
+  key: string
+  shown: ChunkHolder
+  report: Report | undefined
+  isStoring: boolean
+  uncovered: Set<string> | 'all'
+}
 
 /** As DriveApi.chunksOf. */
-export async function chunksOfFile(p: FileChunksHost, file: Inode, { from = 0, limit = MAX_FILE_CHUNKS, fetch = false }: FileChunksOptions, onProgress?: OnProgress): Promise<FileChunks> {
+export async function chunksOfFile(
+  p: FileChunksHost,
+  file: Inode,
+  { from = 0, limit = MAX_FILE_CHUNKS, fetch = false }: FileChunksOptions,
+  onProgress?: OnProgress,
+): Promise<FileChunks> {
   const written = p.files.find(file.ino)
   if (written?.isDirty) await p.files.flush(written)
   const hash = from === 0 ? await hashOf(p, file, fetch, onProgress) : undefined
-  return { size: file.size, ...(hash !== undefined && { hash: hash && hash.toString('hex') }), ...await listChunks(p, file, from, Math.max(1, Math.min(limit, MAX_FILE_CHUNKS))) }
+  return {
+    size: file.size,
+    ...(hash !== undefined && { hash: hash && hash.toString('hex') }),
+    ...(await listChunks(p, file, from, Math.max(1, Math.min(limit, MAX_FILE_CHUNKS)))),
+  }
 }
 
 /** The one that was kept, or of the content that is here. Nothing is fetched for it unasked: that could take hours. */
-async function hashOf({ contentHashes, replica: { tree } }: FileChunksHost, file: Inode, mayFetch: boolean, onProgress?: OnProgress): Promise<Buffer | null> {
+async function hashOf(
+  { contentHashes, replica: { tree } }: FileChunksHost,
+  file: Inode,
+  mayFetch: boolean,
+  onProgress?: OnProgress,
+): Promise<Buffer | null> {
   const kept = await contentHashes.of(file)
   if (kept) return kept
   if (!mayFetch) for await (const { seg } of extentsOf(tree, file)) if (seg === ELSEWHERE) return null
   return contentHashes.compute(file, onProgress)
 }
 
-async function listChunks(p: FileChunksHost, file: Inode, from: number, limit: number): Promise<Pick<FileChunks, 'chunks' | 'next'>> {
-  const { chunks, replica: { tree, deviceName }, ownShare: { plan } } = p
+async function listChunks(
+  p: FileChunksHost,
+  file: Inode,
+  from: number,
+  limit: number,
+): Promise<Pick<FileChunks, 'chunks' | 'next'>> {
+  const {
+    chunks,
+    replica: { tree, deviceName },
+    ownShare: { plan },
+  } = p
   const extents = tree.rows.extents(file.ino, from, file.size, limit)
   const pause = slicer()
   const ids = new Map<number, Buffer>()
@@ -81,17 +110,25 @@ async function listChunks(p: FileChunksHost, file: Inode, from: number, limit: n
     await pause()
   }
   const last = extents.at(-1)
-  return { chunks: found, next: last && extents.length === limit && last.off + last.len < file.size ? last.off + last.len : null }
+  return {
+    chunks: found,
+    next: last && extents.length === limit && last.off + last.len < file.size ? last.off + last.len : null,
+  }
 }
 
-function holdersOf({ ownShare: { plan } }: FileChunksHost, id: Buffer, others: readonly Other[]): Pick<FileChunk, 'holders' | 'planned'> {
+function holdersOf(
+  { ownShare: { plan } }: FileChunksHost,
+  id: Buffer,
+  others: readonly Other[],
+): Pick<FileChunk, 'holders' | 'planned'> {
   const group = plan?.groupOf(id) ?? groupOf(id)
   const wanted = plan?.holdersOf(id)
   const name = id.toString('latin1')
   const holders: ChunkHolder[] = []
   const planned: ChunkHolder[] = []
   for (const { key, shown, report, isStoring, uncovered } of others) {
-    if (report && uncovered !== 'all' && !uncovered.has(name) && isWhole(report, group, plan ?? { digest: NO_PLAN })) holders.push(shown)
+    if (report && uncovered !== 'all' && !uncovered.has(name) && isWhole(report, group, plan ?? { digest: NO_PLAN }))
+      holders.push(shown)
     else if (wanted ? wanted.includes(key) : isStoring) planned.push(shown)
   }
   return { holders, planned }
@@ -99,20 +136,47 @@ function holdersOf({ ownShare: { plan } }: FileChunksHost, id: Buffer, others: r
 
 /** `ids`: of the chunks in question, as latin1. */
 async function othersOf(p: FileChunksHost, ids: ReadonlySet<string>): Promise<Other[]> {
-  const { device, replica: { members, fencing }, reports, fleet, ownShare: { plan } } = p
-  const distrusted = new Set(fleet.devices().filter((d) => d.isLost || d.isDoubted).map((d) => d.key.toString('hex')))
-  const others = members.all().filter((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device) && !distrusted.has(c.device.toString('hex'))).map((c): Other => {
-    const key = c.device.toString('hex')
-    const report = reports.of(key)
-    const keepsAll = !plan && (report ? isStoring(report) : c.role !== 'read-only')
-    return { key, shown: { device: encodeZ32(c.device), name: c.name }, report, isStoring: keepsAll, uncovered: new Set() }
-  })
+  const {
+    device,
+    replica: { members, fencing },
+    reports,
+    fleet,
+    ownShare: { plan },
+  } = p
+  const distrusted = new Set(
+    fleet
+      .devices()
+      .filter((d) => d.isLost || d.isDoubted)
+      .map((d) => d.key.toString('hex')),
+  )
+  const others = members
+    .all()
+    .filter(
+      (c) =>
+        !c.device.equals(device.publicKey) && !fencing.isAway(c.device) && !distrusted.has(c.device.toString('hex')),
+    )
+    .map((c): Other => {
+      const key = c.device.toString('hex')
+      const report = reports.of(key)
+      const keepsAll = !plan && (report ? isStoring(report) : c.role !== 'read-only')
+      return {
+        key,
+        shown: { device: encodeZ32(c.device), name: c.name },
+        report,
+        isStoring: keepsAll,
+        uncovered: new Set(),
+      }
+    })
   await findUncovered(p, others, ids)
   return others
 }
 
 /** Goes through the log entries that some device had not seen when it reported. */
-async function findUncovered({ replica: { log } }: FileChunksHost, others: readonly Other[], ids: ReadonlySet<string>): Promise<void> {
+async function findUncovered(
+  { replica: { log } }: FileChunksHost,
+  others: readonly Other[],
+  ids: ReadonlySet<string>,
+): Promise<void> {
   const pause = slicer()
   for (const [inc, last] of log.heads()) {
     const incarnation = log.incarnationId(inc).toString('latin1')

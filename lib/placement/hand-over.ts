@@ -62,7 +62,7 @@ export class HandOver {
     const { timers, soles, receipts } = this.#p
     if (!soles.hasOthers) return { files: 0, bytes: 0, paths: [], changes: 0, connected: 0 }
     const sole = await this.#give(options, onProgress)
-    const left = { ...await soles.files(sole), changes: soles.changes(), connected: receipts.members.length }
+    const left = { ...(await soles.files(sole)), changes: soles.changes(), connected: receipts.members.length }
     this.#toldMs = left.files > 0 || left.changes > 0 ? timers.nowMs() : -Infinity
     return left
   }
@@ -70,11 +70,15 @@ export class HandOver {
   /** The daemon ends, and nobody looks on: what is being sent just now still goes over. Somebody who was told just now what is only here has chosen to go. */
   async end(): Promise<void> {
     const { timers, soles } = this.#p
-    if (soles.hasOthers && timers.nowMs() - this.#toldMs > TOLD_MS) await this.#give({ limitMs: END_MS, stallMs: END_STALL_MS })
+    if (soles.hasOthers && timers.nowMs() - this.#toldMs > TOLD_MS)
+      await this.#give({ limitMs: END_MS, stallMs: END_STALL_MS })
   }
 
   /** What is left. */
-  async #give({ limitMs = Infinity, stallMs = STALL_MS, signal }: HandOverOptions, onProgress?: OnProgress): Promise<Sole> {
+  async #give(
+    { limitMs = Infinity, stallMs = STALL_MS, signal }: HandOverOptions,
+    onProgress?: OnProgress,
+  ): Promise<Sole> {
     const { timers, soles, receipts } = this.#p
     const startMs = timers.nowMs()
     await this.#p.files.flushAll()
@@ -146,7 +150,9 @@ class Asking {
     this.#end = parts.receipts.watch((ids, isHeld) => this.#answered(ids, isHeld))
   }
 
-  end(): void { this.#end() }
+  end(): void {
+    this.#end()
+  }
 
   next(nowMs: number): void {
     const { receipts, chunks, soles, reports } = this.#p
@@ -211,13 +217,16 @@ class Movement {
   }
 
   look(nowMs: number, left: number): void {
-    const { soles, connection: { network } } = this.#p
+    const {
+      soles,
+      connection: { network },
+    } = this.#p
     const changes = soles.changes()
     let hasMoved = left < this.#left || changes < this.#changes
     this.#left = left
     this.#changes = changes
     // One chunk may take long: its bytes count.
-    for (const { device, bytesOut, chunksWaiting, queuedBytes } of (network?.peers() ?? [])) {
+    for (const { device, bytesOut, chunksWaiting, queuedBytes } of network?.peers() ?? []) {
       const sent = this.#sent.get(device)
       if (sent !== undefined && bytesOut < sent + MOVED_BYTES) continue
       this.#sent.set(device, bytesOut)

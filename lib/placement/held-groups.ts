@@ -13,9 +13,13 @@ import { isWhole, NO_PLAN, type Report } from './report.js'
 /** Log entries read at a time. */
 const SLICE_BYTES = 1 << 20
 
-export function groupCountOf(plan: Plan | null): number { return plan?.groupCount ?? PLACEMENT_GROUPS }
+export function groupCountOf(plan: Plan | null): number {
+  return plan?.groupCount ?? PLACEMENT_GROUPS
+}
 
-export function groupIn(plan: Plan | null, id: Buffer): number { return plan?.groupOf(id) ?? groupOf(id) }
+export function groupIn(plan: Plan | null, id: Buffer): number {
+  return plan?.groupOf(id) ?? groupOf(id)
+}
 
 export class HeldGroups {
   readonly report: Report

@@ -21,7 +21,10 @@ const SLICE_ROWS = 1024
 /** A device that takes longer to answer may or may not have the chunks. */
 const ANSWER_MS = 5000
 
-interface Chunk { num: number; id: Buffer }
+interface Chunk {
+  num: number
+  id: Buffer
+}
 
 export interface KnownCopiesHost {
   readonly device: Pick<Device, 'publicKey'>
@@ -37,10 +40,16 @@ export interface KnownCopiesHost {
   readonly repair?: { filesOf(nums: Pick<Bits, 'has' | 'size'>): Promise<NamedFiles> }
 }
 
-export interface PlacementParts { readonly ownShare: OwnShare; readonly reports: Reports; readonly fleet: Fleet }
+export interface PlacementParts {
+  readonly ownShare: OwnShare
+  readonly reports: Reports
+  readonly fleet: Fleet
+}
 
 /** Content that no device has. `byGroup` counts its chunks, also those that only former versions need. */
-export interface Lost extends NamedFiles { byGroup: ReadonlyMap<number, number> }
+export interface Lost extends NamedFiles {
+  byGroup: ReadonlyMap<number, number>
+}
 
 export const NOTHING_LOST: Lost = { files: 0, paths: [], byGroup: new Map() }
 
@@ -65,12 +74,20 @@ export class KnownCopies {
   }
 
   /** Those of them that are not being drained. */
-  staying(without?: Buffer): FleetDevice[] { return this.remaining(without).filter((d) => !d.isLeaving) }
+  staying(without?: Buffer): FleetDevice[] {
+    return this.remaining(without).filter((d) => !d.isLeaving)
+  }
 
   /** Whether a device is meant to keep content: all of it, or a share. One that has not reported yet is taken to. */
   isKeeper(device: FleetDevice): boolean {
-    const { cache, replica: { members } } = this.#host
-    const { ownShare: { plan }, reports } = this.#placement
+    const {
+      cache,
+      replica: { members },
+    } = this.#host
+    const {
+      ownShare: { plan },
+      reports,
+    } = this.#placement
     const role = members.get(device.key)?.role ?? 'full'
     if (plan && device.capacityBytes > 0) return true
     // Under a plan, only a storage device goes on keeping everything when it offers nothing.
@@ -109,7 +126,10 @@ export class KnownCopies {
    * that may have it is not connected, unless that device was set aside, drained or declared lost, or only reads.
    */
   async lost(): Promise<Lost> {
-    const { chunks: table, replica: { members } } = this.#host
+    const {
+      chunks: table,
+      replica: { members },
+    } = this.#host
     const peers = this.#host.receipts.peers
     const isAbsent = (d: FleetDevice): boolean => !this.#isSelf(d) && !peers.includes(hexOf(d))
     if (this.staying().some((d) => isAbsent(d) && members.get(d.key)?.role !== 'read-only')) return NOTHING_LOST
@@ -127,10 +147,12 @@ export class KnownCopies {
         if (nums.add(num)) byGroup.set(group, (byGroup.get(group) ?? 0) + 1)
       }
     }
-    return { ...await this.#filesOf(nums), byGroup }
+    return { ...(await this.#filesOf(nums)), byGroup }
   }
 
-  #isSelf(device: FleetDevice): boolean { return device.key.equals(this.#host.device.publicKey) }
+  #isSelf(device: FleetDevice): boolean {
+    return device.key.equals(this.#host.device.publicKey)
+  }
 
   #isLacked(num: number): boolean {
     const { chunks } = this.#host
@@ -138,10 +160,16 @@ export class KnownCopies {
   }
 
   #poll(peers: string[], chunks: readonly Chunk[]): ReturnType<KnownCopiesHost['receipts']['poll']> {
-    return this.#host.receipts.poll(peers, chunks.map(({ id }) => id), ANSWER_MS)
+    return this.#host.receipts.poll(
+      peers,
+      chunks.map(({ id }) => id),
+      ANSWER_MS,
+    )
   }
 
-  async #filesOf(nums: Bits): Promise<NamedFiles> { return await this.#host.repair?.filesOf(nums) ?? NOTHING_LOST }
+  async #filesOf(nums: Bits): Promise<NamedFiles> {
+    return (await this.#host.repair?.filesOf(nums)) ?? NOTHING_LOST
+  }
 
   /** 1 for each group that this device is meant to keep, and has whole. */
   #ownGroups(count: number, isAllHere: boolean): Uint8Array {
@@ -165,7 +193,10 @@ export class KnownCopies {
 
   /** For each group, how many of `devices` have reported that they hold it. This device makes no such report here. */
   async #copiesByGroup(devices: readonly FleetDevice[]): Promise<Uint16Array> {
-    const { ownShare: { plan }, reports } = this.#placement
+    const {
+      ownShare: { plan },
+      reports,
+    } = this.#placement
     const copies = new Uint16Array(groupCountOf(plan))
     for (const device of devices) {
       const report = this.#isSelf(device) ? undefined : reports.of(hexOf(device))
@@ -181,7 +212,10 @@ export class KnownCopies {
 
   /** Batches of live chunks that no report of `devices` covers. If this device is one of them, only those it lacks. */
   async *#unreported(devices: readonly FleetDevice[]): AsyncGenerator<Chunk[]> {
-    const { chunks, replica: { tree } } = this.#host
+    const {
+      chunks,
+      replica: { tree },
+    } = this.#host
     const { plan } = this.#placement.ownShare
     tree.rows.flush()
     const { last } = chunks

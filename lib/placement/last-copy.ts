@@ -19,8 +19,10 @@ export function listFiles({ files, paths }: NamedFiles): string {
 export async function checkDrain(copies: KnownCopies, device: Buffer, name: string): Promise<void> {
   const left = await leftBehind(copies, device)
   if (!left) return
-  throw fail('LAST_COPY', `${name} was not drained: no remaining device would keep ${left}. ` +
-    `${ADD_KEEPER}; --force drains it anyway`)
+  throw fail(
+    'LAST_COPY',
+    `${name} was not drained: no remaining device would keep ${left}. ` + `${ADD_KEEPER}; --force drains it anyway`,
+  )
 }
 
 /** After all devices have what they are to hold. Throws LAST_COPY if that leaves files on drained devices alone. */
@@ -34,13 +36,19 @@ export async function checkDrained(copies: KnownCopies): Promise<void> {
 export async function checkAside(copies: KnownCopies, device: Buffer, name: string): Promise<void> {
   const missing = await copies.missingFrom(copies.remaining(device))
   if (missing.files === 0) return
-  throw fail('LAST_COPY', `${name} was not set aside: no other device is known to have ${listFiles(missing)}. ` +
-    `Start ${name} again and run dfs sync --wait there. If it is gone for good, use --force`)
+  throw fail(
+    'LAST_COPY',
+    `${name} was not set aside: no other device is known to have ${listFiles(missing)}. ` +
+      `Start ${name} again and run dfs sync --wait there. If it is gone for good, use --force`,
+  )
 }
 
 export function lostError(lost: NamedFiles): Error {
-  return fail('CONTENT_LOST', `no device of the drive has the content of ${listFiles(lost)}. ` +
-    'Connect a device or backup that has it, or replace or delete the files')
+  return fail(
+    'CONTENT_LOST',
+    `no device of the drive has the content of ${listFiles(lost)}. ` +
+      'Connect a device or backup that has it, or replace or delete the files',
+  )
 }
 
 async function leftBehind(copies: KnownCopies, without?: Buffer): Promise<string | undefined> {

@@ -55,10 +55,17 @@ export interface Sole {
 }
 
 /** Somebody who has every chunk of some groups that was named in the logs up to there (by incarnation, as latin1). */
-interface Cover { has(group: number): boolean; logs: ReadonlyMap<string, number>; /** In hex: what it has named itself since, it has, too. */ device?: string }
+interface Cover {
+  has(group: number): boolean
+  logs: ReadonlyMap<string, number>
+  /** In hex: what it has named itself since, it has, too. */ device?: string
+}
 
 /** `reports`: the clock of the last report of each device then. */
-interface Memo { logs: [incarnation: string, seq: number][]; reports: [device: string, clockMs: number][] }
+interface Memo {
+  logs: [incarnation: string, seq: number][]
+  reports: [device: string, clockMs: number][]
+}
 
 export class SoleCopies {
   readonly #p: SoleCopiesHost
@@ -69,13 +76,16 @@ export class SoleCopies {
     this.#p = parts
     this.#survey = new Survey(parts.timers, async () => {
       const basis = this.#basis()
-      return { ...await this.files(await this.find()), basis }
+      return { ...(await this.files(await this.find())), basis }
     })
   }
 
   /** Whether there is anybody who could have copies. */
   get hasOthers(): boolean {
-    const { device, replica: { members, fencing } } = this.#p
+    const {
+      device,
+      replica: { members, fencing },
+    } = this.#p
     return members.all().some((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device))
   }
 
@@ -111,13 +121,19 @@ export class SoleCopies {
   }
 
   #basis(): string {
-    const { reports, replica: { log } } = this.#p
+    const {
+      reports,
+      replica: { log },
+    } = this.#p
     return JSON.stringify([[...log.heads()], this.#others().map((peer) => [peer, reports.of(peer)?.clockMs])])
   }
 
   /** Log entries that change something and are nowhere else: our own, and those of devices that are gone. */
   changes(): number {
-    const { replica: { log, journal }, receipts } = this.#p
+    const {
+      replica: { log, journal },
+      receipts,
+    } = this.#p
     const here = new Set(this.#others())
     const covers = this.#covers(true)
     let n = 0
@@ -131,16 +147,25 @@ export class SoleCopies {
       const from = Math.max(known + 1, log.head(inc).first)
       const entries = log.stored(inc, from, SLICE_BYTES)
       // What only says what this device has seen is no loss.
-      n += entries.filter(({ signed }) => headerIn(signed).opCount > 0).length + Math.max(0, seq - from + 1 - entries.length)
+      n +=
+        entries.filter(({ signed }) => headerIn(signed).opCount > 0).length +
+        Math.max(0, seq - from + 1 - entries.length)
     }
     return n
   }
 
   /** Nothing was only here when the logs were so: it need not be found out again, if nobody who has it says anything else. */
   remember(logs: ReadonlyMap<string, number>): void {
-    const { db, replica: { journal }, reports } = this.#p
+    const {
+      db,
+      replica: { journal },
+      reports,
+    } = this.#p
     if (journal.stopped) return
-    const memo: Memo = { logs: [...logs], reports: this.#others().map((peer) => [peer, reports.of(peer)?.clockMs ?? 0]) }
+    const memo: Memo = {
+      logs: [...logs],
+      reports: this.#others().map((peer) => [peer, reports.of(peer)?.clockMs ?? 0]),
+    }
     db.setMeta(META, JSON.stringify(memo))
     journal.touched('derived')
   }
@@ -151,7 +176,8 @@ export class SoleCopies {
     if (typeof text !== 'string') return undefined
     const memo = JSON.parse(text) as Memo
     const here = new Set(this.#others())
-    if (!memo.reports.every(([peer, clockMs]) => here.has(peer) && (reports.of(peer)?.clockMs ?? 0) === clockMs)) return undefined
+    if (!memo.reports.every(([peer, clockMs]) => here.has(peer) && (reports.of(peer)?.clockMs ?? 0) === clockMs))
+      return undefined
     return { has: () => true, logs: new Map(memo.logs) }
   }
 
@@ -168,7 +194,8 @@ export class SoleCopies {
     if (remembered) add(remembered)
     for (const peer of this.#others()) {
       const report: Report | undefined = reports.of(peer)
-      if (report && (all || report.whole.some((bits) => bits !== 0))) add({ has: (group) => isWhole(report, group, plan), logs: report.logs, device: peer })
+      if (report && (all || report.whole.some((bits) => bits !== 0)))
+        add({ has: (group) => isWhole(report, group, plan), logs: report.logs, device: peer })
     }
     return covers.sort((a, b) => a.lag - b.lag).map((c) => c.cover)
   }
@@ -222,12 +249,15 @@ export class SoleCopies {
 
   /** Chunks that entries have named which nobody knew who has their group whole. */
   async #named(out: Sole, covers: readonly Cover[], since: ReadonlyMap<number, number>): Promise<void> {
-    const { chunks, replica: { log } } = this.#p
+    const {
+      chunks,
+      replica: { log },
+    } = this.#p
     const pause = slicer()
     for (const [inc, known] of since) {
       const incarnation = log.incarnationId(inc).toString('latin1')
       const author = log.deviceOf(inc).toString('hex')
-      const reached = covers.map((cover) => (cover.device === author ? Infinity : cover.logs.get(incarnation) ?? 0))
+      const reached = covers.map((cover) => (cover.device === author ? Infinity : (cover.logs.get(incarnation) ?? 0)))
       for await (const { seq, signed } of this.#entries(inc, known)) {
         for (const id of headerIn(signed).chunks) {
           const group = this.#groupOf(id)
@@ -253,11 +283,16 @@ export class SoleCopies {
     }
   }
 
-  #groupOf(id: Buffer): number { return this.#p.ownShare.plan?.groupOf(id) ?? groupOf(id) }
+  #groupOf(id: Buffer): number {
+    return this.#p.ownShare.plan?.groupOf(id) ?? groupOf(id)
+  }
 
   /** The files that have such content. What no file with a name has is taken out of `sole`. */
   async files(sole: Sole): Promise<Pick<OnlyHere, 'files' | 'bytes' | 'paths'>> {
-    const { chunks, replica: { tree } } = this.#p
+    const {
+      chunks,
+      replica: { tree },
+    } = this.#p
     const out: Pick<OnlyHere, 'files' | 'bytes' | 'paths'> = { files: 0, bytes: 0, paths: [] }
     if (sole.nums.size === 0) return out
     const named = new Bits(chunks.last)
@@ -304,7 +339,10 @@ export class SoleCopies {
 
   /** Inodes to which entries behind `since` have given such chunks. */
   async *#written({ nums }: Sole, since: ReadonlyMap<number, number>): AsyncGenerator<number> {
-    const { chunks, replica: { log, tree } } = this.#p
+    const {
+      chunks,
+      replica: { log, tree },
+    } = this.#p
     const isSole = (id: Buffer) => nums.has(chunks.findById(id))
     const found = new Set<number>()
     const pause = slicer()
@@ -313,7 +351,8 @@ export class SoleCopies {
         const wait = pause()
         if (wait) await wait
         if (!headerIn(signed).chunks.some(isSole)) continue
-        for (const op of log.ops(inc, seq)) if (op.type === 'content' && op.chunks.some((c) => isSole(c.id))) found.add(tree.rows.resolve(op.ino))
+        for (const op of log.ops(inc, seq))
+          if (op.type === 'content' && op.chunks.some((c) => isSole(c.id))) found.add(tree.rows.resolve(op.ino))
       }
     }
     yield* found
@@ -323,7 +362,9 @@ export class SoleCopies {
 
   /** Inodes with such chunks, whoever gave them. */
   async *#holding(nums: Bits): AsyncGenerator<number> {
-    const extents = this.#p.db.sql.prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?').raw(true)
+    const extents = this.#p.db.sql
+      .prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?')
+      .raw(true)
     for (let at: [number, number] = [-1, -1]; ;) {
       const rows = extents.all(...at, SLICE_ROWS) as [number, number, number][]
       for (const [ino, , chunk] of rows) if (nums.has(chunk)) yield ino

@@ -17,7 +17,15 @@ export interface PieceCipher {
   /** Seals a whole chunk into the start of `out`. `ad`: 40 bytes; `h`: the content hash. Gives the bytes written. */
   sealPieces(key: Buffer, ad: Buffer, h: Uint8Array, plain: Buffer, out: Buffer): number
   /** Opens pieces from `firstPiece` on, of a chunk of `plainLength` bytes, into all of `out`. False: they are not what was sealed. */
-  openPieces(key: Buffer, ad: Buffer, h: Uint8Array, plainLength: number, firstPiece: number, sealed: Buffer, out: Buffer): boolean
+  openPieces(
+    key: Buffer,
+    ad: Buffer,
+    h: Uint8Array,
+    plainLength: number,
+    firstPiece: number,
+    sealed: Buffer,
+    out: Buffer,
+  ): boolean
 }
 
 export const sodiumPieces: PieceCipher = {
@@ -28,7 +36,14 @@ export const sodiumPieces: PieceCipher = {
       const to = Math.min(from + PIECE_BYTES, plain.length)
       nonce.writeUInt32LE(piece, NONCE_HASH_BYTES)
       const sealed = out.subarray(at, (at += to - from + TAG_BYTES))
-      sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(sealed, plain.subarray(from, to), adOf(to === plain.length), null, nonce, key)
+      sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(
+        sealed,
+        plain.subarray(from, to),
+        adOf(to === plain.length),
+        null,
+        nonce,
+        key,
+      )
     }
     return at
   },
@@ -41,7 +56,14 @@ export const sodiumPieces: PieceCipher = {
         const to = Math.min(from + PIECE_BYTES, out.length)
         nonce.writeUInt32LE(piece, NONCE_HASH_BYTES)
         const isLast = firstPiece * PIECE_BYTES + to === plainLength
-        sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(out.subarray(from, to), null, sealed.subarray(at, (at += to - from + TAG_BYTES)), adOf(isLast), nonce, key)
+        sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(
+          out.subarray(from, to),
+          null,
+          sealed.subarray(at, (at += to - from + TAG_BYTES)),
+          adOf(isLast),
+          nonce,
+          key,
+        )
       }
       return true
     } catch {

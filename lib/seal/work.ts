@@ -36,13 +36,19 @@ export class SealWork {
   answer(job: Job): Answer {
     try {
       switch (job.type) {
-        case 'cut': return this.#cut(job)
-        case 'seal': return this.#seal(job)
-        case 'open': return this.#open(job)
+        case 'cut':
+          return this.#cut(job)
+        case 'seal':
+          return this.#seal(job)
+        case 'open':
+          return this.#open(job)
       }
     } catch (e) {
       // A native module's complaint (a range outside the arena, say) is the caller's mistake, not an I/O error: it keeps no code.
-      return { id: job.id, error: { code: isDfsError(e) ? e.code : undefined, message: e instanceof Error ? e.message : String(e) } }
+      return {
+        id: job.id,
+        error: { code: isDfsError(e) ? e.code : undefined, message: e instanceof Error ? e.message : String(e) },
+      }
     }
   }
 
@@ -68,7 +74,8 @@ export class SealWork {
       }
     }
     const h = new Uint8Array(at.length * 16)
-    for (let i = 0; i < at.length; i += 2) h.set(this.#sealer.contentHash(arena.subarray(at[i], at[i] + at[i + 1])), i * 16)
+    for (let i = 0; i < at.length; i += 2)
+      h.set(this.#sealer.contentHash(arena.subarray(at[i], at[i] + at[i + 1])), i * 16)
     return { id: job.id, chunks: Uint32Array.from(at), h }
   }
 
@@ -83,7 +90,11 @@ export class SealWork {
     for (let i = 0; i < count; i++) {
       const start = chunks[2 * i]
       at += gap
-      const length = this.#sealer.seal(arena.subarray(start, start + chunks[2 * i + 1]), h.subarray(32 * i, 32 * i + 32), out.subarray(at))
+      const length = this.#sealer.seal(
+        arena.subarray(start, start + chunks[2 * i + 1]),
+        h.subarray(32 * i, 32 * i + 32),
+        out.subarray(at),
+      )
       out.set(chunkId(out.subarray(at, at + length)), idAt + 32 * i)
       at += length
     }
@@ -117,7 +128,13 @@ export class SealWork {
         sealed = this.#scratch.subarray(0, range.sealedLength)
         readAll(this.#descriptor(job.path), sealed, from, job.path)
       }
-      this.#sealer.openRange(h.subarray(32 * i, 32 * i + 32), reads[4 * i + 1], sealed, range.plainOffset / PIECE, plain.subarray(at, at + range.plainBytes))
+      this.#sealer.openRange(
+        h.subarray(32 * i, 32 * i + 32),
+        reads[4 * i + 1],
+        sealed,
+        range.plainOffset / PIECE,
+        plain.subarray(at, at + range.plainBytes),
+      )
       at += range.plainBytes
     }
     return { id: job.id, plain: isInto ? null : plain, at: starts }

@@ -10,7 +10,10 @@ export function busyWatch(read: () => string = () => readFileSync('/proc/self/io
   const moved = () => {
     try {
       const said = read()
-      return ['rchar', 'wchar', 'write_bytes'].reduce((sum, name) => sum + Number(new RegExp(`^${name}: (\\d+)$`, 'm').exec(said)![1]), 0)
+      return ['rchar', 'wchar', 'write_bytes'].reduce(
+        (sum, name) => sum + Number(new RegExp(`^${name}: (\\d+)$`, 'm').exec(said)![1]),
+        0,
+      )
     } catch {
       return undefined
     }

@@ -11,7 +11,15 @@ import { fail } from '../errors.js'
 import type { Reply } from '../calls/results.js'
 import { Session, type ServiceApi } from './calls.js'
 import {
-  encodeFrame, FrameReader, MAX_CALLS, MAX_HEADER_BYTES, MAX_PAYLOAD_BYTES, packError, PROTOCOL_VERSION, type Frame, type Hello,
+  encodeFrame,
+  FrameReader,
+  MAX_CALLS,
+  MAX_HEADER_BYTES,
+  MAX_PAYLOAD_BYTES,
+  packError,
+  PROTOCOL_VERSION,
+  type Frame,
+  type Hello,
 } from '../client/protocol.js'
 import { CALLS_VERSION } from '../client/other-version.js'
 
@@ -108,7 +116,9 @@ class Connection {
       socket.on('close', () => {
         for (const controller of this.#calls.values()) controller.abort()
         // Files are closed after the calls that use them.
-        void Promise.allSettled(this.#running).then(() => this.#session.close()).then(resolve)
+        void Promise.allSettled(this.#running)
+          .then(() => this.#session.close())
+          .then(resolve)
       })
     })
     this.#send({ hello: PROTOCOL_VERSION, pid: process.pid, calls: CALLS_VERSION } satisfies Hello)
@@ -160,11 +170,18 @@ class Connection {
       return
     }
     const { id, call, args } = header
-    if (!Number.isSafeInteger(id) || typeof call !== 'string' || typeof args !== 'object' || args === null || this.#calls.has(id as number)) {
+    if (
+      !Number.isSafeInteger(id) ||
+      typeof call !== 'string' ||
+      typeof args !== 'object' ||
+      args === null ||
+      this.#calls.has(id as number)
+    ) {
       this.#socket.destroy()
       return
     }
-    if (this.#isStopping) return this.#send(packError(id as number, fail('DAEMON_UNREACHABLE', 'the daemon is stopping; try again')))
+    if (this.#isStopping)
+      return this.#send(packError(id as number, fail('DAEMON_UNREACHABLE', 'the daemon is stopping; try again')))
     const running = this.#run(id as number, call, args as Record<string, unknown>, payload)
     this.#running.add(running)
     void running.finally(() => this.#running.delete(running))

@@ -15,13 +15,17 @@ export const STABLE_HEAP_FLAG = '--max-semi-space-size=4'
  * With less inlining V8 compiles in two thirds of the time, which it takes from programs, and the code is as fast.
  */
 export const HEAP_FLAGS: readonly string[] = [
-  STABLE_HEAP_FLAG, '--heap-growing-percent=25', '--no-memory-reducer', '--retain-maps-for-n-gc=1000000',
+  STABLE_HEAP_FLAG,
+  '--heap-growing-percent=25',
+  '--no-memory-reducer',
+  '--retain-maps-for-n-gc=1000000',
   '--max-inlined-bytecode-size-cumulative=150',
 ]
 
 /** Those with which this Node starts. */
 export function knownFlags(flags: readonly string[]): readonly string[] {
-  const starts = (some: readonly string[]) => spawnSync(process.execPath, [...some, '--version'], { stdio: 'ignore' }).status === 0
+  const starts = (some: readonly string[]) =>
+    spawnSync(process.execPath, [...some, '--version'], { stdio: 'ignore' }).status === 0
   return starts(flags) ? flags : flags.filter((flag) => starts([flag]))
 }
 

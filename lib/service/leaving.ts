@@ -31,7 +31,11 @@ export class Leaving {
     const end = new AbortController()
     this.#isStaying = false
     const limits = waitMs === undefined ? UNASKED : { limitMs: waitMs }
-    const ended = this.#give(drive, { ...limits, signal: signal ? AbortSignal.any([signal, end.signal]) : end.signal }, onProgress)
+    const ended = this.#give(
+      drive,
+      { ...limits, signal: signal ? AbortSignal.any([signal, end.signal]) : end.signal },
+      onProgress,
+    )
     this.#running = { ended, end }
     void ended.then(() => (this.#running = undefined))
     return ended
@@ -50,11 +54,16 @@ export class Leaving {
     return this.#running !== undefined
   }
 
-  async #give(drive: DriveApi, options: Parameters<NonNullable<DriveApi['handOver']>>[0], onProgress: LeaveOptions['onProgress']): Promise<OnlyHere | undefined> {
+  async #give(
+    drive: DriveApi,
+    options: Parameters<NonNullable<DriveApi['handOver']>>[0],
+    onProgress: LeaveOptions['onProgress'],
+  ): Promise<OnlyHere | undefined> {
     try {
       const left = await drive.handOver?.(options, onProgress)
       this.#isDone = !this.#isStaying
-      if (left && isAny(left)) this.#log.line(`this device alone has ${left.files} files (${left.bytes} bytes) and ${left.changes} changes`)
+      if (left && isAny(left))
+        this.#log.line(`this device alone has ${left.files} files (${left.bytes} bytes) and ${left.changes} changes`)
       return left
     } catch (error) {
       this.#log.fault('giving to other devices', error)

@@ -131,17 +131,21 @@ export class Mounts {
     const { dir, driver } = request
     const { log, onChange } = this.#options
     const mounted = await this.mounter.mount(request)
-    const over = mounted.closed.catch((error: unknown) => log.fault(`the session of ${dir}`, error)).then(() => {
-      this.#all.delete(mount)
-      this.#covered.delete(mount)
-      this.#warn(dir)
-      log.line(`unmounted from ${dir}`)
-      onChange(mount)
-    })
+    const over = mounted.closed
+      .catch((error: unknown) => log.fault(`the session of ${dir}`, error))
+      .then(() => {
+        this.#all.delete(mount)
+        this.#covered.delete(mount)
+        this.#warn(dir)
+        log.line(`unmounted from ${dir}`)
+        onChange(mount)
+      })
     const mount: Mount = { state: 'mounted', request, mounted, over, isAwaited: false }
     this.#all.add(mount)
     const { count } = mounted.hidden ?? { count: 0 }
-    log.line(`mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} of the folder itself` : ''}`)
+    log.line(
+      `mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} of the folder itself` : ''}`,
+    )
     this.#warn(dir)
     onChange()
     return mount
@@ -151,7 +155,10 @@ export class Mounts {
     const lacking = this.mounter.lacking?.(had, wanted, isReadOnly) ?? []
     if (wanted.isDriverMeant && wanted.driver !== had.driver) lacking.push(`the driver ${wanted.driver}`)
     if (lacking.length === 0) return
-    throw fail('MOUNTPOINT_BUSY', `the drive is mounted on ${wanted.dir} already, and not with ${lacking.join(', ')}; unmount it first: dfs unmount ${wanted.dir}`)
+    throw fail(
+      'MOUNTPOINT_BUSY',
+      `the drive is mounted on ${wanted.dir} already, and not with ${lacking.join(', ')}; unmount it first: dfs unmount ${wanted.dir}`,
+    )
   }
 
   /**
@@ -179,7 +186,12 @@ export class Mounts {
       if (code !== 'EBUSY' && code !== 'MOUNTPOINT_BUSY') throw error
       // What uses the folder then uses that.
       const above = this.#covered.get(mount)
-      if (above !== undefined) throw fail('MOUNTPOINT_BUSY', `the drive on ${dir} is hidden by another mount (${above}); unmount that first`, error)
+      if (above !== undefined)
+        throw fail(
+          'MOUNTPOINT_BUSY',
+          `the drive on ${dir} is hidden by another mount (${above}); unmount that first`,
+          error,
+        )
       const by = await this.#heldBy(dir)
       throw fail('MOUNTPOINT_BUSY', by === '' && code === 'MOUNTPOINT_BUSY' ? message : `${dir} is in use${by}`, error)
     }
@@ -190,7 +202,11 @@ export class Mounts {
    * Until the session of a mount that was taken away is over and flushed, or it is pointless to wait: another mount of the same file
    * system may last for ever. Then gives those that can be seen.
    */
-  async ended({ request: { dir }, mounted, over }: Mount, drive: DriveApi, { waitMs = HELD_LIMIT_MS, signal, onNotice }: LeaveOptions): Promise<Copy[] | undefined> {
+  async ended(
+    { request: { dir }, mounted, over }: Mount,
+    drive: DriveApi,
+    { waitMs = HELD_LIMIT_MS, signal, onNotice }: LeaveOptions,
+  ): Promise<Copy[] | undefined> {
     if (await isOverWithin(over, HELD_MS)) return undefined
     // A flush may take as long as it needs.
     await drive.sync()
@@ -199,7 +215,8 @@ export class Mounts {
     const limitMs = Math.min(waitMs, HELD_LIMIT_MS)
     const held = await copies()
     // Where there are none it may just be slow to end, on a busy machine.
-    if (held.length > 0) onNotice?.(`${dir} is unmounted, but ${heldText(held)}; waiting for that to end, ctrl-C waits no longer`)
+    if (held.length > 0)
+      onNotice?.(`${dir} is unmounted, but ${heldText(held)}; waiting for that to end, ctrl-C waits no longer`)
     return (await isOverWithin(over, limitMs, signal)) ? undefined : copies()
   }
 
@@ -234,7 +251,10 @@ export class Mounts {
   }
 
   async #look(mount: Mount): Promise<Place> {
-    const { request: { dir }, mounted } = mount
+    const {
+      request: { dir },
+      mounted,
+    } = mount
     const place = (await mounted.place?.()) ?? { state: 'here' }
     // It may have ended meanwhile.
     if (!this.#all.has(mount)) return { state: 'gone' }
@@ -256,17 +276,24 @@ export class Mounts {
   }
 
   #warn(dir: string): void {
-    const say = (key: string, text: string | undefined) => (text ? this.warnings.set(`${key} ${dir}`, text) : this.warnings.clear(`${key} ${dir}`))
+    const say = (key: string, text: string | undefined) =>
+      text ? this.warnings.set(`${key} ${dir}`, text) : this.warnings.clear(`${key} ${dir}`)
     const mounted = this.#mounted().filter((mount) => mount.request.dir === dir)
     const hidden = mounted.findLast((mount) => (mount.mounted.hidden?.count ?? 0) > 0)?.mounted.hidden
     say('hides', hidden && hidesText(dir, hidden))
     const by = mounted.every((mount) => this.#covered.has(mount)) ? this.#covered.get(mounted.at(-1)!) : undefined
-    say('covered', by && `the drive on ${dir} is hidden by another mount (${by}): what is written there does not go to the drive`)
+    say(
+      'covered',
+      by && `the drive on ${dir} is hidden by another mount (${by}): what is written there does not go to the drive`,
+    )
   }
 
   async #heldBy(dir: string): Promise<string> {
     const holders = await this.mounter.holders(dir)
-    const named = holders.slice(0, 5).map(({ pid, command }) => (pid === undefined ? command : `${command} (process ${pid})`)).join(', ')
+    const named = holders
+      .slice(0, 5)
+      .map(({ pid, command }) => (pid === undefined ? command : `${command} (process ${pid})`))
+      .join(', ')
     return holders.length === 0 ? '' : ` by ${named}${holders.length > 5 ? ` and ${holders.length - 5} more` : ''}`
   }
 
@@ -287,7 +314,12 @@ export class Mounts {
 }
 
 function answerOf({ request: { dir, driver }, mounted: { device, hidden } }: Mount, already: boolean): MountAnswer {
-  return { dir, already, ...(device !== undefined && { driver, device }), ...(hidden && hidden.count > 0 && { hidden }) }
+  return {
+    dir,
+    already,
+    ...(device !== undefined && { driver, device }),
+    ...(hidden && hidden.count > 0 && { hidden }),
+  }
 }
 
 function notMounted(dir: string): Error {
@@ -303,7 +335,11 @@ export function hidesText(dir: string, { names, count }: Hidden): string {
 /** Who has the file system mounted still: a sentence without its beginning. */
 export function heldText(copies: readonly Copy[]): string {
   if (copies.length === 0) return 'something still has files of it open'
-  const named = copies.slice(0, 5).map(({ path, pid, command }) => `${path}${pid === undefined ? '' : ` in the mounts of ${command} (process ${pid})`}`)
+  const named = copies
+    .slice(0, 5)
+    .map(
+      ({ path, pid, command }) => `${path}${pid === undefined ? '' : ` in the mounts of ${command} (process ${pid})`}`,
+    )
   return `the same drive is still mounted on ${named.join(', on ')}${copies.length > 5 ? ` and ${copies.length - 5} more` : ''}`
 }
 

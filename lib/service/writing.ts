@@ -4,7 +4,11 @@ import type { OnProgress } from '../api.js'
 const LOOK_MS = 200
 
 /** `dirtyBytes`: what programs have written and the disk does not have yet. Less than `LOOK_MS` is not worth a word. */
-export async function whileWriting<T>(dirtyBytes: () => number, onProgress: OnProgress | undefined, work: () => Promise<T>): Promise<T> {
+export async function whileWriting<T>(
+  dirtyBytes: () => number,
+  onProgress: OnProgress | undefined,
+  work: () => Promise<T>,
+): Promise<T> {
   if (!onProgress) return work()
   let done = 0
   let left = dirtyBytes()

@@ -38,15 +38,26 @@ export class SealedShare {
     const { db, keys, device, clock, timers, chunks, store, kept, isFull } = parts
     const { log, journal, members } = kept
     const touched = (): void => journal.touched('derived')
-    const ownShare: OwnShare = this.ownShare = new OwnShare({
-      lacking: new Lacking(db), chunks, timers, touched,
+    const ownShare: OwnShare = (this.ownShare = new OwnShare({
+      lacking: new Lacking(db),
+      chunks,
+      timers,
+      touched,
       rate: () => Infinity,
       copiesElsewhere: (group) => this.reports.copiesElsewhere(group, ownShare.plan!),
-    })
+    }))
     this.factors = new FactorTable(db)
     this.factors.changed.on((id) => ownShare.refactored(id))
     this.reports = new Reports({
-      table: new ReportTable(db), driveId: keys.driveId, device, clock, timers, ownShare, chunks, isFull, touched,
+      table: new ReportTable(db),
+      driveId: keys.driveId,
+      device,
+      clock,
+      timers,
+      ownShare,
+      chunks,
+      isFull,
+      touched,
       isMember: (key) => members.get(key) !== undefined,
       logs: () => log.headsById(),
       keepsEverything: () => kept.knowsAllChunks,
@@ -58,11 +69,18 @@ export class SealedShare {
   }
 
   /** A storage peer without a capacity is not in the plan. It keeps everything, in addition to the planned copies. */
-  get keepsEverything(): boolean { return this.#p.kept.knowsAllChunks && this.ownShare.plan === null }
+  get keepsEverything(): boolean {
+    return this.#p.kept.knowsAllChunks && this.ownShare.plan === null
+  }
 
   /** Empty `bytes` mean that there is no plan. A plan that cannot be decoded is ignored. */
   takePlan(bytes: Buffer): void {
-    const { db, device, clock, kept: { journal } } = this.#p
+    const {
+      db,
+      device,
+      clock,
+      kept: { journal },
+    } = this.#p
     if (journal.stopped) return
     let plan: Plan | null = null
     try {

@@ -11,13 +11,19 @@ export interface Counts {
 }
 
 const CHUNKS = Object.entries({ here: 'seg >= 0', owed: `seg = ${ELSEWHERE} AND refs > 0`, inline: 'seg = 0' })
-  .map(([name, which]) => `count(*) FILTER (WHERE ${which}) AS ${name}, ifnull(sum(len) FILTER (WHERE ${which}), 0) AS ${name}Bytes`).join(', ')
+  .map(
+    ([name, which]) =>
+      `count(*) FILTER (WHERE ${which}) AS ${name}, ifnull(sum(len) FILTER (WHERE ${which}), 0) AS ${name}Bytes`,
+  )
+  .join(', ')
 
 /** Of what was committed. */
 export async function countAll(db: Database): Promise<Counts> {
   const index = indexThread(db)
   const [[files], [chunks]] = await Promise.all([
-    index.all<Omit<Counts, 'chunks'>>('SELECT count(*) AS files, ifnull(sum(size), 0) AS logicalBytes FROM inode WHERE mode & 0xf000 = 0x8000 AND nlink > 0'),
+    index.all<Omit<Counts, 'chunks'>>(
+      'SELECT count(*) AS files, ifnull(sum(size), 0) AS logicalBytes FROM inode WHERE mode & 0xf000 = 0x8000 AND nlink > 0',
+    ),
     index.all<Counts['chunks']>(`SELECT ${CHUNKS} FROM chunk`),
   ])
   return { ...files, chunks: chunks }

@@ -7,7 +7,9 @@ export class Slots {
     this.#most = most
   }
 
-  get hasRoom(): boolean { return this.#running.size < this.#most }
+  get hasRoom(): boolean {
+    return this.#running.size < this.#most
+  }
 
   /** Resolves when a piece of work may begin. */
   async free(): Promise<void> {

@@ -41,7 +41,9 @@ export async function makeSmallFiles(drive: Makes, directory: Path, files: reado
 }
 
 async function makeSmallFile(
-  drive: Makes, directory: Path, { name, mode, atimeMs, mtimeMs, owner, data }: SmallFile
+  drive: Makes,
+  directory: Path,
+  { name, mode, atimeMs, mtimeMs, owner, data }: SmallFile,
 ): Promise<void> {
   const path = join(directory, name)
   const file = await drive.open(path, 'wx', mode & 0o777)

@@ -11,12 +11,16 @@
 import type { Database, Statement } from '../store/index/database.js'
 import type { Run, UndoRecorder } from './undo-record.js'
 
-export interface AppendedRun extends Run { op: number }
+export interface AppendedRun extends Run {
+  op: number
+}
 
 /** As the table has it: root is there twice, plus 1 if it is loose. */
 type Row = [off: number, len: number, root: number]
 
-function runOf([off, len, root]: Row): Run { return { off, len, root: Math.floor(root / 2), isLoose: root % 2 === 1 } }
+function runOf([off, len, root]: Row): Run {
+  return { off, len, root: Math.floor(root / 2), isLoose: root % 2 === 1 }
+}
 
 export class Appended {
   /** Of files that have any: how many, and their root. */
@@ -31,7 +35,9 @@ export class Appended {
 
   constructor(db: Database, recorder: () => UndoRecorder | null) {
     this.#db = db
-    db.sql.exec('CREATE TABLE IF NOT EXISTS appended(ino INTEGER NOT NULL, op INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, root INTEGER NOT NULL, PRIMARY KEY(ino, op)) WITHOUT ROWID')
+    db.sql.exec(
+      'CREATE TABLE IF NOT EXISTS appended(ino INTEGER NOT NULL, op INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, root INTEGER NOT NULL, PRIMARY KEY(ino, op)) WITHOUT ROWID',
+    )
     this.#recorder = recorder
     const p = (text: string) => db.sql.prepare(text)
     const q = (text: string) => db.sql.prepare(text).raw(true)
@@ -46,16 +52,23 @@ export class Appended {
 
   reload(): void {
     this.#files.clear()
-    for (const [ino, runs, root] of this.#db.sql.prepare('SELECT ino, count(*), max(root) FROM appended GROUP BY ino').raw(true).iterate() as Iterable<[number, number, number]>) {
+    for (const [ino, runs, root] of this.#db.sql
+      .prepare('SELECT ino, count(*), max(root) FROM appended GROUP BY ino')
+      .raw(true)
+      .iterate() as Iterable<[number, number, number]>) {
       this.#files.set(ino, { runs, root: Math.floor(root / 2) })
     }
   }
 
   /** The version that was appended to; undefined: nothing was. */
-  root(ino: number): number | undefined { return this.#files.size === 0 ? undefined : this.#files.get(ino)?.root }
+  root(ino: number): number | undefined {
+    return this.#files.size === 0 ? undefined : this.#files.get(ino)?.root
+  }
 
   /** Whether the op has appended something that lies there. */
-  has(ino: number, op: number): boolean { return this.#files.has(ino) && this.#get.get(ino, op) !== undefined }
+  has(ino: number, op: number): boolean {
+    return this.#files.has(ino) && this.#get.get(ino, op) !== undefined
+  }
 
   /** By their offsets. */
   of(ino: number): AppendedRun[] {
@@ -64,12 +77,14 @@ export class Appended {
   }
 
   /** The last op of each incarnation that has appended to it. */
-  lastOps(ino: number): number[] { return this.#files.has(ino) ? (this.#last.all(ino) as [number][]).map(([op]) => op) : [] }
+  lastOps(ino: number): number[] {
+    return this.#files.has(ino) ? (this.#last.all(ino) as [number][]).map(([op]) => op) : []
+  }
 
   /** null: no longer. */
   set(ino: number, op: number, to: Run | null): void {
     const file = this.#files.get(ino)
-    const r = file && this.#get.get(ino, op) as Row | undefined
+    const r = file && (this.#get.get(ino, op) as Row | undefined)
     if (!r && !to) return
     this.#recorder()?.run(ino, op, r ? runOf(r) : null)
     if (to) {
@@ -83,5 +98,7 @@ export class Appended {
   }
 
   /** All that is there counts as written. */
-  clear(ino: number): void { for (const { op } of this.of(ino)) this.set(ino, op, null) }
+  clear(ino: number): void {
+    for (const { op } of this.of(ino)) this.set(ino, op, null)
+  }
 }

@@ -17,7 +17,12 @@ export interface Arrival {
   offsetMs: number
 }
 
-export interface ArrivedEntry { inc: number; first: number; clockMs: number; ops: readonly unknown[] }
+export interface ArrivedEntry {
+  inc: number
+  first: number
+  clockMs: number
+  ops: readonly unknown[]
+}
 
 type Row = [first: number, last: number, clockMs: number, atMs: number, offsetMs: number]
 
@@ -36,8 +41,12 @@ export class EntryArrivals {
     sql.exec(`CREATE TABLE IF NOT EXISTS arrival(last_op INTEGER PRIMARY KEY, first_op INTEGER NOT NULL,
       clock INTEGER NOT NULL, at INTEGER NOT NULL, offset INTEGER NOT NULL)`)
     this.#insert = sql.prepare('INSERT OR IGNORE INTO arrival(first_op, last_op, clock, at, offset) VALUES (?,?,?,?,?)')
-    this.#find = sql.prepare(`SELECT first_op, last_op, clock, at, offset FROM arrival
-      WHERE last_op >= ? ORDER BY last_op LIMIT 1`).raw(true)
+    this.#find = sql
+      .prepare(
+        `SELECT first_op, last_op, clock, at, offset FROM arrival
+      WHERE last_op >= ? ORDER BY last_op LIMIT 1`,
+      )
+      .raw(true)
     this.#delete = sql.prepare('DELETE FROM arrival WHERE last_op = ?')
     this.#size = sql.prepare('SELECT count(*) FROM arrival').pluck().get() as number
   }
@@ -56,7 +65,7 @@ export class EntryArrivals {
   of(id: number): Arrival | undefined {
     if (this.#size === 0) return undefined
     const has = (row: Row | undefined): row is Row => row !== undefined && row[0] <= id && id <= row[1]
-    const row = has(this.#recent) ? this.#recent : this.#find.get(id) as Row | undefined
+    const row = has(this.#recent) ? this.#recent : (this.#find.get(id) as Row | undefined)
     this.#recent = row
     return has(row) ? { clockMs: row[2], atMs: row[3], offsetMs: row[4] } : undefined
   }

@@ -16,7 +16,11 @@ const SAVE_SECONDS = 600
 const MAX_MOVED = 4096
 
 /** A file that lost a name by the op `since`, and has another. */
-interface Moved { ino: number; since: number; sec: number }
+interface Moved {
+  ino: number
+  since: number
+  sec: number
+}
 
 export class BasisNotes {
   /** Whether all members know the feature `saves`. */
@@ -63,7 +67,12 @@ export class BasisNotes {
     const inode = this.#rows.get(op.ino)!
     const { ino, size, mtime, ctime } = op
     const followers = writing({
-      ino, size, mtime, ctime, base: () => inode.version, chunk: (num) => ({ ...this.#rows.chunks.identity(num)!, num }),
+      ino,
+      size,
+      mtime,
+      ctime,
+      base: () => inode.version,
+      chunk: (num) => ({ ...this.#rows.chunks.identity(num)!, num }),
       extents: extentsOf(this.#rows, inode, from, Math.min(to, op.cut, size)),
     })
     for (const follower of followers) {
@@ -91,10 +100,14 @@ export class BasisNotes {
       // A directory is no new version of a file.
       case 'create':
         return (op.mode & S_IFMT) === S_IFDIR ? {} : this.#filling(op.parent, op.name, op.ino, op.time.sec)
-      case 'link': return this.#filling(op.parent, op.name, op.ino, op.time.sec)
-      case 'content': return this.#ofContent(op)
-      case 'unlink': return this.#ofUnlink(op, id)
-      case 'rename': return this.#ofRename(op, id)
+      case 'link':
+        return this.#filling(op.parent, op.name, op.ino, op.time.sec)
+      case 'content':
+        return this.#ofContent(op)
+      case 'unlink':
+        return this.#ofUnlink(op, id)
+      case 'rename':
+        return this.#ofRename(op, id)
     }
   }
 
@@ -180,11 +193,14 @@ export class BasisNotes {
 type BasedOp = Extract<Op, { type: 'create' | 'link' | 'unlink' | 'rename' | 'content' }>
 
 function hasRoomForBasis(op: Op): op is BasedOp {
-  return op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' ||
-    op.type === 'link'
+  return (
+    op.type === 'content' || op.type === 'create' || op.type === 'rename' || op.type === 'unlink' || op.type === 'link'
+  )
 }
 
-function keyOf(parent: number, name: Buffer): string { return `${parent}/${name.toString('latin1')}` }
+function keyOf(parent: number, name: Buffer): string {
+  return `${parent}/${name.toString('latin1')}`
+}
 
 function keeping(name: Buffer, inodes: Inode[]): Basis {
   // The removal of a database's journal is no choice between versions, and a finished journal must never come back.

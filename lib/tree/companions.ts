@@ -28,7 +28,10 @@ export function splitSuffix(name: Buffer): { stem: Buffer; suffix: Suffix } {
 /** Whether a journal that is not empty stands beside the file of this name. The file alone is then not the whole database. */
 export function hasJournal(tree: Tree, parent: number, name: Buffer): boolean {
   const dir = tree.get(parent)
-  return dir !== undefined && JOURNALS.some((suffix) => (tree.get(tree.lookup(dir, withSuffix(name, suffix)))?.size ?? 0) > 0)
+  return (
+    dir !== undefined &&
+    JOURNALS.some((suffix) => (tree.get(tree.lookup(dir, withSuffix(name, suffix)))?.size ?? 0) > 0)
+  )
 }
 
 export const SQLITE_HEADER_BYTES = 20
@@ -43,7 +46,9 @@ export function isWalDatabase(header: Buffer): boolean {
 }
 
 /** Whether a file that begins with `header` is a journal or write-ahead log that SQLite would apply. */
-export function isLiveJournal(header: Buffer): boolean { return JOURNAL_MAGIC.test(header.toString('hex')) }
+export function isLiveJournal(header: Buffer): boolean {
+  return JOURNAL_MAGIC.test(header.toString('hex'))
+}
 
 export function isSqliteLock({ start, end }: { start: number; end: number }): boolean {
   return start >= SQLITE_LOCK_PAGE.start && end <= SQLITE_LOCK_PAGE.end

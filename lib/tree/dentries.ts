@@ -12,7 +12,12 @@ import { KEY_BYTES, NameCache } from './name-cache.js'
 import type { Named } from './undo-record.js'
 
 /** A name and where it stands. */
-export interface Place { parent: number; key: Buffer; name: Buffer; op: number }
+export interface Place {
+  parent: number
+  key: Buffer
+  name: Buffer
+  op: number
+}
 
 export interface DentryLimits {
   /** Names in the cache; it is emptied when it is full. */
@@ -31,7 +36,13 @@ const FIRST_MISSES = 4
 const NAMES_A_MISS = 16
 
 /** `name` null: removed. */
-interface Change { parent: number; key: Buffer; name: Buffer | null; ino: number; op: number }
+interface Change {
+  parent: number
+  key: Buffer
+  name: Buffer | null
+  ino: number
+  op: number
+}
 
 export class Dentries {
   readonly #limits: DentryLimits
@@ -75,7 +86,9 @@ export class Dentries {
     this.#findAnywhere = sql.prepare('SELECT parent,key,name,op FROM dentry WHERE ino=? ORDER BY key LIMIT 1')
   }
 
-  get unwrittenCount(): number { return this.#unwritten.length }
+  get unwrittenCount(): number {
+    return this.#unwritten.length
+  }
 
   /** The inode number under a name's key; 0 if none. */
   ino(parent: number, key: Buffer): number {
@@ -92,7 +105,8 @@ export class Dentries {
   named(parent: number, key: Buffer): Named | undefined {
     const cached = this.#cached(parent, key)
     if (cached === 0) return undefined
-    const change = cached && this.#unwritten.findLast((c) => c.ino === cached && c.parent === parent && c.key.equals(key))
+    const change =
+      cached && this.#unwritten.findLast((c) => c.ino === cached && c.parent === parent && c.key.equals(key))
     if (change) return { name: change.name!, ino: change.ino, op: change.op }
     const row = this.#getRow.get(parent, key) as [Buffer, number, number] | undefined
     return row && { name: row[0], ino: row[1], op: row[2] }
@@ -126,12 +140,18 @@ export class Dentries {
   }
 
   /** A new directory has no names: none is looked for in the table. */
-  made(dir: number): void { this.#whole.add(dir) }
+  made(dir: number): void {
+    this.#whole.add(dir)
+  }
 
   /** `key` is copied. `name` is sealed, and must not change. */
-  set(parent: number, key: Buffer, name: Buffer, ino: number, op: number): void { this.#change(parent, key, name, ino, op) }
+  set(parent: number, key: Buffer, name: Buffer, ino: number, op: number): void {
+    this.#change(parent, key, name, ino, op)
+  }
 
-  remove(parent: number, key: Buffer): void { this.#change(parent, key, null, 0, 0) }
+  remove(parent: number, key: Buffer): void {
+    this.#change(parent, key, null, 0, 0)
+  }
 
   /** Writes all changes into the open transaction. After an error they stay, so that the commit fails, too. */
   flush(): void {

@@ -31,12 +31,22 @@ export class InodeCache {
 
   constructor({ sql }: Database, reaped: ReapedInodes) {
     this.#reaped = reaped
-    this.#getInode = sql.prepare('SELECT mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes FROM inode WHERE ino=?').raw(true)
-    this.#putInodes = new ManyRows(sql, 'INSERT OR REPLACE INTO inode(ino,mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes)', 17)
+    this.#getInode = sql
+      .prepare(
+        'SELECT mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes FROM inode WHERE ino=?',
+      )
+      .raw(true)
+    this.#putInodes = new ManyRows(
+      sql,
+      'INSERT OR REPLACE INTO inode(ino,mode,nlink,uid,gid,rdev,size,parent,version,atime,atime_ns,mtime,mtime_ns,ctime,ctime_ns,flags,bytes)',
+      17,
+    )
     this.#delInode = sql.prepare('DELETE FROM inode WHERE ino=?')
   }
 
-  get dirtyCount(): number { return this.#dirty.size }
+  get dirtyCount(): number {
+    return this.#dirty.size
+  }
 
   clear(): void {
     this.#absent = 0
@@ -62,10 +72,22 @@ export class InodeCache {
         return undefined
       }
       inode = new Inode(ino)
-      inode.mode = r[0]; inode.nlink = r[1]; inode.uid = r[2]; inode.gid = r[3]; inode.rdev = r[4]; inode.size = r[5]
-      inode.parent = r[6]; inode.version = r[7]
-      inode.atime = r[8]; inode.atimeNs = r[9]; inode.mtime = r[10]; inode.mtimeNs = r[11]; inode.ctime = r[12]; inode.ctimeNs = r[13]
-      inode.flags = r[14]; inode.bytes = r[15]
+      inode.mode = r[0]
+      inode.nlink = r[1]
+      inode.uid = r[2]
+      inode.gid = r[3]
+      inode.rdev = r[4]
+      inode.size = r[5]
+      inode.parent = r[6]
+      inode.version = r[7]
+      inode.atime = r[8]
+      inode.atimeNs = r[9]
+      inode.mtime = r[10]
+      inode.mtimeNs = r[11]
+      inode.ctime = r[12]
+      inode.ctimeNs = r[13]
+      inode.flags = r[14]
+      inode.bytes = r[15]
     }
     this.#remember(inode)
     return inode
@@ -96,7 +118,9 @@ export class InodeCache {
     return inode
   }
 
-  clearLimbo(): void { this.#limbo.clear() }
+  clearLimbo(): void {
+    this.#limbo.clear()
+  }
 
   markDirty(inode: Inode): void {
     if (inode.dirty) return
@@ -114,7 +138,9 @@ export class InodeCache {
     if (inode.pins > 0) this.#limbo.set(inode.ino, inode)
   }
 
-  deleteRow(ino: number): void { this.#delInode.run(ino) }
+  deleteRow(ino: number): void {
+    this.#delInode.run(ino)
+  }
 
   /** Writes the dirty inodes in the open transaction. */
   flush(): void {
@@ -140,7 +166,10 @@ export class InodeCache {
         if (inode.pins === 0) map.delete(ino)
         else {
           const row = this.#getInode.get(ino) as number[] | undefined
-          if (row) { inode.nlink = row[1]; inode.bytes = row[15] }
+          if (row) {
+            inode.nlink = row[1]
+            inode.bytes = row[15]
+          }
         }
       }
     }
@@ -151,14 +180,45 @@ export class InodeCache {
 export function rowOf(i: Inode): number[] {
   const d = i.decided ?? i
   const p = i.pending ?? d
-  return [i.ino, d.mode, i.nlink, d.uid, d.gid, i.rdev, (i.pending ?? i).size, i.parent, i.version, i.atime, i.atimeNs, p.mtime, p.mtimeNs, p.ctime, p.ctimeNs, i.flags, i.bytes]
+  return [
+    i.ino,
+    d.mode,
+    i.nlink,
+    d.uid,
+    d.gid,
+    i.rdev,
+    (i.pending ?? i).size,
+    i.parent,
+    i.version,
+    i.atime,
+    i.atimeNs,
+    p.mtime,
+    p.mtimeNs,
+    p.ctime,
+    p.ctimeNs,
+    i.flags,
+    i.bytes,
+  ]
 }
 
 /** Sets the fields of an inode from a row that `rowOf` has returned. */
 export function fill(i: Inode, r: number[]): void {
   const at = (column: number): number => compact(r[column])
-  i.mode = at(1); i.nlink = at(2); i.uid = at(3); i.gid = at(4); i.rdev = at(5); i.parent = at(7); i.version = at(8)
-  i.atime = at(9); i.atimeNs = at(10); i.flags = at(15); i.bytes = at(16)
+  i.mode = at(1)
+  i.nlink = at(2)
+  i.uid = at(3)
+  i.gid = at(4)
+  i.rdev = at(5)
+  i.parent = at(7)
+  i.version = at(8)
+  i.atime = at(9)
+  i.atimeNs = at(10)
+  i.flags = at(15)
+  i.bytes = at(16)
   const p = i.pending ?? i
-  p.size = at(6); p.mtime = at(11); p.mtimeNs = at(12); p.ctime = at(13); p.ctimeNs = at(14)
+  p.size = at(6)
+  p.mtime = at(11)
+  p.mtimeNs = at(12)
+  p.ctime = at(13)
+  p.ctimeNs = at(14)
 }

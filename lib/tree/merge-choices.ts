@@ -36,7 +36,9 @@ export class MergeChoices {
     const copies = basis?.file ? rows.conflictsOf(ino) : undefined
     if (!copies || splitSuffix(name).suffix === '') return undefined
     const unseen = [...copies].filter((copy) => isCopyNumber(copy) && !view.sees(rows.conflicts.get(copy)!.op))
-    return unseen.flatMap((copy) => rows.get(copy) ?? []).find((copy) => copy.nlink > 0 && copy.version === basis!.file!.root)
+    return unseen
+      .flatMap((copy) => rows.get(copy) ?? [])
+      .find((copy) => copy.nlink > 0 && copy.version === basis!.file!.root)
   }
 
   /** After a removal or a rename: a file that it keeps comes back if another resolution has removed it. */

@@ -25,7 +25,10 @@ export class MergeCopies {
     const place = this.#rows.findName(inode.parent, inode.ino)
     const dir = place && this.#rows.get(place.parent)
     if (!place || !dir || this.#rows.get(ino) || view.size === 0) return
-    const name = this.#names.conflictName(dir, this.#sealer.openName(place.key, place.name), authorOf(inode), { sec: view.mtime, nsec: 0 })
+    const name = this.#names.conflictName(dir, this.#sealer.openName(place.key, place.name), authorOf(inode), {
+      sec: view.mtime,
+      nsec: 0,
+    })
     const copy = this.duplicate(inode, ino)
     copy.size = view.size
     copy.version = inode.version
@@ -50,7 +53,8 @@ export class MergeCopies {
     copy.atimeNs = copy.mtimeNs = view.mtimeNs
     copy.ctime = view.ctime
     copy.ctimeNs = view.ctimeNs
-    if (inode.flags & HAS_XATTRS) for (const n of this.#tree.xattrNames(inode)) this.#tree.putXattr(copy, n, this.#tree.getXattr(inode, n)!)
+    if (inode.flags & HAS_XATTRS)
+      for (const n of this.#tree.xattrNames(inode)) this.#tree.putXattr(copy, n, this.#tree.getXattr(inode, n)!)
     return copy
   }
 
@@ -101,10 +105,18 @@ export class MergeCopies {
   #isSame(a: Inode, b: Inode): boolean {
     if (a === b || (a.mode & S_IFMT) !== (b.mode & S_IFMT)) return false
     if (a.isLink) return this.#tree.readlink(a).equals(this.#tree.readlink(b))
-    return a.isFile && (a.pending ?? a).size === (b.pending ?? b).size && a.bytes === b.bytes && isEqual(this.#rows.allExtents(a.ino), this.#rows.allExtents(b.ino))
+    return (
+      a.isFile &&
+      (a.pending ?? a).size === (b.pending ?? b).size &&
+      a.bytes === b.bytes &&
+      isEqual(this.#rows.allExtents(a.ino), this.#rows.allExtents(b.ino))
+    )
   }
 }
 
 function isEqual(a: Extent[], b: Extent[]): boolean {
-  return a.length === b.length && a.every((e, i) => e.off === b[i]!.off && e.len === b[i]!.len && e.chunk === b[i]!.chunk && e.coff === b[i]!.coff)
+  return (
+    a.length === b.length &&
+    a.every((e, i) => e.off === b[i]!.off && e.len === b[i]!.len && e.chunk === b[i]!.chunk && e.coff === b[i]!.coff)
+  )
 }

@@ -59,7 +59,7 @@ export class MergeLogs {
   }
 
   #displacedBy(inode: Inode): Inode[] {
-    const numbers = [...this.#rows.conflictsOf(inode.ino) ?? []].filter((ino) => !isCopyNumber(ino))
+    const numbers = [...(this.#rows.conflictsOf(inode.ino) ?? [])].filter((ino) => !isCopyNumber(ino))
     return numbers.map((ino) => this.#rows.get(ino)!).filter((other) => other.isFile && other.nlink > 0)
   }
 }

@@ -23,5 +23,11 @@ export const NO_ORDER: MergeOrder = {
   originOf: () => undefined,
   compare: (a, b) => a - b,
   isReordered: false,
-  unsettled: { opOf: () => undefined, viewOf: () => undefined, isFinal: () => true, replacementsBefore: () => [], choicesBefore: () => [] },
+  unsettled: {
+    opOf: () => undefined,
+    viewOf: () => undefined,
+    isFinal: () => true,
+    replacementsBefore: () => [],
+    choicesBefore: () => [],
+  },
 }

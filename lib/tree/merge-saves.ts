@@ -9,7 +9,14 @@ import type { Time } from '../clock.js'
 import type { ContentOp, CreateOp, LinkOp, Op, RenameOp, UnlinkOp } from '../log/ops.js'
 import { authorOf, INO_HIGH, type Inode } from './inode.js'
 import {
-  isCopyNumber, opOfSpare, spareOf, type Content, type MergeSteps, type Replacement, type UnsettledOps, type View,
+  isCopyNumber,
+  opOfSpare,
+  spareOf,
+  type Content,
+  type MergeSteps,
+  type Replacement,
+  type UnsettledOps,
+  type View,
 } from './merge-steps.js'
 import type { Place, Rows } from './rows.js'
 import { rootOf, sizeOf, slice } from './seen-file.js'
@@ -74,7 +81,10 @@ export class MergeSaves {
 
   /** Before an edit: if the file was replaced concurrently, it becomes a conflict copy. */
   edited(inode: Inode, op: ContentOp, id: number, view: View): void {
-    const replacement = this.#steps.unsettled().replacementsBefore(inode.ino, id).find(({ since }) => !view.sees(since))
+    const replacement = this.#steps
+      .unsettled()
+      .replacementsBefore(inode.ino, id)
+      .find(({ since }) => !view.sees(since))
     if (!replacement || (op.appends && inode.nlink > 0 && this.#isRotation(replacement))) return
     this.#setAside(inode, replacement, view, id, op.ctime)
   }
@@ -88,10 +98,18 @@ export class MergeSaves {
     const exchange = replaces && this.#steps.unsettled().opOf(replaces.since)
     // An exchange of two names of one file moves nothing, so there is nothing to complete.
     if (exchange?.type !== 'rename' || exchange.ino === exchange.over) return undefined
-    const move: RenameOp = exchange.over === op.ino ? exchange : {
-      ...exchange, ino: exchange.over, parent: exchange.newParent, name: exchange.newName,
-      over: exchange.ino, newParent: exchange.parent, newName: exchange.name,
-    }
+    const move: RenameOp =
+      exchange.over === op.ino
+        ? exchange
+        : {
+            ...exchange,
+            ino: exchange.over,
+            parent: exchange.newParent,
+            name: exchange.newName,
+            over: exchange.ino,
+            newParent: exchange.parent,
+            newName: exchange.name,
+          }
     const dir = this.#rows.get(op.parent)
     if (!dir || move.parent !== op.parent || !move.name.equals(op.name)) return undefined
     const isDisplaced = !view.sees(this.#rows.conflicts.get(move.ino)?.op ?? 0)
@@ -179,5 +197,7 @@ export class MergeSaves {
     return seen
   }
 
-  #nameOf(place: Place): Buffer { return this.#tree.openName(place.key, place.name) }
+  #nameOf(place: Place): Buffer {
+    return this.#tree.openName(place.key, place.name)
+  }
 }

@@ -16,34 +16,59 @@ export interface View {
 export const COPY_INO = 2 ** 31
 
 /** The inode that holds the content of `version` when it stands aside. */
-export function copyOf(version: number): number { return version + COPY_INO }
+export function copyOf(version: number): number {
+  return version + COPY_INO
+}
 
 /** The number for an inode that the op `id` has to create, and that no version names. */
 export function spareOf(id: number): number {
   const counter = id % INO_HIGH
-  return id - counter + COPY_INO + (counter + COPY_INO / 2) % COPY_INO
+  return id - counter + COPY_INO + ((counter + COPY_INO / 2) % COPY_INO)
 }
 
-export function opOfSpare(ino: number): number { return spareOf(ino - COPY_INO) - COPY_INO }
+export function opOfSpare(ino: number): number {
+  return spareOf(ino - COPY_INO) - COPY_INO
+}
 
-export function isCopyNumber(ino: number): boolean { return ino % INO_HIGH >= COPY_INO }
+export function isCopyNumber(ino: number): boolean {
+  return ino % INO_HIGH >= COPY_INO
+}
 
-export interface Content { size: number; extents: Extent[] }
+export interface Content {
+  size: number
+  extents: Extent[]
+}
 
 /** The bytes that one op has appended; their extents begin at 0. */
-export interface Appendix { op: number; len: number; extents: Extent[] }
+export interface Appendix {
+  op: number
+  len: number
+  extents: Extent[]
+}
 
 /** An earlier state of a file. `runs` were appended to the version `root`. */
-export interface Snapshot extends Content { runs: AppendedRun[]; root: number }
+export interface Snapshot extends Content {
+  runs: AppendedRun[]
+  root: number
+}
 
 /** Selects a state of a file by its root version and by the appends that it has. */
 export type StateTest = (root: number, hasRun: (op: number) => boolean) => boolean
 
 /** The op `id` gave the name of the file `ino` to another file. `since` is the op that took the name away. */
-export interface Replacement { id: number; ino: number; since: number; parent: number; name: Buffer }
+export interface Replacement {
+  id: number
+  ino: number
+  since: number
+  parent: number
+  name: Buffer
+}
 
 /** The op `id` resolved a conflict, and kept a file at `version`. */
-export interface Choice { id: number; version: number }
+export interface Choice {
+  id: number
+  version: number
+}
 
 /** The ops that are not final yet. */
 export interface UnsettledOps {

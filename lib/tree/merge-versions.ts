@@ -46,7 +46,9 @@ export class MergeVersions {
     const held = this.#rows.conflicts.get(copyOf(op.base))
     const copy = held?.of === inode.ino ? this.#rows.get(copyOf(op.base)) : undefined
     const goesOn = copy !== undefined && copy.nlink > 0 && copy.version === op.base ? copy : undefined
-    const before = goesOn ? { size: goesOn.size, extents: this.#rows.allExtents(goesOn.ino) } : this.versionOf(inode, op.base)
+    const before = goesOn
+      ? { size: goesOn.size, extents: this.#rows.allExtents(goesOn.ino) }
+      : this.versionOf(inode, op.base)
     return { before, goesOn, runs: new Map() }
   }
 
@@ -88,7 +90,8 @@ export class MergeVersions {
       const isSeen = !by || (first ? by.sees(first.root) : at === version || by.sees(at))
       if (test ? test(root, (op) => runs.has(op)) : isReached && isSeen) break
       const run = runs.get(at)
-      if (run && by && (run.isLoose || by.sees(at))) since.push({ op: at, len: run.len, extents: within([...extents.values()], run) })
+      if (run && by && (run.isLoose || by.sees(at)))
+        since.push({ op: at, len: run.len, extents: within([...extents.values()], run) })
       const record = at === 0 ? undefined : this.#order.to.recordOf(at)
       if (!record) return undefined
       const from = at
@@ -119,7 +122,10 @@ export class MergeVersions {
   /** Whether all that the file holds was there for the device of an op. */
   seesContent(inode: Inode, by: View): boolean {
     const root = this.#rows.appended.root(inode.ino)
-    return by.sees(inode.version) && (root === undefined || (by.sees(root) && this.#rows.appended.lastOps(inode.ino).every((op) => by.sees(op))))
+    return (
+      by.sees(inode.version) &&
+      (root === undefined || (by.sees(root) && this.#rows.appended.lastOps(inode.ino).every((op) => by.sees(op))))
+    )
   }
 
   /** Where an append goes: to the file, whatever was written to it meanwhile; but if what it was appended to stands aside by now, there. */
@@ -136,7 +142,8 @@ export class MergeVersions {
   /** A copy beside a file that holds what the file was to a device which had not heard of the copy. `isIt`: by the version that was appended to. */
   #copyOf(inode: Inode, by: View, isIt: (root: number, copy: Inode) => boolean): Inode | undefined {
     for (const ino of this.#rows.conflictsOf(inode.ino) ?? []) {
-      const copy = ino % INO_HIGH >= COPY_INO && !by.sees(this.#rows.conflicts.get(ino)!.op) ? this.#rows.get(ino) : undefined
+      const copy =
+        ino % INO_HIGH >= COPY_INO && !by.sees(this.#rows.conflicts.get(ino)!.op) ? this.#rows.get(ino) : undefined
       if (!copy || copy.nlink === 0) continue
       const root = this.#rows.appended.root(ino) ?? copy.version
       if (by.sees(root) && isIt(root, copy)) return copy
@@ -189,13 +196,24 @@ export class MergeVersions {
 }
 
 /** A file as it was. */
-interface Then { size: number; extents: Extent[] }
+interface Then {
+  size: number
+  extents: Extent[]
+}
 
 /** With what of it was appended to the version `root`, and what was elsewhere since. */
-interface Earlier extends Then { runs: AppendedRun[]; root: number; since: Appendix[] }
+interface Earlier extends Then {
+  runs: AppendedRun[]
+  root: number
+  since: Appendix[]
+}
 
 /** `runs`, by their ops: what was appended to it, by whomever, or to what has come since without having seen that. */
-interface Before { before: Then | undefined; goesOn: Inode | undefined; runs: Map<number, Appendix> }
+interface Before {
+  before: Then | undefined
+  goesOn: Inode | undefined
+  runs: Map<number, Appendix>
+}
 
 /** The part of a file's extents that lies in a run, as from 0 on. */
 function within(extents: readonly Extent[], { off, len }: { off: number; len: number }): Extent[] {
@@ -208,4 +226,6 @@ function within(extents: readonly Extent[], { off, len }: { off: number; len: nu
   return out
 }
 
-function byOffset(a: { off: number }, b: { off: number }): number { return a.off - b.off }
+function byOffset(a: { off: number }, b: { off: number }): number {
+  return a.off - b.off
+}

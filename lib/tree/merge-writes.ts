@@ -9,7 +9,14 @@ import type { SeenFile } from '../log/basis.js'
 import type { ChunkRef, ContentOp } from '../log/ops.js'
 import { WAS_APPENDED_TO, type Inode } from './inode.js'
 import {
-  copyOf, isCopyNumber, spareOf, type Appendix, type Content, type MergeSteps, type StateTest, type View,
+  copyOf,
+  isCopyNumber,
+  spareOf,
+  type Appendix,
+  type Content,
+  type MergeSteps,
+  type StateTest,
+  type View,
 } from './merge-steps.js'
 import type { Rows } from './rows.js'
 import { endsAs, extentsOf, rootOf, sizeOf, slice, split, type Split } from './seen-file.js'
@@ -75,7 +82,7 @@ export class MergeWrites {
   }
 
   #copies(inode: Inode): Inode[] {
-    const numbers = [...this.#rows.conflictsOf(inode.ino) ?? []].filter(isCopyNumber)
+    const numbers = [...(this.#rows.conflictsOf(inode.ino) ?? [])].filter(isCopyNumber)
     const copies = numbers.map((ino) => this.#rows.get(ino)!).filter((copy) => copy.nlink > 0)
     // Inode numbers differ between devices, so only the order of the ops can break a tie.
     return copies.sort((a, b) => this.#steps.compare(a.version, b.version))

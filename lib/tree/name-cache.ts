@@ -17,7 +17,9 @@ export class NameCache {
   #slots = MIN_SLOTS
   #size = 0
 
-  get size(): number { return this.#size }
+  get size(): number {
+    return this.#size
+  }
 
   /** Undefined: it was not set. */
   get(parent: number, key: Uint8Array): number | undefined {
@@ -45,7 +47,7 @@ export class NameCache {
   #find(parent: number, keys: Uint8Array, from: number): number {
     const bytes = this.#bytes
     const mask = this.#slots - 1
-    for (let slot = (keys[from] | keys[from + 1] << 8 | keys[from + 2] << 16) & mask; ; slot = (slot + 1) & mask) {
+    for (let slot = (keys[from] | (keys[from + 1] << 8) | (keys[from + 2] << 16)) & mask; ; slot = (slot + 1) & mask) {
       const there = this.#numbers[slot * SLOT_NUMBERS]
       if (there === 0) return slot
       if (there !== parent) continue

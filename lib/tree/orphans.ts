@@ -37,7 +37,9 @@ export class Orphans {
     return r && { parent: r[0], key: r[1], name: r[2], op: r[3] }
   }
 
-  set(ino: number, grave: Grave): void { this.#orphans.set(ino, { grave, stored: false }) }
+  set(ino: number, grave: Grave): void {
+    this.#orphans.set(ino, { grave, stored: false })
+  }
 
   /** `ino` must be an orphan. */
   delete(ino: number): void {

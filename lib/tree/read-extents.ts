@@ -3,9 +3,19 @@ import type { Database, Statement } from '../store/index/database.js'
 import { RecentMap } from '../util/recent-map.js'
 import { firstEndingAfter } from '../util/search.js'
 
-export interface Extent { off: number; len: number; chunk: number; coff: number }
+export interface Extent {
+  off: number
+  len: number
+  chunk: number
+  coff: number
+}
 /** An extent with what reading needs of its chunk. */
-export interface ReadExtent extends Extent { clen: number; seg: number; soff: number; h: Buffer }
+export interface ReadExtent extends Extent {
+  clen: number
+  seg: number
+  soff: number
+  h: Buffer
+}
 
 /** Ranges up to this size are tried as one extent first. */
 const SINGLE_BYTES = 64 << 10
@@ -24,7 +34,8 @@ const GROUP_MISSES = 3
 const HASH_BYTES = 32
 
 /** Of the extents `e` of an inode (given twice), those that may overlap a range: from (twice), to. The first may end before it. */
-export const OVERLAPPING = 'e.ino=? AND e.off>=ifnull((SELECT max(off) FROM extent WHERE ino=? AND off<=?),?) AND e.off<?'
+export const OVERLAPPING =
+  'e.ino=? AND e.off>=ifnull((SELECT max(off) FROM extent WHERE ino=? AND off<=?),?) AND e.off<?'
 const COLUMNS = 'e.off,e.len,e.chunk,e.coff,c.len,c.seg,c.off,c.h FROM extent e LEFT JOIN chunk c ON c.num=e.chunk'
 
 export class ReadExtents {
@@ -47,7 +58,8 @@ export class ReadExtents {
     this.#range = q(`SELECT ${COLUMNS} WHERE ${OVERLAPPING} ORDER BY e.off LIMIT ?+0`)
     this.#one = q(`SELECT ${COLUMNS} WHERE e.ino=? AND e.off<=? ORDER BY e.off DESC LIMIT 1`)
     // One large number in a row would make V8 keep all of its numbers as floats.
-    this.#firsts = q(`SELECT json_group_array(json_array(e.ino%${GROUP_INODES},e.len,e.chunk,e.coff,c.len,c.seg,c.off)), unhex(group_concat(hex(c.h),''))
+    this.#firsts =
+      q(`SELECT json_group_array(json_array(e.ino%${GROUP_INODES},e.len,e.chunk,e.coff,c.len,c.seg,c.off)), unhex(group_concat(hex(c.h),''))
       FROM inode i CROSS JOIN extent e ON e.ino=i.ino AND e.off=0 CROSS JOIN chunk c ON c.num=e.chunk
       WHERE i.ino>=? AND i.ino<? AND length(c.h)=${HASH_BYTES}`)
   }
@@ -120,7 +132,16 @@ export class ReadExtents {
   }
 }
 
-type ExtentRow = [off: number, len: number, chunk: number, coff: number, clen: number | null, seg: number, soff: number, h: Buffer]
+type ExtentRow = [
+  off: number,
+  len: number,
+  chunk: number,
+  coff: number,
+  clen: number | null,
+  seg: number,
+  soff: number,
+  h: Buffer,
+]
 
 function readExtent(r: ExtentRow): ReadExtent {
   return { off: r[0], len: r[1], chunk: r[2], coff: r[3], clen: r[4] ?? -1, seg: r[5], soff: r[6], h: r[7] }

@@ -24,9 +24,13 @@ export class ReapedInodes {
     this.#deletes = ['inode', 'extent'].map((table) => sql.prepare(`DELETE FROM ${table} ${listed}`))
   }
 
-  get size(): number { return this.#inos.size }
+  get size(): number {
+    return this.#inos.size
+  }
 
-  has(ino: number): boolean { return this.#inos.size > 0 && this.#inos.has(ino) }
+  has(ino: number): boolean {
+    return this.#inos.size > 0 && this.#inos.has(ino)
+  }
 
   add({ ino, bytes }: Inode): void {
     this.#inos.add(ino)

@@ -25,10 +25,14 @@ export interface Split {
 }
 
 /** The size in the tree, without unflushed writes. */
-export function sizeOf(inode: Inode): number { return (inode.pending ?? inode).size }
+export function sizeOf(inode: Inode): number {
+  return (inode.pending ?? inode).size
+}
 
 /** The version that holds everything before the appends that are not final. */
-export function rootOf(rows: Rows, inode: Inode): number { return rows.appended.root(inode.ino) ?? inode.version }
+export function rootOf(rows: Rows, inode: Inode): number {
+  return rows.appended.root(inode.ino) ?? inode.version
+}
 
 /** The parts of sorted extents that lie in [from, to), moved so that `from` is at `at`. */
 export function slice(extents: readonly Extent[], from: number, to: number, at = from): Extent[] {
@@ -94,7 +98,9 @@ export function extentsOf(rows: Rows, inode: Inode, from: number, to: number): E
   return from < to ? slice(rows.extentsBetween(inode.ino, from, to), from, to) : []
 }
 
-function digestStart(from: number): number { return Math.max(0, from - DIGEST_LEAD_BYTES) }
+function digestStart(from: number): number {
+  return Math.max(0, from - DIGEST_LEAD_BYTES)
+}
 
 function digestOf(rows: Rows, extents: readonly Extent[]): Buffer {
   const w = new Writer(256)

@@ -30,7 +30,10 @@ export interface Evidence {
  * if no step were in its way.
  */
 export type Recorder = (tMs: number, naturalMs: number) => Recorded | undefined
-export interface Recorded { tMs: number; move(tMs: number): void }
+export interface Recorded {
+  tMs: number
+  move(tMs: number): void
+}
 
 export class StepClock {
   /** The latest time that was believed. */
@@ -45,7 +48,9 @@ export class StepClock {
   }
 
   /** No step is later. It is ahead of this device's clock after that was set back. */
-  get latestMs(): number { return this.#latestMs }
+  get latestMs(): number {
+    return this.#latestMs
+  }
 
   /** A clock that continues from here without changing this one. */
   fork(): StepClock {
@@ -59,7 +64,7 @@ export class StepClock {
     const { arrival, nowMs } = evidence
     const statedMs = Math.max(statedTime(op) ?? evidence.keyMs, (arrival?.clockMs ?? -Infinity) - MAX_LAG_MS)
     const isBelieved = this.#isCredible(statedMs, evidence)
-    const tMs = Math.floor(Math.min(statedMs + (isBelieved ? 0 : arrival?.offsetMs ?? 0), arrival?.atMs ?? nowMs))
+    const tMs = Math.floor(Math.min(statedMs + (isBelieved ? 0 : (arrival?.offsetMs ?? 0)), arrival?.atMs ?? nowMs))
     if (isBelieved && this.#estimates.length > 0) this.#makeRoom(tMs)
     const recorded = record(isBelieved ? tMs : Math.max(tMs, this.#latestMs + 1), tMs)
     if (!recorded) return

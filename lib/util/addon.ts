@@ -8,12 +8,17 @@ import { packageRoot } from './installation.js'
 let loaded: object | undefined
 
 /** What it exports; loaded once in each thread. Linux only: MOUNT_FAILED where there is none. */
-export function addon(): object { return (loaded ??= load()) }
+export function addon(): object {
+  return (loaded ??= load())
+}
 
 function load(): object {
   const root = packageRoot()
   const require = createRequire(import.meta.url)
-  const files = [join(root, 'mount', 'native', 'build', 'Release', 'dfs.node'), join(root, 'prebuilds', `linux-${process.arch}`, 'dfs.node')]
+  const files = [
+    join(root, 'mount', 'native', 'build', 'Release', 'dfs.node'),
+    join(root, 'prebuilds', `linux-${process.arch}`, 'dfs.node'),
+  ]
   let cause: unknown
   for (const file of files) {
     if (!existsSync(file)) continue

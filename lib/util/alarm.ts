@@ -14,7 +14,9 @@ export class Alarm {
   }
 
   /** Whether a run is pending. An alarm that runs once is no longer set when its callback starts. */
-  get isSet(): boolean { return this.#cancel !== undefined }
+  get isSet(): boolean {
+    return this.#cancel !== undefined
+  }
 
   /** Calls `run` once, `delayMs` from now. */
   after(delayMs: number, run: () => void): this {

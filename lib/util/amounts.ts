@@ -59,10 +59,7 @@ export function readBytes(given: string, { isRate = false } = {}): Amount {
     .replace(/[бкмгтп]/gi, (letter) => CYRILLIC[letter.toLowerCase()])
   if (isRate) {
     const perSecond = /\s*(?:\/\s*s(?:ec(?:ond)?)?|(?:per|a) second)$/i
-    if (
-      /(?:bits?|bps|[kKmMgGtT]b)$/.test(unit.replace(perSecond, '')) &&
-      (perSecond.test(unit) || /bps$/.test(unit))
-    ) {
+    if (/(?:bits?|bps|[kKmMgGtT]b)$/.test(unit.replace(perSecond, '')) && (perSecond.test(unit) || /bps$/.test(unit))) {
       return { problem: 'counts bits; write bytes a second, as 20M' }
     }
     unit = unit.replace(perSecond, '').replace(/Bps$/, 'B')

@@ -13,7 +13,11 @@ export class Backoff {
   }
 
   /** Returns the delay before the next retry, and counts that retry. */
-  next(): number { return this.#delayMs(this.#retries++) }
+  next(): number {
+    return this.#delayMs(this.#retries++)
+  }
 
-  reset(): void { this.#retries = 0 }
+  reset(): void {
+    this.#retries = 0
+  }
 }

@@ -7,9 +7,13 @@ export class Bits {
     this.#bytes = new Uint8Array(Math.floor(last / 8) + 1)
   }
 
-  get size(): number { return this.#size }
+  get size(): number {
+    return this.#size
+  }
 
-  has(n: number): boolean { return ((this.#bytes[Math.floor(n / 8)] ?? 0) & (1 << (n & 7))) !== 0 }
+  has(n: number): boolean {
+    return ((this.#bytes[Math.floor(n / 8)] ?? 0) & (1 << (n & 7))) !== 0
+  }
 
   /** False: it was there. */
   add(n: number): boolean {
@@ -29,7 +33,7 @@ export class Bits {
 
   /** The least that is not below `from`; -1: there is none. */
   next(from: number): number {
-    for (let n = from, { length } = this.#bytes; n < length * 8; ) {
+    for (let n = from, { length } = this.#bytes; n < length * 8;) {
       const rest = this.#bytes[Math.floor(n / 8)] >> (n & 7)
       if (rest !== 0) return n + 31 - Math.clz32(rest & -rest)
       n = (Math.floor(n / 8) + 1) * 8

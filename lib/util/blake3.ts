@@ -7,10 +7,16 @@ import blake from '@napi-rs/blake-hash'
 export const HASH_BYTES = 32
 
 /** 32 bytes. */
-export function blake3(message: Buffer): Buffer { return Buffer.from(blake.blake3UrlSafeBase64(message), 'base64url') }
+export function blake3(message: Buffer): Buffer {
+  return Buffer.from(blake.blake3UrlSafeBase64(message), 'base64url')
+}
 
 /** Into `out`, which has room for 32 bytes. */
-export function blake3Into(message: Buffer, out: Buffer): void { out.write(blake.blake3UrlSafeBase64(message), 0, 'base64url') }
+export function blake3Into(message: Buffer, out: Buffer): void {
+  out.write(blake.blake3UrlSafeBase64(message), 0, 'base64url')
+}
 
 /** What `hasher` has taken in. 32 bytes. */
-export function digestOf(hasher: { digest(format: string): string }): Buffer { return Buffer.from(hasher.digest('hex'), 'hex') }
+export function digestOf(hasher: { digest(format: string): string }): Buffer {
+  return Buffer.from(hasher.digest('hex'), 'hex')
+}

@@ -4,13 +4,22 @@
  */
 import { createConnection } from 'node:net'
 
-export interface BusSignal { path: string; interface: string; member: string }
+export interface BusSignal {
+  path: string
+  interface: string
+  member: string
+}
 
 const DEFAULT_PATH = '/run/dbus/system_bus_socket'
-const METHOD_CALL = 1, SIGNAL = 4
+const METHOD_CALL = 1,
+  SIGNAL = 4
 const NO_REPLY_EXPECTED = 1
 /** Codes of header fields. */
-const PATH = 1, INTERFACE = 2, MEMBER = 3, DESTINATION = 6, SIGNATURE = 8
+const PATH = 1,
+  INTERFACE = 2,
+  MEMBER = 3,
+  DESTINATION = 6,
+  SIGNATURE = 8
 /** Signals of the kind that is listened for are small; more is none. */
 const MAX_MESSAGE_BYTES = 64 * 1024
 
@@ -18,7 +27,12 @@ const MAX_MESSAGE_BYTES = 64 * 1024
  * Calls `onSignal` with the body of each such signal until the function returned is called; `onEnd` when there is no bus, or it has
  * gone. Does not keep the process alive.
  */
-export function watchBus(signal: BusSignal, onSignal: (body: Buffer, isLittleEndian: boolean) => void, onEnd: () => void, env: NodeJS.ProcessEnv = process.env): () => void {
+export function watchBus(
+  signal: BusSignal,
+  onSignal: (body: Buffer, isLittleEndian: boolean) => void,
+  onEnd: () => void,
+  env: NodeJS.ProcessEnv = process.env,
+): () => void {
   const socket = createConnection(/^unix:path=([^,;]+)/.exec(env['DBUS_SYSTEM_BUS_ADDRESS'] ?? '')?.[1] ?? DEFAULT_PATH)
   let isOpen = false
   let pending: Buffer = Buffer.alloc(0)
@@ -35,7 +49,13 @@ export function watchBus(signal: BusSignal, onSignal: (body: Buffer, isLittleEnd
       isOpen = true
       socket.write('BEGIN\r\n')
       socket.write(call(1, 'Hello'))
-      socket.write(call(2, 'AddMatch', `type='signal',path='${signal.path}',interface='${signal.interface}',member='${signal.member}'`))
+      socket.write(
+        call(
+          2,
+          'AddMatch',
+          `type='signal',path='${signal.path}',interface='${signal.interface}',member='${signal.member}'`,
+        ),
+      )
     }
     while (pending.length >= 16) {
       const isLittle = pending[0] === 0x6c
@@ -45,7 +65,8 @@ export function watchBus(signal: BusSignal, onSignal: (body: Buffer, isLittleEnd
       if (end > MAX_MESSAGE_BYTES) return void socket.destroy()
       if (pending.length < end) return
       // The bus itself tells our name, and answers nothing else.
-      if (pending[1] === SIGNAL && pending.subarray(16, body).includes(`\0${signal.member}\0`)) onSignal(pending.subarray(body, end), isLittle)
+      if (pending[1] === SIGNAL && pending.subarray(16, body).includes(`\0${signal.member}\0`))
+        onSignal(pending.subarray(body, end), isLittle)
       pending = pending.subarray(end)
     }
   })
@@ -58,7 +79,10 @@ export function watchBus(signal: BusSignal, onSignal: (body: Buffer, isLittleEnd
 /** A call of the bus itself, with one text or nothing. */
 function call(serial: number, member: string, argument?: string): Buffer {
   const fields = [
-    text(PATH, 'o', '/org/freedesktop/DBus'), text(DESTINATION, 's', 'org.freedesktop.DBus'), text(INTERFACE, 's', 'org.freedesktop.DBus'), text(MEMBER, 's', member),
+    text(PATH, 'o', '/org/freedesktop/DBus'),
+    text(DESTINATION, 's', 'org.freedesktop.DBus'),
+    text(INTERFACE, 's', 'org.freedesktop.DBus'),
+    text(MEMBER, 's', member),
     ...(argument === undefined ? [] : [Buffer.from([SIGNATURE, 1, 0x67, 0, 1, 0x73, 0])]),
   ]
   // Each begins at a multiple of 8.

@@ -42,7 +42,7 @@ export class IdleMemory {
 /** Gives back the free pages between malloc's blocks. Takes some milliseconds. */
 export function trimHeap(): void {
   try {
-    (addon() as { trimHeap(): void }).trimHeap()
+    ;(addon() as { trimHeap(): void }).trimHeap()
   } catch {
     // Without an addon they stay.
   }

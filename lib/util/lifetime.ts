@@ -33,17 +33,23 @@ export class Lifetime {
   #isClosing = false
   #closed: Promise<void> | undefined
 
-  get isClosing(): boolean { return this.#isClosing }
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
 
   own<T extends { close(): unknown }>(phase: Phase, part: T): T {
     this.defer(phase, () => part.close())
     return part
   }
 
-  defer(phase: Phase, step: Step): void { this.#steps.get(phase)!.unshift(step) }
+  defer(phase: Phase, step: Step): void {
+    this.#steps.get(phase)!.unshift(step)
+  }
 
   /** As `defer`, for steps that run in the order given. */
-  inTurn(phase: Phase, steps: Step[]): void { this.#steps.get(phase)!.unshift(...steps) }
+  inTurn(phase: Phase, steps: Step[]): void {
+    this.#steps.get(phase)!.unshift(...steps)
+  }
 
   /** Runs `open`. If that throws, closes the parts that it has added and throws its error. */
   async open<T>(open: () => T | Promise<T>): Promise<T> {
@@ -56,16 +62,24 @@ export class Lifetime {
   }
 
   /** Closes a device whose state must not be saved. Ignores further errors. */
-  async abort(error: Error): Promise<void> { await (this.#closed ??= this.#close(error)).catch(() => {}) }
+  async abort(error: Error): Promise<void> {
+    await (this.#closed ??= this.#close(error)).catch(() => {})
+  }
 
   /** Rejects with the first error of a step. May be called twice. */
-  close(): Promise<void> { return (this.#closed ??= this.#close(undefined)) }
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close(undefined))
+  }
 
   async #close(reason: Error | undefined): Promise<void> {
     this.#isClosing = true
     const errors: unknown[] = reason ? [reason] : []
     for (const step of [() => this.closing.emit(reason), ...[...this.#steps.values()].flat()]) {
-      try { await step(errors.length === 0) } catch (error) { errors.push(error) }
+      try {
+        await step(errors.length === 0)
+      } catch (error) {
+        errors.push(error)
+      }
     }
     if (errors.length > 0) throw errors[0]
   }

@@ -30,14 +30,21 @@ export async function readMountTable(): Promise<Mount[] | undefined> {
 }
 
 export function parseMountTable(text: string): Mount[] {
-  return text.split('\n').filter(Boolean).map((line) => {
-    const fields = line.split(' ')
-    const [major, minor] = fields[2].split(':').map(Number) as [number, number]
-    return {
-      id: Number(fields[0]), parent: Number(fields[1]), device: deviceNumber(major, minor),
-      root: unescape(fields[3]), path: unescape(fields[4]), type: fields[fields.indexOf('-', 6) + 1],
-    }
-  })
+  return text
+    .split('\n')
+    .filter(Boolean)
+    .map((line) => {
+      const fields = line.split(' ')
+      const [major, minor] = fields[2].split(':').map(Number) as [number, number]
+      return {
+        id: Number(fields[0]),
+        parent: Number(fields[1]),
+        device: deviceNumber(major, minor),
+        root: unescape(fields[3]),
+        path: unescape(fields[4]),
+        type: fields[fields.indexOf('-', 6) + 1],
+      }
+    })
 }
 
 /** Which mount the kernel reaches at `path`, which is absolute and without symlinks. Undefined in a table without '/'. */
@@ -54,7 +61,8 @@ export function mountOf<M extends Pick<Mount, 'id' | 'parent' | 'path'>>(
   for (;;) {
     // On its way the kernel meets the shortest mount point first: what lies below another mount is hidden.
     let next: M | undefined
-    for (const mount of candidates) if (isWithin(path, mount.path) && (!next || mount.path.length < next.path.length)) next = mount
+    for (const mount of candidates)
+      if (isWithin(path, mount.path) && (!next || mount.path.length < next.path.length)) next = mount
     if (!next) return at
     at = next
     passed.add(at)

@@ -6,7 +6,8 @@ const USUAL_BYTES = 4096
 
 /** Reads the vector of pairs that the kernel gives each program. */
 export function pageSizeIn(auxv: Buffer): number {
-  for (let at = 0; at + 16 <= auxv.length; at += 16) if (auxv.readBigUInt64LE(at) === AT_PAGESZ) return Number(auxv.readBigUInt64LE(at + 8))
+  for (let at = 0; at + 16 <= auxv.length; at += 16)
+    if (auxv.readBigUInt64LE(at) === AT_PAGESZ) return Number(auxv.readBigUInt64LE(at + 8))
   return USUAL_BYTES
 }
 

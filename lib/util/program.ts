@@ -38,25 +38,32 @@ async function read(): Promise<string> {
   const files: [string, Buffer][] = []
   try {
     for (const name of names()) files.push([name, await readFile(join(CODE, name))])
-  } catch { /* being replaced already: equal to none */ }
+  } catch {
+    /* being replaced already: equal to none */
+  }
   return idOf(files)
 }
 
 /** Whether the program on the disk is another than the one that runs, or gone. False in a process that never asked what it runs. */
-export function isProgramReplaced(): boolean { return startedAs !== undefined && programNow() !== startedAs }
+export function isProgramReplaced(): boolean {
+  return startedAs !== undefined && programNow() !== startedAs
+}
 
 /** Says in the status of a daemon, which has told what it runs, if this process runs something else. */
 export async function compareProgram<S extends { warnings?: string[] }>(status: S & { program?: string }): Promise<S> {
   const { program, ...rest } = status
-  if (program === await runningProgram()) return rest as unknown as S
-  return { ...rest, warnings: [...status.warnings ?? [], OTHER_PROGRAM] } as unknown as S
+  if (program === (await runningProgram())) return rest as unknown as S
+  return { ...rest, warnings: [...(status.warnings ?? []), OTHER_PROGRAM] } as unknown as S
 }
 
-const OTHER_PROGRAM = 'the daemon runs another version of dfs than this command: it was started before dfs was updated, and goes on as it was. '
-  + 'To renew it, run dfs stop, then dfs mount again; of a service, dfs service restart'
+const OTHER_PROGRAM =
+  'the daemon runs another version of dfs than this command: it was started before dfs was updated, and goes on as it was. ' +
+  'To renew it, run dfs stop, then dfs mount again; of a service, dfs service restart'
 
 function names(): string[] {
-  return readdirSync(CODE, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.js')).sort()
+  return readdirSync(CODE, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.js'))
+    .sort()
 }
 
 function idOf(files: [string, Buffer][]): string {

@@ -13,9 +13,15 @@ export class RecentMap<K, V> {
     this.#half = Math.ceil(capacity / 2)
   }
 
-  has(key: K): boolean { return (this.#young.size > 0 && this.#young.has(key)) || (this.#old.size > 0 && this.#old.has(key)) }
+  has(key: K): boolean {
+    return (this.#young.size > 0 && this.#young.has(key)) || (this.#old.size > 0 && this.#old.has(key))
+  }
 
-  get(key: K): V | undefined { return (this.#young.size > 0 ? this.#young.get(key) : undefined) ?? (this.#old.size > 0 ? this.#old.get(key) : undefined) }
+  get(key: K): V | undefined {
+    return (
+      (this.#young.size > 0 ? this.#young.get(key) : undefined) ?? (this.#old.size > 0 ? this.#old.get(key) : undefined)
+    )
+  }
 
   set(key: K, value: V): void {
     this.#young.set(key, value)

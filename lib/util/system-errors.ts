@@ -3,10 +3,7 @@ import { installationProblem, problemIn } from './installation.js'
 import { fail, understood, type DfsError, type DfsErrorCode } from '../errors.js'
 
 const REFUSALS: Record<string, [DfsErrorCode, string]> = {
-  EROFS: [
-    'EIO',
-    'its disk is mounted read-only, and dfs has to write there; mount it for writing, or copy the store',
-  ],
+  EROFS: ['EIO', 'its disk is mounted read-only, and dfs has to write there; mount it for writing, or copy the store'],
   EMFILE: ['EIO', 'it may not open as many files as it needs; allow more with ulimit -n 4096'],
   ENFILE: ['EIO', 'too many files are open on this machine; end some programs, or raise fs.file-max'],
   EACCES: ['EACCES', 'permission denied; run the command as the user who owns it'],

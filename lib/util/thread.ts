@@ -14,7 +14,12 @@ export interface ThreadWork<M> {
 }
 
 /** `begin` is called for each user. What it throws ends the thread, and its user hears of it. */
-export function serveThread<S, M>(begin: (setup: S, post: (message: unknown, transfer?: ArrayBuffer[]) => void) => ThreadWork<M> | Promise<ThreadWork<M>>): void {
+export function serveThread<S, M>(
+  begin: (
+    setup: S,
+    post: (message: unknown, transfer?: ArrayBuffer[]) => void,
+  ) => ThreadWork<M> | Promise<ThreadWork<M>>,
+): void {
   if (!parentPort) throw fail('EINVAL', 'this runs as a worker thread only')
   const port = parentPort
   const post = (message: unknown, transfer?: ArrayBuffer[]) => port.postMessage(message, transfer)
@@ -32,7 +37,9 @@ export function serveThread<S, M>(begin: (setup: S, post: (message: unknown, tra
   }
   const take = (message: M | Control) => {
     if (typeof message === 'object' && message !== null && 'thread' in message) {
-      const done = obey(message).finally(() => { if (beginning === done) beginning = undefined })
+      const done = obey(message).finally(() => {
+        if (beginning === done) beginning = undefined
+      })
       beginning = done
     } else {
       work?.take(message)

@@ -23,7 +23,9 @@ export function keepThreads(): void {
   void runningProgram()
 }
 
-export function areThreadsKept(): boolean { return isKeeping }
+export function areThreadsKept(): boolean {
+  return isKeeping
+}
 
 /**
  * A thread that runs `script` (which calls `serveThread`) with `setup`; it does not keep the process alive. Throws, or gives a thread
@@ -67,7 +69,9 @@ function hasLetGo(worker: Worker): Promise<boolean> {
       clearTimeout(timer)
       resolve(isWell)
     }
-    worker.on('message', (message: unknown) => { if (message === ENDED) answer(true) })
+    worker.on('message', (message: unknown) => {
+      if (message === ENDED) answer(true)
+    })
     worker.on('exit', () => answer(false))
     worker.postMessage({ thread: 'end' } satisfies Control)
   })

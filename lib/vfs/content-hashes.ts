@@ -51,7 +51,10 @@ export interface ContentHashesHost {
 }
 
 /** Whether what a file holds is still what it held when this began. */
-interface Watch { readonly ino: number; isTouched: boolean }
+interface Watch {
+  readonly ino: number
+  isTouched: boolean
+}
 
 export class ContentHashes {
   readonly #p: ContentHashesHost
@@ -67,14 +70,19 @@ export class ContentHashes {
   constructor(host: ContentHashesHost) {
     this.#p = host
     const { rows } = host.tree
-    this.#stops = [rows.xattrChanged.on((ino) => this.#xattrChanged(ino)), rows.extentsChanged.on((ino) => {
-      this.#digests.delete(ino)
-      for (const watch of this.#watches) if (watch.ino === ino) watch.isTouched = true
-    })]
+    this.#stops = [
+      rows.xattrChanged.on((ino) => this.#xattrChanged(ino)),
+      rows.extentsChanged.on((ino) => {
+        this.#digests.delete(ino)
+        for (const watch of this.#watches) if (watch.ino === ino) watch.isTouched = true
+      }),
+    ]
   }
 
   /** Keeps the hash of what the file holds now. EBUSY if it changes all the time. */
-  async keep(inode: Inode, hash: Buffer): Promise<void> { await this.#keepFor(inode, hash, await this.#digestOf(inode)) }
+  async keep(inode: Inode, hash: Buffer): Promise<void> {
+    await this.#keepFor(inode, hash, await this.#digestOf(inode))
+  }
 
   /** Of what the file holds now; undefined: none was kept. EBUSY if it changes all the time. */
   async of(inode: Inode): Promise<Buffer | undefined> {
@@ -115,7 +123,9 @@ export class ContentHashes {
   /** Files that have a name and this content now. */
   async *find(hash: Buffer): AsyncGenerator<{ inode: Inode; path: Buffer }> {
     await this.#upToDate()
-    const found = this.#index!.prepare('SELECT ino FROM hash WHERE key = ?').pluck().all(hash.readUIntBE(0, KEY_BYTES)) as number[]
+    const found = this.#index!.prepare('SELECT ino FROM hash WHERE key = ?')
+      .pluck()
+      .all(hash.readUIntBE(0, KEY_BYTES)) as number[]
     for (const ino of found) {
       const inode = this.#p.tree.get(ino)
       if (!inode || inode.nlink === 0 || !(await this.#has(inode, hash))) continue
@@ -127,7 +137,9 @@ export class ContentHashes {
   /** `file`, open on `inode`, of which only this content can be read: EBUSY once it is another. ENOENT if it is that already. */
   async guard(file: FileHandle, inode: Inode, hash: Buffer): Promise<FileHandle> {
     const watch = this.#watch(inode)
-    const check = (): void => { if (!watch.isSame()) throw fail('EBUSY', 'the file was changed while it was read; ask for it again') }
+    const check = (): void => {
+      if (!watch.isSame()) throw fail('EBUSY', 'the file was changed while it was read; ask for it again')
+    }
     const refuse = (): Promise<never> => Promise.reject(fail('EBADF', 'the file is open for reading'))
     const close = (): Promise<void> => {
       watch.end()
@@ -147,7 +159,10 @@ export class ContentHashes {
         check()
         return piece
       },
-      write: refuse, truncate: refuse, sync: (options) => file.sync(options), close,
+      write: refuse,
+      truncate: refuse,
+      sync: (options) => file.sync(options),
+      close,
     }
   }
 
@@ -169,16 +184,25 @@ export class ContentHashes {
   }
 
   /** As `of`, and undefined while the file changes. */
-  #settled(inode: Inode): Promise<Buffer | undefined> { return this.of(inode).catch(unlessBusy) }
+  #settled(inode: Inode): Promise<Buffer | undefined> {
+    return this.of(inode).catch(unlessBusy)
+  }
 
-  async #has(inode: Inode, hash: Buffer): Promise<boolean> { return (await this.#settled(inode))?.equals(hash) ?? false }
+  async #has(inode: Inode, hash: Buffer): Promise<boolean> {
+    return (await this.#settled(inode))?.equals(hash) ?? false
+  }
 
   /** From now on, until `end`. */
   #watch(inode: Inode): { isSame(): boolean; end(): void } {
     const watch: Watch = { ino: inode.ino, isTouched: false }
     const { size } = inode
     this.#watches.add(watch)
-    return { isSame: () => !watch.isTouched && inode.size === size && !this.#p.files.find(inode.ino)?.isDirty, end: () => { this.#watches.delete(watch) } }
+    return {
+      isSame: () => !watch.isTouched && inode.size === size && !this.#p.files.find(inode.ino)?.isDirty,
+      end: () => {
+        this.#watches.delete(watch)
+      },
+    }
   }
 
   /** What `work` finds out about a file that does not change meanwhile. */
@@ -210,7 +234,9 @@ export class ContentHashes {
     const hasher = new blake.Blake3Hasher()
     const pause = slicer()
     let last: Pick<ReadExtent, 'off' | 'len' | 'coff' | 'chunk' | 'h'> | undefined
-    const add = (): void => { if (last) hasher.update(Buffer.concat([numbers(last.off, last.len, last.coff), last.h])) }
+    const add = (): void => {
+      if (last) hasher.update(Buffer.concat([numbers(last.off, last.len, last.coff), last.h]))
+    }
     hasher.update(numbers(inode.size))
     for await (const { off, len, coff, chunk, h } of extentsOf(this.#p.tree, inode)) {
       if (last?.chunk === chunk && last.off + last.len === off && last.coff + last.len === coff) last.len += len
@@ -238,7 +264,9 @@ export class ContentHashes {
   }
 
   async #upToDate(): Promise<void> {
-    await (this.#building ??= this.#build().finally(() => { this.#building = undefined }))
+    await (this.#building ??= this.#build().finally(() => {
+      this.#building = undefined
+    }))
   }
 
   async #build(): Promise<void> {
@@ -272,7 +300,8 @@ export class ContentHashes {
     const inode = this.#p.tree.get(ino)
     const value = inode?.isFile ? this.#p.tree.getXattr(inode, NAME) : undefined
     // What it said before stays: whoever finds it there sees that it is no more so.
-    if (value?.length === VALUE_BYTES) this.#index?.prepare('INSERT OR IGNORE INTO hash VALUES (?, ?)').run(value.readUIntBE(0, KEY_BYTES), ino)
+    if (value?.length === VALUE_BYTES)
+      this.#index?.prepare('INSERT OR IGNORE INTO hash VALUES (?, ?)').run(value.readUIntBE(0, KEY_BYTES), ino)
   }
 
   // --- paths ------------------------------------------------------------------
@@ -294,7 +323,7 @@ export class ContentHashes {
     const known = this.#names.get(inode.ino)
     const dir = known && tree.get(known.dir)
     if (dir && tree.lookup(dir, known.name) === inode.ino) return known
-    const place = await this.#nameIn(tree.rows.resolve(inode.parent), inode.ino) ?? this.#anyName(inode)
+    const place = (await this.#nameIn(tree.rows.resolve(inode.parent), inode.ino)) ?? this.#anyName(inode)
     if (place) this.#names.set(inode.ino, place)
     return place
   }

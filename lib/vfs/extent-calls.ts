@@ -25,13 +25,23 @@ export interface ExtentsHost {
   readonly receipts: { isKept(id: Buffer): boolean }
 }
 
-export interface CopyRange { from: Inode; offIn: number; to: Inode; offOut: number; length: number }
+export interface CopyRange {
+  from: Inode
+  offIn: number
+  to: Inode
+  offOut: number
+  length: number
+}
 
 /**
  * Copies extents, not bytes. At most what one op should hold; gives the bytes copied. EXDEV for content that is out of
  * reach: the kernel then copies by reading.
  */
-export async function copyExtents(host: ExtentsHost, range: CopyRange, submit: (op: ContentOp) => Outcome | Promise<Outcome>): Promise<number> {
+export async function copyExtents(
+  host: ExtentsHost,
+  range: CopyRange,
+  submit: (op: ContentOp) => Outcome | Promise<Outcome>,
+): Promise<number> {
   const { files, tree, chunks, clock } = host
   const { from, offIn, to, offOut, length } = range
   if (!from.isFile || !to.isFile) throw fail('EINVAL', 'not a regular file')
@@ -75,7 +85,15 @@ export async function copyExtents(host: ExtentsHost, range: CopyRange, submit: (
   if (at < offIn + n) pieces.push({ off: offOut + at - offIn, len: offIn + n - at, chunk: -1, coff: 0 })
   const t = clock.now()
   const outcome = await submit({
-    type: 'content', ino: to.ino, base: to.version, cut: Infinity, size: Math.max(to.size, offOut + n), chunks: list, pieces, mtime: t, ctime: t,
+    type: 'content',
+    ino: to.ino,
+    base: to.version,
+    cut: Infinity,
+    size: Math.max(to.size, offOut + n),
+    chunks: list,
+    pieces,
+    mtime: t,
+    ctime: t,
   })
   if (outcome !== '') throw fail(outcome, 'copy_file_range')
   return n

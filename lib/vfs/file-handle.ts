@@ -27,7 +27,12 @@ export class Handle implements FileHandle {
   readonly #appends: boolean
   #closed = false
 
-  constructor(api: HandleHost, file: OpenFile, path: Path, { write, appends = false }: { write: boolean; appends?: boolean }) {
+  constructor(
+    api: HandleHost,
+    file: OpenFile,
+    path: Path,
+    { write, appends = false }: { write: boolean; appends?: boolean },
+  ) {
     this.#api = api
     this.file = file
     this.#path = path
@@ -42,7 +47,9 @@ export class Handle implements FileHandle {
   }
 
   /** The inode to read from. */
-  #content(): Inode { return this.#api.posix.standIns?.reading(this.file.inode) ?? this.file.inode }
+  #content(): Inode {
+    return this.#api.posix.standIns?.reading(this.file.inode) ?? this.file.inode
+  }
 
   async read(offset: number, length: number): Promise<Buffer> {
     const parts = await this.#parts(offset, length)
@@ -55,13 +62,21 @@ export class Handle implements FileHandle {
     return at
   }
 
-  sendTo(socket: number, offset: number, length: number): Promise<number> { return this.#api.reader.send(this.#content(), offset, length, socket) }
+  sendTo(socket: number, offset: number, length: number): Promise<number> {
+    return this.#api.reader.send(this.#content(), offset, length, socket)
+  }
 
   /** Good until the event loop turns. */
   async #parts(offset: number, length: number): Promise<Buffer[]> {
-    try { return await this.#api.reader.read(this.#content(), offset, length) } catch (e) {
+    try {
+      return await this.#api.reader.read(this.#content(), offset, length)
+    } catch (e) {
       if (!isDfsError(e, 'EIO')) throw e
-      throw fail('EIO', `${text(this.#path)}: ${e.message.split(';')[0]}; dfs fsck --data names all files that are damaged`, e)
+      throw fail(
+        'EIO',
+        `${text(this.#path)}: ${e.message.split(';')[0]}; dfs fsck --data names all files that are damaged`,
+        e,
+      )
     }
   }
 
@@ -84,7 +99,9 @@ export class Handle implements FileHandle {
     this.#api.changed(this.file.inode, Math.min(size, before), 0, size < before)
   }
 
-  async sync(options: SyncOptions = {}): Promise<void> { await this.#api.posix.fsync(this.file.inode, this.#api.wishes.of(options)) }
+  async sync(options: SyncOptions = {}): Promise<void> {
+    await this.#api.posix.fsync(this.file.inode, this.#api.wishes.of(options))
+  }
 
   async close(): Promise<void> {
     if (this.#closed) return
@@ -94,12 +111,15 @@ export class Handle implements FileHandle {
 }
 
 /** As node:fs has them. */
-export const FLAGS: Record<string, { write: boolean; create: boolean; truncate: boolean; exclusive: boolean; appends?: boolean }> = {
-  'r': { write: false, create: false, truncate: false, exclusive: false },
+export const FLAGS: Record<
+  string,
+  { write: boolean; create: boolean; truncate: boolean; exclusive: boolean; appends?: boolean }
+> = {
+  r: { write: false, create: false, truncate: false, exclusive: false },
   'r+': { write: true, create: false, truncate: false, exclusive: false },
-  'w': { write: true, create: true, truncate: true, exclusive: false },
-  'wx': { write: true, create: true, truncate: true, exclusive: true },
-  'a': { write: true, create: true, truncate: false, exclusive: false, appends: true },
+  w: { write: true, create: true, truncate: true, exclusive: false },
+  wx: { write: true, create: true, truncate: true, exclusive: true },
+  a: { write: true, create: true, truncate: false, exclusive: false, appends: true },
 }
 
 /** What a file without a name needs of the drive besides. */
@@ -134,5 +154,7 @@ export class Unnamed extends Handle implements UnnamedFile {
     }
   }
 
-  place(how: Placing, check?: PlaceCheck): Promise<Stats> { return this.#naming.place(how, check) }
+  place(how: Placing, check?: PlaceCheck): Promise<Stats> {
+    return this.#naming.place(how, check)
+  }
 }

@@ -26,7 +26,9 @@ export class MergedFiles implements OpenFiles {
     this.#host = host
   }
 
-  get areDirty(): boolean { return !this.#host.files.dirtyFiles().next().done }
+  get areDirty(): boolean {
+    return !this.#host.files.dirtyFiles().next().done
+  }
 
   flush(inos: ReadonlySet<number>): Promise<unknown> | undefined {
     const { engine, files } = this.#host
@@ -40,13 +42,21 @@ export class MergedFiles implements OpenFiles {
 
   flushNow(inos: ReadonlySet<number>): void {
     for (const file of this.#dirty(inos)) {
-      try { this.#host.files.flushSmall(file, INLINE_BYTES)?.catch(() => {}) } catch { /* See above. */ }
+      try {
+        this.#host.files.flushSmall(file, INLINE_BYTES)?.catch(() => {})
+      } catch {
+        /* See above. */
+      }
     }
   }
 
-  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean { return this.#host.posix.views?.mustFollow(slice, waiting) ?? false }
+  mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean {
+    return this.#host.posix.views?.mustFollow(slice, waiting) ?? false
+  }
 
-  beforeMerge(slice: readonly Arrived[]): (() => void) | undefined { return this.#host.posix.views?.beforeMerge(slice) }
+  beforeMerge(slice: readonly Arrived[]): (() => void) | undefined {
+    return this.#host.posix.views?.beforeMerge(slice)
+  }
 
   *#dirty(inos: ReadonlySet<number>): Generator<OpenFile> {
     for (const ino of inos) {

@@ -10,12 +10,26 @@ import type { Clock } from '../clock.js'
 import type { Journal } from '../log/journal.js'
 import type { Tree } from '../tree/tree.js'
 
-export interface Owner { uid: number; gid: number }
+export interface Owner {
+  uid: number
+  gid: number
+}
 
-export interface NewInodesHost { readonly clock: Clock; readonly tree: Tree; readonly chunks: ChunkTable; readonly journal: Journal }
+export interface NewInodesHost {
+  readonly clock: Clock
+  readonly tree: Tree
+  readonly chunks: ChunkTable
+  readonly journal: Journal
+}
 
 /** `umask` counts unless the parent has a default ACL. */
-export function freshAttributes(host: NewInodesHost, parent: Inode, mode: number, umask: number, owner: Owner): Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'time'> & { xattrs?: [Buffer, Buffer][] } {
+export function freshAttributes(
+  host: NewInodesHost,
+  parent: Inode,
+  mode: number,
+  umask: number,
+  owner: Owner,
+): Pick<CreateOp, 'mode' | 'uid' | 'gid' | 'time'> & { xattrs?: [Buffer, Buffer][] } {
   const { tree, clock } = host
   const dir = (mode & S_IFMT) === S_IFDIR
   const xattrs: [Buffer, Buffer][] = []
@@ -47,7 +61,18 @@ export function* opsIntroducing(host: NewInodesHost, inode: Inode, parent: numbe
   const { ino } = inode
   let id = journal.newOpId()
   const made = xattrs.splice(0, MAX_CREATE_XATTRS)
-  yield { type: 'create', parent, name, ino, mode: inode.mode, uid: inode.uid, gid: inode.gid, rdev: inode.rdev, time: ctime, ...(made.length ? { xattrs: made } : {}) }
+  yield {
+    type: 'create',
+    parent,
+    name,
+    ino,
+    mode: inode.mode,
+    uid: inode.uid,
+    gid: inode.gid,
+    rdev: inode.rdev,
+    time: ctime,
+    ...(made.length ? { xattrs: made } : {}),
+  }
   for (const [name, value] of xattrs) {
     id++
     yield { type: 'xattr', ino, name, value, ctime }
@@ -61,7 +86,15 @@ export function* opsIntroducing(host: NewInodesHost, inode: Inode, parent: numbe
     return
   }
   const chunk = (num: number): LocalChunk => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 })
-  for (const op of wholeContent({ ino, base: () => inode.version, size, extents: tree.rows.allExtents(ino), chunk, mtime, ctime })) {
+  for (const op of wholeContent({
+    ino,
+    base: () => inode.version,
+    size,
+    extents: tree.rows.allExtents(ino),
+    chunk,
+    mtime,
+    ctime,
+  })) {
     inode.version = ++id
     yield op
   }

@@ -36,9 +36,17 @@ export function split(path: Path): Buffer[] {
 }
 
 const WORDS: Partial<Record<DfsErrorCode, string>> = {
-  ENOENT: 'no such file or directory', EEXIST: 'it exists already', ENOTDIR: 'not a directory', EISDIR: 'it is a directory',
-  ENOTEMPTY: 'the directory is not empty', EINVAL: 'invalid', ELOOP: 'too many symlinks', ENAMETOOLONG: 'a name is longer than 255 bytes',
-  EFBIG: 'the file would be too large', EPERM: 'not permitted', EROFS: NO_MAJORITY,
+  ENOENT: 'no such file or directory',
+  EEXIST: 'it exists already',
+  ENOTDIR: 'not a directory',
+  EISDIR: 'it is a directory',
+  ENOTEMPTY: 'the directory is not empty',
+  EINVAL: 'invalid',
+  ELOOP: 'too many symlinks',
+  ENAMETOOLONG: 'a name is longer than 255 bytes',
+  EFBIG: 'the file would be too large',
+  EPERM: 'not permitted',
+  EROFS: NO_MAJORITY,
 }
 
 /** As the drive's calls throw it: it names the path. */

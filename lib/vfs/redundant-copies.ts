@@ -47,20 +47,24 @@ export class RedundantCopies {
 
   /** Call this when ops of other devices were applied, before open copies get their names back. */
   received(changes: ChangeSet): void {
-    const { files, keys, replica: { tree } } = this.#host
+    const {
+      files,
+      keys,
+      replica: { tree },
+    } = this.#host
     const { rows } = tree
     if (rows.conflicts.size === 0 || !keys.canWrite) return
     for (const ino of changes.inodes.keys()) {
       const log = rows.conflicts.has(ino) && !isCopyNumber(ino) ? files.find(ino)?.inode : undefined
       if (log && tree.isPutAway(log) && rootOf(rows, log) === 0) this.#joined.set(ino, sizeOf(log))
-      this.#check([ino, ...rows.conflictsOf(ino) ?? []])
+      this.#check([ino, ...(rows.conflictsOf(ino) ?? [])])
     }
   }
 
   /** The last program that could write to the file has closed it. */
   closed(ino: number): void {
     const { rows } = this.#host.replica.tree
-    if (rows.conflicts.size > 0) this.#check([ino, ...rows.conflictsOf(ino) ?? []])
+    if (rows.conflicts.size > 0) this.#check([ino, ...(rows.conflictsOf(ino) ?? [])])
     if (!rows.conflicts.has(ino)) this.#joined.delete(ino)
   }
 
@@ -84,10 +88,16 @@ export class RedundantCopies {
     this.#isWorking = false
   }
 
-  get #isOver(): boolean { return this.#host.life.isClosing || Boolean(this.#host.replica.journal.stopped) }
+  get #isOver(): boolean {
+    return this.#host.life.isClosing || Boolean(this.#host.replica.journal.stopped)
+  }
 
   async #tidy(ino: number): Promise<void> {
-    const { device, files, replica: { tree, log } } = this.#host
+    const {
+      device,
+      files,
+      replica: { tree, log },
+    } = this.#host
     const open = files.find(ino)
     if (open?.writers) return
     if (open?.isDirty) await files.flush(open)
@@ -97,18 +107,29 @@ export class RedundantCopies {
     if (!copy?.isFile || !file?.isFile || !log.deviceOf(authorOf(copy)).equals(device.publicKey)) return
     const isSteady = this.#watch(copy)
     if (!isSteady() || file.nlink === 0) return
-    const isRedundant = joinedBytes === undefined
-      ? await this.#areEqual(copy, file, isSteady)
-      : await this.#moveLines(copy, joinedBytes, file, isSteady)
+    const isRedundant =
+      joinedBytes === undefined
+        ? await this.#areEqual(copy, file, isSteady)
+        : await this.#moveLines(copy, joinedBytes, file, isSteady)
     if (isRedundant && isSteady()) this.#remove(copy)
   }
 
   /** Returns a test of whether the inode still has one name and the content that it has now, and no writer. */
   #watch(inode: Inode): () => boolean {
-    const { files, replica: { tree, engine } } = this.#host
+    const {
+      files,
+      replica: { tree, engine },
+    } = this.#host
     const { ino, version, size } = inode
-    return () => !this.#isOver && !engine.isHeld && tree.get(ino) === inode && inode.nlink === 1 &&
-      inode.version === version && inode.size === size && !inode.pending && !files.find(ino)?.writers
+    return () =>
+      !this.#isOver &&
+      !engine.isHeld &&
+      tree.get(ino) === inode &&
+      inode.nlink === 1 &&
+      inode.version === version &&
+      inode.size === size &&
+      !inode.pending &&
+      !files.find(ino)?.writers
   }
 
   async #areEqual(copy: Inode, file: Inode, isCopySteady: () => boolean): Promise<boolean> {
@@ -128,7 +149,11 @@ export class RedundantCopies {
 
   /** Appends to `file` what `log` has from `from` on. Returns whether `file` then has all of `log`. */
   async #moveLines(log: Inode, from: number, file: Inode, isSteady: () => boolean): Promise<boolean> {
-    const { files, posix, replica: { tree } } = this.#host
+    const {
+      files,
+      posix,
+      replica: { tree },
+    } = this.#host
     const bytes = log.size - from
     if (!(log.flags & file.flags & WAS_APPENDED_TO) || bytes < 0 || bytes > MAX_MOVED_BYTES) return false
     const lines = await this.#read(log, from, log.size)
@@ -153,13 +178,24 @@ export class RedundantCopies {
   }
 
   #remove(copy: Inode): void {
-    const { clock, posix, replica: { tree, engine } } = this.#host
+    const {
+      clock,
+      posix,
+      replica: { tree, engine },
+    } = this.#host
     if (!tree.rows.conflicts.has(copy.ino)) return
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
     // A database and its journals are one version only together.
     if (hasJournal(tree, place.parent, name) || splitSuffix(name).suffix !== '') return
-    engine.ownLog!.submitNow({ type: 'unlink', parent: place.parent, name, ino: copy.ino, dir: false, time: clock.now() })
+    engine.ownLog!.submitNow({
+      type: 'unlink',
+      parent: place.parent,
+      name,
+      ino: copy.ino,
+      dir: false,
+      time: clock.now(),
+    })
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
   }
 }

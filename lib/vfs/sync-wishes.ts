@@ -21,11 +21,17 @@ export class SyncWishes {
 
   /** Undefined if the sync is local. Throws USAGE, or EIO if it needs other devices and there is no network. */
   of({ acks = 0, timeoutMs = READ_DEADLINE_MS, confirms = 0, signal }: SyncOptions): AckOptions | undefined {
-    const wish = acks === 'mounts' ? [...this.ofMounts].sort((a, b) => b.acks - a.acks)[0] : acks > 0 || confirms > 0 ? { acks, confirms, waitMs: timeoutMs } : undefined
+    const wish =
+      acks === 'mounts'
+        ? [...this.ofMounts].sort((a, b) => b.acks - a.acks)[0]
+        : acks > 0 || confirms > 0
+          ? { acks, confirms, waitMs: timeoutMs }
+          : undefined
     if (!wish) return undefined
     if (wish.confirms) this.#host.checkConfirms()
     if (wish.acks > MAX_ACKS) throw fail('USAGE', `a sync waits for ${MAX_ACKS} other devices at most`)
-    if (wish.acks > 0 && !this.#host.isConnected()) throw fail('EIO', 'other devices cannot be reached: no daemon runs; start one with `dfs mount` or `dfs serve`')
+    if (wish.acks > 0 && !this.#host.isConnected())
+      throw fail('EIO', 'other devices cannot be reached: no daemon runs; start one with `dfs mount` or `dfs serve`')
     return { ...wish, signal }
   }
 }

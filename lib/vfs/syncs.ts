@@ -33,15 +33,18 @@ export class Syncs {
   }
 
   /** Everything written to `inode` so far survives power loss when it resolves; with `wish`, on other devices too. */
-  file(inode: Inode, wish?: AckOptions): Promise<void> { return this.#inTime(this.#file(inode, wish)) }
+  file(inode: Inode, wish?: AckOptions): Promise<void> {
+    return this.#inTime(this.#file(inode, wish))
+  }
 
   #file(inode: Inode, wish?: AckOptions): Promise<void> {
     const { files, replicatedSync } = this.#p
     const file = files.find(inode.ino)
-    if (wish) return replicatedSync.file(inode, wish, async () => {
-      await (file && files.flushSmall(file, FSYNC_INLINE_BYTES))
-      throwOnce(file)
-    })
+    if (wish)
+      return replicatedSync.file(inode, wish, async () => {
+        await (file && files.flushSmall(file, FSYNC_INLINE_BYTES))
+        throwOnce(file)
+      })
     if (!this.#p.engine.ownLog) return this.#decided(file)
     if (!file) return this.#durable()
     const isAlone = this.#isAlone(inode.ino)
@@ -79,17 +82,23 @@ export class Syncs {
   }
 
   /** All ops so far, without the content that files have beyond them. */
-  names(): Promise<void> { return this.#inTime(this.#durable()) }
+  names(): Promise<void> {
+    return this.#inTime(this.#durable())
+  }
 
   /** The whole drive. */
-  drive(wish?: AckOptions): Promise<void> { return this.#inTime(this.#drive(wish)) }
+  drive(wish?: AckOptions): Promise<void> {
+    return this.#inTime(this.#drive(wish))
+  }
 
   /** Content waits for the quorum for as long as it takes, who syncs it does not. */
   #inTime(sync: Promise<void>): Promise<void> {
     const { engine, timers } = this.#p
     if (engine.ownLog) return sync
     return new Promise<void>((resolve, reject) => {
-      const cancel = timers.after(UNKNOWN_AFTER_MS, () => reject(fail('EIO', 'the quorum of the drive does not answer')))
+      const cancel = timers.after(UNKNOWN_AFTER_MS, () =>
+        reject(fail('EIO', 'the quorum of the drive does not answer')),
+      )
       sync.then(resolve, reject).finally(cancel)
     })
   }

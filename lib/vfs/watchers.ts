@@ -36,11 +36,15 @@ export class Watchers {
   /** Until the function that it gives is called. */
   add(watcher: Watcher): () => void {
     this.#all.add(watcher)
-    return () => { this.#all.delete(watcher) }
+    return () => {
+      this.#all.delete(watcher)
+    }
   }
 
   /** Whether there is one besides `by`. */
-  isAny(by: Watcher | null): boolean { return this.#all.size > (by && this.#all.has(by) ? 1 : 0) }
+  isAny(by: Watcher | null): boolean {
+    return this.#all.size > (by && this.#all.has(by) ? 1 : 0)
+  }
 
   /** Tells all but `by`, through whom the change came: its kernel knows. After the change is made. */
   tell(by: Watcher | null, what: (w: Watcher) => void): void {
@@ -87,8 +91,12 @@ export class Watchers {
       const now = old && tree.get(ino)
       if (!now) continue
       const range = changes.ranges.get(ino)
-      if (old.size !== now.size) this.tell(null, (w) => w.inodeChanged(ino, Math.min(range?.from ?? Infinity, old.size, now.size), 0, now.size < old.size, old.size))
-      else if (old.version !== now.version && range) this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
+      if (old.size !== now.size)
+        this.tell(null, (w) =>
+          w.inodeChanged(ino, Math.min(range?.from ?? Infinity, old.size, now.size), 0, now.size < old.size, old.size),
+        )
+      else if (old.version !== now.version && range)
+        this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }
   }

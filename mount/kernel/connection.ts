@@ -35,7 +35,11 @@ export async function guard(connection: number): Promise<() => void> {
   // per mount and belongs to the mounting user, so it also works for ordinary users.
   const fd = await openAbort(connection)
   if (fd === undefined) return () => {}
-  const child = spawn('/bin/sh', ['-c', 'trap "" HUP INT TERM; read -r _; echo 1 >&3'], { cwd: '/', detached: true, stdio: ['pipe', 'ignore', 'ignore', fd] })
+  const child = spawn('/bin/sh', ['-c', 'trap "" HUP INT TERM; read -r _; echo 1 >&3'], {
+    cwd: '/',
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore', fd],
+  })
   closeSync(fd)
   child.on('error', () => {}) // no shell: as without
   child.stdin!.on('error', () => {})
@@ -49,9 +53,10 @@ export async function guard(connection: number): Promise<() => void> {
  * belongs to another user is theirs to end. True when the threads that held it are gone.
  */
 export async function abortDead(connection: number): Promise<boolean> {
-  const pids = (await fs.readdir('/proc')).filter(name => /^\d+$/.test(name)).map(Number)
+  const pids = (await fs.readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number)
   const killed = await Promise.all(pids.map(isKilled))
-  for (const pid of pids.filter((_, i) => killed[i])) if ((await heldBy(pid)).has(connection)) return abort(pid, [connection])
+  for (const pid of pids.filter((_, i) => killed[i]))
+    if ((await heldBy(pid)).has(connection)) return abort(pid, [connection])
   return false
 }
 
@@ -67,9 +72,13 @@ async function abort(pid: number, connections: readonly number[]): Promise<boole
     writeSync(fd, '1')
     closeSync(fd)
   }
-  for (const end = performance.now() + END_MS; performance.now() < end; await new Promise(resolve => setTimeout(resolve, LOOK_MS))) {
+  for (
+    const end = performance.now() + END_MS;
+    performance.now() < end;
+    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+  ) {
     const left = await heldBy(pid)
-    if (!connections.some(connection => left.has(connection))) return connections.length > 0
+    if (!connections.some((connection) => left.has(connection))) return connections.length > 0
   }
   return false
 }
@@ -77,21 +86,26 @@ async function abort(pid: number, connections: readonly number[]): Promise<boole
 /** Its first thread has ended, and others have not. */
 async function isKilled(pid: number): Promise<boolean> {
   if (!/^\d+ \(.*\) Z/s.test(await fs.readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ''))) return false
-  const [owner, threads] = await Promise.all([fs.stat(`/proc/${pid}`).catch(() => undefined), fs.readdir(`/proc/${pid}/task`).catch(() => [])])
+  const [owner, threads] = await Promise.all([
+    fs.stat(`/proc/${pid}`).catch(() => undefined),
+    fs.readdir(`/proc/${pid}/task`).catch(() => []),
+  ])
   return owner?.uid === process.geteuid!() && threads.length > 1
 }
 
 /** The connections that threads of a dead process hold: as they are named by mount/native/notify.c, and as newer kernels say of their files. */
 async function heldBy(pid: number): Promise<Set<number>> {
   const threads = await fs.readdir(`/proc/${pid}/task`).catch(() => [])
-  const found = await Promise.all(threads.map(async id => {
-    const task = `/proc/${pid}/task/${id}`
-    const named = /^fuse-(\d+)$/m.exec(await fs.readFile(`${task}/comm`, 'utf8').catch(() => ''))
-    if (named && named[1] !== '0') return [Number(named[1])]
-    const files = await fs.readdir(`${task}/fdinfo`).catch(() => [])
-    const texts = await Promise.all(files.map(fd => fs.readFile(`${task}/fdinfo/${fd}`, 'utf8').catch(() => '')))
-    return texts.flatMap(text => /^fuse_connection:\s*(\d+)$/m.exec(text)?.[1] ?? []).map(Number)
-  }))
+  const found = await Promise.all(
+    threads.map(async (id) => {
+      const task = `/proc/${pid}/task/${id}`
+      const named = /^fuse-(\d+)$/m.exec(await fs.readFile(`${task}/comm`, 'utf8').catch(() => ''))
+      if (named && named[1] !== '0') return [Number(named[1])]
+      const files = await fs.readdir(`${task}/fdinfo`).catch(() => [])
+      const texts = await Promise.all(files.map((fd) => fs.readFile(`${task}/fdinfo/${fd}`, 'utf8').catch(() => '')))
+      return texts.flatMap((text) => /^fuse_connection:\s*(\d+)$/m.exec(text)?.[1] ?? []).map(Number)
+    }),
+  )
   return new Set(found.flat())
 }
 

@@ -11,8 +11,11 @@ import type { Interrupt, Reply } from '../operations.js'
 import { OUT_HEADER, getU64, putU64 } from './protocol.js'
 import type { Replies } from './encode.js'
 
-const READ = 0, WRITE = 1, UNLOCK = 2
-const IS_FLOCK = 1, RELEASE_FLOCK = 2
+const READ = 0,
+  WRITE = 1,
+  UNLOCK = 2
+const IS_FLOCK = 1,
+  RELEASE_FLOCK = 2
 /** The greatest offset, high word: to the end of the file, whatever that is. */
 const HIGHEST = 0x7fff_ffff
 
@@ -22,7 +25,14 @@ function requestAt(ino: number, w: Uint32Array, body: number): { request: LockRe
   const last = w[body + 7] >= HIGHEST ? Infinity : getU64(w, body + 6)
   const end = last >= Number.MAX_SAFE_INTEGER ? Infinity : last + 1
   if (start >= end || start > Number.MAX_SAFE_INTEGER) return undefined
-  const request = { ino, owner: ownerAt(w, body + 2), isFlock: (w[body + 10] & IS_FLOCK) !== 0, start, end, pid: w[body + 9] }
+  const request = {
+    ino,
+    owner: ownerAt(w, body + 2),
+    isFlock: (w[body + 10] & IS_FLOCK) !== 0,
+    start,
+    end,
+    pid: w[body + 9],
+  }
   return { request, type: w[body + 8] }
 }
 
@@ -33,7 +43,12 @@ function ownerAt(w: Uint32Array, i: number): string {
 /** Of open files, who has locked ranges through them. */
 export type Lockers = Map<number, Set<string>>
 
-interface Found { type: number; start: number; end: number; pid: number }
+interface Found {
+  type: number
+  start: number
+  end: number
+  pid: number
+}
 
 export function getLock(locks: MountLocks, ino: number, w: Uint32Array, body: number): Reply<Found> {
   const asked = requestAt(ino, w, body)
@@ -49,7 +64,13 @@ function described(found: FoundLock | undefined): Found {
 }
 
 export function setLock(
-  locks: MountLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number, waits: boolean, by: Interrupt
+  locks: MountLocks,
+  lockers: Lockers,
+  ino: number,
+  w: Uint32Array,
+  body: number,
+  waits: boolean,
+  by: Interrupt,
 ): Reply<0> {
   const asked = requestAt(ino, w, body)
   if (!asked) return EINVAL
@@ -58,9 +79,10 @@ export function setLock(
     const owners = lockers.get(fh) ?? new Set()
     lockers.set(fh, owners.add(asked.request.owner))
   }
-  const done = asked.type === UNLOCK
-    ? locks.unlock(asked.request)
-    : locks.lock(asked.request, asked.type === WRITE ? 'write' : 'read', waits, (stop) => by.onInterrupt(stop))
+  const done =
+    asked.type === UNLOCK
+      ? locks.unlock(asked.request)
+      : locks.lock(asked.request, asked.type === WRITE ? 'write' : 'read', waits, (stop) => by.onInterrupt(stop))
   return replyOf(done)
 }
 

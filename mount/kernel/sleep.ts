@@ -17,7 +17,11 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { watchBus } from '../../lib/util/bus-signal.js'
 
-const SIGNAL = { path: '/org/freedesktop/login1', interface: 'org.freedesktop.login1.Manager', member: 'PrepareForSleep' }
+const SIGNAL = {
+  path: '/org/freedesktop/login1',
+  interface: 'org.freedesktop.login1.Manager',
+  member: 'PrepareForSleep',
+}
 /** Content of this device comes sooner, but from a disk that is very busy. */
 const LOCAL_MS = 300
 
@@ -30,7 +34,11 @@ export interface SleepOptions {
   longestMs: number
 }
 
-interface Wait { sinceMs: number; end: () => void; timer?: NodeJS.Timeout }
+interface Wait {
+  sinceMs: number
+  end: () => void
+  timer?: NodeJS.Timeout
+}
 
 export class SleepWatch {
   readonly #options: SleepOptions
@@ -89,13 +97,21 @@ export class SleepWatch {
   #watch(): void {
     this.#state = 'watching'
     // Without a bus, or a logind, nobody tells: asked again when something waits after the next calm.
-    this.#unwatch = watchBus(SIGNAL, (body, isLittle) => this.#told((isLittle ? body[0] : body[3]) === 1), () => this.#release())
+    this.#unwatch = watchBus(
+      SIGNAL,
+      (body, isLittle) => this.#told((isLittle ? body[0] : body[3]) === 1),
+      () => this.#release(),
+    )
     this.#inhibit()
   }
 
   /** As long as it runs, logind waits with going to sleep: 5 s, unless told otherwise (InhibitDelayMaxSec=). It ends with its input, and so with us. */
   #inhibit(): void {
-    const inhibitor = spawn('systemd-inhibit', ['--what=sleep', '--mode=delay', '--who=dfs', '--why=programs wait for content of other devices', 'cat'], { stdio: ['pipe', 'ignore', 'ignore'] })
+    const inhibitor = spawn(
+      'systemd-inhibit',
+      ['--what=sleep', '--mode=delay', '--who=dfs', '--why=programs wait for content of other devices', 'cat'],
+      { stdio: ['pipe', 'ignore', 'ignore'] },
+    )
     inhibitor.on('error', () => {})
     inhibitor.stdin.on('error', () => {})
     inhibitor.unref()
@@ -125,7 +141,9 @@ export class SleepWatch {
   /** Nobody waits any more: it may sleep. Not at once, for after a failed read ahead the kernel asks again for the page. */
   #letGo(): void {
     clearTimeout(this.#quiet)
-    this.#quiet = setTimeout(() => { if (this.#waits.size === 0) this.#release() }, LOCAL_MS).unref()
+    this.#quiet = setTimeout(() => {
+      if (this.#waits.size === 0) this.#release()
+    }, LOCAL_MS).unref()
   }
 
   #release(): void {

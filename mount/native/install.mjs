@@ -16,8 +16,10 @@ import { fileURLToPath } from 'node:url'
 
 const here = dirname(fileURLToPath(import.meta.url))
 const root = join(here, '..', '..')
-const files = readdirSync(here).filter(file => /\.[ch]$/.test(file)).sort()
-const sources = files.filter(file => file.endsWith('.c'))
+const files = readdirSync(here)
+  .filter((file) => /\.[ch]$/.test(file))
+  .sort()
+const sources = files.filter((file) => file.endsWith('.c'))
 const output = join(here, 'build', 'Release', 'dfs.node')
 const isSanitized = process.argv.includes('--sanitize')
 const require = createRequire(import.meta.url)
@@ -38,28 +40,51 @@ function loads(file) {
 
 /** The folder of node_api.h and uv.h; undefined where this node came without headers. */
 function headers() {
-  const dirs = [process.env.npm_config_nodedir && join(process.env.npm_config_nodedir, 'include', 'node'),
-    join(dirname(process.execPath), '..', 'include', 'node')]
-  return dirs.find(dir => dir && existsSync(join(dir, 'node_api.h')))
+  const dirs = [
+    process.env.npm_config_nodedir && join(process.env.npm_config_nodedir, 'include', 'node'),
+    join(dirname(process.execPath), '..', 'include', 'node'),
+  ]
+  return dirs.find((dir) => dir && existsSync(join(dir, 'node_api.h')))
 }
 
 function compileDirectly(compiler, output) {
   mkdirSync(dirname(output), { recursive: true })
-  execFileSync(compiler, ['-std=gnu11', '-D_GNU_SOURCE', '-O2', '-Wall', '-Wextra', '-Wno-unused-parameter', '-fPIC', '-fvisibility=hidden',
-    '-shared', ...(isSanitized ? ['-g', '-fsanitize=address', '-fno-omit-frame-pointer'] : ['-s']), `-I${headers()}`, '-o', output, ...sources.map(file => join(here, file))], { stdio: 'inherit' })
+  execFileSync(
+    compiler,
+    [
+      '-std=gnu11',
+      '-D_GNU_SOURCE',
+      '-O2',
+      '-Wall',
+      '-Wextra',
+      '-Wno-unused-parameter',
+      '-fPIC',
+      '-fvisibility=hidden',
+      '-shared',
+      ...(isSanitized ? ['-g', '-fsanitize=address', '-fno-omit-frame-pointer'] : ['-s']),
+      `-I${headers()}`,
+      '-o',
+      output,
+      ...sources.map((file) => join(here, file)),
+    ],
+    { stdio: 'inherit' },
+  )
 }
 
 function compile() {
   const compiler = process.env.CC || 'cc'
   if (spawnSync(compiler, ['--version']).status !== 0) {
-    quit(`there is no build of the addon for ${process.platform}-${process.arch}, and no C compiler to make one; install gcc and python3 and make`)
+    quit(
+      `there is no build of the addon for ${process.platform}-${process.arch}, and no C compiler to make one; install gcc and python3 and make`,
+    )
   }
   if (headers()) {
     compileDirectly(compiler, output)
   } else {
     // node-gyp fetches the headers; npm puts it in the PATH of its scripts
     const gyp = process.env.npm_config_node_gyp
-    const run = gyp ? spawnSync(process.execPath, [gyp, 'rebuild'], { cwd: here, stdio: 'inherit' })
+    const run = gyp
+      ? spawnSync(process.execPath, [gyp, 'rebuild'], { cwd: here, stdio: 'inherit' })
       : spawnSync('node-gyp', ['rebuild'], { cwd: here, stdio: 'inherit' })
     if (run.status !== 0) quit('compiling the addon failed; see above')
   }
@@ -68,7 +93,10 @@ function compile() {
 
 function prebuild() {
   if (!headers()) quit('the headers of node are needed to make the committed builds')
-  for (const [arch, compiler] of [['x64', 'x86_64-linux-gnu-gcc'], ['arm64', 'aarch64-linux-gnu-gcc']]) {
+  for (const [arch, compiler] of [
+    ['x64', 'x86_64-linux-gnu-gcc'],
+    ['arm64', 'aarch64-linux-gnu-gcc'],
+  ]) {
     compileDirectly(compiler, join(root, 'prebuilds', `linux-${arch}`, 'dfs.node'))
   }
 }
@@ -76,7 +104,7 @@ function prebuild() {
 /** The loader prefers a build made here: after an update, that one may lack functions. */
 function removeOutdated() {
   const builtMs = statSync(output, { throwIfNoEntry: false })?.mtimeMs ?? Infinity
-  if (files.some(file => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)
+  if (files.some((file) => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)
 }
 
 if (process.platform === 'linux') {

@@ -27,13 +27,18 @@ class SqliteBackend {
   }
 
   async read(name, offset, length) {
-    const data = this.#db.prepare('SELECT substr(data, ?, ?) FROM object WHERE name = ?').pluck().get(offset + 1, length, name)
-    if (data?.length !== length) throw Object.assign(new Error(`${name} is not there, or shorter`), { fault: 'missing' })
+    const data = this.#db
+      .prepare('SELECT substr(data, ?, ?) FROM object WHERE name = ?')
+      .pluck()
+      .get(offset + 1, length, name)
+    if (data?.length !== length)
+      throw Object.assign(new Error(`${name} is not there, or shorter`), { fault: 'missing' })
     return data
   }
 
   async *list(prefix) {
-    for (const row of this.#db.prepare('SELECT name, length(data) AS bytes FROM object').all()) if (row.name.startsWith(prefix)) yield row
+    for (const row of this.#db.prepare('SELECT name, length(data) AS bytes FROM object').all())
+      if (row.name.startsWith(prefix)) yield row
   }
 
   async remove(name) {

@@ -9,7 +9,10 @@ export async function remove(items: readonly Item[]): Promise<void> {
   if (!(await mayLose('Delete'))) return
   const atMs = Date.now()
   for (const { url } of items) await ask('DELETE', `${url}?recursive=true`)
-  notify(items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`, homePlace() === '' ? () => bringBack(items, atMs) : undefined)
+  notify(
+    items.length === 1 ? `Deleted “${items[0].name}”.` : `Deleted ${plural(items.length, 'item')}.`,
+    homePlace() === '' ? () => bringBack(items, atMs) : undefined,
+  )
 }
 
 /** As they were at that time. */
@@ -23,21 +26,32 @@ export async function rename(from: string, to: string): Promise<void> {
 }
 
 export async function moveInto(items: readonly { place: string }[], folder: string): Promise<void> {
-  const moved = items.filter(({ place }) => parentOf(place) !== folder).map(({ place }) => ({ from: place, to: `${folder ? `${folder}/` : ''}${place.slice(place.lastIndexOf('/') + 1)}` }))
+  const moved = items
+    .filter(({ place }) => parentOf(place) !== folder)
+    .map(({ place }) => ({
+      from: place,
+      to: `${folder ? `${folder}/` : ''}${place.slice(place.lastIndexOf('/') + 1)}`,
+    }))
   for (const { from, to } of moved) await move(from, to)
-  if (moved.length > 0) notify(`Moved ${plural(moved.length, 'item')} to “${nameOf(folder) || 'All files'}”.`, async () => { for (const { from, to } of moved) await move(to, from) })
+  if (moved.length > 0)
+    notify(`Moved ${plural(moved.length, 'item')} to “${nameOf(folder) || 'All files'}”.`, async () => {
+      for (const { from, to } of moved) await move(to, from)
+    })
 }
 
 async function move(from: string, to: string): Promise<void> {
   try {
     await ask('MOVE', urlOf(from), undefined, { destination: urlOf(to), overwrite: 'F' })
   } catch (error) {
-    if ((error as { status?: number }).status === 412) throw new Error(`“${nameOf(to)}” is there already; choose another name`)
+    if ((error as { status?: number }).status === 412)
+      throw new Error(`“${nameOf(to)}” is there already; choose another name`)
     throw error
   }
 }
 
-export async function makeFolder(folder: string, name: string): Promise<void> { await call('mkdir', pathArg(below(folder, name))) }
+export async function makeFolder(folder: string, name: string): Promise<void> {
+  await call('mkdir', pathArg(below(folder, name)))
+}
 
 /** What a browser downloads: a file, or an archive of several. */
 export function downloadUrl(items: readonly Item[]): string {

@@ -8,18 +8,45 @@ const here = dirname(fileURLToPath(import.meta.url))
 const out = join(here, '../../../dist/lib/gateway/page')
 rmSync(out, { recursive: true, force: true })
 const { metafile } = await build({
-  entryPoints: [join(here, 'main.tsx')], outdir: out, bundle: true, splitting: true, format: 'esm', minify: true, metafile: true, logLevel: 'warning',
-  target: ['chrome100', 'firefox100', 'safari16'], jsx: 'automatic', jsxImportSource: 'preact', entryNames: '[name]-[hash]', chunkNames: 'part-[hash]', legalComments: 'none',
+  entryPoints: [join(here, 'main.tsx')],
+  outdir: out,
+  bundle: true,
+  splitting: true,
+  format: 'esm',
+  minify: true,
+  metafile: true,
+  logLevel: 'warning',
+  target: ['chrome100', 'firefox100', 'safari16'],
+  jsx: 'automatic',
+  jsxImportSource: 'preact',
+  entryNames: '[name]-[hash]',
+  chunkNames: 'part-[hash]',
+  legalComments: 'none',
 })
 const files = Object.entries(metafile.outputs)
 const [script, { cssBundle }] = files.find(([, { entryPoint }]) => entryPoint?.endsWith('main.tsx'))
-const first = (name) => [name, ...metafile.outputs[name].imports.filter(({ kind }) => kind === 'import-statement').flatMap(({ path }) => first(path))]
+const first = (name) => [
+  name,
+  ...metafile.outputs[name].imports
+    .filter(({ kind }) => kind === 'import-statement')
+    .flatMap(({ path }) => first(path)),
+]
 const parts = [...new Set(first(script))]
 const html = readFileSync(join(here, 'index.html'), 'utf8')
   .replace('<!-- styles -->', `<link rel="stylesheet" href="/page/${basename(cssBundle)}">`)
-  .replace('<!-- scripts -->', parts.map((part, i) => (i === 0 ? `<script type="module" src="/page/${basename(part)}"></script>` : `<link rel="modulepreload" href="/page/${basename(part)}">`)).join('\n  '))
+  .replace(
+    '<!-- scripts -->',
+    parts
+      .map((part, i) =>
+        i === 0
+          ? `<script type="module" src="/page/${basename(part)}"></script>`
+          : `<link rel="modulepreload" href="/page/${basename(part)}">`,
+      )
+      .join('\n  '),
+  )
 mkdirSync(out, { recursive: true })
 writeFileSync(join(out, 'index.html'), html)
 const bytes = [...parts, cssBundle].reduce((sum, name) => sum + metafile.outputs[name].bytes, 0)
 const limit = 150_000
-if (bytes > limit) throw new Error(`the first view of the page takes ${bytes} bytes of scripts and styles; ${limit} are the most`)
+if (bytes > limit)
+  throw new Error(`the first view of the page takes ${bytes} bytes of scripts and styles; ${limit} are the most`)

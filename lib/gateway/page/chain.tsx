@@ -10,10 +10,16 @@ export function Chain(): JSX.Element {
   const [chain, setChain] = useState<ChainView>()
   useEffect(() => {
     // Who may see one folder alone is not told of it.
-    const look = (): void => { get<ChainView>(addressOf('/api/chain?blocks=10')).then(setChain, () => { /* asked again */ }) }
+    const look = (): void => {
+      get<ChainView>(addressOf('/api/chain?blocks=10')).then(setChain, () => {
+        /* asked again */
+      })
+    }
     look()
     const timer = setInterval(look, LOOK_MS)
-    return () => { clearInterval(timer) }
+    return () => {
+      clearInterval(timer)
+    }
   }, [])
   if (!chain) return <></>
   const name = (member: Member): string => member.name || member.device.slice(0, 8)
@@ -21,13 +27,20 @@ export function Chain(): JSX.Element {
     <>
       <h2>Chain</h2>
       <p class="facts quiet">
-        {plural(chain.height, 'block')}{chain.waiting > 0 && `; in none yet: ${plural(chain.waiting, 'log entry', 'log entries')}`}{chain.branches.length > 0 && `; other branches: ${number(chain.branches.length)}`}.
+        {plural(chain.height, 'block')}
+        {chain.waiting > 0 && `; in none yet: ${plural(chain.waiting, 'log entry', 'log entries')}`}
+        {chain.branches.length > 0 && `; other branches: ${number(chain.branches.length)}`}.
       </p>
       <ul class="cards">
         {chain.blocks.map((block) => (
           <li key={block.hash}>
             <span class={block.changes > 0 ? 'dot on' : 'dot'} aria-hidden="true" />
-            <div><strong>{number(block.height)}</strong><span class="quiet">{plural(block.changes, 'change')}, found by {name(block.miner)} {ago(block.timeMs)}</span></div>
+            <div>
+              <strong>{number(block.height)}</strong>
+              <span class="quiet">
+                {plural(block.changes, 'change')}, found by {name(block.miner)} {ago(block.timeMs)}
+              </span>
+            </div>
             <span class="quiet">{number(block.confirms)} follow</span>
           </li>
         ))}

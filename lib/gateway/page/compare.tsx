@@ -10,17 +10,43 @@ import { Preview, readText, type Shown } from './preview.js'
 
 const MAX_LINES = 20_000
 
-export function Compare({ item, then, onClose, onRestore }: { item: Item; then: Version; onClose(): void; onRestore?(): void }): JSX.Element {
+export function Compare({
+  item,
+  then,
+  onClose,
+  onRestore,
+}: {
+  item: Item
+  then: Version
+  onClose(): void
+  onRestore?(): void
+}): JSX.Element {
   const old: Shown = { name: item.name, size: then.size ?? 0, url: `${urlOf(placeOfPath(then))}?atMs=${then.timeMs}` }
   return (
     <Dialog title={item.name} onClose={onClose} wide>
-      <Pair left={{ title: exactly(then.timeMs), file: old }} {...(item.deletedMs === undefined && { right: { title: 'Now', file: item } })} />
-      <footer><button type="button" onClick={onClose}>Close</button>{onRestore && <button type="button" class="primary" onClick={onRestore}><Icon name="undo" />Restore this version</button>}</footer>
+      <Pair
+        left={{ title: exactly(then.timeMs), file: old }}
+        {...(item.deletedMs === undefined && { right: { title: 'Now', file: item } })}
+      />
+      <footer>
+        <button type="button" onClick={onClose}>
+          Close
+        </button>
+        {onRestore && (
+          <button type="button" class="primary" onClick={onRestore}>
+            <Icon name="undo" />
+            Restore this version
+          </button>
+        )}
+      </footer>
     </Dialog>
   )
 }
 
-export interface Half { title: string; file: Shown }
+export interface Half {
+  title: string
+  file: Shown
+}
 
 export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element {
   const [parts, set] = useState<{ value: string; added?: boolean; removed?: boolean }[]>()
@@ -28,25 +54,48 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
     let isOver = false
     set(undefined)
     if (right && /\.(png|jpe?g|gif|webp|avif|bmp|mp4|webm|mov|pdf|mp3|wav)$/i.test(left.file.name)) return undefined
-    void Promise.all([readText(left.file), right ? readText(right.file) : undefined]).then(async ([before, now]) => {
-      if (before === undefined || now === undefined || before.split('\n', MAX_LINES).length === MAX_LINES) return
-      const { diffLines } = await import('diff')
-      if (!isOver) set(diffLines(before, now))
-    }, () => {})
-    return () => { isOver = true }
+    void Promise.all([readText(left.file), right ? readText(right.file) : undefined]).then(
+      async ([before, now]) => {
+        if (before === undefined || now === undefined || before.split('\n', MAX_LINES).length === MAX_LINES) return
+        const { diffLines } = await import('diff')
+        if (!isOver) set(diffLines(before, now))
+      },
+      () => {},
+    )
+    return () => {
+      isOver = true
+    }
   }, [left.file.url, right?.file.url])
   if (right && parts && parts.some(({ added, removed }) => added || removed)) {
     return (
       <div class="preview text difference" tabIndex={0} role="region" aria-label="What differs">
-        <p class="quiet"><del>Only in: {left.title}</del> <ins>Only in: {right.title}</ins></p>
-        <pre>{parts.map(({ value, added, removed }, i) => (added ? <ins key={i}>{value}</ins> : removed ? <del key={i}>{value}</del> : <span key={i}>{shortened(value)}</span>))}</pre>
+        <p class="quiet">
+          <del>Only in: {left.title}</del> <ins>Only in: {right.title}</ins>
+        </p>
+        <pre>
+          {parts.map(({ value, added, removed }, i) =>
+            added ? (
+              <ins key={i}>{value}</ins>
+            ) : removed ? (
+              <del key={i}>{value}</del>
+            ) : (
+              <span key={i}>{shortened(value)}</span>
+            ),
+          )}
+        </pre>
       </div>
     )
   }
   return (
     <div class="pair">
       {[left, ...(right ? [right] : [])].map(({ title, file }) => (
-        <figure key={file.url}><figcaption>{title}<span class="quiet">{bytes(file.size)}</span></figcaption><Preview file={file} /></figure>
+        <figure key={file.url}>
+          <figcaption>
+            {title}
+            <span class="quiet">{bytes(file.size)}</span>
+          </figcaption>
+          <Preview file={file} />
+        </figure>
       ))}
     </div>
   )
@@ -55,5 +104,7 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
 /** What is the same matters near what is not. */
 function shortened(text: string): string {
   const lines = text.split('\n')
-  return lines.length > 12 ? [...lines.slice(0, 4), `   … ${lines.length - 8} lines are the same …`, ...lines.slice(-4)].join('\n') : text
+  return lines.length > 12
+    ? [...lines.slice(0, 4), `   … ${lines.length - 8} lines are the same …`, ...lines.slice(-4)].join('\n')
+    : text
 }

@@ -1,7 +1,20 @@
 /** What was changed on two devices at once: both sides, and a choice that can be taken back. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { addressOf, call, get, nameOf, parentOf, pathArg, placeOfPath, textOf, urlOf, type Conflict, type Session, type Side } from './api.js'
+import {
+  addressOf,
+  call,
+  get,
+  nameOf,
+  parentOf,
+  pathArg,
+  placeOfPath,
+  textOf,
+  urlOf,
+  type Conflict,
+  type Session,
+  type Side,
+} from './api.js'
 import { bringBack } from './actions.js'
 import { Pair, type Half } from './compare.js'
 import { bytes, exactly } from './format.js'
@@ -19,48 +32,102 @@ export function Conflicts({ session, onChanged }: { session: Session; onChanged(
   return (
     <main class="sheet">
       <h1>Conflicts</h1>
-      {all?.length === 0 && <p class="nothing quiet"><Icon name="check" size={44} />There are none. When a file is changed on two devices at once, both versions are kept, and you choose here.</p>}
-      {all?.map((conflict) => <Choice conflict={conflict} session={session} key={conflict.aside.path} onChanged={() => attempt(load)} />)}
+      {all?.length === 0 && (
+        <p class="nothing quiet">
+          <Icon name="check" size={44} />
+          There are none. When a file is changed on two devices at once, both versions are kept, and you choose here.
+        </p>
+      )}
+      {all?.map((conflict) => (
+        <Choice conflict={conflict} session={session} key={conflict.aside.path} onChanged={() => attempt(load)} />
+      ))}
     </main>
   )
 }
 
-function Choice({ conflict: { aside, plain }, session, onChanged }: { conflict: Conflict; session: Session; onChanged(): void }): JSX.Element {
+function Choice({
+  conflict: { aside, plain },
+  session,
+  onChanged,
+}: {
+  conflict: Conflict
+  session: Session
+  onChanged(): void
+}): JSX.Element {
   const [isOpen, open] = useState(false)
   const place = placeOfPath(plain ?? aside)
   const name = nameOf(place)
   const sides = [plain, aside].filter((side) => side !== null)
-  const settle = (keep: 'both' | 'mine' | 'theirs', said: string): void => attempt(async () => {
-    if (keep !== 'both' && !(await mayLose('Let go of the other'))) return
-    const atMs = Date.now()
-    await call('resolveConflict', { ...pathArg(placeOfPath(aside)), keep })
-    onChanged()
-    notify(said, async () => { await bringBack(sides.map((side) => ({ place: placeOfPath(side) })), atMs); onChanged() })
-  })
+  const settle = (keep: 'both' | 'mine' | 'theirs', said: string): void =>
+    attempt(async () => {
+      if (keep !== 'both' && !(await mayLose('Let go of the other'))) return
+      const atMs = Date.now()
+      await call('resolveConflict', { ...pathArg(placeOfPath(aside)), keep })
+      onChanged()
+      notify(said, async () => {
+        await bringBack(
+          sides.map((side) => ({ place: placeOfPath(side) })),
+          atMs,
+        )
+        onChanged()
+      })
+    })
   // Which of the two "mine" is: what this device wrote, else what has the plain name.
-  const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : plain ?? aside
-  const keepOnly = (side: Side): void => settle(side === mine ? 'mine' : 'theirs', `“${name}” is what ${by(side)} wrote.`)
-  const half = (side: Side): Half => ({ title: `${by(side)}, ${exactly(side.mtimeMs)}`, file: { name, size: side.size, url: urlOf(placeOfPath(side)) } })
+  const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : (plain ?? aside)
+  const keepOnly = (side: Side): void =>
+    settle(side === mine ? 'mine' : 'theirs', `“${name}” is what ${by(side)} wrote.`)
+  const half = (side: Side): Half => ({
+    title: `${by(side)}, ${exactly(side.mtimeMs)}`,
+    file: { name, size: side.size, url: urlOf(placeOfPath(side)) },
+  })
   return (
     <article class="conflict" aria-label={name}>
-      <header><Icon name="fork" /><div><h2>{name}</h2><span class="quiet">in “{textOf(parentOf(place)) || 'All files'}”</span></div></header>
+      <header>
+        <Icon name="fork" />
+        <div>
+          <h2>{name}</h2>
+          <span class="quiet">in “{textOf(parentOf(place)) || 'All files'}”</span>
+        </div>
+      </header>
       <ul class="sides">
         {sides.map((side) => (
           <li key={side.path}>
-            <strong>{capital(by(side))}</strong><span class="quiet">{exactly(side.mtimeMs)}{side.type === 'file' && `, ${bytes(side.size)}`}</span>
-            {session.mayWrite && plain && <button type="button" onClick={() => keepOnly(side)}>Keep only this</button>}
+            <strong>{capital(by(side))}</strong>
+            <span class="quiet">
+              {exactly(side.mtimeMs)}
+              {side.type === 'file' && `, ${bytes(side.size)}`}
+            </span>
+            {session.mayWrite && plain && (
+              <button type="button" onClick={() => keepOnly(side)}>
+                Keep only this
+              </button>
+            )}
           </li>
         ))}
       </ul>
-      {isOpen && plain && plain.type === 'file' && aside.type === 'file' && <Pair left={half(plain)} right={half(aside)} />}
+      {isOpen && plain && plain.type === 'file' && aside.type === 'file' && (
+        <Pair left={half(plain)} right={half(aside)} />
+      )}
       <p class="actions">
-        {session.mayWrite && <button type="button" class="primary" onClick={() => settle('both', `Both versions of “${name}” are kept.`)}>Keep both</button>}
-        {plain?.type === 'file' && <button type="button" aria-expanded={isOpen} onClick={() => open(!isOpen)}>{isOpen ? 'Hide what they hold' : 'Compare'}</button>}
+        {session.mayWrite && (
+          <button type="button" class="primary" onClick={() => settle('both', `Both versions of “${name}” are kept.`)}>
+            Keep both
+          </button>
+        )}
+        {plain?.type === 'file' && (
+          <button type="button" aria-expanded={isOpen} onClick={() => open(!isOpen)}>
+            {isOpen ? 'Hide what they hold' : 'Compare'}
+          </button>
+        )}
       </p>
     </article>
   )
 }
 
-function by({ isThisDevice, deviceName }: Side): string { return isThisDevice ? 'this device' : deviceName || 'another device' }
+function by({ isThisDevice, deviceName }: Side): string {
+  return isThisDevice ? 'this device' : deviceName || 'another device'
+}
 
-function capital(text: string): string { return text.charAt(0).toUpperCase() + text.slice(1) }
+function capital(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1)
+}

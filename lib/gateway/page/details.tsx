@@ -13,32 +13,79 @@ import { Preview } from './preview.js'
 /** How often it is looked what of a pinned file has come. */
 const COMING_MS = 1000
 
-interface Locality { bytesHere: number; bytesElsewhere: number; pinned: 'no' | 'itself' | 'below' }
+interface Locality {
+  bytesHere: number
+  bytesElsewhere: number
+  pinned: 'no' | 'itself' | 'below'
+}
 
-export interface DetailsProps { item: Item; session: Session; keepsAll: boolean; onClose(): void; onShare(): void; onView(): void; onChanged(): void }
+export interface DetailsProps {
+  item: Item
+  session: Session
+  keepsAll: boolean
+  onClose(): void
+  onShare(): void
+  onView(): void
+  onChanged(): void
+}
 
 export function Details({ item, session, keepsAll, onClose, onShare, onView, onChanged }: DetailsProps): JSX.Element {
   const isGone = item.deletedMs !== undefined
   return (
     <aside class="details" aria-label={`Details of ${item.name}`}>
-      <header><h2 title={item.name}>{item.name}</h2><button type="button" class="icon-only" aria-label="Close details" onClick={onClose}><Icon name="close" /></button></header>
-      {item.type === 'file' && !isGone && !item.elsewhere && <button type="button" class="glance" aria-label={`View ${item.name}`} onClick={onView}><Preview file={item} small key={item.url} /></button>}
+      <header>
+        <h2 title={item.name}>{item.name}</h2>
+        <button type="button" class="icon-only" aria-label="Close details" onClick={onClose}>
+          <Icon name="close" />
+        </button>
+      </header>
+      {item.type === 'file' && !isGone && !item.elsewhere && (
+        <button type="button" class="glance" aria-label={`View ${item.name}`} onClick={onView}>
+          <Preview file={item} small key={item.url} />
+        </button>
+      )}
       <dl>
-        {item.type === 'file' && <><dt>Size</dt><dd>{bytes(item.size)}</dd></>}
-        <dt>{isGone ? 'Deleted' : 'Changed'}</dt><dd>{exactly(item.mtimeMs)}</dd>
+        {item.type === 'file' && (
+          <>
+            <dt>Size</dt>
+            <dd>{bytes(item.size)}</dd>
+          </>
+        )}
+        <dt>{isGone ? 'Deleted' : 'Changed'}</dt>
+        <dd>{exactly(item.mtimeMs)}</dd>
       </dl>
-      {!isGone && session.mayWrite && <p class="actions"><button type="button" onClick={onShare}><Icon name="link" />Share…</button></p>}
+      {!isGone && session.mayWrite && (
+        <p class="actions">
+          <button type="button" onClick={onShare}>
+            <Icon name="link" />
+            Share…
+          </button>
+        </p>
+      )}
       {!isGone && <Place item={item} session={session} keepsAll={keepsAll} onChanged={onChanged} />}
       {session.folder === '/' && <Versions item={item} session={session} onChanged={onChanged} />}
     </aside>
   )
 }
 
-function Place({ item, session, keepsAll, onChanged }: { item: Item; session: Session; keepsAll: boolean; onChanged(): void }): JSX.Element | null {
+function Place({
+  item,
+  session,
+  keepsAll,
+  onChanged,
+}: {
+  item: Item
+  session: Session
+  keepsAll: boolean
+  onChanged(): void
+}): JSX.Element | null {
   const [place, set] = useState<Locality>()
   const [doing, setDoing] = useState('')
-  const load = (): Promise<void> => get<Locality>(addressOf(`/api/locality?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}`)).then(set)
-  useEffect(() => { void load().catch(() => {}) }, [item.place, item.here])
+  const load = (): Promise<void> =>
+    get<Locality>(addressOf(`/api/locality?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}`)).then(set)
+  useEffect(() => {
+    void load().catch(() => {})
+  }, [item.place, item.here])
   const isComing = place !== undefined && place.pinned !== 'no' && place.bytesElsewhere > 0
   useEffect(() => {
     if (!isComing) return undefined
@@ -50,24 +97,73 @@ function Place({ item, session, keepsAll, onChanged }: { item: Item; session: Se
   }, [isComing, item.place])
   if (!place) return null
   const { bytesHere, bytesElsewhere, pinned } = place
-  const run = (text: string, action: () => Promise<unknown>): void => attempt(async () => {
-    setDoing(text)
-    try { await action() } finally { setDoing('') }
-    await load()
-    onChanged()
-  })
-  const where = bytesElsewhere === 0 ? 'On this device.' : bytesHere === 0 ? 'On other devices; it is fetched when it is opened.' : `${bytes(bytesHere)} on this device, ${bytes(bytesElsewhere)} on others.`
+  const run = (text: string, action: () => Promise<unknown>): void =>
+    attempt(async () => {
+      setDoing(text)
+      try {
+        await action()
+      } finally {
+        setDoing('')
+      }
+      await load()
+      onChanged()
+    })
+  const where =
+    bytesElsewhere === 0
+      ? 'On this device.'
+      : bytesHere === 0
+        ? 'On other devices; it is fetched when it is opened.'
+        : `${bytes(bytesHere)} on this device, ${bytes(bytesElsewhere)} on others.`
   return (
     <section>
       <h3>Where it is</h3>
-      <p class="where"><Icon name={bytesElsewhere === 0 ? 'here' : 'cloud'} />{where}{pinned === 'itself' && ' Always kept here.'}{pinned === 'below' && ' Kept here with its folder.'}</p>
-      {keepsAll && bytesElsewhere === 0 && <p class="quiet">This device keeps everything. <a class="link" href="#status">Change that</a></p>}
+      <p class="where">
+        <Icon name={bytesElsewhere === 0 ? 'here' : 'cloud'} />
+        {where}
+        {pinned === 'itself' && ' Always kept here.'}
+        {pinned === 'below' && ' Kept here with its folder.'}
+      </p>
+      {keepsAll && bytesElsewhere === 0 && (
+        <p class="quiet">
+          This device keeps everything.{' '}
+          <a class="link" href="#status">
+            Change that
+          </a>
+        </p>
+      )}
       {session.mayWrite && !(keepsAll && bytesElsewhere === 0) && (
         <p class="actions">
-          {pinned === 'no' && <button type="button" disabled={doing !== ''} onClick={() => run('Fetching…', () => call('pin', pathArg(item.place)))}><Icon name="pin" />Keep on this device</button>}
-          {pinned === 'itself' && <button type="button" disabled={doing !== ''} onClick={() => run('…', () => call('unpin', pathArg(item.place)))}><Icon name="pin" />No need to keep</button>}
-          {pinned === 'no' && bytesHere > 0 && !keepsAll && <button type="button" disabled={doing !== ''} onClick={() => run('Freeing space…', () => free(item))}><Icon name="cloud" />Free up space</button>}
-          {doing && <span class="quiet" role="status">{doing}</span>}
+          {pinned === 'no' && (
+            <button
+              type="button"
+              disabled={doing !== ''}
+              onClick={() => run('Fetching…', () => call('pin', pathArg(item.place)))}
+            >
+              <Icon name="pin" />
+              Keep on this device
+            </button>
+          )}
+          {pinned === 'itself' && (
+            <button
+              type="button"
+              disabled={doing !== ''}
+              onClick={() => run('…', () => call('unpin', pathArg(item.place)))}
+            >
+              <Icon name="pin" />
+              No need to keep
+            </button>
+          )}
+          {pinned === 'no' && bytesHere > 0 && !keepsAll && (
+            <button type="button" disabled={doing !== ''} onClick={() => run('Freeing space…', () => free(item))}>
+              <Icon name="cloud" />
+              Free up space
+            </button>
+          )}
+          {doing && (
+            <span class="quiet" role="status">
+              {doing}
+            </span>
+          )}
         </p>
       )}
     </section>
@@ -75,8 +171,17 @@ function Place({ item, session, keepsAll, onChanged }: { item: Item; session: Se
 }
 
 async function free(item: Item): Promise<void> {
-  const { bytesEvicted, bytesUnconfirmed } = await work('evict', pathArg(item.place), () => {}) as { bytesEvicted: number; bytesUnconfirmed: number }
-  notify(bytesEvicted > 0 ? `${bytes(bytesEvicted)} are free again; the content is on other devices.` : bytesUnconfirmed > 0 ? 'It stays here: no other device has all of it yet.' : 'There was nothing to free.')
+  const { bytesEvicted, bytesUnconfirmed } = (await work('evict', pathArg(item.place), () => {})) as {
+    bytesEvicted: number
+    bytesUnconfirmed: number
+  }
+  notify(
+    bytesEvicted > 0
+      ? `${bytes(bytesEvicted)} are free again; the content is on other devices.`
+      : bytesUnconfirmed > 0
+        ? 'It stays here: no other device has all of it yet.'
+        : 'There was nothing to free.',
+  )
 }
 
 /** What arrives whole is made under another name first, and then gets its own: one step for a person. */
@@ -86,7 +191,11 @@ function told(events: readonly Version[]): Version[] {
   const out: Version[] = []
   for (const event of events) {
     const after = out.at(-1)
-    const isStep = after?.what === 'renamed' && event.what === 'created' && after.size === event.size && after.timeMs - event.timeMs < AT_ONCE_MS
+    const isStep =
+      after?.what === 'renamed' &&
+      event.what === 'created' &&
+      after.size === event.size &&
+      after.timeMs - event.timeMs < AT_ONCE_MS
     if (isStep) out[out.length - 1] = { ...after, what: 'saved' }
     else out.push(event)
   }
@@ -94,50 +203,115 @@ function told(events: readonly Version[]): Version[] {
 }
 
 /** `what` as a person would say it. */
-const SAID: Record<string, string> = { created: 'Created', saved: 'Saved', written: 'Changed', renamed: 'Renamed', linked: 'Linked', deleted: 'Deleted', aside: 'Set aside in a conflict' }
+const SAID: Record<string, string> = {
+  created: 'Created',
+  saved: 'Saved',
+  written: 'Changed',
+  renamed: 'Renamed',
+  linked: 'Linked',
+  deleted: 'Deleted',
+  aside: 'Set aside in a conflict',
+}
 
-function Versions({ item, session, onChanged }: { item: Item; session: Session; onChanged(): void }): JSX.Element | null {
+function Versions({
+  item,
+  session,
+  onChanged,
+}: {
+  item: Item
+  session: Session
+  onChanged(): void
+}): JSX.Element | null {
   const [log, set] = useState<VersionLog>()
   const [compared, compare] = useState<Version>()
   useEffect(() => {
     let isOver = false
-    get<VersionLog>(addressOf(`/api/versions?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}&limit=100`)).then((got) => { if (!isOver) set(got) }, () => { if (!isOver) set(undefined) })
-    return () => { isOver = true }
+    get<VersionLog>(
+      addressOf(`/api/versions?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}&limit=100`),
+    ).then(
+      (got) => {
+        if (!isOver) set(got)
+      },
+      () => {
+        if (!isOver) set(undefined)
+      },
+    )
+    return () => {
+      isOver = true
+    }
   }, [item.place, item.mtimeMs, item.size, item.deletedMs])
   if (!log) return null
   const isFile = item.type === 'file'
   // Of a folder, what happened to itself: the rest is told in its own files.
   const events = told(log.events.filter((event) => isFile || placeOfPath(event) === item.place))
   const last = events.find(({ what }) => what !== 'deleted')
-  const restore = (event: Version): void => attempt(async () => {
-    const nowMs = Date.now()
-    await bringBack([item], event.what === 'deleted' ? event.timeMs - 1 : event.timeMs)
-    onChanged()
-    notify(item.deletedMs === undefined ? `“${item.name}” is as it was then.` : `“${item.name}” is back.`, item.deletedMs === undefined ? () => bringBack([item], nowMs) : undefined)
-  })
+  const restore = (event: Version): void =>
+    attempt(async () => {
+      const nowMs = Date.now()
+      await bringBack([item], event.what === 'deleted' ? event.timeMs - 1 : event.timeMs)
+      onChanged()
+      notify(
+        item.deletedMs === undefined ? `“${item.name}” is as it was then.` : `“${item.name}” is back.`,
+        item.deletedMs === undefined ? () => bringBack([item], nowMs) : undefined,
+      )
+    })
   return (
     <section>
       <h3>Versions</h3>
-      {log.fromMs === null && <p class="quiet">This drive keeps no former versions. Its settings have how long they should be kept.</p>}
-      {item.deletedMs !== undefined && events[0] && session.mayWrite && <p class="actions"><button type="button" class="primary" onClick={() => restore(events[0])}><Icon name="undo" />Bring back</button></p>}
+      {log.fromMs === null && (
+        <p class="quiet">This drive keeps no former versions. Its settings have how long they should be kept.</p>
+      )}
+      {item.deletedMs !== undefined && events[0] && session.mayWrite && (
+        <p class="actions">
+          <button type="button" class="primary" onClick={() => restore(events[0])}>
+            <Icon name="undo" />
+            Bring back
+          </button>
+        </p>
+      )}
       <ol class="versions">
         {events.map((event, i) => {
           const isNow = event === last && item.deletedMs === undefined
           const hasContent = isFile && event.what !== 'deleted' && event.size !== null
           return (
             <li key={`${event.timeMs} ${event.what} ${i}`}>
-              <div><strong>{isNow ? 'Now' : `${day(event.timeMs)}, ${time(event.timeMs)}`}</strong><span class="quiet">{SAID[event.what] ?? event.what} on {event.isThisDevice ? 'this device' : event.deviceName || 'another device'}{event.size !== null && isFile ? `, ${bytes(event.size)}` : ''}</span></div>
+              <div>
+                <strong>{isNow ? 'Now' : `${day(event.timeMs)}, ${time(event.timeMs)}`}</strong>
+                <span class="quiet">
+                  {SAID[event.what] ?? event.what} on{' '}
+                  {event.isThisDevice ? 'this device' : event.deviceName || 'another device'}
+                  {event.size !== null && isFile ? `, ${bytes(event.size)}` : ''}
+                </span>
+              </div>
               {!isNow && hasContent && (
                 <div class="actions">
-                  <button type="button" onClick={() => compare(event)}>{item.deletedMs === undefined ? 'Compare' : 'View'}</button>
-                  {session.mayWrite && <button type="button" onClick={() => restore(event)}>Restore</button>}
+                  <button type="button" onClick={() => compare(event)}>
+                    {item.deletedMs === undefined ? 'Compare' : 'View'}
+                  </button>
+                  {session.mayWrite && (
+                    <button type="button" onClick={() => restore(event)}>
+                      Restore
+                    </button>
+                  )}
                 </div>
               )}
             </li>
           )
         })}
       </ol>
-      {compared && <Compare item={item} then={compared} onClose={() => compare(undefined)} {...(session.mayWrite && { onRestore: () => { restore(compared); compare(undefined) } })} />}
+      {compared && (
+        <Compare
+          item={item}
+          then={compared}
+          onClose={() => compare(undefined)}
+          {...(session.mayWrite && {
+            onRestore: () => {
+              restore(compared)
+              compare(undefined)
+            },
+          })}
+        />
+      )}
     </section>
   )
 }

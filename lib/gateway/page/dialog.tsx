@@ -3,7 +3,17 @@ import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useId, useRef } from 'preact/hooks'
 import { Icon } from './icons.js'
 
-export function Dialog({ title, onClose, children, wide = false }: { title: string; onClose: () => void; children: ComponentChildren; wide?: boolean }): JSX.Element {
+export function Dialog({
+  title,
+  onClose,
+  children,
+  wide = false,
+}: {
+  title: string
+  onClose: () => void
+  children: ComponentChildren
+  wide?: boolean
+}): JSX.Element {
   const own = useRef<HTMLDialogElement>(null)
   const id = useId()
   useEffect(() => {
@@ -12,9 +22,25 @@ export function Dialog({ title, onClose, children, wide = false }: { title: stri
     return () => dialog.close()
   }, [])
   return (
-    <dialog ref={own} class={wide ? 'wide' : ''} aria-labelledby={id} onCancel={(event) => { event.preventDefault(); onClose() }} onClick={(event) => { if (event.target === own.current) onClose() }}>
+    <dialog
+      ref={own}
+      class={wide ? 'wide' : ''}
+      aria-labelledby={id}
+      onCancel={(event) => {
+        event.preventDefault()
+        onClose()
+      }}
+      onClick={(event) => {
+        if (event.target === own.current) onClose()
+      }}
+    >
       <div class="dialog">
-        <header><h2 id={id}>{title}</h2><button type="button" class="icon-only" aria-label="Close" onClick={onClose}><Icon name="close" /></button></header>
+        <header>
+          <h2 id={id}>{title}</h2>
+          <button type="button" class="icon-only" aria-label="Close" onClick={onClose}>
+            <Icon name="close" />
+          </button>
+        </header>
         {children}
       </div>
     </dialog>
@@ -29,7 +55,21 @@ export function typed(event: SubmitEvent, name: string): string {
 }
 
 /** Asks for a line of text. */
-export function Prompt({ title, label, value, action, onDone, onClose }: { title: string; label: string; value: string; action: string; onDone: (text: string) => void; onClose: () => void }): JSX.Element {
+export function Prompt({
+  title,
+  label,
+  value,
+  action,
+  onDone,
+  onClose,
+}: {
+  title: string
+  label: string
+  value: string
+  action: string
+  onDone: (text: string) => void
+  onClose: () => void
+}): JSX.Element {
   const field = useRef<HTMLInputElement>(null)
   useEffect(() => {
     const { current } = field
@@ -39,9 +79,23 @@ export function Prompt({ title, label, value, action, onDone, onClose }: { title
   }, [])
   return (
     <Dialog title={title} onClose={onClose}>
-      <form onSubmit={(event) => { event.preventDefault(); const text = field.current!.value.trim(); if (text) onDone(text) }}>
-        <label>{label}<input ref={field} defaultValue={value} required pattern="[^\/]+" title="A name without /" /></label>
-        <footer><button type="button" onClick={onClose}>Cancel</button><button class="primary">{action}</button></footer>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault()
+          const text = field.current!.value.trim()
+          if (text) onDone(text)
+        }}
+      >
+        <label>
+          {label}
+          <input ref={field} defaultValue={value} required pattern="[^\/]+" title="A name without /" />
+        </label>
+        <footer>
+          <button type="button" onClick={onClose}>
+            Cancel
+          </button>
+          <button class="primary">{action}</button>
+        </footer>
       </form>
     </Dialog>
   )

@@ -5,10 +5,17 @@ const UNITS = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte'] as const
 export function bytes(count: number): string {
   const step = count < 1000 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log10(count) / 3))
   const value = count / 1000 ** step
-  return new Intl.NumberFormat(undefined, { style: 'unit', unit: UNITS[step], unitDisplay: step === 0 ? 'long' : 'short', maximumFractionDigits: value < 10 && step > 0 ? 1 : 0 }).format(value)
+  return new Intl.NumberFormat(undefined, {
+    style: 'unit',
+    unit: UNITS[step],
+    unitDisplay: step === 0 ? 'long' : 'short',
+    maximumFractionDigits: value < 10 && step > 0 ? 1 : 0,
+  }).format(value)
 }
 
-export function number(count: number): string { return new Intl.NumberFormat().format(count) }
+export function number(count: number): string {
+  return new Intl.NumberFormat().format(count)
+}
 
 const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' })
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' })
@@ -21,21 +28,36 @@ export function when(ms: number): string {
   return date.toDateString() === new Date().toDateString() ? TIME.format(date) : DATE.format(date)
 }
 
-export function exactly(ms: number): string { return WHOLE.format(new Date(ms)) }
+export function exactly(ms: number): string {
+  return WHOLE.format(new Date(ms))
+}
 
 export function day(ms: number): string {
   const days = Math.round((new Date(ms).setHours(0, 0, 0, 0) - new Date().setHours(0, 0, 0, 0)) / 86_400_000)
   return days > -7 && days <= 0 ? capital(AGO.format(days, 'day')) : DATE.format(new Date(ms))
 }
 
-export function time(ms: number): string { return TIME.format(new Date(ms)) }
+export function time(ms: number): string {
+  return TIME.format(new Date(ms))
+}
 
 export function ago(ms: number): string {
   const seconds = (ms - Date.now()) / 1000
-  const [unit, size] = ([['day', 86_400], ['hour', 3600], ['minute', 60], ['second', 1]] as const).find(([, s]) => Math.abs(seconds) >= s) ?? ['second', 1]
+  const [unit, size] = (
+    [
+      ['day', 86_400],
+      ['hour', 3600],
+      ['minute', 60],
+      ['second', 1],
+    ] as const
+  ).find(([, s]) => Math.abs(seconds) >= s) ?? ['second', 1]
   return AGO.format(Math.round(seconds / size), unit)
 }
 
-export function plural(count: number, one: string, many = `${one}s`): string { return `${number(count)} ${count === 1 ? one : many}` }
+export function plural(count: number, one: string, many = `${one}s`): string {
+  return `${number(count)} ${count === 1 ? one : many}`
+}
 
-function capital(text: string): string { return text.charAt(0).toLocaleUpperCase() + text.slice(1) }
+function capital(text: string): string {
+  return text.charAt(0).toLocaleUpperCase() + text.slice(1)
+}

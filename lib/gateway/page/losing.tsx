@@ -6,7 +6,10 @@ import { Dialog } from './dialog.js'
 
 const KEPT = '30d'
 
-interface Question { action: string; answer(may: boolean): void }
+interface Question {
+  action: string
+  answer(may: boolean): void
+}
 let put: (question: Question | undefined) => void = () => {}
 
 /** Whether to go on. `action`: for the button, as 'Delete'. */
@@ -22,23 +25,43 @@ export function Losing(): JSX.Element | null {
   const [question, set] = useState<Question>()
   useEffect(() => {
     put = set
-    return () => { put = () => {} }
+    return () => {
+      put = () => {}
+    }
   }, [])
   if (!question) return null
   const answer = (may: boolean): void => {
     set(undefined)
     question.answer(may)
   }
-  const keep = (): void => void call('setConfig', { name: 'retention', value: KEPT }).then(() => answer(true), () => answer(false))
+  const keep = (): void =>
+    void call('setConfig', { name: 'retention', value: KEPT }).then(
+      () => answer(true),
+      () => answer(false),
+    )
   const mayKeep = homePlace() === ''
   return (
     <Dialog title="This could not be undone" onClose={() => answer(false)}>
-      {mayKeep ? <p>The drive keeps nothing of what is deleted or replaced. It can do so from now on, for 30 days: then you get back what you need. That takes space until they are over.</p>
-        : <p>You are logged in for one folder, so you cannot restore anything from here.</p>}
+      {mayKeep ? (
+        <p>
+          The drive keeps nothing of what is deleted or replaced. It can do so from now on, for 30 days: then you get
+          back what you need. That takes space until they are over.
+        </p>
+      ) : (
+        <p>You are logged in for one folder, so you cannot restore anything from here.</p>
+      )}
       <footer class="stack">
-        {mayKeep && <button type="button" class="primary" onClick={keep}>Keep such things for 30 days, and go on</button>}
-        <button type="button" onClick={() => answer(true)}>{question.action} for good</button>
-        <button type="button" onClick={() => answer(false)}>Cancel</button>
+        {mayKeep && (
+          <button type="button" class="primary" onClick={keep}>
+            Keep such things for 30 days, and go on
+          </button>
+        )}
+        <button type="button" onClick={() => answer(true)}>
+          {question.action} for good
+        </button>
+        <button type="button" onClick={() => answer(false)}>
+          Cancel
+        </button>
       </footer>
     </Dialog>
   )

@@ -1,7 +1,19 @@
 /** The page: who is here, what is shown, and whether everything is safe. */
 import { render, type JSX } from 'preact'
 import { useCallback, useEffect, useState } from 'preact/hooks'
-import { addressOf, ApiError, ask, get, homePlace, routeOf, setHome, type Conflict, type Device, type Session, type Status } from './api.js'
+import {
+  addressOf,
+  ApiError,
+  ask,
+  get,
+  homePlace,
+  routeOf,
+  setHome,
+  type Conflict,
+  type Device,
+  type Session,
+  type Status,
+} from './api.js'
 import { Conflicts } from './conflicts.js'
 import { Connect } from './connect.js'
 import { typed } from './dialog.js'
@@ -35,7 +47,13 @@ function App(): JSX.Element {
   const hash = useHash()
   const shared = /^\/s\/[\w-]+/.exec(routeOf(location.pathname))?.[0]
   const place = hash.startsWith('#/') ? hash.slice(2).replace(/\/+$/, '') : ''
-  return <>{shared ? <Shared base={addressOf(shared)} place={place} /> : <Own hash={hash} place={place} />}<Losing /><Notices /></>
+  return (
+    <>
+      {shared ? <Shared base={addressOf(shared)} place={place} /> : <Own hash={hash} place={place} />}
+      <Losing />
+      <Notices />
+    </>
+  )
 }
 
 function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
@@ -43,7 +61,11 @@ function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
   const [why, setWhy] = useState<string>()
   const enter = useCallback(async (secret?: string) => {
     try {
-      const begun = await (await (secret === undefined ? ask('GET', addressOf('/session')) : ask('POST', addressOf('/session'), { secret }))).json() as Session
+      const begun = (await (
+        await (secret === undefined
+          ? ask('GET', addressOf('/session'))
+          : ask('POST', addressOf('/session'), { secret }))
+      ).json()) as Session
       setHome(begun)
       setSession(begun)
       setWhy(undefined)
@@ -55,22 +77,45 @@ function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
     const secret = /^#login=(\S+)$/.exec(location.hash)?.[1]
     // It works once, and is no matter for the history.
     if (secret) history.replaceState(null, '', location.pathname)
-    void enter(secret).then(() => { if (secret) window.dispatchEvent(new HashChangeEvent('hashchange')) })
+    void enter(secret).then(() => {
+      if (secret) window.dispatchEvent(new HashChangeEvent('hashchange'))
+    })
   }, [])
   if (session) return <Frame hash={hash} place={place} session={session} />
-  if (why === undefined) return <main class="gate"><p class="quiet">Loading…</p></main>
+  if (why === undefined)
+    return (
+      <main class="gate">
+        <p class="quiet">Loading…</p>
+      </main>
+    )
   return <Login why={why} onEnter={enter} />
 }
 
 function Login({ why, onEnter }: { why: string; onEnter(secret: string): Promise<void> }): JSX.Element {
   return (
     <main class="gate">
-      <form onSubmit={(event) => void onEnter(typed(event, 'secret').trim().replace(/^.*#login=/, ''))}>
+      <form
+        onSubmit={(event) =>
+          void onEnter(
+            typed(event, 'secret')
+              .trim()
+              .replace(/^.*#login=/, ''),
+          )
+        }
+      >
         <Icon name="shield" size={40} />
         <h1>Who is there?</h1>
-        <p>On the computer that this page comes from, <code>dfs web</code> opens it logged in. Or give a token, which <code>dfs token create</code> makes.</p>
-        <label>Token<input name="secret" type="password" autocomplete="current-password" required /></label>
-        <p class="wrong" role="alert">{why}</p>
+        <p>
+          On the computer that this page comes from, <code>dfs web</code> opens it logged in. Or give a token, which{' '}
+          <code>dfs token create</code> makes.
+        </p>
+        <label>
+          Token
+          <input name="secret" type="password" autocomplete="current-password" required />
+        </label>
+        <p class="wrong" role="alert">
+          {why}
+        </p>
         <button class="primary">Log in</button>
       </form>
     </main>
@@ -87,13 +132,19 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
     if (document.hidden) return
     try {
       if (isWhole) {
-        const [now, all, open] = await Promise.all([get<Status>(addressOf('/api/status')), get<Device[]>(addressOf('/api/devices')), get<Conflict[]>(addressOf('/api/conflicts'))])
+        const [now, all, open] = await Promise.all([
+          get<Status>(addressOf('/api/status')),
+          get<Device[]>(addressOf('/api/devices')),
+          get<Conflict[]>(addressOf('/api/conflicts')),
+        ])
         setStatus(now)
         setDevices(all)
         setConflicts(open.length)
       } else await get(addressOf('/session'))
       setAway(false)
-    } catch (error) { setAway(error instanceof ApiError && error.status === 0) }
+    } catch (error) {
+      setAway(error instanceof ApiError && error.status === 0)
+    }
   }, [isWhole])
   useEffect(() => {
     let timer = 0
@@ -112,14 +163,36 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
   const safety = status && safetyOf(status, devices)
   const link = (to: string, icon: IconName, text: string, count = 0): JSX.Element => {
     const isHere = to.startsWith('#/') ? !/^#[a-z]/.test(hash) : hash === to
-    return <li><a href={to} {...(isHere && { 'aria-current': 'page' })}><Icon name={icon} /><span>{text}</span>{count > 0 && <span class="badge">{count}</span>}</a></li>
+    return (
+      <li>
+        <a href={to} {...(isHere && { 'aria-current': 'page' })}>
+          <Icon name={icon} />
+          <span>{text}</span>
+          {count > 0 && <span class="badge">{count}</span>}
+        </a>
+      </li>
+    )
   }
   return (
     <div class="frame">
       <header class="top">
-        <a class="brand" href="#/">{session.drive || 'dfs'}</a>
-        {isAway ? <span class="safety danger" role="status"><i />dfs does not answer; this page goes on when it does</span>
-          : safety && <a class={`safety ${safety.level}`} href="#status"><i /><span class="wide-only">{safety.text}</span><span class="narrow-only">{safety.short}</span></a>}
+        <a class="brand" href="#/">
+          {session.drive || 'dfs'}
+        </a>
+        {isAway ? (
+          <span class="safety danger" role="status">
+            <i />
+            dfs does not answer; this page goes on when it does
+          </span>
+        ) : (
+          safety && (
+            <a class={`safety ${safety.level}`} href="#status">
+              <i />
+              <span class="wide-only">{safety.text}</span>
+              <span class="narrow-only">{safety.short}</span>
+            </a>
+          )
+        )}
       </header>
       <nav class="side" aria-label="Views">
         <ul>
@@ -129,10 +202,28 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
           {isWhole && link('#status', 'shield', 'Safety')}
           {isWhole && link('#connect', 'phone', 'Connect')}
         </ul>
-        {!session.mayWrite && <p class="quiet wide-only">You may look, and change nothing. <code>dfs web</code> opens the page so that you may.</p>}
+        {!session.mayWrite && (
+          <p class="quiet wide-only">
+            You may look, and change nothing. <code>dfs web</code> opens the page so that you may.
+          </p>
+        )}
       </nav>
-      {hash === '#conflicts' ? <Conflicts session={session} onChanged={() => void look()} /> : hash === '#links' ? <Links /> : hash === '#status' ? <StatusView status={status} devices={devices} session={session} />
-        : hash === '#connect' ? <Connect session={session} /> : <Files place={place || homePlace()} session={session} keepsAll={status !== undefined && status.cache.limitBytes === null} isAllHere={status ? status.cache.limitBytes === null && status.chunks.owed === 0 : session.isAllHere} />}
+      {hash === '#conflicts' ? (
+        <Conflicts session={session} onChanged={() => void look()} />
+      ) : hash === '#links' ? (
+        <Links />
+      ) : hash === '#status' ? (
+        <StatusView status={status} devices={devices} session={session} />
+      ) : hash === '#connect' ? (
+        <Connect session={session} />
+      ) : (
+        <Files
+          place={place || homePlace()}
+          session={session}
+          keepsAll={status !== undefined && status.cache.limitBytes === null}
+          isAllHere={status ? status.cache.limitBytes === null && status.chunks.owed === 0 : session.isAllHere}
+        />
+      )}
       <Uploads />
     </div>
   )

@@ -7,19 +7,58 @@ import { Icon } from './icons.js'
 import { sorted, useFolder, type Item } from './listing.js'
 
 /** `without`: what is moved, and can not go into itself. */
-export function PickFolder({ without, start, onDone, onClose }: { without: readonly Item[]; start: string; onDone(place: string): void; onClose(): void }): JSX.Element {
+export function PickFolder({
+  without,
+  start,
+  onDone,
+  onClose,
+}: {
+  without: readonly Item[]
+  start: string
+  onDone(place: string): void
+  onClose(): void
+}): JSX.Element {
   const [place, go] = useState(start)
   const { items, isWhole } = useFolder(place)
-  const folders = useMemo(() => sorted(items.filter((item) => item.type === 'directory' && !without.some((one) => one.place === item.place)), { by: 'name', isDown: false }), [items, without])
+  const folders = useMemo(
+    () =>
+      sorted(
+        items.filter((item) => item.type === 'directory' && !without.some((one) => one.place === item.place)),
+        { by: 'name', isDown: false },
+      ),
+    [items, without],
+  )
   const name = nameOf(place) || 'All files'
   return (
     <Dialog title="Move to" onClose={onClose}>
-      <p class="where">{place !== homePlace() && <button type="button" class="icon-only" aria-label="To the folder above" onClick={() => go(parentOf(place))}><Icon name="back" /></button>}<strong>{name}</strong></p>
+      <p class="where">
+        {place !== homePlace() && (
+          <button type="button" class="icon-only" aria-label="To the folder above" onClick={() => go(parentOf(place))}>
+            <Icon name="back" />
+          </button>
+        )}
+        <strong>{name}</strong>
+      </p>
       <ul class="folders">
-        {folders.map((folder) => <li key={folder.place}><button type="button" class="plain" onClick={() => go(folder.place)}><Icon name="folder" />{folder.name}<Icon name="next" size={16} /></button></li>)}
+        {folders.map((folder) => (
+          <li key={folder.place}>
+            <button type="button" class="plain" onClick={() => go(folder.place)}>
+              <Icon name="folder" />
+              {folder.name}
+              <Icon name="next" size={16} />
+            </button>
+          </li>
+        ))}
         {isWhole && folders.length === 0 && <li class="quiet">There are no folders in it.</li>}
       </ul>
-      <footer><button type="button" onClick={onClose}>Cancel</button><button type="button" class="primary" disabled={place === start} onClick={() => onDone(place)}>Move to “{name}”</button></footer>
+      <footer>
+        <button type="button" onClick={onClose}>
+          Cancel
+        </button>
+        <button type="button" class="primary" disabled={place === start} onClick={() => onDone(place)}>
+          Move to “{name}”
+        </button>
+      </footer>
     </Dialog>
   )
 }

@@ -5,17 +5,33 @@ import uPlot from 'uplot'
 import { addressOf, get, type Sample } from './api.js'
 import { bytes, plural } from './format.js'
 
-interface Recent { everyMs: number; hour: Sample[]; day: Sample[] }
-interface Curve { label: string; color: string; value(sample: Sample): number | null }
-interface Kind { title: string; text(value: number): string; curves: Curve[]; about(samples: readonly Sample[]): string }
+interface Recent {
+  everyMs: number
+  hour: Sample[]
+  day: Sample[]
+}
+interface Curve {
+  label: string
+  color: string
+  value(sample: Sample): number | null
+}
+interface Kind {
+  title: string
+  text(value: number): string
+  curves: Curve[]
+  about(samples: readonly Sample[]): string
+}
 
-const sum = (samples: readonly Sample[], key: 'in' | 'out'): number => samples.reduce((all, sample) => all + sample[key], 0)
+const sum = (samples: readonly Sample[], key: 'in' | 'out'): number =>
+  samples.reduce((all, sample) => all + sample[key], 0)
 
 export default function Plots(): JSX.Element {
   const [recent, set] = useState<Recent>()
   const [span, setSpan] = useState<'hour' | 'day'>('hour')
   useEffect(() => {
-    const load = (): void => { void get<Recent>(addressOf('/history')).then(set, () => {}) }
+    const load = (): void => {
+      void get<Recent>(addressOf('/history')).then(set, () => {})
+    }
     load()
     const timer = setInterval(load, 10_000)
     return () => clearInterval(timer)
@@ -24,19 +40,52 @@ export default function Plots(): JSX.Element {
   const samples = recent[span]
   const perSecond = (count: number): number => count / ((span === 'hour' ? recent.everyMs : recent.everyMs * 30) / 1000)
   const kinds: Kind[] = [
-    { title: 'Traffic', text: (value) => `${bytes(value)}/s`, about: (all) => `${bytes(sum(all, 'in'))} came, ${bytes(sum(all, 'out'))} went`, curves: [
-      { label: 'from other devices', color: '--one', value: (s) => perSecond(s.in) }, { label: 'to other devices', color: '--two', value: (s) => perSecond(s.out) },
-    ] },
-    { title: 'Storage', text: bytes, about: (all) => `${bytes(all.at(-1)?.usedBytes ?? 0)} of content here, ${bytes(all.at(-1)?.freeBytes ?? 0)} free`, curves: [{ label: 'content here', color: '--one', value: (s) => s.usedBytes }] },
-    { title: 'Latency', text: (value) => `${Math.round(value * 10) / 10} ms`, about: (all) => (all.at(-1)?.rttMs == null ? 'no device is connected' : `${Math.round(all.at(-1)!.rttMs! * 10) / 10} ms to the nearest device`), curves: [{ label: 'to the nearest device', color: '--one', value: (s) => s.rttMs }] },
+    {
+      title: 'Traffic',
+      text: (value) => `${bytes(value)}/s`,
+      about: (all) => `${bytes(sum(all, 'in'))} came, ${bytes(sum(all, 'out'))} went`,
+      curves: [
+        { label: 'from other devices', color: '--one', value: (s) => perSecond(s.in) },
+        { label: 'to other devices', color: '--two', value: (s) => perSecond(s.out) },
+      ],
+    },
+    {
+      title: 'Storage',
+      text: bytes,
+      about: (all) => `${bytes(all.at(-1)?.usedBytes ?? 0)} of content here, ${bytes(all.at(-1)?.freeBytes ?? 0)} free`,
+      curves: [{ label: 'content here', color: '--one', value: (s) => s.usedBytes }],
+    },
+    {
+      title: 'Latency',
+      text: (value) => `${Math.round(value * 10) / 10} ms`,
+      about: (all) =>
+        all.at(-1)?.rttMs == null
+          ? 'no device is connected'
+          : `${Math.round(all.at(-1)!.rttMs! * 10) / 10} ms to the nearest device`,
+      curves: [{ label: 'to the nearest device', color: '--one', value: (s) => s.rttMs }],
+    },
   ]
   return (
     <>
       <p class="views" role="group" aria-label="Time">
-        {(['hour', 'day'] as const).map((one) => <button type="button" aria-pressed={span === one} onClick={() => setSpan(one)} key={one}>Last {one}</button>)}
+        {(['hour', 'day'] as const).map((one) => (
+          <button type="button" aria-pressed={span === one} onClick={() => setSpan(one)} key={one}>
+            Last {one}
+          </button>
+        ))}
       </p>
-      {samples.length < 2 ? <p class="quiet">{span === 'hour' ? 'There is something to see in a few seconds.' : `There is something to see after ${plural(10, 'minute')}.`}</p> : (
-        <div class="plots">{kinds.map((kind) => <Plot kind={kind} samples={samples} key={kind.title} />)}</div>
+      {samples.length < 2 ? (
+        <p class="quiet">
+          {span === 'hour'
+            ? 'There is something to see in a few seconds.'
+            : `There is something to see after ${plural(10, 'minute')}.`}
+        </p>
+      ) : (
+        <div class="plots">
+          {kinds.map((kind) => (
+            <Plot kind={kind} samples={samples} key={kind.title} />
+          ))}
+        </div>
       )}
     </>
   )
@@ -61,13 +110,41 @@ function Plot({ kind, samples }: { kind: Kind; samples: readonly Sample[] }): JS
   useEffect(() => {
     const element = box.current!
     const color = (name: string): string => getComputedStyle(element).getPropertyValue(name)
-    const axis = { stroke: color('--quiet'), grid: { stroke: color('--line'), width: 1 }, ticks: { show: false }, font: '11px system-ui' }
-    const plot = new uPlot({
-      width: element.clientWidth, height: HEIGHT_PX, legend: { show: false }, cursor: { show: false },
-      scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 1e-3)] } },
-      series: [{}, ...kind.curves.map(({ label, color: name }) => ({ label, stroke: color(name), width: 2, fill: `${color(name).trim()}22`, points: { show: false } }))],
-      axes: [{ ...axis, space: 60, values: (_, all) => all.map((s) => new Date(s * 1000).toLocaleTimeString([], { timeStyle: 'short' })) }, { ...axis, size: 70, space: 40, values: (_, all) => all.map(kind.text) }],
-    }, [samples.map((s) => s.timeMs / 1000), ...kind.curves.map(({ value }) => samples.map(value))] as uPlot.AlignedData, element)
+    const axis = {
+      stroke: color('--quiet'),
+      grid: { stroke: color('--line'), width: 1 },
+      ticks: { show: false },
+      font: '11px system-ui',
+    }
+    const plot = new uPlot(
+      {
+        width: element.clientWidth,
+        height: HEIGHT_PX,
+        legend: { show: false },
+        cursor: { show: false },
+        scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 1e-3)] } },
+        series: [
+          {},
+          ...kind.curves.map(({ label, color: name }) => ({
+            label,
+            stroke: color(name),
+            width: 2,
+            fill: `${color(name).trim()}22`,
+            points: { show: false },
+          })),
+        ],
+        axes: [
+          {
+            ...axis,
+            space: 60,
+            values: (_, all) => all.map((s) => new Date(s * 1000).toLocaleTimeString([], { timeStyle: 'short' })),
+          },
+          { ...axis, size: 70, space: 40, values: (_, all) => all.map(kind.text) },
+        ],
+      },
+      [samples.map((s) => s.timeMs / 1000), ...kind.curves.map(({ value }) => samples.map(value))] as uPlot.AlignedData,
+      element,
+    )
     const observer = new ResizeObserver(() => plot.setSize({ width: element.clientWidth, height: HEIGHT_PX }))
     observer.observe(element)
     return () => {
@@ -77,9 +154,20 @@ function Plot({ kind, samples }: { kind: Kind; samples: readonly Sample[] }): JS
   }, [samples, kind.title, isDark])
   return (
     <figure class="plot">
-      <figcaption><strong>{kind.title}</strong><span class="quiet">{kind.about(samples)}</span></figcaption>
+      <figcaption>
+        <strong>{kind.title}</strong>
+        <span class="quiet">{kind.about(samples)}</span>
+      </figcaption>
       <div ref={box} aria-hidden="true" />
-      {kind.curves.length > 1 && <p class="legend" aria-hidden="true">{kind.curves.map(({ label, color }) => <span style={{ color: `var(${color})` }} key={label}>{label}</span>)}</p>}
+      {kind.curves.length > 1 && (
+        <p class="legend" aria-hidden="true">
+          {kind.curves.map(({ label, color }) => (
+            <span style={{ color: `var(${color})` }} key={label}>
+              {label}
+            </span>
+          ))}
+        </p>
+      )}
     </figure>
   )
 }

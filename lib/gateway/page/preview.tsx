@@ -12,7 +12,11 @@ const AUDIO = /\.(mp3|m4a|ogg|opus|flac|wav)$/i
 const MAX_TEXT_BYTES = 512 << 10
 const MAX_PDF_BYTES = 200e6
 
-export interface Shown { name: string; size: number; url: string }
+export interface Shown {
+  name: string
+  size: number
+  url: string
+}
 
 export function Preview({ file, small = false }: { file: Shown; small?: boolean }): JSX.Element {
   const { name, url, size } = file
@@ -29,10 +33,13 @@ function Pdf({ file: { url, name } }: { file: Shown }): JSX.Element {
   useEffect(() => {
     let made = ''
     let isOver = false
-    void ask('GET', url).then(async (answer) => {
-      const content = await answer.arrayBuffer()
-      if (!isOver) set(made = URL.createObjectURL(new Blob([content], { type: 'application/pdf' })))
-    }, () => {})
+    void ask('GET', url).then(
+      async (answer) => {
+        const content = await answer.arrayBuffer()
+        if (!isOver) set((made = URL.createObjectURL(new Blob([content], { type: 'application/pdf' }))))
+      },
+      () => {},
+    )
     return () => {
       isOver = true
       URL.revokeObjectURL(made)
@@ -55,11 +62,26 @@ function Text({ file }: { file: Shown }): JSX.Element {
   useEffect(() => {
     let isOver = false
     set(null)
-    readText(file).then((content) => { if (!isOver) set(content) }, (error: Error) => { if (!isOver) set(error.message) })
-    return () => { isOver = true }
+    readText(file).then(
+      (content) => {
+        if (!isOver) set(content)
+      },
+      (error: Error) => {
+        if (!isOver) set(error.message)
+      },
+    )
+    return () => {
+      isOver = true
+    }
   }, [file.url, file.size])
   if (text === null) return <p class="quiet">Loading…</p>
-  if (text === undefined) return <p class="quiet nothing"><Icon name="file" size={44} />There is no preview of this kind of file.</p>
+  if (text === undefined)
+    return (
+      <p class="quiet nothing">
+        <Icon name="file" size={44} />
+        There is no preview of this kind of file.
+      </p>
+    )
   return (
     <div class="preview text" tabIndex={0} role="region" aria-label={file.name}>
       <pre>{text || '(empty)'}</pre>

@@ -29,7 +29,18 @@ export interface RowsProps {
   onDropOn?(item: Item, event: DragEvent): void
 }
 
-export function Rows({ items, isGrid, order, selected, label, onOrder, onSelect, onOpen, onKey, onDropOn }: RowsProps): JSX.Element {
+export function Rows({
+  items,
+  isGrid,
+  order,
+  selected,
+  label,
+  onOrder,
+  onSelect,
+  onOpen,
+  onKey,
+  onDropOn,
+}: RowsProps): JSX.Element {
   const own = useRef<HTMLDivElement>(null)
   const [view, setView] = useState({ top: 0, height: 800, width: 1000 })
   const [active, setActive] = useState(0)
@@ -53,12 +64,19 @@ export function Rows({ items, isGrid, order, selected, label, onOrder, onSelect,
       box.removeEventListener('scroll', measure)
     }
   }, [])
-  useEffect(() => { setActive(0) }, [label])
+  useEffect(() => {
+    setActive(0)
+  }, [label])
 
   const go = (index: number, event: { shiftKey: boolean; ctrlKey: boolean; metaKey: boolean }): void => {
     const next = Math.max(0, Math.min(items.length - 1, index))
     setActive(next)
-    if (event.shiftKey) onSelect(new Set(items.slice(Math.min(anchor.current, next), Math.max(anchor.current, next) + 1).map((item) => item.place)))
+    if (event.shiftKey)
+      onSelect(
+        new Set(
+          items.slice(Math.min(anchor.current, next), Math.max(anchor.current, next) + 1).map((item) => item.place),
+        ),
+      )
     else anchor.current = next
     const box = own.current!
     const top = Math.floor(next / columns) * rowPx
@@ -75,7 +93,12 @@ export function Rows({ items, isGrid, order, selected, label, onOrder, onSelect,
   }
   const onKeyDown = (event: KeyboardEvent): void => {
     const steps: Record<string, number> = {
-      ArrowDown: columns, ArrowUp: -columns, PageDown: columns * Math.floor(view.height / rowPx), PageUp: -columns * Math.floor(view.height / rowPx), Home: -items.length, End: items.length,
+      ArrowDown: columns,
+      ArrowUp: -columns,
+      PageDown: columns * Math.floor(view.height / rowPx),
+      PageUp: -columns * Math.floor(view.height / rowPx),
+      Home: -items.length,
+      End: items.length,
       ...(isGrid && { ArrowRight: 1, ArrowLeft: -1 }),
     }
     const step = steps[event.key]
@@ -91,8 +114,8 @@ export function Rows({ items, isGrid, order, selected, label, onOrder, onSelect,
   const onClick = (event: MouseEvent, index: number): void => {
     const item = items[index]
     const isPick = (event.target as Element).closest('.pick') !== null
-    if (event.shiftKey) return event.preventDefault(), go(index, event)
-    if (isPick || event.ctrlKey || event.metaKey) return event.preventDefault(), toggle(index)
+    if (event.shiftKey) return (event.preventDefault(), go(index, event))
+    if (isPick || event.ctrlKey || event.metaKey) return (event.preventDefault(), toggle(index))
     setActive(index)
     anchor.current = index
     event.preventDefault()
@@ -103,16 +126,43 @@ export function Rows({ items, isGrid, order, selected, label, onOrder, onSelect,
   for (let row = from; row < to; row++) {
     const cells = items.slice(row * columns, row * columns + columns).map((item, column) => {
       const index = row * columns + column
-      const props: CellProps = { item, index, isSelected: selected.has(item.place), isActive: index === current, onClick, ...(onDropOn && { onDropOn }) }
+      const props: CellProps = {
+        item,
+        index,
+        isSelected: selected.has(item.place),
+        isActive: index === current,
+        onClick,
+        ...(onDropOn && { onDropOn }),
+      }
       return isGrid ? <Tile {...props} key={item.place} /> : <Line {...props} key={item.place} />
     })
-    drawn.push(isGrid ? <div role="row" aria-rowindex={row + 1} class="tiles" key={row}>{cells}</div> : cells[0])
+    drawn.push(
+      isGrid ? (
+        <div role="row" aria-rowindex={row + 1} class="tiles" key={row}>
+          {cells}
+        </div>
+      ) : (
+        cells[0]
+      ),
+    )
   }
   return (
     <>
       {!isGrid && <Heads order={order} onOrder={onOrder} />}
-      <div ref={own} class={isGrid ? 'rows grid' : 'rows'} role="grid" tabIndex={0} aria-label={label} aria-multiselectable="true" aria-rowcount={rowCount} {...(items.length > 0 && { 'aria-activedescendant': `item-${current}` })} onKeyDown={onKeyDown}>
-        <div role="rowgroup" style={{ height: `${rowCount * rowPx}px`, paddingTop: `${from * rowPx}px` }}>{drawn}</div>
+      <div
+        ref={own}
+        class={isGrid ? 'rows grid' : 'rows'}
+        role="grid"
+        tabIndex={0}
+        aria-label={label}
+        aria-multiselectable="true"
+        aria-rowcount={rowCount}
+        {...(items.length > 0 && { 'aria-activedescendant': `item-${current}` })}
+        onKeyDown={onKeyDown}
+      >
+        <div role="rowgroup" style={{ height: `${rowCount * rowPx}px`, paddingTop: `${from * rowPx}px` }}>
+          {drawn}
+        </div>
       </div>
     </>
   )
@@ -120,23 +170,59 @@ export function Rows({ items, isGrid, order, selected, label, onOrder, onSelect,
 
 function Heads({ order, onOrder }: Pick<RowsProps, 'order' | 'onOrder'>): JSX.Element {
   const head = (by: Order['by'], text: string): JSX.Element => (
-    <button type="button" class={`head ${by}`} aria-pressed={order.by === by} onClick={() => onOrder({ by, isDown: order.by === by ? !order.isDown : by !== 'name' })}>
-      {text}<span aria-hidden="true">{order.by === by ? (order.isDown ? ' ↓' : ' ↑') : ''}</span>{order.by === by && <span class="unseen">{order.isDown ? ', descending' : ', ascending'}</span>}
+    <button
+      type="button"
+      class={`head ${by}`}
+      aria-pressed={order.by === by}
+      onClick={() => onOrder({ by, isDown: order.by === by ? !order.isDown : by !== 'name' })}
+    >
+      {text}
+      <span aria-hidden="true">{order.by === by ? (order.isDown ? ' ↓' : ' ↑') : ''}</span>
+      {order.by === by && <span class="unseen">{order.isDown ? ', descending' : ', ascending'}</span>}
     </button>
   )
-  return <div class="heads" role="group" aria-label="Sort by">{head('name', 'Name')}{head('size', 'Size')}{head('mtimeMs', 'Changed')}</div>
+  return (
+    <div class="heads" role="group" aria-label="Sort by">
+      {head('name', 'Name')}
+      {head('size', 'Size')}
+      {head('mtimeMs', 'Changed')}
+    </div>
+  )
 }
 
-interface CellProps { item: Item; index: number; isSelected: boolean; isActive: boolean; onClick(event: MouseEvent, index: number): void; onDropOn?(item: Item, event: DragEvent): void }
+interface CellProps {
+  item: Item
+  index: number
+  isSelected: boolean
+  isActive: boolean
+  onClick(event: MouseEvent, index: number): void
+  onDropOn?(item: Item, event: DragEvent): void
+}
 
-function common({ item, index, isSelected, isActive, onClick, onDropOn }: CellProps, name: string): HTMLAttributes<HTMLDivElement> {
+function common(
+  { item, index, isSelected, isActive, onClick, onDropOn }: CellProps,
+  name: string,
+): HTMLAttributes<HTMLDivElement> {
   const takes = onDropOn && item.type === 'directory' && item.deletedMs === undefined
   return {
-    id: `item-${index}`, 'aria-selected': isSelected, class: `${name}${isSelected ? ' selected' : ''}${isActive ? ' active' : ''}${item.deletedMs === undefined ? '' : ' deleted'}`,
-    onClick: (event) => onClick(event, index), draggable: item.deletedMs === undefined, onDragStart: (event) => event.dataTransfer?.setData('application/x-dfs', item.place),
+    id: `item-${index}`,
+    'aria-selected': isSelected,
+    class: `${name}${isSelected ? ' selected' : ''}${isActive ? ' active' : ''}${item.deletedMs === undefined ? '' : ' deleted'}`,
+    onClick: (event) => onClick(event, index),
+    draggable: item.deletedMs === undefined,
+    onDragStart: (event) => event.dataTransfer?.setData('application/x-dfs', item.place),
     ...(takes && {
-      onDragOver: (event) => { event.preventDefault(); event.currentTarget.classList.add('over') }, onDragLeave: (event) => event.currentTarget.classList.remove('over'),
-      onDrop: (event) => { event.preventDefault(); event.stopPropagation(); event.currentTarget.classList.remove('over'); onDropOn(item, event) },
+      onDragOver: (event) => {
+        event.preventDefault()
+        event.currentTarget.classList.add('over')
+      },
+      onDragLeave: (event) => event.currentTarget.classList.remove('over'),
+      onDrop: (event) => {
+        event.preventDefault()
+        event.stopPropagation()
+        event.currentTarget.classList.remove('over')
+        onDropOn(item, event)
+      },
     }),
   }
 }
@@ -145,37 +231,78 @@ function Line(props: CellProps): JSX.Element {
   const { item, index, isSelected } = props
   return (
     <div role="row" aria-rowindex={index + 1} {...common(props, 'row')}>
-      <span role="gridcell" class="pick"><span class="tick">{isSelected && <Icon name="check" size={14} />}</span><Icon name={iconOf(item.name, item.type)} /></span>
-      <span role="gridcell" class="name"><Name item={item} /></span>
-      <span role="gridcell" class="state"><State item={item} /></span>
-      <span role="gridcell" class="size">{item.type === 'file' ? bytes(item.size) : ''}</span>
-      <span role="gridcell" class="changed" title={exactly(item.mtimeMs)}>{when(item.mtimeMs)}</span>
+      <span role="gridcell" class="pick">
+        <span class="tick">{isSelected && <Icon name="check" size={14} />}</span>
+        <Icon name={iconOf(item.name, item.type)} />
+      </span>
+      <span role="gridcell" class="name">
+        <Name item={item} />
+      </span>
+      <span role="gridcell" class="state">
+        <State item={item} />
+      </span>
+      <span role="gridcell" class="size">
+        {item.type === 'file' ? bytes(item.size) : ''}
+      </span>
+      <span role="gridcell" class="changed" title={exactly(item.mtimeMs)}>
+        {when(item.mtimeMs)}
+      </span>
     </div>
   )
 }
 
 function Tile(props: CellProps): JSX.Element {
   const { item, isSelected } = props
-  const hasPicture = PICTURE.test(item.name) && item.size <= MAX_TILE_BYTES && !item.elsewhere && item.deletedMs === undefined
+  const hasPicture =
+    PICTURE.test(item.name) && item.size <= MAX_TILE_BYTES && !item.elsewhere && item.deletedMs === undefined
   return (
     <div role="gridcell" {...common(props, 'tile')}>
-      <span class="pick"><span class="tick">{isSelected && <Icon name="check" size={14} />}</span></span>
-      <span class="picture">{hasPicture ? <img src={item.url} alt="" loading="lazy" decoding="async" /> : <Icon name={iconOf(item.name, item.type)} size={44} />}</span>
-      <Name item={item} /><State item={item} />
+      <span class="pick">
+        <span class="tick">{isSelected && <Icon name="check" size={14} />}</span>
+      </span>
+      <span class="picture">
+        {hasPicture ? (
+          <img src={item.url} alt="" loading="lazy" decoding="async" />
+        ) : (
+          <Icon name={iconOf(item.name, item.type)} size={44} />
+        )}
+      </span>
+      <Name item={item} />
+      <State item={item} />
     </div>
   )
 }
 
 function Name({ item }: { item: Item }): JSX.Element {
   // With the middle button it opens beside this one.
-  return item.type === 'directory' && item.deletedMs === undefined ? <a href={`#/${item.place}`} tabIndex={-1} title={item.name}>{item.name}</a> : <span title={item.name}>{item.name}</span>
+  return item.type === 'directory' && item.deletedMs === undefined ? (
+    <a href={`#/${item.place}`} tabIndex={-1} title={item.name}>
+      {item.name}
+    </a>
+  ) : (
+    <span title={item.name}>{item.name}</span>
+  )
 }
 
 function State({ item }: { item: Item }): JSX.Element | null {
   if (item.deletedMs !== undefined) return <span class="badge">Deleted</span>
-  if (item.elsewhere) return <span class="mark" title="On other devices; fetched when it is opened"><Icon name="cloud" size={16} /><span class="unseen">on other devices</span></span>
-  if (item.pinned && item.pinned !== 'no') return <span class="mark" title="Always kept on this device"><Icon name="pin" size={16} /><span class="unseen">always kept on this device</span></span>
+  if (item.elsewhere)
+    return (
+      <span class="mark" title="On other devices; fetched when it is opened">
+        <Icon name="cloud" size={16} />
+        <span class="unseen">on other devices</span>
+      </span>
+    )
+  if (item.pinned && item.pinned !== 'no')
+    return (
+      <span class="mark" title="Always kept on this device">
+        <Icon name="pin" size={16} />
+        <span class="unseen">always kept on this device</span>
+      </span>
+    )
   return null
 }
 
-export function isPicture(name: string): boolean { return PICTURE.test(name) }
+export function isPicture(name: string): boolean {
+  return PICTURE.test(name)
+}

@@ -6,7 +6,14 @@ import { bytes, plural } from './format.js'
 import { Icon } from './icons.js'
 import { complain, notify } from './notices.js'
 
-interface Task { file: File; folder: string; sent: number; state: 'waiting' | 'sending' | 'done' | 'failed'; why?: string; abort?: () => void }
+interface Task {
+  file: File
+  folder: string
+  sent: number
+  state: 'waiting' | 'sending' | 'done' | 'failed'
+  why?: string
+  abort?: () => void
+}
 
 const AT_ONCE = 3
 const RETRY_MS = [0, 1000, 3000, 5000, 10_000, 20_000, 30_000, 60_000]
@@ -19,12 +26,16 @@ let tell: () => void = () => {}
 const folders = new Map<string, Promise<void>>()
 
 /** `folder`: a place; `path`: folders below it, as 'trip/day 1'. */
-export interface Picked { file: File; path: string }
+export interface Picked {
+  file: File
+  path: string
+}
 
 export function upload(folder: string, picked: readonly Picked[]): void {
   if (picked.length === 0) return
   if (tasks.every(({ state }) => state === 'done' || state === 'failed')) tasks = []
-  for (const { file, path } of picked) tasks.push({ file, folder: path.split('/').filter(Boolean).reduce(below, folder), sent: 0, state: 'waiting' })
+  for (const { file, path } of picked)
+    tasks.push({ file, folder: path.split('/').filter(Boolean).reduce(below, folder), sent: 0, state: 'waiting' })
   void pump()
 }
 
@@ -37,17 +48,25 @@ async function pump(): Promise<void> {
       const failed = tasks.filter(({ state }) => state === 'failed')
       const done = tasks.length - failed.length
       if (done > 0) notify(`Uploaded ${plural(done, 'file')}.`)
-      if (failed.length > 0) complain(new Error(`${plural(failed.length, 'file')} could not be uploaded: ${failed[0].why}`))
+      if (failed.length > 0)
+        complain(new Error(`${plural(failed.length, 'file')} could not be uploaded: ${failed[0].why}`))
       folders.clear()
     }
     return
   }
   if (sending >= AT_ONCE) return
   next.state = 'sending'
-  void send(next).then(() => { next.state = 'done' }, (error: Error) => {
-    next.state = 'failed'
-    next.why = error.message
-  }).then(pump)
+  void send(next)
+    .then(
+      () => {
+        next.state = 'done'
+      },
+      (error: Error) => {
+        next.state = 'failed'
+        next.why = error.message
+      },
+    )
+    .then(pump)
   void pump()
 }
 
@@ -60,8 +79,15 @@ async function send(task: Task): Promise<void> {
   }
   await new Promise<void>((resolve, reject) => {
     const one = new Upload(file, {
-      endpoint: addressOf(`/uploads?to=/${folder.replace(/[&+#]/g, encodeURIComponent)}`), chunkSize, retryDelays: RETRY_MS, metadata: { filename: file.name }, removeFingerprintOnSuccess: true,
-      onProgress: (sent) => { task.sent = sent; tell() },
+      endpoint: addressOf(`/uploads?to=/${folder.replace(/[&+#]/g, encodeURIComponent)}`),
+      chunkSize,
+      retryDelays: RETRY_MS,
+      metadata: { filename: file.name },
+      removeFingerprintOnSuccess: true,
+      onProgress: (sent) => {
+        task.sent = sent
+        tell()
+      },
       onSuccess: () => resolve(),
       onError: (error) => reject(new Error(reasonOf(error))),
       onShouldRetry: (error) => {
@@ -75,7 +101,10 @@ async function send(task: Task): Promise<void> {
         return status === 0 || status === 423 || status >= 502
       },
     })
-    task.abort = () => { void one.abort(true); reject(new Error('stopped')) }
+    task.abort = () => {
+      void one.abort(true)
+      reject(new Error('stopped'))
+    }
     // The same file, begun before a break or another day.
     void one.findPreviousUploads().then(([before]) => {
       if (before) one.resumeFromPreviousUpload(before)
@@ -84,12 +113,20 @@ async function send(task: Task): Promise<void> {
   })
 }
 
-interface Answered { originalResponse?: { getStatus(): number; getBody(): string } | null }
+interface Answered {
+  originalResponse?: { getStatus(): number; getBody(): string } | null
+}
 
-function statusOf(error: unknown): number { return (error as Answered).originalResponse?.getStatus() ?? 0 }
+function statusOf(error: unknown): number {
+  return (error as Answered).originalResponse?.getStatus() ?? 0
+}
 
 function reasonOf(error: Error): string {
-  try { return (JSON.parse((error as Answered).originalResponse!.getBody()) as { message: string }).message } catch { return 'dfs does not answer' }
+  try {
+    return (JSON.parse((error as Answered).originalResponse!.getBody()) as { message: string }).message
+  } catch {
+    return 'dfs does not answer'
+  }
 }
 
 /** Of a drop: whole folders, too. */
@@ -98,7 +135,10 @@ export async function pickedFrom(transfer: DataTransfer): Promise<Picked[]> {
   const out: Picked[] = []
   const walk = async (entry: FileSystemEntry, path: string): Promise<void> => {
     if (entry.isFile) {
-      out.push({ file: await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject)), path })
+      out.push({
+        file: await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject)),
+        path,
+      })
       return
     }
     const reader = (entry as FileSystemDirectoryEntry).createReader()
@@ -114,14 +154,16 @@ export async function pickedFrom(transfer: DataTransfer): Promise<Picked[]> {
 }
 
 export function pickedBy(input: HTMLInputElement): Picked[] {
-  return [...input.files ?? []].map((file) => ({ file, path: file.webkitRelativePath.replace(/[^/]*$/, '') }))
+  return [...(input.files ?? [])].map((file) => ({ file, path: file.webkitRelativePath.replace(/[^/]*$/, '') }))
 }
 
 export function Uploads(): JSX.Element | null {
   const [, turn] = useState(0)
   useEffect(() => {
     tell = () => turn((n) => n + 1)
-    const warn = (event: BeforeUnloadEvent): void => { if (tasks.some(({ state }) => state === 'sending')) event.preventDefault() }
+    const warn = (event: BeforeUnloadEvent): void => {
+      if (tasks.some(({ state }) => state === 'sending')) event.preventDefault()
+    }
     window.addEventListener('beforeunload', warn)
     return () => window.removeEventListener('beforeunload', warn)
   }, [])
@@ -142,10 +184,16 @@ export function Uploads(): JSX.Element | null {
       <Icon name="upload" />
       <div>
         <strong>Uploading {plural(open.length, 'file')}</strong>
-        <progress max={Math.max(1, total)} value={sent} aria-label="Upload">{Math.round(100 * sent / Math.max(1, total))} %</progress>
-        <small>{bytes(sent)} of {bytes(total)}</small>
+        <progress max={Math.max(1, total)} value={sent} aria-label="Upload">
+          {Math.round((100 * sent) / Math.max(1, total))} %
+        </progress>
+        <small>
+          {bytes(sent)} of {bytes(total)}
+        </small>
       </div>
-      <button type="button" onClick={stop}>Stop</button>
+      <button type="button" onClick={stop}>
+        Stop
+      </button>
     </section>
   )
 }

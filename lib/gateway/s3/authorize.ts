@@ -2,13 +2,25 @@
 import { timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { RecentMap } from '../../util/recent-map.js'
-import { ALGORITHM, scopeText, sha256, sign, signatureOf, signingKey, timeText, type SigningScope } from '../../util/sigv4.js'
+import {
+  ALGORITHM,
+  scopeText,
+  sha256,
+  sign,
+  signatureOf,
+  signingKey,
+  timeText,
+  type SigningScope,
+} from '../../util/sigv4.js'
 import type { Token, TokenBook } from '../tokens.js'
 import { S3Error } from './errors.js'
 import { textOf } from './names.js'
 
 /** The host and the percent-encoded path that a signature covers. */
-export interface Address { host: string; path: string }
+export interface Address {
+  host: string
+  path: string
+}
 
 export interface Asked {
   method: string
@@ -34,9 +46,10 @@ export interface Signed {
 const MAX_SKEW_MS = 15 * 60_000
 const MAX_EXPIRY_S = 7 * 86_400
 export const UNSIGNED = 'UNSIGNED-PAYLOAD'
-const USE_VERSION_4 = 'Signature Version 2 is not supported; use Version 4 (AWS4-HMAC-SHA256). '
-  + "In boto3, create the client with config=botocore.config.Config(signature_version='s3v4'). "
-  + 'For the aws command, run: aws configure set default.s3.signature_version s3v4'
+const USE_VERSION_4 =
+  'Signature Version 2 is not supported; use Version 4 (AWS4-HMAC-SHA256). ' +
+  "In boto3, create the client with config=botocore.config.Config(signature_version='s3v4'). " +
+  'For the aws command, run: aws configure set default.s3.signature_version s3v4'
 const MAX_SIGNING_KEYS = 1000
 const signingKeys = new RecentMap<string, Buffer>(MAX_SIGNING_KEYS)
 /** Say nothing that S3 acts upon, and some clients add them when the request is signed. */
@@ -56,35 +69,59 @@ export class ChunkSigner {
   }
 
   /** SignatureDoesNotMatch unless the signature is that of the chunk with this SHA-256. */
-  check(hash: string, signature: string): void { this.#check(['AWS4-HMAC-SHA256-PAYLOAD', this.#time, this.#scope, this.#last, sha256(''), hash], signature) }
+  check(hash: string, signature: string): void {
+    this.#check(['AWS4-HMAC-SHA256-PAYLOAD', this.#time, this.#scope, this.#last, sha256(''), hash], signature)
+  }
 
   /** The same of the fields behind the last chunk. */
-  checkTrailer(hash: string, signature: string): void { this.#check(['AWS4-HMAC-SHA256-TRAILER', this.#time, this.#scope, this.#last, hash], signature) }
+  checkTrailer(hash: string, signature: string): void {
+    this.#check(['AWS4-HMAC-SHA256-TRAILER', this.#time, this.#scope, this.#last, hash], signature)
+  }
 
   #check(lines: string[], signature: string): void {
     this.#last = sign(this.#key, lines)
-    if (!isSame(this.#last, signature)) throw new S3Error('SignatureDoesNotMatch', 'the signature of a chunk of the body does not match')
+    if (!isSame(this.#last, signature))
+      throw new S3Error('SignatureDoesNotMatch', 'the signature of a chunk of the body does not match')
   }
 }
 
-interface Claim { accessKeyId: string; scope: SigningScope; signedHeaders: string[]; signature: string; time: string; payload: string; query: string }
+interface Claim {
+  accessKeyId: string
+  scope: SigningScope
+  signedHeaders: string[]
+  signature: string
+  time: string
+  payload: string
+  query: string
+}
 
 /** Throws an S3Error unless the request is signed with a key that is valid now. */
 export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs = Date.now()): Signed {
   const { method, url, headers, fields } = asked
   const at = url.indexOf('?')
   const [path, query] = at < 0 ? [url, ''] : [url.slice(0, at), url.slice(at + 1)]
-  const claim = headers.authorization === undefined ? presigned(query, fields, headers, nowMs) : signedHeader(headers, query, nowMs)
+  const claim =
+    headers.authorization === undefined ? presigned(query, fields, headers, nowMs) : signedHeader(headers, query, nowMs)
   const { accessKeyId, scope, signedHeaders, signature, time, payload } = claim
   // Each repetition of a name would add the header's value to the canonical request once more.
   if (new Set(signedHeaders).size < signedHeaders.length) {
     throw new S3Error('AuthorizationHeaderMalformed', 'SignedHeaders names a header twice')
   }
   if (!signedHeaders.includes('host')) throw new S3Error('SignatureDoesNotMatch', 'the header Host is not signed')
-  const unsigned = Object.keys(headers).find((name) => name.startsWith('x-amz-') && !NEED_NO_SIGNATURE.has(name) && !signedHeaders.includes(name))
-  if (unsigned !== undefined) throw new S3Error('AccessDenied', 'There were headers present in the request which were not signed', { HeadersNotSigned: unsigned })
+  const unsigned = Object.keys(headers).find(
+    (name) => name.startsWith('x-amz-') && !NEED_NO_SIGNATURE.has(name) && !signedHeaders.includes(name),
+  )
+  if (unsigned !== undefined)
+    throw new S3Error('AccessDenied', 'There were headers present in the request which were not signed', {
+      HeadersNotSigned: unsigned,
+    })
   const known = tokens.findS3(accessKeyId)
-  if (!known) throw new S3Error('InvalidAccessKeyId', 'this access key does not exist, or not any more; dfs token create --s3 makes one', { AWSAccessKeyId: accessKeyId })
+  if (!known)
+    throw new S3Error(
+      'InvalidAccessKeyId',
+      'this access key does not exist, or not any more; dfs token create --s3 makes one',
+      { AWSAccessKeyId: accessKeyId },
+    )
   const key = keyFor(known.secretAccessKey, scope)
   const isSignedAs = (address: Address, decode: (value: string) => string): boolean => {
     const valueOf = (name: string): string => (name === 'host' ? address.host : decode(String(headers[name] ?? '')))
@@ -96,7 +133,11 @@ export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs
   // Node reads header values as latin1. Python sends text that way and signs it as UTF-8; others sign what they send.
   const address = addresses.find((one) => isSignedAs(one, String)) ?? addresses.find((one) => isSignedAs(one, textOf))
   if (!address) {
-    throw new S3Error('SignatureDoesNotMatch', 'the signature does not match: check the secret key, and that nothing on the way changes the request', { AWSAccessKeyId: accessKeyId })
+    throw new S3Error(
+      'SignatureDoesNotMatch',
+      'the signature does not match: check the secret key, and that nothing on the way changes the request',
+      { AWSAccessKeyId: accessKeyId },
+    )
   }
   return { token: known.token, address, payload, chunks: new ChunkSigner(key, time, scopeText(scope), signature) }
 }
@@ -118,7 +159,8 @@ function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number
   const credential = credentialIn(part('Credential'))
   const signature = part('Signature')
   const signedHeaders = part('SignedHeaders')
-  if (!credential || signature === '' || signedHeaders === '') throw new S3Error('AuthorizationHeaderMalformed', 'Authorization wants Credential, SignedHeaders and Signature')
+  if (!credential || signature === '' || signedHeaders === '')
+    throw new S3Error('AuthorizationHeaderMalformed', 'Authorization wants Credential, SignedHeaders and Signature')
   const said = headers['x-amz-date'] ?? headers.date
   const time = typeof said !== 'string' || isTime(said) ? String(said) : compact(Date.parse(said))
   const timeMs = timeOf(time)
@@ -126,15 +168,33 @@ function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number
   const skewMs = timeMs - nowMs
   if (Math.abs(skewMs) > MAX_SKEW_MS) {
     const minutes = Math.round(Math.abs(skewMs) / 60_000)
-    throw new S3Error('RequestTimeTooSkewed', `the clock of the client is ${minutes} minutes ${skewMs > 0 ? 'ahead of' : 'behind'} that of the server; at most 15 are accepted`, {
-      RequestTime: time, ServerTime: new Date(nowMs).toISOString(), MaxAllowedSkewMilliseconds: String(MAX_SKEW_MS),
-    })
+    throw new S3Error(
+      'RequestTimeTooSkewed',
+      `the clock of the client is ${minutes} minutes ${skewMs > 0 ? 'ahead of' : 'behind'} that of the server; at most 15 are accepted`,
+      {
+        RequestTime: time,
+        ServerTime: new Date(nowMs).toISOString(),
+        MaxAllowedSkewMilliseconds: String(MAX_SKEW_MS),
+      },
+    )
   }
   const payload = headers['x-amz-content-sha256']
-  return { ...credential, signedHeaders: signedHeaders.toLowerCase().split(';'), signature, time, payload: typeof payload === 'string' ? payload : sha256(''), query }
+  return {
+    ...credential,
+    signedHeaders: signedHeaders.toLowerCase().split(';'),
+    signature,
+    time,
+    payload: typeof payload === 'string' ? payload : sha256(''),
+    query,
+  }
 }
 
-function presigned(query: string, fields: ReadonlyMap<string, string>, headers: IncomingHttpHeaders, nowMs: number): Claim {
+function presigned(
+  query: string,
+  fields: ReadonlyMap<string, string>,
+  headers: IncomingHttpHeaders,
+  nowMs: number,
+): Claim {
   const field = (name: string): string => fields.get(`X-Amz-${name}`) ?? ''
   if (!fields.has('X-Amz-Signature')) {
     if (fields.has('Signature')) throw new S3Error('AccessDenied', USE_VERSION_4)
@@ -144,18 +204,32 @@ function presigned(query: string, fields: ReadonlyMap<string, string>, headers: 
   const timeMs = timeOf(field('Date'))
   const expiresS = Number(field('Expires') || NaN)
   if (!credential || timeMs === undefined || field('Algorithm') !== ALGORITHM || !(expiresS <= MAX_EXPIRY_S)) {
-    throw new S3Error('AuthorizationQueryParametersError', 'a presigned URL wants X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires of at most a week')
+    throw new S3Error(
+      'AuthorizationQueryParametersError',
+      'a presigned URL wants X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires of at most a week',
+    )
   }
-  if (timeMs - nowMs > MAX_SKEW_MS) throw new S3Error('AccessDenied', 'the URL is not valid yet: the clock of the client that made it is ahead', { ServerTime: new Date(nowMs).toISOString() })
+  if (timeMs - nowMs > MAX_SKEW_MS)
+    throw new S3Error('AccessDenied', 'the URL is not valid yet: the clock of the client that made it is ahead', {
+      ServerTime: new Date(nowMs).toISOString(),
+    })
   const expiresMs = timeMs + Math.max(0, expiresS) * 1000
   if (expiresS <= 0 || nowMs > expiresMs) {
     const times = { Expires: new Date(expiresMs).toISOString(), ServerTime: new Date(nowMs).toISOString() }
     throw new S3Error('AccessDenied', 'Request has expired', times)
   }
-  const payload = fields.get('X-Amz-Content-Sha256') ?? (headers['x-amz-content-sha256'] as string | undefined) ?? UNSIGNED
+  const payload =
+    fields.get('X-Amz-Content-Sha256') ?? (headers['x-amz-content-sha256'] as string | undefined) ?? UNSIGNED
   return {
-    ...credential, signedHeaders: field('SignedHeaders').toLowerCase().split(';'), signature: field('Signature'), time: field('Date'), payload,
-    query: query.split('&').filter((pair) => !pair.startsWith('X-Amz-Signature=')).join('&'),
+    ...credential,
+    signedHeaders: field('SignedHeaders').toLowerCase().split(';'),
+    signature: field('Signature'),
+    time: field('Date'),
+    payload,
+    query: query
+      .split('&')
+      .filter((pair) => !pair.startsWith('X-Amz-Signature='))
+      .join('&'),
   }
 }
 
@@ -164,7 +238,9 @@ function credentialIn(text: string): { accessKeyId: string; scope: SigningScope 
   return match ? { accessKeyId: match[1], scope: { date: match[2], region: match[3], service: match[4] } } : undefined
 }
 
-function isTime(text: string): boolean { return /^\d{8}T\d{6}Z$/.test(text) }
+function isTime(text: string): boolean {
+  return /^\d{8}T\d{6}Z$/.test(text)
+}
 
 function timeOf(text: string): number | undefined {
   const part = (from: number, length = 2): number => Number(text.slice(from, from + length))
@@ -172,7 +248,9 @@ function timeOf(text: string): number | undefined {
   return Number.isNaN(ms) ? undefined : ms
 }
 
-function compact(ms: number): string { return Number.isNaN(ms) ? '' : timeText(ms) }
+function compact(ms: number): string {
+  return Number.isNaN(ms) ? '' : timeText(ms)
+}
 
 function isSame(own: string, given: string): boolean {
   const bytes = Buffer.from(given)

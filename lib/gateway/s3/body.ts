@@ -31,13 +31,20 @@ const HEX = /^[0-9a-f]{64}$/
  * the checksum to store; by default it is the one that the client names.
  */
 export function bodyOf(
-  stream: AsyncIterable<Buffer>, headers: IncomingHttpHeaders, { payload, chunks }: Pick<Signed, 'payload' | 'chunks'>,
+  stream: AsyncIterable<Buffer>,
+  headers: IncomingHttpHeaders,
+  { payload, chunks }: Pick<Signed, 'payload' | 'chunks'>,
   kept?: Checksum,
 ): Body {
   const isChunked = payload.startsWith('STREAMING-')
   const isSigned = payload.startsWith('STREAMING-AWS4-HMAC-SHA256-PAYLOAD')
-  if (isChunked && !isSigned && payload !== 'STREAMING-UNSIGNED-PAYLOAD-TRAILER') throw new S3Error('NotImplemented', `bodies of the kind ${payload} are not supported`)
-  if (!isChunked && payload !== UNSIGNED && !HEX.test(payload)) throw new S3Error('InvalidArgument', 'x-amz-content-sha256 wants UNSIGNED-PAYLOAD, STREAMING-..., or a SHA-256 in hex')
+  if (isChunked && !isSigned && payload !== 'STREAMING-UNSIGNED-PAYLOAD-TRAILER')
+    throw new S3Error('NotImplemented', `bodies of the kind ${payload} are not supported`)
+  if (!isChunked && payload !== UNSIGNED && !HEX.test(payload))
+    throw new S3Error(
+      'InvalidArgument',
+      'x-amz-content-sha256 wants UNSIGNED-PAYLOAD, STREAMING-..., or a SHA-256 in hex',
+    )
   const said = new Map<Checksum, string>()
   for (const name of CHECKSUMS) {
     const value = headers[HEADERS[name]]
@@ -51,7 +58,10 @@ export function bodyOf(
     said.set(checksum, value)
   }
   const named = [
-    kept, ...said.keys(), ...trailing, algorithmIn(headers, 'x-amz-sdk-checksum-algorithm'),
+    kept,
+    ...said.keys(),
+    ...trailing,
+    algorithmIn(headers, 'x-amz-sdk-checksum-algorithm'),
     algorithmIn(headers, 'x-amz-checksum-algorithm'),
   ].filter((one) => one !== undefined)
   const algorithms = new Set<Algorithm>(['md5', ...named])
@@ -59,15 +69,23 @@ export function bodyOf(
   const md5 = md5In(headers)
   const length = headers[isChunked ? 'x-amz-decoded-content-length' : 'content-length']
   const size = length === undefined ? undefined : Number(length)
-  if (size !== undefined && !(Number.isSafeInteger(size) && size >= 0)) throw new S3Error('InvalidArgument', 'the length of the body is no number')
+  if (size !== undefined && !(Number.isSafeInteger(size) && size >= 0))
+    throw new S3Error('InvalidArgument', 'the length of the body is no number')
   const hasTrailer = payload.endsWith('-TRAILER')
   return {
     stream: isChunked ? chunked(stream, isSigned ? chunks : undefined, hasTrailer ? onTrailer : undefined) : stream,
-    size, algorithms: [...algorithms],
+    size,
+    algorithms: [...algorithms],
     check(got, sums) {
-      if (size !== undefined && got !== size) throw new S3Error('IncompleteBody', `${got} bytes came, and ${size} were announced`)
-      if (HEX.test(payload) && sums.sha256!.toString('hex') !== payload) throw new S3Error('XAmzContentSHA256Mismatch', 'the body is not what x-amz-content-sha256 says', { ClientComputedContentSHA256: payload, S3ComputedContentSHA256: sums.sha256!.toString('hex') })
-      if (md5 && !sums.md5!.equals(md5)) throw new S3Error('BadDigest', 'the Content-MD5 you specified did not match what we received')
+      if (size !== undefined && got !== size)
+        throw new S3Error('IncompleteBody', `${got} bytes came, and ${size} were announced`)
+      if (HEX.test(payload) && sums.sha256!.toString('hex') !== payload)
+        throw new S3Error('XAmzContentSHA256Mismatch', 'the body is not what x-amz-content-sha256 says', {
+          ClientComputedContentSHA256: payload,
+          S3ComputedContentSHA256: sums.sha256!.toString('hex'),
+        })
+      if (md5 && !sums.md5!.equals(md5))
+        throw new S3Error('BadDigest', 'the Content-MD5 you specified did not match what we received')
       const missing = trailing.find((one) => !said.has(one))
       if (missing) throw new S3Error('IncompleteBody', `the body ended without the trailer ${HEADERS[missing]}`)
       for (const [name, value] of said) {
@@ -87,11 +105,14 @@ function trailersIn(headers: IncomingHttpHeaders, payload: string): Checksum[] {
   if (!payload.endsWith('-TRAILER')) {
     throw new S3Error('InvalidRequest', 'x-amz-trailer needs an x-amz-content-sha256 that ends with -TRAILER')
   }
-  return String(names).toLowerCase().split(',').map((name) => {
-    const checksum = CHECKSUMS.find((one) => name.trim() === HEADERS[one])
-    if (!checksum) throw new S3Error('NotImplemented', `the trailer ${name} is not supported`)
-    return checksum
-  })
+  return String(names)
+    .toLowerCase()
+    .split(',')
+    .map((name) => {
+      const checksum = CHECKSUMS.find((one) => name.trim() === HEADERS[one])
+      if (!checksum) throw new S3Error('NotImplemented', `the trailer ${name} is not supported`)
+      return checksum
+    })
 }
 
 function md5In(headers: IncomingHttpHeaders): Buffer | undefined {
@@ -103,11 +124,16 @@ function md5In(headers: IncomingHttpHeaders): Buffer | undefined {
 }
 
 /** What `SIZE;chunk-signature=...` lines hold between them. `onTrailer` gets the fields behind the last chunk. */
-async function* chunked(stream: AsyncIterable<Buffer>, signer: ChunkSigner | undefined, onTrailer?: (name: string, value: string) => void): AsyncGenerator<Buffer> {
+async function* chunked(
+  stream: AsyncIterable<Buffer>,
+  signer: ChunkSigner | undefined,
+  onTrailer?: (name: string, value: string) => void,
+): AsyncGenerator<Buffer> {
   const input = new Input(stream)
   for (;;) {
     const match = /^([0-9a-f]{1,12})(?:;chunk-signature=([0-9a-f]{64}))?$/i.exec(await input.line())
-    if (!match || (signer && match[2] === undefined)) throw new S3Error('IncompleteBody', 'the body is not in the chunks that x-amz-content-sha256 announces')
+    if (!match || (signer && match[2] === undefined))
+      throw new S3Error('IncompleteBody', 'the body is not in the chunks that x-amz-content-sha256 announces')
     const size = parseInt(match[1], 16)
     const hash = signer && createHash('sha256')
     for (let left = size; left > 0;) {
@@ -142,7 +168,9 @@ class Input {
   readonly #parts: AsyncIterator<Buffer, undefined>
   #rest: Buffer = Buffer.alloc(0)
 
-  constructor(stream: AsyncIterable<Buffer>) { this.#parts = stream[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined> }
+  constructor(stream: AsyncIterable<Buffer>) {
+    this.#parts = stream[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>
+  }
 
   /** At least a byte, at most so many. */
   async take(limit: number): Promise<Buffer> {
@@ -163,7 +191,8 @@ class Input {
         this.#rest = this.#rest.subarray(end + 2)
         return line
       }
-      if (this.#rest.length > MAX_LINE_BYTES) throw new S3Error('IncompleteBody', 'the body is not in the chunks that x-amz-content-sha256 announces')
+      if (this.#rest.length > MAX_LINE_BYTES)
+        throw new S3Error('IncompleteBody', 'the body is not in the chunks that x-amz-content-sha256 announces')
       if (!(await this.#more())) {
         if (mayEnd && this.#rest.length === 0) return undefined
         throw ended()
@@ -191,4 +220,6 @@ class Input {
   }
 }
 
-function ended(): S3Error { return new S3Error('IncompleteBody', 'the body ended before its last chunk') }
+function ended(): S3Error {
+  return new S3Error('IncompleteBody', 'the body ended before its last chunk')
+}

@@ -15,25 +15,35 @@ import { folderAt, treeOf } from './walk.js'
 
 /** Settings that no bucket has, and the errors that say so. */
 const NONE: Record<string, S3Code> = {
-  policy: 'NoSuchBucketPolicy', policyStatus: 'NoSuchBucketPolicy', lifecycle: 'NoSuchLifecycleConfiguration',
-  website: 'NoSuchWebsiteConfiguration', tagging: 'NoSuchTagSet', replication: 'ReplicationConfigurationNotFoundError',
-  encryption: 'ServerSideEncryptionConfigurationNotFoundError', 'object-lock': 'ObjectLockConfigurationNotFoundError',
-  publicAccessBlock: 'NoSuchPublicAccessBlockConfiguration', ownershipControls: 'OwnershipControlsNotFoundError',
+  policy: 'NoSuchBucketPolicy',
+  policyStatus: 'NoSuchBucketPolicy',
+  lifecycle: 'NoSuchLifecycleConfiguration',
+  website: 'NoSuchWebsiteConfiguration',
+  tagging: 'NoSuchTagSet',
+  replication: 'ReplicationConfigurationNotFoundError',
+  encryption: 'ServerSideEncryptionConfigurationNotFoundError',
+  'object-lock': 'ObjectLockConfigurationNotFoundError',
+  publicAccessBlock: 'NoSuchPublicAccessBlockConfiguration',
+  ownershipControls: 'OwnershipControlsNotFoundError',
 }
 
 export const OWNER_ID = 'dfs'
 const USER = `<ID>${OWNER_ID}</ID><DisplayName>${OWNER_ID}</DisplayName>`
 export const OWNER = `<Owner>${USER}</Owner>`
 export const INITIATOR = `<Initiator>${USER}</Initiator>`
-export const ACL = `${OWNER}<AccessControlList><Grant>`
-  + `<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser">${USER}</Grantee>`
-  + '<Permission>FULL_CONTROL</Permission></Grant></AccessControlList>'
+export const ACL =
+  `${OWNER}<AccessControlList><Grant>` +
+  `<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser">${USER}</Grantee>` +
+  '<Permission>FULL_CONTROL</Permission></Grant></AccessControlList>'
 
 /** Settings that are the same for all buckets. */
 const FIXED: Record<string, [root: string, content: string]> = {
-  location: ['LocationConstraint', ''], versioning: ['VersioningConfiguration', ''],
-  logging: ['BucketLoggingStatus', ''], notification: ['NotificationConfiguration', ''],
-  accelerate: ['AccelerateConfiguration', ''], acl: ['AccessControlPolicy', ACL],
+  location: ['LocationConstraint', ''],
+  versioning: ['VersioningConfiguration', ''],
+  logging: ['BucketLoggingStatus', ''],
+  notification: ['NotificationConfiguration', ''],
+  accelerate: ['AccelerateConfiguration', ''],
+  acl: ['AccessControlPolicy', ACL],
   requestPayment: ['RequestPaymentConfiguration', '<Payer>BucketOwner</Payer>'],
 }
 export const SETTINGS = [...Object.keys(NONE), ...Object.keys(FIXED)]
@@ -55,11 +65,16 @@ export async function listBuckets(call: Call): Promise<FastifyReply> {
       const inode = inodeOf(drive, inos.get(name))
       return inode?.isDir ? [{ name, created: timeText(statsOf(inode).mtimeMs) }] : []
     })
-  const page = buckets.slice(0, limit).map(({ name, created }) =>
-    `<Bucket>${element('Name', textOf(name))}${element('CreationDate', created)}</Bucket>`)
-  return sendXml(call, 'ListAllMyBucketsResult', `${OWNER}<Buckets>${page.join('')}</Buckets>`
-    + (buckets.length > limit ? element('ContinuationToken', toToken(buckets[limit - 1].name)) : '')
-    + (prefix === '' ? '' : element('Prefix', textOf(prefix))))
+  const page = buckets
+    .slice(0, limit)
+    .map(({ name, created }) => `<Bucket>${element('Name', textOf(name))}${element('CreationDate', created)}</Bucket>`)
+  return sendXml(
+    call,
+    'ListAllMyBucketsResult',
+    `${OWNER}<Buckets>${page.join('')}</Buckets>` +
+      (buckets.length > limit ? element('ContinuationToken', toToken(buckets[limit - 1].name)) : '') +
+      (prefix === '' ? '' : element('Prefix', textOf(prefix))),
+  )
 }
 
 /** `name` is one of SETTINGS. */

@@ -50,23 +50,31 @@ export function driveFor({ gateway, signed }: Call, bucket: string, path: Buffer
 }
 
 export function checkFolder({ folder }: Scope, path: Buffer): void {
-  if (!isWithin(latin1Of(folder), path.toString('latin1'))) throw new S3Error('AccessDenied', 'the key is for another folder')
+  if (!isWithin(latin1Of(folder), path.toString('latin1')))
+    throw new S3Error('AccessDenied', 'the key is for another folder')
 }
 
 /** Of a bucket: also if the folder of the token is in it. */
 export function checkBucket({ folder }: Scope, bucket: string): void {
-  if (!isWithin(latin1Of(folder), `/${bucket}`) && !isWithin(`/${bucket}`, latin1Of(folder))) throw new S3Error('AccessDenied', 'the key is for another folder')
+  if (!isWithin(latin1Of(folder), `/${bucket}`) && !isWithin(`/${bucket}`, latin1Of(folder)))
+    throw new S3Error('AccessDenied', 'the key is for another folder')
 }
 
-function isWithin(folder: string, path: string): boolean { return folder === '/' || path === folder || path.startsWith(`${folder}/`) }
+function isWithin(folder: string, path: string): boolean {
+  return folder === '/' || path === folder || path.startsWith(`${folder}/`)
+}
 
 export function sendXml({ reply }: Pick<Call, 'reply'>, name: string, content: string): FastifyReply {
   return reply.type('application/xml').send(`${XML_HEAD}<${name} xmlns="${NAMESPACE}">${content}</${name}>`)
 }
 
-export function dateOf(ms: number): Date { return new Date(Math.min(MAX_TIME_MS, Math.max(MIN_TIME_MS, ms))) }
+export function dateOf(ms: number): Date {
+  return new Date(Math.min(MAX_TIME_MS, Math.max(MIN_TIME_MS, ms)))
+}
 
-export function timeText(ms: number): string { return dateOf(ms).toISOString() }
+export function timeText(ms: number): string {
+  return dateOf(ms).toISOString()
+}
 
 export function numberIn(query: Call['query'], name: string, otherwise: number): number {
   return numberOf(name, query.get(name), otherwise)
@@ -86,8 +94,14 @@ export function checkVersion(id: string | undefined): void {
 }
 
 /** A continuation token holds the last name of the previous page. */
-export function toToken(name: string): string { return Buffer.from(name, 'latin1').toString('base64url') }
+export function toToken(name: string): string {
+  return Buffer.from(name, 'latin1').toString('base64url')
+}
 
-export function fromToken(token: string): string { return Buffer.from(token, 'base64url').toString('latin1') }
+export function fromToken(token: string): string {
+  return Buffer.from(token, 'base64url').toString('latin1')
+}
 
-export function isCancelled({ reply }: Pick<Call, 'reply'>): boolean { return reply.raw.destroyed }
+export function isCancelled({ reply }: Pick<Call, 'reply'>): boolean {
+  return reply.raw.destroyed
+}

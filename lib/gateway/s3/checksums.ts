@@ -12,10 +12,16 @@ import { S3Error } from './errors.js'
 import { CHECKSUMS, Hashers, type Checksum } from './hashers.js'
 
 /** `value` is base64. A composite checksum, the checksum of the parts' checksums, ends with `-` and their number. */
-export interface StoredChecksum { algorithm: Checksum; value: string }
+export interface StoredChecksum {
+  algorithm: Checksum
+  value: string
+}
 export type ChecksumType = 'FULL_OBJECT' | 'COMPOSITE'
 /** How the checksum of a multipart upload is computed. */
-export interface ChecksumPlan { algorithm: Checksum; type: ChecksumType }
+export interface ChecksumPlan {
+  algorithm: Checksum
+  type: ChecksumType
+}
 
 export function isStoredChecksum(checksum: StoredChecksum | null): boolean {
   const value = checksum?.value
@@ -44,7 +50,8 @@ export function planFor(algorithm: Checksum, type: string | undefined): Checksum
 
 /** The checksum of an object that consists of these parts. */
 export async function joinChecksums(
-  { algorithm, type }: ChecksumPlan, parts: readonly { size: number; sum: Buffer }[],
+  { algorithm, type }: ChecksumPlan,
+  parts: readonly { size: number; sum: Buffer }[],
 ): Promise<StoredChecksum> {
   if (type === 'FULL_OBJECT' && isCrc(algorithm)) {
     const joiner = new CrcJoiner(algorithm)
@@ -62,7 +69,10 @@ export async function joinChecksums(
 
 /** Reads a whole file. It gives up when `isCancelled` says that the client is gone. */
 export async function checksumOfFile(
-  drive: DriveApi, path: Buffer, algorithm: Checksum, isCancelled: () => boolean,
+  drive: DriveApi,
+  path: Buffer,
+  algorithm: Checksum,
+  isCancelled: () => boolean,
 ): Promise<StoredChecksum> {
   const hashers = new Hashers([algorithm])
   for await (const block of contentOf(drive, path)) {

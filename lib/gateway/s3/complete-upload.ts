@@ -7,7 +7,13 @@ import { settle } from '../settle.js'
 import { element } from '../xml.js'
 import { driveFor, isCancelled, sendXml, type Call } from './call.js'
 import {
-  algorithmIn, checksumElements, checksumOfFile, checksumTypeOf, joinChecksums, planFor, type ChecksumPlan,
+  algorithmIn,
+  checksumElements,
+  checksumOfFile,
+  checksumTypeOf,
+  joinChecksums,
+  planFor,
+  type ChecksumPlan,
   type StoredChecksum,
 } from './checksums.js'
 import { S3Error } from './errors.js'
@@ -22,7 +28,11 @@ import { objectAt, treeOf } from './walk.js'
 import { onTheWay } from './ways.js'
 
 /** A part as the request names it. */
-interface WantedPart { number: number; etag: string; checksums: StoredChecksum[] }
+interface WantedPart {
+  number: number
+  etag: string
+  checksums: StoredChecksum[]
+}
 
 const elementFor = (algorithm: Checksum): string => `Checksum${algorithm.toUpperCase()}`
 /** Some clients send the parts back as ListParts gave them. */
@@ -35,13 +45,22 @@ export async function completeUpload(call: Call, bucket: string, key: string): P
   const drive = driveFor(call, bucket, path)
   const id = query.get('uploadId') ?? ''
   const wanted = await partsIn(call)
-  const { etag, checksum } = uploads.completed(id, bucket, key) ?? await uploads.complete(id, bucket, key, (upload) =>
-    onTheWay(treeOf(gateway), drive, bucket, key, () => join(call, upload, wanted)))
+  const { etag, checksum } =
+    uploads.completed(id, bucket, key) ??
+    (await uploads.complete(id, bucket, key, (upload) =>
+      onTheWay(treeOf(gateway), drive, bucket, key, () => join(call, upload, wanted)),
+    ))
   await settle(gateway.host.drive, 'names')
   const location = gateway.site.urlFor(headers) + percentEncode(path, true)
-  return sendXml(call, 'CompleteMultipartUploadResult', element('Location', location)
-    + element('Bucket', textOf(bucket)) + element('Key', textOf(key)) + element('ETag', `"${etag}"`)
-    + checksumElements(checksum))
+  return sendXml(
+    call,
+    'CompleteMultipartUploadResult',
+    element('Location', location) +
+      element('Bucket', textOf(bucket)) +
+      element('Key', textOf(key)) +
+      element('ETag', `"${etag}"`) +
+      checksumElements(checksum),
+  )
 }
 
 async function partsIn(call: Call): Promise<WantedPart[]> {
@@ -54,7 +73,8 @@ async function partsIn(call: Call): Promise<WantedPart[]> {
     const text = (name: string): string => textIn(children, name)?.trim() ?? ''
     const checksums = CHECKSUMS.map((algorithm) => ({ algorithm, value: text(elementFor(algorithm)) }))
     return {
-      number: Number(text('PartNumber')), etag: text('ETag').replace(/^"|"$/g, ''),
+      number: Number(text('PartNumber')),
+      etag: text('ETag').replace(/^"|"$/g, ''),
       checksums: checksums.filter(({ value }) => value !== ''),
     }
   })
@@ -76,7 +96,12 @@ async function join(call: Call, upload: Upload, wanted: readonly WantedPart[]): 
   if ((headers['x-amz-mp-object-size'] ?? size) !== size) {
     throw new S3Error('InvalidRequest', `x-amz-mp-object-size does not match: the parts have ${size} bytes`)
   }
-  const checksum = plan && await joinChecksums(plan, parts.map((part) => ({ size: part.size, sum: part.sum! })))
+  const checksum =
+    plan &&
+    (await joinChecksums(
+      plan,
+      parts.map((part) => ({ size: part.size, sum: part.sum! })),
+    ))
   // Clients send a composite checksum with or without the number of parts.
   const given = checksum && headers[`x-amz-checksum-${checksum.algorithm}`]?.toString()
   if (checksum && given !== undefined && ![given, `${given}-${parts.length}`].includes(checksum.value)) {
@@ -119,7 +144,10 @@ function planOf({ checksum: chosen }: Upload, headers: IncomingHttpHeaders): Che
 
 /** With a `plan`, each part has its checksum as `sum`. Checksums that were not stored on upload are computed now. */
 async function verifiedParts(
-  call: Call, { id }: Upload, wanted: readonly WantedPart[], plan: ChecksumPlan | undefined,
+  call: Call,
+  { id }: Upload,
+  wanted: readonly WantedPart[],
+  plan: ChecksumPlan | undefined,
 ): Promise<(Part & { sum?: Buffer })[]> {
   const there = new Map((await call.gateway.uploads.parts(id)).map((part) => [part.number, part]))
   const parts: (Part & { sum?: Buffer })[] = []
@@ -130,7 +158,7 @@ async function verifiedParts(
       if (part.checksum?.algorithm === algorithm) return part.checksum.value
       return (await checksumOfFile(treeOf(call.gateway), part.path, algorithm, () => isCancelled(call))).value
     }
-    for (const { algorithm, value } of checksums) if (await valueBy(algorithm) !== value) throw invalidPart(number)
+    for (const { algorithm, value } of checksums) if ((await valueBy(algorithm)) !== value) throw invalidPart(number)
     parts.push(plan ? { ...part, sum: Buffer.from(await valueBy(plan.algorithm), 'base64') } : part)
   }
   return parts

@@ -5,7 +5,11 @@ import { S3Error } from './errors.js'
 import type { Described } from './notes.js'
 
 export const CONDITIONS = [
-  'if-match', 'if-none-match', 'if-unmodified-since', 'x-amz-if-match-size', 'x-amz-if-match-last-modified-time',
+  'if-match',
+  'if-none-match',
+  'if-unmodified-since',
+  'x-amz-if-match-size',
+  'x-amz-if-match-last-modified-time',
 ]
 
 export function isConditional(headers: IncomingHttpHeaders): boolean {
@@ -13,7 +17,9 @@ export function isConditional(headers: IncomingHttpHeaders): boolean {
 }
 
 /** Some clients send an ETag without its quotes. */
-export function quoted(etag: string): string { return /^[\w-]+$/.test(etag) ? `"${etag}"` : etag }
+export function quoted(etag: string): string {
+  return /^[\w-]+$/.test(etag) ? `"${etag}"` : etag
+}
 
 /** Throws unless the conditions hold for `object`, which is undefined if the key does not exist. */
 export function checkConditions(headers: IncomingHttpHeaders, object: Described | undefined): void {
@@ -36,7 +42,9 @@ export function checkTime(headers: IncomingHttpHeaders, name: string, timeMs: nu
   if (Math.floor(Date.parse(String(headers[name])) / 1000) !== Math.floor(timeMs / 1000)) throw preconditionFailed(name)
 }
 
-export function sizeOf({ stats }: Described): number { return stats.type === 'directory' ? 0 : stats.size }
+export function sizeOf({ stats }: Described): number {
+  return stats.type === 'directory' ? 0 : stats.size
+}
 
 export function preconditionFailed(condition: string): S3Error {
   const message = 'at least one of the conditions of the request does not hold'

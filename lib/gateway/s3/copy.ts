@@ -35,10 +35,12 @@ export function sourceOf(call: Call): Source {
     if (!(error instanceof S3Error) || !text.includes('+')) throw error
     source = findEncoded(call, text)
   }
-  const conditions = Object.fromEntries(SOURCE_CONDITIONS.map((name) => {
-    const value = headers[`x-amz-copy-source-${name}`]?.toString()
-    return [name, value !== undefined && name.endsWith('match') ? quoted(value) : value]
-  }))
+  const conditions = Object.fromEntries(
+    SOURCE_CONDITIONS.map((name) => {
+      const value = headers[`x-amz-copy-source-${name}`]?.toString()
+      return [name, value !== undefined && name.endsWith('match') ? quoted(value) : value]
+    }),
+  )
   if (conditionOf(conditions, `"${source.etag}"`, source.stats.mtimeMs, true)) {
     throw preconditionFailed('x-amz-copy-source-if')
   }
@@ -75,8 +77,12 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
   if (!isReplaced && !algorithm && source.path.equals(path)) {
     throw new S3Error('InvalidRequest', 'an object can be copied to itself only with new metadata or a new checksum')
   }
-  const answer = (mtimeMs: number, { etag, checksum }: Note): FastifyReply => sendXml(call, 'CopyObjectResult',
-    element('LastModified', timeText(mtimeMs)) + element('ETag', `"${etag}"`) + checksumElements(checksum))
+  const answer = (mtimeMs: number, { etag, checksum }: Note): FastifyReply =>
+    sendXml(
+      call,
+      'CopyObjectResult',
+      element('LastModified', timeText(mtimeMs)) + element('ETag', `"${etag}"`) + checksumElements(checksum),
+    )
   if (key.endsWith('/')) {
     if (!source.inode.isDir) throw folderWithContent()
     await putFolder(call, bucket, key, kept)
@@ -85,9 +91,10 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
   const tree = treeOf(gateway)
   const { inode, stats } = source
   const table = source.note.hasParts && !algorithm ? tree.tree.getXattr(inode, PART_TABLE) : undefined
-  const checksum = algorithm && inode.isFile
-    ? await checksumOfFile(tree, source.path, algorithm, () => isCancelled(call))
-    : source.note.checksum
+  const checksum =
+    algorithm && inode.isFile
+      ? await checksumOfFile(tree, source.path, algorithm, () => isCancelled(call))
+      : source.note.checksum
   const note: Note = { headers: kept, etag: source.etag, ...(checksum && { checksum }) }
   if (table) note.hasParts = true
   const fill = async (file: UnnamedFile): Promise<void> => {
@@ -95,13 +102,18 @@ export async function copyObject(call: Call, bucket: string, key: string): Promi
     if (inode.isFile) await cloneSource(call, source, file, 0, stats.size)
   }
   const { mtimeMs } = await onTheWay(tree, drive, bucket, key, () =>
-    storeClone(tree, path, note, fill, (file, whole) => placeObject(call, path, file, whole)))
+    storeClone(tree, path, note, fill, (file, whole) => placeObject(call, path, file, whole)),
+  )
   await settle(gateway.host.drive, 'names')
   return answer(mtimeMs, note)
 }
 
 export async function cloneSource(
-  call: Call, source: Source, file: UnnamedFile, offset: number, length: number,
+  call: Call,
+  source: Source,
+  file: UnnamedFile,
+  offset: number,
+  length: number,
 ): Promise<void> {
   checkUnchanged(call, source)
   await file.cloneFrom(source.path, offset, 0, length)

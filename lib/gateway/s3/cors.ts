@@ -19,33 +19,51 @@ import { folderAt, treeOf } from './walk.js'
 
 const FIELDS = ['ID', 'AllowedOrigin', 'AllowedMethod', 'AllowedHeader', 'ExposeHeader', 'MaxAgeSeconds'] as const
 /** The texts of the elements of a CORSRule. */
-type Rule = Record<typeof FIELDS[number], string[]>
+type Rule = Record<(typeof FIELDS)[number], string[]>
 
 const RULES = Buffer.from('user.s3.cors')
 const MAX_RULES = 100
 const METHODS = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE']
 const ALLOW_ALL: Rule = {
-  ID: [], AllowedOrigin: ['*'], AllowedMethod: METHODS, AllowedHeader: ['*'], ExposeHeader: ['ETag', '*'],
+  ID: [],
+  AllowedOrigin: ['*'],
+  AllowedMethod: METHODS,
+  AllowedHeader: ['*'],
+  ExposeHeader: ['ETag', '*'],
   MaxAgeSeconds: ['600'],
 }
 /** A pattern has at most one wildcard. */
 const PATTERN = /^[!-)+-~]*(\*[!-)+-~]*)?$/
 const FORMS: Record<keyof Rule, RegExp> = {
-  ID: /^.{0,255}$/, AllowedOrigin: PATTERN, AllowedMethod: new RegExp(`^(${METHODS.join('|')})$`),
-  AllowedHeader: PATTERN, ExposeHeader: /^[!-~]+$/, MaxAgeSeconds: /^\d{1,9}$/,
+  ID: /^.{0,255}$/,
+  AllowedOrigin: PATTERN,
+  AllowedMethod: new RegExp(`^(${METHODS.join('|')})$`),
+  AllowedHeader: PATTERN,
+  ExposeHeader: /^[!-~]+$/,
+  MaxAgeSeconds: /^\d{1,9}$/,
 }
 
 /** Adds the CORS headers for a request from `origin`, if a rule allows it. Returns whether one does. */
 export function allowOrigin(
-  drive: PathApi, bucket: string | undefined, method: string, headers: IncomingHttpHeaders, reply: FastifyReply,
+  drive: PathApi,
+  bucket: string | undefined,
+  method: string,
+  headers: IncomingHttpHeaders,
+  reply: FastifyReply,
 ): boolean {
   const { origin = '' } = headers
-  const asked = (headers['access-control-request-headers'] ?? '').toLowerCase().split(',')
-    .map((name) => name.trim()).filter((name) => name !== '')
+  const asked = (headers['access-control-request-headers'] ?? '')
+    .toLowerCase()
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '')
   const rules = (bucket === undefined ? undefined : rulesOf(drive, bucket)) ?? [ALLOW_ALL]
-  const rule = rules.find(({ AllowedOrigin, AllowedMethod, AllowedHeader }) => AllowedMethod.includes(method)
-    && AllowedOrigin.some((pattern) => matches(pattern, origin))
-    && asked.every((name) => AllowedHeader.some((pattern) => matches(pattern.toLowerCase(), name))))
+  const rule = rules.find(
+    ({ AllowedOrigin, AllowedMethod, AllowedHeader }) =>
+      AllowedMethod.includes(method) &&
+      AllowedOrigin.some((pattern) => matches(pattern, origin)) &&
+      asked.every((name) => AllowedHeader.some((pattern) => matches(pattern.toLowerCase(), name))),
+  )
   if (!rule) return false
   reply.header('access-control-allow-origin', rule.AllowedOrigin.includes('*') ? '*' : origin)
   reply.header('access-control-allow-methods', rule.AllowedMethod.join(', '))
@@ -57,7 +75,10 @@ export function allowOrigin(
 
 /** Answers OPTIONS, which browsers send without a signature. */
 export function preflight(
-  drive: PathApi, bucket: string | undefined, headers: IncomingHttpHeaders, reply: FastifyReply,
+  drive: PathApi,
+  bucket: string | undefined,
+  headers: IncomingHttpHeaders,
+  reply: FastifyReply,
 ): FastifyReply {
   const method = headers['access-control-request-method']
   if (headers.origin === undefined || method === undefined) {
@@ -88,8 +109,11 @@ function rulesOf(drive: PathApi, bucket: string): Rule[] | undefined {
 }
 
 function isValid(rule: Rule): boolean {
-  return FIELDS.every((name) => rule[name].every((text) => typeof text === 'string' && FORMS[name].test(text)))
-    && rule.AllowedOrigin.length > 0 && rule.AllowedMethod.length > 0
+  return (
+    FIELDS.every((name) => rule[name].every((text) => typeof text === 'string' && FORMS[name].test(text))) &&
+    rule.AllowedOrigin.length > 0 &&
+    rule.AllowedMethod.length > 0
+  )
 }
 
 export function getBucketCors(call: Call, bucket: string): FastifyReply {
@@ -115,8 +139,11 @@ export async function putBucketCors(call: Call, bucket: string): Promise<Fastify
   })
   const value = Buffer.from(JSON.stringify(rules))
   if (rules.length === 0 || rules.length > MAX_RULES || value.length > MAX_XATTR_VALUE_BYTES || !rules.every(isValid)) {
-    throw new S3Error('MalformedXML', `CORSConfiguration must contain 1 to ${MAX_RULES} rules, each with `
-      + `an AllowedOrigin that has at most one * and an AllowedMethod out of ${METHODS.join(', ')}`)
+    throw new S3Error(
+      'MalformedXML',
+      `CORSConfiguration must contain 1 to ${MAX_RULES} rules, each with ` +
+        `an AllowedOrigin that has at most one * and an AllowedMethod out of ${METHODS.join(', ')}`,
+    )
   }
   await setRules(call, bucket, value)
   return call.reply.send()

@@ -26,10 +26,16 @@ class Tables {
     this.high[i] = Number(value >> 32n)
   }
 
-  #get(i: number): bigint { return (BigInt(this.high[i] >>> 0) << 32n) | BigInt(this.low[i] >>> 0) }
+  #get(i: number): bigint {
+    return (BigInt(this.high[i] >>> 0) << 32n) | BigInt(this.low[i] >>> 0)
+  }
 }
 
-const KINDS = { crc32: { bytes: 4, polynomial: 0xedb88320n }, crc32c: { bytes: 4, polynomial: 0x82f63b78n }, crc64nvme: { bytes: 8, polynomial: 0x9a6c9329ac4bc9b5n } } as const
+const KINDS = {
+  crc32: { bytes: 4, polynomial: 0xedb88320n },
+  crc32c: { bytes: 4, polynomial: 0x82f63b78n },
+  crc64nvme: { bytes: 8, polynomial: 0x9a6c9329ac4bc9b5n },
+} as const
 const tables = new Map<string, Tables>()
 
 export class Crc {
@@ -83,7 +89,9 @@ export class Crc {
   }
 }
 
-export function isCrc(name: string): name is keyof typeof KINDS { return Object.hasOwn(KINDS, name) }
+export function isCrc(name: string): name is keyof typeof KINDS {
+  return Object.hasOwn(KINDS, name)
+}
 
 /**
  * Computes the CRC of a concatenation from the CRCs and lengths of its pieces, like zlib's crc32_combine: appending n
@@ -108,7 +116,9 @@ export class CrcJoiner {
     this.#value = this.#multiply(this.#value, this.#last.factor) ^ BigInt(`0x0${crc.toString('hex')}`)
   }
 
-  digest(): Buffer { return Buffer.from(this.#value.toString(16).padStart(2 * this.#bytes, '0'), 'hex') }
+  digest(): Buffer {
+    return Buffer.from(this.#value.toString(16).padStart(2 * this.#bytes, '0'), 'hex')
+  }
 
   #factorFor(length: number): bigint {
     let factor = this.#one

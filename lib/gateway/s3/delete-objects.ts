@@ -19,7 +19,9 @@ import { prune } from './ways.js'
 const MAX_KEYS = 1000
 /** The elements that are conditions, and the headers that mean the same. */
 const CONDITION_ELEMENTS = {
-  ETag: 'if-match', Size: 'x-amz-if-match-size', LastModifiedTime: 'x-amz-if-match-last-modified-time',
+  ETag: 'if-match',
+  Size: 'x-amz-if-match-size',
+  LastModifiedTime: 'x-amz-if-match-last-modified-time',
 }
 
 export async function deleteObject(call: Call, bucket: string, key: string): Promise<FastifyReply> {
@@ -62,10 +64,12 @@ export async function deleteObjects(call: Call, bucket: string): Promise<Fastify
 }
 
 function conditionsIn(fields: readonly Element[]): IncomingHttpHeaders {
-  return Object.fromEntries(Object.entries(CONDITION_ELEMENTS).map(([name, header]) => {
-    const value = textIn(fields, name)?.trim()
-    return [header, name === 'ETag' && value !== undefined ? quoted(value) : value]
-  }))
+  return Object.fromEntries(
+    Object.entries(CONDITION_ELEMENTS).map(([name, header]) => {
+      const value = textIn(fields, name)?.trim()
+      return [header, name === 'ETag' && value !== undefined ? quoted(value) : value]
+    }),
+  )
 }
 
 /** Deleting a key that does not exist succeeds, whatever the conditions are. */

@@ -26,7 +26,12 @@ const MIN_THREAD_BYTES = 512 << 10
 /** Of one body, on their way to the thread. */
 const MAX_AHEAD_BYTES = 8 << 20
 
-interface Job { aheadBytes: number; wake: () => void; resolve(sums: Sums): void; reject(error: Error): void }
+interface Job {
+  aheadBytes: number
+  wake: () => void
+  resolve(sums: Sums): void
+  reject(error: Error): void
+}
 
 export class Digests {
   #worker: Worker | undefined
@@ -62,13 +67,17 @@ export class Digests {
         job.aheadBytes += data.length
         post({ token, data }, data.buffer.byteLength >= FIRST_BLOCK_BYTES ? [data.buffer as ArrayBuffer] : undefined)
         if (job.aheadBytes < MAX_AHEAD_BYTES || !this.#jobs.has(token)) return undefined
-        return new Promise((resolve) => { job.wake = resolve })
+        return new Promise((resolve) => {
+          job.wake = resolve
+        })
       },
       end: () => {
         post({ token })
         return sums
       },
-      giveUp: () => { if (this.#jobs.delete(token)) post({ token, isGivenUp: true }) },
+      giveUp: () => {
+        if (this.#jobs.delete(token)) post({ token, isGivenUp: true })
+      },
     }
   }
 

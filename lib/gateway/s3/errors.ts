@@ -3,14 +3,53 @@ import { understood, type DfsErrorCode } from '../../errors.js'
 import { element, XML_HEAD } from '../xml.js'
 
 const STATUS = {
-  AccessForbidden: 403, BadRequest: 400, BucketAlreadyExists: 409,
-  AccessDenied: 403, AuthorizationHeaderMalformed: 400, AuthorizationQueryParametersError: 400, BadDigest: 400, BucketAlreadyOwnedByYou: 409, BucketNotEmpty: 409,
-  EntityTooLarge: 400, EntityTooSmall: 400, IncompleteBody: 400, InternalError: 500, InvalidAccessKeyId: 403, InvalidArgument: 400, InvalidBucketName: 400, InvalidDigest: 400,
-  InvalidPart: 400, InvalidPartOrder: 400, InvalidRange: 416, InvalidRequest: 400, InvalidURI: 400, KeyTooLongError: 400, MalformedXML: 400, MetadataTooLarge: 400, MethodNotAllowed: 405,
-  MissingContentLength: 411, NoSuchBucket: 404, NoSuchBucketPolicy: 404, NoSuchCORSConfiguration: 404, NoSuchKey: 404, NoSuchLifecycleConfiguration: 404, NoSuchPublicAccessBlockConfiguration: 404,
-  NoSuchTagSet: 404, NoSuchUpload: 404, NoSuchWebsiteConfiguration: 404, NotImplemented: 501, ObjectLockConfigurationNotFoundError: 404, OwnershipControlsNotFoundError: 404,
-  PreconditionFailed: 412, ReplicationConfigurationNotFoundError: 404, RequestTimeTooSkewed: 403, ServerSideEncryptionConfigurationNotFoundError: 404, ServiceUnavailable: 503,
-  SignatureDoesNotMatch: 403, SlowDown: 503, XAmzContentSHA256Mismatch: 400,
+  AccessForbidden: 403,
+  BadRequest: 400,
+  BucketAlreadyExists: 409,
+  AccessDenied: 403,
+  AuthorizationHeaderMalformed: 400,
+  AuthorizationQueryParametersError: 400,
+  BadDigest: 400,
+  BucketAlreadyOwnedByYou: 409,
+  BucketNotEmpty: 409,
+  EntityTooLarge: 400,
+  EntityTooSmall: 400,
+  IncompleteBody: 400,
+  InternalError: 500,
+  InvalidAccessKeyId: 403,
+  InvalidArgument: 400,
+  InvalidBucketName: 400,
+  InvalidDigest: 400,
+  InvalidPart: 400,
+  InvalidPartOrder: 400,
+  InvalidRange: 416,
+  InvalidRequest: 400,
+  InvalidURI: 400,
+  KeyTooLongError: 400,
+  MalformedXML: 400,
+  MetadataTooLarge: 400,
+  MethodNotAllowed: 405,
+  MissingContentLength: 411,
+  NoSuchBucket: 404,
+  NoSuchBucketPolicy: 404,
+  NoSuchCORSConfiguration: 404,
+  NoSuchKey: 404,
+  NoSuchLifecycleConfiguration: 404,
+  NoSuchPublicAccessBlockConfiguration: 404,
+  NoSuchTagSet: 404,
+  NoSuchUpload: 404,
+  NoSuchWebsiteConfiguration: 404,
+  NotImplemented: 501,
+  ObjectLockConfigurationNotFoundError: 404,
+  OwnershipControlsNotFoundError: 404,
+  PreconditionFailed: 412,
+  ReplicationConfigurationNotFoundError: 404,
+  RequestTimeTooSkewed: 403,
+  ServerSideEncryptionConfigurationNotFoundError: 404,
+  ServiceUnavailable: 503,
+  SignatureDoesNotMatch: 403,
+  SlowDown: 503,
+  XAmzContentSHA256Mismatch: 400,
 } as const
 
 export type S3Code = keyof typeof STATUS
@@ -26,21 +65,42 @@ export class S3Error extends Error {
     this.fields = fields
   }
 
-  get status(): number { return STATUS[this.code] }
+  get status(): number {
+    return STATUS[this.code]
+  }
 
   /** `resource`: what was asked for. */
   xml(resource: string, requestId: string): string {
-    const more = Object.entries(this.fields).map(([name, value]) => element(name, value)).join('')
+    const more = Object.entries(this.fields)
+      .map(([name, value]) => element(name, value))
+      .join('')
     return `${XML_HEAD}<Error>${element('Code', this.code)}${element('Message', this.message)}${more}${element('Resource', resource)}${element('RequestId', requestId)}</Error>`
   }
 }
 
 const CODES: Partial<Record<DfsErrorCode, S3Code>> = {
-  USAGE: 'InvalidRequest', EINVAL: 'InvalidArgument', ENAMETOOLONG: 'KeyTooLongError', E2BIG: 'EntityTooLarge', EFBIG: 'EntityTooLarge', EACCES: 'AccessDenied', EPERM: 'AccessDenied', EROFS: 'AccessDenied',
-  KEY_KIND: 'AccessDenied', ENOENT: 'NoSuchKey', ENOTDIR: 'InvalidRequest', EISDIR: 'InvalidRequest', EEXIST: 'InvalidRequest', ELOOP: 'InvalidRequest', EOPNOTSUPP: 'NotImplemented',
-  EBUSY: 'SlowDown', DAEMON_UNREACHABLE: 'ServiceUnavailable', STORE_JOINING: 'ServiceUnavailable', STORE_STOPPED: 'ServiceUnavailable',
+  USAGE: 'InvalidRequest',
+  EINVAL: 'InvalidArgument',
+  ENAMETOOLONG: 'KeyTooLongError',
+  E2BIG: 'EntityTooLarge',
+  EFBIG: 'EntityTooLarge',
+  EACCES: 'AccessDenied',
+  EPERM: 'AccessDenied',
+  EROFS: 'AccessDenied',
+  KEY_KIND: 'AccessDenied',
+  ENOENT: 'NoSuchKey',
+  ENOTDIR: 'InvalidRequest',
+  EISDIR: 'InvalidRequest',
+  EEXIST: 'InvalidRequest',
+  ELOOP: 'InvalidRequest',
+  EOPNOTSUPP: 'NotImplemented',
+  EBUSY: 'SlowDown',
+  DAEMON_UNREACHABLE: 'ServiceUnavailable',
+  STORE_JOINING: 'ServiceUnavailable',
+  STORE_STOPPED: 'ServiceUnavailable',
   // Clients try again later, and other devices may have what is missing by then.
-  EIO: 'ServiceUnavailable', ENOSPC: 'ServiceUnavailable',
+  EIO: 'ServiceUnavailable',
+  ENOSPC: 'ServiceUnavailable',
 }
 
 /** Undefined: a fault of this program. */

@@ -9,7 +9,10 @@ import type { Inode } from '../../tree/inode.js'
 import { firstIndex } from '../../util/search.js'
 
 /** Names as latin1. */
-export interface Folder { readonly names: readonly string[]; readonly inos: ReadonlyMap<string, number> }
+export interface Folder {
+  readonly names: readonly string[]
+  readonly inos: ReadonlyMap<string, number>
+}
 
 /** Names of all folders together, but for the last one: some 100 bytes each. */
 const MAX_NAMES = 300_000
@@ -64,7 +67,12 @@ export class Folders {
 
   #drop(ino: number, folder: Promise<Folder>): void {
     this.#kept.delete(ino)
-    void folder.then(({ names }) => { this.#names -= names.length }, () => {})
+    void folder.then(
+      ({ names }) => {
+        this.#names -= names.length
+      },
+      () => {},
+    )
   }
 
   async #read(drive: PathApi, dir: Inode): Promise<Folder> {
@@ -116,10 +124,14 @@ async function merged(runs: string[][]): Promise<string[]> {
 }
 
 /** What shows under a number that a name has. */
-export function inodeOf({ tree, posix }: PathApi, ino = 0): Inode | undefined { return tree.get(posix.standIns?.shownFor(ino) ?? ino) }
+export function inodeOf({ tree, posix }: PathApi, ino = 0): Inode | undefined {
+  return tree.get(posix.standIns?.shownFor(ino) ?? ino)
+}
 
 /** Whether the slash of a folder matters: `a.b` is before `a/`. */
-function isBeforeSlash(name: string, folder: string): boolean { return name.startsWith(folder) && name.charCodeAt(folder.length) < SLASH }
+function isBeforeSlash(name: string, folder: string): boolean {
+  return name.startsWith(folder) && name.charCodeAt(folder.length) < SLASH
+}
 
 /** Sorted names, with those of folders where they belong. Few have to be asked about: it would take longer than all else. */
 function inOrder(names: readonly string[], isFolder: (name: string) => boolean): string[] {

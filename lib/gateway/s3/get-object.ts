@@ -102,7 +102,9 @@ function partAskedFor(call: Call, object: Described, own: Record<string, string>
 }
 
 export function getObjectAttributes(call: Call, bucket: string, key: string): FastifyReply {
-  const wanted = String(call.headers['x-amz-object-attributes'] ?? '').split(',').map((name) => name.trim())
+  const wanted = String(call.headers['x-amz-object-attributes'] ?? '')
+    .split(',')
+    .map((name) => name.trim())
   if (!wanted.every((name) => ATTRIBUTES.includes(name))) {
     throw new S3Error('InvalidArgument', `x-amz-object-attributes must name some of ${ATTRIBUTES.join(', ')}`)
   }
@@ -120,7 +122,9 @@ export function getObjectAttributes(call: Call, bucket: string, key: string): Fa
     ObjectSize: element('ObjectSize', sizeOf(object)),
   }
   call.reply.header('last-modified', dateOf(stats.mtimeMs).toUTCString())
-  const content = ATTRIBUTES.filter((name) => wanted.includes(name)).map((name) => attributes[name]).join('')
+  const content = ATTRIBUTES.filter((name) => wanted.includes(name))
+    .map((name) => attributes[name])
+    .join('')
   return sendXml(call, 'GetObjectAttributesResponse', content)
 }
 
@@ -128,11 +132,20 @@ function pageOfParts({ headers }: Call, parts: readonly ObjectPart[]): string {
   const numberFor = (name: string, otherwise: number): number => numberOf(name, headers[name]?.toString(), otherwise)
   const after = numberFor('x-amz-part-number-marker', 0)
   const limit = Math.min(MAX_LISTED_PARTS, numberFor('x-amz-max-parts', MAX_LISTED_PARTS))
-  const page = parts.slice(after, after + limit).map(({ size, checksum }, i) =>
-    `<Part>${element('PartNumber', after + i + 1)}${element('Size', size)}${checksumElement(checksum)}</Part>`)
-  return element('PartsCount', parts.length) + element('PartNumberMarker', after)
-    + element('NextPartNumberMarker', after + page.length) + element('MaxParts', limit)
-    + element('IsTruncated', after + limit < parts.length) + page.join('')
+  const page = parts
+    .slice(after, after + limit)
+    .map(
+      ({ size, checksum }, i) =>
+        `<Part>${element('PartNumber', after + i + 1)}${element('Size', size)}${checksumElement(checksum)}</Part>`,
+    )
+  return (
+    element('PartsCount', parts.length) +
+    element('PartNumberMarker', after) +
+    element('NextPartNumberMarker', after + page.length) +
+    element('MaxParts', limit) +
+    element('IsTruncated', after + limit < parts.length) +
+    page.join('')
+  )
 }
 
 /** Clients ask for the tags and the ACL before they copy an object. */

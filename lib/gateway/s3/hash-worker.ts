@@ -4,8 +4,18 @@ import { serveThread } from '../../util/thread.js'
 import { Hashers, type Algorithm, type Sums } from './hashers.js'
 
 /** `data`: a part of the body with this token, which `algorithms` began; the last message of one has neither. */
-export interface HashJob { token: number; algorithms?: readonly Algorithm[]; data?: Uint8Array; isGivenUp?: true }
-export interface HashAnswer { token: number; /** Of the part that was hashed; 0: it is done. */ bytes: number; /** Its memory. */ block?: ArrayBuffer; sums?: Sums }
+export interface HashJob {
+  token: number
+  algorithms?: readonly Algorithm[]
+  data?: Uint8Array
+  isGivenUp?: true
+}
+export interface HashAnswer {
+  token: number
+  /** Of the part that was hashed; 0: it is done. */ bytes: number
+  /** Its memory. */ block?: ArrayBuffer
+  sums?: Sums
+}
 
 giveWay()
 const open = new Map<number, Hashers>()
@@ -23,5 +33,7 @@ serveThread<null, HashJob>((_, post) => ({
       if (!isGivenUp) post({ token, bytes: 0, sums: hashers.digest() } satisfies HashAnswer)
     }
   },
-  end() { open.clear() },
+  end() {
+    open.clear()
+  },
 }))

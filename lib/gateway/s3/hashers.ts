@@ -4,11 +4,14 @@ import zlib from 'node:zlib'
 import { Crc, isCrc } from './crc.js'
 
 export const CHECKSUMS = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256', 'sha512', 'md5'] as const
-export type Checksum = typeof CHECKSUMS[number]
+export type Checksum = (typeof CHECKSUMS)[number]
 export type Algorithm = Checksum
 export type Sums = Partial<Record<Algorithm, Buffer>>
 
-interface Hasher { update(data: Uint8Array): unknown; digest(): Buffer }
+interface Hasher {
+  update(data: Uint8Array): unknown
+  digest(): Buffer
+}
 
 export class Hashers {
   readonly #all: readonly (readonly [Algorithm, Hasher])[]
@@ -17,9 +20,13 @@ export class Hashers {
     this.#all = algorithms.map((name) => [name, hasherFor(name)] as const)
   }
 
-  update(data: Uint8Array): void { for (const [, hasher] of this.#all) hasher.update(data) }
+  update(data: Uint8Array): void {
+    for (const [, hasher] of this.#all) hasher.update(data)
+  }
 
-  digest(): Sums { return Object.fromEntries(this.#all.map(([name, hasher]) => [name, hasher.digest()])) }
+  digest(): Sums {
+    return Object.fromEntries(this.#all.map(([name, hasher]) => [name, hasher.digest()]))
+  }
 }
 
 function hasherFor(name: Algorithm): Hasher {
@@ -30,7 +37,9 @@ function hasherFor(name: Algorithm): Hasher {
 /** Many times as fast as Crc. */
 class Crc32 implements Hasher {
   #value = 0
-  update(data: Uint8Array): void { this.#value = zlib.crc32(data, this.#value) }
+  update(data: Uint8Array): void {
+    this.#value = zlib.crc32(data, this.#value)
+  }
   digest(): Buffer {
     const out = Buffer.alloc(4)
     out.writeUInt32BE(this.#value)

@@ -24,7 +24,10 @@ export class KeyLocks {
   async hold<T>(drive: DriveApi, path: Buffer, isConditional: boolean, write: () => Promise<T>): Promise<T> {
     const name = path.toString('latin1')
     const queue = this.#waiting.get(name)
-    if (queue) await new Promise<void>((resolve) => { queue.push(resolve) })
+    if (queue)
+      await new Promise<void>((resolve) => {
+        queue.push(resolve)
+      })
     else this.#waiting.set(name, [])
     try {
       const locks = isConditional ? quorumLocksOf(drive) : null
@@ -43,7 +46,7 @@ async function holdOnAllDevices<T>(locks: FileLocks, path: Buffer, write: () => 
   const owner = randomBytes(8).toString('hex')
   try {
     const request = { ino: ROOT_INO, owner, isFlock: false, start, end: start + 1, pid: 0 }
-    if (await locks.lock(request, 'write', true) !== '') {
+    if ((await locks.lock(request, 'write', true)) !== '') {
       throw new S3Error('ServiceUnavailable', 'the quorum of the drive did not grant the lock for a conditional write')
     }
     return await write()

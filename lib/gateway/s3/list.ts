@@ -16,11 +16,22 @@ import { isAwaited } from './ways.js'
 const MAX_KEYS = 1000
 const STEPS_A_TURN = 10_000
 
-interface Asked { prefix: string; delimiter: string; after: string; limit: number }
+interface Asked {
+  prefix: string
+  delimiter: string
+  after: string
+  limit: number
+}
 /** `next`: the key behind which the next page begins; undefined on the last page. */
-interface Page { items: Step[]; next: string | undefined }
+interface Page {
+  items: Step[]
+  next: string | undefined
+}
 /** `shown` encodes a key for the response, and `encoding` is the element that says how. */
-interface KeyFormat { shown(key: string): string; encoding: string }
+interface KeyFormat {
+  shown(key: string): string
+  encoding: string
+}
 
 export async function listObjects(call: Call, bucket: string): Promise<FastifyReply> {
   const { query } = call
@@ -29,14 +40,16 @@ export async function listObjects(call: Call, bucket: string): Promise<FastifyRe
   const { shown } = keyFormatOf(query)
   const token = query.get('continuation-token')
   const startAfter = query.get('start-after')
-  const asked = askedIn(call, token ? fromToken(token) : startAfter ?? query.get('marker') ?? '')
+  const asked = askedIn(call, token ? fromToken(token) : (startAfter ?? query.get('marker') ?? ''))
   const page = await pageOf(call, bucket, asked)
   const { items, next } = page
-  const position = type === '1'
-    ? element('Marker', shown(asked.after)) + (next === undefined ? '' : element('NextMarker', shown(next)))
-    : element('KeyCount', items.length) + (token === undefined ? '' : element('ContinuationToken', textOf(token)))
-      + (startAfter === undefined ? '' : element('StartAfter', shown(startAfter)))
-      + (next === undefined ? '' : element('NextContinuationToken', toToken(next)))
+  const position =
+    type === '1'
+      ? element('Marker', shown(asked.after)) + (next === undefined ? '' : element('NextMarker', shown(next)))
+      : element('KeyCount', items.length) +
+        (token === undefined ? '' : element('ContinuationToken', textOf(token))) +
+        (startAfter === undefined ? '' : element('StartAfter', shown(startAfter))) +
+        (next === undefined ? '' : element('NextContinuationToken', toToken(next)))
   const owner = type === '1' || query.get('fetch-owner') === 'true' ? OWNER : ''
   const entry = (fields: string): string => `<Contents>${fields}${owner}</Contents>`
   return sendXml(call, 'ListBucketResult', listingOf(call, bucket, asked, page, position, entry))
@@ -50,9 +63,11 @@ export async function listObjectVersions(call: Call, bucket: string): Promise<Fa
   checkVersion(version)
   const asked = askedIn(call, query.get('key-marker') ?? '')
   const page = await pageOf(call, bucket, asked)
-  const position = element('KeyMarker', shown(asked.after)) + element('VersionIdMarker', version)
-    + (page.next === undefined ? '' : element('NextKeyMarker', shown(page.next)))
-    + (page.next === undefined ? '' : element('NextVersionIdMarker', 'null'))
+  const position =
+    element('KeyMarker', shown(asked.after)) +
+    element('VersionIdMarker', version) +
+    (page.next === undefined ? '' : element('NextKeyMarker', shown(page.next))) +
+    (page.next === undefined ? '' : element('NextVersionIdMarker', 'null'))
   const entry = (fields: string): string =>
     `<Version>${fields}<VersionId>null</VersionId><IsLatest>true</IsLatest>${OWNER}</Version>`
   return sendXml(call, 'ListVersionsResult', listingOf(call, bucket, asked, page, position, entry))
@@ -65,7 +80,11 @@ function askedIn({ query }: Call, after: string): Asked {
 
 /** `position`: the elements that say where the page lies. `entry` wraps the elements that describe one object. */
 function listingOf(
-  call: Call, bucket: string, { prefix, delimiter, limit }: Asked, { items, next }: Page, position: string,
+  call: Call,
+  bucket: string,
+  { prefix, delimiter, limit }: Asked,
+  { items, next }: Page,
+  position: string,
   entry: (fields: string) => string,
 ): string {
   const drive = treeOf(call.gateway)
@@ -78,14 +97,31 @@ function listingOf(
       continue
     }
     const object = describe(drive, inode)
-    const { stats, etag, note: { checksum } } = object
-    entries += entry(element('Key', shown(key)) + element('LastModified', timeText(stats.mtimeMs))
-      + element('ETag', `"${etag}"`) + (checksum ? planElements({ ...checksum, type: checksumTypeOf(checksum) }) : '')
-      + element('Size', sizeOf(object)) + '<StorageClass>STANDARD</StorageClass>')
+    const {
+      stats,
+      etag,
+      note: { checksum },
+    } = object
+    entries += entry(
+      element('Key', shown(key)) +
+        element('LastModified', timeText(stats.mtimeMs)) +
+        element('ETag', `"${etag}"`) +
+        (checksum ? planElements({ ...checksum, type: checksumTypeOf(checksum) }) : '') +
+        element('Size', sizeOf(object)) +
+        '<StorageClass>STANDARD</StorageClass>',
+    )
   }
-  return element('Name', textOf(bucket)) + element('Prefix', shown(prefix)) + position + element('MaxKeys', limit)
-    + (delimiter === '' ? '' : element('Delimiter', shown(delimiter))) + encoding
-    + element('IsTruncated', next !== undefined) + entries + prefixes
+  return (
+    element('Name', textOf(bucket)) +
+    element('Prefix', shown(prefix)) +
+    position +
+    element('MaxKeys', limit) +
+    (delimiter === '' ? '' : element('Delimiter', shown(delimiter))) +
+    encoding +
+    element('IsTruncated', next !== undefined) +
+    entries +
+    prefixes
+  )
 }
 
 /** The prefix of all keys that the token of a call may see in a bucket. */
@@ -112,7 +148,9 @@ async function pageOf(call: Call, bucket: string, { prefix, delimiter, after, li
   // With the usual delimiter a folder need not be looked into. One on the way to what the token is for has to be.
   const isWhole = (key: string): boolean => delimiter === '/' && key.length > prefix.length && key.startsWith(ownPrefix)
   const wanted = {
-    prefix: prefix.length > ownPrefix.length ? prefix : ownPrefix, after, isWhole,
+    prefix: prefix.length > ownPrefix.length ? prefix : ownPrefix,
+    after,
+    isWhole,
     isAwaited: (key: string): boolean => isAwaited(bucket, key),
   }
   for await (const step of walk(drive, gateway.folders, dir, '', wanted)) {

@@ -26,14 +26,18 @@ export async function createUpload(call: Call, bucket: string, key: string): Pro
   checkIsThere(call, bucket)
   if (key.endsWith('/')) throw folderWithContent()
   checkConditionsEarly(call, path)
-  const algorithm = algorithmIn(headers, 'x-amz-checksum-algorithm')
-    ?? algorithmIn(headers, 'x-amz-sdk-checksum-algorithm')
+  const algorithm =
+    algorithmIn(headers, 'x-amz-checksum-algorithm') ?? algorithmIn(headers, 'x-amz-sdk-checksum-algorithm')
   const type = headers['x-amz-checksum-type']?.toString()
   if (type && !algorithm) throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm')
   const checksum = algorithm && planFor(algorithm, type)
   const conditions = Object.fromEntries(Object.entries(headers).filter(([name]) => CONDITIONS.includes(name)))
   const { id } = await call.gateway.uploads.begin({
-    bucket, key, headers: headersToKeep(headers), conditions, ...(checksum && { checksum }),
+    bucket,
+    key,
+    headers: headersToKeep(headers),
+    conditions,
+    ...(checksum && { checksum }),
   })
   if (checksum) {
     reply.header('x-amz-checksum-algorithm', checksum.algorithm.toUpperCase())
@@ -79,10 +83,15 @@ export async function copyPart(call: Call, bucket: string, key: string): Promise
   // No client can know the MD5 of a part that it did not send.
   const etag = createHash('md5').update(`${source.etag} ${offset} ${length}`).digest('hex')
   await storeClone(
-    drive, path, { etag }, (file) => cloneSource(call, source, file, offset, length), (file) => file.place('replace'))
+    drive,
+    path,
+    { etag },
+    (file) => cloneSource(call, source, file, offset, length),
+    (file) => file.place('replace'),
+  )
   await drive.syncNames()
   const algorithm = upload.checksum?.algorithm
-  const checksum = algorithm && await checksumOfFile(drive, path, algorithm, () => isCancelled(call))
+  const checksum = algorithm && (await checksumOfFile(drive, path, algorithm, () => isCancelled(call)))
   if (checksum) await call.gateway.uploads.keepChecksum(path, etag, checksum)
   const content = element('LastModified', timeText(Date.now())) + element('ETag', `"${etag}"`)
   return sendXml(call, 'CopyPartResult', content + checksumElement(checksum))
@@ -113,22 +122,39 @@ export async function listParts(call: Call, bucket: string, key: string): Promis
   const limit = Math.min(MAX_LISTED, numberIn(query, 'max-parts', MAX_LISTED))
   const rest = (await gateway.uploads.parts(upload.id)).filter(({ number }) => number > after)
   const page = rest.slice(0, limit)
-  const parts = page.map(({ number, etag, size, mtimeMs, checksum }) => '<Part>' + element('PartNumber', number)
-    + element('LastModified', timeText(mtimeMs)) + element('ETag', `"${etag}"`) + element('Size', size)
-    + `${checksumElement(checksum)}</Part>`)
-  return sendXml(call, 'ListPartsResult', element('Bucket', textOf(bucket)) + element('Key', shown(key)) + encoding
-    + element('UploadId', upload.id) + element('PartNumberMarker', after)
-    + element('NextPartNumberMarker', page.at(-1)?.number ?? after) + element('MaxParts', limit)
-    + element('IsTruncated', rest.length > page.length) + OWNERSHIP + planElements(upload.checksum)
-    + parts.join(''))
+  const parts = page.map(
+    ({ number, etag, size, mtimeMs, checksum }) =>
+      '<Part>' +
+      element('PartNumber', number) +
+      element('LastModified', timeText(mtimeMs)) +
+      element('ETag', `"${etag}"`) +
+      element('Size', size) +
+      `${checksumElement(checksum)}</Part>`,
+  )
+  return sendXml(
+    call,
+    'ListPartsResult',
+    element('Bucket', textOf(bucket)) +
+      element('Key', shown(key)) +
+      encoding +
+      element('UploadId', upload.id) +
+      element('PartNumberMarker', after) +
+      element('NextPartNumberMarker', page.at(-1)?.number ?? after) +
+      element('MaxParts', limit) +
+      element('IsTruncated', rest.length > page.length) +
+      OWNERSHIP +
+      planElements(upload.checksum) +
+      parts.join(''),
+  )
 }
 
 export async function listUploads(call: Call, bucket: string): Promise<FastifyReply> {
   const { gateway, query } = call
   checkIsThere(call, bucket)
   const { shown, encoding } = keyFormatOf(query)
-  const [prefix, delimiter, keyMarker, idMarker] = ['prefix', 'delimiter', 'key-marker', 'upload-id-marker']
-    .map((name) => query.get(name) ?? '')
+  const [prefix, delimiter, keyMarker, idMarker] = ['prefix', 'delimiter', 'key-marker', 'upload-id-marker'].map(
+    (name) => query.get(name) ?? '',
+  )
   const limit = Math.min(MAX_LISTED, numberIn(query, 'max-uploads', MAX_LISTED))
   const ownPrefix = ownPrefixOf(call, bucket)
   const entries: { key: string; upload?: Upload }[] = []
@@ -144,15 +170,31 @@ export async function listUploads(call: Call, bucket: string): Promise<FastifyRe
   const rest = marked >= 0 ? entries.slice(marked + 1) : entries.filter(({ key }) => key > keyMarker)
   const page = rest.slice(0, limit)
   const last = rest.length > page.length ? page.at(-1) : undefined
-  const uploads = page.map(({ upload }) => (upload ? `<Upload>${element('Key', shown(upload.key))}`
-    + element('UploadId', upload.id) + OWNERSHIP + element('Initiated', timeText(upload.startedMs))
-    + `${planElements(upload.checksum)}</Upload>` : ''))
-  const groups = page.filter(({ upload }) => !upload)
+  const uploads = page.map(({ upload }) =>
+    upload
+      ? `<Upload>${element('Key', shown(upload.key))}` +
+        element('UploadId', upload.id) +
+        OWNERSHIP +
+        element('Initiated', timeText(upload.startedMs)) +
+        `${planElements(upload.checksum)}</Upload>`
+      : '',
+  )
+  const groups = page
+    .filter(({ upload }) => !upload)
     .map(({ key }) => `<CommonPrefixes>${element('Prefix', shown(key))}</CommonPrefixes>`)
-  return sendXml(call, 'ListMultipartUploadsResult', element('Bucket', textOf(bucket))
-    + element('KeyMarker', shown(keyMarker)) + element('UploadIdMarker', idMarker)
-    + (last ? element('NextKeyMarker', shown(last.key)) + element('NextUploadIdMarker', last.upload?.id ?? '') : '')
-    + element('Prefix', shown(prefix)) + (delimiter === '' ? '' : element('Delimiter', shown(delimiter)))
-    + element('MaxUploads', limit) + encoding + element('IsTruncated', last !== undefined)
-    + uploads.join('') + groups.join(''))
+  return sendXml(
+    call,
+    'ListMultipartUploadsResult',
+    element('Bucket', textOf(bucket)) +
+      element('KeyMarker', shown(keyMarker)) +
+      element('UploadIdMarker', idMarker) +
+      (last ? element('NextKeyMarker', shown(last.key)) + element('NextUploadIdMarker', last.upload?.id ?? '') : '') +
+      element('Prefix', shown(prefix)) +
+      (delimiter === '' ? '' : element('Delimiter', shown(delimiter))) +
+      element('MaxUploads', limit) +
+      encoding +
+      element('IsTruncated', last !== undefined) +
+      uploads.join('') +
+      groups.join(''),
+  )
 }

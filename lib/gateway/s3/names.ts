@@ -35,7 +35,8 @@ export function split(text: string): Target {
   const key = slash < 0 ? '' : text.slice(slash + 1)
   if (bucket === '' && key !== '') throw new S3Error('InvalidBucketName', 'the name of the bucket is empty')
   // What begins with a dot is for programs of this machine.
-  if (bucket.startsWith('.') || bucket.includes('\0')) throw new S3Error('InvalidBucketName', 'the name of a bucket does not begin with a dot')
+  if (bucket.startsWith('.') || bucket.includes('\0'))
+    throw new S3Error('InvalidBucketName', 'the name of a bucket does not begin with a dot')
   return { bucket: bucket || undefined, key: key || undefined }
 }
 
@@ -50,13 +51,21 @@ export function pathOf(bucket: string, key = ''): Buffer {
   if (key.length > MAX_KEY_BYTES) throw new S3Error('KeyTooLongError', `a key has at most ${MAX_KEY_BYTES} bytes`)
   const names = key.replace(/\/$/, '').split('/')
   if (key !== '' && names.some((name) => name === '' || name === '.' || name === '..' || name.includes('\0'))) {
-    throw new S3Error('InvalidArgument', 'this key cannot be the path of a file: no part between its slashes may be empty, . or ..')
+    throw new S3Error(
+      'InvalidArgument',
+      'this key cannot be the path of a file: no part between its slashes may be empty, . or ..',
+    )
   }
-  if (names.some((name) => name.length > MAX_NAME_BYTES)) throw new S3Error('KeyTooLongError', `a part of a key between two slashes has at most ${MAX_NAME_BYTES} bytes`)
+  if (names.some((name) => name.length > MAX_NAME_BYTES))
+    throw new S3Error('KeyTooLongError', `a part of a key between two slashes has at most ${MAX_NAME_BYTES} bytes`)
   return Buffer.from(key === '' ? `/${bucket}` : `/${bucket}/${names.join('/')}`, 'latin1')
 }
 
 /** For people and XML. */
-export function textOf(latin1: string): string { return Buffer.from(latin1, 'latin1').toString() }
+export function textOf(latin1: string): string {
+  return Buffer.from(latin1, 'latin1').toString()
+}
 
-export function latin1Of(text: string): string { return Buffer.from(text).toString('latin1') }
+export function latin1Of(text: string): string {
+  return Buffer.from(text).toString('latin1')
+}

@@ -34,7 +34,12 @@ export interface Note {
 type Stamp = [inode: string, contentVersion: number]
 
 /** A file or folder as S3 sees it. `etag` has no quotes. */
-export interface Described { inode: Inode; stats: Stats; note: Note; etag: string }
+export interface Described {
+  inode: Inode
+  stats: Stats
+  note: Note
+  etag: string
+}
 
 export const NOTE = Buffer.from('user.s3')
 export const FOLDER_TYPE = 'application/x-directory'
@@ -49,7 +54,9 @@ const METADATA = /^x-amz-meta-[\w.~!#$&'*+^`|%-]*$/
 const MAX_METADATA_BYTES = 2048
 const MAX_HEADER_BYTES = 8192
 
-export function encodeNote(note: Note): Buffer { return Buffer.from(JSON.stringify(note)) }
+export function encodeNote(note: Note): Buffer {
+  return Buffer.from(JSON.stringify(note))
+}
 
 /** Any program can write the attribute, so fields that are not well-formed are dropped. */
 function decodeNote(value: Buffer | undefined): Note {
@@ -70,7 +77,9 @@ function decodeNote(value: Buffer | undefined): Note {
 }
 
 /** The note as it is stored, whether or not it still describes the content. */
-export function noteAt({ tree }: PathApi, inode: Inode): Note { return decodeNote(tree.getXattr(inode, NOTE)) }
+export function noteAt({ tree }: PathApi, inode: Inode): Note {
+  return decodeNote(tree.getXattr(inode, NOTE))
+}
 
 /**
  * Identifies the content of a file on every device, even if an editor keeps its size and modification time. The high
@@ -91,7 +100,9 @@ export function describe(drive: PathApi, inode: Inode, stats = statsOf(inode)): 
   // A note without a size was written by hand, and is not tied to any content.
   const headers = Object.fromEntries(kept.filter(([name]) => note.size === undefined || PRESENTATION.includes(name)))
   // The suffix tells clients that this is not an MD5 of the content.
-  const etag = `${createHash('md5').update(etagOf({ ...stats, ino: stats.ino % INO_HIGH })).digest('hex')}-1`
+  const etag = `${createHash('md5')
+    .update(etagOf({ ...stats, ino: stats.ino % INO_HIGH }))
+    .digest('hex')}-1`
   return { inode, stats, note: { headers }, etag }
 }
 
@@ -117,14 +128,20 @@ export function headersToKeep(headers: IncomingHttpHeaders): Record<string, stri
     kept[name] = text
   }
   if (metadataBytes > MAX_METADATA_BYTES || otherBytes > MAX_HEADER_BYTES) {
-    throw new S3Error('MetadataTooLarge',
-      `an object can have ${MAX_METADATA_BYTES} bytes of metadata and ${MAX_HEADER_BYTES} bytes of other headers`)
+    throw new S3Error(
+      'MetadataTooLarge',
+      `an object can have ${MAX_METADATA_BYTES} bytes of metadata and ${MAX_HEADER_BYTES} bytes of other headers`,
+    )
   }
   return kept
 }
 
 function withoutChunked(encodings: string): string {
-  return encodings.split(',').filter((one) => one.trim() !== 'aws-chunked').join(',').trim()
+  return encodings
+    .split(',')
+    .filter((one) => one.trim() !== 'aws-chunked')
+    .join(',')
+    .trim()
 }
 
 export function isHeaderValue(value: unknown): value is string {

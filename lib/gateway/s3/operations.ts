@@ -4,9 +4,7 @@
  * https://docs.aws.amazon.com/AmazonS3/latest/API/API_Operations_Amazon_Simple_Storage_Service.html
  */
 import type { FastifyReply } from 'fastify'
-import {
-  createBucket, deleteBucket, getBucketSetting, headBucket, listBuckets, OWNER_ID, SETTINGS,
-} from './buckets.js'
+import { createBucket, deleteBucket, getBucketSetting, headBucket, listBuckets, OWNER_ID, SETTINGS } from './buckets.js'
 import { checkVersion, type Call } from './call.js'
 import { completeUpload } from './complete-upload.js'
 import { CONDITIONS } from './conditions.js'
@@ -48,26 +46,41 @@ const ON_SERVICE: readonly Operation[] = [
 ]
 
 const ON_BUCKET: readonly Operation[] = [
-  ...SETTINGS.map((name): Operation => (
-    { method: 'GET', subresource: name, run: (call, bucket) => getBucketSetting(call, bucket, name) })),
+  ...SETTINGS.map((name): Operation => ({
+    method: 'GET',
+    subresource: name,
+    run: (call, bucket) => getBucketSetting(call, bucket, name),
+  })),
   { method: 'GET', subresource: 'cors', run: getBucketCors },
   { method: 'PUT', subresource: 'cors', headers: BODY, run: putBucketCors },
   { method: 'DELETE', subresource: 'cors', run: deleteBucketCors },
   { method: 'POST', subresource: 'delete', headers: BODY, run: deleteObjects },
   {
-    method: 'GET', subresource: 'uploads', run: listUploads,
+    method: 'GET',
+    subresource: 'uploads',
+    run: listUploads,
     parameters: [...LISTING, 'max-uploads', 'key-marker', 'upload-id-marker'],
   },
   {
-    method: 'GET', subresource: 'versions', run: listObjectVersions,
+    method: 'GET',
+    subresource: 'versions',
+    run: listObjectVersions,
     parameters: [...LISTING, 'max-keys', 'key-marker', 'version-id-marker'],
   },
   {
-    method: 'GET', run: listObjects,
+    method: 'GET',
+    run: listObjects,
     parameters: [
-      ...LISTING, 'max-keys', 'list-type', 'marker', 'start-after', 'continuation-token', 'fetch-owner',
+      ...LISTING,
+      'max-keys',
+      'list-type',
+      'marker',
+      'start-after',
+      'continuation-token',
+      'fetch-owner',
       // Extensions of Ceph and MinIO. Their clients expect other servers to answer with a plain listing.
-      'allow-unordered', 'metadata',
+      'allow-unordered',
+      'metadata',
     ],
   },
   { method: 'HEAD', run: headBucket },
@@ -79,24 +92,37 @@ const ON_OBJECT: readonly Operation[] = [
   { method: 'GET', subresource: 'tagging', parameters: ['versionId'], run: getObjectTagging },
   { method: 'GET', subresource: 'acl', parameters: ['versionId'], run: getObjectAcl },
   {
-    method: 'GET', subresource: 'attributes', parameters: ['versionId'], run: getObjectAttributes,
+    method: 'GET',
+    subresource: 'attributes',
+    parameters: ['versionId'],
+    run: getObjectAttributes,
     headers: ['x-amz-object-attributes', 'x-amz-max-parts', 'x-amz-part-number-marker'],
   },
   {
-    method: 'POST', subresource: 'uploads', run: createUpload,
+    method: 'POST',
+    subresource: 'uploads',
+    run: createUpload,
     headers: [...WRITE, 'x-amz-checksum-algorithm', 'x-amz-sdk-checksum-algorithm', 'x-amz-checksum-type'],
   },
   {
-    method: 'PUT', subresource: 'uploadId', isCopy: true, parameters: ['partNumber'], run: copyPart,
+    method: 'PUT',
+    subresource: 'uploadId',
+    isCopy: true,
+    parameters: ['partNumber'],
+    run: copyPart,
     headers: [...SOURCE, 'x-amz-copy-source-range'],
   },
   { method: 'PUT', subresource: 'uploadId', parameters: ['partNumber'], headers: [...BODY, ...WRITE], run: uploadPart },
   {
-    method: 'POST', subresource: 'uploadId', run: completeUpload,
+    method: 'POST',
+    subresource: 'uploadId',
+    run: completeUpload,
     headers: [...SUMS, ...WRITE, 'x-amz-checksum-algorithm', 'x-amz-checksum-type', 'x-amz-mp-object-size'],
   },
   {
-    method: 'GET', subresource: 'uploadId', run: listParts,
+    method: 'GET',
+    subresource: 'uploadId',
+    run: listParts,
     parameters: ['max-parts', 'part-number-marker', 'encoding-type'],
   },
   { method: 'DELETE', subresource: 'uploadId', headers: ['x-amz-if-match-initiated-time'], run: abortUpload },
@@ -109,44 +135,53 @@ const ON_OBJECT: readonly Operation[] = [
 
 const ANY = /^/
 /** Headers that any request may have, with the values that ask for nothing the gateway does not do anyway. */
-const HARMLESS = new Map(Object.entries({
-  'x-amz-date': ANY,
-  'x-amz-content-sha256': ANY,
-  'x-amz-decoded-content-length': ANY,
-  'x-amz-security-token': ANY,
-  'x-amz-user-agent': ANY,
-  'x-amz-api-version': ANY,
-  // An offer to accept a trailing MD5, from the SDK for Java.
-  'x-amz-te': ANY,
-  'x-amz-request-payer': ANY,
-  'x-amz-storage-class': ANY,
-  'x-amz-bypass-governance-retention': ANY,
-  'x-amz-optional-object-attributes': /^(RestoreStatus)?$/,
-  'x-amz-checksum-mode': /^ENABLED$/i,
-  'x-amz-checksum-type': /^FULL_OBJECT$/i,
-  'x-amz-acl': /^(private|bucket-owner-read|bucket-owner-full-control)?$/,
-  'x-amz-object-ownership': /^(BucketOwnerEnforced|BucketOwnerPreferred|ObjectWriter)$/,
-  // All content of a drive is encrypted.
-  'x-amz-server-side-encryption': /^(AES256)?$/,
-  'x-amz-server-side-encryption-bucket-key-enabled': /^false$/i,
-  'x-amz-metadata-directive': /^(COPY|REPLACE)$/i,
-  'x-amz-tagging-directive': /^(COPY|REPLACE)$/i,
-  'x-amz-tagging': /^$/,
-  'x-amz-object-lock-legal-hold': /^OFF$/,
-  'x-amz-bucket-object-lock-enabled': /^false$/i,
-  'x-amz-bucket-namespace': /^global$/,
-}))
+const HARMLESS = new Map(
+  Object.entries({
+    'x-amz-date': ANY,
+    'x-amz-content-sha256': ANY,
+    'x-amz-decoded-content-length': ANY,
+    'x-amz-security-token': ANY,
+    'x-amz-user-agent': ANY,
+    'x-amz-api-version': ANY,
+    // An offer to accept a trailing MD5, from the SDK for Java.
+    'x-amz-te': ANY,
+    'x-amz-request-payer': ANY,
+    'x-amz-storage-class': ANY,
+    'x-amz-bypass-governance-retention': ANY,
+    'x-amz-optional-object-attributes': /^(RestoreStatus)?$/,
+    'x-amz-checksum-mode': /^ENABLED$/i,
+    'x-amz-checksum-type': /^FULL_OBJECT$/i,
+    'x-amz-acl': /^(private|bucket-owner-read|bucket-owner-full-control)?$/,
+    'x-amz-object-ownership': /^(BucketOwnerEnforced|BucketOwnerPreferred|ObjectWriter)$/,
+    // All content of a drive is encrypted.
+    'x-amz-server-side-encryption': /^(AES256)?$/,
+    'x-amz-server-side-encryption-bucket-key-enabled': /^false$/i,
+    'x-amz-metadata-directive': /^(COPY|REPLACE)$/i,
+    'x-amz-tagging-directive': /^(COPY|REPLACE)$/i,
+    'x-amz-tagging': /^$/,
+    'x-amz-object-lock-legal-hold': /^OFF$/,
+    'x-amz-bucket-object-lock-enabled': /^false$/i,
+    'x-amz-bucket-namespace': /^global$/,
+  }),
+)
 const OWNER_HEADERS = ['x-amz-expected-bucket-owner', 'x-amz-source-expected-bucket-owner']
 /** Headers of HTTP that limit a write. */
 const LIMITING = [...WRITE, 'content-range']
 
 /** The operation that a request asks for. NotImplemented if any part of the request would be ignored. */
 export function operationFor(call: Call, { bucket, key }: Target): Pick<Operation, 'run'> {
-  const { request: { method }, query, headers } = call
+  const {
+    request: { method },
+    query,
+    headers,
+  } = call
   const operations = bucket === undefined ? ON_SERVICE : key === undefined ? ON_BUCKET : ON_OBJECT
-  const operation = operations.find((one) => one.method === method
-    && (one.subresource === undefined || query.has(one.subresource))
-    && (!one.isCopy || headers['x-amz-copy-source'] !== undefined))
+  const operation = operations.find(
+    (one) =>
+      one.method === method &&
+      (one.subresource === undefined || query.has(one.subresource)) &&
+      (!one.isCopy || headers['x-amz-copy-source'] !== undefined),
+  )
   if (!operation) {
     if (bucket === undefined) throw new S3Error('MethodNotAllowed', 'only GET, which lists buckets, is allowed here')
     throw new S3Error('NotImplemented', 'POST is supported only for multipart uploads and DeleteObjects')

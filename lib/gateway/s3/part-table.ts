@@ -10,7 +10,11 @@ import type { PathApi } from '../../vfs/path-api.js'
 import type { StoredChecksum } from './checksums.js'
 import type { Described } from './notes.js'
 
-export interface ObjectPart { offset: number; size: number; checksum: StoredChecksum | undefined }
+export interface ObjectPart {
+  offset: number
+  size: number
+  checksum: StoredChecksum | undefined
+}
 
 export const PART_TABLE = Buffer.from('user.s3.parts')
 const SIZE_BYTES = 6

@@ -25,7 +25,8 @@ export async function putObject(call: Call, bucket: string, key: string): Promis
   }
   checkConditionsEarly(call, path)
   const { etag, checksum } = await onTheWay(treeOf(call.gateway), drive, bucket, key, () =>
-    storeBody(call, path, note, (file, whole) => placeObject(call, path, file, whole)))
+    storeBody(call, path, note, (file, whole) => placeObject(call, path, file, whole)),
+  )
   await settle(call.gateway.host.drive, 'names')
   if (checksum) reply.headers(checksumHeaders(checksum))
   return reply.header('etag', `"${etag}"`).send()
@@ -37,19 +38,21 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
   const path = pathOf(bucket, key)
   const drive = driveFor(call, bucket, path)
   const tree = treeOf(gateway)
-  await onTheWay(tree, drive, bucket, key, () => gateway.keyLocks.hold(tree, path, isConditional(headers), async () => {
-    const there = objectAt(tree, path, true)
-    checkConditions(headers, there)
-    try {
-      if (!there) await drive.mkdir(path)
-    } catch (error) {
-      if (!isDfsError(error, 'EEXIST')) throw error
-      if (!objectAt(tree, path, true)) throw new S3Error('InvalidRequest', 'this key is an object, and not a folder')
-    }
-    // A folder that was created on a mount does not become one that S3 may remove.
-    const isOwn = !there || there.note.folder !== undefined
-    await drive.setXattr(path, NOTE, encodeNote({ ...(isOwn && { folder: 'object' }), headers: kept }))
-  }))
+  await onTheWay(tree, drive, bucket, key, () =>
+    gateway.keyLocks.hold(tree, path, isConditional(headers), async () => {
+      const there = objectAt(tree, path, true)
+      checkConditions(headers, there)
+      try {
+        if (!there) await drive.mkdir(path)
+      } catch (error) {
+        if (!isDfsError(error, 'EEXIST')) throw error
+        if (!objectAt(tree, path, true)) throw new S3Error('InvalidRequest', 'this key is an object, and not a folder')
+      }
+      // A folder that was created on a mount does not become one that S3 may remove.
+      const isOwn = !there || there.note.folder !== undefined
+      await drive.setXattr(path, NOTE, encodeNote({ ...(isOwn && { folder: 'object' }), headers: kept }))
+    }),
+  )
   await settle(gateway.host.drive, 'names')
 }
 

@@ -6,7 +6,14 @@ import { randomUUID } from 'node:crypto'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { isReading } from '../guard.js'
 import {
-  checkTokens, goOn, leaveBody, listen, makeGateway, sentUrlOf, type Listening, type ListenOptions,
+  checkTokens,
+  goOn,
+  leaveBody,
+  listen,
+  makeGateway,
+  sentUrlOf,
+  type Listening,
+  type ListenOptions,
 } from '../listener.js'
 import { TokenBook } from '../tokens.js'
 import { authorize, type Signed } from './authorize.js'
@@ -35,7 +42,11 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
   treeOf({ host })
   const app = await makeGateway(options)
   const gateway: Gateway = {
-    host, site: app.site, folders: new Folders(), digests: new Digests(), uploads: new Uploads(host, onFault),
+    host,
+    site: app.site,
+    folders: new Folders(),
+    digests: new Digests(),
+    uploads: new Uploads(host, onFault),
     keyLocks: new KeyLocks(),
   }
   const tokens = new TokenBook(access)
@@ -69,7 +80,9 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
     void refuse(new S3Error('MethodNotAllowed', `S3 has no method ${request.method}`), request, reply)
   })
   app.route({
-    method: ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS'], url: '/', handler: async (request, reply) => {
+    method: ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS'],
+    url: '/',
+    handler: async (request, reply) => {
       await host.ready?.()
       return answer(gateway, tokens, names, request, reply)
     },
@@ -90,7 +103,11 @@ function refuse(error: S3Error, request: FastifyRequest, reply: FastifyReply): F
 }
 
 function answer(
-  gateway: Gateway, tokens: TokenBook, names: readonly string[], request: FastifyRequest, reply: FastifyReply,
+  gateway: Gateway,
+  tokens: TokenBook,
+  names: readonly string[],
+  request: FastifyRequest,
+  reply: FastifyReply,
 ): FastifyReply | Promise<FastifyReply> {
   const { site } = gateway
   const { method, headers } = request

@@ -22,18 +22,28 @@ type Finish<T> = (file: Composed, note: Note) => Promise<T>
  * checksum: the one by `algorithm` if that is given, otherwise the one that the client sent.
  */
 export async function storeBody(
-  { request, headers, signed, gateway }: Call, path: Buffer, note: Note, finish: Finish<unknown>, algorithm?: Checksum,
+  { request, headers, signed, gateway }: Call,
+  path: Buffer,
+  note: Note,
+  finish: Finish<unknown>,
+  algorithm?: Checksum,
 ): Promise<{ etag: string; checksum: StoredChecksum | undefined }> {
   const body = bodyOf(bodyParts(request.raw), headers, signed, algorithm)
   const digest = gateway.digests.begin(body.algorithms, body.size ?? 0)
   try {
-    return await compose(treeOf(gateway), path, body.stream, (block) => digest.update(block), async (file, size) => {
-      const sums = await digest.end()
-      const checksum = body.check(size, sums)
-      const etag = sums.md5!.toString('hex')
-      await finish(file, await annotate(file, { ...note, etag, ...(checksum && { checksum }) }))
-      return { etag, checksum }
-    })
+    return await compose(
+      treeOf(gateway),
+      path,
+      body.stream,
+      (block) => digest.update(block),
+      async (file, size) => {
+        const sums = await digest.end()
+        const checksum = body.check(size, sums)
+        const etag = sums.md5!.toString('hex')
+        await finish(file, await annotate(file, { ...note, etag, ...(checksum && { checksum }) }))
+        return { etag, checksum }
+      },
+    )
   } finally {
     digest.giveUp()
   }
@@ -41,7 +51,11 @@ export async function storeBody(
 
 /** Builds a file for `path` from what `fill` puts into it. */
 export async function storeClone<T>(
-  drive: PathApi & DriveApi, path: Buffer, note: Note, fill: (file: UnnamedFile) => Promise<void>, finish: Finish<T>,
+  drive: PathApi & DriveApi,
+  path: Buffer,
+  note: Note,
+  fill: (file: UnnamedFile) => Promise<void>,
+  finish: Finish<T>,
 ): Promise<T> {
   const file = await drive.createUnnamed(path)
   try {
@@ -61,7 +75,10 @@ async function annotate(file: Composed, note: Note): Promise<Note> {
 
 /** Gives a complete file its key, if the conditions of the request hold at that moment. */
 export function placeObject(
-  { gateway, headers }: Pick<Call, 'gateway' | 'headers'>, path: Buffer, file: Composed, note: Note,
+  { gateway, headers }: Pick<Call, 'gateway' | 'headers'>,
+  path: Buffer,
+  file: Composed,
+  note: Note,
 ): Promise<Stats> {
   const drive = treeOf(gateway)
   const hasConditions = isConditional(headers)

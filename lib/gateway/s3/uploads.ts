@@ -42,7 +42,10 @@ export interface Part {
   checksum: StoredChecksum | undefined
 }
 
-export interface Completed { etag: string; checksum: StoredChecksum | undefined }
+export interface Completed {
+  etag: string
+  checksum: StoredChecksum | undefined
+}
 
 const PREFIX = 's3-'
 const ID = /^[0-9a-f]{32}$/
@@ -66,16 +69,25 @@ export class Uploads {
     this.#alarm.every(SWEEP_MS, sweep)
   }
 
-  close(): void { this.#alarm.close() }
+  close(): void {
+    this.#alarm.close()
+  }
 
   async begin(wish: Omit<Upload, 'id' | 'startedMs'>): Promise<Upload> {
-    if ((await this.#ids()).length >= MAX_UPLOADS) throw new S3Error('SlowDown', `${MAX_UPLOADS} multipart uploads have begun and not ended; end some`)
+    if ((await this.#ids()).length >= MAX_UPLOADS)
+      throw new S3Error('SlowDown', `${MAX_UPLOADS} multipart uploads have begun and not ended; end some`)
     const drive = this.#host.drive
     const upload: Upload = { id: randomBytes(16).toString('hex'), ...wish, startedMs: Date.now() }
     await drive.mkdir(FOLDER, { recursive: true, mode: 0o700 })
     await drive.mkdir(folderOf(upload.id), { recursive: true, mode: 0o700 })
     // Whole from its first moment: others list uploads meanwhile.
-    await compose(drive, noteAt(upload.id), Readable.from([Buffer.from(JSON.stringify(upload))]), () => {}, (file) => file.place('create'))
+    await compose(
+      drive,
+      noteAt(upload.id),
+      Readable.from([Buffer.from(JSON.stringify(upload))]),
+      () => {},
+      (file) => file.place('create'),
+    )
     await drive.syncNames!()
     return upload
   }
@@ -83,12 +95,18 @@ export class Uploads {
   /** NoSuchUpload unless it is there, and for this key. */
   async find(id: string, bucket: string, key: string): Promise<Upload> {
     const upload = await this.#read(id)
-    if (upload?.bucket !== bucket || upload.key !== key) throw new S3Error('NoSuchUpload', 'there is no such upload, or not any more: it was completed, aborted, or silent for a week')
+    if (upload?.bucket !== bucket || upload.key !== key)
+      throw new S3Error(
+        'NoSuchUpload',
+        'there is no such upload, or not any more: it was completed, aborted, or silent for a week',
+      )
     return upload
   }
 
   /** Where a part is to be. */
-  pathOf(id: string, number: number): Buffer { return Buffer.from(`${folderOf(id)}/${String(number).padStart(5, '0')}`) }
+  pathOf(id: string, number: number): Buffer {
+    return Buffer.from(`${folderOf(id)}/${String(number).padStart(5, '0')}`)
+  }
 
   /** By their numbers. */
   async parts(id: string): Promise<Part[]> {
@@ -99,7 +117,11 @@ export class Uploads {
       const path = this.pathOf(id, number)
       const part = objectAt(treeOf({ host: this.#host }), path, false)
       if (!part) continue
-      const { etag, stats: { size, mtimeMs }, note: { checksum } } = part
+      const {
+        etag,
+        stats: { size, mtimeMs },
+        note: { checksum },
+      } = part
       parts.push({ number, path, etag, size, mtimeMs, checksum })
     }
     return parts.sort((a, b) => a.number - b.number)
@@ -114,7 +136,10 @@ export class Uploads {
 
   /** `work` creates the object, and then the parts are removed. NoSuchUpload as from `find`. */
   async complete(
-    id: string, bucket: string, key: string, work: (upload: Upload) => Promise<Completed>,
+    id: string,
+    bucket: string,
+    key: string,
+    work: (upload: Upload) => Promise<Completed>,
   ): Promise<Completed> {
     const upload = await this.find(id, bucket, key)
     if (this.#completing.has(id)) throw new S3Error('SlowDown', 'this upload is being completed')
@@ -148,7 +173,10 @@ export class Uploads {
   /** All that are under way in a bucket, in S3's order. */
   async list(bucket: string): Promise<Upload[]> {
     const uploads = await Promise.all((await this.#ids()).map(({ id }) => this.#read(id)))
-    return uploads.filter((one) => one?.bucket === bucket).map((one) => one!).sort((a, b) => (a.key === b.key ? a.startedMs - b.startedMs : a.key < b.key ? -1 : 1))
+    return uploads
+      .filter((one) => one?.bucket === bucket)
+      .map((one) => one!)
+      .sort((a, b) => (a.key === b.key ? a.startedMs - b.startedMs : a.key < b.key ? -1 : 1))
   }
 
   async #read(id: string): Promise<Upload | undefined> {
@@ -170,7 +198,8 @@ export class Uploads {
     try {
       for await (const { name, stats } of this.#host.drive.opendir(FOLDER)) {
         const text = name.toString()
-        if (text.startsWith(PREFIX) && ID.test(text.slice(PREFIX.length))) ids.push({ id: text.slice(PREFIX.length), changedMs: stats.mtimeMs })
+        if (text.startsWith(PREFIX) && ID.test(text.slice(PREFIX.length)))
+          ids.push({ id: text.slice(PREFIX.length), changedMs: stats.mtimeMs })
       }
     } catch (error) {
       if (!isDfsError(error, 'ENOENT')) throw error
@@ -181,7 +210,8 @@ export class Uploads {
   async #sweep(): Promise<void> {
     await this.#host.ready?.()
     try {
-      for (const { id, changedMs } of await this.#ids()) if (Date.now() - changedMs > EXPIRY_MS && !this.#completing.has(id)) await this.remove(id)
+      for (const { id, changedMs } of await this.#ids())
+        if (Date.now() - changedMs > EXPIRY_MS && !this.#completing.has(id)) await this.remove(id)
     } catch (error) {
       // Other nodes remove them.
       if (!isDfsError(error, 'EROFS') && !isDfsError(error, 'KEY_KIND')) throw error
@@ -189,9 +219,13 @@ export class Uploads {
   }
 }
 
-function folderOf(id: string): string { return `${FOLDER}/${PREFIX}${id}` }
+function folderOf(id: string): string {
+  return `${FOLDER}/${PREFIX}${id}`
+}
 
-function noteAt(id: string): string { return `${folderOf(id)}/note` }
+function noteAt(id: string): string {
+  return `${folderOf(id)}/note`
+}
 
 /** Of an object that came in parts: S3 hashes their hashes. */
 export function joinedEtag(parts: readonly Pick<Part, 'etag'>[]): string {
@@ -199,4 +233,3 @@ export function joinedEtag(parts: readonly Pick<Part, 'etag'>[]): string {
   for (const { etag } of parts) hash.update(etag.slice(0, 32), 'hex')
   return `${hash.digest('hex')}-${parts.length}`
 }
-

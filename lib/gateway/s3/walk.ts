@@ -55,7 +55,13 @@ export function objectAt(drive: PathApi, path: Buffer, isFolder: boolean): Descr
 }
 
 /** `base`: the key of `dir`, '' for the bucket. */
-export async function* walk(drive: PathApi, folders: Folders, dir: Inode, base: string, wanted: Wanted): AsyncGenerator<Step> {
+export async function* walk(
+  drive: PathApi,
+  folders: Folders,
+  dir: Inode,
+  base: string,
+  wanted: Wanted,
+): AsyncGenerator<Step> {
   const { prefix, after, isWhole } = wanted
   const folder = await folders.of(drive, dir)
   const { names } = folder
@@ -64,7 +70,11 @@ export async function* walk(drive: PathApi, folders: Folders, dir: Inode, base: 
   // What is before `start` is of interest only if it is a folder on the way there.
   const first = start.startsWith(base) ? start.slice(base.length) : ''
   const slash = first.indexOf('/')
-  for (let i = placeOf(folder, slash < 0 ? first : first.slice(0, slash + 1), (name) => find(name)?.isDir ?? false); i < names.length; i++) {
+  for (
+    let i = placeOf(folder, slash < 0 ? first : first.slice(0, slash + 1), (name) => find(name)?.isDir ?? false);
+    i < names.length;
+    i++
+  ) {
     const inode = find(names[i])
     // Other things are no objects.
     if (!inode?.isDir && !inode?.isFile) continue
@@ -78,9 +88,13 @@ export async function* walk(drive: PathApi, folders: Folders, dir: Inode, base: 
     if (!isFolder) {
       if (key > after) yield { key, inode, isWhole: false }
     } else if (isWithin && isWhole(key)) {
-      if (key > after || (after !== key && after.startsWith(key) && await isAnyBehind(drive, folders, inode, key, after))) yield { key, inode, isWhole: true }
+      if (
+        key > after ||
+        (after !== key && after.startsWith(key) && (await isAnyBehind(drive, folders, inode, key, after)))
+      )
+        yield { key, inode, isWhole: true }
     } else {
-      if (isWithin && key > after && await isObject(drive, folders, inode, wanted.isAwaited(key))) {
+      if (isWithin && key > after && (await isObject(drive, folders, inode, wanted.isAwaited(key)))) {
         yield { key, inode, isWhole: false }
       }
       if (key > after || after.startsWith(key)) yield* walk(drive, folders, inode, key, wanted)

@@ -15,7 +15,11 @@ const underWay = new Map<string, number>()
  * things up, and `drive`, which is confined to the bucket, to change them.
  */
 export async function onTheWay<T>(
-  tree: PathApi, drive: DriveApi, bucket: string, key: string, work: () => Promise<T>,
+  tree: PathApi,
+  drive: DriveApi,
+  bucket: string,
+  key: string,
+  work: () => Promise<T>,
 ): Promise<T> {
   const full = `${bucket}/${key}`
   underWay.set(full, (underWay.get(full) ?? 0) + 1)
@@ -74,6 +78,7 @@ export async function prune(tree: PathApi, drive: DriveApi, bucket: string, key:
 /** Of `a/b/c`: `a/` and `a/b/`. */
 function parentsOf(key: string): string[] {
   const parents: string[] = []
-  for (let at = key.indexOf('/'); at >= 0 && at < key.length - 1; at = key.indexOf('/', at + 1)) parents.push(key.slice(0, at + 1))
+  for (let at = key.indexOf('/'); at >= 0 && at < key.length - 1; at = key.indexOf('/', at + 1))
+    parents.push(key.slice(0, at + 1))
   return parents
 }

@@ -43,6 +43,9 @@ export async function checkUnambiguous(drive: DriveApi, request: FastifyRequest)
   if (removed === '' || removed === '/') return
   const top = pathIn(base.split('/', 2).join('/'))
   if (!(await lstatIfAny(drive, top))) return
-  throw fail('EINVAL', `the address is ambiguous, because ${top.toString()} exists in the drive; make the proxy `
-    + `send "X-Forwarded-Prefix: ${base}" if it removes that path, or "X-Forwarded-Prefix: /" if it does not`)
+  throw fail(
+    'EINVAL',
+    `the address is ambiguous, because ${top.toString()} exists in the drive; make the proxy ` +
+      `send "X-Forwarded-Prefix: ${base}" if it removes that path, or "X-Forwarded-Prefix: /" if it does not`,
+  )
 }

@@ -42,7 +42,13 @@ export class DavError extends Error {
   }
 }
 
-export async function callOf(host: Host, locks: Locks, scope: Scope, request: FastifyRequest, reply: FastifyReply): Promise<Call> {
+export async function callOf(
+  host: Host,
+  locks: Locks,
+  scope: Scope,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<Call> {
   const path = pathOf(request)
   const drive = scopedTo(host.drive, scope)
   const { base } = request.server.site
@@ -51,7 +57,9 @@ export async function callOf(host: Host, locks: Locks, scope: Scope, request: Fa
   return call
 }
 
-export function keyOf(path: Buffer): string { return path.toString('latin1') }
+export function keyOf(path: Buffer): string {
+  return path.toString('latin1')
+}
 
 /** The locks that cover a file, by whichever of its paths they were taken. */
 export function locksOn(locks: Locks, { path, entry, real }: Paths): Lock[] {
@@ -86,12 +94,13 @@ async function checkIf({ request, host, drive, locks, scope, path }: Call, token
     // A resource of another server has neither an ETag nor locks here (RFC 4918, 10.4.4).
     const at = resource === undefined ? path : pathAt(request, resource)
     if (at && !isAbove(scope, at)) await checkScope(host.drive, scope, at, { isItself: true })
-    const stats = at && await ifThere(shownStats(drive, at))
+    const stats = at && (await ifThere(shownStats(drive, at)))
     const held = new Set(at && locksOn(locks, await locate(drive, at)).map(({ token }) => token))
     let isMet = true
     for (const { isNot, token, etag } of conditions) {
       if (token !== undefined && !isNot) tokens.add(token)
-      const holds = token === undefined ? stats !== undefined && etagOf(stats) === etag?.replace(/^W\//, '') : held.has(token)
+      const holds =
+        token === undefined ? stats !== undefined && etagOf(stats) === etag?.replace(/^W\//, '') : held.has(token)
       if (holds === isNot) isMet = false
     }
     if (isMet) isAny = true
@@ -101,7 +110,9 @@ async function checkIf({ request, host, drive, locks, scope, path }: Call, token
 
 /** 423 unless the client named a lock of each that stands in the way. `isTree`: what is in the folder, too. `isNamed`: names change in the parent. */
 export function checkLocks(
-  { locks, tokens, base }: Call, location: Paths, { isTree = false, isNamed = false } = {},
+  { locks, tokens, base }: Call,
+  location: Paths,
+  { isTree = false, isNamed = false } = {},
 ): void {
   const { path, entry } = location
   const groups = [locksOn(locks, location)]
@@ -113,10 +124,17 @@ export function checkLocks(
     // Of several shared ones, one's own is enough.
     if (group.length === 0 || group.some(({ token }) => tokens.has(token))) continue
     const href = hrefOf(base, Buffer.from(group[0].root ?? group[0].path, 'latin1'))
-    throw new DavError(423, 'it is locked by another client', `<D:lock-token-submitted><D:href>${href}</D:href></D:lock-token-submitted>`)
+    throw new DavError(
+      423,
+      'it is locked by another client',
+      `<D:lock-token-submitted><D:href>${href}</D:href></D:lock-token-submitted>`,
+    )
   }
 }
 
 export function xml(reply: FastifyReply, status: number, root: string, content: string): FastifyReply {
-  return reply.code(status).type('application/xml; charset=utf-8').send(`${XML_HEAD}<D:${root} xmlns:D="DAV:">${content}</D:${root}>`)
+  return reply
+    .code(status)
+    .type('application/xml; charset=utf-8')
+    .send(`${XML_HEAD}<D:${root} xmlns:D="DAV:">${content}</D:${root}>`)
 }

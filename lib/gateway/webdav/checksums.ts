@@ -18,7 +18,9 @@ export class Checksums {
     const [md5, ownCloud, sha256] = [headers['content-md5'], headers['oc-checksum'], digestIn(headers)]
     if (sha256 !== undefined) expect('Repr-Digest', 'sha256', sha256)
     if (md5 !== undefined) expect('Content-MD5', 'md5', Buffer.from(String(md5), 'base64').toString('hex'))
-    for (const one of String(ownCloud ?? '').split(/[\s,]+/).filter(Boolean)) {
+    for (const one of String(ownCloud ?? '')
+      .split(/[\s,]+/)
+      .filter(Boolean)) {
       const found = OC_CHECKSUM.exec(one)
       if (!found) throw new DavError(400, 'OC-Checksum must be MD5:HEX, SHA1:HEX, SHA256:HEX or SHA3-256:HEX')
       expect('OC-Checksum', found[1], found[2])

@@ -3,7 +3,14 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Guard, Verdict } from '../guard.js'
 
 const EXPOSED = [
-  'accept-ranges', 'allow', 'content-disposition', 'content-range', 'dav', 'etag', 'lock-token', 'www-authenticate',
+  'accept-ranges',
+  'allow',
+  'content-disposition',
+  'content-range',
+  'dav',
+  'etag',
+  'lock-token',
+  'www-authenticate',
   'x-oc-mtime',
 ].join(', ')
 const PREFLIGHT_MAX_AGE_S = 600

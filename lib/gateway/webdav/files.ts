@@ -35,7 +35,10 @@ export async function get(call: Call): Promise<FastifyReply> {
     if (++count > MAX_SHOWN) break
     links += `<li><a href="${hrefOf(call.base, join(path, name), { type })}">${escapeXml(name.toString())}</a></li>`
   }
-  return reply.headers({ 'content-security-policy': "sandbox allow-top-navigation; default-src 'none'", etag: etagOf(stats) }).type('text/html; charset=utf-8').send(`<!doctype html><meta charset="utf-8"><title>dfs</title><ul>${links}</ul>`)
+  return reply
+    .headers({ 'content-security-policy': "sandbox allow-top-navigation; default-src 'none'", etag: etagOf(stats) })
+    .type('text/html; charset=utf-8')
+    .send(`<!doctype html><meta charset="utf-8"><title>dfs</title><ul>${links}</ul>`)
 }
 
 /** Undefined: it is a folder. */
@@ -73,23 +76,32 @@ export async function put(call: Call): Promise<FastifyReply> {
     await checkParent(call, path)
     check(await ifThere(drive.stat(path)))
   }
-  let made = await compose(drive, path, small ?? bodyParts(body), (block) => checksums.update(block), async (file) => {
-    checksums.check()
-    try {
-      // What the client meant may be gone by now.
-      return await file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check)
-    } catch (error) {
-      if (!(error instanceof DavError)) await checkParent(call, path)
-      throw error
-    }
-  })
+  let made = await compose(
+    drive,
+    path,
+    small ?? bodyParts(body),
+    (block) => checksums.update(block),
+    async (file) => {
+      checksums.check()
+      try {
+        // What the client meant may be gone by now.
+        return await file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check)
+      } catch (error) {
+        if (!(error instanceof DavError)) await checkParent(call, path)
+        throw error
+      }
+    },
+  )
   if (timeMs !== undefined) {
     await drive.utimes(path, timeMs, timeMs)
     made = await drive.stat(path)
     reply.header('x-oc-mtime', 'accepted')
   }
   await settle(call.host.drive, 'names')
-  return reply.code(before ? 204 : 201).header('etag', etagOf(made)).send()
+  return reply
+    .code(before ? 204 : 201)
+    .header('etag', etagOf(made))
+    .send()
 }
 
 export async function makeFolder(call: Call): Promise<FastifyReply> {
@@ -129,7 +141,8 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
   }
   checkConditions(call, stats)
   const [source, target] = [await locate(drive, path), await locate(drive, to)]
-  const isOntoItself = isMove ? overlaps(source, target.entry)
+  const isOntoItself = isMove
+    ? overlaps(source, target.entry)
     : overlaps({ ...source, entry: source.real }, target.entry) || source.real.equals(target.real)
   if (isOntoItself) throw new DavError(403, 'source and destination are the same, or one is inside the other')
   await checkParent(call, to)

@@ -1,7 +1,14 @@
 /** The header If (RFC 4918, 10.4): lists of conditions, one of which has to hold. */
 
-export interface Condition { isNot: boolean; /** A lock's. */ token?: string; etag?: string }
-export interface ConditionList { /** An address; undefined: that of the request. */ resource: string | undefined; conditions: Condition[] }
+export interface Condition {
+  isNot: boolean
+  /** A lock's. */ token?: string
+  etag?: string
+}
+export interface ConditionList {
+  /** An address; undefined: that of the request. */ resource: string | undefined
+  conditions: Condition[]
+}
 
 const MAX_CONDITIONS = 1000
 

@@ -31,9 +31,13 @@ export class Locks {
   readonly #all = new Map<string, Lock>()
   readonly #nowMs: () => number
 
-  constructor(nowMs: () => number = Date.now) { this.#nowMs = nowMs }
+  constructor(nowMs: () => number = Date.now) {
+    this.#nowMs = nowMs
+  }
 
-  get isEmpty(): boolean { return this.#all.size === 0 }
+  get isEmpty(): boolean {
+    return this.#all.size === 0
+  }
 
   /** Undefined: there are too many. The caller has looked for `conflicts`. */
   add(wanted: Omit<Lock, 'token' | 'endsMs'>): Lock | undefined {
@@ -44,9 +48,13 @@ export class Locks {
     return lock
   }
 
-  refresh(lock: Lock, timeoutS: number): void { Object.assign(lock, { timeoutS, endsMs: this.#nowMs() + timeoutS * 1000 }) }
+  refresh(lock: Lock, timeoutS: number): void {
+    Object.assign(lock, { timeoutS, endsMs: this.#nowMs() + timeoutS * 1000 })
+  }
 
-  remove(token: string): void { this.#all.delete(token) }
+  remove(token: string): void {
+    this.#all.delete(token)
+  }
 
   /** Of a file or folder that is gone, with what was in it. */
   removeBelow(path: string): void {
@@ -61,10 +69,14 @@ export class Locks {
   }
 
   /** Those under which a path is. */
-  on(path: string): Lock[] { return this.#current((lock) => lock.path === path || (lock.isDeep && isWithin(lock.path, path))) }
+  on(path: string): Lock[] {
+    return this.#current((lock) => lock.path === path || (lock.isDeep && isWithin(lock.path, path)))
+  }
 
   /** Those on what is in a folder. */
-  below(path: string): Lock[] { return this.#current((lock) => lock.path !== path && isWithin(path, lock.path)) }
+  below(path: string): Lock[] {
+    return this.#current((lock) => lock.path !== path && isWithin(path, lock.path))
+  }
 
   /** Those that keep a new one from being. */
   conflicts({ path, isDeep, isShared }: Pick<Lock, 'path' | 'isDeep' | 'isShared'>): Lock[] {
@@ -77,10 +89,14 @@ export class Locks {
     return [...this.#all.values()].filter((lock) => lock.endsMs > nowMs && isMeant(lock))
   }
 
-  #clear(): void { for (const lock of this.#all.values()) if (lock.endsMs <= this.#nowMs()) this.#all.delete(lock.token) }
+  #clear(): void {
+    for (const lock of this.#all.values()) if (lock.endsMs <= this.#nowMs()) this.#all.delete(lock.token)
+  }
 }
 
-export function isWithin(folder: string, path: string): boolean { return folder === '/' || path === folder || path.startsWith(`${folder}/`) }
+export function isWithin(folder: string, path: string): boolean {
+  return folder === '/' || path === folder || path.startsWith(`${folder}/`)
+}
 
 /** The first that is understood in the header Timeout (RFC 4918, 10.7). */
 export function timeoutIn(header: string | undefined): number {

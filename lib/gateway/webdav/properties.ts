@@ -13,22 +13,38 @@ import { EXECUTABLE, SETTABLE, type Attributes } from './settable.js'
 
 /** By namespace and name: the whole element, as XML. */
 export type Dead = Record<string, string>
-export interface Name { space: string; name: string }
-export interface Quota { usedBytes: number; freeBytes: number }
+export interface Name {
+  space: string
+  name: string
+}
+export interface Quota {
+  usedBytes: number
+  freeBytes: number
+}
 export interface Subject {
-  base: string; path: Buffer; stats: Stats; dead: Dead; locks: readonly Lock[]; quota?: Quota | undefined
+  base: string
+  path: Buffer
+  stats: Stats
+  dead: Dead
+  locks: readonly Lock[]
+  quota?: Quota | undefined
 }
 
 export const DAV = 'DAV:'
 const NOTE = Buffer.from('user.webdav')
-const SUPPORTED_LOCKS = ['exclusive', 'shared'].map((scope) => `<D:lockentry><D:lockscope><D:${scope}/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>`).join('')
+const SUPPORTED_LOCKS = ['exclusive', 'shared']
+  .map(
+    (scope) => `<D:lockentry><D:lockscope><D:${scope}/></D:lockscope><D:locktype><D:write/></D:locktype></D:lockentry>`,
+  )
+  .join('')
 
 /** Undefined: it has none. */
 const LIVE: Record<string, (subject: Subject) => string | undefined> = {
   creationdate: ({ stats }) => `${dateOf(Math.min(stats.mtimeMs, stats.ctimeMs)).toISOString().slice(0, 19)}Z`,
   displayname: ({ path }) => escapeXml(path.subarray(path.lastIndexOf('/') + 1).toString()),
   getcontentlength: ({ stats }) => (stats.type === 'directory' ? undefined : String(stats.size)),
-  getcontenttype: ({ path, stats }) => (stats.type === 'directory' ? undefined : contentHeaders(path.subarray(path.lastIndexOf('/') + 1))['content-type']),
+  getcontenttype: ({ path, stats }) =>
+    stats.type === 'directory' ? undefined : contentHeaders(path.subarray(path.lastIndexOf('/') + 1))['content-type'],
   getetag: ({ stats }) => escapeXml(etagOf(stats)),
   getlastmodified: ({ stats }) => dateOf(stats.mtimeMs).toUTCString(),
   resourcetype: ({ stats }) => (stats.type === 'directory' ? '<D:collection/>' : ''),
@@ -47,9 +63,11 @@ const PROTECTED = new Map(Object.entries({ ...LIVE, ...QUOTA }).map(([name, valu
 
 export function activeLock(base: string, lock: Lock): string {
   const { token, path, root = path, isDeep, isShared, owner, timeoutS } = lock
-  return `<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:${isShared ? 'shared' : 'exclusive'}/></D:lockscope><D:depth>${isDeep ? 'infinity' : '0'}</D:depth>${owner}<D:timeout>Second-${timeoutS}</D:timeout>`
-    + `<D:locktoken><D:href>${token}</D:href></D:locktoken>`
-    + `<D:lockroot><D:href>${hrefOf(base, Buffer.from(root, 'latin1'))}</D:href></D:lockroot></D:activelock>`
+  return (
+    `<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:${isShared ? 'shared' : 'exclusive'}/></D:lockscope><D:depth>${isDeep ? 'infinity' : '0'}</D:depth>${owner}<D:timeout>Second-${timeoutS}</D:timeout>` +
+    `<D:locktoken><D:href>${token}</D:href></D:locktoken>` +
+    `<D:lockroot><D:href>${hrefOf(base, Buffer.from(root, 'latin1'))}</D:href></D:lockroot></D:activelock>`
+  )
 }
 
 export async function deadOf(drive: DriveApi, path: Path, stats: Stats): Promise<Dead> {
@@ -78,7 +96,9 @@ function storedAs(key: string, xml: unknown): Element | undefined {
   }
 }
 
-function keyOf({ space, name }: Name): string { return `{${space}}${name}` }
+function keyOf({ space, name }: Name): string {
+  return `{${space}}${name}`
+}
 
 /** All of them, or only their names. `included`: others that the client wants too (RFC 4918, 14.8). */
 export function allProperties(subject: Subject, isNames: boolean, included: readonly Name[] = []): string {
@@ -89,7 +109,11 @@ export function allProperties(subject: Subject, isNames: boolean, included: read
   const dead = Object.entries(subject.dead).map(([key, xml]) => (isNames ? emptyTag(nameIn(key)) : xml))
   const isListed = (name: Name): boolean =>
     keyOf(name) in subject.dead || (name.space === DAV && Object.hasOwn(LIVE, name.name))
-  return someProperties(subject, included.filter((name) => !isListed(name)), [...live, ...dead].join(''))
+  return someProperties(
+    subject,
+    included.filter((name) => !isListed(name)),
+    [...live, ...dead].join(''),
+  )
 }
 
 /** `found`: properties that are reported in any case. */
@@ -114,20 +138,31 @@ export function propstat(properties: string, status: string, more = ''): string 
   return `<D:propstat><D:prop>${properties}</D:prop><D:status>HTTP/1.1 ${status}</D:status>${more}</D:propstat>`
 }
 
-export function emptyTag({ space, name }: Name): string { return space === DAV ? `<D:${name}/>` : `<${name} xmlns="${escapeXml(space)}"/>` }
+export function emptyTag({ space, name }: Name): string {
+  return space === DAV ? `<D:${name}/>` : `<${name} xmlns="${escapeXml(space)}"/>`
+}
 
 function nameIn(key: string): Name {
   const end = key.lastIndexOf('}')
   return { space: key.slice(1, end), name: key.slice(end + 1) }
 }
 
-export interface Change { property: Element; isRemoved: boolean }
+export interface Change {
+  property: Element
+  isRemoved: boolean
+}
 
 /** What a PROPPATCH wants, in its order. EINVAL if it is none. */
 export function changesIn(root: Element | undefined): Change[] {
-  if (root?.space !== DAV || root.name !== 'propertyupdate') throw fail('EINVAL', 'the body wants a propertyupdate of DAV:')
-  return root.children.filter(({ space, name }) => space === DAV && (name === 'set' || name === 'remove')).flatMap(({ name, children }) =>
-    children.filter((one) => one.space === DAV && one.name === 'prop').flatMap((prop) => prop.children.map((property) => ({ property, isRemoved: name === 'remove' }))))
+  if (root?.space !== DAV || root.name !== 'propertyupdate')
+    throw fail('EINVAL', 'the body wants a propertyupdate of DAV:')
+  return root.children
+    .filter(({ space, name }) => space === DAV && (name === 'set' || name === 'remove'))
+    .flatMap(({ name, children }) =>
+      children
+        .filter((one) => one.space === DAV && one.name === 'prop')
+        .flatMap((prop) => prop.children.map((property) => ({ property, isRemoved: name === 'remove' }))),
+    )
 }
 
 /** Makes all of the changes or none, and returns the body of a response. `path` is not a symlink. */

@@ -15,7 +15,17 @@ import { entriesOf } from '../walk.js'
 import { bodyText, parseXml, XML_HEAD, type Element } from '../xml.js'
 import { hrefOf } from './addresses.js'
 import { checkConditions, checkLocks, DavError, keyOf, locksOn, xml, type Call, type Paths } from './call.js'
-import { allProperties, change, changesIn, DAV, deadOf, QUOTA_NAMES, someProperties, type Name, type Quota } from './properties.js'
+import {
+  allProperties,
+  change,
+  changesIn,
+  DAV,
+  deadOf,
+  QUOTA_NAMES,
+  someProperties,
+  type Name,
+  type Quota,
+} from './properties.js'
 
 const MAX_XML_BYTES = 1 << 20
 const PIECE_CHARS = 32 << 10
@@ -23,7 +33,10 @@ const PIECE_CHARS = 32 << 10
 const QUOTA_MS = 5000
 
 /** `names`: the properties that the request lists. */
-interface Wanted { kind: 'prop' | 'allprop' | 'propname'; names: Name[] }
+interface Wanted {
+  kind: 'prop' | 'allprop' | 'propname'
+  names: Name[]
+}
 
 let quota: { atMs: number; value: Promise<Quota> } | undefined
 
@@ -89,7 +102,9 @@ async function response(call: Call, paths: Paths, stats: Stats, { kind, names }:
   const isOutside = isAbove(scope, path)
   const wantsQuota = names.some(({ space, name }) => space === DAV && QUOTA_NAMES.includes(name))
   const subject = {
-    base, path, stats,
+    base,
+    path,
+    stats,
     dead: isOutside ? {} : await deadOf(drive, path, stats),
     locks: isOutside ? [] : locksOn(locks, paths),
     quota: wantsQuota && stats.type === 'directory' ? await quotaOf(host) : undefined,
@@ -100,7 +115,9 @@ async function response(call: Call, paths: Paths, stats: Stats, { kind, names }:
 
 function quotaOf(host: Call['host']): Promise<Quota> {
   if (!quota || performance.now() - quota.atMs > QUOTA_MS) {
-    const value = host.status().then(({ logicalBytes, disk }) => ({ usedBytes: logicalBytes, freeBytes: disk.freeBytes }))
+    const value = host
+      .status()
+      .then(({ logicalBytes, disk }) => ({ usedBytes: logicalBytes, freeBytes: disk.freeBytes }))
     quota = { atMs: performance.now(), value }
   }
   return quota.value

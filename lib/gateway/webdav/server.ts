@@ -3,7 +3,16 @@ import type { FastifyReply } from 'fastify'
 import { checkScope, isAbove } from '../address.js'
 import { failureOf } from '../answers.js'
 import { Guard, isReading } from '../guard.js'
-import { checkTokens, goOn, leaveBody, listen, makeGateway, streamOf, type Listening, type ListenOptions } from '../listener.js'
+import {
+  checkTokens,
+  goOn,
+  leaveBody,
+  listen,
+  makeGateway,
+  streamOf,
+  type Listening,
+  type ListenOptions,
+} from '../listener.js'
 import { locate, writtenAt } from '../locate.js'
 import { TokenBook } from '../tokens.js'
 import { settle } from '../settle.js'
@@ -18,7 +27,17 @@ import { activeLock, DAV } from './properties.js'
 import { ifThere } from '../../errors.js'
 
 const METHODS: Record<string, (call: Call) => Promise<FastifyReply>> = {
-  GET: get, HEAD: get, PUT: put, DELETE: remove, MKCOL: makeFolder, COPY: copyOrMove, MOVE: copyOrMove, PROPFIND: propfind, PROPPATCH: proppatch, LOCK: lock, UNLOCK: unlock,
+  GET: get,
+  HEAD: get,
+  PUT: put,
+  DELETE: remove,
+  MKCOL: makeFolder,
+  COPY: copyOrMove,
+  MOVE: copyOrMove,
+  PROPFIND: propfind,
+  PROPPATCH: proppatch,
+  LOCK: lock,
+  UNLOCK: unlock,
 }
 const ALLOW = ['OPTIONS', ...Object.keys(METHODS)].join(', ')
 const MAX_LOCK_BYTES = 64 << 10
@@ -33,7 +52,8 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
   const guard = new Guard({ site: app.site, tokens: new TokenBook(access), uid: process.getuid!() })
   const locks = new Locks()
   const cors = new Cors(options.corsOrigins ?? [], ALLOW)
-  for (const method of Object.keys(METHODS)) if (!app.supportedMethods.includes(method)) app.addHttpMethod(method, { hasBody: true })
+  for (const method of Object.keys(METHODS))
+    if (!app.supportedMethods.includes(method)) app.addHttpMethod(method, { hasBody: true })
   app.addHook('onRequest', (request, reply, done) => {
     // No method looks at the type of a body, and Fastify would refuse one that is malformed or empty.
     if (request.headers['content-type'] !== undefined) request.raw.headers['content-type'] = undefined
@@ -44,14 +64,25 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
   app.setErrorHandler(async (error, request, reply) => {
     const known = failureOf(error)
     const { statusCode = 500 } = error as { statusCode?: number }
-    const status = error instanceof DavError ? error.status : known?.status ?? statusCode
-    if (status >= 500 && !known && !(error instanceof DavError) && !request.raw.aborted) onFault(`${request.method} over WebDAV`, error)
+    const status = error instanceof DavError ? error.status : (known?.status ?? statusCode)
+    if (status >= 500 && !known && !(error instanceof DavError) && !request.raw.aborted)
+      onFault(`${request.method} over WebDAV`, error)
     leaveBody(request, reply)
-    const message = status === 500 ? 'the daemon failed at this request; its log daemon.log in the store says where' : (error as Error).message
-    return xml(reply, status, 'error', `${error instanceof DavError ? error.body : ''}<message xmlns="dfs:">${escapeXml(message)}</message>`)
+    const message =
+      status === 500
+        ? 'the daemon failed at this request; its log daemon.log in the store says where'
+        : (error as Error).message
+    return xml(
+      reply,
+      status,
+      'error',
+      `${error instanceof DavError ? error.body : ''}<message xmlns="dfs:">${escapeXml(message)}</message>`,
+    )
   })
   app.route({
-    method: ['OPTIONS', ...Object.keys(METHODS)], url: '/', handler: async (request, reply) => {
+    method: ['OPTIONS', ...Object.keys(METHODS)],
+    url: '/',
+    handler: async (request, reply) => {
       reply.headers({ dav: '1, 2', 'ms-author-via': 'DAV' })
       const { method } = request
       const verdict = await cors.judge(guard, request)
@@ -61,7 +92,8 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
       }
       if (!verdict) return reply.header('allow', ALLOW).send()
       const { scope } = verdict
-      if (!isReading(method) && method !== 'PROPFIND' && !scope.mayWrite) throw new DavError(403, 'the token is for reading only')
+      if (!isReading(method) && method !== 'PROPFIND' && !scope.mayWrite)
+        throw new DavError(403, 'the token is for reading only')
       await host.ready?.()
       if (app.site.base !== '') await checkUnambiguous(host.drive, request)
       const call = await callOf(host, locks, scope, request, reply)
@@ -88,10 +120,22 @@ async function lock(call: Call): Promise<FastifyReply> {
     locks.refresh(known, timeoutS)
     return xml(reply, 200, 'prop', `<D:lockdiscovery>${activeLock(base, known)}</D:lockdiscovery>`)
   }
-  const has = (parent: string, name: string): boolean => root.children.some((one) => one.space === DAV && one.name === parent && one.children.some((child) => child.space === DAV && child.name === name))
+  const has = (parent: string, name: string): boolean =>
+    root.children.some(
+      (one) =>
+        one.space === DAV &&
+        one.name === parent &&
+        one.children.some((child) => child.space === DAV && child.name === name),
+    )
   const isShared = has('lockscope', 'shared')
   const depth = String(request.headers.depth ?? 'infinity').toLowerCase()
-  if (root.space !== DAV || root.name !== 'lockinfo' || !has('locktype', 'write') || !(isShared || has('lockscope', 'exclusive')) || !['0', 'infinity'].includes(depth)) {
+  if (
+    root.space !== DAV ||
+    root.name !== 'lockinfo' ||
+    !has('locktype', 'write') ||
+    !(isShared || has('lockscope', 'exclusive')) ||
+    !['0', 'infinity'].includes(depth)
+  ) {
     throw new DavError(400, 'LOCK wants a lockinfo of DAV: for writing, exclusive or shared, and Depth 0 or infinity')
   }
   const owner = Buffer.from(root.children.find(({ space, name }) => space === DAV && name === 'owner')?.outer ?? '')

@@ -21,13 +21,16 @@ export const SETTABLE: ReadonlyMap<string, Settable> = new Map([
   [`${WINDOWS}Win32LastModifiedTime`, time('mtimeMs')],
   [`${WINDOWS}Win32LastAccessTime`, time('atimeMs')],
   // mod_dav's, which davfs2 and cadaver use.
-  [EXECUTABLE, {
-    read: ({ type, mode }) => (type !== 'file' ? undefined : mode & 0o100 ? 'T' : 'F'),
-    parse(text, { type, mode }) {
-      if (type !== 'file' || (text !== 'T' && text !== 'F')) return undefined
-      return { mode: text === 'T' ? mode | 0o100 | ((mode & 0o044) >> 2) : mode & ~0o111 }
+  [
+    EXECUTABLE,
+    {
+      read: ({ type, mode }) => (type !== 'file' ? undefined : mode & 0o100 ? 'T' : 'F'),
+      parse(text, { type, mode }) {
+        if (type !== 'file' || (text !== 'T' && text !== 'F')) return undefined
+        return { mode: text === 'T' ? mode | 0o100 | ((mode & 0o044) >> 2) : mode & ~0o111 }
+      },
     },
-  }],
+  ],
 ])
 
 function time(field: 'atimeMs' | 'mtimeMs'): Settable {

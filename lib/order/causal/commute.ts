@@ -20,7 +20,10 @@ export interface CommuteParts {
  * different now; undefined, and nothing has changed: some have to do with each other.
  */
 export function commute(
-  was: readonly PlacedEntry[], now: readonly PlacedEntry[], after: readonly PlacedEntry[], parts: CommuteParts
+  was: readonly PlacedEntry[],
+  now: readonly PlacedEntry[],
+  after: readonly PlacedEntry[],
+  parts: CommuteParts,
 ): Map<PlacedEntry, UndoRecord[]> | undefined {
   const records = new Map(was.map((e) => [e, parts.recordsOf(e)]))
   if (!areApart(was, now, records, parts)) return undefined
@@ -28,8 +31,10 @@ export function commute(
 }
 
 function areApart(
-  was: readonly PlacedEntry[], now: readonly PlacedEntry[], records: ReadonlyMap<PlacedEntry, UndoRecord[]>,
-  { rows, names, opsOf }: CommuteParts
+  was: readonly PlacedEntry[],
+  now: readonly PlacedEntry[],
+  records: ReadonlyMap<PlacedEntry, UndoRecord[]>,
+  { rows, names, opsOf }: CommuteParts,
 ): boolean {
   const at = new Map(was.map((e, i) => [e, i]))
   // Of each thing, the last place from before among the entries that have touched it so far in the new order.
@@ -37,12 +42,27 @@ function areApart(
   let apart = true
   for (const e of now) {
     const i = at.get(e)!
-    const meets = (map: Map<number, number>, thing: number) => { if ((map.get(thing) ?? -1) > i) apart = false }
-    const note = (map: Map<number, number>, thing: number) => { if ((map.get(thing) ?? -1) < i) map.set(thing, i) }
+    const meets = (map: Map<number, number>, thing: number) => {
+      if ((map.get(thing) ?? -1) > i) apart = false
+    }
+    const note = (map: Map<number, number>, thing: number) => {
+      if ((map.get(thing) ?? -1) < i) map.set(thing, i)
+    }
     const visitor = {
-      inode: (ino: number) => { meets(whole, ino); meets(within, ino); note(whole, ino) },
-      within: (dir: number) => { meets(whole, dir); note(within, dir) },
-      name: (key: Buffer) => { const k = key.readUIntLE(0, 6); meets(named, k); note(named, k) },
+      inode: (ino: number) => {
+        meets(whole, ino)
+        meets(within, ino)
+        note(whole, ino)
+      },
+      within: (dir: number) => {
+        meets(whole, dir)
+        note(within, dir)
+      },
+      name: (key: Buffer) => {
+        const k = key.readUIntLE(0, 6)
+        meets(named, k)
+        note(named, k)
+      },
     }
     const ops = opsOf(e)
     for (let n = 0; n < ops.length; n++) {
@@ -61,15 +81,21 @@ function areApart(
   return true
 }
 
-interface Step { of: PlacedEntry; image: { old: Stamp } }
+interface Step {
+  of: PlacedEntry
+  image: { old: Stamp }
+}
 
 /**
  * Each record of a change of names has the directory's times from before. Undefined, and nothing has changed: more hangs
  * on them.
  */
 function restamp(
-  was: readonly PlacedEntry[], now: readonly PlacedEntry[], after: readonly PlacedEntry[],
-  records: Map<PlacedEntry, UndoRecord[]>, { rows, names, opsOf, recordsOf }: CommuteParts
+  was: readonly PlacedEntry[],
+  now: readonly PlacedEntry[],
+  after: readonly PlacedEntry[],
+  records: Map<PlacedEntry, UndoRecord[]>,
+  { rows, names, opsOf, recordsOf }: CommuteParts,
 ): Map<PlacedEntry, UndoRecord[]> | undefined {
   const steps = new Map<number, Step[]>()
   for (const e of was) {
@@ -95,9 +121,9 @@ function restamp(
   const place = new Map(now.map((e, i) => [e, i]))
   for (const [ino, list] of steps) {
     const dir = rows.get(ino)
-    const last = next.get(ino)?.image.old ?? (
-      dir && { mtime: dir.mtime, mtimeNs: dir.mtimeNs, ctime: dir.ctime, ctimeNs: dir.ctimeNs }
-    )
+    const last =
+      next.get(ino)?.image.old ??
+      (dir && { mtime: dir.mtime, mtimeNs: dir.mtimeNs, ctime: dir.ctime, ctimeNs: dir.ctimeNs })
     if (!last) continue
     const made = list.map((step, i) => ({ ...step, sets: list[i + 1]?.image.old ?? last }))
     let before = list[0].image.old
@@ -144,7 +170,9 @@ export function stampInOrder(records: readonly UndoRecord[], { rows, nextIn, rec
 
 /** Where the first of `entries` that changed names of `dir` has kept the times from before. */
 function firstStamp(
-  dir: number, entries: Iterable<PlacedEntry>, recordsOf: (e: PlacedEntry) => UndoRecord[]
+  dir: number,
+  entries: Iterable<PlacedEntry>,
+  recordsOf: (e: PlacedEntry) => UndoRecord[],
 ): (Step & { records: UndoRecord[] }) | undefined {
   for (const of of entries) {
     const records = recordsOf(of)

@@ -19,7 +19,12 @@ import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 import type { Rows } from '../../tree/rows.js'
 
-export interface EntryApplierParts { timeline: Timeline; kept: PlacedRecords; tailOps: TailOps; places: Places | undefined }
+export interface EntryApplierParts {
+  timeline: Timeline
+  kept: PlacedRecords
+  tailOps: TailOps
+  places: Places | undefined
+}
 
 type News = ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>
 
@@ -47,7 +52,11 @@ export class EntryApplier {
     this.#kept = kept
     this.#tailOps = tailOps
     this.#places = places
-    this.#names = { resolve: (ino) => host.tree.rows.resolve(ino), keyOf: (dir, name) => host.tree.keyOf(dir, name), movesDirectory: (op) => this.#movesDirectory(op) }
+    this.#names = {
+      resolve: (ino) => host.tree.rows.resolve(ino),
+      keyOf: (dir, name) => host.tree.keyOf(dir, name),
+      movesDirectory: (op) => this.#movesDirectory(op),
+    }
     this.footprints = new Footprints(this.#names)
   }
 
@@ -64,7 +73,10 @@ export class EntryApplier {
       for (; n < order.length; n++) {
         const e = order[n]!
         const { ops, context } = news.get(e)!
-        const records = last === undefined || compare(e, last) > 0 ? this.#apply(e, ops, context) : this.#applyInPlace(e, ops, context)
+        const records =
+          last === undefined || compare(e, last) > 0
+            ? this.#apply(e, ops, context)
+            : this.#applyInPlace(e, ops, context)
         if (!records) break
         this.settleIn(e, ops, context, records)
       }
@@ -109,16 +121,23 @@ export class EntryApplier {
     const moved = tail.slice(from)
     const was = tail.slice()
     for (const e of moved) e.height = places.heightOf(e.inc, e.seq)
-    moved.sort(compare).forEach((e, i) => { tail[from + i] = e })
+    moved.sort(compare).forEach((e, i) => {
+      tail[from + i] = e
+    })
     while (from < tail.length && tail[from] === was[from]) from++
     if (from === tail.length) return
     let end = tail.length
     while (tail[end - 1] === was[end - 1]) end--
     this.revision++
     const { tree } = this.#host
-    const changed = this.appliesInPlace ? commute(was.slice(from, end), tail.slice(from, end), tail.slice(end), {
-      rows: tree.rows, names: this.#names, opsOf: (e) => this.#kept.opsOf(e), recordsOf: (e) => this.#kept.recordsOf(e),
-    }) : undefined
+    const changed = this.appliesInPlace
+      ? commute(was.slice(from, end), tail.slice(from, end), tail.slice(end), {
+          rows: tree.rows,
+          names: this.#names,
+          opsOf: (e) => this.#kept.opsOf(e),
+          recordsOf: (e) => this.#kept.recordsOf(e),
+        })
+      : undefined
     if (changed) for (const [e, records] of changed) this.#kept.mend(e, records)
     else {
       this.#takeBack(was.slice(from))
@@ -166,14 +185,30 @@ export class EntryApplier {
       }
     }
     const records = this.#apply(e, ops, context, (record, op) => this.footprints.isApart(e, op, record))
-    if (records) stampInOrder(records, { rows, nextIn: (dir) => this.footprints.nextIn(dir, e), recordsOf: (next) => this.#kept.recordsOf(next), mend: (next, theirs) => this.#kept.mend(next, theirs) })
+    if (records)
+      stampInOrder(records, {
+        rows,
+        nextIn: (dir) => this.footprints.nextIn(dir, e),
+        recordsOf: (next) => this.#kept.recordsOf(next),
+        mend: (next, theirs) => this.#kept.mend(next, theirs),
+      })
     return records
   }
 
   #apply(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[]
   /** With `accept`: undefined, and nothing has changed, once it does not take what an op did. */
-  #apply(e: PlacedEntry, ops: Op[], context: Vector, accept: (record: UndoRecord, op: Op) => boolean): UndoRecord[] | undefined
-  #apply(e: PlacedEntry, ops: Op[], context: Vector, accept?: (record: UndoRecord, op: Op) => boolean): UndoRecord[] | undefined {
+  #apply(
+    e: PlacedEntry,
+    ops: Op[],
+    context: Vector,
+    accept: (record: UndoRecord, op: Op) => boolean,
+  ): UndoRecord[] | undefined
+  #apply(
+    e: PlacedEntry,
+    ops: Op[],
+    context: Vector,
+    accept?: (record: UndoRecord, op: Op) => boolean,
+  ): UndoRecord[] | undefined {
     const view = this.#timeline.view(e.inc, context)
     const { tree, applier } = this.#host
     const records: UndoRecord[] = []
@@ -184,7 +219,9 @@ export class EntryApplier {
       const op = unnumbered(ops[i]!)
       let isAccepted = accept === undefined || !this.#movesDirectory(op) || this.footprints.mayMoveDirectory(e)
       if (isAccepted) {
-        const outcome = recording(tree.rows, recorder, () => applier.apply(op, e.inc * INO_HIGH + e.first + i, this.#chunk, view))
+        const outcome = recording(tree.rows, recorder, () =>
+          applier.apply(op, e.inc * INO_HIGH + e.first + i, this.#chunk, view),
+        )
         isAccepted = accept === undefined || accept(recorder.images, op)
         if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
       }
@@ -207,7 +244,11 @@ export class EntryApplier {
 /** Runs `apply`, and gives its changes of rows to the recorder. */
 export function recording(rows: Rows, recorder: UndoRecorder, apply: () => Outcome): Outcome {
   rows.recorder = recorder
-  try { return apply() } finally { rows.recorder = null }
+  try {
+    return apply()
+  } finally {
+    rows.recorder = null
+  }
 }
 
 /** A content op without the chunk numbers of this device, which may have changed since it was applied. */

@@ -11,7 +11,11 @@ import type { PlacedEntry, UnstableEntries } from './unstable-entries.js'
 /** Of so many ops everything is kept in memory, about a kilobyte each. */
 const MAX_HELD_OPS = 16_384
 
-export interface Held { ops: Op[]; records: UndoRecord[]; context: Vector }
+export interface Held {
+  ops: Op[]
+  records: UndoRecord[]
+  context: Vector
+}
 
 export class PlacedRecords {
   readonly #placed: UnstableEntries
@@ -30,9 +34,13 @@ export class PlacedRecords {
     return this.#held.get(e)?.records ?? this.#mended.get(e) ?? decodeUndo(this.#placed.undo(e))
   }
 
-  contextOf(e: PlacedEntry): Vector { return this.#held.get(e)?.context ?? decodeVector(this.#placed.context(e)) }
+  contextOf(e: PlacedEntry): Vector {
+    return this.#held.get(e)?.context ?? decodeVector(this.#placed.context(e))
+  }
 
-  opsOf(e: PlacedEntry): Op[] { return this.#held.get(e)?.ops ?? this.#ops(e.inc, e.seq) }
+  opsOf(e: PlacedEntry): Op[] {
+    return this.#held.get(e)?.ops ?? this.#ops(e.inc, e.seq)
+  }
 
   /** It was applied, for the first time or anew; into the tables. */
   put(e: PlacedEntry, held: Held): void {
@@ -48,14 +56,18 @@ export class PlacedRecords {
   }
 
   /** Its records are others than they were. */
-  mend(e: PlacedEntry, records: UndoRecord[]): void { this.#mended.set(e, records) }
+  mend(e: PlacedEntry, records: UndoRecord[]): void {
+    this.#mended.set(e, records)
+  }
 
   flush(): void {
     for (const [e, records] of this.#mended) this.#placed.setUndo(e, encodeUndo(records))
     this.#mended.clear()
   }
 
-  letGo(e: PlacedEntry): void { if (this.#held.delete(e)) this.#heldOps -= e.count }
+  letGo(e: PlacedEntry): void {
+    if (this.#held.delete(e)) this.#heldOps -= e.count
+  }
 
   clear(): void {
     this.#held.clear()

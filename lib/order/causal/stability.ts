@@ -16,9 +16,8 @@ export interface StabilityParts {
  */
 export function stable(p: StabilityParts, members: readonly number[][], maxOps: number, limit?: number): number {
   const { tail } = p.timeline
-  const isStated = (e: PlacedEntry) => members.every(
-    (incs) => incs.some((inc) => inc === e.inc || (p.seen(inc)?.get(e.inc) ?? 0) >= e.seq)
-  )
+  const isStated = (e: PlacedEntry) =>
+    members.every((incs) => incs.some((inc) => inc === e.inc || (p.seen(inc)?.get(e.inc) ?? 0) >= e.seq))
   let n = 0
   while (n < tail.length && (limit === undefined || (tail[n].height ?? Infinity) <= limit) && isStated(tail[n])) n++
   n = seenByRest(p, n)

@@ -32,7 +32,7 @@ export class TailOps implements UnsettledOps {
 
   opOf(id: number): Op | undefined {
     const entry = this.#timeline.findOp(id)
-    return entry && this.#records.opsOf(entry)[id % INO_HIGH - entry.first]
+    return entry && this.#records.opsOf(entry)[(id % INO_HIGH) - entry.first]
   }
 
   viewOf(id: number): View | undefined {
@@ -42,11 +42,17 @@ export class TailOps implements UnsettledOps {
     return this.#timeline.view(entry.inc, this.#records.contextOf(entry))
   }
 
-  isFinal(id: number): boolean { return id % INO_HIGH < this.#timeline.finalOps(Math.floor(id / INO_HIGH)) }
+  isFinal(id: number): boolean {
+    return id % INO_HIGH < this.#timeline.finalOps(Math.floor(id / INO_HIGH))
+  }
 
-  replacementsBefore(ino: number, id: number): Replacement[] { return this.#unseenBefore(this.#replacements, ino, id) }
+  replacementsBefore(ino: number, id: number): Replacement[] {
+    return this.#unseenBefore(this.#replacements, ino, id)
+  }
 
-  choicesBefore(ino: number, id: number): Choice[] { return this.#unseenBefore(this.#choices, ino, id) }
+  choicesBefore(ino: number, id: number): Choice[] {
+    return this.#unseenBefore(this.#choices, ino, id)
+  }
 
   /** Call this when entries have become final. */
   settled(): void {

@@ -20,7 +20,11 @@ export const MAX_WORK = 2 ** 40
 export const NO_STAMPS = Buffer.alloc(32)
 
 /** The last entry of a log that a block places. */
-export interface Head { incarnation: Buffer; seq: number; hash: Buffer }
+export interface Head {
+  incarnation: Buffer
+  seq: number
+  hash: Buffer
+}
 
 export interface BlockHeader {
   drive: Buffer
@@ -60,7 +64,9 @@ export function encodeHeads(heads: readonly Head[]): Buffer {
   return w.take()
 }
 
-export function headsHashOf(encoded: Buffer): Buffer { return blake.blake3(encoded) }
+export function headsHashOf(encoded: Buffer): Buffer {
+  return blake.blake3(encoded)
+}
 
 export function encodeBlockHeader(h: BlockHeader): Buffer {
   const w = new Writer(256)
@@ -78,7 +84,9 @@ export function encodeBlockHeader(h: BlockHeader): Buffer {
 }
 
 /** What is hashed with each nonce. */
-export function sealOf(header: Buffer): Buffer { return blake.blake3(Buffer.concat([DOMAIN, header])) }
+export function sealOf(header: Buffer): Buffer {
+  return blake.blake3(Buffer.concat([DOMAIN, header]))
+}
 
 export function hashWith(seal: Buffer, nonce: number): Buffer {
   const bytes = Buffer.allocUnsafe(seal.length + 8)
@@ -166,8 +174,15 @@ export function decodeBlockHeader(bytes: Buffer): BlockHeader {
   const version = r.byte()
   if (version !== VERSION) throw fail('EIO', `a block of version ${version}, which is unknown`)
   const header: BlockHeader = {
-    drive: r.fixed(32), previous: r.fixed(32), height: r.uint(), timeMs: r.uint(), miner: r.fixed(32), work: r.uint(),
-    changes: r.uint(), headsHash: r.fixed(32), stamps: r.fixed(32),
+    drive: r.fixed(32),
+    previous: r.fixed(32),
+    height: r.uint(),
+    timeMs: r.uint(),
+    miner: r.fixed(32),
+    work: r.uint(),
+    changes: r.uint(),
+    headsHash: r.fixed(32),
+    stamps: r.fixed(32),
   }
   if (r.left !== 0 || header.work < 1 || header.work > MAX_WORK || header.height < 1) {
     throw fail('EIO', 'a block header that is none')

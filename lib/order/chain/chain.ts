@@ -39,7 +39,13 @@ const MAX_FORK = 10
 export const FINAL_DEPTH = 20
 
 /** What the chain needs to know of an entry. */
-interface EntryInfo { cost: number; changes: number; stamps: StampOp[]; hasRecords: boolean; end: number }
+interface EntryInfo {
+  cost: number
+  changes: number
+  stamps: StampOp[]
+  hasRecords: boolean
+  end: number
+}
 
 export interface ChainHost {
   readonly driveId: Buffer
@@ -60,7 +66,16 @@ export interface ChainHost {
 
 /** Why a block does not count; for tests and for people. */
 export type Refusal =
-  | 'forged' | 'other drive' | 'unknown parent' | 'unseen' | 'backdated' | 'work' | 'fork' | 'entries' | 'coins' | 'stamps'
+  | 'forged'
+  | 'other drive'
+  | 'unknown parent'
+  | 'unseen'
+  | 'backdated'
+  | 'work'
+  | 'fork'
+  | 'entries'
+  | 'coins'
+  | 'stamps'
 
 export class Chain {
   readonly settings: ChainSettings
@@ -91,10 +106,17 @@ export class Chain {
 
   #genesis(): Node {
     return {
-      block: undefined, hash: genesisOf(
-        this.#p.driveId, this.#p.order
-      ), height: 0, parent: undefined, inc: 0, seq: 0, context: new Map(),
-      covered: new Map(), coins: new Map(), pace: firstPace(this.settings), total: 0,
+      block: undefined,
+      hash: genesisOf(this.#p.driveId, this.#p.order),
+      height: 0,
+      parent: undefined,
+      inc: 0,
+      seq: 0,
+      context: new Map(),
+      covered: new Map(),
+      coins: new Map(),
+      pace: firstPace(this.settings),
+      total: 0,
     }
   }
 
@@ -107,9 +129,8 @@ export class Chain {
     let isFirst = true
     for (const row of this.#tables.nodes()) {
       const block = openBlock(row.bytes)
-      const parent = this.#nodes.get(keyOf(block.previous)) ?? (
-        block.previous.equals(genesis.hash) ? genesis : undefined
-      )
+      const parent =
+        this.#nodes.get(keyOf(block.previous)) ?? (block.previous.equals(genesis.hash) ? genesis : undefined)
       const node: Node = { ...row, block, hash: block.hash, height: block.height, parent }
       // In order of height: the first one is final, or follows the beginning.
       if (isFirst) this.#base = parent ?? node
@@ -122,9 +143,15 @@ export class Chain {
     for (const { inc, seq, height } of this.#tables.places(this.#base.height)) this.#placesOf(inc).push({ seq, height })
   }
 
-  get tip(): Node { return this.#tip }
-  get base(): Node { return this.#base }
-  get nodes(): Iterable<Node> { return this.#nodes.values() }
+  get tip(): Node {
+    return this.#tip
+  }
+  get base(): Node {
+    return this.#base
+  }
+  get nodes(): Iterable<Node> {
+    return this.#nodes.values()
+  }
 
   #placesOf(inc: number): { seq: number; height: number }[] {
     let list = this.#places.get(inc)
@@ -160,8 +187,10 @@ export class Chain {
     let list = this.#infos.get(inc)
     if (!list) this.#infos.set(inc, (list = new Map<number, EntryInfo>()))
     const info: EntryInfo = {
-      cost: ops.reduce((sum, op) => sum + costOf(op, this.settings), 0), changes: ops.filter(isChange).length,
-      stamps: ops.filter((op) => op.type === 'stamp'), hasRecords: ops.some((op) => op.type === 'record'),
+      cost: ops.reduce((sum, op) => sum + costOf(op, this.settings), 0),
+      changes: ops.filter(isChange).length,
+      stamps: ops.filter((op) => op.type === 'stamp'),
+      hasRecords: ops.some((op) => op.type === 'record'),
       end: ops.length,
     }
     list.set(seq, info)
@@ -172,7 +201,9 @@ export class Chain {
     return this.#infos.get(inc)?.get(seq) ?? this.#note(inc, seq, this.#p.ops(inc, seq))
   }
 
-  costAt(inc: number, seq: number): number { return this.#infoOf(inc, seq).cost }
+  costAt(inc: number, seq: number): number {
+    return this.#infoOf(inc, seq).cost
+  }
 
   /** What a block would be that the entry `seq` of a log holds, or why it does not count. */
   judge(bytes: Buffer, inc: number, seq: number, context: Vector): Node | Refusal {
@@ -204,7 +235,14 @@ export class Chain {
     if (block.work < state.work) return 'work'
     if (!state.stamps.equals(block.stamps)) return 'stamps'
     return {
-      ...state.state, total: parent.total + block.work, block, hash: block.hash, height: block.height, parent, inc, seq,
+      ...state.state,
+      total: parent.total + block.work,
+      block,
+      hash: block.hash,
+      height: block.height,
+      parent,
+      inc,
+      seq,
       context,
     }
   }
@@ -223,9 +261,20 @@ export class Chain {
   }
 
   /** What a block leaves behind that places these after `parent`. `seen`: all that its miner has. */
-  next(parent: Node, heads: Vector, block: { timeMs: number }, seen: Vector): {
-    state: ChainState; work: number; changes: number; stamps: Buffer,
-  } | 'entries' | 'coins' {
+  next(
+    parent: Node,
+    heads: Vector,
+    block: { timeMs: number },
+    seen: Vector,
+  ):
+    | {
+        state: ChainState
+        work: number
+        changes: number
+        stamps: Buffer
+      }
+    | 'entries'
+    | 'coins' {
     const covered = new Map(parent.covered)
     for (const [inc, seq] of heads) covered.set(inc, seq)
     let changes = 0
@@ -251,18 +300,22 @@ export class Chain {
       const miner = before.miner.toString('hex')
       coins.set(
         miner,
-        (coins.get(miner) ?? 0) + (
-          before.changes > 0 ? this.settings.MinedCoinsPerOpBlock : this.settings.MinedCoinsPerNoOpBlock
-        )
+        (coins.get(miner) ?? 0) +
+          (before.changes > 0 ? this.settings.MinedCoinsPerOpBlock : this.settings.MinedCoinsPerNoOpBlock),
       )
     }
     const presses = changes > 0 || this.#leaves(covered, seen)
     const work = workAfter(parent.pace, presses, this.settings)
     return {
       state: {
-        covered, coins, pace: paceWith(parent.pace, presses, block.timeMs, this.settings), total: parent.total + work,
+        covered,
+        coins,
+        pace: paceWith(parent.pace, presses, block.timeMs, this.settings),
+        total: parent.total + work,
       },
-      work, changes, stamps: rootOf(stamps),
+      work,
+      changes,
+      stamps: rootOf(stamps),
     }
   }
 
@@ -365,9 +418,8 @@ export class Chain {
     let height = this.#tip.height
     let least = Infinity
     for (const seen of members) {
-      const best = heaviest(
-        this.#nodes.values(), (n) => n.block === undefined || (seen.get(n.inc) ?? 0) >= n.seq
-      ) ?? this.#base
+      const best =
+        heaviest(this.#nodes.values(), (n) => n.block === undefined || (seen.get(n.inc) ?? 0) >= n.seq) ?? this.#base
       height = Math.min(height, Math.min(best.height - FINAL_DEPTH, fork(best, this.#tip).height))
       least = Math.min(least, best.total)
     }

@@ -27,11 +27,25 @@ export class ChainEngine extends CausalEngine {
     if (!logs) throw new Error('invariant: a chain without what it needs to know of logs')
     const tables = new ChainTables(host.db, new Records(host.db, logs.sealer))
     let chain: Chain | undefined
-    super(host, CHAIN, (placed) => (chain = new Chain({
-      driveId: logs.driveId, order, find: logs.find, deviceOf: logs.deviceOf, hashAt: logs.hashAt,
-      incarnationId: (inc) => host.incarnationId(inc),
-      ops: (inc, seq) => host.ops(inc, seq), nowMs: () => host.nowMs?.() ?? 0, ...placed,
-    }, tables)))
+    super(
+      host,
+      CHAIN,
+      (placed) =>
+        (chain = new Chain(
+          {
+            driveId: logs.driveId,
+            order,
+            find: logs.find,
+            deviceOf: logs.deviceOf,
+            hashAt: logs.hashAt,
+            incarnationId: (inc) => host.incarnationId(inc),
+            ops: (inc, seq) => host.ops(inc, seq),
+            nowMs: () => host.nowMs?.() ?? 0,
+            ...placed,
+          },
+          tables,
+        )),
+    )
     this.chain = chain!
     this.tables = tables
     this.#host = host
@@ -62,10 +76,19 @@ export class ChainEngine extends CausalEngine {
   /** What this device would put into the next block. */
   template(miner: Buffer): Template {
     const host = this.#host
-    return prepare(this.chain, {
-      driveId: this.#logs.driveId, deviceOf: this.#logs.deviceOf, hashAt: this.#logs.hashAt,
-      incarnationId: (inc) => host.incarnationId(inc), contextOf: (inc, seq) => this.contextAt(inc, seq),
-      applied: (inc) => this.applied(inc), logs: () => this.has().keys(),
-    }, miner, host.nowMs?.() ?? 0)
+    return prepare(
+      this.chain,
+      {
+        driveId: this.#logs.driveId,
+        deviceOf: this.#logs.deviceOf,
+        hashAt: this.#logs.hashAt,
+        incarnationId: (inc) => host.incarnationId(inc),
+        contextOf: (inc, seq) => this.contextAt(inc, seq),
+        applied: (inc) => this.applied(inc),
+        logs: () => this.has().keys(),
+      },
+      miner,
+      host.nowMs?.() ?? 0,
+    )
   }
 }

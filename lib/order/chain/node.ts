@@ -26,7 +26,9 @@ export interface Node extends ChainState {
   context: Vector
 }
 
-export function keyOf(hash: Buffer): string { return hash.toString('latin1') }
+export function keyOf(hash: Buffer): string {
+  return hash.toString('latin1')
+}
 
 /** With the most work, then the lowest hash. */
 export function heaviest(nodes: Iterable<Node>, counts: (n: Node) => boolean): Node | undefined {

@@ -22,7 +22,9 @@ export class Records {
     this.#sealer = sealer
   }
 
-  #run(text: string, ...values: unknown[]): void { this.#db.sql.prepare(text).run(...values) }
+  #run(text: string, ...values: unknown[]): void {
+    this.#db.sql.prepare(text).run(...values)
+  }
   #get<T>(text: string, ...values: unknown[]): T | undefined {
     return this.#db.sql.prepare(text).get(...values) as T | undefined
   }
@@ -35,8 +37,11 @@ export class Records {
     if (op.action === 'create') {
       if (!file) {
         this.#run(
-          'INSERT OR REPLACE INTO record_file VALUES (?,?,?,?,NULL)', id, key,
-          this.#sealer.sealValue('xattr-value', key, op.name), height
+          'INSERT OR REPLACE INTO record_file VALUES (?,?,?,?,NULL)',
+          id,
+          key,
+          this.#sealer.sealValue('xattr-value', key, op.name),
+          height,
         )
       }
     } else if (!file) return
@@ -45,8 +50,12 @@ export class Records {
       const n = this.#countOf(file)
       if (n < MAX_RECORDS) {
         this.#run(
-          'INSERT OR REPLACE INTO record VALUES (?,?,?,?,?)', file, n, id,
-          this.#sealer.sealValue('xattr-value', key, op.data), height
+          'INSERT OR REPLACE INTO record VALUES (?,?,?,?,?)',
+          file,
+          n,
+          id,
+          this.#sealer.sealValue('xattr-value', key, op.data),
+          height,
         )
       }
     }
@@ -74,9 +83,9 @@ export class Records {
   }
 
   names(): Buffer[] {
-    const rows = this.#db.sql.prepare(
-      'SELECT key, name FROM record_file WHERE gone IS NULL ORDER BY height, op'
-    ).all() as { key: Buffer; name: Buffer }[]
+    const rows = this.#db.sql
+      .prepare('SELECT key, name FROM record_file WHERE gone IS NULL ORDER BY height, op')
+      .all() as { key: Buffer; name: Buffer }[]
     return rows.map(({ key, name }) => this.#sealer.openValue('xattr-value', key, name))
   }
 

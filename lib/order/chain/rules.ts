@@ -18,7 +18,10 @@ const NUMBERS = {
   MinedCoinsPerNoOpBlock: [0, 1000, 1e9, 'coins for an empty block'],
   NumCoinsPerFileCreate: [0, 1, 1e9, 'what a new file costs; a change of content costs 1'],
   GenOpBlockTimeout: [
-    100, 10_000, 3_600_000, 'milliseconds between blocks while there are changes, which the difficulty aims at',
+    100,
+    10_000,
+    3_600_000,
+    'milliseconds between blocks while there are changes, which the difficulty aims at',
   ],
   PowPerOpBlock: [0, 3, 9, 'zeros (hexadecimal) with which the hash of a block begins at least'],
   PowPerNoOpBlock: [0, 4, 9, 'the same of an empty block of a drive at rest'],
@@ -27,12 +30,17 @@ const NUMBERS = {
 } as const satisfies Record<string, readonly [number, number, number, string]>
 
 export type ChainNumbers = { [K in keyof typeof NUMBERS]: number }
-export interface ChainSettings extends ChainNumbers { GenesisBlockHash: string }
+export interface ChainSettings extends ChainNumbers {
+  GenesisBlockHash: string
+}
 
 /** Settings of one miner in such a file, and where dfs has them. */
 export const MINER_SETTINGS: Readonly<Record<string, string>> = {
-  MinerID: 'the device name (NODE_ID)', PeerMinersAddrs: 'dfs mount --peer', IncomingMinersAddr: 'dfs mount --port',
-  OutgoingMinersIP: 'nothing: every interface is used', IncomingClientsAddr: 'dfs http on ADDRESS',
+  MinerID: 'the device name (NODE_ID)',
+  PeerMinersAddrs: 'dfs mount --peer',
+  IncomingMinersAddr: 'dfs mount --port',
+  OutgoingMinersIP: 'nothing: every interface is used',
+  IncomingClientsAddr: 'dfs http on ADDRESS',
 }
 
 /**
@@ -45,7 +53,9 @@ const IDLE_TIMES = 60
 const EASING = 8
 const MAX_EASE = 4
 
-export function isChain(order: string): boolean { return order === CHAIN || order.startsWith(`${CHAIN}?`) }
+export function isChain(order: string): boolean {
+  return order === CHAIN || order.startsWith(`${CHAIN}?`)
+}
 
 /** USAGE for what is no such order. */
 export function parseChain(order: string): ChainSettings {
@@ -64,9 +74,9 @@ function checked(name: string, value: unknown): number | string {
   if (!rule) {
     throw fail(
       'USAGE',
-      `a chain has no setting "${name.slice(0, 64)}"; there are: ${[
-        ...Object.keys(NUMBERS), 'GenesisBlockHash',
-      ].join(', ')}`
+      `a chain has no setting "${name.slice(0, 64)}"; there are: ${[...Object.keys(NUMBERS), 'GenesisBlockHash'].join(
+        ', ',
+      )}`,
     )
   }
   const [least, , greatest, about] = rule
@@ -82,7 +92,9 @@ function checked(name: string, value: unknown): number | string {
  */
 export function chainOrder(json: string): { order: string; ignored: string[] } {
   let file: unknown
-  try { file = JSON.parse(json) } catch (e) {
+  try {
+    file = JSON.parse(json)
+  } catch (e) {
     throw fail('USAGE', `the settings of the chain are no JSON: ${(e as Error).message}`)
   }
   if (typeof file !== 'object' || file === null || Array.isArray(file)) {
@@ -158,4 +170,6 @@ export function costOf(op: Op, s: ChainSettings): number {
 }
 
 /** Whether somebody waits for the op to be in a block. */
-export function isChange(op: Op): boolean { return op.type !== 'block' && op.type !== 'author' }
+export function isChange(op: Op): boolean {
+  return op.type !== 'block' && op.type !== 'author'
+}

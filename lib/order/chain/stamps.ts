@@ -9,7 +9,12 @@ import { NO_STAMPS } from './block.js'
 const LEAF = Buffer.from('dfs stamp 1\0')
 const NODE = Buffer.from('dfs stamps 1\0')
 
-export interface Stamped { salt: Buffer; device: Buffer; size: number; /** BLAKE3 of the content. */ hash: Buffer }
+export interface Stamped {
+  salt: Buffer
+  device: Buffer
+  size: number
+  /** BLAKE3 of the content. */ hash: Buffer
+}
 
 export function stampOf({ salt, device, size, hash }: Stamped): Buffer {
   const bytes = Buffer.alloc(8)
@@ -17,7 +22,9 @@ export function stampOf({ salt, device, size, hash }: Stamped): Buffer {
   return blake.blake3(Buffer.concat([LEAF, salt, device, bytes, hash]))
 }
 
-function join(left: Buffer, right: Buffer): Buffer { return blake.blake3(Buffer.concat([NODE, left, right])) }
+function join(left: Buffer, right: Buffer): Buffer {
+  return blake.blake3(Buffer.concat([NODE, left, right]))
+}
 
 /** Of the last one, if their number is odd, it goes up as it is. */
 function above(level: readonly Buffer[]): Buffer[] {
@@ -34,7 +41,10 @@ export function rootOf(stamps: readonly Buffer[]): Buffer {
 }
 
 /** A step of the way up: the neighbour, and whether it stands to the left. */
-export interface Step { hash: Buffer; isLeft: boolean }
+export interface Step {
+  hash: Buffer
+  isLeft: boolean
+}
 
 export function wayFrom(stamps: readonly Buffer[], index: number): Step[] {
   const way: Step[] = []

@@ -16,7 +16,11 @@ export interface NodeRow extends ChainState {
   context: Vector
   isMain: boolean
 }
-export interface PlaceRow { inc: number; seq: number; height: number }
+export interface PlaceRow {
+  inc: number
+  seq: number
+  height: number
+}
 
 export class ChainTables {
   readonly records: Records
@@ -42,7 +46,9 @@ export class ChainTables {
   /** Blocks that may yet change, and the last that does not; parents first. */
   nodes(): NodeRow[] {
     const rows: NodeRow[] = []
-    const all = this.#db.sql.prepare('SELECT bytes,inc,seq,context,state,main FROM block ORDER BY height DESC').raw(true)
+    const all = this.#db.sql
+      .prepare('SELECT bytes,inc,seq,context,state,main FROM block ORDER BY height DESC')
+      .raw(true)
     for (const row of all.iterate()) {
       const [bytes, inc, seq, context, state, main] = row as [Buffer, number, number, Buffer, Buffer | null, number]
       // All below is final, and may be much.
@@ -54,9 +60,9 @@ export class ChainTables {
 
   /** Of entries that blocks from `height` on place. */
   places(height: number): PlaceRow[] {
-    return this.#db.sql.prepare(
-      'SELECT inc,seq,height FROM block_place WHERE height >= ? ORDER BY height'
-    ).all(height) as PlaceRow[]
+    return this.#db.sql
+      .prepare('SELECT inc,seq,height FROM block_place WHERE height >= ? ORDER BY height')
+      .all(height) as PlaceRow[]
   }
 
   add(n: Node, bytes: Buffer): void {
@@ -72,42 +78,52 @@ export class ChainTables {
     this.records.cut(height)
   }
 
-  connect(n: Node): void { this.#connect.run(n.hash) }
+  connect(n: Node): void {
+    this.#connect.run(n.hash)
+  }
 
   /** Ops of a log below `op` stand at `height` at the latest, as do its entries up to `seq`. */
-  place(inc: number, op: number, seq: number, height: number): void { this.#place.run(inc, op, seq, height) }
+  place(inc: number, op: number, seq: number, height: number): void {
+    this.#place.run(inc, op, seq, height)
+  }
 
   stamp(op: StampOp, height: number, index: number): void {
     this.#stamp.run(height, index, op.ino, op.version, op.stamp)
   }
 
   /** A later block is final: nobody asks any more what this one leaves behind. */
-  finish(n: Node): void { this.#finish.run(n.hash) }
+  finish(n: Node): void {
+    this.#finish.run(n.hash)
+  }
 
   /** A block is on a branch that cannot count any more. */
-  forget(n: Node): void { this.#forget.run(n.hash) }
+  forget(n: Node): void {
+    this.#forget.run(n.hash)
+  }
 
   // --- what can be asked ---
 
   /** Blocks that count, from `height` on. */
   blocks(height: number, limit: number): Buffer[] {
-    return this.#db.sql.prepare(
-      'SELECT bytes FROM block WHERE main = 1 AND height >= ? ORDER BY height LIMIT ?'
-    ).pluck().all(height, limit) as Buffer[]
+    return this.#db.sql
+      .prepare('SELECT bytes FROM block WHERE main = 1 AND height >= ? ORDER BY height LIMIT ?')
+      .pluck()
+      .all(height, limit) as Buffer[]
   }
 
   /** At what height an op stands; undefined: in no block. */
   heightOfOp(inc: number, counter: number): number | undefined {
-    return this.#db.sql.prepare(
-      'SELECT height FROM block_place WHERE inc = ? AND op > ? ORDER BY op LIMIT 1'
-    ).pluck().get(inc, counter) as number | undefined
+    return this.#db.sql
+      .prepare('SELECT height FROM block_place WHERE inc = ? AND op > ? ORDER BY op LIMIT 1')
+      .pluck()
+      .get(inc, counter) as number | undefined
   }
 
   /** Stamps of a version of a file, the first one that was placed. */
   stampOf(ino: number, version: number): { height: number; index: number; stamp: Buffer } | undefined {
-    return this.#db.sql.prepare(
-      'SELECT height, n AS "index", stamp FROM stamp WHERE ino = ? AND version = ? ORDER BY height, n'
-    ).get(ino, version) as { height: number; index: number; stamp: Buffer } | undefined
+    return this.#db.sql
+      .prepare('SELECT height, n AS "index", stamp FROM stamp WHERE ino = ? AND version = ? ORDER BY height, n')
+      .get(ino, version) as { height: number; index: number; stamp: Buffer } | undefined
   }
 
   /** All stamps that a block has, in order. */

@@ -4,7 +4,12 @@ import { encodeBlockHeader, encodeHeads, headsHashOf, type BlockHeader, type Hea
 import type { Chain, ChainHost } from './chain.js'
 
 /** A block that lacks its nonce. */
-export interface Template { header: Buffer; heads: Head[]; work: number; previous: Buffer }
+export interface Template {
+  header: Buffer
+  heads: Head[]
+  work: number
+  previous: Buffer
+}
 
 type Known = 'driveId' | 'incarnationId' | 'deviceOf' | 'hashAt' | 'contextOf' | 'applied'
 
@@ -30,12 +35,23 @@ export function prepare(chain: Chain, host: TemplateHost, miner: Buffer, nowMs: 
     close(chain, host, heads)
     next = chain.next(tip, heads, { timeMs }, seen)
   }
-  const named = chain.sorted(heads).map(
-    (inc) => ({ incarnation: host.incarnationId(inc), seq: heads.get(inc)!, hash: host.hashAt(inc, heads.get(inc)!)! })
-  )
+  const named = chain
+    .sorted(heads)
+    .map((inc) => ({
+      incarnation: host.incarnationId(inc),
+      seq: heads.get(inc)!,
+      hash: host.hashAt(inc, heads.get(inc)!)!,
+    }))
   const header: BlockHeader = {
-    drive: host.driveId, previous: tip.hash, height: tip.height + 1, timeMs, miner, work: next.work,
-    changes: next.changes, headsHash: headsHashOf(encodeHeads(named)), stamps: next.stamps,
+    drive: host.driveId,
+    previous: tip.hash,
+    height: tip.height + 1,
+    timeMs,
+    miner,
+    work: next.work,
+    changes: next.changes,
+    headsHash: headsHashOf(encodeHeads(named)),
+    stamps: next.stamps,
   }
   return { header: encodeBlockHeader(header), heads: named, work: header.work, previous: tip.hash }
 }
@@ -92,8 +108,8 @@ function afford(chain: Chain, host: TemplateHost, heads: Vector): void {
   }
   for (const [inc, seq] of paid) {
     if (seq === heads.get(inc)) continue
-    const built = builders.map(
-      (b) => (ownerOf(b) === ownerOf(inc) ? 0 : host.contextOf(b, heads.get(b)!).get(inc) ?? 0)
+    const built = builders.map((b) =>
+      ownerOf(b) === ownerOf(inc) ? 0 : (host.contextOf(b, heads.get(b)!).get(inc) ?? 0),
     )
     const to = Math.max(seq, ...built)
     // Where that is all of it, the rules have refused it for another reason: then what can be paid is all there is.

@@ -28,7 +28,9 @@ const FILES = ['cacert', 'cert', 'key', 'password'] as const
 const ENDPOINT = /^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(?::(\d{1,5}))?$/
 const DEFAULT_PORT = '2379'
 
-export function isEtcdAddress(text: string): boolean { return text.startsWith(SCHEME) }
+export function isEtcdAddress(text: string): boolean {
+  return text.startsWith(SCHEME)
+}
 
 /** USAGE for what is no such address. */
 export function parseEtcdAddress(text: string): EtcdAddress {
@@ -45,20 +47,16 @@ export function parseEtcdAddress(text: string): EtcdAddress {
   const address: EtcdAddress = { endpoints, prefix: name }
   for (const [option, value] of new URLSearchParams(query)) {
     if (option === 'user') address.user = value
-    else if (!isFile(option)) throw fail(
-      'USAGE', `an etcd address has no "${option}"; there is: ${FILES.join(', ')}, user`
-    )
-    else if (!isAbsolute(value)) throw fail(
-      'USAGE', `${option} is the absolute path of a file, which each device has there; not "${value}"`
-    )
+    else if (!isFile(option))
+      throw fail('USAGE', `an etcd address has no "${option}"; there is: ${FILES.join(', ')}, user`)
+    else if (!isAbsolute(value))
+      throw fail('USAGE', `${option} is the absolute path of a file, which each device has there; not "${value}"`)
     else address[option] = value
   }
-  if ((address.cert === undefined) !== (address.key === undefined)) throw fail(
-    'USAGE', 'a certificate and its key go together: cert=FILE&key=FILE'
-  )
-  if ((address.user === undefined) !== (address.password === undefined)) throw fail(
-    'USAGE', 'a user needs a file with the password: user=NAME&password=FILE'
-  )
+  if ((address.cert === undefined) !== (address.key === undefined))
+    throw fail('USAGE', 'a certificate and its key go together: cert=FILE&key=FILE')
+  if ((address.user === undefined) !== (address.password === undefined))
+    throw fail('USAGE', 'a user needs a file with the password: user=NAME&password=FILE')
   return address
 }
 

@@ -21,9 +21,13 @@ export class AttributesAhead {
   /** Times of files with unflushed writes, as programs see them, while the tree is changed. */
   readonly #seen = new Map<Inode, Pick<Inode, 'mtime' | 'mtimeNs' | 'ctime' | 'ctimeNs'>>()
 
-  get size(): number { return this.#of.size }
+  get size(): number {
+    return this.#of.size
+  }
 
-  has(op: Op): boolean { return this.#of.has(op) }
+  has(op: Op): boolean {
+    return this.#of.has(op)
+  }
 
   /** The program sees it from now on. */
   add(inode: Inode, op: AttributeOp): void {

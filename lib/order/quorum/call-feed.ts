@@ -5,7 +5,8 @@ import { isTimeout } from './etcd-client.js'
 import type { LinkPace } from './link-pace.js'
 import { MOVED, type Decided, type Follower } from './sequencer.js'
 
-const NEEDS_LINK = 'this device was away for so long that it needs a link to another one, which has what was changed meanwhile'
+const NEEDS_LINK =
+  'this device was away for so long that it needs a link to another one, which has what was changed meanwhile'
 
 /** All calls before the seal were applied. */
 export class Sealed extends Error {
@@ -32,7 +33,9 @@ export class CallFeed {
   }
 
   /** Until the follower has taken all that it was given. After one failure it takes nothing more from this feed. */
-  get taken(): Promise<void> { return this.#taken }
+  get taken(): Promise<void> {
+    return this.#taken
+  }
 
   /** Gives all calls from the follower's last one on. That one shows whether the cluster has the same history. */
   async begin(): Promise<void> {

@@ -19,7 +19,10 @@ const NAME = /^([0-9a-f]{32})-([0-9a-f]{12})$/
 const MAX_SESSIONS = 1 << 16
 
 /** Sealed bytes of a small chunk: who gets the call needs nobody to read it. */
-export interface CallChunk { id: Buffer; data: Buffer }
+export interface CallChunk {
+  id: Buffer
+  data: Buffer
+}
 
 export interface Call {
   /** 16 bytes. */
@@ -73,7 +76,9 @@ export function sealCall(call: Call, drive: Buffer, table: SessionTable, sealer:
       const known = ids.indexOf(inc)
       return known >= 0 ? known : ids.push(inc) - 1
     },
-    incoming: () => { throw new Error('writing') },
+    incoming: () => {
+      throw new Error('writing')
+    },
   }
   for (const op of call.ops) encodeOp(ops, op, codec)
   const w = new Writer(ops.length + 1024)
@@ -84,7 +89,10 @@ export function sealCall(call: Call, drive: Buffer, table: SessionTable, sealer:
   w.uint(call.ops.length)
   w.fixed(ops.since(0))
   w.uint(call.chunks.length)
-  for (const { id, data } of call.chunks) { w.fixed(id); w.bytes(data) }
+  for (const { id, data } of call.chunks) {
+    w.fixed(id)
+    w.bytes(data)
+  }
   return Buffer.concat([Buffer.from([VERSION]), sealer.sealOps(w.take(), aadOf(drive, call.session, call.number))])
 }
 
@@ -93,18 +101,23 @@ export function sealCall(call: Call, drive: Buffer, table: SessionTable, sealer:
  * dfs has made it, and nothing behind it can be known here.
  */
 export function openCall(
-  name: { session: Buffer; number: number }, value: Buffer, drive: Buffer, table: SessionTable, sealer: CallSealer
+  name: { session: Buffer; number: number },
+  value: Buffer,
+  drive: Buffer,
+  table: SessionTable,
+  sealer: CallSealer,
 ): Call {
-  if (value.length > 0 && value[0] !== VERSION) throw fail(
-    'STORE_NEWER', 'another device changes the drive with a later dfs; update dfs'
-  )
+  if (value.length > 0 && value[0] !== VERSION)
+    throw fail('STORE_NEWER', 'another device changes the drive with a later dfs; update dfs')
   const r = new Reader(sealer.openOps(value.subarray(1), aadOf(drive, name.session, name.number)))
   const device = r.fixed(32)
   const clockMs = r.uint()
   const ids: number[] = []
   for (let n = r.count(MAX_SESSIONS); n > 0; n--) ids.push(table.index(r.fixed(16)))
   const codec: InodeCodec = {
-    outgoing: () => { throw new Error('reading') },
+    outgoing: () => {
+      throw new Error('reading')
+    },
     incoming: (i) => {
       const inc = ids[i]
       if (inc === undefined) throw fail('EIO', 'a call that refers to a number space which it does not name')

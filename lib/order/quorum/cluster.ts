@@ -9,8 +9,15 @@ import { fail } from '../../errors.js'
 import { nameOf } from './call.js'
 import type { Era } from './era.js'
 import {
-  ASCEND, BY_MOD_REVISION, NO_DELETES, OF_CREATE_REVISION, OF_MOD_REVISION, type KeyValue, type RangeResponse,
-  type TxnResponse, type WatchResponse,
+  ASCEND,
+  BY_MOD_REVISION,
+  NO_DELETES,
+  OF_CREATE_REVISION,
+  OF_MOD_REVISION,
+  type KeyValue,
+  type RangeResponse,
+  type TxnResponse,
+  type WatchResponse,
 } from './etcd-api.js'
 import type { EtcdClient } from './etcd-client.js'
 import { MOVED, PUT_BACK, type Decided } from './sequencer.js'
@@ -52,7 +59,12 @@ export interface Found {
 }
 
 /** `upTo`: no call is missing up to this place. `first`: the place from which on the cluster has all calls. */
-export interface Page { calls: Decided[]; upTo: number; isMore: boolean; first: number }
+export interface Page {
+  calls: Decided[]
+  upTo: number
+  isMore: boolean
+  first: number
+}
 
 /** Its methods reject with a GrpcError where the member does not answer. */
 export class Cluster {
@@ -64,17 +76,27 @@ export class Cluster {
     this.#p = parts
   }
 
-  get era(): Era | undefined { return this.#p.era }
+  get era(): Era | undefined {
+    return this.#p.era
+  }
 
-  close(): void { this.#p.client.close() }
+  close(): void {
+    this.#p.client.close()
+  }
 
   async find(): Promise<Found> {
-    const { header, kvs: [kv] } = await this.#ask<RangeResponse>('Range', { key: this.#driveKey })
+    const {
+      header,
+      kvs: [kv],
+    } = await this.#ask<RangeResponse>('Range', { key: this.#driveKey })
     const isOurs = kv?.value.subarray(0, MARK_BYTES).equals(markOf(this.#p.driveId))
     const [, number, id] = (isOurs && /^(\d+) (\w+)$/.exec(kv.value.toString('latin1', MARK_BYTES))) || []
     return {
-      id: header.clusterId, revision: Number(header.revision), drive: !kv ? 'none' : isOurs ? 'ours' : 'other',
-      era: id ? { number: Number(number), id } : undefined, since: Number(kv?.modRevision ?? 0),
+      id: header.clusterId,
+      revision: Number(header.revision),
+      drive: !kv ? 'none' : isOurs ? 'ours' : 'other',
+      era: id ? { number: Number(number), id } : undefined,
+      since: Number(kv?.modRevision ?? 0),
     }
   }
 
@@ -88,7 +110,10 @@ export class Cluster {
   }
 
   taken(): Error {
-    return fail('EEXIST', `the prefix "${this.#p.prefix}" of the etcd cluster is that of another drive; give one of its own`)
+    return fail(
+      'EEXIST',
+      `the prefix "${this.#p.prefix}" of the etcd cluster is that of another drive; give one of its own`,
+    )
   }
 
   /**
@@ -102,7 +127,8 @@ export class Cluster {
     if (found.drive === 'other') throw new Error(`the etcd cluster has another drive at "${prefix}"`)
     if ((found.era?.number ?? 0) > (era?.number ?? 0)) throw new Error(MOVED)
     const offset = era ? era.base - found.since : 0
-    const isSame = found.era?.id === era?.id && (id === undefined || id === found.id) && found.revision + offset >= place
+    const isSame =
+      found.era?.id === era?.id && (id === undefined || id === found.id) && found.revision + offset >= place
     if (!isSame) throw new Error(`the etcd cluster is not the one that has decided so far: ${PUT_BACK}`)
     this.#offset = offset
     return { id: found.id, place: found.revision + offset }
@@ -119,7 +145,11 @@ export class Cluster {
   /** At most `limit` calls from a place on. */
   async page(from: number, limit: number): Promise<Page> {
     const requestRange = {
-      ...this.#all('op'), minModRevision: from - this.#offset, limit, sortOrder: ASCEND, sortTarget: BY_MOD_REVISION,
+      ...this.#all('op'),
+      minModRevision: from - this.#offset,
+      limit,
+      sortOrder: ASCEND,
+      sortTarget: BY_MOD_REVISION,
     }
     // In one read: calls may be dropped at any time.
     const success = [{ requestRange: { key: this.#key('first') } }, { requestRange }]
@@ -134,10 +164,13 @@ export class Cluster {
   watch(from: number, onCalls: (calls: Decided[]) => Promise<void>): Promise<never> {
     const createRequest = { ...this.#all('op'), startRevision: from - this.#offset, filters: [NO_DELETES] }
     return new Promise<never>((_, reject) => {
-      this.#p.client.listen<WatchResponse>('Watch/Watch', { createRequest }, ({ canceled, cancelReason, events }) => {
-        if (canceled) reject(new Error(`the watch of the etcd cluster ended: ${cancelReason || 'its history was compacted'}`))
-        else if (events.length > 0) onCalls(events.map(({ kv }) => this.#decided(kv))).catch(reject)
-      }).catch(reject)
+      this.#p.client
+        .listen<WatchResponse>('Watch/Watch', { createRequest }, ({ canceled, cancelReason, events }) => {
+          if (canceled)
+            reject(new Error(`the watch of the etcd cluster ended: ${cancelReason || 'its history was compacted'}`))
+          else if (events.length > 0) onCalls(events.map(({ kv }) => this.#decided(kv))).catch(reject)
+        })
+        .catch(reject)
     })
   }
 
@@ -145,10 +178,22 @@ export class Cluster {
   async have(device: string, place: number, isRetired: (device: string) => boolean): Promise<void> {
     const own = this.#key(`have/${device}`)
     const ranges = [this.#all('have'), { key: this.#key('first') }, { ...this.#all('op'), countOnly: true }]
-    const success = [{ requestPut: { key: own, value: Buffer.from(String(place)) } }, ...ranges.map((requestRange) => ({ requestRange }))]
+    const success = [
+      { requestPut: { key: own, value: Buffer.from(String(place)) } },
+      ...ranges.map((requestRange) => ({ requestRange })),
+    ]
     const { responses } = await this.#ask<TxnResponse>('Txn', { success }, SCAN_MS)
-    const [, have, { kvs: [first] }, { count }] = responses.map((r) => r.responseRange!)
-    const others = have.kvs.filter(({ key }) => !key.equals(own) && !isRetired(key.toString('latin1', own.length - device.length)))
+    const [
+      ,
+      have,
+      {
+        kvs: [first],
+      },
+      { count },
+    ] = responses.map((r) => r.responseRange!)
+    const others = have.kvs.filter(
+      ({ key }) => !key.equals(own) && !isRetired(key.toString('latin1', own.length - device.length)),
+    )
     const shared = Math.min(place, Math.max(0, ...others.map(numberIn)))
     const isAlone = others.length === 0 || (Number(count) > MAX_KEPT_CALLS && numberIn(first) > shared)
     const upTo = isAlone ? place : shared
@@ -169,7 +214,9 @@ export class Cluster {
       const { kvs, more } = await this.#ask<RangeResponse>('Range', request, SCAN_MS)
       isMore = more
       for (let at = 0; at < kvs.length; at += TXN_OPS) {
-        await this.#ask('Txn', { success: kvs.slice(at, at + TXN_OPS).map(({ key }) => ({ requestDeleteRange: { key } })) })
+        await this.#ask('Txn', {
+          success: kvs.slice(at, at + TXN_OPS).map(({ key }) => ({ requestDeleteRange: { key } })),
+        })
       }
     }
   }
@@ -177,7 +224,9 @@ export class Cluster {
   // --- sessions with locks; as Sequencer has them -------------------------------
 
   async beat(session: string): Promise<void> {
-    await this.#ask('Txn', { success: [{ requestPut: { key: this.#key(`session/${session}`), value: Buffer.alloc(0) } }] })
+    await this.#ask('Txn', {
+      success: [{ requestPut: { key: this.#key(`session/${session}`), value: Buffer.alloc(0) } }],
+    })
   }
 
   async beats(): Promise<Map<string, number>> {
@@ -193,7 +242,9 @@ export class Cluster {
   // --- eras ---------------------------------------------------------------------
 
   /** Ends an era in this cluster. */
-  async seal(era: Found['era']): Promise<void> { await this.#putNew(this.#key(`op/${SEAL}`, era ?? null), SEAL_VALUE) }
+  async seal(era: Found['era']): Promise<void> {
+    await this.#putNew(this.#key(`op/${SEAL}`, era ?? null), SEAL_VALUE)
+  }
 
   /** Whether a device has put anything in an era. */
   async isUsed({ id }: { id: string }): Promise<boolean> {
@@ -212,7 +263,9 @@ export class Cluster {
 
   // --- keys ---------------------------------------------------------------------
 
-  get #driveKey(): Buffer { return this.#key('drive', null) }
+  get #driveKey(): Buffer {
+    return this.#key('drive', null)
+  }
 
   /** `era`: null for the first. */
   #key(name: string, era: { id: string } | null = this.#p.era ?? null): Buffer {
@@ -220,7 +273,9 @@ export class Cluster {
   }
 
   /** All keys in a folder: '0' comes after '/'. */
-  #all(folder: string): { key: Buffer; rangeEnd: Buffer } { return { key: this.#key(`${folder}/`), rangeEnd: this.#key(`${folder}0`) } }
+  #all(folder: string): { key: Buffer; rangeEnd: Buffer } {
+    return { key: this.#key(`${folder}/`), rangeEnd: this.#key(`${folder}0`) }
+  }
 
   #decided({ key, value, modRevision }: KeyValue): Decided {
     return { name: key.toString('latin1', this.#key('op/').length), value, place: Number(modRevision) + this.#offset }
@@ -245,4 +300,6 @@ function markOf(driveId: Buffer): Buffer {
 }
 
 /** The number that a key holds; 0 if it does not exist. */
-function numberIn(kv: KeyValue | undefined): number { return Number(kv?.value.toString() ?? 0) }
+function numberIn(kv: KeyValue | undefined): number {
+  return Number(kv?.value.toString() ?? 0)
+}

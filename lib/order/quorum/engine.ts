@@ -104,14 +104,17 @@ export class QuorumEngine implements DriveEngine {
       this.#counted.set(inc, { last, ops: new Reader(ops).uint() })
     }
     this.#locks = new LockTable(host.getMeta(LOCKS) as string | undefined)
-    this.#locks.granted.on((session, ask) => { if (session === this.#session) this.lockGranted.emit(ask) })
+    this.#locks.granted.on((session, ask) => {
+      if (session === this.#session) this.lockGranted.emit(ask)
+    })
     this.#locks.waiterAdded.on(() => this.proposer.hurry())
     const { tree } = host
     tree.rows.flushing.on(() => this.#writeCounts())
-    const calls = this.#calls = host.calls!
+    const calls = (this.#calls = host.calls!)
     this.#reaping = new Alarm(calls.timers)
     this.#undecided = new UndecidedChunks({
-      tree, chunkNumber: (chunk) => host.chunkNumber(chunk),
+      tree,
+      chunkNumber: (chunk) => host.chunkNumber(chunk),
       newIno: () => {
         this.beginSession()
         return calls.newIno()
@@ -122,15 +125,19 @@ export class QuorumEngine implements DriveEngine {
       begin: () => {
         const session = host.incarnationId(this.beginSession())
         const table = {
-          incarnationId: (inc: number) => host.incarnationId(inc), index: (id: Buffer) => calls.index(id)
+          incarnationId: (inc: number) => host.incarnationId(inc),
+          index: (id: Buffer) => calls.index(id),
         }
         return {
           introduction: { type: 'author', name: Buffer.from(calls.deviceName()) },
           name: (number) => nameOf(session, number),
-          seal: (number, ops, chunks) => sealCall(
-            { session, number, device: calls.device, clockMs: host.nowMs?.() ?? 0, ops, chunks }, calls.driveId, table,
-            calls
-          ),
+          seal: (number, ops, chunks) =>
+            sealCall(
+              { session, number, device: calls.device, clockMs: host.nowMs?.() ?? 0, ops, chunks },
+              calls.driveId,
+              table,
+              calls,
+            ),
         }
       },
     })
@@ -140,14 +147,22 @@ export class QuorumEngine implements DriveEngine {
   // --- the quorum -----------------------------------------------------------
 
   /** The place of the last call that is applied here. */
-  get place(): number { return this.#place }
+  get place(): number {
+    return this.#place
+  }
 
-  get waiting(): number { return this.proposer.waiting }
+  get waiting(): number {
+    return this.proposer.waiting
+  }
 
-  get answersSoon(): boolean { return this.proposer.isUp }
+  get answersSoon(): boolean {
+    return this.proposer.isUp
+  }
 
   /** Changes go to the quorum from now on. */
-  connect(sequencer: Sequencer): void { this.proposer.connect(sequencer) }
+  connect(sequencer: Sequencer): void {
+    this.proposer.connect(sequencer)
+  }
 
   /** What was decided before this device was there is applied. */
   caughtUp(): void {
@@ -165,13 +180,19 @@ export class QuorumEngine implements DriveEngine {
    */
   found(place: number, make: () => void): void {
     this.#isFounding = true
-    try { make() } finally { this.#isFounding = false }
+    try {
+      make()
+    } finally {
+      this.#isFounding = false
+    }
     this.#place = place
     this.#host.setMeta('base_key', place)
   }
 
   /** Whether a call counts that has its place after all that is applied. */
-  isNext(session: number, number: number): boolean { return number === (this.#counted.get(session)?.last ?? 0) + 1 }
+  isNext(session: number, number: number): boolean {
+    return number === (this.#counted.get(session)?.last ?? 0) + 1
+  }
 
   /** Whether a call is the last of its session that has counted. */
   isLast(session: number, number: number): boolean {
@@ -180,25 +201,37 @@ export class QuorumEngine implements DriveEngine {
   }
 
   /** Another era begins, in which no call counts that is on its way: what it wanted goes in another session. */
-  eraBegan(): void { if (this.proposer.hasSent) this.#renew(this.lockedFiles()) }
+  eraBegan(): void {
+    if (this.proposer.hasSent) this.#renew(this.lockedFiles())
+  }
 
   /** The number space of this session, which begins with the first change. */
-  beginSession(): number { return this.#session < 0 ? (this.#session = this.#calls.beginSession()) : this.#session }
+  beginSession(): number {
+    return this.#session < 0 ? (this.#session = this.#calls.beginSession()) : this.#session
+  }
 
   // --- locks ----------------------------------------------------------------
 
   /** Id of this device's session, in hex. */
-  get sessionId(): string { return this.#host.incarnationId(this.beginSession()).toString('hex') }
+  get sessionId(): string {
+    return this.#host.incarnationId(this.beginSession()).toString('hex')
+  }
 
   /** Files on which this session has locks. */
-  lockedFiles(): number[] { return this.#session < 0 ? [] : this.#locks.heldBy(this.#session) }
+  lockedFiles(): number[] {
+    return this.#session < 0 ? [] : this.#locks.heldBy(this.#session)
+  }
 
   /** Other sessions that have locks or wait for them, in hex. */
   othersWithLocks(): string[] {
-    return [...this.#locks.sessions()].filter((s) => s !== this.#session).map((s) => this.#host.incarnationId(s).toString('hex'))
+    return [...this.#locks.sessions()]
+      .filter((s) => s !== this.#session)
+      .map((s) => this.#host.incarnationId(s).toString('hex'))
   }
 
-  isLocked(ino: number): boolean { return this.#locks.isLocked(ino) }
+  isLocked(ino: number): boolean {
+    return this.#locks.isLocked(ino)
+  }
 
   /** What stands against a lock of this device. */
   lockAgainst(lock: Omit<Lock, 'session'> & { ino: number }): (Lock & { isHere: boolean }) | undefined {
@@ -260,33 +293,37 @@ export class QuorumEngine implements DriveEngine {
     if (isSetting) return this.submissions.afterWritten(false, () => this.#propose([op]))
     if (this.proposer.isRefusing) return 'EROFS'
     this.#ahead.add(inode, op)
-    const done = this.submissions.afterWritten(true, () => this.#propose([op], true)).then((outcome) => {
-      // It was not applied, and never will be.
-      if (this.#ahead.has(op)) {
-        this.#ahead.lower()
-        this.#ahead.end(op)
-        this.#ahead.raise()
-      }
-      return outcome
-    })
+    const done = this.submissions
+      .afterWritten(true, () => this.#propose([op], true))
+      .then((outcome) => {
+        // It was not applied, and never will be.
+        if (this.#ahead.has(op)) {
+          this.#ahead.lower()
+          this.#ahead.end(op)
+          this.#ahead.raise()
+        }
+        return outcome
+      })
     return this.#ahead.size < MAX_AHEAD ? '' : done
   }
 
   async #propose(ops: Op[], isAnswered = false): Promise<Outcome> {
     const chunks: CallChunk[] = []
     let room = CALL_CONTENT_BYTES
-    for (const chunk of ops.flatMap((op) => (op.type === 'content' ? op.chunks as LocalChunk[] : []))) {
+    for (const chunk of ops.flatMap((op) => (op.type === 'content' ? (op.chunks as LocalChunk[]) : []))) {
       // Known small content, too: others may have let go of it, or never had it.
-      const data = chunk.data ?? (
-        chunk.num > 0 && chunk.len <= room ? this.#host.tree.rows.chunks.inlineData(chunk.num) : undefined
-      )
+      const data =
+        chunk.data ??
+        (chunk.num > 0 && chunk.len <= room ? this.#host.tree.rows.chunks.inlineData(chunk.num) : undefined)
       if (!data) continue
       chunks.push({ id: chunk.id, data })
       room -= chunk.len
     }
     const release = this.#undecided.keep(ops)
     try {
-      return await this.submissions.inTurn(ops, release && this.#calls.durable(), () => this.proposer.submit(ops, chunks, isAnswered))
+      return await this.submissions.inTurn(ops, release && this.#calls.durable(), () =>
+        this.proposer.submit(ops, chunks, isAnswered),
+      )
     } finally {
       release?.()
     }
@@ -313,17 +350,27 @@ export class QuorumEngine implements DriveEngine {
     const { ino } = all[0] as CreateOp
     // What is written to it from here on comes after that.
     this.#introduced.add(ino)
-    try { return await this.#propose(all) } finally { this.#introduced.delete(ino) }
+    try {
+      return await this.#propose(all)
+    } finally {
+      this.#introduced.delete(ino)
+    }
   }
 
-  local(op: ContentOp, id: number): Outcome { return this.#host.applier.apply(op, id, this.#chunk) }
+  local(op: ContentOp, id: number): Outcome {
+    return this.#host.applier.apply(op, id, this.#chunk)
+  }
 
-  settled(): Promise<void> | undefined { return this.submissions.settled() }
+  settled(): Promise<void> | undefined {
+    return this.submissions.settled()
+  }
 
   // --- calls in their places ------------------------------------------------
 
   receive(batch: Arrived[]): ChangeSet {
-    const { tree: { rows } } = this.#host
+    const {
+      tree: { rows },
+    } = this.#host
     const changes = new ChangeSet()
     const own = new ChangeSet()
     const settled: (() => void)[] = []
@@ -331,8 +378,8 @@ export class QuorumEngine implements DriveEngine {
     try {
       for (const arrived of batch) {
         const call = arrived.ops[0]
-        const mine = call?.type === 'call' && call.session === this.#session
-          ? this.proposer.decided(call.number) : undefined
+        const mine =
+          call?.type === 'call' && call.session === this.#session ? this.proposer.decided(call.number) : undefined
         // Whoever asked knows what has changed.
         rows.changes = mine ? own : changes
         const ops = arrived.ops.slice(1)
@@ -403,11 +450,15 @@ export class QuorumEngine implements DriveEngine {
   #applyOwn(op: Op, id: number, clockMs: number): Outcome {
     if (op.type === 'content') {
       // Known chunks may have got another row since.
-      const chunks = (op.chunks as LocalChunk[]).map(
-        (c): LocalChunk => ({ ...c, num: 0, seg: c.seg === 0 && !c.data ? ELSEWHERE : c.seg })
-      )
+      const chunks = (op.chunks as LocalChunk[]).map((c): LocalChunk => ({
+        ...c,
+        num: 0,
+        seg: c.seg === 0 && !c.data ? ELSEWHERE : c.seg,
+      }))
       const outcome = this.#apply({ ...op, chunks }, id, clockMs)
-      chunks.forEach((c, i) => { (op.chunks[i] as LocalChunk).num = c.num })
+      chunks.forEach((c, i) => {
+        ;(op.chunks[i] as LocalChunk).num = c.num
+      })
       return outcome
     }
     if (op.type === 'create') {
@@ -432,7 +483,11 @@ export class QuorumEngine implements DriveEngine {
     const recorder = new UndoRecorder()
     tree.rows.recorder = recorder
     let outcome: Outcome
-    try { outcome = applier.apply(op, id, this.#chunk) } finally { tree.rows.recorder = null }
+    try {
+      outcome = applier.apply(op, id, this.#chunk)
+    } finally {
+      tree.rows.recorder = null
+    }
     if (outcome === '') history.note(op, id, recorder.images, clockMs)
     return outcome
   }
@@ -452,17 +507,33 @@ export class QuorumEngine implements DriveEngine {
   /** Of the shared log, the last entry that is applied. */
   readonly #seqs: Vector = new Map()
 
-  has(): Vector { return new Map(this.#heads()) }
-  applied(inc: number): number { return this.#seqs.get(inc) ?? this.#host.head(inc) }
-  seen(): undefined { return undefined }
-  nextOp(inc: number): number {
-    return this.#host.incarnationId(inc).equals(QUORUM_LOG) ? this.#counted.get(inc)?.last ?? 1 : 1
+  has(): Vector {
+    return new Map(this.#heads())
   }
-  final(): Vector { return this.has() }
-  finalSeq(inc: number): number { return this.applied(inc) }
-  unsettled(): undefined { return undefined }
-  stated(): Vector { return new Map() }
-  owesStatement(): boolean { return false }
+  applied(inc: number): number {
+    return this.#seqs.get(inc) ?? this.#host.head(inc)
+  }
+  seen(): undefined {
+    return undefined
+  }
+  nextOp(inc: number): number {
+    return this.#host.incarnationId(inc).equals(QUORUM_LOG) ? (this.#counted.get(inc)?.last ?? 1) : 1
+  }
+  final(): Vector {
+    return this.has()
+  }
+  finalSeq(inc: number): number {
+    return this.applied(inc)
+  }
+  unsettled(): undefined {
+    return undefined
+  }
+  stated(): Vector {
+    return new Map()
+  }
+  owesStatement(): boolean {
+    return false
+  }
 
   /** What has its place keeps it. */
   settle(): number {
@@ -471,7 +542,7 @@ export class QuorumEngine implements DriveEngine {
     return fresh
   }
 
-  * #heads(): Generator<[inc: number, seq: number]> {
+  *#heads(): Generator<[inc: number, seq: number]> {
     for (const inc of this.#counted.keys()) {
       const seq = this.applied(inc)
       if (seq > 0) yield [inc, seq]
@@ -482,8 +553,9 @@ export class QuorumEngine implements DriveEngine {
     const { tree, history } = this.#host
     if (!tree.rows.isOrphan(ino) || ino === this.#undecided.ino || history?.holds(ino)) return false
     const inode = tree.get(ino)
-    return this.#mayReapFormer || !inode || !(inode.flags & NEVER_LINKED)
-      || Math.floor(ino / INO_HIGH) === this.#session
+    return (
+      this.#mayReapFormer || !inode || !(inode.flags & NEVER_LINKED) || Math.floor(ino / INO_HIGH) === this.#session
+    )
   }
 
   async close(): Promise<void> {

@@ -24,8 +24,11 @@ export interface Era {
 export function parseEra(json: unknown): Era | undefined {
   try {
     const era = JSON.parse(String(json)) as Era
-    const isEra = [era.number, era.base].every(Number.isSafeInteger) && /^[0-9a-f]{16}$/.test(era.id)
-      && typeof era.order === 'string' && typeof era.cluster === 'string'
+    const isEra =
+      [era.number, era.base].every(Number.isSafeInteger) &&
+      /^[0-9a-f]{16}$/.test(era.id) &&
+      typeof era.order === 'string' &&
+      typeof era.cluster === 'string'
     return isEra ? era : undefined
   } catch {
     return undefined

@@ -7,10 +7,12 @@ type Fields = Record<string, [type: string, id: number]>
 
 function message(fields: Fields, oneofs: Record<string, string[]> = {}) {
   return {
-    fields: Object.fromEntries(Object.entries(fields).map(([name, [type, id]]) => {
-      const isRepeated = type.endsWith('[]')
-      return [name, { type: isRepeated ? type.slice(0, -2) : type, id, ...(isRepeated && { rule: 'repeated' }) }]
-    })),
+    fields: Object.fromEntries(
+      Object.entries(fields).map(([name, [type, id]]) => {
+        const isRepeated = type.endsWith('[]')
+        return [name, { type: isRepeated ? type.slice(0, -2) : type, id, ...(isRepeated && { rule: 'repeated' }) }]
+      }),
+    ),
     oneofs: Object.fromEntries(Object.entries(oneofs).map(([name, oneof]) => [name, { oneof }])),
   }
 }
@@ -18,9 +20,12 @@ function message(fields: Fields, oneofs: Record<string, string[]> = {}) {
 /** One message each way, unless it streams. */
 function service(methods: Record<string, [request: string, response: string, streams?: boolean]>) {
   return {
-    methods: Object.fromEntries(Object.entries(methods).map(([name, [requestType, responseType, streams]]) => [
-      name, { requestType, responseType, ...(streams && { requestStream: true, responseStream: true }) },
-    ])),
+    methods: Object.fromEntries(
+      Object.entries(methods).map(([name, [requestType, responseType, streams]]) => [
+        name,
+        { requestType, responseType, ...(streams && { requestStream: true, responseStream: true }) },
+      ]),
+    ),
   }
 }
 
@@ -38,45 +43,61 @@ export const ETCD_API = {
         // Of the same, what a change needs: to make text of the two ids takes longer than to decode all else.
         Revision: message({ revision: ['int64', 3] }),
         RangeRequest: message({
-          key: ['bytes', 1], rangeEnd: ['bytes', 2], limit: ['int64', 3], sortOrder: ['int32', 5],
-          sortTarget: ['int32', 6], keysOnly: ['bool', 8], countOnly: ['bool', 9], minModRevision: ['int64', 10],
+          key: ['bytes', 1],
+          rangeEnd: ['bytes', 2],
+          limit: ['int64', 3],
+          sortOrder: ['int32', 5],
+          sortTarget: ['int32', 6],
+          keysOnly: ['bool', 8],
+          countOnly: ['bool', 9],
+          minModRevision: ['int64', 10],
           maxModRevision: ['int64', 11],
         }),
-        RangeResponse: message(
-          { header: ['ResponseHeader', 1], kvs: ['mvccpb.KeyValue[]', 2], more: ['bool', 3], count: ['int64', 4] }
-        ),
+        RangeResponse: message({
+          header: ['ResponseHeader', 1],
+          kvs: ['mvccpb.KeyValue[]', 2],
+          more: ['bool', 3],
+          count: ['int64', 4],
+        }),
         PutRequest: message({ key: ['bytes', 1], value: ['bytes', 2] }),
         PutResponse: message({ header: ['ResponseHeader', 1] }),
         DeleteRangeRequest: message({ key: ['bytes', 1], rangeEnd: ['bytes', 2] }),
         RequestOp: message(
           {
-            requestRange: ['RangeRequest', 1], requestPut: ['PutRequest', 2],
-            requestDeleteRange: ['DeleteRangeRequest', 3]
+            requestRange: ['RangeRequest', 1],
+            requestPut: ['PutRequest', 2],
+            requestDeleteRange: ['DeleteRangeRequest', 3],
           },
-          { request: ['requestRange', 'requestPut', 'requestDeleteRange'] }
+          { request: ['requestRange', 'requestPut', 'requestDeleteRange'] },
         ),
         ResponseOp: message({ responseRange: ['RangeResponse', 1] }),
         Compare: message(
           {
-            result: ['int32', 1], target: ['int32', 2], key: ['bytes', 3], createRevision: ['int64', 5],
-            modRevision: ['int64', 6]
+            result: ['int32', 1],
+            target: ['int32', 2],
+            key: ['bytes', 3],
+            createRevision: ['int64', 5],
+            modRevision: ['int64', 6],
           },
-          { targetUnion: ['createRevision', 'modRevision'] }
+          { targetUnion: ['createRevision', 'modRevision'] },
         ),
         TxnRequest: message({ compare: ['Compare[]', 1], success: ['RequestOp[]', 2] }),
         TxnResponse: message({ header: ['Revision', 1], succeeded: ['bool', 2], responses: ['ResponseOp[]', 3] }),
-        WatchCreateRequest: message(
-          { key: ['bytes', 1], rangeEnd: ['bytes', 2], startRevision: ['int64', 3], filters: ['int32[]', 5] }
-        ),
+        WatchCreateRequest: message({
+          key: ['bytes', 1],
+          rangeEnd: ['bytes', 2],
+          startRevision: ['int64', 3],
+          filters: ['int32[]', 5],
+        }),
         WatchRequest: message({ createRequest: ['WatchCreateRequest', 1] }, { requestUnion: ['createRequest'] }),
         WatchResponse: message({
-          canceled: ['bool', 4], cancelReason: ['string', 6], events: ['mvccpb.Event[]', 11],
+          canceled: ['bool', 4],
+          cancelReason: ['string', 6],
+          events: ['mvccpb.Event[]', 11],
         }),
         AuthenticateRequest: message({ name: ['string', 1], password: ['string', 2] }),
         AuthenticateResponse: message({ header: ['ResponseHeader', 1], token: ['string', 2] }),
-        Member: message(
-          { id: ['uint64', 1], name: ['string', 2], peerUrls: ['string[]', 3], isLearner: ['bool', 5] }
-        ),
+        Member: message({ id: ['uint64', 1], name: ['string', 2], peerUrls: ['string[]', 3], isLearner: ['bool', 5] }),
         MemberListRequest: message({}),
         MemberAddRequest: message({ peerUrls: ['string[]', 1], isLearner: ['bool', 2] }),
         MemberAddResponse: message({ header: ['ResponseHeader', 1], member: ['Member', 2], members: ['Member[]', 3] }),
@@ -88,13 +109,16 @@ export const ETCD_API = {
         Watch: service({ Watch: ['WatchRequest', 'WatchResponse', true] }),
         Auth: service({ Authenticate: ['AuthenticateRequest', 'AuthenticateResponse'] }),
         Cluster: service({
-          MemberAdd: ['MemberAddRequest', 'MemberAddResponse'], MemberRemove: ['MemberRequest', 'MembersResponse'],
-          MemberList: ['MemberListRequest', 'MembersResponse'], MemberPromote: ['MemberRequest', 'MembersResponse'],
+          MemberAdd: ['MemberAddRequest', 'MemberAddResponse'],
+          MemberRemove: ['MemberRequest', 'MembersResponse'],
+          MemberList: ['MemberListRequest', 'MembersResponse'],
+          MemberPromote: ['MemberRequest', 'MembersResponse'],
         }),
         MoveLeaderRequest: message({ targetId: ['uint64', 1] }),
         MoveLeaderResponse: message({ header: ['ResponseHeader', 1] }),
         Maintenance: service({
-          Status: ['StatusRequest', 'StatusResponse'], MoveLeader: ['MoveLeaderRequest', 'MoveLeaderResponse'],
+          Status: ['StatusRequest', 'StatusResponse'],
+          MoveLeader: ['MoveLeaderRequest', 'MoveLeaderResponse'],
         }),
       },
     },
@@ -102,17 +126,46 @@ export const ETCD_API = {
 }
 
 /** RangeRequest.SortOrder and SortTarget; Compare.CompareTarget; WatchCreateRequest.FilterType. */
-export const ASCEND = 1, BY_MOD_REVISION = 3, OF_CREATE_REVISION = 1, OF_MOD_REVISION = 2, NO_DELETES = 1
+export const ASCEND = 1,
+  BY_MOD_REVISION = 3,
+  OF_CREATE_REVISION = 1,
+  OF_MOD_REVISION = 2,
+  NO_DELETES = 1
 
 /** 64-bit numbers come as text. */
-export interface Header { clusterId: string; memberId: string; revision: string }
+export interface Header {
+  clusterId: string
+  memberId: string
+  revision: string
+}
 /** `name`: empty until the member has started. */
-export interface Member { id: string; name: string; peerUrls: string[]; isLearner: boolean }
-export interface MembersResponse { header: Header; members: Member[] }
+export interface Member {
+  id: string
+  name: string
+  peerUrls: string[]
+  isLearner: boolean
+}
+export interface MembersResponse {
+  header: Header
+  members: Member[]
+}
 /** `leader`: '0' if there is none. */
-export interface StatusResponse { header: Header; version: string; leader: string }
-export interface KeyValue { key: Buffer; value: Buffer; modRevision: string }
-export interface RangeResponse { header: Header; kvs: KeyValue[]; more: boolean; count: string }
+export interface StatusResponse {
+  header: Header
+  version: string
+  leader: string
+}
+export interface KeyValue {
+  key: Buffer
+  value: Buffer
+  modRevision: string
+}
+export interface RangeResponse {
+  header: Header
+  kvs: KeyValue[]
+  more: boolean
+  count: string
+}
 export interface TxnResponse {
   header: Pick<Header, 'revision'>
   succeeded: boolean

@@ -10,7 +10,11 @@ import type { EtcdAddress } from './address.js'
 import { ETCD_API } from './etcd-api.js'
 
 /** gRPC's status codes. */
-export const CANCELLED = 1, INVALID_ARGUMENT = 3, DEADLINE_EXCEEDED = 4, RESOURCE_EXHAUSTED = 8, UNAVAILABLE = 14
+export const CANCELLED = 1,
+  INVALID_ARGUMENT = 3,
+  DEADLINE_EXCEEDED = 4,
+  RESOURCE_EXHAUSTED = 8,
+  UNAVAILABLE = 14
 
 /** The texts of etcd's api/v3rpc/rpctypes/error.go, by which its own client goes, too. */
 const AUTH_IS_OFF = 'authentication is not enabled'
@@ -32,12 +36,17 @@ const CHANNEL_OPTIONS = {
 
 export class GrpcError extends Error {
   /** `details`: for people. */
-  constructor(readonly code: number, readonly details: string) {
+  constructor(
+    readonly code: number,
+    readonly details: string,
+  ) {
     super(details)
   }
 }
 
-export function isTimeout(error: unknown): boolean { return error instanceof GrpcError && error.code === DEADLINE_EXCEEDED }
+export function isTimeout(error: unknown): boolean {
+  return error instanceof GrpcError && error.code === DEADLINE_EXCEEDED
+}
 
 /** The files and the user with which a member is reached. */
 export type EtcdAccess = Omit<EtcdAddress, 'endpoints' | 'prefix'>
@@ -48,7 +57,11 @@ type Loaded = Awaited<ReturnType<typeof load>>
 async function load() {
   const packages = Promise.all([import('@grpc/grpc-js'), import('@grpc/proto-loader')])
   const [grpc, { fromJSON }] = await packages.catch((e: unknown) => {
-    throw fail('USAGE', 'to reach an etcd cluster dfs needs the package @grpc/grpc-js: install dfs with its optional dependencies', e)
+    throw fail(
+      'USAGE',
+      'to reach an etcd cluster dfs needs the package @grpc/grpc-js: install dfs with its optional dependencies',
+      e,
+    )
   })
   const all = fromJSON(ETCD_API as Parameters<typeof fromJSON>[0], { longs: String, defaults: true, arrays: true })
   const methodOf = (name: string) => {
@@ -133,7 +146,9 @@ export class EtcdClient {
       const connector = create(...given)
       const connect = connector.connect.bind(connector)
       connector.connect = (socket) => {
-        const end = () => { socket.destroy() }
+        const end = () => {
+          socket.destroy()
+        }
         socket.once('close', () => this.#open.delete(end))
         if (this.#isClosed) end()
         else this.#open.add(end)
@@ -158,7 +173,12 @@ export class EtcdClient {
     return new Promise((resolve, reject) => {
       const { path, requestSerialize, responseDeserialize } = this.#methodOf(name)
       const call = this.#client.makeUnaryRequest(
-        path, requestSerialize, responseDeserialize, request, this.#metadata(token), { deadline: Date.now() + answerMs },
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        this.#metadata(token),
+        { deadline: Date.now() + answerMs },
         (e, answer) => {
           this.#open.delete(cancel)
           if (e) reject(errorOf(e, answerMs))
@@ -186,5 +206,8 @@ function errorOf({ code, details }: ServiceError, answerMs = 0): GrpcError {
   // The member gets the deadline, too, and may be the first to notice it.
   const isLate = Number(code) === DEADLINE_EXCEEDED || details.includes('context deadline exceeded')
   if (isLate) return new GrpcError(DEADLINE_EXCEEDED, `no answer within ${Number((answerMs / 1000).toFixed(2))} s`)
-  return new GrpcError(code, details.replace(/^No connection established\. Last error: (Error: )?|\.? Resolution note: $/g, ''))
+  return new GrpcError(
+    code,
+    details.replace(/^No connection established\. Last error: (Error: )?|\.? Resolution note: $/g, ''),
+  )
 }

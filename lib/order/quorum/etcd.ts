@@ -38,7 +38,11 @@ const SILENT_PROBES = 10
 const MOVE_ANSWER_MS = 10_000
 
 /** `target`: as EtcdClient takes it. `name`: for people. `isOwn`: it runs on this device. */
-export interface EtcdMember { target: string; name: string; isOwn?: boolean }
+export interface EtcdMember {
+  target: string
+  name: string
+  isOwn?: boolean
+}
 
 export interface EtcdParts {
   /** Of the first era. */
@@ -60,7 +64,10 @@ export interface EtcdParts {
 }
 
 /** A member whose cluster has passed the check. */
-interface Round { cluster: Cluster; feed: CallFeed }
+interface Round {
+  cluster: Cluster
+  feed: CallFeed
+}
 
 export class EtcdSequencer implements Sequencer {
   readonly #p: EtcdParts
@@ -100,14 +107,16 @@ export class EtcdSequencer implements Sequencer {
     this.#firstClusterId = parts.cluster
   }
 
-  get state(): QuorumState { return this.#state }
+  get state(): QuorumState {
+    return this.#state
+  }
 
   /** The prefix is that of this drive from now on. */
   async claim(): Promise<number> {
     const cluster = await this.#reach(this.#address)
     try {
       const { id, revision } = await cluster.claim()
-      this.#p.onCluster(this.#firstClusterId = id)
+      this.#p.onCluster((this.#firstClusterId = id))
       return revision
     } catch (e) {
       throw silenceOf(e)
@@ -136,7 +145,10 @@ export class EtcdSequencer implements Sequencer {
       this.#refusal = undefined
       this.#isAlone = place === next
       // Nothing was decided in between: the watch would say the same a moment later.
-      if (isNew && place === feed.givenTo + 1) feed.give([{ name, value, place }], place).catch(() => { /* the probe finds it */ })
+      if (isNew && place === feed.givenTo + 1)
+        feed.give([{ name, value, place }], place).catch(() => {
+          /* the probe finds it */
+        })
     } catch (e) {
       if (large && isTimeout(e)) this.#pace.tooLarge()
       const isRefused = e instanceof GrpcError && (e.code === RESOURCE_EXHAUSTED || e.code === INVALID_ARGUMENT)
@@ -170,9 +182,15 @@ export class EtcdSequencer implements Sequencer {
     await (await this.#round.promise).cluster.have(device, place, isRetired)
   }
 
-  async beat(session: string): Promise<void> { await (await this.#round.promise).cluster.beat(session) }
-  async beats(): Promise<Map<string, number>> { return (await this.#round.promise).cluster.beats() }
-  async silence(session: string): Promise<void> { await (await this.#round.promise).cluster.silence(session) }
+  async beat(session: string): Promise<void> {
+    await (await this.#round.promise).cluster.beat(session)
+  }
+  async beats(): Promise<Map<string, number>> {
+    return (await this.#round.promise).cluster.beats()
+  }
+  async silence(session: string): Promise<void> {
+    await (await this.#round.promise).cluster.silence(session)
+  }
 
   async move({ order, isForced, next, begin }: MoveRequest): Promise<boolean> {
     if (this.#isMoving) throw fail('EBUSY', 'the drive is being moved already')
@@ -184,8 +202,14 @@ export class EtcdSequencer implements Sequencer {
     try {
       this.#cluster?.close()
       const era = await moveOrder({
-        from, to, isSameAddress: JSON.stringify(old) === JSON.stringify(address), clusterId: this.#clusterId, isForced, next,
-        feedOf: (cluster) => new CallFeed(cluster, follower, this.#pace, this.#p.timers), place: () => follower.place,
+        from,
+        to,
+        isSameAddress: JSON.stringify(old) === JSON.stringify(address),
+        clusterId: this.#clusterId,
+        isForced,
+        next,
+        feedOf: (cluster) => new CallFeed(cluster, follower, this.#pace, this.#p.timers),
+        place: () => follower.place,
       })
       if (era) await begin(era)
       return era !== undefined
@@ -236,19 +260,20 @@ export class EtcdSequencer implements Sequencer {
   #failed(e: Error): void {
     this.#timeouts = isTimeout(e) ? this.#timeouts + 1 : 0
     if (this.#timeouts > this.#members(this.#address).length) this.#pace.tooFar()
-    const why = e instanceof GrpcError ? `the etcd cluster does not answer: ${this.#asked?.name}: ${e.details}` : e.message
+    const why =
+      e instanceof GrpcError ? `the etcd cluster does not answer: ${this.#asked?.name}: ${e.details}` : e.message
     this.#set({ isUp: false, why: this.#p.explain?.() ?? why })
   }
 
   /** Ends, mostly by throwing, when the member answers no more. */
   async #followOnce(): Promise<void> {
     const doubts = this.#doubts
-    const cluster = this.#cluster = await this.#open(this.#nextMember(), this.#address, () => this.#pace.answerMs)
+    const cluster = (this.#cluster = await this.#open(this.#nextMember(), this.#address, () => this.#pace.answerMs))
     if (this.#isClosed || this.#isMoving) throw new Error('the drive is being moved')
     const { id } = await cluster.check(this.#clusterId, this.#follower!.place)
     const feed = new CallFeed(cluster, this.#follower!, this.#pace, this.#p.timers)
     await feed.begin()
-    if (this.#clusterId === undefined) this.#p.onCluster(this.#firstClusterId = id)
+    if (this.#clusterId === undefined) this.#p.onCluster((this.#firstClusterId = id))
     this.#timeouts = 0
     this.#round.resolve({ cluster, feed })
     // The majority may be gone since it answered: then the next probe decides.
@@ -277,12 +302,14 @@ export class EtcdSequencer implements Sequencer {
       const tookMs = this.#p.timers.nowMs() - askedMs
       await (follower.isConfirmed ? feed.taken : feed.catchUp())
       silent = feed.givenTo === givenTo && place > givenTo ? silent + 1 : 0
-      if (silent >= SILENT_PROBES && await feed.catchUp() > 0) return
+      if (silent >= SILENT_PROBES && (await feed.catchUp()) > 0) return
       // It may have been answered before.
       if (doubts !== this.#doubts || round !== this.#rounds) continue
       if (this.#largePuts === 0) this.#pace.probed(tookMs)
       this.#p.onProbe?.(tookMs)
-      this.#tryOwn(tookMs + OWN_SLOWER_MS).catch(() => { /* it is tried again later */ })
+      this.#tryOwn(tookMs + OWN_SLOWER_MS).catch(() => {
+        /* it is tried again later */
+      })
       this.#set(this.#refusal === undefined ? { isUp: true } : { isUp: false, why: this.#refusal })
     }
   }
@@ -319,11 +346,17 @@ export class EtcdSequencer implements Sequencer {
 
   // --- members ------------------------------------------------------------------
 
-  get #clusterId(): string | undefined { return this.#p.era?.()?.cluster ?? this.#firstClusterId }
+  get #clusterId(): string | undefined {
+    return this.#p.era?.()?.cluster ?? this.#firstClusterId
+  }
 
-  get #address(): EtcdAddress { return this.#addressOf(this.#p.era?.()?.order ?? '') }
+  get #address(): EtcdAddress {
+    return this.#addressOf(this.#p.era?.()?.order ?? '')
+  }
 
-  #addressOf(order: string): EtcdAddress { return isEtcdAddress(order) ? parseEtcdAddress(order) : this.#p.address }
+  #addressOf(order: string): EtcdAddress {
+    return isEtcdAddress(order) ? parseEtcdAddress(order) : this.#p.address
+  }
 
   #members({ endpoints }: EtcdAddress): readonly EtcdMember[] {
     return this.#p.reachable?.() ?? endpoints.map((name) => ({ target: name, name }))
@@ -342,7 +375,13 @@ export class EtcdSequencer implements Sequencer {
 
   async #open({ target }: EtcdMember, address: EtcdAddress, answerMs: () => number): Promise<Cluster> {
     const era = this.#p.era?.()
-    return new Cluster({ client: await EtcdClient.at(target, address), prefix: address.prefix, driveId: this.#p.driveId, era, answerMs })
+    return new Cluster({
+      client: await EtcdClient.at(target, address),
+      prefix: address.prefix,
+      driveId: this.#p.driveId,
+      era,
+      answerMs,
+    })
   }
 
   /** The first member that answers, outside of the rounds. EIO if none does. */
@@ -369,7 +408,9 @@ function silenceOf(e: unknown): unknown {
 /** As Promise.withResolvers of Node 22. A rejection need not be awaited. */
 function pending<T>(): { promise: Promise<T>; resolve(value: T): void; reject(error: Error): void } {
   let [resolve, reject]: [(value: T) => void, (error: Error) => void] = [() => {}, () => {}]
-  const promise = new Promise<T>((...both) => { [resolve, reject] = both })
+  const promise = new Promise<T>((...both) => {
+    ;[resolve, reject] = both
+  })
   promise.catch(() => {})
   return { promise, resolve, reject }
 }

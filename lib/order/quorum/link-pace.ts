@@ -24,7 +24,9 @@ export class LinkPace {
   }
 
   /** No member has answered a small request in time. */
-  tooFar(): void { this.answerMs = Math.max(this.answerMs, Math.min(LONGEST_SMALL_MS, this.answerMs * 2)) }
+  tooFar(): void {
+    this.answerMs = Math.max(this.answerMs, Math.min(LONGEST_SMALL_MS, this.answerMs * 2))
+  }
 
   /** A full page has come. */
   paged(tookMs: number): void {

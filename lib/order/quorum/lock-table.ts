@@ -23,8 +23,13 @@ export interface Lock {
   end: number
   pid: number
 }
-interface Request extends Lock { ask: number }
-interface File { held: Lock[]; waiting: Request[] }
+interface Request extends Lock {
+  ask: number
+}
+interface File {
+  held: Lock[]
+  waiting: Request[]
+}
 
 /** '': it is held, or not any more, or waited for. */
 export type LockOutcome = '' | 'EAGAIN' | 'EDEADLK' | 'ENOLCK'
@@ -43,7 +48,9 @@ export class LockTable {
   /** `saved`: as `save` gave it. */
   constructor(saved?: string, maxLocks = MAX_LOCKS) {
     this.#maxLocks = maxLocks
-    this.#files = new Map(saved ? JSON.parse(saved, (_, v: unknown) => (v === null ? Infinity : v)) as [number, File][] : [])
+    this.#files = new Map(
+      saved ? (JSON.parse(saved, (_, v: unknown) => (v === null ? Infinity : v)) as [number, File][]) : [],
+    )
     for (const file of this.#files.values()) this.#count += file.held.length + file.waiting.length
   }
 
@@ -100,7 +107,9 @@ export class LockTable {
     return ''
   }
 
-  isLocked(ino: number): boolean { return this.#files.has(ino) }
+  isLocked(ino: number): boolean {
+    return this.#files.has(ino)
+  }
 
   /** The strongest lock that is held or waited for on a file. */
   strongest(ino: number): 'read' | 'write' | undefined {
@@ -108,10 +117,14 @@ export class LockTable {
     return file && (file.held.some((h) => h.isWrite) || file.waiting.some((w) => w.isWrite) ? 'write' : 'read')
   }
 
-  isWaitedFor(ino: number): boolean { return (this.#files.get(ino)?.waiting.length ?? 0) > 0 }
+  isWaitedFor(ino: number): boolean {
+    return (this.#files.get(ino)?.waiting.length ?? 0) > 0
+  }
 
   /** What stands against a lock; undefined: nothing. */
-  conflict(ino: number, lock: Lock): Lock | undefined { return this.#files.get(ino)?.held.find((h) => excludes(h, lock)) }
+  conflict(ino: number, lock: Lock): Lock | undefined {
+    return this.#files.get(ino)?.held.find((h) => excludes(h, lock))
+  }
 
   /** All that a session has and waits for goes. Gives the files that it had locked. */
   end(session: number): number[] {
@@ -147,7 +160,7 @@ export class LockTable {
     carve(file, lock)
     // Ranges that go on become one: else a program that locks byte by byte fills the table.
     const next = file.held.filter(
-      (h) => isSame(h, lock) && h.isWrite === lock.isWrite && (h.end === lock.start || h.start === lock.end)
+      (h) => isSame(h, lock) && h.isWrite === lock.isWrite && (h.end === lock.start || h.start === lock.end),
     )
     file.held = file.held.filter((h) => !next.includes(h))
     lock.start = Math.min(lock.start, ...next.map((h) => h.start))
@@ -189,14 +202,22 @@ function isSame(a: Lock, b: Lock): boolean {
 }
 
 function excludes(held: Lock, wanted: Lock): boolean {
-  return held.isFlock === wanted.isFlock && (held.isWrite || wanted.isWrite) && held.start < wanted.end
-    && wanted.start < held.end && !isSame(held, wanted)
+  return (
+    held.isFlock === wanted.isFlock &&
+    (held.isWrite || wanted.isWrite) &&
+    held.start < wanted.end &&
+    wanted.start < held.end &&
+    !isSame(held, wanted)
+  )
 }
 
 /** The owner lets go of a range. */
 function carve(file: File, lock: Lock): void {
   file.held = file.held.flatMap((h) => {
     if (!isSame(h, lock) || h.end <= lock.start || lock.end <= h.start) return [h]
-    return [{ ...h, end: lock.start }, { ...h, start: lock.end }].filter((part) => part.start < part.end)
+    return [
+      { ...h, end: lock.start },
+      { ...h, start: lock.end },
+    ].filter((part) => part.start < part.end)
   })
 }

@@ -24,24 +24,33 @@ export interface MoveParts {
 }
 
 /** A cluster with all of this device's history. This device has all of its calls, too. */
-interface Source { cluster: Cluster; feed: CallFeed; isSealed: boolean }
+interface Source {
+  cluster: Cluster
+  feed: CallFeed
+  isSealed: boolean
+}
 
 /** Returns the new era, or undefined if the cluster works as it is. USAGE or EEXIST: nothing was changed. */
 export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   const { from, to } = p
   const found = await to.find()
   if (found.drive === 'other') throw to.taken()
-  const source = (from && await follow(p, from, p.clusterId)) ?? await follow(p, to, p.isForced ? undefined : p.clusterId)
+  const source =
+    (from && (await follow(p, from, p.clusterId))) ?? (await follow(p, to, p.isForced ? undefined : p.clusterId))
   if (source && source.cluster === from && p.isSameAddress && !source.isSealed) return undefined
   // Another device has moved the drive here from the same state, or an earlier attempt has.
   if (found.era?.id === p.next().id) return { ...p.next(), cluster: found.id }
-  if (await isAhead(to, found)) throw fail(
-    'USAGE', 'another device has moved the drive there already, with changes that this one lacks; connect the two, and this one follows',
-  )
-  if (!source && !p.isForced) throw fail(
-    'USAGE', 'no cluster has the whole order of this drive. Connect all devices that you can, and repeat the command with --force on '
-      + 'the one with the latest changes; a device that has changes which this one lacks cannot take part afterwards',
-  )
+  if (await isAhead(to, found))
+    throw fail(
+      'USAGE',
+      'another device has moved the drive there already, with changes that this one lacks; connect the two, and this one follows',
+    )
+  if (!source && !p.isForced)
+    throw fail(
+      'USAGE',
+      'no cluster has the whole order of this drive. Connect all devices that you can, and repeat the command with --force on ' +
+        'the one with the latest changes; a device that has changes which this one lacks cannot take part afterwards',
+    )
   // First where the drive goes: if nothing can be written there, the drive stays in use.
   await to.seal(found.era)
   if (source) {
@@ -51,7 +60,7 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   // Other devices may still use it.
   if (from && source?.cluster !== from) await from.seal(to.era).catch(() => {})
   const era = { ...p.next(), cluster: found.id }
-  if (await to.begin(era, found) || (await to.find()).era?.id === era.id) return era
+  if ((await to.begin(era, found)) || (await to.find()).era?.id === era.id) return era
   throw fail('EBUSY', 'another device is moving the drive at the same time; see `dfs status` in a moment')
 }
 
@@ -68,13 +77,21 @@ async function follow(p: MoveParts, cluster: Cluster, id: string | undefined): P
 
 /** Whether the cluster has an era in use that this device has not come to. */
 async function isAhead(cluster: Cluster, { era }: Found): Promise<boolean> {
-  return era !== undefined && era.id !== cluster.era?.id && era.number >= (cluster.era?.number ?? 0) && await cluster.isUsed(era)
+  return (
+    era !== undefined &&
+    era.id !== cluster.era?.id &&
+    era.number >= (cluster.era?.number ?? 0) &&
+    (await cluster.isUsed(era))
+  )
 }
 
 /** Whether the calls ended with a seal. */
 function untilSealed(giving: Promise<unknown>): Promise<boolean> {
-  return giving.then(() => false, (e: unknown) => {
-    if (e instanceof Sealed) return true
-    throw e
-  })
+  return giving.then(
+    () => false,
+    (e: unknown) => {
+      if (e instanceof Sealed) return true
+      throw e
+    },
+  )
 }

@@ -112,15 +112,23 @@ export class Proposer {
   }
 
   /** Whether a change would have its place in a moment. */
-  get isUp(): boolean { return this.#isReady && this.#downSinceMs === undefined }
+  get isUp(): boolean {
+    return this.#isReady && this.#downSinceMs === undefined
+  }
 
   /** So many changes wait. */
-  get waiting(): number { return this.#queue.length + this.#sent.reduce((n, s) => n + s.wanted.length, 0) }
+  get waiting(): number {
+    return this.#queue.length + this.#sent.reduce((n, s) => n + s.wanted.length, 0)
+  }
 
   /** Whether a call is on its way. */
-  get hasSent(): boolean { return this.#sent.length > 0 }
+  get hasSent(): boolean {
+    return this.#sent.length > 0
+  }
 
-  connect(sequencer: Sequencer): void { this.#sequencer = sequencer }
+  connect(sequencer: Sequencer): void {
+    this.#sequencer = sequencer
+  }
 
   /** The state of the sequencer has changed, or this device has what was decided before it was there. */
   changed(isReady: boolean): void {
@@ -173,7 +181,9 @@ export class Proposer {
   /** While a call is on its way, this goes on until that is answered. */
   #rest(): void {
     this.#isResting = true
-    this.#restEnd.after(REST_MS, () => { if (this.#sent.length === 0) this.hurry() })
+    this.#restEnd.after(REST_MS, () => {
+      if (this.#sent.length === 0) this.hurry()
+    })
   }
 
   /** A call has come back in its place. Gives what was wanted by it, as it was submitted, if it is ours. */
@@ -262,8 +272,13 @@ export class Proposer {
     const sent = { number: ++this.#number, wanted, sinceMs: this.#p.timers.nowMs(), hasPlace: false }
     this.#sent.push(sent)
     void this.#put(
-      sent, this.#session.name(sent.number),
-      this.#session.seal(sent.number, wanted.flatMap((w) => w.ops), wanted.flatMap((w) => w.chunks))
+      sent,
+      this.#session.name(sent.number),
+      this.#session.seal(
+        sent.number,
+        wanted.flatMap((w) => w.ops),
+        wanted.flatMap((w) => w.chunks),
+      ),
     )
   }
 
@@ -327,7 +342,8 @@ export class Proposer {
         for (const w of refused) refuse(w, 'EROFS')
       }
       for (const w of sent) {
-        if (!w.isAnswered && w.ops.every((op) => op.type !== 'content') && nowMs - w.sinceMs >= UNKNOWN_AFTER_MS) refuse(w, 'EIO')
+        if (!w.isAnswered && w.ops.every((op) => op.type !== 'content') && nowMs - w.sinceMs >= UNKNOWN_AFTER_MS)
+          refuse(w, 'EIO')
       }
       this.#stopLookingIfDone()
       if (this.waiting > 0 && !this.#isClosed) this.#look()

@@ -8,8 +8,9 @@ import type { Era } from './era.js'
 
 /** Reasons for which a device does not follow a cluster, for people. */
 export const PUT_BACK = 'it was replaced, or put back to a backup. `dfs quorum move` makes the drive use it again'
-export const MOVED = 'the drive is being moved to another cluster. This device follows when it is connected to the one on '
-  + 'which `dfs quorum move` ran; if that was interrupted, run it again'
+export const MOVED =
+  'the drive is being moved to another cluster. This device follows when it is connected to the one on ' +
+  'which `dfs quorum move` ran; if that was interrupted, run it again'
 
 /** A call that has its place. */
 export interface Decided {

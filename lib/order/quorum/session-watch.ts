@@ -57,7 +57,9 @@ export class SessionWatch {
     const said = this.#beat()
     // Else there is time for it.
     if (ageMs >= GIVE_UP_MS / 2) return said
-    said.catch(() => { /* the next one may get through */ })
+    said.catch(() => {
+      /* the next one may get through */
+    })
   }
 
   /** May be called twice. */
@@ -66,7 +68,10 @@ export class SessionWatch {
     this.#looks.close()
     const session = this.#session
     this.#session = ''
-    if (session !== '') await this.#sequencer.silence(session).catch(() => { /* whoever finds it dead does it */ })
+    if (session !== '')
+      await this.#sequencer.silence(session).catch(() => {
+        /* whoever finds it dead does it */
+      })
   }
 
   #beat(): Promise<void> {
@@ -76,14 +81,18 @@ export class SessionWatch {
       await this.#sequencer.beat(session)
       this.#session = session
       this.#goodMs = sentMs
-    })().finally(() => { this.#beating = null }))
+    })().finally(() => {
+      this.#beating = null
+    }))
   }
 
   #keep(): void {
     const isHolding = this.#p.isHolding()
     if (!isHolding && !this.#p.isAsking()) return
     if (isHolding && this.#p.timers.nowMs() - this.#goodMs >= GIVE_UP_MS) this.#p.lost()
-    this.#beat().catch(() => { /* the next one may get through */ })
+    this.#beat().catch(() => {
+      /* the next one may get through */
+    })
   }
 
   async #look(): Promise<void> {
@@ -104,7 +113,9 @@ export class SessionWatch {
         this.#p.dead(session)
         await this.#sequencer.silence(session)
       }
-    } catch { /* without a quorum nobody is found dead */ } finally {
+    } catch {
+      /* without a quorum nobody is found dead */
+    } finally {
       this.#isLooking = false
     }
   }

@@ -32,40 +32,53 @@ export class SubmissionOrder {
   afterWritten(isPatient: boolean, propose: () => Promise<Outcome>): Promise<Outcome> {
     const written = this.#host.submitWritten()
     if (!written) return propose()
-    return this.#delay(new Promise<Outcome>((resolve, reject) => {
-      let isRefused = false
-      const stop = isPatient ? undefined : this.#host.timers.every(LOOK_MS, () => {
-        isRefused ||= this.#proposer.isRefusing
-        if (isRefused) resolve('EROFS')
-      })
-      written.then(() => {
-        stop?.()
-        if (!isRefused) resolve(propose())
-      }).catch(reject)
-    }))
+    return this.#delay(
+      new Promise<Outcome>((resolve, reject) => {
+        let isRefused = false
+        const stop = isPatient
+          ? undefined
+          : this.#host.timers.every(LOOK_MS, () => {
+              isRefused ||= this.#proposer.isRefusing
+              if (isRefused) resolve('EROFS')
+            })
+        written
+          .then(() => {
+            stop?.()
+            if (!isRefused) resolve(propose())
+          })
+          .catch(reject)
+      }),
+    )
   }
 
   /** Submits changes in the order in which they come here, each when it is `ready`. Returns the first op's outcome. */
   async inTurn(ops: Op[], ready: Promise<void> | undefined, submit: () => Promise<Outcome[]>): Promise<Outcome> {
     if (!ready && !this.#turn) return (await submit())[0]
     const [lost, { refusals }] = [this.#lost, this.#proposer]
-    const submitted = Promise.allSettled([this.#turn, ready]).then(([, made]): { outcomes: Outcome[] | Promise<Outcome[]> } => {
-      if (this.#turn === turn) this.#turn = undefined
-      if (made.status === 'rejected') throw made.reason
-      if (lost !== this.#lost && ops.some((op) => endsWithSession(op, this.#lost))) return { outcomes: ['EIO'] }
-      // Content that was refused meanwhile is tried again, and must not come after what was written later.
-      if (ops[0].type === 'content' && refusals !== this.#proposer.refusals) {
-        this.#proposer.refusals++
-        return { outcomes: ['EROFS'] }
-      }
-      return { outcomes: submit() }
-    })
-    const turn: Promise<void> = this.#turn = submitted.then(() => {}, () => {})
+    const submitted = Promise.allSettled([this.#turn, ready]).then(
+      ([, made]): { outcomes: Outcome[] | Promise<Outcome[]> } => {
+        if (this.#turn === turn) this.#turn = undefined
+        if (made.status === 'rejected') throw made.reason
+        if (lost !== this.#lost && ops.some((op) => endsWithSession(op, this.#lost))) return { outcomes: ['EIO'] }
+        // Content that was refused meanwhile is tried again, and must not come after what was written later.
+        if (ops[0].type === 'content' && refusals !== this.#proposer.refusals) {
+          this.#proposer.refusals++
+          return { outcomes: ['EROFS'] }
+        }
+        return { outcomes: submit() }
+      },
+    )
+    const turn: Promise<void> = (this.#turn = submitted.then(
+      () => {},
+      () => {},
+    ))
     return (await this.#delay(submitted.then(({ outcomes }) => outcomes)))[0]
   }
 
   /** As Proposer.renew, for the changes that wait here. */
-  sessionEnded(lost: readonly number[]): void { this.#lost = [...lost] }
+  sessionEnded(lost: readonly number[]): void {
+    this.#lost = [...lost]
+  }
 
   /** As Proposer.settled, with the changes that wait here. */
   settled(): Promise<void> | undefined {

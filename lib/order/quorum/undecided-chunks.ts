@@ -26,7 +26,9 @@ export class UndecidedChunks {
   }
 
   /** Number of the file that has them; 0: there is none. */
-  get ino(): number { return this.#inode?.ino ?? 0 }
+  get ino(): number {
+    return this.#inode?.ino ?? 0
+  }
 
   /**
    * Undefined: all that the ops name travels with them. Else what to call when they have an outcome; durable with the
@@ -36,14 +38,14 @@ export class UndecidedChunks {
     const named = ops.flatMap((op) => (op.type === 'content' ? (op.chunks as LocalChunk[]).filter((c) => !c.data) : []))
     if (named.length === 0) return undefined
     const { tree } = this.#p
-    const inode = this.#inode ??= this.#make()
+    const inode = (this.#inode ??= this.#make())
     const from = this.#endOffset
     tree.rows.touch(inode)
     for (const chunk of named) {
       tree.rows.addExtent(inode, this.#endOffset, chunk.len, this.#p.chunkNumber(chunk), 0)
       this.#endOffset += chunk.len
     }
-    const to = inode.size = this.#endOffset
+    const to = (inode.size = this.#endOffset)
     return () => {
       tree.rows.touch(inode)
       tree.rows.dropExtents(inode, from, to)
@@ -51,9 +53,14 @@ export class UndecidedChunks {
   }
 
   #make(): Inode {
-    const inode = this.#p.tree.createUnlinked(
-      { ino: this.#p.newIno(), mode: S_IFREG | 0o600, uid: 0, gid: 0, rdev: 0, time: { sec: 0, nsec: 0 } }
-    )
+    const inode = this.#p.tree.createUnlinked({
+      ino: this.#p.newIno(),
+      mode: S_IFREG | 0o600,
+      uid: 0,
+      gid: 0,
+      rdev: 0,
+      time: { sec: 0, nsec: 0 },
+    })
     // It is held for as long as the store is open.
     inode.pins++
     return inode

@@ -21,7 +21,11 @@ export class CausalServices extends OrderServices {
     host.posix.redundant = new RedundantCopies(host)
   }
 
-  override start(): void { this.views.start() }
+  override start(): void {
+    this.views.start()
+  }
 
-  override locksForMount(): MountLocks { return this.#locks.forMount() }
+  override locksForMount(): MountLocks {
+    return this.#locks.forMount()
+  }
 }

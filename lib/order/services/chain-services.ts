@@ -22,17 +22,27 @@ export class ChainServices extends CausalServices {
     setUp()
   }
 
-  override settings(common: SettingStatus[], isOfFolder: boolean): SettingStatus[] { return isOfFolder ? common : [...common, this.notary.miningSetting] }
+  override settings(common: SettingStatus[], isOfFolder: boolean): SettingStatus[] {
+    return isOfFolder ? common : [...common, this.notary.miningSetting]
+  }
 
   override set(name: string, value: string | null): boolean {
     if (name === 'mining') this.notary.mining = value
     return name === 'mining'
   }
 
-  override get placeOf(): OrderServices['placeOf'] { return (op) => this.notary.placeOf(op) }
+  override get placeOf(): OrderServices['placeOf'] {
+    return (op) => this.notary.placeOf(op)
+  }
 
   override checkConfirms(): void {}
-  override chain(blocks: number | undefined): Promise<ChainStatus> | ChainStatus { return this.notary.status(blocks) }
-  override prove(file: () => Inode, path: string, signal?: AbortSignal): Promise<string> { return this.notary.prove(file(), path, signal) }
-  override record(request: RecordRequest, signal?: AbortSignal): Promise<RecordAnswer> { return this.notary.record(request, signal) }
+  override chain(blocks: number | undefined): Promise<ChainStatus> | ChainStatus {
+    return this.notary.status(blocks)
+  }
+  override prove(file: () => Inode, path: string, signal?: AbortSignal): Promise<string> {
+    return this.notary.prove(file(), path, signal)
+  }
+  override record(request: RecordRequest, signal?: AbortSignal): Promise<RecordAnswer> {
+    return this.notary.record(request, signal)
+  }
 }

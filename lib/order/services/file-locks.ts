@@ -49,19 +49,29 @@ export class FileLocks implements MountLocks {
       this.#isEnding = false
       this.#lose(inos)
     })
-    this.#watch = new SessionWatch({
-      timers: host.timers, own: () => engine.sessionId, others: () => engine.othersWithLocks(),
-      isHolding: () => engine.lockedFiles().length > 0, isAsking: () => this.#asks.size > 0,
-      dead: (session) => { void engine.endSession(session) },
-      lost: () => {
-        this.#lose(engine.lockedFiles())
-        if (!this.#isEnding) void engine.endSession()
-        this.#isEnding = true
+    this.#watch = new SessionWatch(
+      {
+        timers: host.timers,
+        own: () => engine.sessionId,
+        others: () => engine.othersWithLocks(),
+        isHolding: () => engine.lockedFiles().length > 0,
+        isAsking: () => this.#asks.size > 0,
+        dead: (session) => {
+          void engine.endSession(session)
+        },
+        lost: () => {
+          this.#lose(engine.lockedFiles())
+          if (!this.#isEnding) void engine.endSession()
+          this.#isEnding = true
+        },
       },
-    }, sequencer)
+      sequencer,
+    )
   }
 
-  isLocked(ino: number): boolean { return this.#engine.isLocked(ino) }
+  isLocked(ino: number): boolean {
+    return this.#engine.isLocked(ino)
+  }
 
   /** What stands against a lock, as far as this device knows; undefined: nothing. `isHere`: one of its own programs has it. */
   test(request: LockRequest, isWrite: boolean): (Lock & { isHere: boolean }) | undefined {
@@ -73,19 +83,30 @@ export class FileLocks implements MountLocks {
    * calls back: then EINTR. ENOLCK: the quorum does not answer.
    */
   async lock(
-    request: LockRequest, mode: 'read' | 'write', waits: boolean, onInterrupt: (stop: () => void) => void = () => {}
+    request: LockRequest,
+    mode: 'read' | 'write',
+    waits: boolean,
+    onInterrupt: (stop: () => void) => void = () => {},
   ): Promise<'' | DfsErrorCode> {
     const engine = this.#engine
     if (engine.proposer.isRefusing || this.#isEnding) return 'ENOLCK'
     const ask = ++this.#ask
     const op: LockOp = { type: 'lock', ...request, mode, waits, ask }
-    const granted = new Promise<'' | DfsErrorCode>((resolve) => { this.#asks.set(ask, resolve) })
+    const granted = new Promise<'' | DfsErrorCode>((resolve) => {
+      this.#asks.set(ask, resolve)
+    })
     // While the quorum is asked for the first sign, too.
     onInterrupt(() => {
       if (!this.#asks.has(ask)) return
-      void engine.submitLock({ ...op, mode: 'withdraw' }).then((o) => { if (o === '') this.#answer(ask, 'EINTR') })
+      void engine.submitLock({ ...op, mode: 'withdraw' }).then((o) => {
+        if (o === '') this.#answer(ask, 'EINTR')
+      })
     })
-    try { await this.#watch.begin() } catch { this.#answer(ask, 'ENOLCK') }
+    try {
+      await this.#watch.begin()
+    } catch {
+      this.#answer(ask, 'ENOLCK')
+    }
     if (this.#asks.has(ask)) {
       this.#owners.add(keyOf(request))
       void engine.submitLock(op).then((outcome) => {
@@ -103,7 +124,11 @@ export class FileLocks implements MountLocks {
     if (!this.#owners.has(keyOf(request))) return file?.isFenced ? 'EIO' : ''
     if (request.start === 0 && request.end === Infinity) this.#owners.delete(keyOf(request))
     let outcome: '' | DfsErrorCode = ''
-    try { await (file && this.#p.files.inOrder(file)) } catch { outcome = 'EIO' }
+    try {
+      await (file && this.#p.files.inOrder(file))
+    } catch {
+      outcome = 'EIO'
+    }
     void this.#engine.submitLock({ type: 'lock', ...request, mode: 'none', waits: false, ask: 0 })
     return outcome
   }
@@ -141,4 +166,6 @@ export class FileLocks implements MountLocks {
   }
 }
 
-function keyOf({ ino, owner, isFlock }: LockRequest): string { return `${ino} ${owner} ${isFlock}` }
+function keyOf({ ino, owner, isFlock }: LockRequest): string {
+  return `${ino} ${owner} ${isFlock}`
+}

@@ -2,7 +2,14 @@
  * What an order offers beside deciding the order of changes. Each engine has a subclass that overrides what it supports,
  * so the rest of dfs never asks which engine a drive has.
  */
-import type { ChainStatus, MoveOrderOptions, OnProgress, RecordAnswer, RecordRequest, SettingStatus } from '../../api.js'
+import type {
+  ChainStatus,
+  MoveOrderOptions,
+  OnProgress,
+  RecordAnswer,
+  RecordRequest,
+  SettingStatus,
+} from '../../api.js'
 import type { NotaryHost } from '../../chain/notary.js'
 import { fail } from '../../errors.js'
 import type { Retention } from '../../history/retention.js'
@@ -20,19 +27,26 @@ import type { FileLocks } from './file-locks.js'
 import type { MakeSequencer, Quorum, QuorumHost } from './quorum.js'
 
 /** The disk, metadata and content layers. */
-export type OrderHost = FileViewsHost & DeviceLocksHost & NotaryHost & QuorumHost & RaftHost & {
-  readonly life: Lifetime
-  readonly posix: Posix
-  readonly replicatedSync: ReplicatedSync
-  /** Set if the index is a copy or a restored backup. */
-  readonly replaced: unknown
-}
+export type OrderHost = FileViewsHost &
+  DeviceLocksHost &
+  NotaryHost &
+  QuorumHost &
+  RaftHost & {
+    readonly life: Lifetime
+    readonly posix: Posix
+    readonly replicatedSync: ReplicatedSync
+    /** Set if the index is a copy or a restored backup. */
+    readonly replaced: unknown
+  }
 
 /** A device's part in a quorum that consists of the drive's own devices. */
 export type Voter = RaftQuorum
 
 /** What a new drive has set up with its quorum before the store exists. */
-export interface Founding { voter: Voter | undefined; claim: { place: number; cluster: string } }
+export interface Founding {
+  voter: Voter | undefined
+  claim: { place: number; cluster: string }
+}
 
 export interface OrderOptions {
   /** Connects to the quorum of a drive with strong order. By default the order says where that is. */
@@ -40,7 +54,8 @@ export interface OrderOptions {
   founding?: Founding | undefined
 }
 
-export const NO_LOCKS_SETTING = 'the setting locks is for drives with causal order or a chain; where a quorum decides, locks hold on all devices'
+export const NO_LOCKS_SETTING =
+  'the setting locks is for drives with causal order or a chain; where a quorum decides, locks hold on all devices'
 
 export class OrderServices {
   /** Keeps open files steady, where changes are merged. */
@@ -61,40 +76,72 @@ export class OrderServices {
   }
 
   /** As `dfs status` shows it. */
-  get name(): string { return this.host.replica.engine.name }
+  get name(): string {
+    return this.host.replica.engine.name
+  }
 
   /** Called after crash recovery. */
   start(): void {}
 
   /** Called once for a new drive. `setUp` makes its first settings. */
-  found(setUp: () => void): void { setUp() }
+  found(setUp: () => void): void {
+    setUp()
+  }
 
   /** Called when the store is ready for changes that others decide. */
   connect(): void {}
 
   /** The locks of one mount. Undefined if the kernel keeps them. */
-  locksForMount(): MountLocks | undefined { return this.strictLocks }
+  locksForMount(): MountLocks | undefined {
+    return this.strictLocks
+  }
 
   /** Returns a check that throws if an index from another device must not replace this one. */
-  historyCheck(): ((taken: Database) => void) | undefined { return undefined }
+  historyCheck(): ((taken: Database) => void) | undefined {
+    return undefined
+  }
 
   /** Adapts the settings of the drive, or of a folder, to this order. */
-  settings(common: SettingStatus[], _isOfFolder: boolean): SettingStatus[] { return common }
+  settings(common: SettingStatus[], _isOfFolder: boolean): SettingStatus[] {
+    return common
+  }
 
   /** Sets a setting that belongs to the order, and returns whether it was one. Throws USAGE if the order rules it out. */
-  set(_name: string, _value: string | null): boolean { return false }
+  set(_name: string, _value: string | null): boolean {
+    return false
+  }
 
   /** The position of each op in a chain. */
-  get placeOf(): Parameters<Retention['versions']>[2] { return undefined }
+  get placeOf(): Parameters<Retention['versions']>[2] {
+    return undefined
+  }
 
-  checkConfirms(): void { throw this.#noChain() }
-  chain(_blocks: number | undefined): Promise<ChainStatus> | ChainStatus { throw this.#noChain() }
-  prove(_file: () => Inode, _path: string, _signal?: AbortSignal): Promise<string> { throw this.#noChain() }
-  record(_request: RecordRequest, _signal?: AbortSignal): Promise<RecordAnswer> { throw this.#noChain() }
-  setVoters(_devices: string[], _onProgress?: OnProgress): Promise<void> { throw this.#lacks('no device votes in it') }
-  rebuildQuorum(): Promise<void> { throw this.#lacks('no device votes in it') }
-  move(_options: MoveOrderOptions): Promise<boolean> { throw this.#lacks('it uses no cluster') }
+  checkConfirms(): void {
+    throw this.#noChain()
+  }
+  chain(_blocks: number | undefined): Promise<ChainStatus> | ChainStatus {
+    throw this.#noChain()
+  }
+  prove(_file: () => Inode, _path: string, _signal?: AbortSignal): Promise<string> {
+    throw this.#noChain()
+  }
+  record(_request: RecordRequest, _signal?: AbortSignal): Promise<RecordAnswer> {
+    throw this.#noChain()
+  }
+  setVoters(_devices: string[], _onProgress?: OnProgress): Promise<void> {
+    throw this.#lacks('no device votes in it')
+  }
+  rebuildQuorum(): Promise<void> {
+    throw this.#lacks('no device votes in it')
+  }
+  move(_options: MoveOrderOptions): Promise<boolean> {
+    throw this.#lacks('it uses no cluster')
+  }
 
-  #noChain(): Error { return this.#lacks('it has no chain; dfs create --order chain makes a drive with one') }
-  #lacks(what: string): Error { return fail('USAGE', `the order of this drive is ${this.host.replica.engine.name}: ${what}`) }
+  #noChain(): Error {
+    return this.#lacks('it has no chain; dfs create --order chain makes a drive with one')
+  }
+  #lacks(what: string): Error {
+    return fail('USAGE', `the order of this drive is ${this.host.replica.engine.name}: ${what}`)
+  }
 }

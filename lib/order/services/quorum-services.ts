@@ -8,7 +8,14 @@ import type { QuorumEngine } from '../quorum/engine.js'
 import { eraIn } from '../quorum/era.js'
 import { RAFT, RaftQuorum } from '../quorum/member/raft.js'
 import { FileLocks } from './file-locks.js'
-import { NO_LOCKS_SETTING, OrderServices, type Founding, type OrderHost, type OrderOptions, type Voter } from './order-services.js'
+import {
+  NO_LOCKS_SETTING,
+  OrderServices,
+  type Founding,
+  type OrderHost,
+  type OrderOptions,
+  type Voter,
+} from './order-services.js'
 import { Quorum } from './quorum.js'
 
 /** How long closing waits for a quorum that does not answer. */
@@ -16,9 +23,13 @@ const MAX_ASKED_MS = 10_000
 
 /** For a device that may only read. It gets the shared log from other devices. */
 export class QuorumReaderServices extends OrderServices {
-  override get name(): string { return eraIn(this.host.replica.tree)?.order ?? super.name }
+  override get name(): string {
+    return eraIn(this.host.replica.tree)?.order ?? super.name
+  }
 
-  override settings(common: SettingStatus[]): SettingStatus[] { return common.filter(({ name }) => name !== 'locks') }
+  override settings(common: SettingStatus[]): SettingStatus[] {
+    return common.filter(({ name }) => name !== 'locks')
+  }
 
   override set(name: string): boolean {
     if (name === 'locks') throw fail('USAGE', NO_LOCKS_SETTING)
@@ -36,18 +47,23 @@ export class QuorumServices extends QuorumReaderServices {
     super(host)
     const { life, timers } = host
     this.#founding = founding
-    const voter = this.voter = founding?.voter ?? (engine.name === RAFT && !sequencer ? new RaftQuorum(host) : undefined)
+    const voter = (this.voter =
+      founding?.voter ?? (engine.name === RAFT && !sequencer ? new RaftQuorum(host) : undefined))
     if (voter) life.own('order', voter)
-    const quorum = this.follower = life.own('order', new Quorum(host, engine, sequencer ?? voter?.sequencer))
+    const quorum = (this.follower = life.own('order', new Quorum(host, engine, sequencer ?? voter?.sequencer)))
     const giveUp = life.own('order', new Alarm(timers))
     this.strictLocks = life.own('order', new FileLocks(host, engine, quorum.sequencer))
     quorum.eraChanged.on(({ cluster }) => void voter?.leaveUnless(cluster))
     life.closing.on(() => giveUp.after(engine.answersSoon ? MAX_ASKED_MS : 0, () => quorum.giveUp()))
   }
 
-  override start(): void { if (this.host.replaced) this.voter?.forget() }
+  override start(): void {
+    if (this.host.replaced) this.voter?.forget()
+  }
 
-  override found(setUp: () => void): void { this.follower.found(this.#founding!.claim, setUp) }
+  override found(setUp: () => void): void {
+    this.follower.found(this.#founding!.claim, setUp)
+  }
 
   override connect(): void {
     // The voter of a new drive is running already.
@@ -55,12 +71,15 @@ export class QuorumServices extends QuorumReaderServices {
     this.follower.start()
   }
 
-  override historyCheck(): (taken: Database) => void { return this.follower.historyCheck() }
+  override historyCheck(): (taken: Database) => void {
+    return this.follower.historyCheck()
+  }
 
   override async setVoters(devices: string[], onProgress?: OnProgress): Promise<void> {
     if (!this.voter) return super.setVoters(devices)
     const { device, replica } = this.host
-    const nameOf = (id: string): string => (deviceKey(id).equals(device.publicKey) ? replica.deviceName : replica.members.get(deviceKey(id))?.name ?? id)
+    const nameOf = (id: string): string =>
+      deviceKey(id).equals(device.publicKey) ? replica.deviceName : (replica.members.get(deviceKey(id))?.name ?? id)
     await this.voter.change(devices, nameOf, (phase, done) => onProgress?.({ phase, done, total: 0, unit: 'devices' }))
   }
 
@@ -71,5 +90,7 @@ export class QuorumServices extends QuorumReaderServices {
     await this.follower.move(undefined, true)
   }
 
-  override move({ address, force = false }: MoveOrderOptions): Promise<boolean> { return this.follower.move(address, force) }
+  override move({ address, force = false }: MoveOrderOptions): Promise<boolean> {
+    return this.follower.move(address, force)
+  }
 }

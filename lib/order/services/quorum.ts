@@ -57,10 +57,20 @@ export interface QuorumHost {
 
 /** A new drive gets its place in the order. Gives what `Quorum.found` takes. EEXIST, EIO as EtcdSequencer.claim. */
 export async function claimOrder(
-  order: string, keys: DriveKeys, timers: Timers, make = etcdAt(order)
+  order: string,
+  keys: DriveKeys,
+  timers: Timers,
+  make = etcdAt(order),
 ): Promise<{ place: number; cluster: string }> {
   let cluster = ''
-  const sequencer = make({ driveId: keys.driveId, timers, cluster: undefined, onCluster: (id) => { cluster = id } })
+  const sequencer = make({
+    driveId: keys.driveId,
+    timers,
+    cluster: undefined,
+    onCluster: (id) => {
+      cluster = id
+    },
+  })
   try {
     return { place: await sequencer.claim(), cluster }
   } finally {
@@ -90,18 +100,36 @@ export class Quorum {
   constructor(host: QuorumHost, engine: QuorumEngine, make = etcdAt(engine.name)) {
     this.#p = host
     this.#engine = engine
-    const { db, keys, timers, replica: { log, journal, members }, inbox, warnings } = host
+    const {
+      db,
+      keys,
+      timers,
+      replica: { log, journal, members },
+      inbox,
+      warnings,
+    } = host
     const identity = new QuorumIdentity(keys)
     members.add(identity.certificate)
-    this.#sharedLog = new SharedLog({
-      driveId: keys.driveId, log, engine, timers, sealer: new EntrySealer(keys),
-      apply: (entries) => inbox.made(entries), isStopped: () => journal.stopped !== null,
-      changed: () => this.#look(),
-      stuck: (why) => warnings.set('order', why),
-    }, identity)
+    this.#sharedLog = new SharedLog(
+      {
+        driveId: keys.driveId,
+        log,
+        engine,
+        timers,
+        sealer: new EntrySealer(keys),
+        apply: (entries) => inbox.made(entries),
+        isStopped: () => journal.stopped !== null,
+        changed: () => this.#look(),
+        stuck: (why) => warnings.set('order', why),
+      },
+      identity,
+    )
     this.#era = this.#latestEra()
     this.#sequencer = make({
-      driveId: keys.driveId, timers, era: () => this.#era, cluster: db.getMeta(CLUSTER) as string | undefined,
+      driveId: keys.driveId,
+      timers,
+      era: () => this.#era,
+      cluster: db.getMeta(CLUSTER) as string | undefined,
       onCluster: (id) => {
         db.setMeta(CLUSTER, id)
         journal.touched()
@@ -111,15 +139,24 @@ export class Quorum {
     this.#alarms = [
       new Alarm(timers).every(TELL_AFTER_MS / 3, () => this.#look()),
       new Alarm(timers).every(HAVE_MS, () => {
-        if (engine.place >= this.#had + HAVE_PLACES) this.tellHave().catch(() => { /* next time */ })
+        if (engine.place >= this.#had + HAVE_PLACES)
+          this.tellHave().catch(() => {
+            /* next time */
+          })
       }),
     ]
   }
 
-  get state(): QuorumState { return this.#sequencer.state }
+  get state(): QuorumState {
+    return this.#sequencer.state
+  }
   /** As SharedLog.isFlowing. */
-  get isFlowing(): boolean { return this.#sharedLog.isFlowing }
-  get sequencer(): Sequencer { return this.#sequencer }
+  get isFlowing(): boolean {
+    return this.#sharedLog.isFlowing
+  }
+  get sequencer(): Sequencer {
+    return this.#sequencer
+  }
 
   /** What the drive begins with. `make` changes the tree. */
   found({ place, cluster }: { place: number; cluster: string }, make: () => void): void {
@@ -127,13 +164,20 @@ export class Quorum {
     this.#engine.found(place, make)
   }
 
-  start(): void { this.#sequencer.follow(this.#sharedLog) }
+  start(): void {
+    this.#sequencer.follow(this.#sharedLog)
+  }
 
   /** Says what this device has for good, so that the quorum need not keep it. */
   async tellHave(): Promise<void> {
-    const { replica: { journal, fencing }, device, settings } = this.#p
+    const {
+      replica: { journal, fencing },
+      device,
+      settings,
+    } = this.#p
     const isRetired = (key: Buffer) => settings.ofDevice(key, 'drained') !== undefined || fencing.isGone(key)
-    if (journal.stopped || !this.#sequencer.state.isUp || !this.#sharedLog.isConfirmed || isRetired(device.publicKey)) return
+    if (journal.stopped || !this.#sequencer.state.isUp || !this.#sharedLog.isConfirmed || isRetired(device.publicKey))
+      return
     const { place } = this.#engine
     await journal.settle()
     await this.#sequencer.have(device.publicKey.toString('hex'), place, (other) => isRetired(Buffer.from(other, 'hex')))
@@ -155,7 +199,14 @@ export class Quorum {
     const { proposer } = this.#engine
     const untilMs = this.#p.timers.nowMs() + REFUSED_AFTER_MS
     while (!proposer.isRefusing) {
-      if (proposer.isUp && await this.#sequencer.caughtUp().then(() => true, () => false)) return
+      if (
+        proposer.isUp &&
+        (await this.#sequencer.caughtUp().then(
+          () => true,
+          () => false,
+        ))
+      )
+        return
       if (this.#p.timers.nowMs() > untilMs) break
       await delay(this.#p.timers, AGAIN_MS)
     }
@@ -164,16 +215,26 @@ export class Quorum {
 
   /** As DriveApi.moveOrder. */
   async move(address: string | undefined, isForced: boolean): Promise<boolean> {
-    const { db, replica: { journal, tree }, timers } = this.#p
+    const {
+      db,
+      replica: { journal, tree },
+      timers,
+    } = this.#p
     const present = this.#era?.order ?? this.#engine.name
-    if (address !== undefined && !isEtcdAddress(present)) throw fail('USAGE', `the order of this drive is ${present}: it has no address`)
+    if (address !== undefined && !isEtcdAddress(present))
+      throw fail('USAGE', `the order of this drive is ${present}: it has no address`)
     if (address !== undefined) parseEtcdAddress(address)
     const order = address ?? present
     const isMoved = await this.#sequencer.move({
-      order, isForced,
+      order,
+      isForced,
       next: () => {
         const number = (this.#era?.number ?? 0) + 1
-        const id = createHash('sha256').update(`dfs era ${number}\0`).update(this.#sharedLog.head.hash).digest('hex').slice(0, 16)
+        const id = createHash('sha256')
+          .update(`dfs era ${number}\0`)
+          .update(this.#sharedLog.head.hash)
+          .digest('hex')
+          .slice(0, 16)
         return { number, id, base: this.#engine.place, order }
       },
       begin: async (era) => {
@@ -183,8 +244,13 @@ export class Quorum {
         this.#enter(era)
       },
     })
-    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; eraIn(tree)?.id !== this.#era?.id; await delay(timers, AGAIN_MS)) {
-      if (timers.nowMs() > untilMs) throw fail('EIO', 'the drive is moved, but the cluster takes no change yet; see `dfs status`')
+    for (
+      const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS;
+      eraIn(tree)?.id !== this.#era?.id;
+      await delay(timers, AGAIN_MS)
+    ) {
+      if (timers.nowMs() > untilMs)
+        throw fail('EIO', 'the drive is moved, but the cluster takes no change yet; see `dfs status`')
     }
     return isMoved
   }
@@ -203,12 +269,17 @@ export class Quorum {
 
   /** Another device has a history of the shared log that differs from this one's. */
   parted(name: string): void {
-    this.#p.warnings.set('history', `${name} and this device have different changes, because the etcd cluster was put back to a backup. `
-      + 'Both keep what they have. Choose one, run `dfs quorum move --force` on it, copy what you need from the other, and join that one again')
+    this.#p.warnings.set(
+      'history',
+      `${name} and this device have different changes, because the etcd cluster was put back to a backup. ` +
+        'Both keep what they have. Choose one, run `dfs quorum move --force` on it, copy what you need from the other, and join that one again',
+    )
   }
 
   /** Nothing that waits is brought there any more. */
-  giveUp(): void { this.#engine.proposer.close() }
+  giveUp(): void {
+    this.#engine.proposer.close()
+  }
 
   /** May be called twice. */
   async close(): Promise<void> {
@@ -231,7 +302,10 @@ export class Quorum {
 
   /** Follows an era that another device has begun, and tells the others of one that this device has. */
   #lookAtEra(): void {
-    const { replica: { tree, journal }, clock } = this.#p
+    const {
+      replica: { tree, journal },
+      clock,
+    } = this.#p
     const known = journal.stopped ? this.#era : eraIn(tree)
     const era = this.#era
     if (known && known.number > (era?.number ?? 0)) {
@@ -239,8 +313,16 @@ export class Quorum {
       this.eraChanged.emit(known)
     } else if (era && era.number > (known?.number ?? 0) && this.#engine.proposer.isUp && !this.#isAnnouncing) {
       this.#isAnnouncing = true
-      const op = { type: 'xattr', ino: ROOT_INO, name: ERA_XATTR, value: Buffer.from(JSON.stringify(era)), ctime: clock.now() } as const
-      void Promise.allSettled([this.#engine.submit(op)]).then(() => { this.#isAnnouncing = false })
+      const op = {
+        type: 'xattr',
+        ino: ROOT_INO,
+        name: ERA_XATTR,
+        value: Buffer.from(JSON.stringify(era)),
+        ctime: clock.now(),
+      } as const
+      void Promise.allSettled([this.#engine.submit(op)]).then(() => {
+        this.#isAnnouncing = false
+      })
     }
   }
 
@@ -253,15 +335,17 @@ export class Quorum {
     }
     const nowMs = this.#p.timers.nowMs()
     this.#downSinceMs ??= nowMs
-    if (nowMs - this.#downSinceMs >= TELL_AFTER_MS) this.#p.warnings.set(
-      'quorum', `the drive can be read here, and not changed: ${state.why}`
-    )
+    if (nowMs - this.#downSinceMs >= TELL_AFTER_MS)
+      this.#p.warnings.set('quorum', `the drive can be read here, and not changed: ${state.why}`)
   }
 }
 
 /** The number of the last call of each session. */
 function callCounts(db: Database): Map<string, number> {
-  const rows = db.sql.prepare('SELECT hex(i.id), s.final_op FROM seen s JOIN incarnation i ON i.idx = s.inc').raw(true).all()
+  const rows = db.sql
+    .prepare('SELECT hex(i.id), s.final_op FROM seen s JOIN incarnation i ON i.idx = s.inc')
+    .raw(true)
+    .all()
   return new Map(rows as [string, number][])
 }
 

@@ -58,20 +58,31 @@ export class SharedLog implements Follower {
     this.#identity = identity
     this.#inc = host.log.index(QUORUM_LOG, identity.publicKey)
     this.#sessions = {
-      incarnationId: (inc) => host.log.incarnationId(inc), index: (id) => host.log.index(id, identity.publicKey)
+      incarnationId: (inc) => host.log.incarnationId(inc),
+      index: (id) => host.log.index(id, identity.publicKey),
     }
   }
 
-  get place(): number { return this.#p.engine.place }
+  get place(): number {
+    return this.#p.engine.place
+  }
 
-  get isConfirmed(): boolean { return this.#confirmed === this.place || this.head.seq === 0 }
+  get isConfirmed(): boolean {
+    return this.#confirmed === this.place || this.head.seq === 0
+  }
 
-  get head(): Head { return this.#p.log.head(this.#inc) }
+  get head(): Head {
+    return this.#p.log.head(this.#inc)
+  }
 
-  confirm(place: number | undefined): void { this.#confirmed = place }
+  confirm(place: number | undefined): void {
+    this.#confirmed = place
+  }
 
   /** Whether the quorum has brought calls a moment ago, and so will bring those that follow. */
-  get isFlowing(): boolean { return this.#p.timers.nowMs() - this.#tookMs < FLOWING_MS }
+  get isFlowing(): boolean {
+    return this.#p.timers.nowMs() - this.#tookMs < FLOWING_MS
+  }
 
   changed(): void {
     this.#p.engine.proposer.changed(false)
@@ -146,7 +157,7 @@ export class SharedLog implements Follower {
     const inc = this.#inc
     const ops: Op[] = [
       { type: 'call', session: this.#sessions.index(call.session), number: call.number, place, device: call.device },
-      ...call.ops
+      ...call.ops,
     ]
     const table = [inc]
     const codec: InodeCodec = {
@@ -154,7 +165,9 @@ export class SharedLog implements Follower {
         const known = table.indexOf(of)
         return known >= 0 ? known : table.push(of) - 1
       },
-      incoming: () => { throw new Error('writing') },
+      incoming: () => {
+        throw new Error('writing')
+      },
     }
     const w = new Writer(1024)
     for (const op of ops) encodeOp(w, op, codec)
@@ -163,16 +176,23 @@ export class SharedLog implements Follower {
     const firstOp = engine.nextOp(inc)
     const sealed = this.#identity.sealOps(w.take(), entryAad(driveId, QUORUM_LOG, seq))
     const header = encodeHeader({
-      drive: driveId, incarnation: QUORUM_LOG, seq, previous: head.hash, clockMs: call.clockMs,
-      firstOp, opCount: ops.length,
-      incarnations: table.map((i) => log.incarnationId(i)), context: [],
+      drive: driveId,
+      incarnation: QUORUM_LOG,
+      seq,
+      previous: head.hash,
+      clockMs: call.clockMs,
+      firstOp,
+      opCount: ops.length,
+      incarnations: table.map((i) => log.incarnationId(i)),
+      context: [],
       chunks: call.ops.flatMap((op) => (op.type === 'content' ? op.chunks.map((c) => c.id) : [])),
       opsHash: hashOf(sealed),
     })
     const signed = Buffer.concat([header, signEntry(header, this.#identity.secretKey)])
     this.#bring(call)
     return {
-      name: { incarnation: QUORUM_LOG, device: this.#identity.publicKey }, stored: { signed, sealed },
+      name: { incarnation: QUORUM_LOG, device: this.#identity.publicKey },
+      stored: { signed, sealed },
       arrived: { inc, seq, clockMs: call.clockMs, first: firstOp, context: [], ops },
     }
   }

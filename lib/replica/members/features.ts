@@ -62,7 +62,11 @@ export interface FeaturesHost {
 }
 
 /** What a device says of itself in the handshake, as far as it counts here. */
-export interface Greeting { kind: string; name: string; features?: readonly string[] | undefined }
+export interface Greeting {
+  kind: string
+  name: string
+  features?: readonly string[] | undefined
+}
 
 export class Features {
   readonly #p: FeaturesHost
@@ -85,10 +89,14 @@ export class Features {
   }
 
   /** Who can read a drive with a shared log knows all that there is by then. */
-  has(feature: Feature): boolean { return !this.#p.replica.engine.ownLog || this.#p.settings.hasBegun(feature) }
+  has(feature: Feature): boolean {
+    return !this.#p.replica.engine.ownLog || this.#p.settings.hasBegun(feature)
+  }
 
   /** All that have begun. */
-  get begun(): Feature[] { return KNOWN.filter((f) => this.has(f)) }
+  get begun(): Feature[] {
+    return KNOWN.filter((f) => this.has(f))
+  }
 
   /** A device is met. Gives why it cannot take part; undefined: it can. */
   refuses(device: Buffer, { kind, name, features = [] }: Greeting): string | undefined {
@@ -103,7 +111,8 @@ export class Features {
       if (member?.role === 'read-only') this.#say(() => settings.setKnown(device, features))
       return undefined
     }
-    const text = `the device ${name || encodeZ32(device).slice(0, 8)} runs a dfs that is too old for this drive (${lacking.map((f) => FEATURES[f]).join(', ')}): ` +
+    const text =
+      `the device ${name || encodeZ32(device).slice(0, 8)} runs a dfs that is too old for this drive (${lacking.map((f) => FEATURES[f]).join(', ')}): ` +
       'upgrade dfs there, and it takes part again; nothing of it is lost'
     warnings.set(key, text)
     return text
@@ -116,11 +125,16 @@ export class Features {
   }
 
   #look(): void {
-    const { settings, replica: { engine, members }, device: { publicKey } } = this.#p
+    const {
+      settings,
+      replica: { engine, members },
+      device: { publicKey },
+    } = this.#p
     if (engine.isShared && engine.ownLog && members.get(publicKey)) {
       this.#say(() => {
         settings.setKnown(publicKey, KNOWN)
-        for (const feature of KNOWN) if (!settings.hasBegun(feature) && this.#isKnownToAll(feature)) settings.begin(feature)
+        for (const feature of KNOWN)
+          if (!settings.hasBegun(feature) && this.#isKnownToAll(feature)) settings.begin(feature)
       })
     }
     const begun = this.begun.join(' ')
@@ -131,15 +145,28 @@ export class Features {
 
   /** Alone nobody needs it, and the next device to join may be of before. */
   #isKnownToAll(feature: Feature): boolean {
-    const { settings, replica: { members, fencing, liveness }, device, clock } = this.#p
-    const others = members.all().filter((m) => m.role !== 'storage' && !m.device.equals(device.publicKey) && !fencing.isGone(m.device) &&
-      // Nobody sets aside who does not write.
-      (m.role === 'full' || clock.nowMs() - liveness.heardMs(m.device) < ASIDE_AFTER_MS))
+    const {
+      settings,
+      replica: { members, fencing, liveness },
+      device,
+      clock,
+    } = this.#p
+    const others = members.all().filter(
+      (m) =>
+        m.role !== 'storage' &&
+        !m.device.equals(device.publicKey) &&
+        !fencing.isGone(m.device) &&
+        // Nobody sets aside who does not write.
+        (m.role === 'full' || clock.nowMs() - liveness.heardMs(m.device) < ASIDE_AFTER_MS),
+    )
     return others.length > 0 && others.every((m) => settings.known(m.device).includes(feature))
   }
 
   #say(what: () => void): void {
-    const { keys, replica: { journal, localLog, isEnded } } = this.#p
+    const {
+      keys,
+      replica: { journal, localLog, isEnded },
+    } = this.#p
     if (!keys.canWrite || journal.stopped || isEnded) return
     if (!localLog.isHeld) return what()
     if (!this.#again.isSet) this.#again.after(HELD_MS, () => this.#look())

@@ -45,7 +45,9 @@ export class Roster {
     this.#p = parts
   }
 
-  get #isEnded(): boolean { return this.#p.fencing.isEnded(this.#p.journal.incarnation) }
+  get #isEnded(): boolean {
+    return this.#p.fencing.isEnded(this.#p.journal.incarnation)
+  }
 
   /** Ends the logs that nobody should wait for any longer. Call it regularly while this device may write. */
   review(): void {
@@ -57,7 +59,10 @@ export class Roster {
 
   /** As devices tell each other in the handshake. */
   get view(): DeviceView | undefined {
-    const writers = this.#p.members.writers().map((c) => c.device).sort(Buffer.compare)
+    const writers = this.#p.members
+      .writers()
+      .map((c) => c.device)
+      .sort(Buffer.compare)
     const awaited = writers.filter((device) => !this.#p.fencing.isAway(device))
     // The last ones first: it is they that may still be somebody's.
     const ended = [...this.#p.fencing.ended()].sort((a, b) => b - a).map((inc) => this.#p.log.incarnationId(inc))
@@ -75,7 +80,9 @@ export class Roster {
     // Others than these may be ended there, too.
     if (ended.length >= MAX_TOLD_ENDED) return false
     const there = new Set(ended.map((id) => this.#p.log.find(id)))
-    const isTheirs = [...there].some((inc) => inc >= 0 && !this.#p.fencing.isEnded(inc) && this.#p.log.head(inc).seq > 0)
+    const isTheirs = [...there].some(
+      (inc) => inc >= 0 && !this.#p.fencing.isEnded(inc) && this.#p.log.head(inc).seq > 0,
+    )
     return isTheirs && [...this.#p.fencing.ended()].some((inc) => !there.has(inc))
   }
 
@@ -86,7 +93,10 @@ export class Roster {
   /** For whom what is final waits: the incarnations of each device that may write, and is not away. */
   awaited(): number[][] {
     const { fencing, members } = this.#p
-    const devices = members.writers().filter((c) => !fencing.isGone(c.device)).map((c) => c.device)
+    const devices = members
+      .writers()
+      .filter((c) => !fencing.isGone(c.device))
+      .map((c) => c.device)
     // Of whom the certificate is still to come.
     for (const device of fencing.welcomed()) if (!members.get(device)) devices.push(device)
     return devices.map((device) => this.#incarnationsOf(device).filter((inc) => !fencing.isEnded(inc)))
@@ -96,11 +106,18 @@ export class Roster {
   #setAside(): void {
     const { afterMs, upMs } = this.#p.aside ?? { afterMs: ASIDE_AFTER_MS, upMs: ASIDE_UP_MS }
     const { fencing, liveness } = this.#p
-    const others = this.#p.members.writers().filter((c) => !c.device.equals(this.#p.device.publicKey) && !fencing.isAway(c.device))
+    const others = this.#p.members
+      .writers()
+      .filter((c) => !c.device.equals(this.#p.device.publicKey) && !fencing.isAway(c.device))
     const now = this.#p.clock.nowMs()
     const silent = others.filter((c) => now - liveness.heardMs(c.device) >= afterMs)
     if (silent.length === 0 || !liveness.isSure(upMs) || this.#p.engine.unsettledMs < afterMs) return
-    for (const { device } of silent) this.#end(device, false, silent.map((c) => c.device))
+    for (const { device } of silent)
+      this.#end(
+        device,
+        false,
+        silent.map((c) => c.device),
+      )
     this.#p.journal.commit()
   }
 
@@ -108,7 +125,9 @@ export class Roster {
   #countAgain(): void {
     const { fencing } = this.#p
     for (const { device } of this.#p.members.writers()) {
-      const isHere = fencing.isAway(device) && this.#incarnationsOf(device).some((inc) => !fencing.isEnded(inc) && this.#p.engine.applied(inc) > 0)
+      const isHere =
+        fencing.isAway(device) &&
+        this.#incarnationsOf(device).some((inc) => !fencing.isEnded(inc) && this.#p.engine.applied(inc) > 0)
       if (!isHere) continue
       this.#end(device, true, [device], [])
       this.#p.journal.commit()
@@ -128,11 +147,14 @@ export class Roster {
   /** False: it is set aside already. Throws as `setAside`. */
   maySetAside(device: Buffer): boolean {
     if (!this.#p.engine.ownLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
-    if (!this.#p.keys.canWrite || this.#isEnded || this.#p.localLog.isHeld) throw fail('EROFS', 'this device says nothing in the drive now')
+    if (!this.#p.keys.canWrite || this.#isEnded || this.#p.localLog.isHeld)
+      throw fail('EROFS', 'this device says nothing in the drive now')
     if (device.equals(this.#p.device.publicKey)) throw fail('EINVAL', 'this device cannot set itself aside')
-    if (this.#p.members.get(device)?.role !== 'full') throw fail('EINVAL', 'nobody waits for a device that does not write the drive')
+    if (this.#p.members.get(device)?.role !== 'full')
+      throw fail('EINVAL', 'nobody waits for a device that does not write the drive')
     if (this.#p.fencing.isAway(device)) return false
-    if (this.#p.clock.nowMs() - this.#p.liveness.heardMs(device) < PRESENT_MS) throw fail('EBUSY', 'it was heard of a moment ago: end its dfs first, and wait for some seconds')
+    if (this.#p.clock.nowMs() - this.#p.liveness.heardMs(device) < PRESENT_MS)
+      throw fail('EBUSY', 'it was heard of a moment ago: end its dfs first, and wait for some seconds')
     return true
   }
 
@@ -160,8 +182,18 @@ export class Roster {
   /** All devices that are waited for, but for those in `but`, are asked what they have of the logs. */
   #end(device: Buffer, isBack: boolean, but: Buffer[], incs = this.#incarnationsOf(device)): void {
     const logs = incs.map((inc) => ({ id: this.#p.log.incarnationId(inc), seq: this.#p.engine.applied(inc) }))
-    const voters = this.#p.members.writers().map((c) => c.device).filter((d) => !this.#p.fencing.isAway(d) && !but.some((b) => b.equals(d)))
-    this.#p.engine.ownLog!.submitNow({ type: 'aside', device, isBack, round: this.#p.fencing.nextRound(device, isBack), logs, voters })
+    const voters = this.#p.members
+      .writers()
+      .map((c) => c.device)
+      .filter((d) => !this.#p.fencing.isAway(d) && !but.some((b) => b.equals(d)))
+    this.#p.engine.ownLog!.submitNow({
+      type: 'aside',
+      device,
+      isBack,
+      round: this.#p.fencing.nextRound(device, isBack),
+      logs,
+      voters,
+    })
   }
 
   /**
@@ -173,7 +205,11 @@ export class Roster {
     if (this.#isEnded || this.#p.localLog.isHeld) return false
     if (!this.#p.keys.canWrite || this.#p.members.get(device)?.role !== 'full') return true
     // Somebody has said so before, and it has not begun yet.
-    if (!this.#p.fencing.isAwaited(device) || !this.#incarnationsOf(device).every((inc) => this.#p.fencing.isEnded(inc))) this.#welcome(device)
+    if (
+      !this.#p.fencing.isAwaited(device) ||
+      !this.#incarnationsOf(device).every((inc) => this.#p.fencing.isEnded(inc))
+    )
+      this.#welcome(device)
     return true
   }
 
@@ -186,7 +222,9 @@ export class Roster {
   /** This device has begun anew: its former logs end where they are known to others, also if none of these was who gave the metadata. */
   endFormer(ids: Buffer[]): void {
     const { publicKey: device } = this.#p.device
-    const logs = ids.map((id) => this.#p.log.index(id, device)).filter((inc) => inc !== this.#p.journal.incarnation && !this.#p.fencing.isEnded(inc))
+    const logs = ids
+      .map((id) => this.#p.log.index(id, device))
+      .filter((inc) => inc !== this.#p.journal.incarnation && !this.#p.fencing.isEnded(inc))
     if (logs.length > 0) this.#end(device, true, [], logs)
   }
 
@@ -194,7 +232,9 @@ export class Roster {
   takes(inc: number, device: Buffer, context: Vector): boolean {
     if (!this.#p.engine.ownLog) return this.#p.log.incarnationId(inc).equals(QUORUM_LOG)
     if (this.#p.log.head(inc).seq > 0) return this.#p.admission.isTaken(inc, device, context, true)
-    const isKnown = this.#incarnationsOf(device).some((i) => i !== inc && this.#p.log.head(i).seq > 0 && !this.#p.fencing.isEnded(i))
+    const isKnown = this.#incarnationsOf(device).some(
+      (i) => i !== inc && this.#p.log.head(i).seq > 0 && !this.#p.fencing.isEnded(i),
+    )
     return device.equals(this.#p.device.publicKey) || this.#p.admission.isTaken(inc, device, context, isKnown)
   }
 }

@@ -14,7 +14,12 @@ import { BackendError, type Credentials } from './backend.js'
 import { routeOf } from './http-route.js'
 
 /** `expires`: an ISO date. */
-export interface AwsKeys { accessKeyId: string; secretAccessKey: string; sessionToken?: string; expires?: string }
+export interface AwsKeys {
+  accessKeyId: string
+  secretAccessKey: string
+  sessionToken?: string
+  expires?: string
+}
 
 const KEPT_VARIABLES = /^(AWS_\w+|HOME|PATH|NODE_EXTRA_CA_CERTS|(https?|no)_proxy|(HTTPS?|NO)_PROXY)$/
 const PATH_VARIABLES = /^(AWS_\w+_FILE|AWS_CA_BUNDLE|NODE_EXTRA_CA_CERTS)$/
@@ -27,13 +32,19 @@ const RENEW_EVERY_MS = 5000
 
 /** Keys, and how to reach the provider. USAGE if there are no keys. */
 export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credentials> {
-  const environment = Object.fromEntries(Object.entries(given)
-    .filter(([name, value]) => value && KEPT_VARIABLES.test(name))
-    .map(([name, value]) => [name, PATH_VARIABLES.test(name) ? resolve(value!) : value]))
+  const environment = Object.fromEntries(
+    Object.entries(given)
+      .filter(([name, value]) => value && KEPT_VARIABLES.test(name))
+      .map(([name, value]) => [name, PATH_VARIABLES.test(name) ? resolve(value!) : value]),
+  )
   const profile = await readProfile(environment)
   const { region, endpoint, addressing, caBundle } = profile
   const all = {
-    ...await findKeys(environment, profile), region, endpoint, addressing, ...routeOf(environment, caBundle),
+    ...(await findKeys(environment, profile)),
+    region,
+    endpoint,
+    addressing,
+    ...routeOf(environment, caBundle),
     environment: JSON.stringify(environment),
   }
   return Object.fromEntries(Object.entries(all).filter((entry): entry is [string, string] => Boolean(entry[1])))
@@ -53,15 +64,21 @@ async function findKeys(environment: NodeJS.ProcessEnv, profile: AwsProfile): Pr
 async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile): Promise<AwsKeys> {
   const env = {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !KEPT_VARIABLES.test(name))),
-    AWS_EC2_METADATA_DISABLED: 'true', AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
-    ...environment, AWS_PROFILE: profile.name,
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
+    ...environment,
+    AWS_PROFILE: profile.name,
   }
   const program = fileURLToPath(new URL('./aws-providers-main.js', import.meta.url))
   const asked = promisify(execFile)(process.execPath, [program], { env, timeout: PROVIDER_MS })
   const { stdout } = await asked.catch((e: Error & { stderr?: string; killed?: boolean }) => {
     const why = e.killed ? `no answer within ${PROVIDER_MS / 1000} s` : e.stderr?.trim().slice(-500) || e.message
-    throw fail('USAGE', `no access key for the back end (${why}): set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, `
-      + `or put the profile ${profile.name} into ${profile.credentialsFile}`, e)
+    throw fail(
+      'USAGE',
+      `no access key for the back end (${why}): set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ` +
+        `or put the profile ${profile.name} into ${profile.credentialsFile}`,
+      e,
+    )
   })
   return JSON.parse(stdout) as AwsKeys
 }
@@ -76,7 +93,7 @@ export class AccessKeys {
 
   constructor({ accessKeyId = '', secretAccessKey = '', sessionToken, expires, environment }: Partial<Credentials>) {
     this.#keys = { accessKeyId, secretAccessKey, sessionToken, expires }
-    this.#environment = environment === undefined ? undefined : JSON.parse(environment) as NodeJS.ProcessEnv
+    this.#environment = environment === undefined ? undefined : (JSON.parse(environment) as NodeJS.ProcessEnv)
   }
 
   /** Renews keys that are about to expire. If that fails they are used until the provider refuses them. */
@@ -97,11 +114,21 @@ export class AccessKeys {
     if (performance.now() - this.#renewedMs >= RENEW_EVERY_MS) {
       // Requests that come meanwhile share this attempt.
       this.#renewedMs = Infinity
-      this.#renewal = readProfile(environment).then((profile) => findKeys(environment, profile))
-        .then((keys) => { this.#keys = keys }, (e: Error) => {
-          throw new BackendError('denied', `the access keys were refused, and cannot be renewed: ${e.message}`, { cause: e })
+      this.#renewal = readProfile(environment)
+        .then((profile) => findKeys(environment, profile))
+        .then(
+          (keys) => {
+            this.#keys = keys
+          },
+          (e: Error) => {
+            throw new BackendError('denied', `the access keys were refused, and cannot be renewed: ${e.message}`, {
+              cause: e,
+            })
+          },
+        )
+        .finally(() => {
+          this.#renewedMs = performance.now()
         })
-        .finally(() => { this.#renewedMs = performance.now() })
     }
     await this.#renewal
   }

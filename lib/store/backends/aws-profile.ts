@@ -32,10 +32,15 @@ export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsPr
   const keys = environment.AWS_ACCESS_KEY_ID ? undefined : (await sections(credentialsFile)).get(name)
   const settings = { ...own, ...keys }
   const ignores = environment.AWS_IGNORE_CONFIGURED_ENDPOINT_URLS || settings.ignore_configured_endpoint_urls
-  const endpoint = environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL
-    || config.get(`services ${settings.services}`)?.['s3.endpoint_url'] || settings.endpoint_url
+  const endpoint =
+    environment.AWS_ENDPOINT_URL_S3 ||
+    environment.AWS_ENDPOINT_URL ||
+    config.get(`services ${settings.services}`)?.['s3.endpoint_url'] ||
+    settings.endpoint_url
   return {
-    name, credentialsFile, settings,
+    name,
+    credentialsFile,
+    settings,
     region: environment.AWS_REGION || environment.AWS_DEFAULT_REGION || settings.region,
     endpoint: ignores?.toLowerCase() === 'true' ? undefined : endpoint,
     caBundle: environment.AWS_CA_BUNDLE || settings.ca_bundle,
@@ -56,7 +61,7 @@ async function sections(path: string): Promise<Map<string, Section>> {
     const head = /^\s*\[(.+?)\]/.exec(line)?.[1].trim()
     const [, indent, key, value] = /^(\s*)(\w+)\s*=(.*)$/.exec(line) ?? []
     if (head) {
-      found.set(head, section = found.get(head) ?? {})
+      found.set(head, (section = found.get(head) ?? {}))
       parent = ''
     } else if (key && indent && parent) section[`${parent}.${key.toLowerCase()}`] = value.trim()
     else if (key) {

@@ -10,10 +10,13 @@ try {
   const { settings, caBundle } = await readProfile(env)
   // The default chain would pass over a profile that fails, hide the reason, and perhaps find another account's keys.
   const isConfigured = Object.keys(settings).some((key) => /^(role_arn|credential_process|sso_|login_)/.test(key))
-  const providerWith = await (isConfigured
-    ? import('@aws-sdk/credential-provider-ini').then(({ fromIni }) => fromIni)
-    : import('@aws-sdk/credential-provider-node').then(({ defaultProvider }) => defaultProvider)
-  ).catch(() => { throw new Error('roles and credential_process need dfs installed with its optional dependencies') })
+  const providerWith = await (
+    isConfigured
+      ? import('@aws-sdk/credential-provider-ini').then(({ fromIni }) => fromIni)
+      : import('@aws-sdk/credential-provider-node').then(({ defaultProvider }) => defaultProvider)
+  ).catch(() => {
+    throw new Error('roles and credential_process need dfs installed with its optional dependencies')
+  })
   const route = routeOf(env, caBundle)
   const sts = new URL(env.AWS_ENDPOINT_URL_STS || env.AWS_ENDPOINT_URL || 'https://sts.amazonaws.com')
   const requestHandler = sts.protocol === 'https:' ? { httpsAgent: agentFor(sts, route) } : {}

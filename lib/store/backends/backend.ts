@@ -5,7 +5,10 @@
  * Names are given by dfs: lower-case letters, digits and slashes, at most 80 characters. An object is put once and never changed.
  */
 
-export interface StoredObject { name: string; bytes: number }
+export interface StoredObject {
+  name: string
+  bytes: number
+}
 
 export interface Backend {
   /** Something that the person who chooses this back end should know. It is read after a first object was put and removed. */
@@ -46,7 +49,7 @@ export type Credentials = Readonly<Record<string, string>>
  *   refused    anything else that a person has to see to: no such bucket, say
  */
 export const FAULTS = ['missing', 'temporary', 'denied', 'full', 'refused'] as const
-export type Fault = typeof FAULTS[number]
+export type Fault = (typeof FAULTS)[number]
 
 export class BackendError extends Error {
   readonly fault: Fault

@@ -29,7 +29,9 @@ export class BlockCache {
   }
 
   /** On the disk; of those of a former session the most that it can be. */
-  get bytes(): number { return this.#bytes }
+  get bytes(): number {
+    return this.#bytes
+  }
 
   /** Undefined: not there, or damaged. */
   async get(object: string, block: number): Promise<Buffer | undefined> {
@@ -61,7 +63,8 @@ export class BlockCache {
 
   /** Nothing reads the object any more. */
   forget(object: string, objectBytes: number): void {
-    for (let block = 0; block * BLOCK_BYTES < objectBytes; block++) if (this.#blocks.has(nameOf(object, block))) this.#drop(nameOf(object, block))
+    for (let block = 0; block * BLOCK_BYTES < objectBytes; block++)
+      if (this.#blocks.has(nameOf(object, block))) this.#drop(nameOf(object, block))
   }
 
   /** Removes the one that was not used for longest; false: there is none. */
@@ -89,6 +92,10 @@ export class BlockCache {
 }
 
 /** The last part of an object's name is as good as unique. */
-function nameOf(object: string, block: number): string { return `${object.slice(object.lastIndexOf('/') + 1)}-${block}` }
+function nameOf(object: string, block: number): string {
+  return `${object.slice(object.lastIndexOf('/') + 1)}-${block}`
+}
 
-function checksum(data: Buffer): Buffer { return blakeHash.blake3(data).subarray(0, CHECK_BYTES) }
+function checksum(data: Buffer): Buffer {
+  return blakeHash.blake3(data).subarray(0, CHECK_BYTES)
+}

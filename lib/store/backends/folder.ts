@@ -30,7 +30,10 @@ export class FolderBackend implements Backend {
   async begin(): Promise<void> {
     await understood(async () => {
       await mkdir(this.#dir, { recursive: true, mode: 0o700 })
-      await writeFile(join(this.#dir, MARKER), 'dfs keeps sealed segments here. Without this file it takes the folder for one that is not mounted.\n')
+      await writeFile(
+        join(this.#dir, MARKER),
+        'dfs keeps sealed segments here. Without this file it takes the folder for one that is not mounted.\n',
+      )
       await syncDirectory(this.#dir)
     })
   }
@@ -46,14 +49,19 @@ export class FolderBackend implements Backend {
         signal.throwIfAborted()
         if ((await stat(part)).size > bytes) await truncate(part, bytes)
         const file = await open(part, 'r+')
-        try { await file.sync() } finally { await file.close() }
+        try {
+          await file.sync()
+        } finally {
+          await file.close()
+        }
         await rename(part, target)
       } catch (error) {
         await rm(part, { force: true }).catch(() => {})
         throw error
       }
       await syncDirectory(dirname(target))
-      if (made !== undefined) for (let at = dirname(dirname(target)); at.length >= this.#dir.length; at = dirname(at)) await syncDirectory(at)
+      if (made !== undefined)
+        for (let at = dirname(dirname(target)); at.length >= this.#dir.length; at = dirname(at)) await syncDirectory(at)
     })
   }
 
@@ -82,10 +90,12 @@ export class FolderBackend implements Backend {
   async *list(prefix: string): AsyncGenerator<StoredObject> {
     await understood(() => this.#check())
     const below = join(this.#dir, prefix.slice(0, prefix.lastIndexOf('/') + 1))
-    const entries = await understood(() => readdir(below, { recursive: true, withFileTypes: true }).catch((e: NodeJS.ErrnoException): Dirent[] => {
-      if (e.code === 'ENOENT') return []
-      throw e
-    }))
+    const entries = await understood(() =>
+      readdir(below, { recursive: true, withFileTypes: true }).catch((e: NodeJS.ErrnoException): Dirent[] => {
+        if (e.code === 'ENOENT') return []
+        throw e
+      }),
+    )
     for (const entry of entries) {
       if (!entry.isFile() || entry.name === MARKER || entry.name.endsWith(PART)) continue
       const path = join(entry.parentPath ?? entry.path, entry.name)
@@ -104,7 +114,13 @@ export class FolderBackend implements Backend {
   }
 
   async #check(): Promise<void> {
-    if (this.#isMarked) await stat(join(this.#dir, MARKER)).catch(() => { throw new BackendError('temporary', `${this.#dir} is not mounted, or not the folder that it was: the file ${MARKER} is missing`) })
+    if (this.#isMarked)
+      await stat(join(this.#dir, MARKER)).catch(() => {
+        throw new BackendError(
+          'temporary',
+          `${this.#dir} is not mounted, or not the folder that it was: the file ${MARKER} is missing`,
+        )
+      })
   }
 }
 
@@ -112,17 +128,29 @@ const FULL = new Set(['ENOSPC', 'EDQUOT', 'EFBIG'])
 const DENIED = new Set(['EACCES', 'EPERM', 'EROFS'])
 
 async function understood<T>(work: () => Promise<T>): Promise<T> {
-  try { return await work() } catch (error) {
+  try {
+    return await work()
+  } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     if (error instanceof BackendError || code === undefined) throw error
-    throw new BackendError(code === 'ENOENT' ? 'missing' : FULL.has(code) ? 'full' : DENIED.has(code) ? 'denied' : 'temporary', message, { cause: error })
+    throw new BackendError(
+      code === 'ENOENT' ? 'missing' : FULL.has(code) ? 'full' : DENIED.has(code) ? 'denied' : 'temporary',
+      message,
+      { cause: error },
+    )
   }
 }
 
 async function syncDirectory(path: string): Promise<void> {
   const file = await open(path)
   // Some network file systems refuse to sync a directory; they have no other way to ask for it.
-  try { await file.sync().catch((e: NodeJS.ErrnoException) => { if (e.code !== 'EINVAL' && e.code !== 'ENOTSUP') throw e }) } finally { await file.close() }
+  try {
+    await file.sync().catch((e: NodeJS.ErrnoException) => {
+      if (e.code !== 'EINVAL' && e.code !== 'ENOTSUP') throw e
+    })
+  } finally {
+    await file.close()
+  }
 }
 
 /** file:///mnt/nas/dfs */

@@ -23,8 +23,11 @@ const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 32 }
 export function routeOf(environment: NodeJS.ProcessEnv, caBundle: string | undefined): Route {
   const variable = (name: string) => environment[name] || environment[name.toUpperCase()]
   return {
-    caBundle: caBundle && resolve(caBundle), extraCas: environment.NODE_EXTRA_CA_CERTS,
-    httpProxy: variable('http_proxy'), httpsProxy: variable('https_proxy'), noProxy: variable('no_proxy'),
+    caBundle: caBundle && resolve(caBundle),
+    extraCas: environment.NODE_EXTRA_CA_CERTS,
+    httpProxy: variable('http_proxy'),
+    httpsProxy: variable('https_proxy'),
+    noProxy: variable('no_proxy'),
   }
 }
 
@@ -55,7 +58,10 @@ class Tunnel extends HttpsProxyAgent<string> {
 
 function proxyFor({ protocol, hostname, host }: URL, { httpProxy, httpsProxy, noProxy = '' }: Route): URL | undefined {
   const proxy = protocol === 'https:' ? httpsProxy : httpProxy
-  const isExempt = noProxy.toLowerCase().split(/[\s,]+/).map((entry) => entry.replace(/^\*?\./, ''))
+  const isExempt = noProxy
+    .toLowerCase()
+    .split(/[\s,]+/)
+    .map((entry) => entry.replace(/^\*?\./, ''))
     .some((entry) => entry === '*' || [hostname, host].some((name) => entry !== '' && `.${name}`.endsWith(`.${entry}`)))
   if (!proxy || isExempt) return undefined
   const text = proxy.includes('://') ? proxy : `http://${proxy}`
@@ -69,9 +75,11 @@ function authoritiesOf({ caBundle, extraCas }: Route): SecureContext | undefined
   const extra = extraCas !== undefined && existsSync(extraCas) ? [extraCas] : []
   if (!caBundle && extra.length === 0) return undefined
   try {
-    const ca = [...caBundle ? [readFileSync(caBundle)] : rootCertificates, ...extra.map((path) => readFileSync(path))]
+    const ca = [...(caBundle ? [readFileSync(caBundle)] : rootCertificates), ...extra.map((path) => readFileSync(path))]
     return createSecureContext({ ca })
   } catch (e) {
-    throw new BackendError('refused', `the certificate authorities cannot be read: ${(e as Error).message}`, { cause: e })
+    throw new BackendError('refused', `the certificate authorities cannot be read: ${(e as Error).message}`, {
+      cause: e,
+    })
   }
 }

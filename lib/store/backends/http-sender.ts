@@ -9,7 +9,12 @@ import { BackendError } from './backend.js'
 import { agentFor, firstHop, type Route } from './http-route.js'
 
 /** `isCut`: its body is longer than was wanted, and ends there. */
-export interface Answer { status: number; headers: IncomingHttpHeaders; body: Buffer; isCut: boolean }
+export interface Answer {
+  status: number
+  headers: IncomingHttpHeaders
+  body: Buffer
+  isCut: boolean
+}
 
 /** A list of 1000 objects is shorter, and every error. */
 export const MAX_ANSWER_BYTES = 4 << 20
@@ -31,7 +36,14 @@ export class HttpSender {
   }
 
   /** `file`: its first bytes are the body. `maxBytes`: of the answer's. Whatever goes wrong on the way is 'temporary'. */
-  async send(url: URL, method: string, headers: Record<string, string>, file: { path: string; bytes: number } | undefined, signal: AbortSignal, maxBytes = MAX_ANSWER_BYTES): Promise<Answer> {
+  async send(
+    url: URL,
+    method: string,
+    headers: Record<string, string>,
+    file: { path: string; bytes: number } | undefined,
+    signal: AbortSignal,
+    maxBytes = MAX_ANSWER_BYTES,
+  ): Promise<Answer> {
     for (;;) {
       const sent = await this.#once(url, method, headers, file, signal, maxBytes)
       // The server closed an idle connection at the moment when it was used again.
@@ -39,20 +51,39 @@ export class HttpSender {
     }
   }
 
-  close(): void { for (const agent of this.#agents.values()) agent.destroy() }
+  close(): void {
+    for (const agent of this.#agents.values()) agent.destroy()
+  }
 
-  #once(url: URL, method: string, headers: Record<string, string>, file: { path: string; bytes: number } | undefined, signal: AbortSignal, maxBytes: number): Promise<Answer | 'stale'> {
+  #once(
+    url: URL,
+    method: string,
+    headers: Record<string, string>,
+    file: { path: string; bytes: number } | undefined,
+    signal: AbortSignal,
+    maxBytes: number,
+  ): Promise<Answer | 'stale'> {
     return new Promise((resolve, reject) => {
       const { to, path, headers: forHop } = firstHop(url, this.#route)
       const agent = this.#agents.get(to.origin) ?? agentFor(to, this.#route)
       this.#agents.set(to.origin, agent)
       const timeout = file ? STORING_IDLE_MS : IDLE_MS
       const request = (to.protocol === 'https:' ? https : http).request(to, {
-        method, path, signal, agent,
+        method,
+        path,
+        signal,
+        agent,
         headers: { ...headers, ...forHop, ...(file && { 'content-length': file.bytes, expect: '100-continue' }) },
       })
       let isAnswered = false
-      const lost = (e: Error) => reject(new BackendError('temporary', `${to.host} cannot be reached: ${(e as NodeJS.ErrnoException).code ?? e.message}`, { cause: e }))
+      const lost = (e: Error) =>
+        reject(
+          new BackendError(
+            'temporary',
+            `${to.host} cannot be reached: ${(e as NodeJS.ErrnoException).code ?? e.message}`,
+            { cause: e },
+          ),
+        )
       // A request without a socket, as behind a proxy that is silent, emits nothing when it is destroyed.
       const giveUp = (error: Error) => {
         request.destroy(error)
@@ -74,7 +105,13 @@ export class HttpSender {
         isAnswered = true
         const parts: Buffer[] = []
         let bytes = 0
-        const answered = () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts, Math.min(bytes, maxBytes)), isCut: bytes > maxBytes })
+        const answered = () =>
+          resolve({
+            status: response.statusCode ?? 0,
+            headers: response.headers,
+            body: Buffer.concat(parts, Math.min(bytes, maxBytes)),
+            isCut: bytes > maxBytes,
+          })
         response.on('data', (part: Buffer) => {
           parts.push(part)
           bytes += part.length

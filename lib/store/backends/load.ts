@@ -8,7 +8,8 @@ const KINDS = 's3://BUCKET/PREFIX, a folder, or plugin:PACKAGE'
 /** USAGE unless it is a URL that names a back end. */
 export function parseAddress(text: string): URL {
   const address = URL.canParse(text) ? new URL(text) : undefined
-  if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol)) throw fail('USAGE', `'${text.slice(0, 200)}' names no back end: it is ${KINDS}`)
+  if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
+    throw fail('USAGE', `'${text.slice(0, 200)}' names no back end: it is ${KINDS}`)
   return address
 }
 
@@ -18,7 +19,14 @@ export async function loadModule(address: URL): Promise<BackendModule> {
   if (address.protocol === 'file:') return (await import('./folder.js')).module
   const name = decodeURIComponent(address.pathname)
   if (!PACKAGE.test(name)) throw fail('USAGE', `'${name.slice(0, 200)}' is no name of a package`)
-  const found = await import(name).catch((e: Error) => { throw fail('USAGE', `the plug-in ${name} cannot be loaded (${e.message}); install it beside dfs: npm install ${name}`, e) }) as Partial<BackendModule>
-  if (typeof found.open !== 'function') throw fail('USAGE', `the package ${name} is no back end: it exports no function 'open'`)
+  const found = (await import(name).catch((e: Error) => {
+    throw fail(
+      'USAGE',
+      `the plug-in ${name} cannot be loaded (${e.message}); install it beside dfs: npm install ${name}`,
+      e,
+    )
+  })) as Partial<BackendModule>
+  if (typeof found.open !== 'function')
+    throw fail('USAGE', `the package ${name} is no back end: it exports no function 'open'`)
   return found as BackendModule
 }

@@ -4,21 +4,31 @@ import { faultOf, type Backend } from './backend.js'
 import type { Providers } from './providers.js'
 
 /** Rejects if a back end cannot be used. */
-export async function missingObjects(providers: Providers, objects: readonly SegmentObject[]): Promise<SegmentObject[]> {
+export async function missingObjects(
+  providers: Providers,
+  objects: readonly SegmentObject[],
+): Promise<SegmentObject[]> {
   const found = new Map<string, number>()
   const places = new Map(objects.map((o) => [`${o.backend} ${prefixOf(o)}`, o]))
   for (const place of places.values()) {
     await providers.call(place.backend, 'list', async (backend, signal) => {
-      for await (const { name, bytes } of backend.list(prefixOf(place), signal)) found.set(`${place.backend} ${name}`, bytes)
+      for await (const { name, bytes } of backend.list(prefixOf(place), signal))
+        found.set(`${place.backend} ${name}`, bytes)
     })
   }
   const missing: SegmentObject[] = []
-  for (const object of objects) if (found.get(`${object.backend} ${object.name}`) !== object.bytes && await isMissing(providers, object)) missing.push(object)
+  for (const object of objects)
+    if (found.get(`${object.backend} ${object.name}`) !== object.bytes && (await isMissing(providers, object)))
+      missing.push(object)
   return missing
 }
 
 /** The names of those `objects` that a back end holds in their full length. */
-export async function namesAt(backend: Backend, objects: readonly SegmentObject[], signal: AbortSignal): Promise<Set<string>> {
+export async function namesAt(
+  backend: Backend,
+  objects: readonly SegmentObject[],
+  signal: AbortSignal,
+): Promise<Set<string>> {
   const lengths = new Map(objects.map(({ name, bytes }) => [name, bytes]))
   const found = new Set<string>()
   for (const prefix of new Set(objects.map(prefixOf))) {
@@ -27,7 +37,9 @@ export async function namesAt(backend: Backend, objects: readonly SegmentObject[
   return found
 }
 
-function prefixOf({ name }: SegmentObject): string { return name.slice(0, name.indexOf('/') + 1) }
+function prefixOf({ name }: SegmentObject): string {
+  return name.slice(0, name.indexOf('/') + 1)
+}
 
 /** A list may be out of date. */
 async function isMissing(providers: Providers, { backend: id, name, bytes }: SegmentObject): Promise<boolean> {

@@ -14,11 +14,16 @@ import { retrying } from './retry.js'
 const TRY_MS = 10_000
 
 /** `notice`: as Backend.notice. `found`: the names of the objects that are there already. */
-export interface Probed { notice: string | undefined; found: Set<string> }
+export interface Probed {
+  notice: string | undefined
+  found: Set<string>
+}
 
 /** USAGE for an address that makes no sense, EACCES if the credentials are not accepted, EIO if it does not work. */
 export async function tryBackend(
-  address: string, credentials: Credentials, objects: readonly SegmentObject[] = [],
+  address: string,
+  credentials: Credentials,
+  objects: readonly SegmentObject[] = [],
   signal: AbortSignal = new AbortController().signal,
 ): Promise<Probed> {
   const url = parseAddress(address)
@@ -36,7 +41,11 @@ export async function tryBackend(
     if (!found.equals(bytes.subarray(16))) throw new Error('what it gives back is not what was stored')
     return { notice: backend.notice, found: await persist(() => namesAt(backend, objects, signal)) }
   } catch (error) {
-    throw fail(faultOf(error) === 'denied' ? 'EACCES' : 'EIO', `the back end cannot be used: ${(error as Error).message}`, error)
+    throw fail(
+      faultOf(error) === 'denied' ? 'EACCES' : 'EIO',
+      `the back end cannot be used: ${(error as Error).message}`,
+      error,
+    )
   } finally {
     await rm(dir, { recursive: true, force: true })
     await backend.close?.()

@@ -9,12 +9,18 @@ import { loadModule, parseAddress } from './load.js'
 import { Signal } from '../../util/signal.js'
 
 export type RequestKind = 'put' | 'read' | 'list' | 'remove'
-export interface Trouble { fault: Fault; why: string; sinceMs: number }
+export interface Trouble {
+  fault: Fault
+  why: string
+  sinceMs: number
+}
 
 const AD = Buffer.from('dfs backend credentials 1\0')
 
 /** `key`: 32 bytes. */
-export function sealCredentials(key: Buffer, credentials: Credentials): Buffer { return sealRandom(key, Buffer.from(JSON.stringify(credentials)), AD) }
+export function sealCredentials(key: Buffer, credentials: Credentials): Buffer {
+  return sealRandom(key, Buffer.from(JSON.stringify(credentials)), AD)
+}
 
 export class Providers {
   readonly #key: Buffer
@@ -33,28 +39,44 @@ export class Providers {
     this.#key = key
   }
 
-  get signal(): AbortSignal { return this.#abort.signal }
+  get signal(): AbortSignal {
+    return this.#abort.signal
+  }
 
   /** Also in place of what was known of it. */
   know(backend: KnownBackend): void {
     this.#known.set(backend.id, backend)
-    void this.#opened.get(backend.id)?.then((b) => b.close?.(), () => {})
+    void this.#opened.get(backend.id)?.then(
+      (b) => b.close?.(),
+      () => {},
+    )
     this.#opened.delete(backend.id)
     // By the time that it is needed the program may have been replaced.
-    this.#open(backend.id).catch(() => { /* told when it is used */ })
+    this.#open(backend.id).catch(() => {
+      /* told when it is used */
+    })
   }
 
   forget(table: ObjectTable, id: number): void {
     this.#known.delete(id)
-    void this.#opened.get(id)?.then((b) => b.close?.(), () => {})
+    void this.#opened.get(id)?.then(
+      (b) => b.close?.(),
+      () => {},
+    )
     this.#opened.delete(id)
     table.deleteBackend(id)
   }
 
-  addressOf(id: number): string | undefined { return this.#known.get(id)?.address }
+  addressOf(id: number): string | undefined {
+    return this.#known.get(id)?.address
+  }
 
   /** What `work` gives. A fault is noted, but for an object that is missing. */
-  async call<T>(id: number, kind: RequestKind, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+  async call<T>(
+    id: number,
+    kind: RequestKind,
+    work: (backend: Backend, signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
     try {
       const backend = await this.#open(id)
       this.requests[kind]++
@@ -63,21 +85,32 @@ export class Providers {
       return result
     } catch (error) {
       const fault = faultOf(error)
-      if (!this.signal.aborted) this.#note(fault === 'missing' ? undefined : { fault, why: (error as Error).message, sinceMs: this.trouble?.sinceMs ?? Date.now() })
+      if (!this.signal.aborted)
+        this.#note(
+          fault === 'missing'
+            ? undefined
+            : { fault, why: (error as Error).message, sinceMs: this.trouble?.sinceMs ?? Date.now() },
+        )
       throw error
     }
   }
 
   async close(): Promise<void> {
     this.#abort.abort(new BackendError('temporary', 'the store is closed'))
-    for (const opened of this.#opened.values()) await opened.then((b) => b.close?.(), () => {})
+    for (const opened of this.#opened.values())
+      await opened.then(
+        (b) => b.close?.(),
+        () => {},
+      )
     this.#opened.clear()
   }
 
   #open(id: number): Promise<Backend> {
     const opened = this.#opened.get(id) ?? this.#load(id)
     this.#opened.set(id, opened)
-    opened.catch(() => { if (this.#opened.get(id) === opened) this.#opened.delete(id) })
+    opened.catch(() => {
+      if (this.#opened.get(id) === opened) this.#opened.delete(id)
+    })
     return opened
   }
 
@@ -85,7 +118,10 @@ export class Providers {
     const known = this.#known.get(id)
     if (!known) throw fail('EIO', 'a back end of this store is not known any more')
     const address = parseAddress(known.address)
-    return (await loadModule(address)).open(address, JSON.parse(openRandom(this.#key, known.credentials, AD).toString()) as Credentials)
+    return (await loadModule(address)).open(
+      address,
+      JSON.parse(openRandom(this.#key, known.credentials, AD).toString()) as Credentials,
+    )
   }
 
   #note(trouble: Trouble | undefined): void {

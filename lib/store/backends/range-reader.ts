@@ -4,8 +4,15 @@ import { BLOCK_BYTES, type BlockCache } from './block-cache.js'
 /** Fetched in one request: a reader that goes on gets its first bytes before the last have come. */
 const RUN_BLOCKS = 8
 
-interface Wanted { block: number; resolve(data: Buffer): void; reject(error: unknown): void }
-export interface ReadObject { name: string; bytes: number }
+interface Wanted {
+  block: number
+  resolve(data: Buffer): void
+  reject(error: unknown): void
+}
+export interface ReadObject {
+  name: string
+  bytes: number
+}
 
 export class RangeReader {
   readonly #cache: BlockCache
@@ -26,14 +33,19 @@ export class RangeReader {
     const last = Math.floor((offset + length - 1) / BLOCK_BYTES)
     const blocks = await Promise.all(Array.from({ length: last - first + 1 }, (_, i) => this.#block(object, first + i)))
     const from = offset - first * BLOCK_BYTES
-    return blocks.length === 1 ? blocks[0].subarray(from, from + length) : Buffer.concat(blocks).subarray(from, from + length)
+    return blocks.length === 1
+      ? blocks[0].subarray(from, from + length)
+      : Buffer.concat(blocks).subarray(from, from + length)
   }
 
   #block(object: ReadObject, block: number): Promise<Buffer> {
     const key = `${object.name} ${block}`
     const known = this.#coming.get(key)
     if (known) return known
-    const coming = this.#cache.get(object.name, block).then((data) => data ?? this.#fetch(object, block)).finally(() => this.#coming.delete(key))
+    const coming = this.#cache
+      .get(object.name, block)
+      .then((data) => data ?? this.#fetch(object, block))
+      .finally(() => this.#coming.delete(key))
     this.#coming.set(key, coming)
     return coming
   }

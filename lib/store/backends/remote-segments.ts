@@ -22,7 +22,10 @@ const PART_BYTES = 16 << 20
 const MAX_BORROWED = 3
 
 /** `lent`: how many use it. */
-interface Copy { path: Promise<string>; lent: number }
+interface Copy {
+  path: Promise<string>
+  lent: number
+}
 
 export class RemoteSegments {
   readonly #providers: Providers
@@ -40,7 +43,9 @@ export class RemoteSegments {
     this.#dir = join(dir, 'whole')
     rmSync(this.#dir, { recursive: true, force: true })
     mkdirSync(this.#dir, { mode: 0o700 })
-    this.#reader = new RangeReader(this.blocks, (object, offset, length) => this.#request(object as SegmentObject, offset, length))
+    this.#reader = new RangeReader(this.blocks, (object, offset, length) =>
+      this.#request(object as SegmentObject, offset, length),
+    )
   }
 
   /** EIO if it is not there, or cannot be reached (isUnreachable). */
@@ -57,7 +62,9 @@ export class RemoteSegments {
       } finally {
         await file.close()
       }
-    } catch { /* as if there were no copy */ } finally {
+    } catch {
+      /* as if there were no copy */
+    } finally {
       copy.lent--
     }
     return this.#reader.read(object, offset, length)
@@ -94,7 +101,9 @@ export class RemoteSegments {
   }
 
   /** Nothing is kept any more. */
-  close(): void { rmSync(this.#root, { recursive: true, force: true }) }
+  close(): void {
+    rmSync(this.#root, { recursive: true, force: true })
+  }
 
   /** Into a file of its own, durable, which is the caller's. */
   async download(object: SegmentObject): Promise<string> {
@@ -111,10 +120,11 @@ export class RemoteSegments {
         }
       }
       // Both to their ends: by its number a write could reach another file, once this one is closed.
-      const stopping = () => lane().catch((error: unknown) => {
-        next = object.bytes
-        throw error
-      })
+      const stopping = () =>
+        lane().catch((error: unknown) => {
+          next = object.bytes
+          throw error
+        })
       const failed = (await Promise.allSettled([stopping(), stopping()])).find((ended) => ended.status === 'rejected')
       if (failed) throw failed.reason
       await file.sync()
@@ -131,10 +141,20 @@ export class RemoteSegments {
     const { signal, trouble } = this.#providers
     const forMs = trouble && Date.now() - trouble.sinceMs > READ_MS ? DOWN_MS : READ_MS
     try {
-      return await retrying(() => this.#providers.call(object.backend, 'read', (backend) => backend.read(object.name, offset, length, signal)), forMs, signal)
+      return await retrying(
+        () =>
+          this.#providers.call(object.backend, 'read', (backend) => backend.read(object.name, offset, length, signal)),
+        forMs,
+        signal,
+      )
     } catch (error) {
-      if (faultOf(error) === 'missing') throw fail('EIO', `the back end has lost segment ${object.segment}, or a part of it`, error)
-      throw new Unreachable('EIO', `segment ${object.segment} lies in a back end that cannot be used: ${(error as Error).message}`, { cause: error })
+      if (faultOf(error) === 'missing')
+        throw fail('EIO', `the back end has lost segment ${object.segment}, or a part of it`, error)
+      throw new Unreachable(
+        'EIO',
+        `segment ${object.segment} lies in a back end that cannot be used: ${(error as Error).message}`,
+        { cause: error },
+      )
     }
   }
 }

@@ -16,7 +16,9 @@ export function backoffMs(failures: number, error?: unknown): number {
 export async function retrying<T>(work: () => Promise<T>, forMs: number, signal: AbortSignal): Promise<T> {
   const endMs = performance.now() + forMs
   for (let failures = 1; ; failures++) {
-    try { return await work() } catch (error) {
+    try {
+      return await work()
+    } catch (error) {
       const waitMs = backoffMs(failures, error)
       if (signal.aborted || faultOf(error) !== 'temporary' || performance.now() + waitMs > endMs) throw error
       await sleep(waitMs, undefined, { signal })

@@ -9,14 +9,33 @@ const FAULTS_BY_CODE: [Fault, string[]][] = [
   ['missing', ['NoSuchKey', 'InvalidRange']],
   ['refused', ['NoSuchBucket', 'InvalidObjectState']],
   ['denied', ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired']],
-  ['full', [
-    'QuotaExceeded', 'InsufficientStorage', 'XMinioStorageFull', 'XMinioAdminBucketQuotaExceeded', 'StorageFull',
-    'AccountProblem',
-  ]],
-  ['temporary', [
-    'SlowDown', 'RequestTimeout', 'InternalError', 'ServiceUnavailable', 'OperationAborted', 'BadDigest', 'IncompleteBody',
-    'XAmzContentSHA256Mismatch', 'Throttling', 'TooManyRequests', 'RequestLimitExceeded',
-  ]],
+  [
+    'full',
+    [
+      'QuotaExceeded',
+      'InsufficientStorage',
+      'XMinioStorageFull',
+      'XMinioAdminBucketQuotaExceeded',
+      'StorageFull',
+      'AccountProblem',
+    ],
+  ],
+  [
+    'temporary',
+    [
+      'SlowDown',
+      'RequestTimeout',
+      'InternalError',
+      'ServiceUnavailable',
+      'OperationAborted',
+      'BadDigest',
+      'IncompleteBody',
+      'XAmzContentSHA256Mismatch',
+      'Throttling',
+      'TooManyRequests',
+      'RequestLimitExceeded',
+    ],
+  ],
 ]
 /** Errors are short; so much of a body is searched for one. */
 const ERROR_BYTES = 4096
@@ -45,7 +64,9 @@ export function errorIn({ body }: Answer, tag: 'Code' | 'Message' | 'Region'): s
   return valueOf(body.toString('utf8', 0, ERROR_BYTES), tag)
 }
 
-export function isWebPage({ headers }: Answer): boolean { return /^text\/html\b/i.test(headers['content-type'] ?? '') }
+export function isWebPage({ headers }: Answer): boolean {
+  return /^text\/html\b/i.test(headers['content-type'] ?? '')
+}
 
 /** The bytes that a ranged GET asked for. Throws 'missing' only if the provider says that it does not have them. */
 export function rangeIn(answer: Answer, name: string, offset: number, length: number): Buffer {
@@ -57,7 +78,9 @@ export function rangeIn(answer: Answer, name: string, offset: number, length: nu
   const bytes = isWhole ? body.subarray(offset, offset + length) : body
   if (bytes.length === length && (isWhole || Number(first) === offset)) return bytes
   const isShort = isWhole || Number(total) < offset + length
-  throw isShort ? new BackendError('missing', `${name} ends before byte ${offset + length}`) : failure(answer, 'reading an object')
+  throw isShort
+    ? new BackendError('missing', `${name} ends before byte ${offset + length}`)
+    : failure(answer, 'reading an object')
 }
 
 /** The answers are flat, and what is taken from them needs no unescaping: a parser of all XML would be more to trust. */

@@ -9,7 +9,14 @@ import { isIP } from 'node:net'
 import { AwsV4Signer } from 'aws4fetch'
 import { fail } from '../../errors.js'
 import { AccessKeys, awsCredentials } from './aws-credentials.js'
-import { BackendError, faultOf, type Backend, type BackendModule, type Credentials, type StoredObject } from './backend.js'
+import {
+  BackendError,
+  faultOf,
+  type Backend,
+  type BackendModule,
+  type Credentials,
+  type StoredObject,
+} from './backend.js'
 import { HttpSender, MAX_ANSWER_BYTES, type Answer } from './http-sender.js'
 import { errorIn, failure, faultIn, isWebPage, rangeIn, valueOf } from './s3-answers.js'
 
@@ -35,31 +42,46 @@ const DEFAULT_REGION = 'us-east-1'
 const PLAIN = /^[A-Za-z0-9_./-]*$/
 const SETTINGS = ['endpoint', 'region', 'addressing']
 
-const VERSIONED = 'This bucket keeps versions, so what dfs removes stays there and is charged for. '
-  + 'Add a lifecycle rule that deletes noncurrent versions.'
+const VERSIONED =
+  'This bucket keeps versions, so what dfs removes stays there and is charged for. ' +
+  'Add a lifecycle rule that deletes noncurrent versions.'
 
 /** s3://BUCKET/PREFIX?endpoint=https://...&region=... USAGE for anything else. `defaults`: for what it leaves open. */
 export function parseS3(address: URL, defaults: Partial<Credentials> = {}): S3Place {
   const { hostname: bucket, searchParams } = address
   const prefix = address.pathname.replace(/^\/+|\/+$/g, '')
-  const usage = (why: string) => fail('USAGE', `${why}; a back end in S3 is s3://BUCKET/PREFIX?endpoint=URL&region=NAME`)
-  if (!/^[A-Za-z0-9_.-]{1,255}$/.test(bucket)) throw usage('the bucket is missing, or has characters that no bucket has')
+  const usage = (why: string) =>
+    fail('USAGE', `${why}; a back end in S3 is s3://BUCKET/PREFIX?endpoint=URL&region=NAME`)
+  if (!/^[A-Za-z0-9_.-]{1,255}$/.test(bucket))
+    throw usage('the bucket is missing, or has characters that no bucket has')
   if (!PLAIN.test(prefix) || prefix.length > 500) throw usage('the prefix has at most 500 letters, digits, and _ . / -')
   if (address.username || address.password) throw usage('access keys do not belong into the address')
   for (const key of searchParams.keys()) if (!SETTINGS.includes(key)) throw usage(`'${key}' is no setting of it`)
   const [given, region, addressing] = SETTINGS.map((key) => searchParams.get(key) ?? defaults[key])
   const endpoint = given?.replace(/\/+$/, '')
-  const isServer = endpoint === undefined || (/^https?:\/\/[^/?#@]+(\/[^?#]*)?$/.test(endpoint) && URL.canParse(endpoint))
+  const isServer =
+    endpoint === undefined || (/^https?:\/\/[^/?#@]+(\/[^?#]*)?$/.test(endpoint) && URL.canParse(endpoint))
   if (!isServer) throw usage('the endpoint is the URL of a server, as https://s3.example.com')
   if (![undefined, 'auto', 'path', 'virtual'].includes(addressing)) throw usage('addressing is virtual, path or auto')
   return { bucket, prefix, endpoint, region, ...(addressing !== undefined && { addressing }) }
 }
 
 /** The first `bytes` of a file. */
-interface Upload { path: string; bytes: number; md5: Buffer; sha256: Buffer }
+interface Upload {
+  path: string
+  bytes: number
+  md5: Buffer
+  sha256: Buffer
+}
 
 /** `maxBytes`: of the answer's body. */
-interface Request { key?: string; query?: Record<string, string>; headers?: Record<string, string>; file?: Upload; maxBytes?: number }
+interface Request {
+  key?: string
+  query?: Record<string, string>
+  headers?: Record<string, string>
+  file?: Upload
+  maxBytes?: number
+}
 
 export class S3Backend implements Backend {
   notice: string | undefined
@@ -83,7 +105,8 @@ export class S3Backend implements Backend {
   /** Makes the bucket, if this account has none of that name. */
   async makeBucket(signal: AbortSignal): Promise<void> {
     const answer = await this.#send('PUT', {}, signal)
-    if (answer.status !== 200 && errorIn(answer, 'Code') !== 'BucketAlreadyOwnedByYou') throw failure(answer, 'making a bucket')
+    if (answer.status !== 200 && errorIn(answer, 'Code') !== 'BucketAlreadyOwnedByYou')
+      throw failure(answer, 'making a bucket')
   }
 
   async put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
@@ -91,11 +114,13 @@ export class S3Backend implements Backend {
     const checksum = file.sha256.toString('base64')
     // A bucket with Object Lock takes nothing without Content-MD5 or a checksum.
     const headers = {
-      'content-type': 'application/octet-stream', 'content-md5': file.md5.toString('base64'),
+      'content-type': 'application/octet-stream',
+      'content-md5': file.md5.toString('base64'),
       ...(this.#sendsChecksum && { 'x-amz-checksum-sha256': checksum }),
     }
     const answer = await this.#send('PUT', { key: name, headers, file }, signal)
-    if (answer.status !== 200 || errorIn(answer, 'Code') || isWebPage(answer)) throw failure(answer, 'storing an object')
+    if (answer.status !== 200 || errorIn(answer, 'Code') || isWebPage(answer))
+      throw failure(answer, 'storing an object')
     const { etag, 'x-amz-checksum-sha256': echoed, 'x-amz-version-id': version = 'null' } = answer.headers
     if (version !== 'null') this.notice = VERSIONED
     if (etag?.replaceAll('"', '').toLowerCase() === file.md5.toString('hex') || echoed === checksum) return
@@ -113,12 +138,17 @@ export class S3Backend implements Backend {
     } catch (error) {
       if (faultOf(error) !== 'missing') throw error
     }
-    if (!hash.digest().equals(sha256)) throw new BackendError('temporary', 'storing an object: the provider answered 200, but does not have it')
+    if (!hash.digest().equals(sha256))
+      throw new BackendError('temporary', 'storing an object: the provider answered 200, but does not have it')
   }
 
   async read(name: string, offset: number, length: number, signal: AbortSignal): Promise<Buffer> {
     const headers = { range: `bytes=${offset}-${offset + length - 1}` }
-    const answer = await this.#send('GET', { key: name, headers, maxBytes: Math.max(MAX_ANSWER_BYTES, offset + length) }, signal)
+    const answer = await this.#send(
+      'GET',
+      { key: name, headers, maxBytes: Math.max(MAX_ANSWER_BYTES, offset + length) },
+      signal,
+    )
     return rangeIn(answer, name, offset, length)
   }
 
@@ -126,17 +156,20 @@ export class S3Backend implements Backend {
     const base = this.#place.prefix && `${this.#place.prefix}/`
     const asked = new Set<string>()
     for (let next: Record<string, string> = {}; ;) {
-      if (asked.has(JSON.stringify(next))) throw new BackendError('refused', 'listing objects: the provider gives the same page again')
+      if (asked.has(JSON.stringify(next)))
+        throw new BackendError('refused', 'listing objects: the provider gives the same page again')
       asked.add(JSON.stringify(next))
       const answer = await this.#send('GET', { query: { 'list-type': '2', prefix: base + prefix, ...next } }, signal)
       let last = ''
-      if (answer.status === 200 && answer.isCut) throw new BackendError('refused', 'listing objects: the answer has no end')
+      if (answer.status === 200 && answer.isCut)
+        throw new BackendError('refused', 'listing objects: the answer has no end')
       const xml = answer.body.toString()
       if (answer.status !== 200 || !xml.includes('<ListBucketResult')) throw failure(answer, 'listing objects')
       for (const [, entry] of xml.matchAll(/<Contents>(.*?)<\/Contents>/gs)) {
         const key = valueOf(entry, 'Key')
         last = key ?? last
-        if (key?.startsWith(base + prefix)) yield { name: key.slice(base.length), bytes: Number(valueOf(entry, 'Size')) }
+        if (key?.startsWith(base + prefix))
+          yield { name: key.slice(base.length), bytes: Number(valueOf(entry, 'Size')) }
       }
       if (valueOf(xml, 'IsTruncated') !== 'true') return
       const token = valueOf(xml, 'NextContinuationToken')
@@ -151,15 +184,19 @@ export class S3Backend implements Backend {
     if (!isDone && faultIn(answer) !== 'missing') throw failure(answer, 'removing an object')
   }
 
-  async close(): Promise<void> { this.#http.close() }
+  async close(): Promise<void> {
+    this.#http.close()
+  }
 
   #url({ key, query = {} }: Request): URL {
     const { bucket, prefix, endpoint, addressing = 'auto' } = this.#place
     const domain = this.#region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
     const url = new URL(endpoint ?? `https://s3.${this.#region}.${domain}`)
     // A certificate for *.s3... does not cover a bucket with dots, and an IP address has no subdomains.
-    const isVirtual = addressing === 'auto' ? endpoint === undefined && !bucket.includes('.')
-      : addressing === 'virtual' && isIP(url.hostname.replace(/^\[|\]$/g, '')) === 0
+    const isVirtual =
+      addressing === 'auto'
+        ? endpoint === undefined && !bucket.includes('.')
+        : addressing === 'virtual' && isIP(url.hostname.replace(/^\[|\]$/g, '')) === 0
     if (isVirtual) url.hostname = `${bucket}.${url.hostname}`
     const parts = [url.pathname.slice(1), isVirtual ? '' : bucket, ...(key === undefined ? [] : [prefix, key])]
     url.pathname = parts.filter((part) => part !== '').join('/')
@@ -175,20 +212,41 @@ export class S3Backend implements Backend {
       const [url, region] = [redirected ?? this.#url(request), this.#region]
       const keys = await this.#keys.current()
       const datetime = new Date(Date.now() + this.#skewMs).toISOString().replace(/[:-]|\.\d{3}/g, '')
-      const signer = new AwsV4Signer({ ...keys, method, url: url.href, service: 's3', region, cache: this.#signingKeys, datetime, headers })
-      const answer = await this.#http.send(url, method, Object.fromEntries((await signer.sign()).headers), file, signal, maxBytes)
+      const signer = new AwsV4Signer({
+        ...keys,
+        method,
+        url: url.href,
+        service: 's3',
+        region,
+        cache: this.#signingKeys,
+        datetime,
+        headers,
+      })
+      const answer = await this.#http.send(
+        url,
+        method,
+        Object.fromEntries((await signer.sign()).headers),
+        file,
+        signal,
+        maxBytes,
+      )
       if (answer.status < 300 || signed === MAX_SIGNED) return answer
       const isCorrected = this.#learns(answer, region)
       const next = redirectOf(answer, url)
       redirected = next ?? redirected
-      if (!isCorrected && !next && !(faultIn(answer) === 'denied' && await this.#keys.replace(keys))) return answer
+      if (!isCorrected && !next && !(faultIn(answer) === 'denied' && (await this.#keys.replace(keys)))) return answer
     }
   }
 
   /** Whether the answer to a request that was signed for `signedFor` names another region or time. */
   #learns(answer: Answer, signedFor: string): boolean {
     const region = answer.headers['x-amz-bucket-region'] ?? errorIn(answer, 'Region')
-    if (typeof region === 'string' && region !== signedFor && /^[a-z0-9-]{1,40}$/.test(region) && [301, 307, 400].includes(answer.status)) {
+    if (
+      typeof region === 'string' &&
+      region !== signedFor &&
+      /^[a-z0-9-]{1,40}$/.test(region) &&
+      [301, 307, 400].includes(answer.status)
+    ) {
       this.#region = region
       return true
     }
@@ -208,7 +266,11 @@ function redirectOf({ status, headers: { location } }: Answer, from: URL): URL |
 
 async function uploadOf(path: string, bytes: number, signal: AbortSignal): Promise<Upload> {
   const [md5, sha256] = [createHash('md5'), createHash('sha256')]
-  for await (const part of createReadStream(path, { end: bytes - 1, highWaterMark: 1 << 20, signal }) as AsyncIterable<Buffer>) {
+  for await (const part of createReadStream(path, {
+    end: bytes - 1,
+    highWaterMark: 1 << 20,
+    signal,
+  }) as AsyncIterable<Buffer>) {
     md5.update(part)
     sha256.update(part)
   }
@@ -217,5 +279,7 @@ async function uploadOf(path: string, bytes: number, signal: AbortSignal): Promi
 
 export const module: BackendModule = {
   credentials: (_address, environment) => awsCredentials(environment),
-  async open(address, credentials) { return new S3Backend(parseS3(address, credentials), credentials) },
+  async open(address, credentials) {
+    return new S3Backend(parseS3(address, credentials), credentials)
+  },
 }

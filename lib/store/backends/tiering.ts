@@ -96,7 +96,8 @@ export class Tiering {
     this.#providers = new Providers(host.keys.backendKey)
     this.#providers.troubled.on(() => this.#warn())
     host.store.elsewhere = {
-      read: (segment, offset, length) => this.#remoteOf(segment).then(([remote, object]) => remote.read(object, offset, length)),
+      read: (segment, offset, length) =>
+        this.#remoteOf(segment).then(([remote, object]) => remote.read(object, offset, length)),
       borrow: (segment) => this.#remoteOf(segment).then(([remote, object]) => remote.borrow(object)),
       removed: (segment) => this.#removed(segment),
     }
@@ -115,7 +116,7 @@ export class Tiering {
 
   #load(isReplaced: boolean): void {
     const { db, store } = this.#p
-    const table = this.#table = new ObjectTable(db)
+    const table = (this.#table = new ObjectTable(db))
     this.#remote = new RemoteSegments(join(this.#p.dir, 'backend-cache'), this.#providers)
     this.#begin()
     for (const backend of table.backends()) this.#providers.know(backend)
@@ -129,14 +130,16 @@ export class Tiering {
         this.#stored.set(object.segment, object)
         // It was being moved from one back end to another.
         if (other) this.#drop(other)
-      }
-      else if (object.state === 'planned' && segments.has(object.segment) && object.backend === this.#target) this.#planned.set(object.segment, object)
+      } else if (object.state === 'planned' && segments.has(object.segment) && object.backend === this.#target)
+        this.#planned.set(object.segment, object)
       else this.#drop(object)
     }
   }
 
   /** Whether the segment lies in a back end, here or not. */
-  has(segment: number): boolean { return this.#stored.has(segment) }
+  has(segment: number): boolean {
+    return this.#stored.has(segment)
+  }
 
   /** Another store may have the same objects: what there is by now is never removed. */
   disown(): void {
@@ -160,8 +163,14 @@ export class Tiering {
     }
     const { trouble, requests } = this.#providers
     return {
-      address: this.#target === 0 ? null : this.#providers.addressOf(this.#target)!, storedBytes, objects: this.#stored.size, waitingBytes: sum(waiting.values()), cacheBytes: this.#cacheBytes, copyBytes,
-      trouble: trouble ? { ...trouble } : null, requests: { ...requests },
+      address: this.#target === 0 ? null : this.#providers.addressOf(this.#target)!,
+      storedBytes,
+      objects: this.#stored.size,
+      waitingBytes: sum(waiting.values()),
+      cacheBytes: this.#cacheBytes,
+      copyBytes,
+      trouble: trouble ? { ...trouble } : null,
+      requests: { ...requests },
     }
   }
 
@@ -169,14 +178,20 @@ export class Tiering {
   async set({ address, credentials = {}, cacheBytes }: SetBackendOptions): Promise<void> {
     const { db, journal } = this.#p
     if (address === null && !this.#table) return
-    const probed = address === null ? undefined : await tryBackend(address, credentials, [...this.#stored.values()], this.#providers.signal)
+    const probed =
+      address === null
+        ? undefined
+        : await tryBackend(address, credentials, [...this.#stored.values()], this.#providers.signal)
     if (probed) {
       this.#table ??= new ObjectTable(db)
       this.#remote ??= new RemoteSegments(join(this.#p.dir, 'backend-cache'), this.#providers)
       this.#begin()
     }
     // At once: what waits for the former target alone would end all of this.
-    const target = this.#target = this.#table!.choose(address === null ? null : { address, credentials: sealCredentials(this.#p.keys.backendKey, credentials) }, cacheBytes)
+    const target = (this.#target = this.#table!.choose(
+      address === null ? null : { address, credentials: sealCredentials(this.#p.keys.backendKey, credentials) },
+      cacheBytes,
+    ))
     this.#cacheBytes = cacheBytes ?? this.#cacheBytes
     for (const backend of this.#table!.backends()) if (backend.id === target) this.#providers.know(backend)
     for (const object of this.#planned.values()) if (object.backend !== target) this.#drop(object)
@@ -196,14 +211,17 @@ export class Tiering {
   #adopt(names: ReadonlySet<string>): void {
     const adopted = [...this.#stored.values()].filter(({ name }) => names.has(name))
     const former = new Set(adopted.map(({ backend }) => backend))
-    const recovered = new Set(adopted.filter((o) => this.#lost.delete(o.segment) || o.backend !== this.#target).map((o) => o.segment))
+    const recovered = new Set(
+      adopted.filter((o) => this.#lost.delete(o.segment) || o.backend !== this.#target).map((o) => o.segment),
+    )
     for (const object of [...adopted, ...[...this.#dropped.values()].filter(({ backend }) => former.has(backend))]) {
       object.backend = this.#target
       this.#table!.set(object)
     }
     // Chunks that could not be read at the former address get another chance.
     const { chunks } = this.#p
-    if (recovered.size > 0) for (const num of [...chunks.bad]) if (recovered.has(chunks.get(num)?.seg ?? 0)) chunks.bad.delete(num)
+    if (recovered.size > 0)
+      for (const num of [...chunks.bad]) if (recovered.has(chunks.get(num)?.seg ?? 0)) chunks.bad.delete(num)
   }
 
   /** Resolves when all segments are where they should be, those too that are written to now. Rejects if that needs a person. */
@@ -216,18 +234,28 @@ export class Tiering {
     this.#retryAtMs = 0
     for (;;) {
       this.#work()
-      if (this.#isClosed || journal.stopped) throw fail('STORE_STOPPED', 'the store is closed; the rest is moved when it is opened again')
+      if (this.#isClosed || journal.stopped)
+        throw fail('STORE_STOPPED', 'the store is closed; the rest is moved when it is opened again')
       const left = this.#outstanding()
       for (const segment of mine) if (!left.has(segment)) mine.delete(segment)
       const { trouble } = this.#providers
       if (mine.size === 0 && (this.#dropped.size === 0 || trouble)) break
-      if (trouble && trouble.fault !== 'temporary' && this.#lanes === 0) throw fail('EIO', `${trouble.why}; what is left to move stays where it is, and is tried again`)
-      onProgress?.({ phase: trouble ? 'waiting for the back end' : 'segments', done: Math.max(0, total - sum([...mine].map((segment) => left.get(segment)!))), total, unit: 'bytes' })
+      if (trouble && trouble.fault !== 'temporary' && this.#lanes === 0)
+        throw fail('EIO', `${trouble.why}; what is left to move stays where it is, and is tried again`)
+      onProgress?.({
+        phase: trouble ? 'waiting for the back end' : 'segments',
+        done: Math.max(0, total - sum([...mine].map((segment) => left.get(segment)!))),
+        total,
+        unit: 'bytes',
+      })
       await this.#change(PROGRESS_MS)
     }
     onProgress?.({ phase: 'segments', done: total, total, unit: 'bytes' })
-    const lost = [...this.#lost].filter((segment) => this.#p.db.sql.prepare('SELECT 1 FROM chunk WHERE seg = ? AND refs > 0').get(segment)).length
-    if (lost > 0) throw fail('EIO', `the back end has lost ${lost} of its objects; dfs repair brings back what other devices have`)
+    const lost = [...this.#lost].filter((segment) =>
+      this.#p.db.sql.prepare('SELECT 1 FROM chunk WHERE seg = ? AND refs > 0').get(segment),
+    ).length
+    if (lost > 0)
+      throw fail('EIO', `the back end has lost ${lost} of its objects; dfs repair brings back what other devices have`)
   }
 
   /** Looks whether every object is there, and whole. What is not is uploaded again if it is here, and else its chunks are asked of other devices. Gives the segments that are lost. Rejects if the back end cannot be used. */
@@ -280,7 +308,9 @@ export class Tiering {
   }
 
   /** Readers close the files a moment later. */
-  #freed(): Promise<boolean> { return new Promise((resolve) => void this.#p.timers.after(FREED_MS, () => resolve(true))) }
+  #freed(): Promise<boolean> {
+    return new Promise((resolve) => void this.#p.timers.after(FREED_MS, () => resolve(true)))
+  }
 
   get droppableBytes(): number {
     if (this.#target === 0) return 0
@@ -291,7 +321,12 @@ export class Tiering {
 
   #mayGo(segment: number): boolean {
     const { store } = this.#p
-    return this.#target !== 0 && this.#stored.get(segment)?.backend === this.#target && store.isHere(segment) && !this.#busy.has(segment)
+    return (
+      this.#target !== 0 &&
+      this.#stored.get(segment)?.backend === this.#target &&
+      store.isHere(segment) &&
+      !this.#busy.has(segment)
+    )
   }
 
   /** Removes copies of segments, those first that were not used for longest, until so many bytes are free; false: there is none. */
@@ -322,7 +357,10 @@ export class Tiering {
     if (!this.#table || this.#p.journal.stopped) return
     this.#trim()
     this.#work()
-    if (this.#stored.size > 0 && this.#p.timers.nowMs() - this.#checkedMs > CHECK_EVERY_MS) this.check().catch(() => { /* noted as trouble */ })
+    if (this.#stored.size > 0 && this.#p.timers.nowMs() - this.#checkedMs > CHECK_EVERY_MS)
+      this.check().catch(() => {
+        /* noted as trouble */
+      })
   }
 
   /** Bytes of segments that are not where they should be; of those that are written to none. */
@@ -331,31 +369,59 @@ export class Tiering {
     const left = new Map<number, number>()
     for (const [segment, bytes] of store.usage()) {
       if (this.#lost.has(segment)) continue
-      if (this.#target === 0 ? !store.isHere(segment) : this.#stored.get(segment)?.backend !== this.#target && store.isComplete(segment)) left.set(segment, bytes)
+      if (
+        this.#target === 0
+          ? !store.isHere(segment)
+          : this.#stored.get(segment)?.backend !== this.#target && store.isComplete(segment)
+      )
+        left.set(segment, bytes)
     }
     return left
   }
 
   #work(): void {
-    while (this.#table && !this.#isClosed && !this.#p.journal.stopped && this.#lanes < LANES && this.#p.timers.nowMs() >= this.#retryAtMs) {
+    while (
+      this.#table &&
+      !this.#isClosed &&
+      !this.#p.journal.stopped &&
+      this.#lanes < LANES &&
+      this.#p.timers.nowMs() >= this.#retryAtMs
+    ) {
       const job = this.#next()
       if (!job) break
       this.#lanes++
       this.#busy.add(job.of)
-      job.run().then(() => { this.#failures = 0 }, (error: unknown) => this.#failed(error, job.of)).finally(() => {
-        this.#lanes--
-        this.#busy.delete(job.of)
-        if (!this.#isClosed && !this.#p.journal.stopped) this.#trim()
-        for (const told of this.#waiting) told()
-        this.#work()
-      })
+      job
+        .run()
+        .then(
+          () => {
+            this.#failures = 0
+          },
+          (error: unknown) => this.#failed(error, job.of),
+        )
+        .finally(() => {
+          this.#lanes--
+          this.#busy.delete(job.of)
+          if (!this.#isClosed && !this.#p.journal.stopped) this.#trim()
+          for (const told of this.#waiting) told()
+          this.#work()
+        })
     }
   }
 
   #next(): { of: number | string; run(): Promise<void> } | undefined {
-    for (const segment of this.#outstanding().keys()) if (!this.#busy.has(segment)) return { of: segment, run: () => (this.#target === 0 ? this.#bringBack(segment) : this.#upload(segment, this.#target)) }
-    if (this.#target === 0) for (const object of this.#stored.values()) if (!this.#busy.has(object.segment) && this.#p.store.isHere(object.segment)) this.#drop(object)
-    for (const object of this.#dropped.values()) if (!this.#busy.has(object.name) && !this.#busy.has(object.segment)) return { of: object.name, run: () => this.#erase(object) }
+    for (const segment of this.#outstanding().keys())
+      if (!this.#busy.has(segment))
+        return {
+          of: segment,
+          run: () => (this.#target === 0 ? this.#bringBack(segment) : this.#upload(segment, this.#target)),
+        }
+    if (this.#target === 0)
+      for (const object of this.#stored.values())
+        if (!this.#busy.has(object.segment) && this.#p.store.isHere(object.segment)) this.#drop(object)
+    for (const object of this.#dropped.values())
+      if (!this.#busy.has(object.name) && !this.#busy.has(object.segment))
+        return { of: object.name, run: () => this.#erase(object) }
     if (this.#target === 0 && this.#stored.size === 0 && this.#lanes === 0) this.#end()
     return undefined
   }
@@ -363,12 +429,15 @@ export class Tiering {
   #failed(error: unknown, of: number | string): void {
     if (this.#isClosed || this.#p.journal.stopped) return
     if (typeof of === 'number' && isDfsError(error, 'EIO') && faultOf(error.cause) === 'missing') {
-      this.#lose(of).catch(() => { /* the store has stopped */ })
+      this.#lose(of).catch(() => {
+        /* the store has stopped */
+      })
       return
     }
     const fault = faultOf(error)
     this.#retryAtMs = this.#p.timers.nowMs() + (fault === 'temporary' ? backoffMs(++this.#failures, error) : STUCK_MS)
-    if (!this.#providers.trouble) this.#p.warnings.set('backend', `a segment cannot be moved: ${(error as Error).message}`)
+    if (!this.#providers.trouble)
+      this.#p.warnings.set('backend', `a segment cannot be moved: ${(error as Error).message}`)
   }
 
   async #upload(segment: number, backend: number): Promise<void> {
@@ -380,7 +449,13 @@ export class Tiering {
     const before = this.#planned.get(segment)
     // After a restart more was appended to it.
     if (before && before.bytes !== bytes) this.#drop(before)
-    const object = this.#planned.get(segment) ?? { name: this.#table!.newName(), backend, segment, bytes, state: 'planned' as const }
+    const object = this.#planned.get(segment) ?? {
+      name: this.#table!.newName(),
+      backend,
+      segment,
+      bytes,
+      state: 'planned' as const,
+    }
     try {
       this.#planned.set(segment, object)
       await this.#write(object)
@@ -408,7 +483,11 @@ export class Tiering {
     const path = store.pathOf(segment)
     await rename(from, path)
     const directory = await open(store.dir)
-    try { await directory.sync() } finally { await directory.close() }
+    try {
+      await directory.sync()
+    } finally {
+      await directory.close()
+    }
     // It was collected meanwhile.
     if (this.#stored.get(segment) !== object) return rm(path, { force: true })
     store.tookBack(segment)
@@ -479,7 +558,10 @@ export class Tiering {
     const { warnings } = this.#p
     const { trouble } = this.#providers
     if (!trouble) return warnings.clear('backend')
-    warnings.set('backend', `the back end cannot be used: ${trouble.why}. What is written stays on this disk until it can${trouble.fault === 'denied' ? '; give it new access keys with `dfs backend set`' : ''}`)
+    warnings.set(
+      'backend',
+      `the back end cannot be used: ${trouble.why}. What is written stays on this disk until it can${trouble.fault === 'denied' ? '; give it new access keys with `dfs backend set`' : ''}`,
+    )
   }
 
   /** The next change of any segment's place, or that time. */

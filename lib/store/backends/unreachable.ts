@@ -3,4 +3,6 @@ import { DfsError } from '../../errors.js'
 
 export class Unreachable extends DfsError {}
 
-export function isUnreachable(error: unknown): boolean { return error instanceof Unreachable }
+export function isUnreachable(error: unknown): boolean {
+  return error instanceof Unreachable
+}

@@ -20,7 +20,9 @@ export function connect(path: string, options: Sqlite.Options = {}): Sqlite.Data
 }
 
 /** Whether the WAL-index is in a file. */
-export function mapsWalIndex(sql: Sqlite.Database): boolean { return !sql.name.startsWith('file:') }
+export function mapsWalIndex(sql: Sqlite.Database): boolean {
+  return !sql.name.startsWith('file:')
+}
 
 /** As the name of a file it would not be found. */
 function canTakeUri(): boolean {
@@ -37,9 +39,12 @@ function uriOf(path: string): string {
 }
 
 export const PAGE_BYTES = 4096
-const WAL_HEADER_BYTES = 32, FRAME_HEADER_BYTES = 24
+const WAL_HEADER_BYTES = 32,
+  FRAME_HEADER_BYTES = 24
 /** Of the two salts, in the header of the log (big-endian) and in that of each frame (walformat.html, 4.1 and 4.2). */
-const SALTS_AT = 16, FRAME_SALTS_AT = 8, SALTS_BYTES = 8
+const SALTS_AT = 16,
+  FRAME_SALTS_AT = 8,
+  SALTS_BYTES = 8
 
 /** A page and the header of its frame in the log. */
 export const FRAME_BYTES = FRAME_HEADER_BYTES + PAGE_BYTES

@@ -25,5 +25,9 @@ export function overwritesInPlace(dir: string): boolean {
 export function overwriteInPlace(dir: string): void {
   if (statfsSync(dir).type !== BTRFS) return
   const dirs = [dir, join(dir, 'segments')].filter((d) => existsSync(d))
-  try { execFileSync('chattr', ['+C', ...dirs], { stdio: 'ignore' }) } catch { /* not installed, or not allowed */ }
+  try {
+    execFileSync('chattr', ['+C', ...dirs], { stdio: 'ignore' })
+  } catch {
+    /* not installed, or not allowed */
+  }
 }

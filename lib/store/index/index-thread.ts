@@ -10,9 +10,15 @@ import { areThreadsKept, endThread, startThread } from '../../util/threads.js'
 import type { Database } from './database.js'
 
 export type IndexJob = { id: number } & ({ type: 'checkpoint' } | { type: 'query'; text: string })
-export type IndexAnswer = { id: number } & ({ rows: unknown[] } | { error: { message: string; code: string | undefined } })
+export type IndexAnswer = { id: number } & (
+  { rows: unknown[] } | { error: { message: string; code: string | undefined } }
+)
 type NewJob = IndexJob extends infer J ? (J extends IndexJob ? Omit<J, 'id'> : never) : never
-interface Pending { job: NewJob; resolve(rows: unknown[]): void; reject(e: Error): void }
+interface Pending {
+  job: NewJob
+  resolve(rows: unknown[]): void
+  reject(e: Error): void
+}
 
 const SCRIPT = new URL('./index-worker.js', import.meta.url)
 /** A daemon's thread loads this long after the index was opened: others need the processors first. */
@@ -23,7 +29,7 @@ const threads = new WeakMap<Database, IndexThread>()
 /** That of an index which is open. */
 export function indexThread(db: Database): IndexThread {
   let thread = threads.get(db)
-  if (!thread) threads.set(db, thread = new IndexThread(db))
+  if (!thread) threads.set(db, (thread = new IndexThread(db)))
   return thread
 }
 
@@ -36,7 +42,10 @@ export class IndexThread {
 
   constructor(db: Database) {
     this.#db = db
-    if (areThreadsKept()) setTimeout(() => { if (!this.#isClosed) this.#start() }, EARLY_START_MS).unref()
+    if (areThreadsKept())
+      setTimeout(() => {
+        if (!this.#isClosed) this.#start()
+      }, EARLY_START_MS).unref()
   }
 
   /** Moves the write-ahead log into the database as far as readers let it, and waits for nobody. Frames: in the log, and moved. */
@@ -47,7 +56,7 @@ export class IndexThread {
 
   /** Rows of a query that changes nothing, as objects. */
   async all<T>(text: string): Promise<T[]> {
-    return await this.#ask({ type: 'query', text }) as T[]
+    return (await this.#ask({ type: 'query', text })) as T[]
   }
 
   #ask(job: NewJob): Promise<unknown[]> {
@@ -78,7 +87,9 @@ export class IndexThread {
       if ('rows' in answer) pending?.resolve(answer.rows)
       else pending?.reject(Object.assign(new Error(answer.error.message), { code: answer.error.code }))
     })
-    worker.on('error', () => { /* 'exit' follows */ })
+    worker.on('error', () => {
+      /* 'exit' follows */
+    })
     worker.on('exit', () => this.#lost(worker))
     return (this.#worker = worker)
   }
@@ -90,7 +101,11 @@ export class IndexThread {
     const left = [...this.#pending.values()]
     this.#pending.clear()
     for (const { job, resolve, reject } of left) {
-      try { resolve(this.#doHere(job)) } catch (e) { reject(e as Error) }
+      try {
+        resolve(this.#doHere(job))
+      } catch (e) {
+        reject(e as Error)
+      }
     }
   }
 

@@ -11,13 +11,16 @@ serveThread<{ path: string }, IndexJob>(({ path }, post) => {
     take(job) {
       let answer: IndexAnswer
       try {
-        const rows = job.type === 'checkpoint' ? sql.pragma('wal_checkpoint(PASSIVE)') as unknown[] : sql.prepare(job.text).all()
+        const rows =
+          job.type === 'checkpoint' ? (sql.pragma('wal_checkpoint(PASSIVE)') as unknown[]) : sql.prepare(job.text).all()
         answer = { id: job.id, rows }
       } catch (e) {
         answer = { id: job.id, error: { message: (e as Error).message, code: (e as { code?: string }).code } }
       }
       post(answer)
     },
-    end: () => { sql.close() },
+    end: () => {
+      sql.close()
+    },
   }
 })

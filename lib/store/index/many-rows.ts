@@ -18,7 +18,9 @@ export class ManyRows {
   }
 
   /** Values of a full statement. */
-  get most(): number { return MANY_ROWS * this.#columns }
+  get most(): number {
+    return MANY_ROWS * this.#columns
+  }
 
   /** `values`: of all rows, one after another. After an error the first ones may be in the table. */
   insert(values: unknown[]): void {

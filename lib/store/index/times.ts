@@ -5,7 +5,10 @@
 import { MAX_TIME_S, MIN_TIME_S } from '../../limits.js'
 import type { Database } from './database.js'
 
-const COLUMNS: [table: string, columns: string[]][] = [['inode', ['atime', 'mtime', 'ctime']], ['history', ['mtime']]]
+const COLUMNS: [table: string, columns: string[]][] = [
+  ['inode', ['atime', 'mtime', 'ctime']],
+  ['history', ['mtime']],
+]
 
 /** Once for an index; before a transaction is open. */
 export function keepNearestTimes(db: Database): void {
@@ -14,7 +17,9 @@ export function keepNearestTimes(db: Database): void {
   for (const [table, columns] of COLUMNS) {
     for (const column of columns) {
       // In a log the sign of such a time is lost: all devices take it for the greatest.
-      db.sql.prepare(`UPDATE ${table} SET ${column} = ? WHERE ${column} NOT BETWEEN ? AND ?`).run(MAX_TIME_S, MIN_TIME_S, MAX_TIME_S)
+      db.sql
+        .prepare(`UPDATE ${table} SET ${column} = ? WHERE ${column} NOT BETWEEN ? AND ?`)
+        .run(MAX_TIME_S, MIN_TIME_S, MAX_TIME_S)
     }
   }
   db.setMeta('nearest_times', 1)

@@ -52,7 +52,8 @@ export class Garbage {
     let sum = 0
     for (const [segment, bytes] of this.#bytes) {
       const size = usage.get(segment)
-      if (size !== undefined && this.#isOnlyHere(segment) && bytes > (size - HEADER_BYTES) * WORTH_SHARE) sum += Math.min(bytes, size)
+      if (size !== undefined && this.#isOnlyHere(segment) && bytes > (size - HEADER_BYTES) * WORTH_SHARE)
+        sum += Math.min(bytes, size)
     }
     return sum
   }

@@ -5,7 +5,11 @@ import { checkHeader, trueEnd } from './scan.js'
 import { segmentOf, type Segment } from './segment.js'
 
 /** What was cut off the end of a segment: a torn write. */
-export interface CutTail { segment: number; size: number; cutBytes: number }
+export interface CutTail {
+  segment: number
+  size: number
+  cutBytes: number
+}
 
 export interface OpenedSegments {
   /** By their numbers; those that are not on this disk come last. */
@@ -31,7 +35,11 @@ export interface SegmentsOnDisk {
 
 /** STORE_NEWER for segments of a later format, STORE_DAMAGED for a foreign one. */
 export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: SegmentsOnDisk): OpenedSegments {
-  const numbers = readdirSync(dir).map((f) => /^(\d{8})\.seg$/.exec(f)?.[1]).filter((n) => n !== undefined).map(Number).sort((a, b) => a - b)
+  const numbers = readdirSync(dir)
+    .map((f) => /^(\d{8})\.seg$/.exec(f)?.[1])
+    .filter((n) => n !== undefined)
+    .map(Number)
+    .sort((a, b) => a - b)
   const mark = readMark(dir)
   // Appends end in the last two segments at most that are not full (two heads); those before were synced, or nothing refers to their tail.
   const recent = new Set(numbers.slice(-4))
@@ -55,14 +63,21 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
     }
     if (state === 'damaged') damaged.push(number)
     if (state === 'old') old.add(number)
-    const end = !stored.has(number) && ((recent.has(number) && mark?.get(number) !== size) || endsInZeros) ? trueEnd(path, number, size) : size
+    const end =
+      !stored.has(number) && ((recent.has(number) && mark?.get(number) !== size) || endsInZeros)
+        ? trueEnd(path, number, size)
+        : size
     if (end < size) {
       cutTail(path, end)
       cut.push({ segment: number, size: end, cutBytes: size - end })
     }
     segments.push(segmentOf(number, end))
   }
-  const appendable = segments.slice(-2).filter((s) => s.size < limitBytes / 2 && !damaged.includes(s.number) && !old.has(s.number) && !stored.has(s.number))
+  const appendable = segments
+    .slice(-2)
+    .filter(
+      (s) => s.size < limitBytes / 2 && !damaged.includes(s.number) && !old.has(s.number) && !stored.has(s.number),
+    )
   const here = new Set(segments.map((s) => s.number))
   let last = numbers.at(-1) ?? 0
   for (const [number, size] of stored) {

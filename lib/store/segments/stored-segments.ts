@@ -7,7 +7,10 @@ import type { Segment } from './segment.js'
 import { Signal } from '../../util/signal.js'
 
 /** A file with a whole segment, which stays until `release` is called. */
-export interface Lent { path: string; release(): void }
+export interface Lent {
+  path: string
+  release(): void
+}
 
 /** Reads segments whose files are not here (backends/tiering.ts). */
 export interface SegmentsElsewhere {
@@ -33,7 +36,9 @@ export class StoredSegments {
     this.dir = dir
   }
 
-  pathOf(segment: number): string { return join(this.dir, `${String(segment).padStart(8, '0')}.seg`) }
+  pathOf(segment: number): string {
+    return join(this.dir, `${String(segment).padStart(8, '0')}.seg`)
+  }
 
   // --- which there are ---
 
@@ -45,14 +50,20 @@ export class StoredSegments {
   }
 
   /** As `usage`, of one; undefined: there is none. */
-  bytesOf(segment: number): number | undefined { return this.segments.get(segment)?.size }
+  bytesOf(segment: number): number | undefined {
+    return this.segments.get(segment)?.size
+  }
 
   /** Whether `length` bytes at `offset` lie within a segment that is there. */
-  holds(segment: number, offset: number, length: number): boolean { return offset + length <= (this.bytesOf(segment) ?? -1) }
+  holds(segment: number, offset: number, length: number): boolean {
+    return offset + length <= (this.bytesOf(segment) ?? -1)
+  }
 
   // --- where they lie ---
 
-  isHere(segment: number): boolean { return this.segments.get(segment)?.isHere ?? false }
+  isHere(segment: number): boolean {
+    return this.segments.get(segment)?.isHere ?? false
+  }
 
   /** Bytes of the segment files on this disk. */
   get hereBytes(): number {
@@ -62,7 +73,12 @@ export class StoredSegments {
   }
 
   /** Segments with a file here, the one first that was not read for longest. */
-  leastUsed(): number[] { return [...this.segments.values()].filter((s) => s.isHere).sort((a, b) => a.used - b.used || a.number - b.number).map((s) => s.number) }
+  leastUsed(): number[] {
+    return [...this.segments.values()]
+      .filter((s) => s.isHere)
+      .sort((a, b) => a.used - b.used || a.number - b.number)
+      .map((s) => s.number)
+  }
 
   /** The file of a segment that is on this disk, now; undefined: it is read through `read` alone. */
   localPath(segment: number): string | undefined {
@@ -90,7 +106,9 @@ export class StoredSegments {
   }
 
   /** As SegmentReaders.readAround. */
-  readAround(segment: number, offset: number): void { this.readers.readAround(segment, offset) }
+  readAround(segment: number, offset: number): void {
+    this.readers.readAround(segment, offset)
+  }
 
   /** As readSync, off the loop; gives `out`. */
   async read(segment: number, offset: number, length: number, out?: Buffer): Promise<Buffer> {
@@ -105,7 +123,12 @@ export class StoredSegments {
     const s = this.segments.get(segment)
     if (s && !s.isHere) return this.#away(segment).borrow(segment)
     if (s) s.lent++
-    return { path: this.pathOf(segment), release: () => { if (s) s.lent-- } }
+    return {
+      path: this.pathOf(segment),
+      release: () => {
+        if (s) s.lent--
+      },
+    }
   }
 
   #away(segment: number): SegmentsElsewhere {

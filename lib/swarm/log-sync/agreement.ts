@@ -10,7 +10,10 @@
  */
 
 /** An entry of the peer's copy. */
-export interface Point { seq: number; hash: Buffer }
+export interface Point {
+  seq: number
+  hash: Buffer
+}
 
 /** The latest points are kept: a writer that goes on all the time has new ones before we have its old entries. */
 const MAX_POINTS = 16

@@ -59,7 +59,7 @@ export class Claims {
   log(name: LogName): LogGaps {
     const key = logKey(name)
     let log = this.#logs.get(key)
-    if (!log) this.#logs.set(key, log = new LogGaps({ incarnation: name.incarnation, device: name.device }, key, 0))
+    if (!log) this.#logs.set(key, (log = new LogGaps({ incarnation: name.incarnation, device: name.device }, key, 0)))
     return log
   }
 
@@ -67,9 +67,13 @@ export class Claims {
     return this.#logs.get(logKey(name))
   }
 
-  byKey(key: string): LogGaps | undefined { return this.#logs.get(key) }
+  byKey(key: string): LogGaps | undefined {
+    return this.#logs.get(key)
+  }
 
-  all(): Iterable<LogGaps> { return this.#logs.values() }
+  all(): Iterable<LogGaps> {
+    return this.#logs.values()
+  }
 
   #unclaim(key: string, peer: Peer): void {
     const log = this.#logs.get(key)
@@ -82,7 +86,8 @@ export class Claims {
   changed(log: LogGaps, only?: Peer): void {
     for (const [peer, claim] of log.claims) {
       if (only !== undefined && peer !== only) continue
-      const isUseful = log.taken(claim) > log.delivered && claim.refusedUntilMs <= this.#clock.nowMs && !this.isLiar(peer, log.name)
+      const isUseful =
+        log.taken(claim) > log.delivered && claim.refusedUntilMs <= this.#clock.nowMs && !this.isLiar(peer, log.name)
       if (isUseful) this.of(peer).useful.add(log.key)
       else this.of(peer).useful.delete(log.key)
     }
@@ -129,13 +134,21 @@ export class Claims {
   }
 
   /** The connected peers. */
-  get peers(): ReadonlyMap<Peer, PeerClaims> { return this.#peers }
+  get peers(): ReadonlyMap<Peer, PeerClaims> {
+    return this.#peers
+  }
 
-  of(peer: Peer): PeerClaims { return this.#peers.get(peer)! }
+  of(peer: Peer): PeerClaims {
+    return this.#peers.get(peer)!
+  }
 
-  hasClaims(peer: Peer): boolean { return (this.#peers.get(peer)?.logs.size ?? 0) > 0 }
+  hasClaims(peer: Peer): boolean {
+    return (this.#peers.get(peer)?.logs.size ?? 0) > 0
+  }
 
-  isApart(peer: Peer): boolean { return (this.#peers.get(peer)?.apart.size ?? 0) > 0 }
+  isApart(peer: Peer): boolean {
+    return (this.#peers.get(peer)?.apart.size ?? 0) > 0
+  }
 
   /** Whether some peer is ready to send the next entry of this log. */
   isServed(log: LogGaps): boolean {
@@ -147,7 +160,7 @@ export class Claims {
 
   noteLiar(peer: Peer, key: string): void {
     let logs = this.#liars.get(peer)
-    if (!logs) this.#liars.set(peer, logs = new Set())
+    if (!logs) this.#liars.set(peer, (logs = new Set()))
     if (logs.size < MAX_PEER_LOGS) logs.add(key)
     this.#peers.get(peer)?.useful.delete(key)
   }
@@ -165,5 +178,7 @@ export class Claims {
   }
 
   /** Notes that the device of this log is proven to have written two histories. */
-  prove(name: LogName): void { this.log(name).isForked = true }
+  prove(name: LogName): void {
+    this.log(name).isForked = true
+  }
 }

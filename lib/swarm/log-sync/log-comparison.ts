@@ -36,7 +36,12 @@ export class LogComparison {
   readonly #hashOf: (log: LogName, seq: number) => Buffer | undefined
   readonly #emit: (effect: SyncEffect) => void
 
-  constructor(host: ComparisonHost, claims: Claims, hashOf: (log: LogName, seq: number) => Buffer | undefined, emit: (effect: SyncEffect) => void) {
+  constructor(
+    host: ComparisonHost,
+    claims: Claims,
+    hashOf: (log: LogName, seq: number) => Buffer | undefined,
+    emit: (effect: SyncEffect) => void,
+  ) {
     this.#host = host
     this.#claims = claims
     this.#hashOf = hashOf
@@ -76,7 +81,8 @@ export class LogComparison {
     this.#claims.of(peer).apart.delete(log.key)
     // The hash of a later entry does not tell whether the peer has our last one. That one has to be asked for.
     const { first, seq } = log.claims.get(peer)!
-    if (this.#host.isQuiet && log.durable > agreed.upTo && seq > log.durable && first <= log.durable + 1) agreed.want(log.durable, this.#host.nowMs)
+    if (this.#host.isQuiet && log.durable > agreed.upTo && seq > log.durable && first <= log.durable + 1)
+      agreed.want(log.durable, this.#host.nowMs)
   }
 
   /** The last entry of a log that some peer is known to share. */
@@ -115,7 +121,14 @@ export class LogComparison {
       if (search.hi <= search.lo) Object.assign(search, { hi: search.lo + 1, theirs: undefined })
       if (search.hi === search.lo + 1 && search.theirs) {
         agreed.isApart = true
-        return void this.#emit({ type: 'suspect', peer, log: log.name, seq: search.hi, headers: [search.theirs], first: claim.first })
+        return void this.#emit({
+          type: 'suspect',
+          peer,
+          log: log.name,
+          seq: search.hi,
+          headers: [search.theirs],
+          first: claim.first,
+        })
       }
       at = search.hi === search.lo + 1 ? search.hi : Math.floor((search.lo + search.hi) / 2)
     }
@@ -158,7 +171,8 @@ export class LogComparison {
     claim.agreed.askedMs = 0
     const { search } = claim.agreed
     const isOurs = this.#hashOf(log.name, seq)?.equals(entryHash(entry.signed)) ?? false
-    if (search && isOurs && seq >= search.hi) return this.lied.emit(peer, log.name, 'it named a hash that its own entry does not have')
+    if (search && isOurs && seq >= search.hi)
+      return this.lied.emit(peer, log.name, 'it named a hash that its own entry does not have')
     this.look(peer, log, seq, entry)
     if (claim.agreed.search) this.#pursue(peer, log, claim)
   }

@@ -16,7 +16,9 @@ import type { LogName } from '../../log/log.js'
 const JUMP_MS = 10_000
 
 export interface TwinWatchParts {
-  drive: Pick<SwarmHost, 'timers' | 'device' | 'log' | 'journal' | 'becomeAnother'> & { readonly replica: SwarmHost['replica'] }
+  drive: Pick<SwarmHost, 'timers' | 'device' | 'log' | 'journal' | 'becomeAnother'> & {
+    readonly replica: SwarmHost['replica']
+  }
 }
 
 export class TwinWatch {
@@ -38,7 +40,8 @@ export class TwinWatch {
 
   tick(): void {
     const now = this.#now()
-    if (Math.abs(now.wallMs - this.#last.wallMs - (now.steadyMs - this.#last.steadyMs)) > JUMP_MS) this.#sinceMs = now.wallMs
+    if (Math.abs(now.wallMs - this.#last.wallMs - (now.steadyMs - this.#last.steadyMs)) > JUMP_MS)
+      this.#sinceMs = now.wallMs
     this.#last = now
   }
 
@@ -61,7 +64,11 @@ export class TwinWatch {
   }
 
   /** A connection led to a twin, which keeps the key. */
-  met(): void { this.#become('another device has its key') }
+  met(): void {
+    this.#become('another device has its key')
+  }
 
-  #become(why: string): void { this.#p.drive.becomeAnother?.(`this store is a copy, or was copied: ${why}`) }
+  #become(why: string): void {
+    this.#p.drive.becomeAnother?.(`this store is a copy, or was copied: ${why}`)
+  }
 }

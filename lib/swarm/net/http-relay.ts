@@ -32,7 +32,9 @@ export class HttpRelay {
   }
 
   /** Whether HTTP is served here at the moment: its server makes the socket, and removes it. */
-  get isOn(): boolean { return existsSync(this.#path) }
+  get isOn(): boolean {
+    return existsSync(this.#path)
+  }
 
   /** Whether a connection begins as a request does: with the name of a method. */
   async isHttp(stream: TcpStream): Promise<boolean> {
@@ -43,7 +45,9 @@ export class HttpRelay {
   /** Gives why it was refused, if it was. */
   take(socket: Socket, stream: TcpStream, from: Address, to: Address): string | undefined {
     const network = networkOf(from.host)
-    const isCrowded = !isLoopback(from.host) && [...this.#taken.values()].filter((other) => other === network).length >= MAX_HTTP_RELAYED_PER_ADDRESS
+    const isCrowded =
+      !isLoopback(from.host) &&
+      [...this.#taken.values()].filter((other) => other === network).length >= MAX_HTTP_RELAYED_PER_ADDRESS
     if (socket.destroyed || isCrowded || this.#taken.size >= MAX_HTTP_RELAYED) {
       socket.destroy()
       return 'too many HTTP connections'
@@ -51,7 +55,9 @@ export class HttpRelay {
     this.#taken.set(socket, network)
     const server = connect(this.#path)
     server.write(`PROXY ${isIPv6(from.host) ? 'TCP6' : 'TCP4'} ${from.host} ${to.host} ${from.port} ${to.port}\r\n`)
-    stream.divert((bytes) => { if (!server.write(bytes)) socket.pause() })
+    stream.divert((bytes) => {
+      if (!server.write(bytes)) socket.pause()
+    })
     server.on('drain', () => socket.resume())
     server.on('error', () => socket.destroy())
     server.on('close', () => socket.destroySoon())

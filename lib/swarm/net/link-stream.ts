@@ -3,7 +3,13 @@
  * who reads tells how much it has taken.
  */
 import { Duplex } from 'node:stream'
-import { MAX_STREAM_DATA_BYTES, STREAM_WINDOW_BYTES, type StreamCredit, type StreamData, type StreamFinish } from './stream-messages.js'
+import {
+  MAX_STREAM_DATA_BYTES,
+  STREAM_WINDOW_BYTES,
+  type StreamCredit,
+  type StreamData,
+  type StreamFinish,
+} from './stream-messages.js'
 
 /** Told so seldom that it costs little, and early enough for the other side to go on. */
 const TELL_BYTES = STREAM_WINDOW_BYTES / 4

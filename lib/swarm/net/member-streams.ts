@@ -79,7 +79,9 @@ export class MemberStreams {
   }
 
   /** Removes the sockets. */
-  close(): Promise<void> { return this.#forwarders.close() }
+  close(): Promise<void> {
+    return this.#forwarders.close()
+  }
 
   #at(conn: Conn): Connected {
     let at = this.#conns.get(conn)
@@ -98,10 +100,14 @@ export class MemberStreams {
   #stream(conn: Conn, streams: Map<number, LinkStream>, number: number, isOpener: boolean): LinkStream {
     const stream = new LinkStream(number, isOpener, (part) => send(conn, part))
     streams.set(number, stream)
-    stream.on('error', () => { /* the socket ends with it */ })
+    stream.on('error', () => {
+      /* the socket ends with it */
+    })
     stream.once('close', () => streams.delete(number))
     return stream
   }
 }
 
-function send(conn: Conn, m: StreamMessage): void { conn.send(0, encodeStreamMessage(m), true) }
+function send(conn: Conn, m: StreamMessage): void {
+  conn.send(0, encodeStreamMessage(m), true)
+}

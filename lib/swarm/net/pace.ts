@@ -23,7 +23,9 @@ export class Pace {
   /** It has kept bulk back since the last mark. */
   #hasHeld = false
 
-  get onWayBytes(): number { return this.#sentBytes - this.#arrivedBytes }
+  get onWayBytes(): number {
+    return this.#sentBytes - this.#arrivedBytes
+  }
 
   /** Of a message: so many bytes may go in the next packet; 0: none until a pong comes. */
   room(): number {
@@ -34,12 +36,18 @@ export class Pace {
   }
 
   /** It is time for a mark: so that the next answer comes before the limit is reached. */
-  get wantsMark(): boolean { return this.onWayBytes >= this.limitBytes / 2 && this.#sentBytes > this.#markedBytes }
+  get wantsMark(): boolean {
+    return this.onWayBytes >= this.limitBytes / 2 && this.#sentBytes > this.#markedBytes
+  }
 
-  sent(bytes: number): void { this.#sentBytes += bytes }
+  sent(bytes: number): void {
+    this.#sentBytes += bytes
+  }
 
   /** A ping goes out. */
-  marked(): void { this.#markedBytes = this.#sentBytes }
+  marked(): void {
+    this.#markedBytes = this.#sentBytes
+  }
 
   /** Its pong is here. */
   ponged(tookMs: number): void {
@@ -48,7 +56,11 @@ export class Pace {
     // With nothing on its way it is the way itself that took so long: it may be another one by now.
     this.#leastMs = onWay < MIN_LIMIT_BYTES ? tookMs : Math.min(tookMs, this.#leastMs)
     const waitedMs = tookMs - this.#leastMs
-    if (waitedMs > TARGET_MS) this.limitBytes = Math.min(MAX_LIMIT_BYTES, Math.max(MIN_LIMIT_BYTES, onWay / waitedMs * (2 * this.#leastMs + TARGET_MS)))
+    if (waitedMs > TARGET_MS)
+      this.limitBytes = Math.min(
+        MAX_LIMIT_BYTES,
+        Math.max(MIN_LIMIT_BYTES, (onWay / waitedMs) * (2 * this.#leastMs + TARGET_MS)),
+      )
     else if (this.#hasHeld) this.limitBytes = Math.min(MAX_LIMIT_BYTES, this.limitBytes * 2)
     this.#hasHeld = false
   }

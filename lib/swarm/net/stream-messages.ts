@@ -10,13 +10,32 @@ export const MAX_STREAM_DATA_BYTES = 64 * 1024
 export const MAX_PEER_STREAMS = 64
 
 /** The sender opens a stream under a number of its own. All that follows in it goes in the lane 'now'. */
-export interface StreamOpen { type: 'streamOpen'; stream: number; end: StreamEnd }
+export interface StreamOpen {
+  type: 'streamOpen'
+  stream: number
+  end: StreamEnd
+}
 /** `isOpener`: the sender has opened the stream. */
-export interface StreamData { type: 'streamData'; stream: number; isOpener: boolean; bytes: Buffer }
+export interface StreamData {
+  type: 'streamData'
+  stream: number
+  isOpener: boolean
+  bytes: Buffer
+}
 /** So much more may be sent: the sender of this has read it. */
-export interface StreamCredit { type: 'streamCredit'; stream: number; isOpener: boolean; bytes: number }
+export interface StreamCredit {
+  type: 'streamCredit'
+  stream: number
+  isOpener: boolean
+  bytes: number
+}
 /** The sender sends no more in it; with `isBroken` it takes no more either. */
-export interface StreamFinish { type: 'streamFinish'; stream: number; isOpener: boolean; isBroken: boolean }
+export interface StreamFinish {
+  type: 'streamFinish'
+  stream: number
+  isOpener: boolean
+  isBroken: boolean
+}
 export type StreamMessage = StreamOpen | StreamData | StreamCredit | StreamFinish
 
 /** The type bytes, among those of all messages (lib/swarm/wire.ts). */
@@ -54,8 +73,11 @@ export function readStreamMessage(type: StreamMessage['type'], r: Strict): Strea
   if (type === 'streamOpen') return { type, stream, end: r.oneOf(STREAM_ENDS) }
   const isOpener = r.flag()
   switch (type) {
-    case 'streamData': return { type, stream, isOpener, bytes: r.string(1, MAX_STREAM_DATA_BYTES) }
-    case 'streamCredit': return { type, stream, isOpener, bytes: r.within(1, STREAM_WINDOW_BYTES) }
-    case 'streamFinish': return { type, stream, isOpener, isBroken: r.flag() }
+    case 'streamData':
+      return { type, stream, isOpener, bytes: r.string(1, MAX_STREAM_DATA_BYTES) }
+    case 'streamCredit':
+      return { type, stream, isOpener, bytes: r.within(1, STREAM_WINDOW_BYTES) }
+    case 'streamFinish':
+      return { type, stream, isOpener, isBroken: r.flag() }
   }
 }

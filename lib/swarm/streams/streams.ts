@@ -37,9 +37,15 @@ export class Streams {
     const last = linked(peer)!
     const open = (end: OpenedEnd) => this.#open(peer, end)
     const link: DeviceLink = {
-      id: encodeZ32(Buffer.from(peer, 'hex')), name: last.name, open,
-      get role() { return linked(peer)?.role },
-      get rttMs() { return linked(peer)?.rttMs ?? last.rttMs },
+      id: encodeZ32(Buffer.from(peer, 'hex')),
+      name: last.name,
+      open,
+      get role() {
+        return linked(peer)?.role
+      },
+      get rttMs() {
+        return linked(peer)?.rttMs ?? last.rttMs
+      },
     }
     this.#peers.set(peer, { link, own: new Map(), theirs: new Map(), last: 0 })
     host.up(link)
@@ -62,7 +68,9 @@ export class Streams {
     if (stream && !stream.arrived(m)) this.#p.lying(peer, 'it sent more of a stream than it may')
   }
 
-  close(): void { for (const peer of [...this.#peers.keys()]) this.down(peer) }
+  close(): void {
+    for (const peer of [...this.#peers.keys()]) this.down(peer)
+  }
 
   #open(peer: Peer, end: OpenedEnd): LinkStream {
     const connected = this.#peers.get(peer)
@@ -77,7 +85,8 @@ export class Streams {
   }
 
   #accept(peer: Peer, { link, theirs }: Connected, stream: number, end: StreamEnd): void {
-    if (end === 'member') return void this.#p.host.memberSocket(link).then((path) => this.#p.acceptMember(peer, stream, path))
+    if (end === 'member')
+      return void this.#p.host.memberSocket(link).then((path) => this.#p.acceptMember(peer, stream, path))
     if (theirs.has(stream)) return this.#p.lying(peer, 'it opened a stream twice')
     const made = new LinkStream(stream, false, (part) => this.#p.send(peer, part))
     // Told by its end.
@@ -88,7 +97,9 @@ export class Streams {
 
   #keep(streams: Map<number, LinkStream>, number: number, stream: LinkStream): void {
     streams.set(number, stream)
-    stream.on('error', () => { /* whoever uses it sees that it has closed */ })
+    stream.on('error', () => {
+      /* whoever uses it sees that it has closed */
+    })
     stream.once('close', () => streams.delete(number))
   }
 }

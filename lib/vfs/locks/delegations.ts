@@ -13,14 +13,29 @@ import { RecentMap } from '../../util/recent-map.js'
 import type { LockMode } from './mount-locks.js'
 
 /** `name` identifies the file by its name and `inode` by its global id. `waits`: the program waits for the lock. */
-export interface LockAsk { type: 'lockAsk'; request: number; name: Buffer; inode: Buffer; isWrite: boolean; waits: boolean }
+export interface LockAsk {
+  type: 'lockAsk'
+  request: number
+  name: Buffer
+  inode: Buffer
+  isWrite: boolean
+  waits: boolean
+}
 /** 'pending' comes first if the answer takes a while. With 'granted', `logs` is all that the sender has applied. */
-export interface LockAnswer { type: 'lockAnswer'; request: number; answer: (typeof LOCK_ANSWERS)[number]; logs: AppliedLog[] }
+export interface LockAnswer {
+  type: 'lockAnswer'
+  request: number
+  answer: (typeof LOCK_ANSWERS)[number]
+  logs: AppliedLog[]
+}
 export type LockMessage = LockAsk | LockAnswer
 export const LOCK_ANSWERS = ['pending', 'busy', 'granted'] as const
 
 /** A file by both of its identities, as latin1. Two devices that create a lock file at once agree only on the name. */
-export interface FileKey { name: string; inode: string }
+export interface FileKey {
+  name: string
+  inode: string
+}
 
 export interface DelegationsHost {
   readonly timers: Timers
@@ -45,7 +60,10 @@ const MAX_FILES = 16_384
 /** Requests of one device that are worked on at a time. */
 const MAX_REQUESTS = 1024
 
-interface Permit { mode: LockMode; isAssumed: boolean }
+interface Permit {
+  mode: LockMode
+  isAssumed: boolean
+}
 
 class Partner {
   /** It has missed a deadline, and is not waited for until it answers again. Permits are assumed in the meantime. */
@@ -54,10 +72,14 @@ class Partner {
   readonly #byName = new RecentMap<string, Permit>(MAX_FILES)
   readonly #byInode = new RecentMap<string, Permit>(MAX_FILES)
 
-  constructor(readonly device: string, readonly send: (m: LockMessage) => void) {}
+  constructor(
+    readonly device: string,
+    readonly send: (m: LockMessage) => void,
+  ) {}
 
   permits(file: FileKey, mode: LockMode): boolean {
-    const covers = (permit?: Permit) => permit !== undefined && (this.isSilent || !permit.isAssumed) && includes(permit.mode, mode)
+    const covers = (permit?: Permit) =>
+      permit !== undefined && (this.isSilent || !permit.isAssumed) && includes(permit.mode, mode)
     return covers(this.#byName.get(file.name)) && covers(this.#byInode.get(file.inode))
   }
 
@@ -68,7 +90,10 @@ class Partner {
 
   /** Keeps what is compatible with a lock of the partner; with undefined, keeps nothing. */
   yield(file: FileKey, to?: LockMode): void {
-    for (const [map, key] of [[this.#byName, file.name], [this.#byInode, file.inode]] as const) {
+    for (const [map, key] of [
+      [this.#byName, file.name],
+      [this.#byInode, file.inode],
+    ] as const) {
       const permit = map.get(key)
       if (permit && to === 'read') map.set(key, { ...permit, mode: 'read' })
       else map.delete(key)
@@ -77,8 +102,16 @@ class Partner {
 }
 
 /** One question to one partner. 'spoiled': it must be asked again. */
-interface Question { partner: Partner; state: 'asked' | 'pending' | 'busy' | 'granted' | 'spoiled'; logs: AppliedLog[] }
-interface Attempt { file: FileKey; mode: LockMode; questions: Question[] }
+interface Question {
+  partner: Partner
+  state: 'asked' | 'pending' | 'busy' | 'granted' | 'spoiled'
+  logs: AppliedLog[]
+}
+interface Attempt {
+  file: FileKey
+  mode: LockMode
+  questions: Question[]
+}
 
 export class Delegations {
   readonly #host: DelegationsHost
@@ -104,9 +137,13 @@ export class Delegations {
     this.wake()
   }
 
-  isLinked(device: string): boolean { return this.#partners.has(device) }
+  isLinked(device: string): boolean {
+    return this.#partners.has(device)
+  }
 
-  get isAlone(): boolean { return this.#partners.size === 0 }
+  get isAlone(): boolean {
+    return this.#partners.size === 0
+  }
 
   message(device: string, m: LockMessage): void {
     const partner = this.#partners.get(device)
@@ -139,7 +176,9 @@ export class Delegations {
   /** Resolves when the requests for the file that have come so far are answered. Undefined if there are none. */
   turn(file: FileKey): Promise<void> | undefined {
     const before = this.#requests.size === 0 ? [] : [...this.#requests].filter((other) => isSame(file, other))
-    return before.length === 0 ? undefined : this.#until(() => !before.some((other) => this.#requests.has(other)), Infinity)
+    return before.length === 0
+      ? undefined
+      : this.#until(() => !before.some((other) => this.#requests.has(other)), Infinity)
   }
 
   /**
@@ -157,7 +196,14 @@ export class Delegations {
     for (const partner of this.#partners.values()) {
       if (partner.permits(file, mode)) continue
       const request = ++this.#request
-      partner.send({ type: 'lockAsk', request, name: bytesOf(file.name), inode: bytesOf(file.inode), isWrite: mode === 'write', waits })
+      partner.send({
+        type: 'lockAsk',
+        request,
+        name: bytesOf(file.name),
+        inode: bytesOf(file.inode),
+        isWrite: mode === 'write',
+        waits,
+      })
       if (partner.isSilent) {
         partner.set(file, { mode, isAssumed: true })
         continue
@@ -206,11 +252,15 @@ export class Delegations {
     if (partner.requests >= MAX_REQUESTS) return say('busy')
     const file = { name: name.toString('latin1'), inode: inode.toString('latin1') }
     const mode = isWrite ? 'write' : 'read'
-    const rivals = () => [...this.#attempts].filter((attempt) => isSame(attempt.file, file) && excludes(attempt.mode, mode))
+    const rivals = () =>
+      [...this.#attempts].filter((attempt) => isSame(attempt.file, file) && excludes(attempt.mode, mode))
     const isHeld = () => excludes(this.#host.use(file), mode)
-    const goesFirst = () => rivals().some(({ questions }) => {
-      return this.#host.device < partner.device || !questions.some((q) => q.partner === partner && q.state !== 'granted')
-    })
+    const goesFirst = () =>
+      rivals().some(({ questions }) => {
+        return (
+          this.#host.device < partner.device || !questions.some((q) => q.partner === partner && q.state !== 'granted')
+        )
+      })
     partner.requests++
     this.#requests.add(file)
     const cancel = this.#host.timers.after(PENDING_MS, () => say('pending'))
@@ -239,21 +289,35 @@ export class Delegations {
     const { timers } = this.#host
     let isLate = false
     // After a stall, answers that have arrived in the meantime are read first.
-    const cancel = limitMs === Infinity ? undefined : timers.after(limitMs, () => timers.soon(() => {
-      isLate = true
-      this.wake()
-    }))
-    while (!isDone() && !isLate) await new Promise<void>((resolve) => { this.#sleepers.push(resolve) })
+    const cancel =
+      limitMs === Infinity
+        ? undefined
+        : timers.after(limitMs, () =>
+            timers.soon(() => {
+              isLate = true
+              this.wake()
+            }),
+          )
+    while (!isDone() && !isLate)
+      await new Promise<void>((resolve) => {
+        this.#sleepers.push(resolve)
+      })
     cancel?.()
   }
 }
 
-export function includes(held: LockMode | undefined, wanted: LockMode): boolean { return held === 'write' || held === wanted }
+export function includes(held: LockMode | undefined, wanted: LockMode): boolean {
+  return held === 'write' || held === wanted
+}
 
 function excludes(held: LockMode | undefined, wanted: LockMode): boolean {
   return held !== undefined && (held === 'write' || wanted === 'write')
 }
 
-export function isSame(a: FileKey, b: FileKey): boolean { return a.name === b.name || a.inode === b.inode }
+export function isSame(a: FileKey, b: FileKey): boolean {
+  return a.name === b.name || a.inode === b.inode
+}
 
-function bytesOf(key: string): Buffer { return Buffer.from(key, 'latin1') }
+function bytesOf(key: string): Buffer {
+  return Buffer.from(key, 'latin1')
+}

@@ -40,7 +40,13 @@ export interface DeviceLocksHost {
   readonly posix: { readonly watchers: Watchers }
 }
 
-interface Call { session: number; request: LockRequest; mode: LockMode; waits: boolean; isOver: boolean }
+interface Call {
+  session: number
+  request: LockRequest
+  mode: LockMode
+  waits: boolean
+  isOver: boolean
+}
 
 export class DeviceLocks {
   readonly delegations: Delegations
@@ -61,8 +67,11 @@ export class DeviceLocks {
     this.#host = host
     this.#views = views
     this.delegations = new Delegations({
-      timers: host.timers, device: host.device.publicKey.toString('hex'),
-      use: (file) => this.#use(file), handOver: (file) => this.#handOver(file), hasApplied: (logs) => this.#hasApplied(logs),
+      timers: host.timers,
+      device: host.device.publicKey.toString('hex'),
+      use: (file) => this.#use(file),
+      handOver: (file) => this.#handOver(file),
+      hasApplied: (logs) => this.#hasApplied(logs),
     })
     this.#table.granted.on((_session, ask) => this.#asks.get(ask)?.(''))
   }
@@ -73,16 +82,23 @@ export class DeviceLocks {
     const unlock = (request: LockRequest) => this.#unlock(session, request)
     return {
       isLocked: (ino) => this.#table.isLocked(ino),
-      test: (request, isWrite) => this.#test({ session, request, mode: isWrite ? 'write' : 'read', waits: false, isOver: false }),
-      lock: (request, mode, waits, onInterrupt) => this.#lock({ session, request, mode, waits, isOver: false }, onInterrupt),
+      test: (request, isWrite) =>
+        this.#test({ session, request, mode: isWrite ? 'write' : 'read', waits: false, isOver: false }),
+      lock: (request, mode, waits, onInterrupt) =>
+        this.#lock({ session, request, mode, waits, isOver: false }, onInterrupt),
       unlock,
-      closed: (ino, owner, isFlock) => (this.#table.isLocked(ino) ? unlock({ ino, owner, isFlock, start: 0, end: Infinity, pid: 0 }) : undefined),
-      end: () => { for (const ino of this.#table.end(session)) this.#changed(ino) },
+      closed: (ino, owner, isFlock) =>
+        this.#table.isLocked(ino) ? unlock({ ino, owner, isFlock, start: 0, end: Infinity, pid: 0 }) : undefined,
+      end: () => {
+        for (const ino of this.#table.end(session)) this.#changed(ino)
+      },
     }
   }
 
   /** Whether a program on another device may be using a database without this device knowing of its locks. */
-  mayBeUsing(device: Buffer): boolean { return !this.#isDelegating && this.delegations.isLinked(device.toString('hex')) }
+  mayBeUsing(device: Buffer): boolean {
+    return !this.#isDelegating && this.delegations.isLinked(device.toString('hex'))
+  }
 
   get #isDelegating(): boolean {
     const { keys, settings, features } = this.#host
@@ -97,12 +113,14 @@ export class DeviceLocks {
     }
     if (here() || this.#mayLock(call)) return here()
     // Other devices do not say which ranges they have locked.
-    return this.#acquire(call).then((result) => (result === '' ? here() : { isWrite: true, start: 0, end: Infinity, pid: 0, isHere: false }))
+    return this.#acquire(call).then((result) =>
+      result === '' ? here() : { isWrite: true, start: 0, end: Infinity, pid: 0, isHere: false },
+    )
   }
 
   #lock(call: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
     const { session, request } = call
-    const turn = this.#table.isLocked(request.ino) ? undefined : this.#caughtUp() ?? this.#turn(request.ino)
+    const turn = this.#table.isLocked(request.ino) ? undefined : (this.#caughtUp() ?? this.#turn(request.ino))
     if (!turn && this.#mayLock(call)) return this.#take(call, onInterrupt)
     // As flock(2) has it: a conversion first gives up the lock that it converts.
     if (request.isFlock) this.#unlock(session, request)
@@ -114,9 +132,13 @@ export class DeviceLocks {
       onInterrupt(() => stop())
       const take = () => {
         stop = () => {}
-        return this.#take(call, (next) => { stop = next })
+        return this.#take(call, (next) => {
+          stop = next
+        })
       }
-      Promise.resolve(turn).then(() => this.#acquire(call, take)).then(resolve, reject)
+      Promise.resolve(turn)
+        .then(() => this.#acquire(call, take))
+        .then(resolve, reject)
     })
   }
 
@@ -164,13 +186,18 @@ export class DeviceLocks {
     let isWal = false
     try {
       isWal = isWalDatabase(Buffer.concat(await this.#host.reader.read(main, 0, SQLITE_HEADER_BYTES)))
-    } catch { /* the program gets the error when it reads the header itself */ }
+    } catch {
+      /* the program gets the error when it reads the header itself */
+    }
     this.#headers.set(view, { version, isWal })
   }
 
   /** While the log is held, a lock would freeze a version that is known to be out of date, and a write would cause a conflict. */
   #caughtUp(): Promise<void> | undefined {
-    const { timers, replica: { localLog } } = this.#host
+    const {
+      timers,
+      replica: { localLog },
+    } = this.#host
     if (!localLog.isHeld) return undefined
     return new Promise((resolve) => {
       const stop = timers.after(CATCH_UP_MS, resolve)
@@ -187,11 +214,16 @@ export class DeviceLocks {
     return file && this.delegations.turn(file)
   }
 
-  #take({ session, request, mode, waits }: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
+  #take(
+    { session, request, mode, waits }: Call,
+    onInterrupt: (stop: () => void) => void,
+  ): LockResult | Promise<LockResult> {
     const { ino } = request
     const ask = ++this.#ask
     let isGranted = false
-    this.#asks.set(ask, () => { isGranted = true })
+    this.#asks.set(ask, () => {
+      isGranted = true
+    })
     const op = { type: 'lock', ...request, mode, waits, ask } as const
     const result = this.#table.apply(session, op)
     this.#asks.delete(ask)
@@ -243,7 +275,9 @@ export class DeviceLocks {
     this.delegations.wake()
   }
 
-  #viewOf({ ino }: LockRequest): FileView | undefined { return this.#views.forLock(ino) }
+  #viewOf({ ino }: LockRequest): FileView | undefined {
+    return this.#views.forLock(ino)
+  }
 
   /** Undefined for a file that no other device knows. */
   #keyOf(view: FileView): FileKey | undefined {
@@ -277,7 +311,11 @@ export class DeviceLocks {
 
   /** A lock often guards other files than the locked one, so everything is flushed. */
   async #handOver(file: FileKey): Promise<AppliedLog[]> {
-    const { files, posix: { watchers }, replica } = this.#host
+    const {
+      files,
+      posix: { watchers },
+      replica,
+    } = this.#host
     const { journal, log, fencing } = replica
     const open = [...files.openForWriting()].find(({ inode }) => idOf(replica, inode) === file.inode)
     if (open) {
@@ -287,7 +325,8 @@ export class DeviceLocks {
     }
     await files.flushAll()
     await journal.entered()
-    return [...log.heads()].filter(([inc]) => !fencing.isEnded(inc) || inc === journal.incarnation)
+    return [...log.heads()]
+      .filter(([inc]) => !fencing.isEnded(inc) || inc === journal.incarnation)
       .map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq }))
       .filter(({ seq }) => seq > 0)
   }
@@ -301,4 +340,6 @@ export class DeviceLocks {
   }
 }
 
-function idOf({ tree }: Replica, inode: Inode): string { return tree.globalId(inode).toString('latin1') }
+function idOf({ tree }: Replica, inode: Inode): string {
+  return tree.globalId(inode).toString('latin1')
+}

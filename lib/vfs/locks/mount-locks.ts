@@ -18,7 +18,12 @@ export interface MountLocks {
    * Succeeds when the program has the lock. EAGAIN: another has it. With `waits` that is waited for, until `onInterrupt`
    * calls back: then EINTR. ENOLCK: other devices do not answer as they must.
    */
-  lock(request: LockRequest, mode: LockMode, waits: boolean, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult>
+  lock(
+    request: LockRequest,
+    mode: LockMode,
+    waits: boolean,
+    onInterrupt: (stop: () => void) => void,
+  ): LockResult | Promise<LockResult>
   unlock(request: LockRequest): LockResult | Promise<LockResult>
   /** A process closes a file and loses its range locks, or an open file ends and loses its flock. Undefined: it had none. */
   closed(ino: number, owner: string, isFlock: boolean): LockResult | Promise<LockResult> | undefined

@@ -25,7 +25,10 @@ export class DisplacedFiles {
 
   /** Ops of other devices were applied, and the mounts have been sent the changes. */
   received(changes: ChangeSet): void {
-    const { replica: { tree }, posix } = this.#host
+    const {
+      replica: { tree },
+      posix,
+    } = this.#host
     if (tree.rows.conflicts.size === 0) return
     const displaced: number[] = []
     for (const [dir, names] of changes.dentries) {

@@ -21,7 +21,10 @@ import type { Posix } from '../posix.js'
 import type { Place, Snapshot, ViewTree } from './view-tree.js'
 
 /** A private inode. `of` is what it was cloned from; a companion that was created while frozen has none. */
-export interface Clone { inode: Inode; of?: Pick<Snapshot, 'inode' | 'version' | 'isOwn'> }
+export interface Clone {
+  inode: Inode
+  of?: Pick<Snapshot, 'inode' | 'version' | 'isOwn'>
+}
 
 export type Members<T> = Map<Suffix, T>
 
@@ -56,13 +59,23 @@ export class FileView {
     this.node = node
   }
 
-  get clones(): ReadonlyMap<Suffix, Clone> { return this.#clones }
+  get clones(): ReadonlyMap<Suffix, Clone> {
+    return this.#clones
+  }
 
   /** The inode that programs read and write. Undefined once it is gone. */
-  get main(): Inode | undefined { return this.#host.replica.tree.get(this.#tree.nodes.inodeOf(this.node)) }
-  get isFrozen(): boolean { return this.clones.has('') }
-  get isOpen(): boolean { return (this.#host.files.find(this.#tree.nodes.inodeOf(this.node))?.opens ?? 0) > 0 }
-  get isRedirected(): boolean { return this.#names !== undefined && this.#names.shown !== this.#names.home }
+  get main(): Inode | undefined {
+    return this.#host.replica.tree.get(this.#tree.nodes.inodeOf(this.node))
+  }
+  get isFrozen(): boolean {
+    return this.clones.has('')
+  }
+  get isOpen(): boolean {
+    return (this.#host.files.find(this.#tree.nodes.inodeOf(this.node))?.opens ?? 0) > 0
+  }
+  get isRedirected(): boolean {
+    return this.#names !== undefined && this.#names.shown !== this.#names.home
+  }
 
   /** Undefined if the file has no name. A rename or removal that was not followed ends a redirection. */
   get names(): { shown: Place; home: Place } | undefined {
@@ -90,7 +103,8 @@ export class FileView {
     const inos = new Set([...this.members().values()].map(({ ino }) => ino))
     const home = this.names?.home
     const isMember = (dir: number, name: Buffer) =>
-      home !== undefined && rows.resolve(dir) === rows.resolve(home.dir) &&
+      home !== undefined &&
+      rows.resolve(dir) === rows.resolve(home.dir) &&
       ALL_SUFFIXES.some((suffix) => name.equals(withSuffix(home.name, suffix)))
     return (op) => {
       if (op.type === 'content') return inos.has(op.ino)
@@ -179,7 +193,9 @@ export class FileView {
     const hasHome = names !== undefined && (tree.get(names.home.dir)?.nlink ?? 0) > 0
     const near = hasHome ? names.home : { dir: ROOT_INO, name: names?.home.name ?? Buffer.from('recovered') }
     // Large files take several entries. The names change in one, so that no device sees half of them.
-    const places = new Map(clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(near, suffix))]))
+    const places = new Map(
+      clones.map(([suffix, { inode }]) => [suffix, this.#tree.introduce(inode, beside(near, suffix))]),
+    )
     let home = near
     journal.together(() => {
       if (!hasHome || isConflictName(home.name)) {
@@ -195,7 +211,8 @@ export class FileView {
         const there = this.hasCompanions ? this.#tree.fileAt(home, suffix) : undefined
         return there !== undefined && !clones.some(([, { inode }]) => inode === there)
       })
-      const isNeeded = theirs && theirJournals.some((suffix) => this.#belongsTo(this.#tree.fileAt(home, suffix)!, theirs))
+      const isNeeded =
+        theirs && theirJournals.some((suffix) => this.#belongsTo(this.#tree.fileAt(home, suffix)!, theirs))
       this.#removeSuperseded(main, isNeeded ? theirs : undefined)
       // Displaced by an equal file it would be dropped, although its journal makes it another database.
       if (isNeeded) this.#tree.vacate(home)
@@ -278,6 +295,10 @@ export class FileView {
   }
 }
 
-export function beside({ dir, name }: Place, suffix: Suffix): Place { return { dir, name: withSuffix(name, suffix) } }
+export function beside({ dir, name }: Place, suffix: Suffix): Place {
+  return { dir, name: withSuffix(name, suffix) }
+}
 
-function isSamePlace(a: Place, b: Place): boolean { return a.dir === b.dir && a.name.equals(b.name) }
+function isSamePlace(a: Place, b: Place): boolean {
+  return a.dir === b.dir && a.name.equals(b.name)
+}

@@ -81,7 +81,9 @@ export class FileViews {
     if (localLog.isHeld) localLog.whenReady(restore)
   }
 
-  get nodes(): NodeNumbers { return this.#tree.nodes }
+  get nodes(): NodeNumbers {
+    return this.#tree.nodes
+  }
 
   // --- locks ----------------------------------------------------------------
 
@@ -98,7 +100,9 @@ export class FileViews {
 
   #isSharedMemory(inode: Inode): boolean {
     if (inode.flags & NEVER_LINKED) return this.#cloneOf(inode.ino)?.suffix === SHARED_MEMORY
-    return [...this.#databases].some((view) => view.main?.parent === inode.parent && view.members().get(SHARED_MEMORY) === inode)
+    return [...this.#databases].some(
+      (view) => view.main?.parent === inode.parent && view.members().get(SHARED_MEMORY) === inode,
+    )
   }
 
   /** SQLite has locked the file. */
@@ -114,7 +118,11 @@ export class FileViews {
     const displacedFrom = this.#displaced.take(main.ino)
     const place = main.nlink === 0 ? this.#removedFrom.get(main.ino) : displacedFrom
     // The name cannot mean two databases, and one that is in use under it goes first.
-    if (!place || [...this.#databases].some((other) => other.isOpen && this.#suffixOf(other, place.dir, place.name) === '')) return
+    if (
+      !place ||
+      [...this.#databases].some((other) => other.isOpen && this.#suffixOf(other, place.dir, place.name) === '')
+    )
+      return
     if (this.#removedFrom.delete(main.ino) && main.nlink === 0) view.freezeRemoved(this.#tree.snapshot(main), place)
     else view.showAt(place)
     this.#update(view)
@@ -131,7 +139,10 @@ export class FileViews {
 
   /** The file has no lock, so it may show what other devices have changed. */
   unlocked(view: FileView): void {
-    const { files, replica: { journal } } = this.#host
+    const {
+      files,
+      replica: { journal },
+    } = this.#host
     // A replay that has failed gives up its lock without an fsync, so its writes reach `written` later.
     const isUnflushed = !view.isFrozen && files.find(this.nodes.inodeOf(view.node))?.isDirty
     if (isUnflushed && this.#engine.isShared && !journal.stopped) this.#guardReplay(view)
@@ -154,7 +165,11 @@ export class FileViews {
     const { files, posix } = this.#host
     if (!files.find(ino)) this.#removedFrom.delete(ino)
     this.nodes.restore(ino, (i) => {
-      return this.#byNode.has(this.nodes.nodeOf(i)) || files.find(i) !== undefined || [...posix.holders].some((holds) => holds(i))
+      return (
+        this.#byNode.has(this.nodes.nodeOf(i)) ||
+        files.find(i) !== undefined ||
+        [...posix.holders].some((holds) => holds(i))
+      )
     })
   }
 
@@ -179,14 +194,16 @@ export class FileViews {
     for (const { ops } of slice) {
       for (const op of ops) {
         if (op.type === 'content' && files.find(op.ino)?.writers) views.add(this.#viewOf(this.nodes.nodeOf(op.ino)))
-        else if (op.type === 'unlink' || op.type === 'rename') this.#noteRemoval(op.type === 'unlink' ? op.ino : op.over)
+        else if (op.type === 'unlink' || op.type === 'rename')
+          this.#noteRemoval(op.type === 'unlink' ? op.ino : op.over)
       }
     }
     const regained = this.#ownJournalsIn(slice)
     if (views.size === 0 && regained.length === 0) return undefined
     // A companion is kept by the view of its main file.
     for (const view of [...views]) {
-      const companions = view.hasCompanions && !view.isFrozen ? [...view.members()].filter(([suffix]) => suffix !== '') : []
+      const companions =
+        view.hasCompanions && !view.isFrozen ? [...view.members()].filter(([suffix]) => suffix !== '') : []
       for (const [, { ino }] of companions) views.delete(this.#byNode.get(this.nodes.nodeOf(ino))!)
     }
     const effects = new SliceEffects(slice, this.#engine)
@@ -212,16 +229,24 @@ export class FileViews {
 
   /** The databases whose journals this device wrote in entries that it had lost, and is taking back. */
   #ownJournalsIn(slice: readonly Arrived[]): Place[] {
-    const { device, replica: { log } } = this.#host
-    return slice.filter(({ inc }) => log.deviceOf(inc).equals(device.publicKey)).flatMap(({ ops }) => ops).flatMap((op) => {
-      if (op.type !== 'create' && op.type !== 'rename') return []
-      const { stem, suffix } = splitSuffix(op.type === 'create' ? op.name : op.newName)
-      return suffix === '' ? [] : { dir: op.type === 'create' ? op.parent : op.newParent, name: stem }
-    })
+    const {
+      device,
+      replica: { log },
+    } = this.#host
+    return slice
+      .filter(({ inc }) => log.deviceOf(inc).equals(device.publicKey))
+      .flatMap(({ ops }) => ops)
+      .flatMap((op) => {
+        if (op.type !== 'create' && op.type !== 'rename') return []
+        const { stem, suffix } = splitSuffix(op.type === 'create' ? op.name : op.newName)
+        return suffix === '' ? [] : { dir: op.type === 'create' ? op.parent : op.newParent, name: stem }
+      })
   }
 
   /** Ops of other devices were applied, and the mounts have been sent the changes. */
-  received(changes: ChangeSet): void { this.#displaced.received(changes) }
+  received(changes: ChangeSet): void {
+    this.#displaced.received(changes)
+  }
 
   // --- writing --------------------------------------------------------------
 
@@ -251,7 +276,9 @@ export class FileViews {
       // Publishing renames the file, which has changed its ctime.
       return posix.content({ ...op, base: inode.version, ctime: { sec: inode.ctime, nsec: inode.ctimeNs } })
     }
-    return replica.journal.isHeld ? new Promise<void>((resolve) => replica.localLog.whenReady(resolve)).then(submit) : submit()
+    return replica.journal.isHeld
+      ? new Promise<void>((resolve) => replica.localLog.whenReady(resolve)).then(submit)
+      : submit()
   }
 
   #noteRemoval(ino: number): void {
@@ -288,29 +315,39 @@ export class FileViews {
   /** The journals of other devices that a write to the main file replays. */
   #foreignJournals(view: FileView): Inode[] {
     const members = view.members()
-    return JOURNALS.flatMap((suffix) => members.get(suffix) ?? [])
-      .filter((journal) => !this.#tree.isOwn(journal) && isReplayable(journal, this.#host))
+    return JOURNALS.flatMap((suffix) => members.get(suffix) ?? []).filter(
+      (journal) => !this.#tree.isOwn(journal) && isReplayable(journal, this.#host),
+    )
   }
 
   /** Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log. */
   #replaysClone(view: FileView): boolean {
     // The replay may have begun in the tree, where half of it must not remain.
     if (view.isDiverged && view.clones.get('')?.of?.isOwn) return false
-    return view.isDatabase && JOURNALS.some((suffix) => {
-      const { inode, of } = view.clones.get(suffix) ?? {}
-      return inode && of && (suffix === '-wal' || !of.isOwn) && isReplayable(inode, this.#host)
-    })
+    return (
+      view.isDatabase &&
+      JOURNALS.some((suffix) => {
+        const { inode, of } = view.clones.get(suffix) ?? {}
+        return inode && of && (suffix === '-wal' || !of.isOwn) && isReplayable(inode, this.#host)
+      })
+    )
   }
 
   /** The inode of the tree that a clone stands for. Attributes are set on both. */
-  originalOf(ino: number): Inode | undefined { return this.#cloneOf(ino)?.clone.of?.inode }
+  originalOf(ino: number): Inode | undefined {
+    return this.#cloneOf(ino)?.clone.of?.inode
+  }
 
   // --- names ----------------------------------------------------------------
 
   /** Whether all names and inodes mean what they mean in the tree. */
-  get isPlain(): boolean { return this.#special.size === 0 }
+  get isPlain(): boolean {
+    return this.#special.size === 0
+  }
 
-  isClone(ino: number): boolean { return this.#cloneOf(ino) !== undefined }
+  isClone(ino: number): boolean {
+    return this.#cloneOf(ino) !== undefined
+  }
 
   /** Whether the inode is a clone that its view has given up. A kernel may still have a name for it. */
   isAbandoned(inode: Inode): boolean {
@@ -319,7 +356,8 @@ export class FileViews {
 
   /** The inode that programs see in place of one in the tree. */
   shownFor(inode: Inode): Inode {
-    for (const view of this.#special) for (const clone of view.clones.values()) if (clone.of?.inode === inode) return clone.inode
+    for (const view of this.#special)
+      for (const clone of view.clones.values()) if (clone.of?.inode === inode) return clone.inode
     return inode
   }
 
@@ -328,7 +366,8 @@ export class FileViews {
     for (const view of this.#special) {
       const suffix = this.#suffixOf(view, dir, name)
       if (suffix === undefined) continue
-      if (view.isFrozen || view.clones.has(suffix)) return { kind: 'private', view, suffix, inode: view.clones.get(suffix)?.inode }
+      if (view.isFrozen || view.clones.has(suffix))
+        return { kind: 'private', view, suffix, inode: view.clones.get(suffix)?.inode }
       if (view.isRedirected) return { kind: 'redirected', view, place: beside(view.names!.home, suffix) }
     }
     return undefined
@@ -364,7 +403,8 @@ export class FileViews {
   shownForNew(dir: number, name: Buffer): Shown | undefined {
     const isWatched = this.#databases.size > 0 && this.#engine.isShared && splitSuffix(name).suffix === SHARED_MEMORY
     for (const view of isWatched ? this.#databases : []) {
-      if (!view.isLocked || this.#suffixOf(view, dir, name) !== SHARED_MEMORY || view.members().has(SHARED_MEMORY)) continue
+      if (!view.isLocked || this.#suffixOf(view, dir, name) !== SHARED_MEMORY || view.members().has(SHARED_MEMORY))
+        continue
       return { kind: 'private', view, suffix: SHARED_MEMORY, inode: view.clones.get(SHARED_MEMORY)?.inode }
     }
     return this.shownAt(dir, name)
@@ -432,14 +472,21 @@ export class FileViews {
 
   /** Brings the books up to date with a view, and ends it if it is not needed any more. */
   #update(view: FileView): void {
-    const { files, replica: { journal } } = this.#host
+    const {
+      files,
+      replica: { journal },
+    } = this.#host
     if (journal.stopped || this.#byNode.get(view.node) !== view) return
     const isInUse = view.isOpen || view.isLocked
-    const dirty = [...view.clones].flatMap(([suffix, { inode }]) => (suffix === SHARED_MEMORY ? [] : files.find(inode.ino) ?? []))
+    const dirty = [...view.clones]
+      .flatMap(([suffix, { inode }]) => (suffix === SHARED_MEMORY ? [] : (files.find(inode.ino) ?? [])))
       .find((file) => file.isDirty)
     if (!isInUse && dirty) {
       // Its flush may publish the view. One that fails is tried again by the schedule.
-      files.flush(dirty).then(() => this.#update(view), () => this.#host.timers.after(1000, () => this.#update(view)))
+      files.flush(dirty).then(
+        () => this.#update(view),
+        () => this.#host.timers.after(1000, () => this.#update(view)),
+      )
     } else if (!isInUse) view.close()
     if (view.clones.size > 0 || view.isRedirected) this.#special.add(view)
     else this.#special.delete(view)
@@ -452,10 +499,16 @@ export class FileViews {
   }
 
   #store(view: FileView, isNeeded: boolean): void {
-    const { files, replica: { journal } } = this.#host
+    const {
+      files,
+      replica: { journal },
+    } = this.#host
     const stored = this.#stored.get(view)
     const { main } = view
-    const mayLeaveJournal = main && view.hasCompanions && (stored !== undefined || (files.find(main.ino)?.writers ?? 0) > 0 || view.hasOwnJournal)
+    const mayLeaveJournal =
+      main &&
+      view.hasCompanions &&
+      (stored !== undefined || (files.find(main.ino)?.writers ?? 0) > 0 || view.hasOwnJournal)
     const ino = isNeeded && mayLeaveJournal && this.#engine.isShared ? main.ino : undefined
     if (ino === stored) return
     if (stored !== undefined) this.#guarded.delete(stored)

@@ -9,7 +9,13 @@ export class GuardedTable {
     db.sql.exec('CREATE TABLE IF NOT EXISTS guarded(ino INTEGER PRIMARY KEY)')
   }
 
-  all(): number[] { return this.#db.sql.prepare('SELECT ino FROM guarded').pluck().all() as number[] }
-  add(ino: number): void { this.#db.sql.prepare('INSERT OR REPLACE INTO guarded VALUES (?)').run(ino) }
-  delete(ino: number): void { this.#db.sql.prepare('DELETE FROM guarded WHERE ino = ?').run(ino) }
+  all(): number[] {
+    return this.#db.sql.prepare('SELECT ino FROM guarded').pluck().all() as number[]
+  }
+  add(ino: number): void {
+    this.#db.sql.prepare('INSERT OR REPLACE INTO guarded VALUES (?)').run(ino)
+  }
+  delete(ino: number): void {
+    this.#db.sql.prepare('DELETE FROM guarded WHERE ino = ?').run(ino)
+  }
 }

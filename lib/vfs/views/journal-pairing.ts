@@ -28,10 +28,13 @@ export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHos
   const home = view.names?.home
   if (!main || !home) return undefined
   const { rows } = replica.tree
-  const displaced = tree.isOwn(main) || tree.isFinal(main.version) ? [] : [...rows.conflicts.keys()]
-    .flatMap((ino) => rows.get(ino) ?? [])
-    .filter((copy) => copy.parent === home.dir && copy.nlink > 0 && copy.size > 0 && !tree.isFinal(copy.version))
-    .filter((copy) => tree.authorOf(copy).equals(tree.authorOf(main)))
+  const displaced =
+    tree.isOwn(main) || tree.isFinal(main.version)
+      ? []
+      : [...rows.conflicts.keys()]
+          .flatMap((ino) => rows.get(ino) ?? [])
+          .filter((copy) => copy.parent === home.dir && copy.nlink > 0 && copy.size > 0 && !tree.isFinal(copy.version))
+          .filter((copy) => tree.authorOf(copy).equals(tree.authorOf(main)))
   let isRepaired = false
   for (const suffix of JOURNALS) {
     const there = members.get(suffix)
@@ -52,8 +55,12 @@ export function isReplayable(journal: Inode, { files, reader }: PairingHost): bo
   try {
     const read = reader.start(journal, 0, MAGIC_BYTES)
     if (!(read instanceof Reading)) return isLiveJournal(Buffer.concat(read))
-    read.done.catch(() => { /* nobody waits for it */ })
+    read.done.catch(() => {
+      /* nobody waits for it */
+    })
     read.cancel()
-  } catch { /* SQLite cannot have read it either */ }
+  } catch {
+    /* SQLite cannot have read it either */
+  }
   return false
 }

@@ -13,7 +13,12 @@ export type AfterMerge = () => boolean
  * Call it before the merge. An op may move a member without naming it, for example by bringing a removed file back, so
  * every view is compared afterwards.
  */
-export function guard(view: FileView, effects: SliceEffects, tree: ViewTree, host: PairingHost): AfterMerge | undefined {
+export function guard(
+  view: FileView,
+  effects: SliceEffects,
+  tree: ViewTree,
+  host: PairingHost,
+): AfterMerge | undefined {
   const original = view.clones.get('')?.of
   if (original) {
     view.isDiverged ||= effects.onInode(original.inode.ino).some((e) => isRewrite(e) && !e.by.sees(original.version))
@@ -31,9 +36,12 @@ export function guard(view: FileView, effects: SliceEffects, tree: ViewTree, hos
   const hasOwnJournal = view.hasOwnJournal
   // To copy the extents of a log at every merge would cost time in proportion to its length.
   const mayFreeze = view.isLocked || hasOwnJournal || (mayWrite && isRaced && !isLog)
-  const snapshots = (inodes: Members<Inode>): Members<Snapshot> => new Map([...inodes].map(([suffix, inode]) => {
-    return [suffix, tree.snapshot(inode, mayFreeze && effects.onInode(inode.ino).length > 0)]
-  }))
+  const snapshots = (inodes: Members<Inode>): Members<Snapshot> =>
+    new Map(
+      [...inodes].map(([suffix, inode]) => {
+        return [suffix, tree.snapshot(inode, mayFreeze && effects.onInode(inode.ino).length > 0)]
+      }),
+    )
   const before = snapshots(members)
   const paired = view.hasCompanions && !view.isLocked && mayWrite ? repaired(view, tree, host) : undefined
   const kept = paired ? snapshots(paired) : before
@@ -49,16 +57,19 @@ export function guard(view: FileView, effects: SliceEffects, tree: ViewTree, hos
     const isReplaced = isChanged && ((isRaced && !isLog) || tree.copiesOf(was).length > 0)
     if (!isChanged && view.hasCompanions) view.follow(before)
     const isRemoved = main.nlink === 0 && home !== undefined
-    const isParted = view.hasCompanions && JOURNALS.some((suffix) => {
-      const journal = before.get(suffix)
-      return !view.isAtHome(suffix, journal?.inode) || (journal !== undefined && tree.hasChanged(journal))
-    })
+    const isParted =
+      view.hasCompanions &&
+      JOURNALS.some((suffix) => {
+        const journal = before.get(suffix)
+        return !view.isAtHome(suffix, journal?.inode) || (journal !== undefined && tree.hasChanged(journal))
+      })
     const isDisturbed = isChanged || isRemoved || isParted
     const isTorn = isDisturbed && hasOwnJournal && hasOwnUnseen
     const freezes = view.isLocked ? isDisturbed : isTorn || (mayWrite && (isReplaced || (isRemoved && view.isDatabase)))
     const memory = before.get(SHARED_MEMORY)
     if (memory && !files.find(memory.inode.ino)) kept.delete(SHARED_MEMORY)
-    else if (memory && !freezes && (tree.hasChanged(memory) || !view.isAtHome(SHARED_MEMORY, memory.inode))) view.keepSharedMemory(memory)
+    else if (memory && !freezes && (tree.hasChanged(memory) || !view.isAtHome(SHARED_MEMORY, memory.inode)))
+      view.keepSharedMemory(memory)
     if (!freezes) {
       if (isChanged && view.hasCompanions) view.follow(new Map())
       return false
@@ -69,4 +80,6 @@ export function guard(view: FileView, effects: SliceEffects, tree: ViewTree, hos
   }
 }
 
-function isRewrite({ op }: Effect): boolean { return op.type === 'content' && !op.appends }
+function isRewrite({ op }: Effect): boolean {
+  return op.type === 'content' && !op.appends
+}

@@ -8,9 +8,13 @@ export class NodeNumbers {
   readonly #inodes = new Map<number, number>()
   readonly #nodes = new Map<number, number>()
 
-  inodeOf(node: number): number { return this.#inodes.size === 0 ? node : this.#inodes.get(node) ?? node }
+  inodeOf(node: number): number {
+    return this.#inodes.size === 0 ? node : (this.#inodes.get(node) ?? node)
+  }
 
-  nodeOf(ino: number): number { return this.#nodes.size === 0 ? ino : this.#nodes.get(ino) ?? ino }
+  nodeOf(ino: number): number {
+    return this.#nodes.size === 0 ? ino : (this.#nodes.get(ino) ?? ino)
+  }
 
   /** Two inodes trade their nodes. */
   swap(a: number, b: number): void {

@@ -4,7 +4,10 @@ import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
 import type { View } from '../../tree/merge.js'
 
-export interface Effect { op: Op; by: View }
+export interface Effect {
+  op: Op
+  by: View
+}
 
 export class SliceEffects {
   readonly #byInode = new Map<number, Effect[]>()
@@ -15,7 +18,7 @@ export class SliceEffects {
   constructor(slice: readonly Arrived[], engine: CausalEngine) {
     const contexts = new Map<number, Map<number, number>>()
     for (const { inc, context: news, ops } of slice) {
-      const context = new Map([...contexts.get(inc) ?? engine.seen(inc) ?? [], ...news])
+      const context = new Map([...(contexts.get(inc) ?? engine.seen(inc) ?? []), ...news])
       contexts.set(inc, context)
       const by = engine.timeline.view(inc, context)
       if (ops.length > 0 && !this.#least.has(inc)) this.#least.set(inc, by)
@@ -24,9 +27,13 @@ export class SliceEffects {
   }
 
   /** The ops that write to an inode. */
-  onInode(ino: number): readonly Effect[] { return this.#byInode.get(ino) ?? [] }
+  onInode(ino: number): readonly Effect[] {
+    return this.#byInode.get(ino) ?? []
+  }
 
-  haveAllSeen(op: number): boolean { return [...this.#least.values()].every((by) => by.sees(op)) }
+  haveAllSeen(op: number): boolean {
+    return [...this.#least.values()].every((by) => by.sees(op))
+  }
 
   #add(ino: number, effect: Effect): void {
     const known = this.#byInode.get(ino)

@@ -16,13 +16,23 @@ import type { Posix } from '../posix.js'
 import { NodeNumbers } from './node-numbers.js'
 
 /** A name in a directory. */
-export interface Place { dir: number; name: Buffer }
+export interface Place {
+  dir: number
+  name: Buffer
+}
 
 /**
  * An inode at one moment, to be used before its next entries become final: only undo records keep its chunks. Without
  * `extents` they are looked up when they are needed.
  */
-export interface Snapshot { inode: Inode; version: number; isOwn: boolean; size: number; mtime: Time; extents?: Extent[] | undefined }
+export interface Snapshot {
+  inode: Inode
+  version: number
+  isOwn: boolean
+  size: number
+  mtime: Time
+  extents?: Extent[] | undefined
+}
 
 export interface ViewTreeHost {
   readonly device: { readonly publicKey: Buffer }
@@ -61,14 +71,22 @@ export class ViewTree {
   }
 
   /** The device that wrote the content last. */
-  authorOf(inode: Inode): Buffer { return this.#host.replica.log.deviceOf(authorOf(inode)) }
+  authorOf(inode: Inode): Buffer {
+    return this.#host.replica.log.deviceOf(authorOf(inode))
+  }
 
-  isOwn(inode: Inode): boolean { return this.authorOf(inode).equals(this.#host.device.publicKey) }
+  isOwn(inode: Inode): boolean {
+    return this.authorOf(inode).equals(this.#host.device.publicKey)
+  }
 
-  isFinal(op: number): boolean { return this.#engine.isFinal(op) }
+  isFinal(op: number): boolean {
+    return this.#engine.isFinal(op)
+  }
 
   /** Whether two ops were made without knowledge of each other. */
-  areConcurrent(a: number, b: number): boolean { return !this.#hadSeen(a, b) && !this.#hadSeen(b, a) }
+  areConcurrent(a: number, b: number): boolean {
+    return !this.#hadSeen(a, b) && !this.#hadSeen(b, a)
+  }
 
   #hadSeen(op: number, other: number): boolean {
     const { timeline } = this.#engine
@@ -81,7 +99,14 @@ export class ViewTree {
   snapshot(inode: Inode, withExtents = false): Snapshot {
     const { size, mtime, mtimeNs } = inode.pending ?? inode
     const extents = withExtents ? this.#host.replica.tree.rows.allExtents(inode.ino) : undefined
-    return { inode, version: inode.version, isOwn: this.isOwn(inode), size, mtime: { sec: mtime, nsec: mtimeNs }, extents }
+    return {
+      inode,
+      version: inode.version,
+      isOwn: this.isOwn(inode),
+      size,
+      mtime: { sec: mtime, nsec: mtimeNs },
+      extents,
+    }
   }
 
   /** Whether the inode of a snapshot has other content now. */
@@ -89,8 +114,13 @@ export class ViewTree {
     const { inode, version, size } = snapshot
     if (inode.version === version) return false
     const [extents, now] = [this.#extentsOf(snapshot), this.#host.replica.tree.rows.allExtents(inode.ino)]
-    const isSame = (a: Extent, b: Extent) => a.off === b.off && a.len === b.len && a.chunk === b.chunk && a.coff === b.coff
-    return (inode.pending ?? inode).size !== size || now.length !== extents.length || now.some((e, i) => !isSame(e, extents[i]))
+    const isSame = (a: Extent, b: Extent) =>
+      a.off === b.off && a.len === b.len && a.chunk === b.chunk && a.coff === b.coff
+    return (
+      (inode.pending ?? inode).size !== size ||
+      now.length !== extents.length ||
+      now.some((e, i) => !isSame(e, extents[i]))
+    )
   }
 
   #extentsOf(snapshot: Snapshot): Extent[] {
@@ -117,7 +147,10 @@ export class ViewTree {
 
   /** The handles, unflushed writes and node number of one inode go over to another. */
   move(from: Inode, to: Inode): void {
-    const { files, replica: { tree } } = this.#host
+    const {
+      files,
+      replica: { tree },
+    } = this.#host
     files.move(from, to)
     this.nodes.swap(from.ino, to.ino)
     for (const { ino } of [from, to]) tree.rows.contentChanges(ino)
@@ -134,7 +167,10 @@ export class ViewTree {
 
   /** Makes a clone known to other devices, under a free name beside `place`. */
   introduce(clone: Inode, place: Place): Place {
-    const { posix, replica: { tree, journal } } = this.#host
+    const {
+      posix,
+      replica: { tree, journal },
+    } = this.#host
     const dir = tree.get(place.dir)!
     const author = tree.rows.author(journal.incarnation)
     const name = conflictName(place.name, author, clone.mtime, (free) => tree.lookup(dir, free) !== 0)
@@ -146,8 +182,15 @@ export class ViewTree {
   displace(inode: Inode, from: Place, to: Place): void {
     if (to.name.length > MAX_NAME_BYTES) return
     this.#merge({
-      type: 'rename', parent: from.dir, name: from.name, ino: inode.ino, newParent: to.dir, newName: to.name, over: 0,
-      exchange: false, time: this.#host.clock.now(),
+      type: 'rename',
+      parent: from.dir,
+      name: from.name,
+      ino: inode.ino,
+      newParent: to.dir,
+      newName: to.name,
+      over: 0,
+      exchange: false,
+      time: this.#host.clock.now(),
     })
     this.#changed(from)
     this.#changed(to)
@@ -158,16 +201,32 @@ export class ViewTree {
    * of a journal by its writer, and the finished journal would stay.
    */
   vacate(place: Place): void {
-    const { clock, replica: { journal } } = this.#host
+    const {
+      clock,
+      replica: { journal },
+    } = this.#host
     const [ino, time] = [journal.newIno(), clock.now()]
-    this.#merge({ type: 'create', parent: place.dir, name: place.name, ino, mode: S_IFREG | 0o600, uid: 0, gid: 0, rdev: 0, time })
+    this.#merge({
+      type: 'create',
+      parent: place.dir,
+      name: place.name,
+      ino,
+      mode: S_IFREG | 0o600,
+      uid: 0,
+      gid: 0,
+      rdev: 0,
+      time,
+    })
     this.#merge({ type: 'unlink', parent: place.dir, name: place.name, ino, dir: false, time })
     this.#changed(place)
   }
 
   /** Gives its name back to a conflict copy that lost it because it equals its original. */
   nameAgain(inode: Inode): void {
-    const { clock, replica: { tree } } = this.#host
+    const {
+      clock,
+      replica: { tree },
+    } = this.#host
     const grave = tree.isPutAway(inode) ? tree.rows.orphan(inode.ino) : undefined
     if (!grave || grave.name.length === 0) return
     const place = { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
@@ -178,7 +237,7 @@ export class ViewTree {
   /** The conflict copies that a merge has made of the version in a snapshot. */
   copiesOf({ inode, version }: Pick<Snapshot, 'inode' | 'version'>): Inode[] {
     const { tree } = this.#host.replica
-    const copies = [...tree.rows.conflictsOf(inode.ino) ?? []].flatMap((ino) => tree.get(ino) ?? [])
+    const copies = [...(tree.rows.conflictsOf(inode.ino) ?? [])].flatMap((ino) => tree.get(ino) ?? [])
     return copies.filter((copy) => copy.version === version && version !== 0 && copy.nlink > 0)
   }
 
@@ -187,7 +246,14 @@ export class ViewTree {
     const { clock, files, replica } = this.#host
     const place = inode.nlink === 1 && !files.find(inode.ino) ? this.placeOf(inode) : undefined
     if (!place) return
-    const op: UnlinkOp = { type: 'unlink', parent: place.dir, name: place.name, ino: inode.ino, dir: false, time: clock.now() }
+    const op: UnlinkOp = {
+      type: 'unlink',
+      parent: place.dir,
+      name: place.name,
+      ino: inode.ino,
+      dir: false,
+      time: clock.now(),
+    }
     if (replica.applier.notes.isOn()) op.basis = {}
     // A block may yet put another version into the file.
     this.#merge(replica.applier.merge.order.to.isReordered ? { ...op, version: inode.version } : op)
@@ -209,11 +275,17 @@ export class ViewTree {
     const chunkNumber = replica.chunkNumber.bind(replica)
     // Recovery from the redo file would apply it as a new op and find its name taken, so it must go into a commit.
     replica.journal.touched()
-    check(this.#engine.introduce((id) => replica.applier.apply(op, id, chunkNumber, SEES_ALL), () => [op]))
+    check(
+      this.#engine.introduce(
+        (id) => replica.applier.apply(op, id, chunkNumber, SEES_ALL),
+        () => [op],
+      ),
+    )
   }
 }
 
 function check(outcome: Outcome | Promise<Outcome>): void {
   if (typeof outcome !== 'string') throw new Error('invariant: a view changes the tree while the log is held')
-  if (outcome !== '') throw fail(outcome, 'the version that a program has open cannot be kept beside that of another device')
+  if (outcome !== '')
+    throw fail(outcome, 'the version that a program has open cannot be kept beside that of another device')
 }

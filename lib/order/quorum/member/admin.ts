@@ -14,12 +14,18 @@ export class MemberAdmin {
   }
 
   /** `target`: of a member, as EtcdClient takes it. */
-  static async at(target: string): Promise<MemberAdmin> { return new MemberAdmin(await EtcdClient.at(target)) }
+  static async at(target: string): Promise<MemberAdmin> {
+    return new MemberAdmin(await EtcdClient.at(target))
+  }
 
-  status(): Promise<StatusResponse> { return this.#ask('Maintenance/Status', {}) }
+  status(): Promise<StatusResponse> {
+    return this.#ask('Maintenance/Status', {})
+  }
 
   /** As that member knows them, also without a majority. */
-  async members(): Promise<Member[]> { return (await this.#ask<MembersResponse>('Cluster/MemberList', {})).members }
+  async members(): Promise<Member[]> {
+    return (await this.#ask<MembersResponse>('Cluster/MemberList', {})).members
+  }
 
   /** It has no vote until it is promoted. */
   addLearner(url: string): Promise<MembersResponse & { member: Member }> {
@@ -27,14 +33,24 @@ export class MemberAdmin {
   }
 
   /** Rejects while it has not caught up. */
-  promote(id: string): Promise<MembersResponse> { return this.#ask('Cluster/MemberPromote', { id }) }
+  promote(id: string): Promise<MembersResponse> {
+    return this.#ask('Cluster/MemberPromote', { id })
+  }
 
-  remove(id: string): Promise<MembersResponse> { return this.#ask('Cluster/MemberRemove', { id }) }
+  remove(id: string): Promise<MembersResponse> {
+    return this.#ask('Cluster/MemberRemove', { id })
+  }
 
   /** Only of the member that leads. */
-  async moveLeader(targetId: string): Promise<void> { await this.#ask('Maintenance/MoveLeader', { targetId }) }
+  async moveLeader(targetId: string): Promise<void> {
+    await this.#ask('Maintenance/MoveLeader', { targetId })
+  }
 
-  close(): void { this.#client.close() }
+  close(): void {
+    this.#client.close()
+  }
 
-  #ask<T>(method: string, request: object): Promise<T> { return this.#client.ask(method, request, ANSWER_MS) }
+  #ask<T>(method: string, request: object): Promise<T> {
+    return this.#client.ask(method, request, ANSWER_MS)
+  }
 }

@@ -35,7 +35,9 @@ export interface ChangeParts {
 }
 
 /** Whether a device says that its member runs. */
-export function isWorking(answer: QuorumAnswer | undefined): boolean { return answer?.isMember === true && !answer.failure }
+export function isWorking(answer: QuorumAnswer | undefined): boolean {
+  return answer?.isMember === true && !answer.failure
+}
 
 /** USAGE: so it cannot be, and nothing was changed. EIO: no majority answers, or one that was to vote does not begin. */
 export async function changeVoters(p: ChangeParts): Promise<void> {
@@ -46,7 +48,8 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
   const lost = await check(p, members)
   // etcd allows one learner at a time, so one that an earlier attempt has left comes first.
   const isLearner = (id: string) => members.get(id)?.isLearner === true
-  const added = p.wanted.filter((id) => members.get(id)?.isLearner !== false || lost.includes(id))
+  const added = p.wanted
+    .filter((id) => members.get(id)?.isLearner !== false || lost.includes(id))
     .sort((a, b) => Number(isLearner(b)) - Number(isLearner(a)))
   const removed = [...members.keys()].filter((id) => !p.wanted.includes(id))
   // What does not answer weakens the majority while others are added; this device goes last, for it says what comes next.
@@ -54,17 +57,25 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
   removed.sort((a, b) => rank(a) - rank(b))
   const dead = removed.filter((id) => rank(id) === 0)
   const voting = new Set([...members.keys()].filter((id) => !isLearner(id) && !lost.includes(id)))
-  const leaving = (id: string) => ({ what: `${p.nameOf(id)} goes`, run: async () => {
-    await remove(p, members.get(id)!, voting)
-    voting.delete(id)
-  } })
+  const leaving = (id: string) => ({
+    what: `${p.nameOf(id)} goes`,
+    run: async () => {
+      await remove(p, members.get(id)!, voting)
+      voting.delete(id)
+    },
+  })
   const steps = [
-    ...lost.filter((id) => p.wanted.includes(id)).map((id) => ({ ...leaving(id), what: `${p.nameOf(id)} begins anew` })),
+    ...lost
+      .filter((id) => p.wanted.includes(id))
+      .map((id) => ({ ...leaving(id), what: `${p.nameOf(id)} begins anew` })),
     ...dead.map(leaving),
-    ...added.map((id) => ({ what: `${p.nameOf(id)} learns what was decided`, run: async (tell: () => void) => {
-      await add(p, id, lost.includes(id) ? members.get(id) : undefined, voting, tell)
-      voting.add(id)
-    } })),
+    ...added.map((id) => ({
+      what: `${p.nameOf(id)} learns what was decided`,
+      run: async (tell: () => void) => {
+        await add(p, id, lost.includes(id) ? members.get(id) : undefined, voting, tell)
+        voting.add(id)
+      },
+    })),
     ...removed.slice(dead.length).map(leaving),
   ]
   for (const [done, { what, run }] of steps.entries()) {
@@ -77,30 +88,37 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
 /** Before anything is changed. Returns the members whose devices are connected and do not run them any more. */
 async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Promise<string[]> {
   const asked = [...new Set([...p.wanted, ...members.keys()])].filter((id) => p.isConnected(id))
-  const ask = (id: string) => p.request(id, { ask: 'able' }).catch((e: Error) => {
-    if (p.wanted.includes(id)) throw e
-    return {}
-  })
-  const answers = new Map<string, QuorumAnswer>(await Promise.all(asked.map(async (id) => [id, await ask(id)] as const)))
+  const ask = (id: string) =>
+    p.request(id, { ask: 'able' }).catch((e: Error) => {
+      if (p.wanted.includes(id)) throw e
+      return {}
+    })
+  const answers = new Map<string, QuorumAnswer>(
+    await Promise.all(asked.map(async (id) => [id, await ask(id)] as const)),
+  )
   // A device that refuses has no etcd program any more, but its member may still run.
-  const lost = asked.filter((id) => members.has(id) && answers.get(id)!.refused === undefined && !isWorking(answers.get(id)))
+  const lost = asked.filter(
+    (id) => members.has(id) && answers.get(id)!.refused === undefined && !isWorking(answers.get(id)),
+  )
   const voters = [...members.keys()].filter((id) => !members.get(id)!.isLearner)
   const missing = voters.filter((id) => !answers.has(id) || lost.includes(id))
-  if (missing.length >= voters.length / 2) throw fail(
-    'EIO', `the voters have no majority without ${missing.map((id) => p.nameOf(id)).join(', ')}; ${REBUILD}`
+  if (missing.length >= voters.length / 2)
+    throw fail('EIO', `the voters have no majority without ${missing.map((id) => p.nameOf(id)).join(', ')}; ${REBUILD}`)
+  const oldest = await oldestVersion(
+    p,
+    voters.filter((id) => !missing.includes(id)),
   )
-  const oldest = await oldestVersion(p, voters.filter((id) => !missing.includes(id)))
   const problems = p.wanted.flatMap((id) => {
     const answer = answers.get(id)
     const isNew = !voters.includes(id) || lost.includes(id)
-    const problem = !answer ? !members.has(id) && 'it is not connected, or its dfs is too old'
-      : answer.refused ?? (isNew && versionProblem(answer.version, oldest))
+    const problem = !answer
+      ? !members.has(id) && 'it is not connected, or its dfs is too old'
+      : (answer.refused ?? (isNew && versionProblem(answer.version, oldest)))
     return problem ? [`${p.nameOf(id)} cannot vote: ${problem}`] : []
   })
   const connected = p.wanted.filter((id) => answers.has(id)).length
-  if (problems.length === 0 && connected <= p.wanted.length / 2) problems.push(
-    `only ${connected} of these ${p.wanted.length} devices are connected, which is no majority`
-  )
+  if (problems.length === 0 && connected <= p.wanted.length / 2)
+    problems.push(`only ${connected} of these ${p.wanted.length} devices are connected, which is no majority`)
   if (problems.length > 0) throw fail('USAGE', problems.join('; '))
   return lost
 }
@@ -116,7 +134,8 @@ function versionProblem(version: string | undefined, oldest: string | undefined)
   if (version === undefined || oldest === undefined) return undefined
   const ahead = minorOf(version) - minorOf(oldest)
   if (ahead < 0) return `its etcd ${version} is older than version ${oldest} of the voters; upgrade etcd there`
-  if (ahead > 1) return `its etcd ${version} is more than one minor version newer than ${oldest} of the voters; upgrade theirs first`
+  if (ahead > 1)
+    return `its etcd ${version} is more than one minor version newer than ${oldest} of the voters; upgrade theirs first`
   return undefined
 }
 
@@ -129,15 +148,27 @@ function minorOf(version: string): number {
  * A step whose answer was lost may be done all the same, so each attempt reads the members first. `removed`: the device's
  * former member, which a slow follower may still list.
  */
-async function add(p: ChangeParts, id: string, removed: Member | undefined, voting: ReadonlySet<string>, tell: () => void): Promise<void> {
+async function add(
+  p: ChangeParts,
+  id: string,
+  removed: Member | undefined,
+  voting: ReadonlySet<string>,
+  tell: () => void,
+): Promise<void> {
   const name = p.nameOf(id)
   const own = (members: Member[]) => members.find((m) => idOf(m) === id && m.id !== removed?.id)
-  const persist = async <T>(limitMs: number, failure: string, step: (admin: MemberAdmin) => Promise<T>, check?: () => Promise<void>): Promise<T> => {
+  const persist = async <T>(
+    limitMs: number,
+    failure: string,
+    step: (admin: MemberAdmin) => Promise<T>,
+    check?: () => Promise<void>,
+  ): Promise<T> => {
     for (const untilMs = p.timers.nowMs() + limitMs; ;) {
       try {
         return await using(p, undefined, step)
       } catch (e) {
-        if (p.timers.nowMs() > untilMs || !p.isConnected(id)) throw fail('EIO', `${name} ${failure}: ${explain(e as Error)}`, e)
+        if (p.timers.nowMs() > untilMs || !p.isConnected(id))
+          throw fail('EIO', `${name} ${failure}: ${explain(e as Error)}`, e)
       }
       await delay(p.timers, POLL_MS)
       await check?.()
@@ -151,20 +182,28 @@ async function add(p: ChangeParts, id: string, removed: Member | undefined, voti
   const member = own(members)!
   const orGiveUp = async (why: string | undefined) => {
     if (why === undefined) return
-    await remove(p, member, voting).catch(() => { /* the next change of the voters removes it */ })
+    await remove(p, member, voting).catch(() => {
+      /* the next change of the voters removes it */
+    })
     throw fail('EIO', `${name} cannot vote: ${why}`)
   }
   // A member without a name has never started.
-  if (!member.name) await orGiveUp((await p.request(id, { ask: 'vote', ids: members.map(idOf).filter((one) => one !== id) })).refused)
+  if (!member.name)
+    await orGiveUp((await p.request(id, { ask: 'vote', ids: members.map(idOf).filter((one) => one !== id) })).refused)
   let failingSinceMs: number | undefined
   const checkMember = async () => {
     const { failure } = await p.request(id, { ask: 'able' }).catch((): QuorumAnswer => ({}))
-    failingSinceMs = failure === undefined ? undefined : failingSinceMs ?? p.timers.nowMs()
+    failingSinceMs = failure === undefined ? undefined : (failingSinceMs ?? p.timers.nowMs())
     if (failingSinceMs !== undefined && p.timers.nowMs() - failingSinceMs > FAILING_MS) await orGiveUp(failure)
   }
-  await persist(CATCH_UP_MS, 'does not catch up', async (admin) => {
-    if (own(await admin.members())?.isLearner !== false) await admin.promote(member.id)
-  }, checkMember)
+  await persist(
+    CATCH_UP_MS,
+    'does not catch up',
+    async (admin) => {
+      if (own(await admin.members())?.isLearner !== false) await admin.promote(member.id)
+    },
+    checkMember,
+  )
 }
 
 /** `voting`: who can be asked for it. */
@@ -172,12 +211,14 @@ async function remove(p: ChangeParts, member: Member, voting: ReadonlySet<string
   const id = idOf(member)
   const others = [...voting].filter((one) => one !== id && p.isConnected(one))
   const other = others.find((one) => p.wanted.includes(one)) ?? others[0]
-  if (other === undefined) throw fail('USAGE', `${p.nameOf(id)} is the only voter that is connected; add another one first`)
+  if (other === undefined)
+    throw fail('USAGE', `${p.nameOf(id)} is the only voter that is connected; add another one first`)
   await using(p, other, async (admin) => {
     // Else nobody leads for a second.
     const [{ leader }, members] = await Promise.all([admin.status(), admin.members()])
     const next = members.find((m) => idOf(m) === other)
-    if (leader === member.id && next && p.isConnected(id)) await using(p, id, (leading) => leading.moveLeader(next.id)).catch(() => {})
+    if (leader === member.id && next && p.isConnected(id))
+      await using(p, id, (leading) => leading.moveLeader(next.id)).catch(() => {})
     await admin.remove(member.id)
   })
   // One that is away finds out when it comes back.
@@ -189,10 +230,14 @@ async function using<T>(p: ChangeParts, id: string | undefined, work: (admin: Me
   try {
     return await work(admin)
   } catch (e) {
-    throw typeof (e as { details?: unknown }).details === 'string' ? fail('EIO', `the quorum does not take the change: ${explain(e as Error)}`, e) : e
+    throw typeof (e as { details?: unknown }).details === 'string'
+      ? fail('EIO', `the quorum does not take the change: ${explain(e as Error)}`, e)
+      : e
   } finally {
     admin.close()
   }
 }
 
-function explain(e: Error): string { return (e as { details?: string }).details || e.message }
+function explain(e: Error): string {
+  return (e as { details?: string }).details || e.message
+}

@@ -10,7 +10,17 @@
  *   etcd.json     settings of the member, written at each start
  *   etcd.log      what the member says
  */
-import { closeSync, constants, existsSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 
 const MAX_SOCKET_BYTES = 107
@@ -27,12 +37,18 @@ export interface Voters {
 }
 
 /** `leader`: empty if none is known. */
-export interface QuorumView extends Voters { leader: string }
+export interface QuorumView extends Voters {
+  leader: string
+}
 
 /** Of a device in the cluster. etcd takes a unix:// address for a path that is relative to its working directory. */
-export function peerUrl(id: string): string { return `unix://peer.${id}:1` }
+export function peerUrl(id: string): string {
+  return `unix://peer.${id}:1`
+}
 /** The device of a member: its name is empty until it has started. */
-export function idOf({ peerUrls }: { peerUrls: string[] }): string { return /peer\.(\w+):1$/.exec(peerUrls[0] ?? '')?.[1] ?? '' }
+export function idOf({ peerUrls }: { peerUrls: string[] }): string {
+  return /peer\.(\w+):1$/.exec(peerUrls[0] ?? '')?.[1] ?? ''
+}
 export const CLIENT_URL = 'unix://client:1'
 export const SETTINGS_FILE = 'etcd.json'
 const CLIENT_SOCKET = 'client:1'
@@ -46,7 +62,9 @@ export class QuorumFolder {
   }
 
   /** Of a member that has started once. */
-  get hasData(): boolean { return existsSync(join(this.path, 'data')) }
+  get hasData(): boolean {
+    return existsSync(join(this.path, 'data'))
+  }
 
   readVoters(): Voters {
     try {
@@ -70,12 +88,18 @@ export class QuorumFolder {
     writeFileSync(join(this.path, SETTINGS_FILE), JSON.stringify(settings, undefined, 2), { mode: 0o600 })
   }
 
-  make(): void { mkdirSync(this.path, { recursive: true, mode: 0o700 }) }
+  make(): void {
+    mkdirSync(this.path, { recursive: true, mode: 0o700 })
+  }
 
   /** Of the own member, or of that of another device. */
-  clientSocket(id?: string): string { return this.socket(id === undefined ? CLIENT_SOCKET : `client.${id}:1`) }
+  clientSocket(id?: string): string {
+    return this.socket(id === undefined ? CLIENT_SOCKET : `client.${id}:1`)
+  }
 
-  peerSocket(id: string): string { return this.socket(`peer.${id}:1`) }
+  peerSocket(id: string): string {
+    return this.socket(`peer.${id}:1`)
+  }
 
   /** To listen at or to connect to, however deep the store lies. */
   socket(name: string): string {
@@ -92,7 +116,9 @@ export class QuorumFolder {
   }
 
   /** The member of this device is gone for good. */
-  dropData(): void { rmSync(join(this.path, 'data'), { recursive: true, force: true }) }
+  dropData(): void {
+    rmSync(join(this.path, 'data'), { recursive: true, force: true })
+  }
 
   close(): void {
     if (this.#fd !== undefined) closeSync(this.#fd)

@@ -6,8 +6,13 @@ import type { Duplex } from 'node:stream'
 /** Each gets what the other one sends; both end together. */
 export function joinStreams(a: Duplex, b: Duplex): void {
   a.pipe(b).pipe(a)
-  for (const [one, other] of [[a, b], [b, a]]) {
-    one.on('error', () => { /* it closes */ })
+  for (const [one, other] of [
+    [a, b],
+    [b, a],
+  ]) {
+    one.on('error', () => {
+      /* it closes */
+    })
     one.once('close', () => {
       // What was sent before a regular end may still be on its way.
       if (one.readableEnded && !other.writableFinished) other.once('finish', () => other.destroy())
@@ -35,7 +40,12 @@ export class Forwarders {
       socket.once('close', () => sockets.delete(socket))
       const stream = open()
       if (stream) joinStreams(socket, stream)
-      else socket.on('error', () => { /* it closes */ }).destroy()
+      else
+        socket
+          .on('error', () => {
+            /* it closes */
+          })
+          .destroy()
     })
     // Who wants to connect finds nobody, and says so.
     server.on('error', () => this.end(path))
@@ -54,9 +64,14 @@ export class Forwarders {
   async close(): Promise<void> {
     const servers = [...this.#servers.values()]
     this.#servers.clear()
-    await Promise.all(servers.map(({ server, open }) => new Promise((resolve) => {
-      server.close(resolve)
-      for (const socket of open) socket.destroy()
-    })))
+    await Promise.all(
+      servers.map(
+        ({ server, open }) =>
+          new Promise((resolve) => {
+            server.close(resolve)
+            for (const socket of open) socket.destroy()
+          }),
+      ),
+    )
   }
 }

@@ -24,9 +24,16 @@ const FATAL = /"level":"(?:fatal|panic)".*"(?:msg|error)":"([ -!#-[\]-~]{1,200})
  * of the voters leaves a majority.
  */
 const SETTINGS = {
-  'pre-vote': true, 'snapshot-count': 5000, 'max-wals': 2, 'max-snapshots': 2, 'auto-compaction-mode': 'revision',
-  'auto-compaction-retention': '1000', 'quota-backend-bytes': 8 * 2 ** 30, 'strict-reconfig-check': false,
-  logger: 'zap', 'log-level': 'warn',
+  'pre-vote': true,
+  'snapshot-count': 5000,
+  'max-wals': 2,
+  'max-snapshots': 2,
+  'auto-compaction-mode': 'revision',
+  'auto-compaction-retention': '1000',
+  'quota-backend-bytes': 8 * 2 ** 30,
+  'strict-reconfig-check': false,
+  logger: 'zap',
+  'log-level': 'warn',
 }
 
 export interface OwnMemberParts {
@@ -56,14 +63,18 @@ export class OwnMember {
   }
 
   /** Whether it is to run. */
-  get isOn(): boolean { return this.#process !== null }
+  get isOn(): boolean {
+    return this.#process !== null
+  }
 
   /** May be called while it runs. */
   start(): void {
     if (this.#process) return
     const { folder, timers, warnings } = this.#p
-    const made = this.#process = new MemberProcess({
-      dir: folder.path, timers, prepare: () => this.#prepare(),
+    const made = (this.#process = new MemberProcess({
+      dir: folder.path,
+      timers,
+      prepare: () => this.#prepare(),
       onTrouble: (why) => {
         if (why === undefined) return warnings.clear('member')
         const words = this.#lastWords(made.logPath)
@@ -72,12 +83,14 @@ export class OwnMember {
         this.failure = reason ? `${why}: ${reason}` : why
         warnings.set('member', this.failure)
       },
-    })
+    }))
     made.start()
   }
 
   /** With the settings as they are now. */
-  restart(): void { this.#process?.restart() }
+  restart(): void {
+    this.#process?.restart()
+  }
 
   async stop(): Promise<void> {
     const ending = this.#process
@@ -88,19 +101,26 @@ export class OwnMember {
     this.#admin = null
     await ending?.close()
     if (ending) this.#p.folder.clearSockets(this.#p.id)
-    await admin?.then((a) => a.close(), () => {})
+    await admin?.then(
+      (a) => a.close(),
+      () => {},
+    )
   }
 
-  close(): Promise<void> { return this.stop() }
+  close(): Promise<void> {
+    return this.stop()
+  }
 
   /** EIO if it ends, or has no leader after READY_MS. */
   async ready(): Promise<void> {
     const { timers, warnings } = this.#p
     const untilMs = timers.nowMs() + READY_MS
     while (!(await this.view())?.leader) {
-      if (this.failure || timers.nowMs() > untilMs) throw fail(
-        'EIO', `the etcd member of this device does not begin to work: ${warnings.all.at(-1) ?? this.#process?.logPath}`
-      )
+      if (this.failure || timers.nowMs() > untilMs)
+        throw fail(
+          'EIO',
+          `the etcd member of this device does not begin to work: ${warnings.all.at(-1) ?? this.#process?.logPath}`,
+        )
       await delay(timers, POLL_MS)
     }
   }
@@ -115,7 +135,8 @@ export class OwnMember {
       this.clusterId = header.clusterId
       const leading = members.find((m) => m.id === leader)
       return {
-        ids: members.filter((m) => !m.isLearner).map(idOf), learners: members.filter((m) => m.isLearner).map(idOf),
+        ids: members.filter((m) => !m.isLearner).map(idOf),
+        learners: members.filter((m) => m.isLearner).map(idOf),
         leader: leading ? idOf(leading) : '',
       }
     } catch {
@@ -128,7 +149,9 @@ export class OwnMember {
     await this.stop()
     this.#isForced = true
     this.start()
-    await this.ready().finally(() => { this.#isForced = false })
+    await this.ready().finally(() => {
+      this.#isForced = false
+    })
   }
 
   async handOver(next: string): Promise<void> {
@@ -145,10 +168,17 @@ export class OwnMember {
     const url = peerUrl(id)
     this.pace = paceFor(rttMs ?? 0)
     folder.writeSettings({
-      ...SETTINGS, ...this.pace, name: id, 'data-dir': 'data', 'listen-peer-urls': url, 'initial-advertise-peer-urls': url,
-      'listen-client-urls': CLIENT_URL, 'advertise-client-urls': CLIENT_URL,
+      ...SETTINGS,
+      ...this.pace,
+      name: id,
+      'data-dir': 'data',
+      'listen-peer-urls': url,
+      'initial-advertise-peer-urls': url,
+      'listen-client-urls': CLIENT_URL,
+      'advertise-client-urls': CLIENT_URL,
       'initial-cluster': [...ids, ...learners].map((one) => `${one}=${peerUrl(one)}`).join(','),
-      'initial-cluster-state': isFounder ? 'new' : 'existing', ...(this.#isForced && { 'force-new-cluster': true }),
+      'initial-cluster-state': isFounder ? 'new' : 'existing',
+      ...(this.#isForced && { 'force-new-cluster': true }),
     })
     folder.clearSockets(id)
     return path

@@ -4,7 +4,10 @@
  *
  * A member has to start again to take another pace. So it does only if that makes a difference, one member at a time.
  */
-export interface Pace { 'heartbeat-interval': number; 'election-timeout': number }
+export interface Pace {
+  'heartbeat-interval': number
+  'election-timeout': number
+}
 
 /** Others go on within two seconds, and a voter that is busy for some hundred milliseconds is not given up. */
 const SHORTEST_MS = 700
@@ -39,7 +42,9 @@ export class RoundTrips {
   }
 
   /** Seen for a minute. */
-  get isSure(): boolean { return this.#seenMs.length === KEPT }
+  get isSure(): boolean {
+    return this.#seenMs.length === KEPT
+  }
 }
 
 /** Whether a member with this pace is to start again now: it is the turn of voter `index` of `count`. */

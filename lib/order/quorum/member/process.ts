@@ -49,10 +49,14 @@ export class MemberProcess {
     this.#logTrimmer = new Alarm(parts.timers)
   }
 
-  get logPath(): string { return join(this.#p.dir, 'etcd.log') }
+  get logPath(): string {
+    return join(this.#p.dir, 'etcd.log')
+  }
 
   /** Undefined while it does not run. */
-  get pid(): number | undefined { return this.#child?.pid }
+  get pid(): number | undefined {
+    return this.#child?.pid
+  }
 
   /** From now on it runs, until `close`. */
   start(): void {
@@ -115,11 +119,15 @@ export class MemberProcess {
     // The makers of etcd test it on few processors, and have it refuse to start on others.
     if (process.arch === 'arm64') env.ETCD_UNSUPPORTED_ARCH = 'arm64'
     const child = spawn('/bin/sh', ['-c', WATCHED, program, '--config-file', SETTINGS_FILE], {
-      cwd: this.#p.dir, env, stdio: ['ignore', log, log, 'pipe'],
+      cwd: this.#p.dir,
+      env,
+      stdio: ['ignore', log, log, 'pipe'],
     })
     closeSync(log)
     const lifeline = child.stdio[3] as Writable
-    lifeline.on('error', () => { /* the shell has gone with the member */ })
+    lifeline.on('error', () => {
+      /* the shell has gone with the member */
+    })
     this.#child = child
     const how = new Promise<string>((resolve) => {
       child.once('error', (e) => resolve(e.message))

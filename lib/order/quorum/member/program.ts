@@ -10,24 +10,30 @@ const OLDEST = [3, 4]
 const ANSWER_MS = 10_000
 const HOW = 'install etcd 3.4 or later (the package etcd-server of Debian and Ubuntu), or name the program in DFS_ETCD'
 
-export interface EtcdProgram { path: string; version: string }
+export interface EtcdProgram {
+  path: string
+  version: string
+}
 
 /** From DFS_ETCD, or on the path. USAGE if there is none, or it is too old. */
 export async function findEtcd({ DFS_ETCD, PATH = '' }: NodeJS.ProcessEnv = process.env): Promise<EtcdProgram> {
-  const path = DFS_ETCD || PATH.split(delimiter).filter(Boolean).map((dir) => join(dir, 'etcd')).find(isProgram)
+  const path =
+    DFS_ETCD ||
+    PATH.split(delimiter)
+      .filter(Boolean)
+      .map((dir) => join(dir, 'etcd'))
+      .find(isProgram)
   if (path === undefined) throw fail('USAGE', `this device has no etcd to vote with; ${HOW}`)
-  if (!isAbsolute(path) || !isProgram(path)) throw fail(
-    'USAGE', `DFS_ETCD is not the absolute path of a program: ${path}; ${HOW}`
-  )
+  if (!isAbsolute(path) || !isProgram(path))
+    throw fail('USAGE', `DFS_ETCD is not the absolute path of a program: ${path}; ${HOW}`)
   const said = await promisify(execFile)(path, ['--version'], { timeout: ANSWER_MS }).catch((e: Error) => {
     throw fail('USAGE', `${path} does not run: ${e.message.trim()}; ${HOW}`, e)
   })
   const version = /etcd Version: ([\d.]+)/.exec(said.stdout)?.[1]
   if (version === undefined) throw fail('USAGE', `${path} is no etcd; ${HOW}`)
   const [major, minor] = version.split('.').map(Number)
-  if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) throw fail(
-    'USAGE', `${path} is etcd ${version}, which is too old; ${HOW}`
-  )
+  if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1]))
+    throw fail('USAGE', `${path} is etcd ${version}, which is too old; ${HOW}`)
   return { path, version }
 }
 

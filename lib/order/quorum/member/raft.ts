@@ -76,7 +76,13 @@ export class RaftQuorum implements StreamHost {
     const { rttMs, ...voters } = this.#folder.readVoters()
     this.#roundTrips = new RoundTrips(rttMs ?? 0)
     this.#view = { ...voters, leader: '' }
-    this.#own = new OwnMember({ id: this.#id, folder: this.#folder, timers: host.timers, warnings: host.warnings, onRemoved: () => this.#leave() })
+    this.#own = new OwnMember({
+      id: this.#id,
+      folder: this.#folder,
+      timers: host.timers,
+      warnings: host.warnings,
+      onRemoved: () => this.#leave(),
+    })
   }
 
   /** For a new drive, whose first voter this device is. USAGE without etcd. */
@@ -104,18 +110,29 @@ export class RaftQuorum implements StreamHost {
     this.#know({ ...voters, leader: this.#id })
   }
 
-  get warnings(): Warnings { return this.#p.warnings }
+  get warnings(): Warnings {
+    return this.#p.warnings
+  }
 
   /** As far as this device knows. */
-  get view(): QuorumView { return this.#view }
+  get view(): QuorumView {
+    return this.#view
+  }
 
   /** This device is, to itself. */
-  isConnected(id: string): boolean { return id === this.#id || this.#links.has(id) }
+  isConnected(id: string): boolean {
+    return id === this.#id || this.#links.has(id)
+  }
 
   /** Makes what brings calls to the quorum, and back. */
-  readonly sequencer = (parts: Omit<EtcdParts, 'address'>): EtcdSequencer => (this.#sequencer = new EtcdSequencer(
-    { ...parts, address: { endpoints: [], prefix: PREFIX }, reachable: () => this.#reachable(), explain: () => this.#explain(), onProbe: (ms) => this.#answered(ms) }
-  ))
+  readonly sequencer = (parts: Omit<EtcdParts, 'address'>): EtcdSequencer =>
+    (this.#sequencer = new EtcdSequencer({
+      ...parts,
+      address: { endpoints: [], prefix: PREFIX },
+      reachable: () => this.#reachable(),
+      explain: () => this.#explain(),
+      onProbe: (ms) => this.#answered(ms),
+    }))
 
   /** The store is open. A member that needs others begins with the network. */
   start(): void {
@@ -125,16 +142,26 @@ export class RaftQuorum implements StreamHost {
 
   /** Who votes is read anew. */
   look(): Promise<void> {
-    return (this.#looking ??= this.#look().finally(() => { this.#looking = null }))
+    return (this.#looking ??= this.#look().finally(() => {
+      this.#looking = null
+    }))
   }
 
   /** As DriveApi.setVoters. */
   async change(
-    wanted: readonly string[], nameOf: (id: string) => string, onProgress?: (text: string, done: number) => void
+    wanted: readonly string[],
+    nameOf: (id: string) => string,
+    onProgress?: (text: string, done: number) => void,
   ): Promise<void> {
     await changeVoters({
-      own: this.#id, wanted, nameOf, timers: this.#p.timers, isConnected: (id) => this.isConnected(id),
-      admin: (id) => this.#admin(id), request: (id, request) => this.#request(id, request), onProgress: onProgress ?? (() => {}),
+      own: this.#id,
+      wanted,
+      nameOf,
+      timers: this.#p.timers,
+      isConnected: (id) => this.isConnected(id),
+      admin: (id) => this.#admin(id),
+      request: (id, request) => this.#request(id, request),
+      onProgress: onProgress ?? (() => {}),
     })
     // A look that is under way may have begun before the change.
     await this.#looking
@@ -147,12 +174,13 @@ export class RaftQuorum implements StreamHost {
     const { ids } = this.#view
     const answers = await Promise.all(ids.map((id) => this.#request(id, { ask: 'able' }).catch(() => undefined)))
     const working = ids.filter((_, i) => isWorking(answers[i]))
-    if (working.length > ids.length / 2) throw fail(
-      'USAGE', 'a majority of the voters is connected, and can decide; dfs quorum DEVICE... chooses others'
-    )
+    if (working.length > ids.length / 2)
+      throw fail('USAGE', 'a majority of the voters is connected, and can decide; dfs quorum DEVICE... chooses others')
     const hasMember = ids.includes(this.#id) && this.#folder.hasData && !this.#own.failure
     // A storage device cannot run this command.
-    const better = hasMember ? undefined : working.map((id) => this.#links.get(id)).find((link) => link?.role === 'full')
+    const better = hasMember
+      ? undefined
+      : working.map((id) => this.#links.get(id)).find((link) => link?.role === 'full')
     if (better) throw fail('USAGE', `${better.name} still votes, and may have later changes; run the command there`)
     this.#isRebuilding = true
     this.#eraCluster = undefined
@@ -179,7 +207,10 @@ export class RaftQuorum implements StreamHost {
   forget(): void {
     if (this.#view.ids.length < 2 || !this.#folder.hasData) return
     this.#folder.dropData()
-    this.#p.warnings.set('voter', 'this store was put back to a backup, so this device does not vote any more; choose the voters again with dfs quorum')
+    this.#p.warnings.set(
+      'voter',
+      'this store was put back to a backup, so this device does not vote any more; choose the voters again with dfs quorum',
+    )
   }
 
   /** While the links are up: another member leads from now on, so that nobody waits for an election. */
@@ -206,7 +237,11 @@ export class RaftQuorum implements StreamHost {
     if (this.#slowAnswers < SLOW_ANSWERS || nowMs < this.#staysUntilMs) return
     this.#slowAnswers = 0
     this.#staysUntilMs = nowMs + STAYS_MS
-    void this.look().then(() => this.retire()).catch(() => { /* it goes on */ })
+    void this.look()
+      .then(() => this.retire())
+      .catch(() => {
+        /* it goes on */
+      })
   }
 
   // --- links to other devices -------------------------------------------------
@@ -307,7 +342,9 @@ export class RaftQuorum implements StreamHost {
     const linked = [...this.#links.values()].sort((a, b) => a.rttMs - b.rttMs)
     const voting = linked.filter((link) => ids.includes(link.id))
     return [
-      ...(this.#own.isOn && ids.includes(this.#id) ? [{ target: this.#target(this.#id), name: 'the member of this device', isOwn: true }] : []),
+      ...(this.#own.isOn && ids.includes(this.#id)
+        ? [{ target: this.#target(this.#id), name: 'the member of this device', isOwn: true }]
+        : []),
       ...(ids.length > 0 ? voting : linked).map(({ id, name }) => ({ target: this.#target(id), name })),
     ]
   }
@@ -321,11 +358,15 @@ export class RaftQuorum implements StreamHost {
     return `no majority of the devices that vote is connected; ${names.join(', ')} ${names.length === 1 ? 'is' : 'are'} missing`
   }
 
-  #target(id: string): string { return `unix:${this.#folder.clientSocket(id === this.#id ? undefined : id)}` }
+  #target(id: string): string {
+    return `unix:${this.#folder.clientSocket(id === this.#id ? undefined : id)}`
+  }
 
   #admin(id?: string): Promise<MemberAdmin> {
     const target = id === undefined ? this.#reachable()[0]?.target : this.#target(id)
-    return target === undefined ? Promise.reject(fail('EIO', 'no device that votes is connected')) : MemberAdmin.at(target)
+    return target === undefined
+      ? Promise.reject(fail('EIO', 'no device that votes is connected'))
+      : MemberAdmin.at(target)
   }
 
   async #look(): Promise<void> {
@@ -350,7 +391,11 @@ export class RaftQuorum implements StreamHost {
     if (!isSure || !pace || index < 0 || !ids.every((id) => this.isConnected(id))) return
     if (!isOutOfPace(pace, typicalMs, index, ids.length, this.#p.timers.nowMs())) return
     this.#writeVoters()
-    void this.retire().catch(() => { /* then the others elect one */ }).then(() => this.#own.restart())
+    void this.retire()
+      .catch(() => {
+        /* then the others elect one */
+      })
+      .then(() => this.#own.restart())
   }
 
   #writeVoters(): void {
