@@ -1,9 +1,14 @@
-/** GET /history: traffic, storage and round trips of the last hour and day, for plots. Kept in memory while HTTP is on. */
+/**
+ * GET /history: traffic, storage and round trips of the last hour and day, for plots. Kept in memory while HTTP is on.
+ */
 import type { FastifyInstance } from 'fastify'
 import { checkWhole } from './address.js'
 import type { Host } from './host.js'
 
-/** `in`, `out`: bytes since the sample before. `rttMs`: to the nearest device; null: none is connected. `usedBytes`: content here. */
+/**
+ * `in` and `out` are the bytes transferred since the previous sample. `rttMs` is the round trip to the nearest device,
+ * or null if none is connected. `usedBytes` is the content stored on this device.
+ */
 export interface Sample {
   timeMs: number
   in: number
@@ -15,10 +20,10 @@ export interface Sample {
 
 const EVERY_MS = 10_000
 const HOUR_SAMPLES = 360
-/** Of the hour, in one of the day. */
+/** The number of samples of the hour that are combined into one sample of the day. */
 const GATHERED = 30
 const DAY_SAMPLES = 288
-/** All chunks are counted for it: where that takes long it is done seldom. */
+/** Measuring storage counts all chunks, so it is done less often where it takes long. */
 const STORAGE_EVERY_MS = 60_000
 const STORAGE_REST_TIMES = 1000
 
@@ -66,7 +71,7 @@ export class Plots {
         const before = this.#moved.get(device)
         // A new connection counts from 0.
         const isSame = before !== undefined && bytesIn >= before.in && bytesOut >= before.out
-        // What went over before the first look was not just now.
+        // The first sample is only a baseline: its counters include earlier traffic.
         if (this.#count > 0) {
           sample.in += bytesIn - (isSame ? before.in : 0)
           sample.out += bytesOut - (isSame ? before.out : 0)
@@ -77,7 +82,7 @@ export class Plots {
       if (++this.#count % GATHERED === 0)
         this.#day = [...this.#day.slice(1 - DAY_SAMPLES), gathered(this.#hour.slice(-GATHERED))]
     } catch {
-      /* the drive is being replaced, or has stopped: there is nothing to tell */
+      /* the drive is being replaced or has stopped, so skip this sample */
     }
   }
 }

@@ -1,11 +1,11 @@
-/** Where the HTTP server is reached, by the address that it listens on. */
+/** Derives the URLs of the HTTP server from the address that it listens on. */
 import type { ServerSettings } from '../client/http-request.js'
 import { formatAddress, isLoopback, ownAddresses, parseAddress } from '../swarm/net/address.js'
 
 export interface Reach {
-  /** For this machine. */
+  /** The URL for this machine. */
   local: string
-  /** For others, the best first; none while it serves this one alone. */
+  /** The URLs for other machines, the best first. Empty if the server serves only this machine. */
   outer: string[]
 }
 

@@ -1,6 +1,7 @@
 /**
- * Connections that came to the port of the devices, and were passed on to the HTTP server (lib/swarm/net/http-relay.ts). Each begins
- * with a line that says whose it is. From then on its socket has the caller's addresses: guard.ts judges by them.
+ * Connections that arrived on the peer-to-peer port and were relayed to the HTTP server (lib/swarm/net/http-relay.ts).
+ * Each begins with a PROXY line that identifies the client. The socket then reports the client's addresses, which
+ * guard.ts uses to decide on access.
  */
 import { chmodSync, rmSync } from 'node:fs'
 import type { Server } from 'node:http'
@@ -8,17 +9,17 @@ import type { Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 
 const HEADER = /^PROXY TCP[46] (\S+) (\S+) (\d+) (\d+)\r\n/
-/** The longest that there is. */
+/** The maximum length of a PROXY line. */
 const MAX_HEADER_BYTES = 107
 
-/** `path`: of the Unix socket; one that a killed daemon left is replaced. Only the daemon's user can connect to it. */
+/** Listens on the Unix socket `path`, replacing one left by a killed daemon. Only the daemon's user can connect. */
 export async function listenRelayed(app: FastifyInstance, path: string): Promise<void> {
   const server: Server = app.server
   const serve = server.listeners('connection') as ((socket: Socket) => void)[]
   server.removeAllListeners('connection')
   const known = new WeakSet<Socket>()
   server.on('connection', (socket: Socket) => {
-    // Read again, without an offer that nobody takes up (control.ts).
+    // control.ts hands a connection back after it has declined an upgrade. Its PROXY line has been read already.
     if (known.has(socket)) return serve.forEach((listener) => listener.call(server, socket))
     socket.on('error', () => {})
     socket.once('data', (first: Buffer) => {
@@ -34,7 +35,7 @@ export async function listenRelayed(app: FastifyInstance, path: string): Promise
   chmodSync(path, 0o600)
 }
 
-/** False: the line is not there. */
+/** Sets the socket's addresses from the PROXY line. Returns false if the line is missing. */
 function nameCaller(socket: Socket, first: Buffer): boolean {
   const header = HEADER.exec(first.toString('latin1', 0, MAX_HEADER_BYTES))
   if (!header) return false

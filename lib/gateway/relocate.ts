@@ -1,6 +1,6 @@
 /**
- * Moves and copies within a drive. Symlinks count as they do for mv and cp, and the destination stays as it is unless
- * the whole operation succeeds.
+ * Moves and copies within a drive. Symlinks are treated as by mv and cp, and the destination stays unchanged unless the
+ * whole operation succeeds.
  */
 import { randomBytes } from 'node:crypto'
 import type { DriveApi, Path, Stats } from '../api.js'
@@ -94,7 +94,10 @@ async function copyFolderAlone(drive: DriveApi, from: Path, to: Path): Promise<v
   for (const name of await drive.listXattrs(from)) await drive.setXattr(to, name, await drive.getXattr(from, name))
 }
 
-/** A rename cannot replace a folder, nor a file by a folder. So the destination is put aside until it has succeeded. */
+/**
+ * A rename cannot replace a folder, or replace a file with a folder. In those cases the destination is moved aside
+ * until the rename has succeeded.
+ */
 async function replace(drive: DriveApi, from: Path, to: Buffer, { replacesAnything }: MoveOptions): Promise<void> {
   const there = replacesAnything ? await ifThere(drive.lstat(to)) : undefined
   if (!there || !(isFolder(there) || isFolder(await drive.lstat(from)))) return drive.rename(from, to)

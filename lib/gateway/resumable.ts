@@ -15,13 +15,14 @@ import { folderFor, nameIn, targetOptions, type Target } from './upload.js'
 const PATH = '/uploads'
 const DAY_MS = 86_400_000
 const SWEEP_MS = 60_000
-/** For what is under way when another connection takes the upload over. */
+/** Time for a running request to finish when another connection takes over the upload. */
 const TAKE_OVER_MS = 200
 
 export interface ResumableOptions {
   drive: () => DriveApi
   onFault(what: string, error: unknown): void
-  /** How long an upload may be silent. */ expiryMs?: number
+  /** An upload expires after being idle for this long. */
+  expiryMs?: number
 }
 
 export async function addResumable(
@@ -35,7 +36,7 @@ export async function addResumable(
     datastore: uploads,
     generateUrl: (_request, { id }) => `${app.site.base}${PATH}/${id}`,
     lockDrainTimeout: TAKE_OVER_MS,
-    // The guard decides which pages may ask.
+    // The guard decides which origins are allowed.
     allowedOrigins: () => false,
     namingFunction: (request) => ids.get(request.runtime!.node!.req as IncomingMessage)!,
     onUploadFinish: async (_request, { id }) => {
@@ -64,7 +65,7 @@ export async function addResumable(
   sweep.unref()
   app.addHook('onClose', async () => clearInterval(sweep))
 
-  // The package reads the body.
+  // The tus package reads the body itself.
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (_request, _payload, done) => done(null))
   const hand = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
@@ -72,7 +73,7 @@ export async function addResumable(
     try {
       await tus.handle(request.raw, reply.raw)
     } catch (error) {
-      // Fastify does not answer a request that was taken from it.
+      // Fastify does not answer a hijacked request.
       if (!reply.raw.destroyed) onFault('a resumable upload', error)
       reply.raw.destroy()
     }

@@ -1,7 +1,7 @@
 /**
- * A drive as a token for one folder may use it. `checkScope` looks first, and answers with why not; but a folder may be
- * swapped for a symlink between that look and the call. So each call is checked here once more, in the same go of the
- * event loop in which the drive finds what its paths mean: nobody can do anything in between.
+ * Confines a drive to the folder of a token. `checkScope` checks a request first and explains a refusal, but a folder
+ * could be swapped for a symlink between that check and the call. So each call is checked again here, in the same turn
+ * of the event loop in which the drive resolves its paths. Nothing can change in between.
  */
 import type { DriveApi, Path, PlaceCheck, Placing } from '../api.js'
 import { fieldsOf, forEachGiven, type Call } from '../calls/call.js'
@@ -16,7 +16,7 @@ const PATH_CALLS = new Map<string | symbol, Call>(
   Object.entries<Call>(DRIVE_CALLS).filter(([, call]) => fieldsOf(call).some(([, field]) => field.path)),
 )
 
-/** The drive itself for a token of the whole drive. `also`: a folder of the root that may be used, too. */
+/** Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too. */
 export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string): DriveApi {
   if (folder === '/') return drive
   if (!(drive instanceof PathApi)) throw new Error('invariant: a drive that is no PathApi cannot be scoped')
@@ -62,7 +62,7 @@ export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string
         check(path, true)
         return drive.mkdir(path, options)
       }
-      // One by one: the drive itself finds each when the one before is made.
+      // Create and check one level at a time. A recursive mkdir would resolve the later levels after the check.
       const names = split(path)
       for (let n = Math.max(1, split(folder).length); n <= names.length; n++) {
         const part = Buffer.concat(names.slice(0, n).flatMap((name) => [Buffer.from('/'), name]))
@@ -91,7 +91,7 @@ export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string
   })
 }
 
-/** EACCES unless a path lies in the folder, and leads through no symlink. */
+/** Throws EACCES unless the path is inside the folder and passes through no symlink. */
 function checkNow({ tree }: PathApi, folder: Path, path: Path, isItself: boolean): void {
   const names = split(path)
   const top = split(folder)

@@ -1,6 +1,6 @@
 /**
- * The HTTP server of a node: files, uploads, the calls of the command line, and metrics. Whoever starts it says which drive it serves;
- * guard.ts says who may ask. docs/http.md is its manual.
+ * The HTTP server of a node: files, uploads, the calls of the command line, and metrics. The caller supplies the drive,
+ * and guard.ts authenticates requests. The manual is docs/http.md.
  */
 import swagger from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'
@@ -36,7 +36,7 @@ declare module 'fastify' {
   interface FastifyRequest {
     scope: Grant
   }
-  /** `isPublic`: for everybody who may come here at all. `isLink`: for the visitors of a link. */
+  /** `isPublic`: the route needs no authentication. `isLink`: the route serves visitors of a share link. */
   interface FastifyContextConfig {
     isPublic?: boolean
     isLink?: boolean
@@ -44,17 +44,17 @@ declare module 'fastify' {
 }
 
 export interface HttpOptions extends ListenOptions {
-  /** A resumable upload that is silent for so long is given up (a day). */
+  /** A resumable upload expires after being idle for this long (default: one day). */
   uploadExpiryMs?: number
-  /** The devices have the port, and pass on what comes for it to this Unix socket (relayed.ts). */
+  /** Set if HTTP shares the peer-to-peer port: the Unix socket to which its connections are relayed (relayed.ts). */
   relayedTo?: string | undefined
 }
 
 const NOTHING: Scope = { mayWrite: false, folder: '/nothing' }
 
 /**
- * USAGE if the address or the certificate cannot be used. `reset`: the drive is being replaced, and who has
- * something open in it is cut off.
+ * Throws USAGE if the address or the certificate cannot be used. Call `reset` when the drive is being replaced: it
+ * disconnects the clients that have something open in it.
  */
 export async function serveHttp(options: HttpOptions): Promise<Listening & { reset(): void }> {
   const { address, tls, relayedTo } = options
@@ -94,7 +94,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       : await guard.judge(request.raw)
     if (!('scope' in verdict)) {
       if (verdict.status === 401) reply.header('www-authenticate', 'Bearer')
-      // Nobody reads a body that is not wanted.
+      // Close the connection instead of reading the body of a refused request.
       reply.header('connection', 'close')
       return reply.code(verdict.status).send({ code: 'REFUSED', message: verdict.message })
     }
@@ -138,7 +138,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     },
   })
   await app.register(async (files) => {
-    // Whatever its type says, a body is the file's.
+    // The body is the file's content, whatever its Content-Type is.
     files.removeAllContentTypeParsers()
     files.addContentTypeParser('*', (_request, payload, done) => done(null, payload))
     addFiles(files, drive)
@@ -177,14 +177,11 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     return reply.type(metrics.type).send(await metrics.text(await host.status()))
   })
   app.get('/control', { schema: { hide: true } }, async (_request, reply) =>
-    reply
-      .code(426)
-      .header('upgrade', 'dfs')
-      .send({
-        code: 'USAGE',
-        message:
-          'this address is for dfs --node, and wants the header Upgrade: dfs, which a proxy on the way has to pass on',
-      }),
+    reply.code(426).header('upgrade', 'dfs').send({
+      code: 'USAGE',
+      message:
+        'this address is for dfs --node, and wants the header Upgrade: dfs, which a proxy on the way has to pass on',
+    }),
   )
   app.get('/openapi.json', { schema: { hide: true } }, async () => app.swagger())
   app.get('/', { config: { isPublic: true }, schema: { hide: true } }, async (request, reply) =>

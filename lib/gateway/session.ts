@@ -1,4 +1,4 @@
-/** /session: how a browser logs in, so that the page may do what its user may. `dfs web` gives it what it needs for that, once. */
+/** /session logs a browser in, so that the page has its user's permissions. `dfs web` provides a one-time secret. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { fail } from '../errors.js'
 import type { AccessFile } from './access-file.js'
@@ -18,7 +18,7 @@ export interface SessionOptions {
   reach: () => Reach
 }
 
-/** Who guesses has 256 bits before him; this is for the disk, which the list of tokens is read from. */
+/** Bounds the input of a login. It is no defense against guessing, which the 256 bits of a secret rule out. */
 const MAX_SECRET_CHARS = 200
 
 export function addSession(app: FastifyInstance, { guard, tokens, access, site, host, reach }: SessionOptions): void {
@@ -106,7 +106,7 @@ function setCookie(
   reply.header('set-cookie', `${cookieName(request.headers.host)}=${value}; ${attributes}`)
 }
 
-/** For the list of tokens: a person is to know which one it is. */
+/** Names the browser, so that a user can recognize the session in the list of tokens. */
 function browserOf(agent = ''): string {
   const browser = /Edg|OPR|Firefox|Chrome|Safari/.exec(agent)?.[0] ?? 'browser'
   const system = /Android|iPhone|iPad|Windows|Mac OS|Linux/.exec(agent)?.[0]

@@ -1,4 +1,4 @@
-/** /shares makes, lists and ends links; /s/SECRET is what is behind one, for whoever has it. */
+/** /shares creates, lists and revokes links. /s/SECRET serves the shared file or folder to anyone who has the link. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { DriveApi, Stats } from '../api.js'
 import { fail, understood } from '../errors.js'
@@ -37,7 +37,7 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
     const path = absolute(pathFrom({ ...share }, 'path'))
     const [outer] = reach().outer
     const { createdMs, expiresMs, endedMs = null, password, secret, makers } = share
-    // With the address of somebody else's link, a token would keep its access after it has ended.
+    // A token sees only its own links' addresses. With another's, it could keep access after it has been revoked.
     const holder = holderOf(scope)
     const addresses = (holder === undefined || makers?.includes(holder)) && {
       address: `${site.base}/s/${secret}`,
@@ -125,11 +125,12 @@ interface Shared {
   top: Buffer
   path: Buffer
   stats: Stats
-  /** As far as the link goes. */ drive: DriveApi
+  /** The drive, confined to the shared path. */
+  drive: DriveApi
 }
 type Asked = FastifyRequest<{ Params: { secret: string } }>
 
-/** What is behind a link. Its paths begin at what is shared, and nothing above that is told. */
+/** The routes for visitors of a link. Paths are relative to the shared item, and nothing above it is revealed. */
 function addShared(app: FastifyInstance, { host, shares, watch, site, page }: ShareOptions): void {
   const config = { isPublic: true, isLink: true }
   const find = (request: Asked): Share => {
@@ -247,7 +248,9 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
   )
 }
 
-/** The message of an error for the visitor of a link. Errors of the drive name paths and devices, which are not shared. */
+/**
+ * The message of an error for the visitor of a link. Errors of the drive name paths and devices, which are not shared.
+ */
 export function linkMessage(error: unknown): string {
   const { code, message } = understood(error)!
   if (error instanceof LinkError) return message

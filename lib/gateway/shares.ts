@@ -1,4 +1,7 @@
-/** Links: anyone who has one may read a file or folder until it expires. The access file keeps their secrets, so that a link can be shown again. */
+/**
+ * Links: anyone who has one may read a file or folder until it expires. The access file keeps their secrets, so that a
+ * link can be shown again.
+ */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { promisify } from 'node:util'
 import { DfsError, fail } from '../errors.js'
@@ -12,17 +15,18 @@ export type { Share }
 export interface ShareOptions {
   expiresMs: number | null
   password?: string
-  /** The token with which it is made. */ maker?: TokenRecord | undefined
+  /** The token that creates the link. */
+  maker?: TokenRecord | undefined
 }
 
 const SECRET_BYTES = 16
 const ID_CHARS = 6
 const MAX_SHARES = 10_000
-/** A link that has ended stays in the list for so long, unless it expires earlier. */
+/** A link that has ended stays in the list for this long, unless it expires earlier. */
 const ENDED_MS = 30 * 86_400_000
 const MAX_PASSWORD_CHARS = 200
 const HASH_BYTES = 32
-/** Wrong passwords after which a link rests, and how long. */
+/** After this many wrong passwords, a link refuses further attempts for REST_MS. */
 const MAX_WRONG = 5
 const REST_MS = 30_000
 const hashOf = promisify<string, string, number, Buffer>(scrypt)
@@ -38,7 +42,7 @@ export class Shares {
     this.#access = access
   }
 
-  /** `path`: absolute. USAGE for a password that is none. */
+  /** `path` must be absolute. Throws USAGE if the password is empty or too long. */
   async create(path: Buffer, { expiresMs, password, maker }: ShareOptions): Promise<Share> {
     if (password !== undefined && (password === '' || password.length > MAX_PASSWORD_CHARS))
       throw fail('USAGE', `a password has 1 to ${MAX_PASSWORD_CHARS} characters`)
@@ -64,12 +68,12 @@ export class Shares {
     })
   }
 
-  /** Those that work or have ended lately, the newest last. */
+  /** The links that work or have ended recently, the newest last. */
   list(): Share[] {
     return this.#access.read().shares.filter(isListed)
   }
 
-  /** ENOENT unless the link works. */
+  /** Throws ENOENT unless the link works. */
   find(secret: string): Share {
     const given = Buffer.from(secret)
     const found = this.#access
@@ -80,7 +84,7 @@ export class Shares {
     return found
   }
 
-  /** By its id, or the whole secret. */
+  /** Revokes a link, given its id or its whole secret. */
   end(id: string): Share {
     return this.#access.update((records) => {
       const ended = records.shares.find((share) => isListed(share) && (idOf(share) === id || share.secret === id))
@@ -90,7 +94,10 @@ export class Shares {
     })
   }
 
-  /** What shows from then on that the password is known. EACCES if it is wrong; EBUSY for a while after some. */
+  /**
+   * Checks the password, and returns a proof for later requests. Throws EACCES if the password is wrong, and EBUSY for
+   * a while after several wrong ones.
+   */
   async unlock(share: Share, password: string): Promise<string> {
     const { password: hashed, secret } = share
     if (!hashed) return ''
@@ -98,7 +105,7 @@ export class Shares {
     const isFresh = before !== undefined && Date.now() - before.atMs < REST_MS
     if (isFresh && before.count >= MAX_WRONG)
       throw new LinkError('EBUSY', 'too many wrong passwords; try again in half a minute')
-    // Counted before it is known, so that many at once count, too.
+    // Count the attempt before checking it, so that concurrent attempts are limited too.
     this.#wrong.set(secret, { count: (isFresh ? before.count : 0) + 1, atMs: Date.now() })
     const hash = await hashOf(password.slice(0, MAX_PASSWORD_CHARS).normalize('NFC'), hashed.salt, HASH_BYTES)
     if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex')))
@@ -123,7 +130,7 @@ function isListed({ expiresMs, endedMs = Infinity }: Share): boolean {
   return Math.min(expiresMs ?? Infinity, endedMs + ENDED_MS) > Date.now()
 }
 
-/** Names a link in lists, without opening it. */
+/** Identifies a link in lists without granting access to it. */
 export function idOf({ secret }: Share): string {
   return createHmac('sha256', secret).update('id').digest('hex').slice(0, ID_CHARS)
 }

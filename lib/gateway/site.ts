@@ -15,7 +15,7 @@ export class Site {
   /** All names of the server, in lower case and without a port. */
   readonly names: ReadonlySet<string>
   readonly #isTls: boolean
-  /** The names that were given for other machines. */
+  /** The configured names by which other machines reach the server. */
   readonly #outerNames: ReadonlySet<string>
 
   /** `address` is HOST:PORT, where the server listens. */
@@ -33,7 +33,7 @@ export class Site {
     ])
   }
 
-  /** Whether a request may come from somebody else than the program that made the connection. */
+  /** Whether a request may have been forwarded for someone other than the program that made the connection. */
   mayBeProxied(headers: IncomingHttpHeaders): boolean {
     if (this.publicUrl || (this.#outerNames.size > 0 && this.#outerNames.has(nameIn(headers.host ?? '')))) return true
     for (const name in headers) if (FORWARDING.test(name)) return true
@@ -54,8 +54,9 @@ export class Site {
   }
 
   /**
-   * The target of a request without `base`. Proxies either pass the path on or remove `base` from it. The two cannot be
-   * told apart where the rest begins like `base`, unless the proxy says by X-Forwarded-Prefix what it has removed.
+   * The target of a request without `base`. Proxies either pass the path on or remove `base` from it. If the rest of
+   * the path also begins with `base`, the two cases differ only if the proxy names the removed part in
+   * X-Forwarded-Prefix.
    */
   targetOf(url: string, headers: IncomingHttpHeaders): string {
     return this.base !== '' && String(headers['x-forwarded-prefix']).replace(/\/+$/, '') === this.base
@@ -64,8 +65,8 @@ export class Site {
   }
 
   /**
-   * The target that a header such as Destination names, without `base`. Undefined if it is on another server. Proxies do not
-   * change such headers, and many drop the port from Host, so any name of this server will do.
+   * The target that a header such as Destination names, without `base`. Undefined if it is on another server. Proxies
+   * do not change such headers, and many drop the port from Host, so any name of this server is accepted.
    */
   targetIn(address: string, headers: IncomingHttpHeaders): string | undefined {
     const [, host, rest] = /^https?:\/\/([^/?#]*)(.*)$/is.exec(address) ?? [address, undefined, address]

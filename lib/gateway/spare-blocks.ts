@@ -1,24 +1,24 @@
 /**
- * Memory for what goes in and out, used again: fresh memory for each block costs page faults and the garbage collector's time, a third of the
- * rate.
+ * A pool of buffers for uploads and downloads. Allocating each block would cost a third of the throughput in page
+ * faults and garbage collection.
  */
 
 export const MAX_BLOCK_BYTES = 1 << 20
-/** Of blocks that wait for their next use. */
+/** Limits the total size of the unused blocks in the pool. */
 const MAX_SPARE_BYTES = 32 << 20
 
-/** By size. */
+/** Unused blocks, by size. */
 const spare = new Map<number, Buffer[]>()
 let spareBytes = 0
 
-/** `size`: one of a few. */
+/** Callers should use only a few distinct sizes. */
 export function takeBlock(size: number): Buffer {
   const block = spare.get(size)?.pop()
   if (block) spareBytes -= size
   return block ?? Buffer.allocUnsafeSlow(size)
 }
 
-/** A whole one, which nobody uses any more. */
+/** Returns a block to the pool. It must be a whole block that is no longer in use. */
 export function giveBlock(block: Buffer): void {
   if (spareBytes + block.length > MAX_SPARE_BYTES) return
   spareBytes += block.length

@@ -1,4 +1,4 @@
-/** The certificate of a server: one that dfs makes for this store, or files that the user names. */
+/** The TLS certificate of a server: one that dfs generates for this store, or files that the user names. */
 import { KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { isIP } from 'node:net'
@@ -10,7 +10,7 @@ import { fail } from '../errors.js'
 import { ownAddresses } from '../swarm/net/address.js'
 import type { AccessFile } from './access-file.js'
 
-/** In the store, for clients such as `curl --cacert`. */
+/** Written to the store, for clients such as `curl --cacert`. */
 export const CERTIFICATE_FILE = 'tls-cert.pem'
 const DAY_MS = 86_400_000
 /** Apple's systems refuse a certificate that is valid for more than 825 days. */
@@ -34,7 +34,7 @@ export class Certificate {
     this.#stamp = stamp
   }
 
-  /** `names` are those of the server. USAGE for files that cannot be used. */
+  /** `names` are the server's host names. Throws USAGE if the files cannot be used. */
   static async open(settings: TlsSettings, access: AccessFile, names: Iterable<string>): Promise<Certificate> {
     if (settings === 'own') return new Certificate(await ownCertificate(access, names))
     const stamp = stampOf(settings)
@@ -50,7 +50,10 @@ export class Certificate {
     return new X509Certificate(this.#pem.cert).fingerprint256
   }
 
-  /** Reads the files again if they have changed, and returns whether they have. USAGE, once for each change, if they cannot be used. */
+  /**
+   * Rereads the files if they have changed, and returns whether they have. Throws USAGE, once for each change, if they
+   * cannot be used.
+   */
   reload(): boolean {
     const stamp = this.#files && stampOf(this.#files)
     if (stamp === this.#stamp) return false
@@ -91,7 +94,9 @@ function readPem(files: Pem): Pem {
   }
 }
 
-/** The store keeps its certificate, because clients pin it. Only a new name or its expiry replaces it. */
+/**
+ * The store keeps its certificate, because clients pin it. It is replaced only for a new name, or before it expires.
+ */
 async function ownCertificate(access: AccessFile, given: Iterable<string>): Promise<Pem> {
   const names = [...given].map((name) => name.replace(/^\[|\]$/g, ''))
   const known = access.read().certificate
@@ -114,7 +119,7 @@ function namesIn(certificate: X509Certificate | undefined): string[] {
 }
 
 async function selfSigned(names: string[]): Promise<Pem> {
-  // Loaded only here, since they take a while. The second needs the first.
+  // Imported lazily, because they are slow to load. The second module needs the first.
   await import('reflect-metadata')
   const x509 = await import('@peculiar/x509')
   const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
@@ -130,7 +135,7 @@ async function selfSigned(names: string[]): Promise<Pem> {
     signingAlgorithm: ALGORITHM,
     keys,
     extensions: [
-      // It is no authority: a client that trusts it trusts this server alone.
+      // Not a certificate authority, so a client that trusts it trusts only this server.
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
       new x509.SubjectAlternativeNameExtension(alternatives),

@@ -1,8 +1,9 @@
 /**
- * Tokens for the HTTP servers: who may read or write what, and until when. The access file has their hashes.
+ * Tokens for the HTTP servers. A token grants read or write access to a folder until it expires. The access file stores
+ * their hashes.
  *
- * A token can make logins, sessions and links. These never allow more than it does, expire with it at the latest, and end
- * when it is revoked.
+ * A token can create logins, sessions and links. These never allow more than the token does, expire with it at the
+ * latest, and end when it is revoked.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { fail } from '../errors.js'
@@ -11,13 +12,13 @@ import type { AccessRecords, Origin, Scope, Token, TokenRecord } from './access-
 
 export type { Scope, Token }
 
-/** What a request may do, and by which token. A program of the daemon's own user has none. */
+/** The permissions of a request, and the token that grants them. A program of the daemon's own user has no token. */
 export interface Grant extends Scope {
   token?: TokenRecord
 }
 
 export type TokenOptions = Partial<Pick<Token, 'name' | 'mayWrite' | 'folder' | 'expiresMs' | 'kind' | 'isLocal'>> & {
-  /** The token with which this one is made. */
+  /** The token that creates this one. */
   maker?: TokenRecord | undefined
 }
 
@@ -32,15 +33,15 @@ const S3_ID_BYTES = 8
 const S3_SECRET_BYTES = 30
 const ID_CHARS = 8
 const MAX_TOKENS = 1000
-/** Logins and sessions that go back to one token, so that its owner cannot use up the limit above. */
+/** Limits the logins and sessions derived from one token, so that its owner cannot use up MAX_TOKENS. */
 const MAX_MADE = 100
 const MAX_NAME_CHARS = 100
-/** A browser is logged in for so long. */
+/** The lifetime of a browser session. */
 const SESSION_MS = 30 * 86_400_000
-/** So long what `dfs web` prints can be used. */
+/** The lifetime of the login link that `dfs web` prints. */
 export const LOGIN_MS = 10 * 60_000
 
-/** Returns the secret, which cannot be shown again. USAGE; EACCES if its maker has just been revoked. */
+/** Returns the secret, which cannot be shown again. Throws USAGE, or EACCES if `maker` has just been revoked. */
 export function createToken(access: AccessFile, options: TokenOptions): NewToken {
   return access.update((records) => add(records, options))
 }
@@ -49,7 +50,10 @@ export function listTokens(access: AccessFile): Token[] {
   return access.read().tokens.filter(isValid).map(publicPart)
 }
 
-/** By its id or its name. The logins, sessions and links that it has made end with it. ENOENT; USAGE if several have the name. */
+/**
+ * Revokes a token by its id or name, along with the logins, sessions and links that it has created. Throws ENOENT if
+ * there is no such token, and USAGE if several have the name.
+ */
 export function revokeToken(access: AccessFile, idOrName: string): Token {
   return access.update((records) => {
     const found = records.tokens.filter((t) => t.id === idOrName)
@@ -67,7 +71,10 @@ export function revokeToken(access: AccessFile, idOrName: string): Token {
   })
 }
 
-/** The origin of something that `maker` makes now. EACCES if that has been revoked since the request began. */
+/**
+ * The origin to record for a token or link that `maker` creates. Throws EACCES if `maker` has been revoked since the
+ * request began.
+ */
 export function originOf({ tokens }: AccessRecords, maker: TokenRecord | undefined): Origin {
   if (!maker) return {}
   if (!tokens.some(({ id }) => id === maker.id)) throw fail('EACCES', 'this token is not valid any more')
@@ -75,18 +82,21 @@ export function originOf({ tokens }: AccessRecords, maker: TokenRecord | undefin
   return { makers: [...(maker.makers ?? []), maker.id], ...(limitMs !== undefined && { limitMs }) }
 }
 
-/** The earlier of two ends; null is never. */
+/** The earlier of two expiry times. Null means never. */
 export function earlier(expiresMs: number | null, limitMs: number | null | undefined): number | null {
   return expiresMs === null ? (limitMs ?? null) : Math.min(expiresMs, limitMs ?? Infinity)
 }
 
-/** The id of the token of `dfs token create` that a grant goes back to. Undefined for the daemon's user and `dfs web`. */
+/**
+ * The id of the token from `dfs token create` that a grant derives from. Undefined for the daemon's user and for `dfs
+ * web`.
+ */
 export function holderOf({ token }: Grant): string | undefined {
   if (!token?.kind) return token?.id
   return token.limitMs === undefined ? undefined : token.makers![0]
 }
 
-/** The tokens of a store, as a server asks for them. */
+/** Looks up the tokens of a store for a server. */
 export class TokenBook {
   readonly #access: AccessFile
 
@@ -94,13 +104,13 @@ export class TokenBook {
     this.#access = access
   }
 
-  /** What a secret allows now; undefined: nothing. */
+  /** The valid token with this secret, or undefined. */
   find(secret: string): TokenRecord | undefined {
     const found = match(this.#access.read(), secret)
     return found?.kind === 'login' ? undefined : found
   }
 
-  /** What an S3 key allows now, and its secret; undefined: nothing. */
+  /** The valid token with this S3 access key and its secret key, or undefined. */
   findS3(accessKeyId: string): { token: Token; secretAccessKey: string } | undefined {
     const found = this.#access.read().tokens.find((token) => token.accessKeyId === accessKeyId)
     return found?.secretAccessKey !== undefined && isValid(found)
@@ -108,7 +118,7 @@ export class TokenBook {
       : undefined
   }
 
-  /** Begins a session with a token, or with the secret of a login, which works once. `isLocal`: the daemon's user asks. */
+  /** Starts a session from a token or a one-time login secret. `isLocal`: the request comes from the daemon's user. */
   logIn(secret: string, session: Pick<TokenOptions, 'name' | 'isLocal'>): NewToken | undefined {
     const matching = (records: AccessRecords): TokenRecord | undefined => {
       const found = match(records, secret)
@@ -163,7 +173,7 @@ function add(records: AccessRecords, options: TokenOptions): NewToken {
   if (!folder.startsWith('/'))
     throw fail('USAGE', `the folder of a token begins with /, as ${JSON.stringify(`/${folder}`)}`)
   const isS3 = kind === 's3'
-  // Some clients stumble over signs in the secret that have a meaning in addresses.
+  // Some clients mishandle secrets with characters that are special in URLs.
   const secret = isS3
     ? randomBytes(S3_SECRET_BYTES).toString('base64').replace(/[+/]/g, 'x')
     : PREFIX + randomBytes(SECRET_BYTES).toString('base64url')
@@ -187,7 +197,7 @@ function add(records: AccessRecords, options: TokenOptions): NewToken {
 function match({ tokens }: AccessRecords, secret: string): TokenRecord | undefined {
   const hash = Buffer.from(hashOf(secret), 'hex')
   let found: TokenRecord | undefined
-  // All of them, so that the time tells nothing.
+  // Compare with every token, so that the timing reveals nothing.
   for (const token of tokens) if (timingSafeEqual(hash, Buffer.from(token.hash, 'hex'))) found = token
   return found && found.kind !== 's3' && isValid(found) ? found : undefined
 }

@@ -12,12 +12,12 @@ import { writtenAt } from './locate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
 
-/** `a.jpg`, then `a (1).jpg`, and so on. */
+/** Limits the search for a free name: `a.jpg`, then `a (1).jpg`, and so on. */
 const MAX_TRIES = 10_000
 const MAX_FILES = 1000
 const MAX_NAME_BYTES = 255
 
-/** Where uploads go. */
+/** The destination of an upload. */
 export interface Target {
   to?: string
   replace?: boolean
@@ -97,7 +97,10 @@ export async function folderFor(drive: DriveApi, { originalUrl, scope }: Fastify
   return folder
 }
 
-/** Under the name, or a free one like it; where the same content has one of these, that stays, and is the answer. */
+/**
+ * Names the file `wanted`, or a numbered variant if that is taken, and returns its path. If one of these names already
+ * has the same content, that file is kept and its path is returned.
+ */
 export async function placeFreely(
   drive: DriveApi,
   temporary: string | Buffer,
@@ -127,7 +130,7 @@ export async function placeFreely(
   throw fail('EEXIST', `${wanted.toString()} and ${MAX_TRIES} names like it are taken`)
 }
 
-/** What a browser or curl calls the file: without folders, and a name that a file can have. */
+/** The file name that a browser or curl sent, without its folders. Throws EINVAL unless it is a valid name. */
 export function nameIn(filename: string | undefined): Buffer {
   const name = Buffer.from((filename ?? '').replace(/^.*[/\\]/s, ''))
   const text = name.toString()

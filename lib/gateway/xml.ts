@@ -1,17 +1,17 @@
-/** XML that clients send, within bounds, and text as XML has it. Neither DTDs nor entities of a client's own are read. */
+/** Parses XML from clients within limits, and escapes text for XML. DTDs and custom entities are not supported. */
 import sax from 'sax'
 import type { Readable } from 'node:stream'
 import { fail } from '../errors.js'
 
 export interface Element {
-  /** Without its prefix. */
+  /** The local name, without a prefix. */
   name: string
   /** Its namespace; '' for none. */
   space: string
   children: Element[]
-  /** All that it holds, without the markup. */
+  /** The text of the element and its descendants, without markup. */
   text: string
-  /** All of it, as XML that stands by itself. */
+  /** The whole element, as self-contained XML. */
   outer: string
 }
 
@@ -31,7 +31,7 @@ const XMLNS_SPACE = 'http://www.w3.org/2000/xmlns/'
 /** sax checks the characters of a name, but not where its colons are, or how the part after one begins. */
 const QUALIFIED_NAME = /^(?:[^:]+:)?[^\u0300-\u036f:\d.\u00b7\u203f\u2040-][^:]*$/u
 
-/** A whole body, which is then XML or nothing. E2BIG past the limit. */
+/** Reads a whole body, which is expected to be XML or empty. Throws E2BIG if it exceeds the limit. */
 export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitBytes = MAX_XML_BYTES): Promise<Buffer> {
   const parts: Buffer[] = []
   let bytes = 0
@@ -43,7 +43,7 @@ export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitByte
   return Buffer.concat(parts)
 }
 
-/** The root; undefined for an empty body. EINVAL if it is no XML, has a DTD, or exceeds a limit. */
+/** Returns the root, or undefined for an empty body. Throws EINVAL for invalid XML, a DTD, or an exceeded limit. */
 export function parseXml(body: Buffer): Element | undefined {
   const text = decode(body)
   if (text.trim() === '') return undefined
@@ -95,7 +95,7 @@ export function parseXml(body: Buffer): Element | undefined {
   return root
 }
 
-/** Each tag names its own namespace, so that what is kept of a document stands by itself. */
+/** Each tag declares its own namespace, so that any stored fragment of a document is self-contained. */
 function startTag(tag: sax.QualifiedTag, quoteSpace: (uri: string) => string): string {
   checkName(tag)
   if (tag.uri === XML_SPACE || tag.uri === XMLNS_SPACE) throw invalid(`the namespace of ${tag.name} is reserved`)
@@ -137,7 +137,7 @@ function escapeAttribute(text: string): string {
   return escapeXml(text).replace(/[\t\n]/g, (char) => `&#${char.charCodeAt(0)};`)
 }
 
-/** What XML cannot hold becomes U+FFFD. */
+/** Characters that XML cannot represent become U+FFFD. */
 export function escapeXml(text: string): string {
   if (!/[^\x20\x21\x23-\x25\x27-\x3b\x3d\x3f-\x7e]/.test(text)) return text
   // eslint-disable-next-line no-control-regex

@@ -7,7 +7,7 @@ import { fail } from '../errors.js'
 import { Crc } from './s3/crc.js'
 
 export interface ZipEntry {
-  /** The path in the archive. That of a folder ends with a slash. */
+  /** The path in the archive. A folder's path ends with a slash. */
   name: string
   /** As st_mode, with the type. */
   mode: number
@@ -199,7 +199,7 @@ function crc32(): { update(data: Buffer): void; value(): number } {
     return { update: (data) => own.update(data), value: () => own.digest().readUInt32BE() }
   }
   let value = 0
-  // zlib takes the null pointer of an empty buffer for a request to start again.
+  // zlib resets the CRC when it gets the null pointer of an empty buffer.
   return {
     update: (data) => {
       if (data.length > 0) value = zlib.crc32(data, value)

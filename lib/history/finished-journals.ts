@@ -1,12 +1,16 @@
 /**
- * Finds the database journals that a batch of changes has finished. A version of the database that was written while its
- * journal was in use may be half a transaction, so it must not be shown as a former version once the journal is gone.
+ * Finds the database journals that a batch of changes has finished. A version of the database that was written while
+ * its journal was in use may be half a transaction, so it must not be shown as a former version once the journal is
+ * gone.
  */
 import type { ChangeSet } from '../tree/changes.js'
 import { JOURNALS, splitSuffix } from '../tree/companions.js'
 import type { Tree } from '../tree/tree.js'
 
-/** `main` is the file that has the database's name now. `since` is the op that created the journal, or 0 if it is unknown. */
+/**
+ * `main` is the file that has the database's name now. `since` is the op that created the journal, or 0 if it is
+ * unknown.
+ */
 export interface FinishedJournal {
   main: number
   since: number

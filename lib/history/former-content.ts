@@ -1,16 +1,16 @@
 /**
- * Keeps a file readable that another device has changed or replaced, until the new version is complete here.
+ * Keeps a file readable after another device has changed or replaced it, until the new version is complete here.
  *
  *   tracked   the file was changed, or another file has its path, and some of the new content is elsewhere
  *   kept      the former version is held by a stand-in: a local inode without a name that refers to the same chunks
- *   shown     no connected device delivers the new content, so the name stands for the stand-in
+ *   shown     no connected device delivers the new content, so the name resolves to the stand-in
  *
- * When the new version is complete, the name stands for it again and the stand-in is removed. A program that changes
- * a shown stand-in has not seen the new version: the stand-in then becomes the file of that name, and the new version
+ * When the new version is complete, the name resolves to it again and the stand-in is removed. A program that changes a
+ * shown stand-in has not seen the new version: the stand-in then becomes the file of that name, and the new version
  * becomes a conflict copy.
  *
- * A device with a cache or a share treats the stand-in as pinned, and also the new version if that fits, so that it
- * is fetched. A stand-in whose new version is not being fetched is given up when the cache needs room.
+ * A device with a cache or a share treats the stand-in as pinned. It also pins the new version if that fits, so that it
+ * is fetched. A stand-in whose new version is not being fetched is dropped when the cache needs room.
  *
  * Invariant: a stand-in is complete here, and is in the table `former` until it is removed or becomes a file.
  *
@@ -41,12 +41,12 @@ import { createStandIn, fixedAt, hasNewContent, hasOnlyGrown, isJournaled, names
 import { EMPTIED_MS, SOON_MS, TrackedFile } from './tracked-file.js'
 import { unsettledChanges } from './unsettled-changes.js'
 
-/** It is looked this often what has come, and who is there, while there is any such file. */
+/** Intervals between checks for arrived content and connected devices, while any file is tracked. */
 const PACE = { busyMs: 500, idleMs: 5000, restMs: 1000 }
-/** Of the loop, each time; and before entries become final. */
+/** How long one check may block the event loop: normally, and before entries become final. */
 const SLICE_MS = 8
 const FINAL_MS = 50
-/** Stand-ins that are remembered after their end, because a kernel may still know them by their names. */
+/** Removed stand-ins are remembered, because the kernel may still have their names cached. */
 const MAX_ENDED = 16_384
 
 export interface FormerContentHost {
@@ -67,9 +67,9 @@ export interface FormerContentHost {
 export class FormerContent implements ReplacedFiles {
   readonly #p: FormerContentHost
   readonly #tracked = new Map<number, TrackedFile>()
-  /** Tracked files that were changed since they were last looked at. */
+  /** Tracked files that have changed since they were last checked. */
   readonly #changed = new Set<number>()
-  /** Stand-ins, by the file whose name they have now, and the other way round. */
+  /** `#shown` maps a file to its shown stand-in. `#fileOf` maps every stand-in to its file. */
   readonly #shown = new Map<number, number>()
   readonly #fileOf = new Map<number, number>()
   readonly #ended = new RecentMap<number, true>(MAX_ENDED)
@@ -89,7 +89,7 @@ export class FormerContent implements ReplacedFiles {
     })
   }
 
-  /** Goes on with the former versions that the last session has kept. */
+  /** Resumes tracking the former versions that the last session kept. */
   start(): void {
     const {
       db,
@@ -111,7 +111,7 @@ export class FormerContent implements ReplacedFiles {
     if (chunks.lackedCount > 0) this.#recover()
   }
 
-  /** The inode that a name stands for which the tree gives to `ino`. */
+  /** The inode to show for a name that the tree maps to `ino`: its shown stand-in, or `ino` itself. */
   shownFor(ino: number): number {
     return this.#shown.size === 0 ? ino : (this.#shown.get(ino) ?? ino)
   }
@@ -139,9 +139,9 @@ export class FormerContent implements ReplacedFiles {
     return content
   }
 
-  // --- what others change ---------------------------------------------------
+  // --- changes by other devices ---------------------------------------------
 
-  /** Ops of others were applied. */
+  /** Called after ops of other devices have been applied. */
   received(changes: ChangeSet): void {
     const {
       cache,
@@ -151,7 +151,7 @@ export class FormerContent implements ReplacedFiles {
     cache.pins.changed()
     if (cache.roomBytes === 0) return
     for (const [ino, old] of changes.inodes) {
-      // A stand-in that an older dfs made has a number from the counter, which a lost tail may have used.
+      // Older versions of dfs numbered stand-ins from the inode counter. A lost log tail may have used that number.
       if (this.#fileOf.has(ino)) this.#untrack(this.#fileOf.get(ino)!)
       const file = old && (old.mode & S_IFMT) === S_IFREG ? tree.get(ino) : undefined
       if (!old || file?.ino !== ino) continue
@@ -162,7 +162,7 @@ export class FormerContent implements ReplacedFiles {
       if (known) this.#changedAgain(file, known, hasGrown ? undefined : old)
       else if (old.size === 0 || file.version === old.version || !changes.ranges.has(ino)) continue
       else if (!hasGrown) this.#track(ino, { kind: 'version', ...former, version: old.version }, file.version)
-      // A file that is still arriving is not worth tracking, and its end tells.
+      // Do not track a file whose former content is still arriving. Checking its last byte is enough to tell.
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
     this.#replaced(this.#names.find(changes, timers.nowMs()))
@@ -182,7 +182,7 @@ export class FormerContent implements ReplacedFiles {
     t.version = file.version
     t.fetch = 'unknown'
     this.#changed.add(file.ino)
-    // Its writer is active again, or another device passes the changes on.
+    // The file's writer is active again, or another device is relaying its changes.
     this.#show(file, t, false)
     if (!edited) return
     t.isEdited = true
@@ -221,7 +221,7 @@ export class FormerContent implements ReplacedFiles {
     return t
   }
 
-  /** Tracks what a session that was killed had received and had not made a stand-in for. */
+  /** Tracks the changes that a killed session had received but had not yet created stand-ins for. */
   #recover(): void {
     const { tree } = this.#p.replica
     this.received(unsettledChanges(this.#p.replica, this.#tracked))
@@ -244,7 +244,7 @@ export class FormerContent implements ReplacedFiles {
     return true
   }
 
-  // --- looking --------------------------------------------------------------
+  // --- periodic checks ------------------------------------------------------
 
   recheck(): void {
     if (this.#shown.size === 0) return
@@ -263,7 +263,7 @@ export class FormerContent implements ReplacedFiles {
     const peers = new Set(network?.peers().map((peer) => peer.device))
     const isOver = this.#slice(SLICE_MS)
     const toPin: Inode[] = []
-    // Those that there is no time for are the first ones next time.
+    // Files that do not fit into this time slice come first in the next one.
     for (const ino of this.#due()) {
       if (isOver()) break
       const t = this.#tracked.get(ino)!
@@ -316,7 +316,7 @@ export class FormerContent implements ReplacedFiles {
     return () => timers.nowMs() > endMs
   }
 
-  /** Adds to `toPin` what a cache has to keep or fetch from now on. */
+  /** Updates the state of one tracked file. Adds to `toPin` the inodes that a cache must now keep or fetch. */
   #consider(ino: number, t: TrackedFile, peers: ReadonlySet<string>, toPin: Inode[]): void {
     const {
       cache,
@@ -328,7 +328,7 @@ export class FormerContent implements ReplacedFiles {
     if (!inode || inode.version !== t.version || cache.roomBytes === 0) return this.#end(ino)
     const nowMs = timers.nowMs()
     if (inode.nlink === 0 || (inode.nlink > 1 && t.isSuccessor)) {
-      // Another file may be about to take its name, or its temporary name may be about to go.
+      // Another file may be about to take its name, or its temporary name may be about to be removed.
       if (nowMs - t.changedMs >= EMPTIED_MS) this.#end(ino)
       else this.#show(inode, t, false)
       return
@@ -356,7 +356,7 @@ export class FormerContent implements ReplacedFiles {
     )
   }
 
-  /** Has the new version fetched if it is pinned, or if it fits into the cache beside the others that are fetched. */
+  /** Arranges to fetch the new version if it is pinned, or fits into the cache with the others being fetched. */
   #fetch(file: Inode, t: TrackedFile, toPin: Inode[]): void {
     const {
       cache,
@@ -396,7 +396,7 @@ export class FormerContent implements ReplacedFiles {
 
   // --- stand-ins ------------------------------------------------------------
 
-  /** Makes the stand-in. False: the former version is unknown, incomplete or too large, and tracking ends. */
+  /** Creates the stand-in. If the former version is unknown, incomplete or too large, untracks and returns false. */
   #keep(inode: Inode, t: TrackedFile): boolean {
     const standIn = createStandIn(this.#p.replica, inode, t.source)
     if (!standIn) {
@@ -416,7 +416,7 @@ export class FormerContent implements ReplacedFiles {
     this.#p.replica.journal.touched()
   }
 
-  /** Makes the name stand for the stand-in, or for the file itself. */
+  /** Makes the name resolve to the stand-in, or to the file itself. */
   #show(file: Inode, t: TrackedFile, isShown: boolean): void {
     if (this.#shown.has(file.ino) === isShown) return
     const {
@@ -426,7 +426,7 @@ export class FormerContent implements ReplacedFiles {
     const wasFormer = !isShown && t.handles === 'former'
     if (isShown) {
       this.#shown.set(file.ino, t.standIn)
-      // A program that has read some of the new version must not go on in the former one.
+      // A program that has read part of the new version must not continue reading the former one.
       if (t.handles === 'reading' && hasNewContent(tree, file, t.standIn)) t.handles = 'none'
       if (t.handles !== 'none') t.handles = 'former'
     } else this.#shown.delete(file.ino)
@@ -438,7 +438,7 @@ export class FormerContent implements ReplacedFiles {
     posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, 0, 0, isShorter))
   }
 
-  /** Stops tracking a file. Its stand-in, if it has one, is the caller's from now on. */
+  /** Stops tracking a file. The caller takes ownership of its stand-in, if it has one. */
   #untrack(ino: number): void {
     const {
       cache,
@@ -500,7 +500,7 @@ export class FormerContent implements ReplacedFiles {
     }
   }
 
-  /** Like any eviction, this needs another device to read the file from. */
+  /** Drops a stand-in. Like any eviction, this needs another device to read the file from. */
   #giveUp(ino: number): void {
     if (!this.#shown.has(ino) && (this.#p.connection.network?.peers().length ?? 0) > 0) this.#end(ino)
   }
@@ -509,7 +509,7 @@ export class FormerContent implements ReplacedFiles {
     return [...inos].flatMap((ino) => this.#p.replica.tree.get(ino) ?? [])
   }
 
-  // --- changes here ---------------------------------------------------------
+  // --- local changes --------------------------------------------------------
 
   /**
    * A program opens `ino` to append to it. If it is a shown stand-in and the file has only grown since, the name goes
@@ -540,8 +540,8 @@ export class FormerContent implements ReplacedFiles {
   }
 
   /**
-   * `ino` is about to be changed here. If it is a stand-in it becomes the file of its name, and what replaced it stands
-   * beside it. EROFS, ENOSPC; EBUSY: not at this moment.
+   * Called before `ino` is changed on this device. If it is a stand-in, it becomes the file of its name, and the new
+   * version becomes a conflict copy. Throws EROFS, ENOSPC, or EBUSY if that is not possible at the moment.
    */
   adopt(ino: number): void {
     if (this.#isOutdated(ino)) throw fail('EBUSY', 'a newer version of the file has just arrived; open it again')
@@ -568,7 +568,7 @@ export class FormerContent implements ReplacedFiles {
     const renamed = (from: Buffer, to: Buffer) => {
       check(posix.rename(dir.ino, from, dir.ino, to, 0))
     }
-    // Without its entry it is an ordinary file to the calls below.
+    // Without this entry, the calls below treat the stand-in as an ordinary file.
     this.#fileOf.delete(ino)
     try {
       renamed(name, aside)
@@ -604,7 +604,7 @@ export class FormerContent implements ReplacedFiles {
   }
 }
 
-/** Throws what posix gives for an error; what is left to do is done later. */
+/** Throws if a posix call returned an error code. Any remaining work of the call is done later. */
 function check(outcome: unknown): void {
   if (typeof outcome === 'string' && outcome !== '')
     throw fail(outcome as DfsErrorCode, 'what replaced the file cannot be put beside it')

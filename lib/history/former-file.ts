@@ -1,4 +1,4 @@
-/** A file as it was at some time, for reading. Its chunks are kept as long as the drive's retention. */
+/** A read-only handle for a past version of a file. Its chunks are kept for the drive's retention period. */
 import type { FileHandle, Stats } from '../api.js'
 import { toMs } from '../clock.js'
 import { fail } from '../errors.js'

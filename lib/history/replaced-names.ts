@@ -9,7 +9,7 @@ import { RecentMap } from '../util/recent-map.js'
 const REMEMBER_MS = 60_000
 /** Vacated names and replaced directories that are remembered. */
 const MAX_REMEMBERED = 16_384
-/** Entries of replaced directories that are compared for one batch of changes, which holds the event loop. */
+/** The most entries of replaced directories to compare for one batch of changes, since this blocks the event loop. */
 const MAX_COMPARED = 16_384
 
 interface Remembered {
@@ -19,11 +19,11 @@ interface Remembered {
 
 export class ReplacedNames {
   readonly #tree: Tree
-  /** What a name stood for last, by `placeOf`. */
+  /** The inode that each vacated name last referred to, keyed by `placeOf`. */
   readonly #vacated = new RecentMap<string, Remembered>(MAX_REMEMBERED)
-  /** The directory that was at a directory's path before it. */
+  /** For each directory, the directory that previously had its path. */
   readonly #formerDirs = new RecentMap<number, Remembered>(MAX_REMEMBERED)
-  /** Nothing that is remembered counts after this time. */
+  /** All remembered entries have expired by this time. */
   #untilMs = 0
 
   constructor(tree: Tree) {
@@ -60,7 +60,7 @@ export class ReplacedNames {
     const tree = this.#tree
     const files = new Map<number, number>()
     let compared = 0
-    // Grows while it is iterated.
+    // The loop appends to `candidates` while it iterates.
     for (const [nowIno, beforeIno] of candidates) {
       const now = tree.get(nowIno)
       const before = beforeIno === 0 ? undefined : tree.get(beforeIno)
@@ -77,7 +77,7 @@ export class ReplacedNames {
     return files
   }
 
-  /** What `name` stands for in `dir`, or stood for a moment ago; 0 for nothing. */
+  /** The inode that `name` in `dir` refers to, or referred to recently; 0 if there is none. */
   #childOf(dir: number, name: Buffer, nowMs: number): number {
     const key = this.#tree.keyOf(dir, name)
     return key ? this.#tree.rows.dentry(dir, key) || recall(this.#vacated, placeOf(dir, key), nowMs) : 0

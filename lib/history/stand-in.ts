@@ -22,7 +22,7 @@ export type Source =
   | { kind: 'inode'; ino: number; size: number }
   /** The first `size` bytes of a file that has only grown since. */
   | { kind: 'prefix'; ino: number; size: number; mtime: Time }
-  /** The first `size` bytes of an earlier version, which undo records have until the change is final. */
+  /** The first `size` bytes of an earlier version, which undo records hold until the change is final. */
   | { kind: 'version'; ino: number; size: number; mtime: Time; version: number }
 
 /** A source that stays valid when its file, which is at `version`, is changed in any way. */
@@ -75,7 +75,7 @@ export function isJournaled(tree: Tree, file: Inode): boolean {
   )
 }
 
-/** Whether any content is here that the former version does not have at the same offset. */
+/** Whether this device has any content of `file` that the former version does not have at the same offset. */
 export function hasNewContent({ rows }: Tree, file: Inode, standIn: number): boolean {
   const former = new Set(rows.allExtents(standIn).map(placeOf))
   const extents = rows.extents(file.ino, 0, Infinity, 2 * MAX_EXTENTS)

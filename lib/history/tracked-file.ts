@@ -21,13 +21,13 @@ export class TrackedFile {
   readonly sinceMs: number
   /** When others last changed the file. */
   changedMs: number
-  /** The same, or when some of the new content last arrived. */
+  /** When others last changed the file, or some of the new content last arrived. */
   movedMs: number
   /** The new content is on this device up to this offset. */
   #hereTo = 0
-  /** It is empty, and its writer has gone. */
+  /** The file is empty, and its writer has disconnected. */
   isCutShort = false
-  /** Since it was replaced, others have changed it in another way than at its end. */
+  /** Since the file was replaced, others have changed it other than by appending. */
   isEdited = false
   /** It has taken over another file's path, so the former version belongs to that name alone. */
   isSuccessor = false
@@ -36,7 +36,7 @@ export class TrackedFile {
   standIn = 0
   /** With a cache or a share: whether the new version is fetched. 'unknown' after each change. */
   fetch: 'unknown' | 'yes' | 'no' = 'unknown'
-  /** What the new version takes of the cache's room while it is fetched. */
+  /** The cache space reserved for the new version while it is being fetched. */
   reservedBytes = 0
   /**
    * Handles that were open when the file was changed in place. 'idle' and 'reading' tell whether they have read since.

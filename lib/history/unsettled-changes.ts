@@ -5,7 +5,7 @@ import { Inode } from '../tree/inode.js'
 /** Limits the time that this takes when a drive is opened. */
 const MAX_IMAGES = 100_000
 
-/** Rebuilds what the entries that are not final have changed, from their undo records. Omits the `known` inodes. */
+/** Rebuilds the changes of the entries that are not final yet, from their undo records. Omits the `known` inodes. */
 export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<number, unknown>): ChangeSet {
   const changes = new ChangeSet()
   for (let i = 0, images = 0; images < MAX_IMAGES; i++) {
@@ -24,7 +24,7 @@ export function unsettledChanges({ engine, tree }: Replica, known: ReadonlyMap<n
   return changes
 }
 
-/** What watchers can see of an inode, from its row in an undo record (rowOf in tree/inode-cache.ts). */
+/** Rebuilds the inode fields that watchers can see from a row in an undo record (rowOf in tree/inode-cache.ts). */
 function inodeOf(ino: number, row: number[]): Inode {
   const [, mode, nlink, uid, gid, , size, , version, , , mtime, mtimeNs, ctime, ctimeNs] = row
   return Object.assign(new Inode(ino), { mode, nlink, uid, gid, size, version, mtime, mtimeNs, ctime, ctimeNs })

@@ -13,7 +13,7 @@ export interface DivergedDatabase {
   /** The directory in the former tree, and the name of the main file. */
   parent: number
   stem: Buffer
-  /** In the former tree and in the current one. `was` has a main file. */
+  /** The database's files in the former tree and in the current one. `was` includes a main file. */
   was: Members
   now: Members
 }
@@ -22,7 +22,7 @@ export interface DivergedParts {
   /** The former tree, and the current one. */
   old: Tree
   now: Tree
-  /** A directory of the former tree as the others have it. */
+  /** Maps a directory of the former tree to the current tree. */
   directoryNow(ino: number): Inode | undefined
   /** Whether a file of the former tree has content that the others have not seen. */
   isChangedHere(was: Inode): boolean
@@ -33,7 +33,7 @@ export interface DivergedParts {
   isEqual(was: Inode, now: Inode): boolean
 }
 
-/** `names`: those of the files that this device has changed, in the former tree. */
+/** `names` are the names, in the former tree, of the files that this device has changed. */
 export function divergedDatabases(
   parts: DivergedParts,
   names: Iterable<{ parent: number; name: Buffer }>,

@@ -17,7 +17,7 @@ import { S_IFMT, type Inode } from '../tree/inode.js'
 import { Rows } from '../tree/rows.js'
 import { Tree, type TreeSealer } from '../tree/tree.js'
 
-/** A log that other devices have with another history. After entry `seq`, its numbers mean something else there. */
+/** A log whose history differs on other devices. After entry `seq`, its numbers mean something else there. */
 interface Split {
   seq: number
   firstOp: number
@@ -70,7 +70,8 @@ export class FormerIndex {
   #compare(inc: number): void {
     const known = this.#replica.log.find(this.log.incarnationId(inc))
     let seq = known < 0 ? undefined : lastCommon({ log: this.log, inc }, { log: this.#replica.log, inc: known })
-    // The others have dropped the entries to compare. Use a fork found earlier, or what they had of our own log.
+    // The others have dropped the entries needed to compare. Use a fork found earlier, or the last entry of our own log
+    // that they were known to have.
     const parted = seq === undefined && known >= 0 ? this.#forks.partedAt(this.log.incarnationId(inc)) : undefined
     if (parted !== undefined) seq = Math.max(this.log.head(inc).first, parted) - 1
     else if (seq === undefined && known >= 0 && this.isOwn(inc)) {

@@ -1,6 +1,6 @@
 /**
- * A device keeps its journals beside the version of the database that they were written for (lib/vfs/views/). This carries
- * that duty across a resync, and makes up for conflicts that happened while the device was away.
+ * A device keeps its journals beside the version of the database that they were written for (lib/vfs/views/). This
+ * module maintains that across a resync, and handles the conflicts that happened while the device was away.
  */
 import type { Op } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
@@ -13,7 +13,7 @@ import { GuardedTable } from '../vfs/views/guarded-table.js'
 export interface GuardedParts {
   old: { db: Database; tree: Tree }
   replica: Replica
-  /** The file that stands for one of the former tree. */
+  /** Maps a file of the former tree to the current tree. */
   now(was: Inode): Inode | undefined
   /** Whether the two have the same version. */
   isUnchanged(was: Inode, now: Inode): boolean

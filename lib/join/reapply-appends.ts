@@ -1,6 +1,6 @@
 /**
- * Reapplies appends. A device that downloads the metadata of others (lib/join/resync.ts) appends once more what only its former index had, so that
- * the lines of all devices end in one file.
+ * Reapplies appends after a resync (lib/join/resync.ts). The device repeats the appends that only its former index had,
+ * so that the lines of all devices end up in one file.
  */
 import type { LocalChunk } from '../log/ops.js'
 import { INO_HIGH, type ContentOp } from '../log/ops.js'
@@ -20,19 +20,22 @@ export interface ReapplyParts {
   now: Tree
   /** Id of an incarnation by its index in the former log. */
   incarnationId(index: number): Buffer
-  /** Other devices know incarnations that the former log does not know: a copy of this device may be among them. */
+  /** Other devices know incarnations that the former log does not, so one of them may be a copy of this device. */
   mayHaveCopies: boolean
-  /** Whether the op was recovered after a crash: the store that this one is a copy of has recovered it, too. */
+  /** Whether the op was recovered after a crash. If this store is a copy, the original has recovered the op too. */
   isRecovered(id: number): boolean
-  /** A chunk of the former index as an op names it. */
+  /** A chunk of the former index, in the form that an op takes. */
   chunk(num: number): LocalChunk
-  /** Whether an earlier run reapplied the append, and the note that this run does. */
+  /** `isDone` returns whether an earlier run reapplied the append. `note` records that this run does. */
   isDone(id: number): boolean
   note(id: number, ino: number): void
   submit(op: ContentOp): void
 }
 
-/** Appends to `now` what was appended to `was`. Returns false, and changes nothing, if the former index holds those bytes in other chunks by now. */
+/**
+ * Appends to `now` the data that was appended to `was`. Returns false, and changes nothing, if the former index has
+ * since moved those bytes to other chunks.
+ */
 export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was: Inode, now: Inode): boolean {
   const numbers = appends.map(({ op }) => op.chunks.map((c) => p.old.rows.chunks.findByHash(c.h)))
   if (numbers.some((nums) => nums.includes(0))) return false
@@ -60,8 +63,9 @@ export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was:
 }
 
 /**
- * Counts, by first chunk, the appends that the current file has already. A copy of this device may have reapplied them, or this device did before
- * it was restored once more. Programs append equal lines, too, so only what the former file had more often is missing.
+ * Counts, by first chunk, the appends that the current file already has. A copy of this device may have reapplied them,
+ * or this device did before it was restored again. Programs can also append identical lines, so an append counts as
+ * missing only if the former file had it more often.
  */
 function countPresent(p: ReapplyParts, appends: readonly Append[], was: Inode, now: Inode): Map<string, number> {
   const keys = appends.map(({ op }) => keyOf(op))

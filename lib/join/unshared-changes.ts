@@ -9,12 +9,12 @@ import type { Append } from './reapply-appends.js'
 
 const FIELDS = ['mode', 'uid', 'gid', 'atime', 'mtime'] as const
 
-/** What the ops that nobody else has did to an inode. */
+/** The changes that ops unknown to other devices made to an inode. */
 interface Touched {
   isCreated: boolean
   /** It was given a name, or lost one. */
   isNamed: boolean
-  /** It was given a further name. */
+  /** It was given an additional hard link. */
   isLinked: boolean
   fields: Set<(typeof FIELDS)[number]>
   xattrs: Map<string, Buffer>
@@ -32,7 +32,7 @@ export class UnsharedChanges {
   readonly others = new Set<number>()
   /** Files with lines from another device's refused history. A second restore of that device may have lost them. */
   readonly #withRefusedLines = new Set<number>()
-  /** Versions, as numbered now, that only the former index had turned into conflict copies. */
+  /** Versions that only the former index had turned into conflict copies, by their numbers in the new index. */
   readonly displaced = new Set<number>()
   readonly #old: FormerIndex
   readonly #replica: Replica
@@ -91,8 +91,8 @@ export class UnsharedChanges {
   }
 
   /**
-   * This device may have merged entries of the others before it learned that its own are refused. A version of theirs
-   * that lost that merge was never under its name here, so nothing that was done here replaces or continues it.
+   * This device may have merged entries of the others before it learned that its own are refused. If a version of
+   * theirs lost that merge, it never had the file's name here, so no local change replaces or continues it.
    */
   #gatherDisplaced(): void {
     for (const ino of this.#old.tree.rows.conflicts.keys()) {

@@ -1,9 +1,9 @@
-/** The name of a device: for people, in certificates, greetings and the names of conflict copies. */
+/** The human-readable name of a device, used in certificates, greetings and the names of conflict copies. */
 import { hostname } from 'node:os'
 import { fail } from '../errors.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 
-/** As it was given (by NODE_ID, if by nothing else), or the machine's name. USAGE for one that others would refuse. */
+/** Returns `name`, or else NODE_ID, or else the host name. Throws USAGE for a name that other devices would refuse. */
 export function chosenDeviceName(name = process.env['NODE_ID']): string {
   if (!name) return nearestDeviceName(hostname())
   if (Buffer.byteLength(name) > MAX_DEVICE_NAME_BYTES) {
@@ -15,12 +15,15 @@ export function chosenDeviceName(name = process.env['NODE_ID']): string {
   return name
 }
 
-/** As the index has it; '' if it has none. */
+/** The name stored in the index, or '' if there is none. */
 export function deviceNameIn(index: { getMeta(key: string): unknown }): string {
   return nearestDeviceName((index.getMeta('device_name') as string | undefined) ?? '')
 }
 
-/** As much of `name` as others take, in whole characters: a store of commit c1b247c may have a longer one. */
+/**
+ * Truncates `name` to the length that other devices accept, at a character boundary. A store created by commit c1b247c
+ * may have a longer name.
+ */
 function nearestDeviceName(name: string): string {
   const bytes = Buffer.from(name)
   if (bytes.length <= MAX_DEVICE_NAME_BYTES) return name

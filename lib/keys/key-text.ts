@@ -1,15 +1,15 @@
 /**
- * A key as people keep and send it: within a mail, a note, JSON or quotes, behind a label, wrapped into several
- * lines. The checksum tells where it is, so nothing that only looks like a key is taken for one.
+ * Finds a key in the text that people keep or send it in: an email, a note, JSON or quotes, after a label, or wrapped
+ * over several lines. The checksum identifies the key, so text that only looks like one is ignored.
  */
 import { INVISIBLE } from '../util/text.js'
 import { ALPHABET } from './zbase32.js'
 
-/** What may stand between the characters of a key: white space, dashes, and how mails mark quoted and broken lines. */
+/** Separators allowed within a key: white space, dashes, and the marks of quoted and wrapped lines in emails. */
 const BETWEEN = /^(?:[\s\p{Pd}\u2212]|=\r?\n)/u
 const QUOTE_MARKS = /^[>|\s]+/
 const START = /(?<![\p{L}\p{N}])dfs\s*1/giu
-/** What people put around it. */
+/** Punctuation that people put around a key. */
 const AROUND = '\\s"\'`´<>()[\\]{}*_,;:.!|=\\p{Pi}\\p{Pf}\\p{Ps}\\p{Pe}'
 const AROUND_START = new RegExp(`^[${AROUND}]+`, 'u')
 const AROUND_END = new RegExp(`[${AROUND}]+$`, 'u')
@@ -19,8 +19,8 @@ export function withoutInvisible(text: string): string {
 }
 
 /**
- * The different keys in `text`, as `dfs1` and their characters. `lengths`: how many of them a key has, the shortest
- * first; `isKey` compares the checksum.
+ * Returns the distinct keys in `text`, each as `dfs1` followed by its characters. `lengths` lists the valid numbers of
+ * characters, shortest first. `isKey` verifies the checksum.
  */
 export function keysIn(text: string, lengths: readonly number[], isKey: (characters: string) => boolean): string[] {
   const found = new Set<string>()
@@ -42,7 +42,7 @@ function keyAt(
     const character = text[at].toLowerCase()
     if (ALPHABET.includes(character)) {
       characters += character
-      // A letter right behind it would be one too many, not what comes after a key.
+      // A letter or digit directly after the key means that it is too long, not that other text follows.
       if (
         lengths.includes(characters.length) &&
         !/^[\p{L}\p{N}]/u.test(text.slice(at + 1, at + 3)) &&
@@ -59,8 +59,8 @@ function keyAt(
 }
 
 /**
- * Without quotes, brackets and the like around it, and what stands before it: for saying what is wrong with the key
- * itself.
+ * Strips quotes, brackets and similar punctuation around a key, and any text before it, so that an error message can
+ * say what is wrong with the key itself.
  */
 export function bareKey(text: string): string {
   const bare = text.replace(AROUND_START, '').replace(AROUND_END, '')

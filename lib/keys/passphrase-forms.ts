@@ -1,18 +1,18 @@
 /**
- * One passphrase has many bytes: an accent may be composed or decomposed, a file may be in UTF-16 or begin with a
- * byte-order mark, and a space may be one that does not break. New key files are sealed under one form of it, so that
- * each of the others opens them. Earlier ones were sealed under the bytes as they came.
+ * One passphrase can have several encodings: an accent may be composed or decomposed, a file may be in UTF-16 or begin
+ * with a byte-order mark, and a space may be non-breaking. New key files are sealed under a normalized form, so that
+ * every variant opens them. Older key files were sealed under the bytes as given.
  */
 import { decodeText, INVISIBLE } from '../util/text.js'
 
 const BYTE_ORDER_MARK = Buffer.from([0xef, 0xbb, 0xbf])
 
 /**
- * The form under which a key file is sealed: UTF-8 in NFC, with plain spaces, and nothing invisible or blank around
- * it. Bytes that are no text, as those of a random key, stay as they are. Always a buffer of its own.
+ * The form under which a key file is sealed: UTF-8 in NFC, with plain spaces, no invisible characters, and no
+ * surrounding white space. Binary data, such as a random key, stays unchanged. Always returns a new buffer.
  */
 export function normalPassphrase(given: Buffer): Buffer {
-  // Most need no change, and then no text of them is left in memory.
+  // Most passphrases need no change. Skipping the decoding leaves no string copy in memory.
   if (isPlain(given)) return own(given)
   const text = decodeText(given).replace(/\r\n?/g, '\n')
   // eslint-disable-next-line no-control-regex
@@ -44,7 +44,7 @@ function isPlain(bytes: Buffer): boolean {
   return bytes.every((byte) => byte >= 0x20 && byte < 0x7f) && bytes[0] !== 0x20 && bytes.at(-1) !== 0x20
 }
 
-/** Not a slice of Node's pool, which others would share. */
+/** Copies into a buffer outside Node's shared pool. */
 function own(bytes: Buffer): Buffer {
   const copy = Buffer.alloc(bytes.length)
   bytes.copy(copy)

@@ -1,6 +1,6 @@
 /**
  * The basis of an op: what its device saw and intended, beyond what the op itself says. Devices add it once the feature
- * `saves` has begun. An op with a basis is merged by the rules of that feature, and an op without one by the earlier
+ * `saves` is active. An op with a basis is merged by the rules of that feature, and an op without one by the earlier
  * rules, so every device reaches the same tree from the same entries (docs/format.md, "Basis").
  */
 import { fail } from '../errors.js'
@@ -26,11 +26,11 @@ export interface SeenFile {
   size: number
   /** Present if lines were ever appended to the file. Appends merge, so the version does not identify the content. */
   appended?: {
-    /** Where the appends begin that were not final yet; `size` if there were none. */
+    /** The offset of the first append that was not final yet, or `size` if there was none. */
     from: number
-    /** Of the end of the file (lib/tree/seen-file.ts). */
+    /** A digest of the end of the file (lib/tree/seen-file.ts). */
     digest: Buffer
-    /** The extents from `from` on, as far as a write keeps them. */
+    /** The extents from offset `from` on, to the extent that a write keeps them. */
     tail: TailExtent[]
   }
 }

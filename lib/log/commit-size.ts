@@ -1,12 +1,12 @@
 /**
- * Estimates how many bytes a transaction writes to the write-ahead log, which SQLite does not tell before the commit.
- * The estimate errs on the large side: it only makes commits come sooner.
+ * Estimates how many bytes a transaction writes to the write-ahead log, which SQLite does not report before the commit.
+ * The estimate errs on the high side, which only makes commits come sooner.
  */
 import { FRAME_BYTES, type Database, type Statement } from '../store/index/database.js'
 
 /** Existing pages that an op rewrites. Names and hashes are random keys, so in a large index ops share few of them. */
 const PAGES_PER_OP = 2
-/** New rows of an op, apart from its names and values. */
+/** The size of an op's new rows, excluding its names and values. */
 const ROW_BYTES_PER_OP = 256
 /** The names and values of an op are stored in the log, in the tree, and in its undo record. */
 const COPIES = 3
@@ -24,7 +24,7 @@ export interface CommitRoom {
 export class CommitSize {
   readonly #db: Database
   readonly #totalChanges: Statement
-  /** All three as of the last commit. */
+  /** These three fields are as of the last commit. */
   #pages = 0
   #inlinedBytes = 0
   #changes = 0
@@ -48,7 +48,7 @@ export class CommitSize {
     return this.of(ops, opBytes, this.#rows) + this.#db.inlinedBytes - this.#inlinedBytes
   }
 
-  /** Counts the changed rows, after work that is no op. `unwritten`: changed rows that SQLite has not seen yet. */
+  /** Counts the changed rows after work that is not an op. `unwritten`: changed rows that SQLite has not seen yet. */
   countRows(unwritten: number): void {
     this.#rows = (this.#totalChanges.get() as number) - this.#changes + unwritten
   }

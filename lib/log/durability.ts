@@ -1,16 +1,14 @@
 /**
  * Makes the journal's changes survive a power cut.
  *
- * Durability: COMMIT does not sync. `durable()` writes the ops that
- * are new into the redo file (redo.ts) and leaves the commit for later; where
- * that is not possible it commits, and fdatasyncs the WAL off the loop. Calls
- * that arrive meanwhile share the next round. A failed sync or commit is never
- * retried: the journal stops, and every later call fails.
+ * COMMIT does not sync. `durable()` writes the new ops to the redo file (redo.ts) and leaves the commit for later.
+ * Where that is not possible, it commits and fdatasyncs the WAL off the event loop. Calls that arrive meanwhile share
+ * the next round. A failed sync or commit is never retried: the journal stops, and every later call fails.
  *
- * Invariant: a record is written to the redo file only while every change since
- * the last durable commit is in it too, so that the two together always give
- * back what was promised. A change that is no op of ours (a chunk moved by
- * gc, a file without a name) is not: after it the next `durable` is a commit.
+ * Invariant: a record is written to the redo file only while that file also holds every change since the last durable
+ * commit, so the two together always restore everything that was reported as durable. The redo file cannot hold a
+ * change that is not one of our ops (a chunk moved by gc, a file without a name). After such a change, the next
+ * `durable` commits.
  */
 import type { Timers } from '../clock.js'
 import type { Database } from '../store/index/database.js'
@@ -23,10 +21,10 @@ import { Port } from '../util/port.js'
 import type { OpBatch } from './op-batch.js'
 import type { PendingContent } from './pending-content.js'
 
-/** A commit that nobody waits for is synced this long after: a power cut may take the last seconds, never more. */
+/** A commit that nobody waits for is synced after this delay, so a power cut loses at most the last few seconds. */
 const SYNC_AFTER_MS = 2000
 
-/** A disk that syncs in less is waited for on the loop, if nobody else is there. */
+/** If the disk syncs faster than this and no other request is waiting, the sync runs on the event loop. */
 const QUICK_SYNC_MS = 1
 
 /** Local index of an incarnation, and a seq of its log. */
@@ -35,7 +33,7 @@ export interface EntryPlace {
   seq: number
 }
 
-/** As Journal. */
+/** The part of `Journal` that this module uses. The members are documented there. */
 export interface Committer {
   readonly isHeld: boolean
   readonly stopped: Error | null
@@ -67,22 +65,22 @@ export class Durability {
   readonly #syncTimer: Alarm
   #syncing: Promise<void> | null = null
   #queued: Promise<void> | null = null
-  /** As the two above, of those who want an entry. */
+  /** Like `#syncing` and `#queued`, for callers of `entered`. */
   #entering: Promise<EntryPlace> | null = null
   #enteringNext: Promise<EntryPlace> | null = null
-  /** What a sync of the log took lately, milliseconds. */
+  /** A running estimate of the duration of a sync. */
   #syncMs = 0
-  /** The open transaction holds a change that is no op. */
+  /** The open transaction holds a change that is not an op. */
   #opaque = false
-  /** Commits so far; the last one with a change that the redo file does not have; the last one that is durable. */
+  /** The number of commits so far, the last commit with a change that the redo file lacks, and the last durable one. */
   #commits = 0
   #opaqueCommit = 0
   #durableCommit = -1
-  /** The last entry of each log, as the last commit has them: what has come since is not in it. */
+  /** The last entry of each log as of the last commit. Entries added since are not included. */
   #heads: ReadonlyMap<number, number>
-  /** A half of the redo file waits for a commit. */
+  /** One half of the redo file is full and needs a commit. */
   #due = false
-  /** ...and for the content of files, which is on its way. */
+  /** `#empty` is running: it flushes the content of files before that commit. */
   #isEmptying = false
   /** Called when commits became durable, with the last seq of each log in them. */
   readonly synced = new Signal<[heads: ReadonlyMap<number, number>]>()
@@ -117,9 +115,8 @@ export class Durability {
   }
 
   /**
-   * Resolves when everything appended so far survives power loss. `alone`: the
-   * caller knows of nobody else who would wait for this thread; then, on a disk
-   * that answers quickly, it is synced right here, which saves two wake-ups.
+   * Resolves when everything appended so far survives power loss. `alone` means that the caller knows of no other
+   * request waiting for this thread. On a fast disk the sync then runs synchronously, which saves two wake-ups.
    */
   durable(alone = false): Promise<void> {
     if (this.#syncing === null) return alone && this.#syncMs < QUICK_SYNC_MS ? this.#now() : this.#round()
@@ -154,8 +151,9 @@ export class Durability {
   }
 
   /**
-   * Makes a small write durable before it is in the tree. Gives the number of its record. Undefined: it has to get into the tree now, since a
-   * commit or a record is under way, or has to come first. `alone`: as `durable`.
+   * Makes a small write durable before it is in the tree, and returns the number of its redo record. Returns undefined
+   * if the write must go into the tree now, because a commit or a record is in progress or has to come first. `alone`
+   * is as for `durable`.
    */
   journaled(write: JournaledWrite, alone: boolean): { number: number; done: Promise<void> } | undefined {
     this.#journal.check()
@@ -185,7 +183,7 @@ export class Durability {
     return this.#under(way === 'redo' ? this.#p.redo.write() : this.#syncWal())
   }
 
-  /** Who comes while `writing` goes on shares the round after it. */
+  /** Makes `writing` the current round. Callers that arrive during it share the next round. */
   #under(writing: Promise<void>): Promise<void> {
     const start = this.#p.timers.nowMs()
     const round = writing.then(
@@ -203,7 +201,7 @@ export class Durability {
     return round
   }
 
-  /** What makes everything so far durable: nothing, writing the record that is prepared now, or a sync of the commit made now. */
+  /** Prepares a round and returns the remaining step: nothing, writing the redo record, or syncing the new commit. */
   #prepare(): 'nothing' | 'redo' | 'commit' {
     this.#journal.check()
     this.#journal.takeOwed()
@@ -216,13 +214,13 @@ export class Durability {
     return 'commit'
   }
 
-  /** Whether what the redo file lacks fits into it, and is prepared. */
+  /** Prepares a record of the changes that the redo file lacks. Returns false if the record does not fit. */
   #record(writes: JournaledWrite[] = []): boolean {
     const batch = this.#p.batch.forRedo(this.#journal.nextOpCounter)
     const room = this.#p.redo.record(batch, writes, this.#commits + 1, this.#durableCommit)
     if (room === 'none') return false
     if (room === 'turned') this.#due = true
-    // After the reply.
+    // Deferred until after the reply to the caller.
     if (this.#due)
       this.#p.timers.soon(() => {
         void this.#empty()
@@ -230,26 +228,26 @@ export class Durability {
     return true
   }
 
-  /** Brings what is in the full half of the redo file into the index. */
+  /** Commits the changes in the full half of the redo file to the index. */
   async #empty(): Promise<void> {
     if (!this.#due || this.#journal.stopped || this.#isEmptying) return
     this.#isEmptying = true
     try {
       if (!this.#p.redo.writes.isEmpty) {
         await this.#journal.pending.to.flushAll()
-        // Else the next fsync would have to wait for the commit.
+        // Otherwise the next fsync would have to wait for the commit.
         await this.#journal.durable()
       }
-      // Only when it would not take along what the redo file lacks.
+      // Commit only if that includes no change that the redo file lacks.
       if (!this.#opaque && this.#p.redo.hasAll(this.#p.batch.count)) await this.settle()
     } catch {
-      /* who syncs the file is told, and stopped, every caller learns from check() */
+      /* a flush error is reported to the file's next fsync, and a stopped journal by check() */
     } finally {
       this.#isEmptying = false
     }
   }
 
-  /** Commits, and makes that durable off the loop, whatever the redo file has. */
+  /** Commits and syncs off the event loop, regardless of what the redo file holds. */
   settle(): Promise<void> {
     return this.#journal.whole(() => {
       this.#journal.end()
@@ -257,7 +255,7 @@ export class Durability {
     })
   }
 
-  /** Makes durable what is committed. */
+  /** Makes the existing commits durable. */
   #sync(): Promise<void> {
     return this.#syncWal().catch((e: Error) => {
       this.#journal.stop(e)
@@ -266,8 +264,8 @@ export class Durability {
   }
 
   /**
-   * As `durable`, but in entries, as others get them: gives the last one of our log. Calls that come while the log is
-   * synced share the next round.
+   * Like `durable`, but puts the changes into log entries, as other devices receive them. Returns the last entry of our
+   * log. Calls that arrive during the sync share the next round.
    */
   entered(): Promise<EntryPlace> {
     if (this.#entering === null) return this.#enter()
@@ -297,10 +295,10 @@ export class Durability {
   }
 
   #settleLater(): void {
-    // The next commit comes by itself where files are in the making, and is not to be hurried.
+    // While files are being created, the next commit will come anyway and should not be forced early.
     const done = this.#p.isMakingFiles() ? this.#sync() : this.settle()
     done.catch(() => {
-      /* stopped; every caller learns from check() */
+      /* the journal has stopped, which check() reports to every caller */
     })
   }
 
@@ -317,7 +315,7 @@ export class Durability {
     })
   }
 
-  /** Slow ones count at once, quick ones bit by bit. */
+  /** Updates the estimate: it rises at once after a slow sync, and falls gradually after fast ones. */
   #took(ms: number): void {
     this.#syncMs = ms > this.#syncMs ? ms : this.#syncMs * 0.8 + ms * 0.2
   }

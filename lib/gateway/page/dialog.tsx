@@ -1,4 +1,4 @@
-/** A modal dialog by the browser's own element: it keeps the focus, and Escape closes it. */
+/** A modal dialog that uses the browser's `<dialog>` element, which traps the focus and closes on Escape. */
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useId, useRef } from 'preact/hooks'
 import { Icon } from './icons.js'
@@ -47,7 +47,7 @@ export function Dialog({
   )
 }
 
-/** What was typed into a form. */
+/** Prevents the form's submission and returns the value of its field `name`. */
 export function typed(event: SubmitEvent, name: string): string {
   event.preventDefault()
   const value = new FormData(event.currentTarget as HTMLFormElement).get(name)
@@ -74,7 +74,7 @@ export function Prompt({
   useEffect(() => {
     const { current } = field
     current!.focus()
-    // The ending usually stays.
+    // Select the name without its extension, which usually stays the same.
     current!.setSelectionRange(0, value.lastIndexOf('.') > 0 ? value.lastIndexOf('.') : value.length)
   }, [])
   return (

@@ -1,4 +1,4 @@
-/** The files: one folder at a time, and what can be done with what is selected. */
+/** The file browser: shows one folder at a time, with the actions for the selected items. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import {
@@ -444,7 +444,7 @@ function Nothing({ error, isSearch, mayWrite }: { error: unknown; isSearch: bool
   )
 }
 
-/** Files below a folder whose names have all the words; undefined: nothing is searched for. */
+/** Searches below a folder for files whose names contain all the words. Undefined while `words` is empty. */
 function useFound(place: string, words: string): { items: Item[]; isWhole: boolean } | undefined {
   const [found, set] = useState<{ items: Item[]; isWhole: boolean }>()
   const wanted = words.trim()

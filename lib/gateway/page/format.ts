@@ -1,4 +1,4 @@
-/** Sizes and times as the browser's language has them. */
+/** Formats sizes and times in the browser's locale. */
 
 const UNITS = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte'] as const
 
@@ -22,7 +22,7 @@ const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' })
 const WHOLE = new Intl.DateTimeFormat(undefined, { dateStyle: 'full', timeStyle: 'medium' })
 const AGO = new Intl.RelativeTimeFormat(undefined, { numeric: 'auto' })
 
-/** Today the time, else the date. */
+/** The time for a moment of today, otherwise the date. */
 export function when(ms: number): string {
   const date = new Date(ms)
   return date.toDateString() === new Date().toDateString() ? TIME.format(date) : DATE.format(date)

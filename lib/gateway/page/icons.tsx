@@ -1,4 +1,4 @@
-/** Line icons of 24 units. Decoration: what they stand for is always told in words, too. */
+/** Line icons on a 24-unit grid. They are decorative: each one is accompanied by text. */
 import type { JSX } from 'preact'
 
 const PATHS = {

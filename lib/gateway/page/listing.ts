@@ -1,4 +1,4 @@
-/** What a folder holds, as it is now: comes in pages, and again whenever somebody changes it. */
+/** The live listing of a folder. It is loaded in pages, and reloaded whenever the folder changes. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import {
   addressOf,
@@ -17,20 +17,20 @@ import {
 
 export interface Item extends Entry {
   place: string
-  /** Its place in the order of names. */
+  /** The sort key of the name. */
   key: string
-  /** When it was deleted; it can still come back. */
+  /** The time of deletion, for a deleted item that can still be restored. */
   deletedMs?: number
 }
 export type Order = { by: 'name' | 'size' | 'mtimeMs'; isDown: boolean }
 
-/** The first answer is small, for it fills the window; most folders are whole with it. */
+/** The first page is small, so that the window fills quickly. Most folders fit into it. */
 const FIRST_ENTRIES = 1000
 const PAGE_ENTRIES = 10_000
 const DIGITS = 12
-/** What dfs has not finished. */
+/** Names of unfinished uploads and copies. */
 const IN_MAKING = /^\.dfs-(uploads$|copy-)/
-/** Of what is told of a folder's past. */
+/** The most history events that are requested for a folder. */
 const MAX_EVENTS = 1000
 
 export interface Folder {
@@ -40,7 +40,10 @@ export interface Folder {
   reload: () => void
 }
 
-/** `base`: the address of a link, for what is shared by a link. `withPlaces`: some content may be elsewhere, and each file says whether. */
+/**
+ * `base` is the address of the link, for a folder that is shared by a link. Set `withPlaces` if some content may be on
+ * other devices: each entry then says whether its content is.
+ */
 export function useFolder(place: string, { base = '', withPlaces = false } = {}): Folder {
   const [state, set] = useState<{ place: string; items: Item[]; isWhole: boolean; error: unknown }>({
     place,
@@ -65,7 +68,7 @@ export function useFolder(place: string, { base = '', withPlaces = false } = {})
             .map((entry) => ({ ...entry, place: placeOf(entry.url), key: keyOf(entry.name) })),
         ]
         after = page.next
-        // What is shown already stays until all of the new is here.
+        // On a reload, keep the old listing until the new one is complete.
         if (!leaving.signal.aborted && (after === null || shown.current !== place))
           set({ place, items, isWhole: after === null, error: undefined })
       }
@@ -80,7 +83,7 @@ export function useFolder(place: string, { base = '', withPlaces = false } = {})
     if (base) return undefined
     const changes = new EventSource(addressOf(`/changes?${new URLSearchParams(pathArg(place))}`))
     changes.addEventListener('changed', () => setTurn((n) => n + 1))
-    // Whatever happened while it was away.
+    // Reload after a reconnect, because changes may have been missed.
     let wasLost = false
     changes.addEventListener('error', () => {
       wasLost = true
@@ -99,7 +102,7 @@ export function useFolder(place: string, { base = '', withPlaces = false } = {})
   }
 }
 
-/** What was deleted from a folder and can come back. */
+/** The items that were deleted from a folder and can be restored. */
 export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'items' | 'isWhole'>): Item[] {
   const [log, set] = useState<{ place: string; events: VersionLog['events'] }>({ place, events: [] })
   useEffect(() => {
@@ -110,7 +113,7 @@ export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'item
         if (!isOver) set({ place, events })
       },
       () => {
-        /* nothing is kept */
+        /* no history is available */
       },
     )
     return () => {
@@ -142,7 +145,10 @@ export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'item
   }, [log, items, place])
 }
 
-/** As people order names: 9 before 10, whatever the case and accents. A comparison by Intl takes ten times as long, and a folder may have 100,000. */
+/**
+ * A key for natural sort order: 9 comes before 10, and case and accents are ignored. Comparing with Intl takes ten
+ * times as long, and a folder may have 100,000 entries.
+ */
 export function keyOf(name: string): string {
   return name
     .normalize('NFKD')

@@ -1,4 +1,4 @@
-/** Before something goes that nobody could bring back: the drive can be told to keep it from now on. */
+/** Warns before an action that cannot be undone, and offers to turn on the drive's history. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { addressOf, call, get, homePlace, type Setting } from './api.js'
@@ -12,7 +12,7 @@ interface Question {
 }
 let put: (question: Question | undefined) => void = () => {}
 
-/** Whether to go on. `action`: for the button, as 'Delete'. */
+/** Resolves to whether the action may proceed. `action` is the label of the button, such as 'Delete'. */
 export async function mayLose(action: string): Promise<boolean> {
   if (homePlace() !== '') return new Promise((answer) => put({ action, answer }))
   const settings = await get<Setting[]>(addressOf('/api/config'))

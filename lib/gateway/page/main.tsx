@@ -1,4 +1,4 @@
-/** The page: who is here, what is shown, and whether everything is safe. */
+/** The entry point of the web page: login, navigation between views, and the safety indicator. */
 import { render, type JSX } from 'preact'
 import { useCallback, useEffect, useState } from 'preact/hooks'
 import {
@@ -29,7 +29,7 @@ import { Uploads } from './uploads.js'
 import './style.css'
 
 const LOOK_MS = 5000
-/** All files and chunks are counted for it: where that takes long it is done seldom. */
+/** The status counts all files and chunks, so the pause between polls is at least this many times as long as a poll. */
 const REST_TIMES = 20
 
 /** '#/photos/2024' is a folder, '#status' a view. */
@@ -75,7 +75,7 @@ function Own({ hash, place }: { hash: string; place: string }): JSX.Element {
   }, [])
   useEffect(() => {
     const secret = /^#login=(\S+)$/.exec(location.hash)?.[1]
-    // It works once, and is no matter for the history.
+    // The secret works only once, and should not stay in the browser's history.
     if (secret) history.replaceState(null, '', location.pathname)
     void enter(secret).then(() => {
       if (secret) window.dispatchEvent(new HashChangeEvent('hashchange'))

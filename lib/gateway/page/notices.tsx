@@ -1,4 +1,4 @@
-/** Short messages at the lower edge, told to screen readers; what was done can be undone there. */
+/** Short messages at the bottom of the window. They are announced to screen readers, and may have an Undo button. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { Icon } from './icons.js'
@@ -32,7 +32,7 @@ export function complain(error: unknown): void {
   show({ id: ++count, text: error instanceof Error ? sentence(error.message) : String(error), isError: true })
 }
 
-/** Runs what a button does; what goes wrong is told. */
+/** Runs the action of a button, and shows a notice if it fails. */
 export function attempt(action: () => Promise<unknown>): void {
   void action().catch(complain)
 }

@@ -1,4 +1,4 @@
-/** Where to: goes through the folders of the drive. */
+/** A dialog for choosing the destination folder of a move. */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { homePlace, nameOf, parentOf } from './api.js'
@@ -6,7 +6,7 @@ import { Dialog } from './dialog.js'
 import { Icon } from './icons.js'
 import { sorted, useFolder, type Item } from './listing.js'
 
-/** `without`: what is moved, and can not go into itself. */
+/** `without` lists the items being moved. They are hidden, because a folder cannot be moved into itself. */
 export function PickFolder({
   without,
   start,

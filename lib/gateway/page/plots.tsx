@@ -1,4 +1,4 @@
-/** Curves of the last hour and day. */
+/** Charts of the last hour and the last day. */
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'

@@ -1,4 +1,7 @@
-/** A file in large: picture, video, sound, PDF, text. What it holds runs nothing: the server sandboxes it, and text stays text. */
+/**
+ * Previews an image, video, audio file, PDF or text. The content cannot run scripts: the server sandboxes it, and text
+ * is shown as plain text.
+ */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { ask } from './api.js'
@@ -8,7 +11,7 @@ import { isPicture } from './rows.js'
 
 const VIDEO = /\.(mp4|m4v|webm|mov)$/i
 const AUDIO = /\.(mp3|m4a|ogg|opus|flac|wav)$/i
-/** What of a text is shown. */
+/** Only this much of a text file is shown. */
 const MAX_TEXT_BYTES = 512 << 10
 const MAX_PDF_BYTES = 200e6
 
@@ -27,7 +30,10 @@ export function Preview({ file, small = false }: { file: Shown; small?: boolean 
   return <Text file={file} />
 }
 
-/** The browser's own viewer does not start in a sandbox, so it gets the bytes, and is told that they are a PDF whatever they are. */
+/**
+ * The browser's PDF viewer does not start in a sandbox. It gets a blob instead, whose type is PDF whatever the content
+ * is.
+ */
 function Pdf({ file: { url, name } }: { file: Shown }): JSX.Element {
   const [address, set] = useState('')
   useEffect(() => {
@@ -52,7 +58,7 @@ export async function readText({ url, size }: Pick<Shown, 'url' | 'size'>): Prom
   if (size === 0) return ''
   const answer = await ask('GET', url, undefined, { range: `bytes=0-${MAX_TEXT_BYTES - 1}` })
   const content = new Uint8Array(await answer.arrayBuffer())
-  // As git and grep tell.
+  // Detect binary files by a NUL byte, as git and grep do.
   if (content.subarray(0, 8000).includes(0)) return undefined
   return new TextDecoder().decode(content)
 }

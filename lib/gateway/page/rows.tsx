@@ -1,4 +1,4 @@
-/** The files of a folder, of which only those in sight are drawn: a list, or tiles with pictures. */
+/** Shows the files of a folder as a list or as tiles with thumbnails. Only the visible rows are rendered. */
 import type { HTMLAttributes, JSX } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { bytes, exactly, when } from './format.js'
@@ -8,9 +8,9 @@ import type { Item, Order } from './listing.js'
 const ROW_PX = 44
 const TILE_PX = 168
 const TILE_WIDTH_PX = 152
-/** To the left and right of all tiles. */
+/** The left and right margins of the grid together. */
 const EDGES_PX = 36
-/** Beyond what is in sight. */
+/** Rows that are rendered above and below the visible ones. */
 const SPARE_ROWS = 8
 /** Larger pictures are not fetched for a tile. */
 const MAX_TILE_BYTES = 20e6
@@ -44,7 +44,7 @@ export function Rows({
   const own = useRef<HTMLDivElement>(null)
   const [view, setView] = useState({ top: 0, height: 800, width: 1000 })
   const [active, setActive] = useState(0)
-  /** Where a selection by shift begins. */
+  /** The index at which a selection with Shift starts. */
   const anchor = useRef(0)
   const columns = isGrid ? Math.max(1, Math.floor((view.width - EDGES_PX) / TILE_WIDTH_PX)) : 1
   const rowPx = isGrid ? TILE_PX : ROW_PX
@@ -274,7 +274,7 @@ function Tile(props: CellProps): JSX.Element {
 }
 
 function Name({ item }: { item: Item }): JSX.Element {
-  // With the middle button it opens beside this one.
+  // A real link, so that a middle click opens the folder in a new tab.
   return item.type === 'directory' && item.deletedMs === undefined ? (
     <a href={`#/${item.place}`} tabIndex={-1} title={item.name}>
       {item.name}

@@ -1,11 +1,12 @@
-/** Is everything safe? One sentence, from what the drive says of itself. */
+/** Summarizes the drive's status in one sentence that says whether all data is safe. */
 import type { Device, Status } from './api.js'
 import { bytes, plural } from './format.js'
 
 export interface Safety {
   level: 'safe' | 'busy' | 'danger'
   text: string
-  /** For where there is little room. */ short: string
+  /** A short form for narrow screens. */
+  short: string
 }
 
 export function safetyOf(status: Status, devices: readonly Device[]): Safety {

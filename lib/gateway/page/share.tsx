@@ -1,4 +1,4 @@
-/** Links: made for a file or folder, and all of them in one list. */
+/** Share links: the dialog that creates one for a file or folder, and the list of all links. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { addressOf, ask, get, nameOf, pathArg, placeOfPath, type Share } from './api.js'

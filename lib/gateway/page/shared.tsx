@@ -1,4 +1,4 @@
-/** What is behind a link, for whoever has it. */
+/** The view that visitors of a share link see. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { ask, get, placeOf, type FileType } from './api.js'

@@ -1,4 +1,4 @@
-/** Whether everything is safe, and what is done about it: devices, traffic, repair, settings. */
+/** The status view: data safety, devices, traffic, maintenance and settings. */
 import type { ComponentType, JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import {

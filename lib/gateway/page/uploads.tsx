@@ -1,4 +1,6 @@
-/** Files on their way into the drive: each appears when it is whole, and goes on where it was after a break. */
+/**
+ * Uploads to the drive. A file appears only when it is complete, and an interrupted upload resumes where it stopped.
+ */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { addressOf, below, call, pathArg } from './api.js'
@@ -25,7 +27,7 @@ let tasks: Task[] = []
 let tell: () => void = () => {}
 const folders = new Map<string, Promise<void>>()
 
-/** `folder`: a place; `path`: folders below it, as 'trip/day 1'. */
+/** `path` is the file's folder relative to the upload's destination, such as 'trip/day 1'. */
 export interface Picked {
   file: File
   path: string
@@ -105,7 +107,7 @@ async function send(task: Task): Promise<void> {
       void one.abort(true)
       reject(new Error('stopped'))
     }
-    // The same file, begun before a break or another day.
+    // Resume an earlier upload of the same file, even one from another day.
     void one.findPreviousUploads().then(([before]) => {
       if (before) one.resumeFromPreviousUpload(before)
       one.start()
@@ -129,7 +131,7 @@ function reasonOf(error: Error): string {
   }
 }
 
-/** Of a drop: whole folders, too. */
+/** Collects the files of a drag-and-drop, including those in dropped folders. */
 export async function pickedFrom(transfer: DataTransfer): Promise<Picked[]> {
   const entries = [...transfer.items].map((item) => item.webkitGetAsEntry()).filter((entry) => entry !== null)
   const out: Picked[] = []
@@ -143,7 +145,7 @@ export async function pickedFrom(transfer: DataTransfer): Promise<Picked[]> {
     }
     const reader = (entry as FileSystemDirectoryEntry).createReader()
     for (;;) {
-      // In parts of 100, until there is none.
+      // readEntries returns batches of up to 100 entries, and an empty one at the end.
       const part = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject))
       if (part.length === 0) return
       for (const one of part) await walk(one, `${path}${entry.name}/`)

@@ -1,4 +1,4 @@
-/** One file over the whole window, with the next ones a key away. */
+/** Shows one file in the whole window. The arrow keys go to the previous and the next file. */
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { Icon } from './icons.js'

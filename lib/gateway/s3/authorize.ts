@@ -1,4 +1,4 @@
-/** Who asks: a signature in the header Authorization, or in the address (a presigned URL), by Signature Version 4. */
+/** Authenticates S3 requests by Signature Version 4, in the Authorization header or in a presigned URL. */
 import { timingSafeEqual } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { RecentMap } from '../../util/recent-map.js'
@@ -24,7 +24,7 @@ export interface Address {
 
 export interface Asked {
   method: string
-  /** As it arrived. */
+  /** The URL as it was received. */
   url: string
   /** The parameters of `url`. */
   fields: ReadonlyMap<string, string>
@@ -33,13 +33,13 @@ export interface Asked {
   addresses?: readonly Address[]
 }
 
-/** Of a request whose signature is good. */
+/** The result of verifying a request's signature. */
 export interface Signed {
   token: Token
   address: Address
-  /** What stands for the body in the signature: its SHA-256 in hex, or a word. */
+  /** The payload hash in the signature: the body's SHA-256 in hex, or a keyword such as UNSIGNED-PAYLOAD. */
   payload: string
-  /** Signs each chunk of the body, the first on top of the signature of the request. */
+  /** Verifies the chain of chunk signatures, which starts from the signature of the request. */
   chunks: ChunkSigner
 }
 
@@ -52,7 +52,7 @@ const USE_VERSION_4 =
   'For the aws command, run: aws configure set default.s3.signature_version s3v4'
 const MAX_SIGNING_KEYS = 1000
 const signingKeys = new RecentMap<string, Buffer>(MAX_SIGNING_KEYS)
-/** Say nothing that S3 acts upon, and some clients add them when the request is signed. */
+/** These headers do not change what a request does, and some clients add them after signing. */
 const NEED_NO_SIGNATURE = new Set(['x-amz-content-sha256', 'x-amz-user-agent', 'x-amz-date'])
 
 export class ChunkSigner {
@@ -68,12 +68,12 @@ export class ChunkSigner {
     this.#last = first
   }
 
-  /** SignatureDoesNotMatch unless the signature is that of the chunk with this SHA-256. */
+  /** Throws SignatureDoesNotMatch unless `signature` is valid for the next chunk, whose SHA-256 is `hash`. */
   check(hash: string, signature: string): void {
     this.#check(['AWS4-HMAC-SHA256-PAYLOAD', this.#time, this.#scope, this.#last, sha256(''), hash], signature)
   }
 
-  /** The same of the fields behind the last chunk. */
+  /** Like `check`, for the trailer after the last chunk. */
   checkTrailer(hash: string, signature: string): void {
     this.#check(['AWS4-HMAC-SHA256-TRAILER', this.#time, this.#scope, this.#last, hash], signature)
   }
@@ -142,7 +142,7 @@ export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs
   return { token: known.token, address, payload, chunks: new ChunkSigner(key, time, scopeText(scope), signature) }
 }
 
-/** A key is the same for a whole day. */
+/** Signing keys are cached, because each one stays the same for a whole day. */
 function keyFor(secret: string, scope: SigningScope): Buffer {
   const name = `${secret} ${scopeText(scope)}`
   let key = signingKeys.get(name)

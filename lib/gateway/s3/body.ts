@@ -1,6 +1,7 @@
 /**
- * The body of an upload, as it is meant: whole, or in chunks that are signed or not, with checksums before or behind it. What was said of it is
- * checked at its end. https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and sigv4-streaming-trailers.html
+ * Decodes the body of an upload: plain, or in signed or unsigned chunks, with checksums in headers or trailers. Its
+ * size and checksums are verified at the end.
+ * https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and sigv4-streaming-trailers.html
  */
 import { createHash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
@@ -11,15 +12,15 @@ import { CHECKSUMS, type Algorithm, type Checksum, type Sums } from './hashers.j
 
 export interface Body {
   stream: AsyncIterable<Buffer>
-  /** Bytes; undefined: the client does not know. */
+  /** The size in bytes, or undefined if the client did not announce it. */
   size: number | undefined
-  /** What has to be found out of it. */
+  /** The checksums that must be computed for `check`. */
   algorithms: Algorithm[]
-  /** Throws unless the body is what the client said. Returns the checksum to store with it. */
+  /** Throws unless the body matches the announced size and checksums. Returns the checksum to store with it. */
   check(size: number, sums: Sums): StoredChecksum | undefined
 }
 
-/** A line between two chunks: a size and a signature. */
+/** Limits the line before each chunk, which holds a size and a signature. */
 const MAX_LINE_BYTES = 1024
 const MAX_TRAILER_LINES = 16
 const CRLF = Buffer.from('\r\n')
@@ -27,8 +28,8 @@ const HEADERS = Object.fromEntries(CHECKSUMS.map((name) => [name, `x-amz-checksu
 const HEX = /^[0-9a-f]{64}$/
 
 /**
- * `stream` yields parts that are valid until the next is asked for, and so does the body. `kept` is the algorithm of
- * the checksum to store; by default it is the one that the client names.
+ * Each buffer from `stream` is valid only until the next is requested, and the same goes for the returned body. `kept`
+ * is the algorithm of the checksum to store; by default it is the one that the client names.
  */
 export function bodyOf(
   stream: AsyncIterable<Buffer>,
@@ -123,7 +124,9 @@ function md5In(headers: IncomingHttpHeaders): Buffer | undefined {
   return md5
 }
 
-/** What `SIZE;chunk-signature=...` lines hold between them. `onTrailer` gets the fields behind the last chunk. */
+/**
+ * Yields the data between the `SIZE;chunk-signature=...` lines. `onTrailer` receives the fields after the last chunk.
+ */
 async function* chunked(
   stream: AsyncIterable<Buffer>,
   signer: ChunkSigner | undefined,
@@ -151,7 +154,7 @@ async function* chunked(
   for (let n = 0; onTrailer && n < MAX_TRAILER_LINES; n++) {
     const line = await input.line(true)
     if (line === undefined) break
-    // Some clients end the last chunk with a line of its own, and some do not.
+    // Some clients send an empty line after the last chunk, and some do not.
     if (line.trim() === '') continue
     const [name, value = ''] = line.split(/:(.*)/s)
     if (name.toLowerCase() === 'x-amz-trailer-signature') signature = value.trim()
@@ -172,7 +175,7 @@ class Input {
     this.#parts = stream[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>
   }
 
-  /** At least a byte, at most so many. */
+  /** Returns between 1 and `limit` bytes. */
   async take(limit: number): Promise<Buffer> {
     if (this.#rest.length === 0 && !(await this.#more())) throw ended()
     const part = this.#rest.subarray(0, limit)
@@ -180,7 +183,7 @@ class Input {
     return part
   }
 
-  /** Without its end. `mayEnd`: undefined where the body does. */
+  /** Returns the next line without its CRLF. With `mayEnd`, returns undefined at the end of the body. */
   async line(): Promise<string>
   async line(mayEnd: true): Promise<string | undefined>
   async line(mayEnd = false): Promise<string | undefined> {

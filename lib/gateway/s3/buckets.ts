@@ -1,4 +1,4 @@
-/** Buckets: the folders at the top of the drive. Clients can read the settings of missing features. */
+/** Buckets are the top-level folders of the drive. Clients can also read the settings of unsupported features. */
 import type { FastifyReply } from 'fastify'
 import { isDfsError } from '../../errors.js'
 import { ROOT_INO, type Inode } from '../../tree/inode.js'

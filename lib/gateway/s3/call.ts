@@ -1,4 +1,4 @@
-/** One request, as the parts of the gateway that answer it see it. */
+/** The context of one S3 request, and helpers that the operations share. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { DriveApi } from '../../api.js'
@@ -29,7 +29,7 @@ export interface Call {
   gateway: Gateway
   request: FastifyRequest
   reply: FastifyReply
-  /** Including those that a presigned URL carries as parameters. */
+  /** Includes the headers that a presigned URL carries as parameters. */
   headers: IncomingHttpHeaders
   /** Values as latin1. */
   query: ReadonlyMap<string, string>
@@ -41,8 +41,8 @@ const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/'
 const [MIN_TIME_MS, MAX_TIME_MS] = ['0001-01-01T00:00:00Z', '9999-12-31T23:59:59Z'].map((text) => Date.parse(text))
 
 /**
- * The drive as a call about one bucket may use it: nothing outside the bucket, and no symlinks. AccessDenied if `path`
- * is outside the folder of the token.
+ * Returns the drive confined to one bucket: no paths outside it, and no symlinks. Throws AccessDenied if `path` is
+ * outside the token's folder.
  */
 export function driveFor({ gateway, signed }: Call, bucket: string, path: Buffer): DriveApi {
   checkFolder(signed.token, path)
@@ -54,7 +54,7 @@ export function checkFolder({ folder }: Scope, path: Buffer): void {
     throw new S3Error('AccessDenied', 'the key is for another folder')
 }
 
-/** Of a bucket: also if the folder of the token is in it. */
+/** Like `checkFolder`, but also accepts a bucket that contains the token's folder. */
 export function checkBucket({ folder }: Scope, bucket: string): void {
   if (!isWithin(latin1Of(folder), `/${bucket}`) && !isWithin(`/${bucket}`, latin1Of(folder)))
     throw new S3Error('AccessDenied', 'the key is for another folder')

@@ -35,7 +35,7 @@ interface WantedPart {
 }
 
 const elementFor = (algorithm: Checksum): string => `Checksum${algorithm.toUpperCase()}`
-/** Some clients send the parts back as ListParts gave them. */
+/** Some clients send the parts back as ListParts returned them. */
 const PART_FIELDS = ['PartNumber', 'ETag', 'Size', 'LastModified', ...CHECKSUMS.map(elementFor)]
 
 export async function completeUpload(call: Call, bucket: string, key: string): Promise<FastifyReply> {

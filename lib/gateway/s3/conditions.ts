@@ -36,7 +36,7 @@ export function checkConditions(headers: IncomingHttpHeaders, object: Described 
   checkTime(headers, 'x-amz-if-match-last-modified-time', stats.mtimeMs)
 }
 
-/** Throws if the header names another second than that of `timeMs`. */
+/** Throws unless the header is absent or matches `timeMs` to the second. */
 export function checkTime(headers: IncomingHttpHeaders, name: string, timeMs: number): void {
   if (headers[name] === undefined) return
   if (Math.floor(Date.parse(String(headers[name])) / 1000) !== Math.floor(timeMs / 1000)) throw preconditionFailed(name)

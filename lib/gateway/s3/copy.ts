@@ -58,7 +58,7 @@ function findEncoded(call: Call, text: string): Source {
   return findObject(call, bucket, key)
 }
 
-/** SlowDown, which makes clients retry, if the source was changed or replaced since it was found. */
+/** Throws SlowDown, which makes clients retry, if the source was changed or replaced since it was looked up. */
 function checkUnchanged(call: Call, { path, inode, etag }: Source): void {
   const now = objectAt(treeOf(call.gateway), path, inode.isDir)
   if (now?.inode.ino !== inode.ino || now.etag !== etag) {

@@ -96,7 +96,7 @@ function matches(pattern: string, text: string): boolean {
   return text.length >= start.length + end.length && text.startsWith(start) && text.endsWith(end)
 }
 
-/** Undefined if the bucket has no rules. An attribute that another program has damaged allows nothing. */
+/** Undefined if the bucket has no rules. If another program has damaged the attribute, no origin is allowed. */
 function rulesOf(drive: PathApi, bucket: string): Rule[] | undefined {
   const dir = folderAt(drive, [bucket])
   const value = dir && drive.tree.getXattr(dir, RULES)

@@ -1,10 +1,13 @@
-/** Cyclic checksums that clients of S3 send, all reflected: CRC-32C (RFC 3720, B.4), CRC-64/NVME, and CRC-32, which node:zlib has from Node 20.15 on. */
+/**
+ * The CRCs that S3 clients send, all reflected: CRC-32C (RFC 3720, B.4), CRC-64/NVME, and CRC-32, which node:zlib
+ * provides only from Node 20.15 on.
+ */
 
 const TABLE_SIZE = 256
-/** Eight bytes in one step. */
+/** Slicing-by-8: each step processes eight bytes. */
 const SLICES = 8
 
-/** Tables of halves of 32 bits: `high` is all zeros for a checksum of 32 bits. */
+/** Lookup tables, split into 32-bit halves. `high` is all zeros for a 32-bit CRC. */
 class Tables {
   readonly low = new Int32Array(SLICES * TABLE_SIZE)
   readonly high = new Int32Array(SLICES * TABLE_SIZE)
@@ -102,7 +105,7 @@ export class CrcJoiner {
   readonly #polynomial: bigint
   readonly #one: bigint
   #value = 0n
-  /** Most pieces have the same length. */
+  /** Caches the last factor, because most pieces have the same length. */
   #last = { length: -1, factor: 0n }
 
   constructor(kind: keyof typeof KINDS) {

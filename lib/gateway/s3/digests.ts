@@ -1,8 +1,9 @@
 /**
- * Checksums of what comes in. MD5, which clients expect as the ETag, takes longer than all else that the event loop does for an upload.
- * So large bodies are hashed by a thread, which gets their memory, not copies.
+ * Computes the checksums of uploads. MD5, which clients expect as the ETag, takes longer than everything else that the
+ * event loop does for an upload. Large bodies are therefore hashed in a worker thread, and their buffers are
+ * transferred to it instead of copied.
  *
- * Owns the thread, which is there while the gateway is.
+ * `Digests` owns the thread, which runs until the gateway closes.
  */
 import type { Worker } from 'node:worker_threads'
 import { fail } from '../../errors.js'
@@ -13,17 +14,17 @@ import type { HashAnswer, HashJob } from './hash-worker.js'
 import { Hashers, type Algorithm, type Sums } from './hashers.js'
 
 export interface Digest {
-  /** Of a block (body.ts); its memory may be gone afterwards. */
+  /** Hashes a block (body.ts). Its memory may be transferred, so do not use `data` afterwards. */
   update(data: Buffer): void | Promise<void>
   end(): Promise<Sums>
-  /** Nobody wants it any more. */
+  /** Cancels the computation. */
   giveUp(): void
 }
 
 const SCRIPT = new URL('./hash-worker.js', import.meta.url)
-/** Below this a thread is not worth its messages. */
+/** For smaller bodies, the messages to the thread cost more than they save. */
 const MIN_THREAD_BYTES = 512 << 10
-/** Of one body, on their way to the thread. */
+/** The most bytes of one body that may be queued for the thread. */
 const MAX_AHEAD_BYTES = 8 << 20
 
 interface Job {
@@ -38,7 +39,7 @@ export class Digests {
   readonly #jobs = new Map<number, Job>()
   #next = 1
 
-  /** Of a body that is likely to have `bytes`. */
+  /** Starts hashing a body whose expected size is `bytes`. */
   begin(algorithms: readonly Algorithm[], bytes: number): Digest {
     const worker = bytes >= MIN_THREAD_BYTES ? this.#start() : undefined
     if (worker) return this.#threaded(worker, algorithms)
@@ -93,7 +94,7 @@ export class Digests {
         if (job.aheadBytes < MAX_AHEAD_BYTES) job.wake()
         if (!sums) return
         this.#jobs.delete(token)
-        // Buffers come as plain arrays.
+        // Buffers arrive from the thread as plain Uint8Arrays.
         job.resolve(Object.fromEntries(Object.entries(sums).map(([name, sum]) => [name, Buffer.from(sum)])))
       })
       worker.on('error', (error) => {
@@ -102,7 +103,7 @@ export class Digests {
       })
       return (this.#worker = worker)
     } catch {
-      // The program on the disk was replaced: the event loop does it.
+      // The program on disk was replaced, so no thread can start. Hash on the event loop instead.
       return undefined
     }
   }

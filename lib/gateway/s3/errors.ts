@@ -1,4 +1,4 @@
-/** Errors as S3 has them: https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html */
+/** S3 error responses: https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html */
 import { understood, type DfsErrorCode } from '../../errors.js'
 import { element, XML_HEAD } from '../xml.js'
 
@@ -58,7 +58,7 @@ export class S3Error extends Error {
   readonly code: S3Code
   readonly fields: Readonly<Record<string, string>>
 
-  /** `fields`: told beside the message. */
+  /** `fields` are additional elements of the error response. */
   constructor(code: S3Code, message: string, fields: Record<string, string> = {}) {
     super(message)
     this.code = code
@@ -69,7 +69,7 @@ export class S3Error extends Error {
     return STATUS[this.code]
   }
 
-  /** `resource`: what was asked for. */
+  /** `resource` is the path that was requested. */
   xml(resource: string, requestId: string): string {
     const more = Object.entries(this.fields)
       .map(([name, value]) => element(name, value))
@@ -98,12 +98,12 @@ const CODES: Partial<Record<DfsErrorCode, S3Code>> = {
   DAEMON_UNREACHABLE: 'ServiceUnavailable',
   STORE_JOINING: 'ServiceUnavailable',
   STORE_STOPPED: 'ServiceUnavailable',
-  // Clients try again later, and other devices may have what is missing by then.
+  // Clients retry later, and by then other devices may be able to supply the missing data.
   EIO: 'ServiceUnavailable',
   ENOSPC: 'ServiceUnavailable',
 }
 
-/** Undefined: a fault of this program. */
+/** Returns undefined for an unexpected error, which is a bug in dfs. */
 export function s3ErrorOf(error: unknown): S3Error | undefined {
   if (error instanceof S3Error) return error
   const known = understood(error)

@@ -1,6 +1,6 @@
 /**
- * What is in each folder, in S3's order: by bytes, where a folder counts with a closing slash. The index of the drive has names by their
- * hashes, so a folder is read as a whole once, and kept for the next page until something in it changes.
+ * Caches the entries of folders in S3's order: bytewise, with a trailing slash on the name of a folder. The drive's
+ * index orders names by their hashes, so a folder is read in full once, and cached for the next page until it changes.
  */
 import { slicer } from '../../clock.js'
 import { TEMPORARY } from '../../vfs/temporary-names.js'
@@ -8,22 +8,22 @@ import type { PathApi } from '../../vfs/path-api.js'
 import type { Inode } from '../../tree/inode.js'
 import { firstIndex } from '../../util/search.js'
 
-/** Names as latin1. */
+/** Names are latin1. */
 export interface Folder {
   readonly names: readonly string[]
   readonly inos: ReadonlyMap<string, number>
 }
 
-/** Names of all folders together, but for the last one: some 100 bytes each. */
+/** Limits the cached names of all folders together, at about 100 bytes each. The most recent folder is always kept. */
 const MAX_NAMES = 300_000
-/** Clients ask for the next page at once. */
+/** The cache can expire soon, because clients ask for the next page immediately. */
 const KEPT_MS = 60_000
-/** Sorted in one go of the loop. */
+/** The number of names that are sorted in one turn of the event loop. */
 const RUN_LENGTH = 16_384
 const SLASH = 0x2f
 
 export class Folders {
-  /** The one that was asked for last comes last. */
+  /** Ordered from least to most recently used. */
   readonly #kept = new Map<number, Promise<Folder>>()
   #names = 0
   #drive: PathApi | undefined
@@ -123,17 +123,20 @@ async function merged(runs: string[][]): Promise<string[]> {
   return runs[0]
 }
 
-/** What shows under a number that a name has. */
+/** The inode to show for a directory entry: its stand-in if one is shown, otherwise `ino` itself. */
 export function inodeOf({ tree, posix }: PathApi, ino = 0): Inode | undefined {
   return tree.get(posix.standIns?.shownFor(ino) ?? ino)
 }
 
-/** Whether the slash of a folder matters: `a.b` is before `a/`. */
+/** Whether `name` sorts between `folder` and `folder/`, as `a.b` does between `a` and `a/`. */
 function isBeforeSlash(name: string, folder: string): boolean {
   return name.startsWith(folder) && name.charCodeAt(folder.length) < SLASH
 }
 
-/** Sorted names, with those of folders where they belong. Few have to be asked about: it would take longer than all else. */
+/**
+ * Moves the folders among the sorted `names` to where their trailing slash puts them. `isFolder` is called only where
+ * it affects the order, because calling it for every name would dominate the cost.
+ */
 function inOrder(names: readonly string[], isFolder: (name: string) => boolean): string[] {
   const out: string[] = []
   const folders: string[] = []
@@ -145,7 +148,7 @@ function inOrder(names: readonly string[], isFolder: (name: string) => boolean):
   return [...out, ...folders.reverse()]
 }
 
-/** Where the first name stands that is not before `key`. */
+/** The index of the first name that does not sort before `key`. */
 export function placeOf({ names }: Folder, key: string, isFolder: (name: string) => boolean): number {
   return firstIndex(names, (name) => (name < key && key.startsWith(name) && isFolder(name) ? `${name}/` : name) >= key)
 }

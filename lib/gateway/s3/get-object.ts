@@ -44,7 +44,7 @@ export async function getObject(call: Call, bucket: string, key: string): Promis
   let isSent = false
   try {
     const stats = file ? await file.stat() : found.stats
-    // The open file may still show its former content, while the new one is on its way from another device.
+    // The open file may still show its former content while the new content is being fetched from another device.
     const isSame = stats.size === found.stats.size && stats.mtimeMs === found.stats.mtimeMs
     const object = isSame ? found : describe(drive, inode, stats)
     const tag = `"${object.etag}"`
@@ -78,7 +78,7 @@ export async function getObject(call: Call, bucket: string, key: string): Promis
   }
 }
 
-/** The parameters response-content-type and so on. */
+/** Applies the query parameters that override response headers, such as response-content-type. */
 function overrideHeaders({ query }: Call, own: Record<string, string>): void {
   if (query.size === 0) return
   for (const name of KEPT_HEADERS) {

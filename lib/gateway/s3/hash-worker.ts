@@ -1,9 +1,12 @@
-/** The thread of digests.ts. */
+/** The worker thread of digests.ts. */
 import { giveWay } from '../../util/give-way.js'
 import { serveThread } from '../../util/thread.js'
 import { Hashers, type Algorithm, type Sums } from './hashers.js'
 
-/** `data`: a part of the body with this token, which `algorithms` began; the last message of one has neither. */
+/**
+ * `token` identifies a body. Its first message has `algorithms`, the following ones have `data`, and the last has
+ * neither.
+ */
 export interface HashJob {
   token: number
   algorithms?: readonly Algorithm[]
@@ -12,8 +15,10 @@ export interface HashJob {
 }
 export interface HashAnswer {
   token: number
-  /** Of the part that was hashed; 0: it is done. */ bytes: number
-  /** Its memory. */ block?: ArrayBuffer
+  /** The size of the block that was hashed, or 0 in the final answer. */
+  bytes: number
+  /** The block's memory, returned for reuse. */
+  block?: ArrayBuffer
   sums?: Sums
 }
 

@@ -1,4 +1,4 @@
-/** The checksums that S3 knows, all of one body at once. */
+/** The checksum algorithms of S3. `Hashers` computes several of them in one pass over a body. */
 import { createHash } from 'node:crypto'
 import zlib from 'node:zlib'
 import { Crc, isCrc } from './crc.js'
@@ -34,7 +34,7 @@ function hasherFor(name: Algorithm): Hasher {
   return isCrc(name) ? new Crc(name) : createHash(name)
 }
 
-/** Many times as fast as Crc. */
+/** Uses zlib, which is many times faster than `Crc`. */
 class Crc32 implements Hasher {
   #value = 0
   update(data: Uint8Array): void {

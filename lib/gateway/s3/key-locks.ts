@@ -1,5 +1,5 @@
 /**
- * Makes the check of a condition and the write that depends on it one step.
+ * Makes a condition check and the write that depends on it atomic.
  *
  * Writers of one key take turns within a gateway. On a drive that a quorum orders, a conditional writer also takes a
  * lock that holds on all devices. A device that gets this lock has applied everything its previous holder wrote.
@@ -20,7 +20,9 @@ export class KeyLocks {
   /** For each path that is being written, the writers that wait for it. */
   readonly #waiting = new Map<string, (() => void)[]>()
 
-  /** ServiceUnavailable if the write is conditional and the quorum does not answer. */
+  /**
+   * Runs `write` under the key's lock. Throws ServiceUnavailable if it is conditional and the quorum does not answer.
+   */
   async hold<T>(drive: DriveApi, path: Buffer, isConditional: boolean, write: () => Promise<T>): Promise<T> {
     const name = path.toString('latin1')
     const queue = this.#waiting.get(name)

@@ -22,7 +22,7 @@ interface Asked {
   after: string
   limit: number
 }
-/** `next`: the key behind which the next page begins; undefined on the last page. */
+/** `next` is the key after which the next page begins, or undefined on the last page. */
 interface Page {
   items: Step[]
   next: string | undefined
@@ -78,7 +78,7 @@ function askedIn({ query }: Call, after: string): Asked {
   return { prefix: query.get('prefix') ?? '', delimiter: query.get('delimiter') ?? '', after, limit }
 }
 
-/** `position`: the elements that say where the page lies. `entry` wraps the elements that describe one object. */
+/** `position` holds the pagination elements. `entry` wraps the elements that describe one object. */
 function listingOf(
   call: Call,
   bucket: string,
@@ -136,7 +136,7 @@ async function pageOf(call: Call, bucket: string, { prefix, delimiter, after, li
   const dir = checkIsThere(call, bucket)
   const ownPrefix = ownPrefixOf(call, bucket)
   if (limit === 0) return { items: [], next: undefined }
-  // Of a token for a folder: what is beside it does not show.
+  // A token for one folder sees nothing outside that folder.
   if (!prefix.startsWith(ownPrefix) && !ownPrefix.startsWith(prefix)) return { items: [], next: undefined }
   const items: Step[] = []
   let last = after
@@ -145,7 +145,7 @@ async function pageOf(call: Call, bucket: string, { prefix, delimiter, after, li
     const at = delimiter === '' ? -1 : key.indexOf(delimiter, prefix.length)
     return at < 0 ? undefined : key.slice(0, at + delimiter.length)
   }
-  // With the usual delimiter a folder need not be looked into. One on the way to what the token is for has to be.
+  // With the delimiter '/', a folder is a common prefix and need not be read, unless it is above the token's folder.
   const isWhole = (key: string): boolean => delimiter === '/' && key.length > prefix.length && key.startsWith(ownPrefix)
   const wanted = {
     prefix: prefix.length > ownPrefix.length ? prefix : ownPrefix,

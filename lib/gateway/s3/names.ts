@@ -1,15 +1,15 @@
 /**
- * Buckets and keys, and the paths that they are. Keys are bytes, kept as latin1 text: so they compare as S3 orders them, and need not be UTF-8.
- * A key that ends with a slash is a folder.
+ * Maps buckets and keys to paths. Keys are bytes, stored as latin1 strings, so they compare in S3's order and need not
+ * be UTF-8. A key that ends with a slash is a folder.
  */
 import { MAX_NAME_BYTES } from '../../limits.js'
 import { percentDecode } from '../../util/percent.js'
 import { S3Error } from './errors.js'
 
 export interface Target {
-  /** undefined: the service itself. */
+  /** Undefined in a request to the service itself. */
   bucket: string | undefined
-  /** undefined: the bucket itself. */
+  /** Undefined in a request to the bucket itself. */
   key: string | undefined
 }
 
@@ -17,7 +17,7 @@ const MAX_KEY_BYTES = 1024
 /** S3's own rules, and the capitals and underscores that it once allowed. */
 const NEW_BUCKET = /^[a-z0-9][\w.-]{1,61}[a-z0-9]$/i
 
-/** `http://HOST/BUCKET/KEY`, or `http://BUCKET.HOST/KEY` for a host that goes by one of `names`. */
+/** Parses `http://HOST/BUCKET/KEY`, or `http://BUCKET.HOST/KEY` if HOST is one of `names`. */
 export function targetOf(path: string, host: string, names: readonly string[]): Target {
   const name = host.replace(/:\d*$/, '').toLowerCase()
   const own = names.includes(name) ? undefined : names.find((one) => name.endsWith(`.${one.toLowerCase()}`))
@@ -28,13 +28,13 @@ export function targetOf(path: string, host: string, names: readonly string[]): 
   return split(bytes.toString('latin1'))
 }
 
-/** `BUCKET/KEY`, as latin1. */
+/** Splits `BUCKET/KEY`, given as latin1. */
 export function split(text: string): Target {
   const slash = text.indexOf('/')
   const bucket = slash < 0 ? text : text.slice(0, slash)
   const key = slash < 0 ? '' : text.slice(slash + 1)
   if (bucket === '' && key !== '') throw new S3Error('InvalidBucketName', 'the name of the bucket is empty')
-  // What begins with a dot is for programs of this machine.
+  // Top-level names that begin with a dot are reserved for local programs.
   if (bucket.startsWith('.') || bucket.includes('\0'))
     throw new S3Error('InvalidBucketName', 'the name of a bucket does not begin with a dot')
   return { bucket: bucket || undefined, key: key || undefined }
@@ -46,7 +46,7 @@ export function checkNewBucket(name: string): void {
   throw new S3Error('InvalidBucketName', message, { BucketName: textOf(name) })
 }
 
-/** Throws for a key that no file can have. */
+/** The path of an object. Throws if the key is not valid as a path. */
 export function pathOf(bucket: string, key = ''): Buffer {
   if (key.length > MAX_KEY_BYTES) throw new S3Error('KeyTooLongError', `a key has at most ${MAX_KEY_BYTES} bytes`)
   const names = key.replace(/\/$/, '').split('/')
@@ -61,7 +61,7 @@ export function pathOf(bucket: string, key = ''): Buffer {
   return Buffer.from(key === '' ? `/${bucket}` : `/${bucket}/${names.join('/')}`, 'latin1')
 }
 
-/** For people and XML. */
+/** Decodes a latin1 string of bytes as UTF-8, for messages and XML. */
 export function textOf(latin1: string): string {
   return Buffer.from(latin1, 'latin1').toString()
 }

@@ -14,7 +14,7 @@ import { S3Error } from './errors.js'
 export interface Note {
   /** Without quotes: the MD5 of the content, or the MD5 of its parts' MD5s followed by their number. */
   etag?: string
-  /** Of the content that the note describes. */
+  /** The size and modification time of the content that the note describes. */
   size?: number
   mtimeMs?: number
   /** See `stampOf`. */
@@ -43,7 +43,7 @@ export interface Described {
 
 export const NOTE = Buffer.from('user.s3')
 export const FOLDER_TYPE = 'application/x-directory'
-/** The MD5 of no bytes. */
+/** The MD5 of empty content. */
 export const FOLDER_ETAG = 'd41d8cd98f00b204e9800998ecf8427e'
 /** These say how to present a file, and stay true when its content is edited. */
 const PRESENTATION = ['content-type', 'cache-control', 'content-disposition', 'content-language', 'expires']

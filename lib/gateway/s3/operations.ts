@@ -40,7 +40,7 @@ const SOURCE = ['x-amz-copy-source', ...SOURCE_CONDITIONS.map((name) => `x-amz-c
 const LISTING = ['prefix', 'delimiter', 'encoding-type']
 const READ = ['versionId', 'partNumber', ...KEPT_HEADERS.map((name) => `response-${name}`)]
 
-/** In each list the first match counts, so the operations without a subresource come last. */
+/** The first match in each list wins, so the operations without a subresource come last. */
 const ON_SERVICE: readonly Operation[] = [
   { method: 'GET', parameters: ['prefix', 'max-buckets', 'continuation-token', 'bucket-region'], run: listBuckets },
 ]
@@ -134,7 +134,7 @@ const ON_OBJECT: readonly Operation[] = [
 ]
 
 const ANY = /^/
-/** Headers that any request may have, with the values that ask for nothing the gateway does not do anyway. */
+/** Headers that any request may have. Each pattern accepts the values that need no action from the gateway. */
 const HARMLESS = new Map(
   Object.entries({
     'x-amz-date': ANY,
@@ -165,7 +165,7 @@ const HARMLESS = new Map(
   }),
 )
 const OWNER_HEADERS = ['x-amz-expected-bucket-owner', 'x-amz-source-expected-bucket-owner']
-/** Headers of HTTP that limit a write. */
+/** Standard HTTP headers that restrict a write. */
 const LIMITING = [...WRITE, 'content-range']
 
 /** The operation that a request asks for. NotImplemented if any part of the request would be ignored. */
@@ -214,7 +214,7 @@ function checkHeaders({ method, headers: known }: Operation, { headers }: Call):
       if (value === OWNER_ID) continue
       throw new S3Error('AccessDenied', `${name} does not match: the owner of all buckets is ${OWNER_ID}`)
     }
-    // Other values are not repeated, because they may be encryption keys.
+    // Do not echo the values of other headers, because they may be encryption keys.
     const what = HARMLESS.has(name) ? `${name}: ${value}` : name
     throw new S3Error('NotImplemented', `the header ${what} is not supported in this request`, { Header: name })
   }

@@ -13,8 +13,8 @@ export function addressesFor({ base, publicUrl }: Site, path: string, host: stri
 }
 
 /**
- * The signed path without `site.base`. A client that bypasses the proxy keeps its access to a bucket that is named
- * like the beginning of `site.base`.
+ * The signed path without `site.base`. A client that bypasses the proxy can still access a bucket whose name is the
+ * first component of `site.base`.
  */
 export function pathBehind(site: Site, { path, host }: Address, isBucket: (name: string) => boolean): string {
   const { base, publicUrl } = site

@@ -35,7 +35,10 @@ import { folderAt, treeOf } from './walk.js'
 
 const FAULT = 'the daemon failed at this request; its log daemon.log in the store says where'
 
-/** USAGE if the address cannot be had, or is open to others while there is no token. `reset`: the drive is being replaced. */
+/**
+ * Throws USAGE if the address cannot be bound, or is reachable by others while no token exists. Call `reset` when the
+ * drive is being replaced.
+ */
 export async function serveS3(options: ListenOptions): Promise<Listening & { reset(): void }> {
   const { host, access, address, onFault } = options
   checkTokens(options)

@@ -1,4 +1,4 @@
-/** How an object gets its content and its name: in one step, once all of it has arrived and has been verified. */
+/** Stores an object atomically: it gets its name only after all of its content has arrived and has been verified. */
 import type { DriveApi, Stats, UnnamedFile } from '../../api.js'
 import { isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
@@ -14,12 +14,12 @@ import { quorumLocksOf } from './key-locks.js'
 import { describe, encodeNote, NOTE, stampOf, type Note } from './notes.js'
 import { entryAt, objectAt, treeOf } from './walk.js'
 
-/** Gives a complete file its name. `note` is the one that the file has. */
+/** Gives a complete file its name. `note` is the note stored with the file. */
 type Finish<T> = (file: Composed, note: Note) => Promise<T>
 
 /**
- * Receives the body of the request into a file for `path`. `note` is stored with it, together with its ETag and its
- * checksum: the one by `algorithm` if that is given, otherwise the one that the client sent.
+ * Receives the request's body into a file for `path`. `note` is stored with it, together with its ETag and its
+ * checksum. The checksum uses `algorithm` if that is given; otherwise it is the one that the client sent.
  */
 export async function storeBody(
   { request, headers, signed, gateway }: Call,
@@ -49,7 +49,7 @@ export async function storeBody(
   }
 }
 
-/** Builds a file for `path` from what `fill` puts into it. */
+/** Builds a file for `path`, whose content `fill` supplies. */
 export async function storeClone<T>(
   drive: PathApi & DriveApi,
   path: Buffer,
@@ -93,7 +93,7 @@ export function placeObject(
   }
   return gateway.keyLocks.hold(drive, path, hasConditions, async () => {
     try {
-      // 'create' also loses against an unconditional writer on another device of a quorum.
+      // With a quorum, 'create' also fails if an unconditional writer on another device came first.
       const stats = await file.place(headers['if-none-match'] === '*' ? 'create' : 'replace', check)
       await stamp(drive, stats.ino, note)
       return stats
@@ -103,7 +103,10 @@ export function placeObject(
   })
 }
 
-/** A file's content gets its version only with its name. The object is complete without a stamp, so this may fail. */
+/**
+ * Adds the stamp to the note. This is a separate step because content gets its version only when the file is named. The
+ * object is complete without a stamp, so ENOSPC is ignored.
+ */
 async function stamp(drive: PathApi & DriveApi, ino: number, note: Note): Promise<void> {
   const inode = drive.tree.get(ino)
   if (!inode || inode.pending) return
@@ -114,7 +117,7 @@ async function stamp(drive: PathApi & DriveApi, ino: number, note: Note): Promis
   }
 }
 
-/** Saves the client from sending a body in vain. A member of a quorum may lag behind, so it decides only at the end. */
+/** Saves the client from sending a body in vain. Skipped with a quorum, because this device may lag behind. */
 export function checkConditionsEarly({ gateway, headers }: Pick<Call, 'gateway' | 'headers'>, path: Buffer): void {
   const drive = treeOf(gateway)
   if (isConditional(headers) && !quorumLocksOf(drive)) checkConditions(headers, objectAt(drive, path, false))

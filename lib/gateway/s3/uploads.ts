@@ -1,8 +1,9 @@
 /**
- * Multipart uploads. Each has a folder of the drive, with its parts as files, so it outlives the daemon. When it is completed, the object is
- * put together from the extents of the parts: their bytes are not copied. One that is silent for a week is removed.
+ * Multipart uploads. Each upload is a folder in the drive with its parts as files, so it survives a restart of the
+ * daemon. On completion, the object is assembled from the extents of the parts, without copying their bytes. An upload
+ * that is idle for a week is removed.
  *
- *   FOLDER/s3-ID/note     what is uploaded
+ *   FOLDER/s3-ID/note     describes the upload
  *   FOLDER/s3-ID/00001    a part; `user.s3` has its ETag
  */
 import { createHash, randomBytes } from 'node:crypto'
@@ -25,7 +26,7 @@ export interface Upload {
   id: string
   bucket: string
   key: string
-  /** To store with the object. */
+  /** Headers to store with the object. */
   headers: Record<string, string>
   startedMs: number
   checksum?: ChecksumPlan
@@ -53,7 +54,7 @@ const MAX_UPLOADS = 10_000
 export const MAX_PARTS = 10_000
 const EXPIRY_MS = 7 * 86_400_000
 const SWEEP_MS = 3_600_000
-/** Of those that were completed lately: a client that missed the answer asks again. */
+/** Recently completed uploads are remembered, because a client that missed the response retries. */
 const MAX_REMEMBERED = 1000
 
 export class Uploads {
@@ -80,7 +81,7 @@ export class Uploads {
     const upload: Upload = { id: randomBytes(16).toString('hex'), ...wish, startedMs: Date.now() }
     await drive.mkdir(FOLDER, { recursive: true, mode: 0o700 })
     await drive.mkdir(folderOf(upload.id), { recursive: true, mode: 0o700 })
-    // Whole from its first moment: others list uploads meanwhile.
+    // Write the note atomically, because other requests may be listing uploads.
     await compose(
       drive,
       noteAt(upload.id),
@@ -92,7 +93,7 @@ export class Uploads {
     return upload
   }
 
-  /** NoSuchUpload unless it is there, and for this key. */
+  /** Throws NoSuchUpload unless the upload exists and is for this key. */
   async find(id: string, bucket: string, key: string): Promise<Upload> {
     const upload = await this.#read(id)
     if (upload?.bucket !== bucket || upload.key !== key)
@@ -103,12 +104,12 @@ export class Uploads {
     return upload
   }
 
-  /** Where a part is to be. */
+  /** The path at which a part is stored. */
   pathOf(id: string, number: number): Buffer {
     return Buffer.from(`${folderOf(id)}/${String(number).padStart(5, '0')}`)
   }
 
-  /** By their numbers. */
+  /** The parts of an upload, sorted by number. */
   async parts(id: string): Promise<Part[]> {
     const parts: Part[] = []
     for await (const { name } of this.#host.drive.opendir(folderOf(id))) {
@@ -134,7 +135,7 @@ export class Uploads {
     if (part?.etag === etag) await drive.setXattr(path, NOTE, encodeNote({ ...part.note, checksum }))
   }
 
-  /** `work` creates the object, and then the parts are removed. NoSuchUpload as from `find`. */
+  /** Calls `work` to create the object, and then removes the parts. Throws NoSuchUpload as `find` does. */
   async complete(
     id: string,
     bucket: string,
@@ -154,7 +155,7 @@ export class Uploads {
     }
   }
 
-  /** Of one that was completed since the start. */
+  /** The result of an upload that was completed since the gateway started. */
   completed(id: string, bucket: string, key: string): Completed | undefined {
     const done = this.#done.get(id)
     return done?.bucket === bucket && done.key === key ? done : undefined
@@ -170,7 +171,7 @@ export class Uploads {
     }
   }
 
-  /** All that are under way in a bucket, in S3's order. */
+  /** The uploads in progress in a bucket, in S3's order. */
   async list(bucket: string): Promise<Upload[]> {
     const uploads = await Promise.all((await this.#ids()).map(({ id }) => this.#read(id)))
     return uploads
@@ -213,7 +214,7 @@ export class Uploads {
       for (const { id, changedMs } of await this.#ids())
         if (Date.now() - changedMs > EXPIRY_MS && !this.#completing.has(id)) await this.remove(id)
     } catch (error) {
-      // Other nodes remove them.
+      // This device cannot write, so it leaves the removal to other devices.
       if (!isDfsError(error, 'EROFS') && !isDfsError(error, 'KEY_KIND')) throw error
     }
   }
@@ -227,7 +228,7 @@ function noteAt(id: string): string {
   return `${folderOf(id)}/note`
 }
 
-/** Of an object that came in parts: S3 hashes their hashes. */
+/** The ETag of a multipart object: the MD5 of its parts' MD5s, followed by their number. */
 export function joinedEtag(parts: readonly Pick<Part, 'etag'>[]): string {
   const hash = createHash('md5')
   for (const { etag } of parts) hash.update(etag.slice(0, 32), 'hex')

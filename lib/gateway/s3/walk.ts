@@ -1,4 +1,4 @@
-/** The objects of a bucket in S3's order, from any key on. */
+/** Iterates over the objects of a bucket in S3's order, starting at any key. */
 import { fail } from '../../errors.js'
 import type { Inode } from '../../tree/inode.js'
 import { ROOT_INO } from '../../tree/inode.js'
@@ -8,14 +8,14 @@ import { inodeOf, placeOf, type Folders } from './folders.js'
 import { describe, noteAt, type Described } from './notes.js'
 import type { DriveApi } from '../../api.js'
 
-/** `isWhole`: a folder that is told as one, with all that is in it. */
+/** `isWhole` marks a folder that is reported as one common prefix, instead of by its contents. */
 export type Step = { key: string; inode: Inode; isWhole: boolean }
 
 export interface Wanted {
   prefix: string
-  /** Only keys behind it. */
+  /** Only keys after this one are returned. */
   after: string
-  /** Whether a folder is told as one. */
+  /** Whether a folder is reported as one common prefix. */
   isWhole(key: string): boolean
   /** Whether an upload has created this folder and is about to put its object there. */
   isAwaited(key: string): boolean
@@ -27,7 +27,7 @@ export function treeOf({ host: { drive } }: { host: Host }): PathApi & DriveApi 
   return drive
 }
 
-/** Undefined: there is no such folder. Symlinks are not followed. */
+/** Returns undefined if there is no such folder. Symlinks are not followed. */
 export function folderAt({ tree, posix }: PathApi, names: readonly string[]): Inode | undefined {
   let at = tree.get(ROOT_INO)
   for (const name of names) {
@@ -54,7 +54,7 @@ export function objectAt(drive: PathApi, path: Buffer, isFolder: boolean): Descr
   return typeof inode === 'object' && (isFolder ? inode.isDir : inode.isFile) ? describe(drive, inode) : undefined
 }
 
-/** `base`: the key of `dir`, '' for the bucket. */
+/** `base` is the key of `dir`, or '' for the bucket. */
 export async function* walk(
   drive: PathApi,
   folders: Folders,
@@ -67,7 +67,7 @@ export async function* walk(
   const { names } = folder
   const find = (name: string): Inode | undefined => inodeOf(drive, folder.inos.get(name))
   const start = prefix > after ? prefix : after
-  // What is before `start` is of interest only if it is a folder on the way there.
+  // An entry before `start` matters only if it is a folder that contains `start`.
   const first = start.startsWith(base) ? start.slice(base.length) : ''
   const slash = first.indexOf('/')
   for (
@@ -76,7 +76,7 @@ export async function* walk(
     i++
   ) {
     const inode = find(names[i])
-    // Other things are no objects.
+    // Symlinks and special files are not objects.
     if (!inode?.isDir && !inode?.isFile) continue
     const isFolder = inode.isDir
     const key = `${base}${names[i]}${isFolder ? '/' : ''}`
@@ -108,7 +108,9 @@ async function isAnyBehind(drive: PathApi, folders: Folders, dir: Inode, key: st
   return false
 }
 
-/** Whether a folder is an object itself: a client made it one, or it would not be seen otherwise. */
+/**
+ * Whether a folder is listed as an object: a client created it as one, or it is empty and would otherwise be hidden.
+ */
 async function isObject(drive: PathApi, folders: Folders, dir: Inode, isAwaited: boolean): Promise<boolean> {
   const { folder } = noteAt(drive, dir)
   if (folder === 'object') return true

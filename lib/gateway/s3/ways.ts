@@ -1,4 +1,7 @@
-/** Folders on the way to an object. S3 knows none, so they are made with the first object in them, and go with the last. */
+/**
+ * The parent folders of objects. S3 has no folders, so they are created with the first object in them and removed with
+ * the last.
+ */
 import type { DriveApi } from '../../api.js'
 import { isDfsError } from '../../errors.js'
 import type { PathApi } from '../../vfs/path-api.js'
@@ -7,7 +10,7 @@ import { pathOf } from './names.js'
 import { encodeNote, NOTE } from './notes.js'
 import { entryAt, folderAt, objectAt } from './walk.js'
 
-/** Objects that are being made: folders on their way stay, though they are empty. */
+/** Counts the writes in progress for each object. Its parent folders are kept even while they are empty. */
 const underWay = new Map<string, number>()
 
 /**
@@ -59,7 +62,10 @@ async function makeWay(tree: PathApi, drive: DriveApi, bucket: string, key: stri
   }
 }
 
-/** Removes the folders above `key` that only were there for it. `but`: an object that does not count as under way. */
+/**
+ * Removes the empty parent folders of `key` that S3 created implicitly. `but` is the caller's own write in progress,
+ * which does not keep them.
+ */
 export async function prune(tree: PathApi, drive: DriveApi, bucket: string, key: string, but?: string): Promise<void> {
   for (const parent of parentsOf(key).reverse()) {
     const full = `${bucket}/${parent}`
@@ -75,7 +81,7 @@ export async function prune(tree: PathApi, drive: DriveApi, bucket: string, key:
   }
 }
 
-/** Of `a/b/c`: `a/` and `a/b/`. */
+/** For `a/b/c`, returns `a/` and `a/b/`. */
 function parentsOf(key: string): string[] {
   const parents: string[] = []
   for (let at = key.indexOf('/'); at >= 0 && at < key.length - 1; at = key.indexOf('/', at + 1))

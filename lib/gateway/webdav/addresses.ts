@@ -7,7 +7,7 @@ import { sentUrlOf } from '../listener.js'
 import { lstatIfAny } from '../locate.js'
 import { escapeXml } from '../xml.js'
 
-/** Escaped for XML. That of a folder ends with a slash, by which some clients recognise it. */
+/** The href of a path, escaped for XML. A folder's href ends with a slash, which some clients rely on. */
 export function hrefOf(base: string, path: Buffer, stats?: Pick<Stats, 'type'>): string {
   return escapeXml(`${base}${encodePath(path)}${stats?.type === 'directory' && path.length > 1 ? '/' : ''}`)
 }

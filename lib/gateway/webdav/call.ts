@@ -1,4 +1,4 @@
-/** One request of WebDAV, and what has to hold before it may change something. */
+/** The context of one WebDAV request, and the preconditions that it must meet before it changes anything. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { DriveApi, Stats } from '../../api.js'
 import { ifThere, isDfsError } from '../../errors.js'
@@ -22,16 +22,16 @@ export interface Call {
   path: Buffer
   /** Every href begins with it. */
   base: string
-  /** As the token may use it. */
+  /** The drive, confined to the token's folder. */
   drive: DriveApi
-  /** Tokens of locks that the client named in the header If. */
+  /** The lock tokens that the client named in the If header. */
   tokens: ReadonlySet<string>
 }
 
 /** The paths by which one file can be named. */
 export type Paths = Pick<Location, 'path' | 'entry' | 'real'>
 
-/** With a status that errors of the drive have not. `body`: of DAV:error. */
+/** An error with an HTTP status that no drive error maps to. `body` is the content of the DAV:error element. */
 export class DavError extends Error {
   readonly status: number
   readonly body: string
@@ -67,14 +67,14 @@ export function locksOn(locks: Locks, { path, entry, real }: Paths): Lock[] {
   return [...new Set([path, entry, real].flatMap((one) => locks.on(keyOf(one))))]
 }
 
-/** 412 unless If-Match and its like hold. `stats`: undefined if there is no file. */
+/** Throws 412 unless If-Match and the related headers hold. `stats` is undefined if there is no file. */
 export function checkConditions({ request }: Call, stats: Stats | undefined): void {
   if (conditionOf(request.headers, stats && etagOf(stats), stats?.mtimeMs ?? 0, false)) {
     throw new DavError(412, 'the file is not as the request expects it')
   }
 }
 
-/** 409 unless the folder exists in which `path` would be. */
+/** Throws 409 unless the parent folder of `path` exists. */
 export async function checkParent({ host, drive, scope }: Call, path: Buffer): Promise<void> {
   const folder = parentOf(path)
   const stats = await (isAbove(scope, folder) ? host.drive : drive).stat(folder).catch((error: unknown) => {
@@ -83,7 +83,7 @@ export async function checkParent({ host, drive, scope }: Call, path: Buffer): P
   if (stats?.type !== 'directory') throw new DavError(409, 'the folder that it would be in does not exist')
 }
 
-/** 412 unless one of the lists of the header If holds. */
+/** Throws 412 unless one of the lists in the If header holds. */
 async function checkIf({ request, host, drive, locks, scope, path }: Call, tokens: Set<string>): Promise<void> {
   const header = request.headers['if']
   if (typeof header !== 'string') return
@@ -108,7 +108,10 @@ async function checkIf({ request, host, drive, locks, scope, path }: Call, token
   if (!isAny) throw new DavError(412, 'no condition of the header If holds')
 }
 
-/** 423 unless the client named a lock of each that stands in the way. `isTree`: what is in the folder, too. `isNamed`: names change in the parent. */
+/**
+ * Throws 423 unless the client submitted a lock token for each locked resource that it would change. `isTree` includes
+ * the folder's contents. `isNamed` includes the parent, because a name in it changes.
+ */
 export function checkLocks(
   { locks, tokens, base }: Call,
   location: Paths,
@@ -121,7 +124,7 @@ export function checkLocks(
   }
   if (isTree) for (const lock of locks.below(keyOf(entry))) groups.push([lock])
   for (const group of groups) {
-    // Of several shared ones, one's own is enough.
+    // If there are several shared locks, holding one is enough.
     if (group.length === 0 || group.some(({ token }) => tokens.has(token))) continue
     const href = hrefOf(base, Buffer.from(group[0].root ?? group[0].path, 'latin1'))
     throw new DavError(

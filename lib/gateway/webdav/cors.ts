@@ -40,8 +40,8 @@ export class Cors {
   }
 
   /**
-   * The verdict of the guard, for which a page of an allowed origin counts as a program with a token. Undefined for
-   * an OPTIONS that may be answered: neither Windows nor a preflight logs in for it.
+   * Returns the guard's verdict, treating a page of an allowed origin like a program with a token. Returns undefined
+   * for an OPTIONS request that may be answered: neither Windows nor a CORS preflight authenticates it.
    */
   judge(guard: Guard, request: FastifyRequest): Promise<Verdict> | Verdict | undefined {
     const { method, raw } = request

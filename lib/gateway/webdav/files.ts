@@ -1,4 +1,4 @@
-/** What WebDAV does with files and folders: GET, PUT, MKCOL, DELETE, COPY and MOVE. */
+/** The WebDAV methods for files and folders: GET, PUT, MKCOL, DELETE, COPY and MOVE. */
 import type { FastifyReply } from 'fastify'
 import type { DriveApi, FileHandle, Path, Stats } from '../../api.js'
 import { ifThere, isDfsError } from '../../errors.js'
@@ -20,7 +20,7 @@ import { Checksums } from './checksums.js'
 import { isHidden } from './propfind.js'
 import { timeIn } from './settable.js'
 
-/** Of a folder, for browsers. */
+/** The most entries in the HTML listing of a folder. */
 const MAX_SHOWN = 10_000
 
 export async function get(call: Call): Promise<FastifyReply> {
@@ -41,7 +41,7 @@ export async function get(call: Call): Promise<FastifyReply> {
     .send(`<!doctype html><meta charset="utf-8"><title>dfs</title><ul>${links}</ul>`)
 }
 
-/** Undefined: it is a folder. */
+/** Returns undefined for a folder. */
 async function fileAt(drive: DriveApi, path: Path): Promise<FileHandle | undefined> {
   try {
     return await drive.open(path)
@@ -71,7 +71,7 @@ export async function put(call: Call): Promise<FastifyReply> {
     checkConditions(call, there)
     before = there
   }
-  // What takes long to come is refused before it does.
+  // Check before receiving a large body, so that it is not sent in vain.
   if (!small) {
     await checkParent(call, path)
     check(await ifThere(drive.stat(path)))
@@ -84,7 +84,7 @@ export async function put(call: Call): Promise<FastifyReply> {
     async (file) => {
       checksums.check()
       try {
-        // What the client meant may be gone by now.
+        // Check again, because the destination may have changed during the upload.
         return await file.place(request.headers['if-none-match'] === '*' ? 'create' : 'replace', check)
       } catch (error) {
         if (!(error instanceof DavError)) await checkParent(call, path)
@@ -161,7 +161,7 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
     const options = { replacesAnything: true, isShallow: depth === '0', check }
     await whileConnected(reply.raw, (signal) => copyWithin(drive, source.real, to, { ...options, signal }))
   }
-  // What was in its place had them; its own lock stays.
+  // Drop the locks on the contents of the replaced folder. The lock on the destination itself stays.
   for (const { token } of locks.below(keyOf(target.entry))) locks.remove(token)
   // A lock that was taken through a symlink guards the name, which now has a file of its own.
   if (isMove && target.isLink) locks.rebind(keyOf(to), keyOf(target.entry))

@@ -1,12 +1,14 @@
-/** The header If (RFC 4918, 10.4): lists of conditions, one of which has to hold. */
+/** Parses the If header (RFC 4918, 10.4): lists of conditions, of which at least one list must hold. */
 
 export interface Condition {
   isNot: boolean
-  /** A lock's. */ token?: string
+  /** A lock token. */
+  token?: string
   etag?: string
 }
 export interface ConditionList {
-  /** An address; undefined: that of the request. */ resource: string | undefined
+  /** The URL that the list applies to, or undefined for the URL of the request. */
+  resource: string | undefined
   conditions: Condition[]
 }
 

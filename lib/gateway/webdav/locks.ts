@@ -1,28 +1,28 @@
 /**
- * Locks of WebDAV (RFC 4918, 6 and 7): they keep clients of WebDAV from each other, and nobody else. They end with the server.
+ * WebDAV locks (RFC 4918, 6 and 7). They apply only to WebDAV clients, and are lost when the server stops.
  *
- * Invariant: of two locks that cover the same path both are shared.
+ * Invariant: if two locks cover the same path, both are shared.
  */
 import { randomUUID } from 'node:crypto'
 
 export interface Lock {
-  /** An URI. */
+  /** A URI. */
   token: string
-  /** From the root of the drive, as latin1, without a closing slash. Symlinks are resolved. */
+  /** The path from the root of the drive, as latin1, without a trailing slash. Symlinks are resolved. */
   path: string
-  /** The path by which the client took the lock, if that is another. */
+  /** The path by which the client took the lock, if it differs from `path`. */
   root?: string
-  /** With all that is in the folder. */
+  /** The lock also covers everything in the folder. */
   isDeep: boolean
   isShared: boolean
-  /** XML that the client said of itself. */
+  /** The XML with which the client described itself. */
   owner: string
   timeoutS: number
   endsMs: number
 }
 
 const MAX_LOCKS = 10_000
-/** Of one file: PROPFIND lists them all. */
+/** Limits the locks on one file, because PROPFIND lists them all. */
 const MAX_SHARED = 100
 const MAX_TIMEOUT_S = 7 * 86_400
 const DEFAULT_TIMEOUT_S = 600
@@ -39,7 +39,7 @@ export class Locks {
     return this.#all.size === 0
   }
 
-  /** Undefined: there are too many. The caller has looked for `conflicts`. */
+  /** Returns undefined if there are too many locks. The caller must have checked `conflicts`. */
   add(wanted: Omit<Lock, 'token' | 'endsMs'>): Lock | undefined {
     this.#clear()
     if (this.#all.size >= MAX_LOCKS || this.on(wanted.path).length >= MAX_SHARED) return undefined
@@ -56,7 +56,7 @@ export class Locks {
     this.#all.delete(token)
   }
 
-  /** Of a file or folder that is gone, with what was in it. */
+  /** Removes the locks on a deleted file or folder, and on everything that was in it. */
   removeBelow(path: string): void {
     for (const lock of this.#all.values()) {
       if (isWithin(path, lock.path) || isWithin(path, lock.root ?? lock.path)) this.#all.delete(lock.token)
@@ -68,17 +68,17 @@ export class Locks {
     for (const lock of this.#all.values()) if (lock.root === root) lock.path = path
   }
 
-  /** Those under which a path is. */
+  /** The locks that cover a path. */
   on(path: string): Lock[] {
     return this.#current((lock) => lock.path === path || (lock.isDeep && isWithin(lock.path, path)))
   }
 
-  /** Those on what is in a folder. */
+  /** The locks on the contents of a folder. */
   below(path: string): Lock[] {
     return this.#current((lock) => lock.path !== path && isWithin(path, lock.path))
   }
 
-  /** Those that keep a new one from being. */
+  /** The locks that conflict with a new one. */
   conflicts({ path, isDeep, isShared }: Pick<Lock, 'path' | 'isDeep' | 'isShared'>): Lock[] {
     return [...this.on(path), ...(isDeep ? this.below(path) : [])].filter((lock) => !isShared || !lock.isShared)
   }
@@ -98,7 +98,7 @@ export function isWithin(folder: string, path: string): boolean {
   return folder === '/' || path === folder || path.startsWith(`${folder}/`)
 }
 
-/** The first that is understood in the header Timeout (RFC 4918, 10.7). */
+/** The first supported value in the Timeout header (RFC 4918, 10.7), in seconds. */
 export function timeoutIn(header: string | undefined): number {
   for (const wish of (header ?? '').split(',').map((one) => one.trim())) {
     if (/^infinite$/i.test(wish)) return MAX_TIMEOUT_S

@@ -1,6 +1,6 @@
 /**
- * Properties of files and folders (RFC 4918, 15). What the drive knows itself is live; the others are dead: clients store them, and they lie
- * in the extended attribute `user.webdav`, as JSON.
+ * Properties of files and folders (RFC 4918, 15). Live properties are computed from the drive. Dead properties are set
+ * by clients, and stored as JSON in the extended attribute `user.webdav`.
  */
 import type { DriveApi, Path, Stats } from '../../api.js'
 import { fail, isDfsError } from '../../errors.js'
@@ -11,7 +11,7 @@ import { hrefOf } from './addresses.js'
 import type { Lock } from './locks.js'
 import { EXECUTABLE, SETTABLE, type Attributes } from './settable.js'
 
-/** By namespace and name: the whole element, as XML. */
+/** Maps `{namespace}name` to the whole element, as XML. */
 export type Dead = Record<string, string>
 export interface Name {
   space: string
@@ -38,7 +38,7 @@ const SUPPORTED_LOCKS = ['exclusive', 'shared']
   )
   .join('')
 
-/** Undefined: it has none. */
+/** Each function returns undefined if the file or folder lacks the property. */
 const LIVE: Record<string, (subject: Subject) => string | undefined> = {
   creationdate: ({ stats }) => `${dateOf(Math.min(stats.mtimeMs, stats.ctimeMs)).toISOString().slice(0, 19)}Z`,
   displayname: ({ path }) => escapeXml(path.subarray(path.lastIndexOf('/') + 1).toString()),
@@ -51,7 +51,7 @@ const LIVE: Record<string, (subject: Subject) => string | undefined> = {
   supportedlock: () => SUPPORTED_LOCKS,
   lockdiscovery: ({ base, locks }) => locks.map((lock) => activeLock(base, lock)).join(''),
 }
-/** Only for who asks for them (RFC 4331). */
+/** Reported only when they are requested by name (RFC 4331). */
 const QUOTA: typeof LIVE = {
   'quota-available-bytes': ({ quota }) => quota && String(quota.freeBytes),
   'quota-used-bytes': ({ quota }) => quota && String(quota.usedBytes),
@@ -73,7 +73,7 @@ export function activeLock(base: string, lock: Lock): string {
 export async function deadOf(drive: DriveApi, path: Path, stats: Stats): Promise<Dead> {
   if (stats.hasXattrs === false) return {}
   try {
-    // Programs can write it, too.
+    // Any program can write the attribute, so its content is validated.
     const found = JSON.parse((await drive.getXattr(path, NOTE)).toString()) as Dead
     const properties = Object.entries(found).flatMap(([key, xml]) => storedAs(key, xml) ?? [])
     return Object.fromEntries(properties.map((property) => [keyOf(property), property.outer]))
@@ -84,7 +84,7 @@ export async function deadOf(drive: DriveApi, path: Path, stats: Stats): Promise
   }
 }
 
-/** Undefined for what is malformed, and for a stored copy of a live property, which would be out of date. */
+/** Undefined for a malformed value, and for a stored copy of a live property, which would be out of date. */
 function storedAs(key: string, xml: unknown): Element | undefined {
   // A stored `executable` is the only record of a flag that was set without changing the mode.
   if (typeof xml !== 'string' || PROTECTED.has(key) || (SETTABLE.has(key) && key !== EXECUTABLE)) return undefined
@@ -100,7 +100,7 @@ function keyOf({ space, name }: Name): string {
   return `{${space}}${name}`
 }
 
-/** All of them, or only their names. `included`: others that the client wants too (RFC 4918, 14.8). */
+/** All properties, or only their names. `included` lists further ones that the client asks for (RFC 4918, 14.8). */
 export function allProperties(subject: Subject, isNames: boolean, included: readonly Name[] = []): string {
   const live = Object.entries(LIVE).flatMap(([name, valueOf]) => {
     const value = valueOf(subject)
@@ -152,7 +152,7 @@ export interface Change {
   isRemoved: boolean
 }
 
-/** What a PROPPATCH wants, in its order. EINVAL if it is none. */
+/** The changes that a PROPPATCH requests, in order. Throws EINVAL unless the body is a propertyupdate. */
 export function changesIn(root: Element | undefined): Change[] {
   if (root?.space !== DAV || root.name !== 'propertyupdate')
     throw fail('EINVAL', 'the body wants a propertyupdate of DAV:')

@@ -1,4 +1,4 @@
-/** PROPFIND, and PROPPATCH. What a folder holds is sent as it is read: there may be millions. */
+/** PROPFIND and PROPPATCH. A folder's entries are streamed as they are read, because there may be millions. */
 import type { FastifyReply } from 'fastify'
 import type { Stats } from '../../api.js'
 import { fail } from '../../errors.js'
@@ -29,7 +29,7 @@ import {
 
 const MAX_XML_BYTES = 1 << 20
 const PIECE_CHARS = 32 << 10
-/** Clients ask for it with each look at a folder. */
+/** The quota is cached for this long, because clients ask for it with every listing. */
 const QUOTA_MS = 5000
 
 /** `names`: the properties that the request lists. */
@@ -61,8 +61,8 @@ export async function propfind(call: Call): Promise<FastifyReply> {
 }
 
 /**
- * `depth` levels of a folder. A symlink shows as its target, but is not descended into, because it may lead back.
- * Above the folder of a token only the way to it shows.
+ * Yields `depth` levels of a folder. A symlink is shown as its target but not descended into, because it may form a
+ * cycle. Above a token's folder, only the path to that folder is shown.
  */
 async function* tree(call: Call, paths: Paths, stats: Stats, depth: number): AsyncGenerator<[Paths, Stats]> {
   yield [paths, stats]
@@ -90,7 +90,7 @@ async function* tree(call: Call, paths: Paths, stats: Stats, depth: number): Asy
   }
 }
 
-/** What is being made, and uploads that are not complete. */
+/** Temporary files and incomplete uploads are hidden. */
 export function isHidden(path: Buffer): boolean {
   const text = keyOf(path)
   return text === UPLOADS || text.slice(text.lastIndexOf('/') + 1).startsWith(TEMPORARY)

@@ -1,4 +1,7 @@
-/** The drive as a network folder, for file managers, phones and programs: WebDAV classes 1 and 2 (RFC 4918). docs/gateways.md is its manual. */
+/**
+ * Serves the drive as a network folder for file managers, phones and programs: WebDAV classes 1 and 2 (RFC 4918). The
+ * manual is docs/gateways.md.
+ */
 import type { FastifyReply } from 'fastify'
 import { checkScope, isAbove } from '../address.js'
 import { failureOf } from '../answers.js'
@@ -41,10 +44,10 @@ const METHODS: Record<string, (call: Call) => Promise<FastifyReply>> = {
 }
 const ALLOW = ['OPTIONS', ...Object.keys(METHODS)].join(', ')
 const MAX_LOCK_BYTES = 64 << 10
-/** The owner stays in memory for as long as its lock. */
+/** The owner element stays in memory as long as its lock exists. */
 const MAX_OWNER_BYTES = 4 << 10
 
-/** USAGE if the address cannot be had, or is open to others while there is no token. */
+/** Throws USAGE if the address cannot be bound, or is reachable by others while no token exists. */
 export async function serveWebDav(options: ListenOptions): Promise<Listening> {
   const { host, access, address, onFault } = options
   checkTokens(options)
@@ -97,7 +100,7 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
       await host.ready?.()
       if (app.site.base !== '') await checkUnambiguous(host.drive, request)
       const call = await callOf(host, locks, scope, request, reply)
-      // Clients list the folders above that of their token, and try to create them before an upload.
+      // Clients list the folders above their token's folder, and try to create them before an upload.
       if (!((method === 'PROPFIND' || method === 'MKCOL') && isAbove(scope, call.path))) {
         await checkScope(host.drive, scope, call.path, { isItself: method === 'DELETE' })
       }
@@ -147,11 +150,11 @@ async function lock(call: Call): Promise<FastifyReply> {
     const real = await writtenAt(drive, path)
     await checkParent(call, real)
     checkLocks(call, location, { isNamed: true })
-    // A name that is locked is an empty file until something is written to it.
+    // Locking a name that does not exist creates an empty file.
     await (await drive.open(real, 'wx', 0o644)).close()
     await settle(call.host.drive, 'names')
   }
-  // Others may have come first meanwhile.
+  // Another client may have taken a lock in the meantime.
   const isTaken = locks.conflicts(wanted).length > 0
   const made = isTaken ? undefined : locks.add({ ...wanted, owner: owner.toString(), timeoutS })
   if (!made) throw new DavError(423, 'it is locked already, or there are too many locks', '<D:no-conflicting-lock/>')

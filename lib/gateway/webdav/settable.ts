@@ -43,7 +43,7 @@ function time(field: 'atimeMs' | 'mtimeMs'): Settable {
   }
 }
 
-/** Milliseconds for seconds since 1970, an HTTP date or an ISO 8601 date. Undefined for anything else. */
+/** Converts seconds since 1970, an HTTP date or an ISO 8601 date to milliseconds. Undefined for anything else. */
 export function timeIn(text: string): number | undefined {
   const isSeconds = /^-?\d+(\.\d+)?$/.test(text)
   // Date.parse finds a date in almost any text.
