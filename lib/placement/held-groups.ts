@@ -26,7 +26,7 @@ export class HeldGroups {
   readonly plan: Plan | null
   /** 1 for each group that the device holds. */
   readonly groups: Uint8Array
-  /** The last entry of each log that has been taken into account, by local index. */
+  /** The last entry of each log that has been processed, by local index. */
   readonly #read = new Map<number, number>()
 
   constructor(report: Report, plan: Plan | null) {
@@ -37,7 +37,7 @@ export class HeldGroups {
     for (let group = 0; group < this.groups.length; group++) if (isWhole(report, group, by)) this.groups[group] = 1
   }
 
-  /** Takes the entries into account that have come since the last call. */
+  /** Processes the entries that have arrived since the last call. */
   async update(log: Log): Promise<void> {
     if (!this.groups.includes(1)) return
     const pause = slicer()

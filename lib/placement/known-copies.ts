@@ -1,8 +1,8 @@
 /**
- * Which content is known to exist where, for the questions on which data depends: how many copies there are, whether a
- * device may leave, and which files no device has any more.
+ * Tracks which content is known to exist on which device. It answers the questions on which data safety depends: how
+ * many copies there are, whether a device may leave, and which files no device has any more.
  *
- * Reports answer for whole groups (held-groups.ts). Connected devices are asked about the chunks that remain.
+ * Reports cover whole groups (held-groups.ts). Connected devices are asked about the remaining chunks.
  */
 import type { NamedFiles } from '../api.js'
 import { turn } from '../clock.js'
@@ -16,9 +16,9 @@ import type { OwnShare } from './own-share.js'
 import { isStoring, lackOfAll } from './report.js'
 import type { Reports } from './reports.js'
 
-/** Rows read, and chunks asked about, at a time. */
+/** Batch size for reading rows and for asking about chunks. */
 const SLICE_ROWS = 1024
-/** A device that takes longer to answer may or may not have the chunks. */
+/** Timeout of a poll. If a device does not answer in time, it is unknown whether it has the chunks. */
 const ANSWER_MS = 5000
 
 interface Chunk {
@@ -31,12 +31,12 @@ export interface KnownCopiesHost {
   readonly chunks: ChunkTable
   readonly replica: Pick<Replica, 'log' | 'members' | 'fencing' | 'tree'>
   readonly cache: { readonly keepsEverything: boolean; readonly givenBytes: number | null }
-  /** As swarm/receipts.ts. */
+  /** See swarm/receipts.ts. */
   readonly receipts: {
     readonly peers: string[]
     poll(peers: string[], ids: Buffer[], waitMs: number): Promise<{ held: Set<string>; lacked: Set<string> }>
   }
-  /** As maintenance/repair.ts. */
+  /** See maintenance/repair.ts. */
   readonly repair?: { filesOf(nums: Pick<Bits, 'has' | 'size'>): Promise<NamedFiles> }
 }
 
@@ -66,19 +66,19 @@ export class KnownCopies {
     this.#placement = placement
   }
 
-  /** The devices whose copies count, this one included: not those that are set aside, lost or doubted. */
+  /** The devices whose copies count, including this one. Devices that are set aside, lost or doubted do not. */
   remaining(without?: Buffer): FleetDevice[] {
     const { fencing } = this.#host.replica
     const isCounted = (d: FleetDevice): boolean => !fencing.isAway(d.key) && !d.isLost && !d.isDoubted
     return this.#placement.fleet.devices().filter((d) => (this.#isSelf(d) || isCounted(d)) && !without?.equals(d.key))
   }
 
-  /** Those of them that are not being drained. */
+  /** The remaining devices that are not being drained. */
   staying(without?: Buffer): FleetDevice[] {
     return this.remaining(without).filter((d) => !d.isLeaving)
   }
 
-  /** Whether a device is meant to keep content: all of it, or a share. One that has not reported yet is taken to. */
+  /** Whether a device is meant to keep content, either all of it or a share. Assumed until it has reported. */
   isKeeper(device: FleetDevice): boolean {
     const {
       cache,
@@ -98,8 +98,8 @@ export class KnownCopies {
   }
 
   /**
-   * The number of devices on which all content is known to be. Caches and drained devices do not count: their copies
-   * may go. `isAllHere` saves a search for chunks that are elsewhere.
+   * The minimum number of devices that are known to hold any piece of content. Caches and drained devices do not count,
+   * because their copies may be removed. `isAllHere` skips the search for chunks that are elsewhere.
    */
   async least(isAllHere = false): Promise<number> {
     const copies = await this.#copiesByGroup(this.staying())
@@ -122,8 +122,8 @@ export class KnownCopies {
   }
 
   /**
-   * The content that is not here, and that every other device has said it lacks. Nothing counts as lost while a device
-   * that may have it is not connected, unless that device was set aside, drained or declared lost, or only reads.
+   * The content that is not here and that every other device has said it lacks. Nothing counts as lost while a device
+   * that may have it is disconnected, unless that device is set aside, drained, declared lost or read-only.
    */
   async lost(): Promise<Lost> {
     const {
@@ -136,7 +136,7 @@ export class KnownCopies {
     const nums = new Bits(table.last)
     const byGroup = new Map<number, number>()
     for await (let chunks of this.#unreported(this.remaining().filter((d) => !(d.isLeaving && isAbsent(d))))) {
-      // Twice: a chunk may move from one device to another between their answers.
+      // Ask twice: a chunk may move from one device to another between their answers.
       for (let round = 0; round < 2; round++) {
         const { held, lacked } = await this.#poll(peers, chunks)
         if (held.size + lacked.size < chunks.length) return NOTHING_LOST
@@ -171,7 +171,7 @@ export class KnownCopies {
     return (await this.#host.repair?.filesOf(nums)) ?? NOTHING_LOST
   }
 
-  /** 1 for each group that this device is meant to keep, and has whole. */
+  /** 1 for each group that this device is meant to keep and holds completely. */
   #ownGroups(count: number, isAllHere: boolean): Uint8Array {
     const { cache, chunks } = this.#host
     const { ownShare, fleet } = this.#placement
@@ -191,7 +191,7 @@ export class KnownCopies {
     return own
   }
 
-  /** For each group, how many of `devices` have reported that they hold it. This device makes no such report here. */
+  /** For each group, how many of `devices` have reported that they hold it. This device is not counted. */
   async #copiesByGroup(devices: readonly FleetDevice[]): Promise<Uint16Array> {
     const {
       ownShare: { plan },

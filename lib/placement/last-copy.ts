@@ -1,21 +1,21 @@
-/** The checks that stop a procedure before the last copy of a file leaves the drive, and their messages. */
+/** Checks that stop a procedure before the last copy of a file leaves the drive, and their messages. */
 import type { NamedFiles } from '../api.js'
 import { fail } from '../errors.js'
 import type { KnownCopies } from './known-copies.js'
 
-/** Paths in a message. */
+/** Maximum number of paths in a message. */
 const MAX_LISTED = 10
 
 const ADD_KEEPER = 'Join another device first, or let one keep everything (dfs mount --cache all)'
 
-/** '2 files (/a, /b)'. */
+/** For example '2 files (/a, /b)'. */
 export function listFiles({ files, paths }: NamedFiles): string {
   const listed = paths.slice(0, MAX_LISTED)
   const more = files > listed.length ? ', ...' : ''
   return `${files} ${files === 1 ? 'file' : 'files'} (${listed.join(', ')}${more})`
 }
 
-/** Before `device` is drained. Throws LAST_COPY if no device would be left to take its content. */
+/** Call before draining `device`. Throws LAST_COPY if no device would be left to take its content. */
 export async function checkDrain(copies: KnownCopies, device: Buffer, name: string): Promise<void> {
   const left = await leftBehind(copies, device)
   if (!left) return
@@ -25,14 +25,14 @@ export async function checkDrain(copies: KnownCopies, device: Buffer, name: stri
   )
 }
 
-/** After all devices have what they are to hold. Throws LAST_COPY if that leaves files on drained devices alone. */
+/** Call once all devices hold their share. Throws LAST_COPY if some files are then only on drained devices. */
 export async function checkDrained(copies: KnownCopies): Promise<void> {
   const left = await leftBehind(copies)
   if (!left) return
   throw fail('LAST_COPY', `a device is being drained, and no remaining device keeps ${left}. ${ADD_KEEPER}`)
 }
 
-/** Before `device` is set aside. Throws LAST_COPY if it may have the only copy of a file. */
+/** Call before setting `device` aside. Throws LAST_COPY if it may have the only copy of a file. */
 export async function checkAside(copies: KnownCopies, device: Buffer, name: string): Promise<void> {
   const missing = await copies.missingFrom(copies.remaining(device))
   if (missing.files === 0) return

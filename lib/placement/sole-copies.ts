@@ -1,8 +1,10 @@
 /**
- * What is on this device alone, as far as the others have said. Each reports the groups of which it has every chunk, and how far it
- * knew the logs then (report.ts). What was named since then counts as only here until it says more.
+ * Finds the content that exists only on this device, according to the reports of the others. Each report lists the
+ * groups of which its device has every chunk, and how much of each log the device had at that time (report.ts). A chunk
+ * that a later entry names counts as only here until the next report.
  *
- * A device with a cache has no group whole, a guest is not believed, and a device that was set aside, lost or doubted does not count.
+ * A device with a cache has no complete group, a guest is not trusted, and a device that is set aside, lost or doubted
+ * does not count.
  */
 import type { DriveStatus, OnlyHere } from '../api.js'
 import { slicer, turn, type Timers } from '../clock.js'
@@ -21,12 +23,12 @@ import type { Reports } from './reports.js'
 import type { Device } from '../keys/device.js'
 import type { Replica } from '../replica/replica.js'
 
-/** In one go of the loop. */
+/** Limits for one turn of the event loop. */
 const SLICE_ROWS = 1024
 const SLICE_BYTES = 1 << 20
-/** Paths that are told. */
+/** Maximum number of paths that are reported. */
 const MAX_PATHS = 5
-/** In the index: when nothing was only here. */
+/** Key in the index of the last state in which nothing was only on this device. */
 const META = 'handed_over'
 
 /** How long the status waits for the search. */
@@ -41,27 +43,28 @@ export interface SoleCopiesHost {
   readonly replica: Pick<Replica, 'tree' | 'log' | 'journal' | 'members' | 'fencing'>
   readonly ownShare: Pick<OwnShare, 'plan'>
   readonly reports: Pick<Reports, 'of'>
-  /** `head`: entries of our own log that a connected device has. */
+  /** `head`: the number of entries of our own log that a connected device has. */
   readonly receipts: { readonly head: number }
 }
 
-/** Chunks, by their numbers. */
+/** The chunks that are only on this device, by number. */
 export interface Sole {
   readonly nums: Bits
-  /** Bytes of content in them. */
+  /** Total content size of these chunks. */
   bytes: number
-  /** By the index of each log: entries behind these have named all of them; undefined: any entry may have. */
+  /** By local log index: all these chunks were named by entries after these. Undefined if any entry may name them. */
   readonly since: ReadonlyMap<number, number> | undefined
 }
 
-/** Somebody who has every chunk of some groups that was named in the logs up to there (by incarnation, as latin1). */
+/** A holder of every chunk in some groups that was named up to the positions in `logs` (by incarnation, as latin1). */
 interface Cover {
   has(group: number): boolean
   logs: ReadonlyMap<string, number>
-  /** In hex: what it has named itself since, it has, too. */ device?: string
+  /** The holder's id in hex. It also has the chunks that its own entries have named since. */
+  device?: string
 }
 
-/** `reports`: the clock of the last report of each device then. */
+/** `reports`: the clock of each device's last report at that time. */
 interface Memo {
   logs: [incarnation: string, seq: number][]
   reports: [device: string, clockMs: number][]
@@ -69,7 +72,7 @@ interface Memo {
 
 export class SoleCopies {
   readonly #p: SoleCopiesHost
-  /** `basis`: what the result depends on, as it was when the search began. */
+  /** `basis`: the inputs of the result, as they were when the search began. */
   readonly #survey: Survey<{ files: number; bytes: number; basis: string }>
 
   constructor(parts: SoleCopiesHost) {
@@ -80,7 +83,7 @@ export class SoleCopies {
     })
   }
 
-  /** Whether there is anybody who could have copies. */
+  /** Whether any other device could have copies. */
   get hasOthers(): boolean {
     const {
       device,
@@ -89,12 +92,12 @@ export class SoleCopies {
     return members.all().some((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device))
   }
 
-  /** Other devices of the drive that count, in hex. */
+  /** Ids in hex of the other devices whose copies count. */
   #others(): string[] {
     return this.#p.placement.copies.remaining(this.#p.device.publicKey).map((d) => d.key.toString('hex'))
   }
 
-  /** Of what is in the index: live chunks that are here and, as far as is known, nowhere else. */
+  /** Searches the index for live chunks that are here and, as far as is known, nowhere else. */
   async find(): Promise<Sole> {
     const { chunks } = this.#p
     const covers = this.#covers()
@@ -109,8 +112,8 @@ export class SoleCopies {
   }
 
   /**
-   * Undefined: not known, or nobody could have it. A count above zero may be a moment old; zero is always of the
-   * present state.
+   * Returns undefined if the result is not known, or no other device could have copies. A count above zero may be
+   * slightly out of date; zero always describes the current state.
    */
   async status(): Promise<DriveStatus['onlyHere']> {
     if (!this.hasOthers) return undefined
@@ -128,7 +131,7 @@ export class SoleCopies {
     return JSON.stringify([[...log.heads()], this.#others().map((peer) => [peer, reports.of(peer)?.clockMs])])
   }
 
-  /** Log entries that change something and are nowhere else: our own, and those of devices that are gone. */
+  /** Counts the log entries with changes that no other device has: our own, and those of devices that are gone. */
   changes(): number {
     const {
       replica: { log, journal },
@@ -138,7 +141,7 @@ export class SoleCopies {
     const covers = this.#covers(true)
     let n = 0
     for (const [inc, seq] of log.heads()) {
-      // Who wrote it has it.
+      // The author of a log has its entries.
       if (seq === 0 || here.has(log.deviceOf(inc).toString('hex'))) continue
       const id = log.incarnationId(inc).toString('latin1')
       let known = inc === journal.incarnation ? receipts.head : 0
@@ -146,7 +149,7 @@ export class SoleCopies {
       if (known >= seq) continue
       const from = Math.max(known + 1, log.head(inc).first)
       const entries = log.stored(inc, from, SLICE_BYTES)
-      // What only says what this device has seen is no loss.
+      // An entry without ops only states what its device has seen, so nothing is lost with it.
       n +=
         entries.filter(({ signed }) => headerIn(signed).opCount > 0).length +
         Math.max(0, seq - from + 1 - entries.length)
@@ -154,7 +157,10 @@ export class SoleCopies {
     return n
   }
 
-  /** Nothing was only here when the logs were so: it need not be found out again, if nobody who has it says anything else. */
+  /**
+   * Records that nothing was only here at these log positions. The record saves another search for as long as the
+   * reports of the other devices do not change.
+   */
   remember(logs: ReadonlyMap<string, number>): void {
     const {
       db,
@@ -181,7 +187,7 @@ export class SoleCopies {
     return { has: () => true, logs: new Map(memo.logs) }
   }
 
-  /** The most recent first. `all`: also those that have no group whole. */
+  /** The most up-to-date cover comes first. `all` includes covers without a complete group. */
   #covers(all = false): Cover[] {
     const { ownShare, reports } = this.#p
     const plan = ownShare.plan ?? { digest: NO_PLAN }
@@ -200,7 +206,7 @@ export class SoleCopies {
     return covers.sort((a, b) => a.lag - b.lag).map((c) => c.cover)
   }
 
-  /** Entries that are not among `logs`; undefined if some of those are here no more. */
+  /** The number of entries beyond `logs`, or undefined if some of them have been dropped here. */
   #lag(logs: ReadonlyMap<string, number>): number | undefined {
     const { log } = this.#p.replica
     let lag = 0
@@ -213,14 +219,14 @@ export class SoleCopies {
     return lag
   }
 
-  /** Of each group: the first that has it whole; -1: nobody. */
+  /** For each group, the index of the first cover that has all of it, or -1. */
   #by(covers: readonly Cover[]): Int16Array {
     const by = new Int16Array(this.#p.ownShare.plan?.groupCount ?? PLACEMENT_GROUPS).fill(-1)
     for (let group = 0; group < by.length; group++) by[group] = covers.findIndex((cover) => cover.has(group))
     return by
   }
 
-  /** What all of those that are counted on had. */
+  /** The position in each log that all the `used` covers had reached. */
   #since(covers: readonly Cover[], used: ReadonlySet<number>): Map<number, number> {
     const { log } = this.#p.replica
     const since = new Map<number, number>()
@@ -233,7 +239,7 @@ export class SoleCopies {
     return since
   }
 
-  /** All chunks of groups that nobody has whole. */
+  /** Adds all chunks of the groups that no cover has completely. */
   async #scan(out: Sole, by: Int16Array): Promise<void> {
     const { chunks } = this.#p
     for (let from = 0; ;) {
@@ -247,7 +253,7 @@ export class SoleCopies {
     }
   }
 
-  /** Chunks that entries have named which nobody knew who has their group whole. */
+  /** Adds the chunks named by entries that no cover of the chunk's group had seen. */
   async #named(out: Sole, covers: readonly Cover[], since: ReadonlyMap<number, number>): Promise<void> {
     const {
       chunks,
@@ -287,7 +293,7 @@ export class SoleCopies {
     return this.#p.ownShare.plan?.groupOf(id) ?? groupOf(id)
   }
 
-  /** The files that have such content. What no file with a name has is taken out of `sole`. */
+  /** The files that contain these chunks. Chunks that belong to no named file are removed from `sole`. */
   async files(sole: Sole): Promise<Pick<OnlyHere, 'files' | 'bytes' | 'paths'>> {
     const {
       chunks,
@@ -321,7 +327,7 @@ export class SoleCopies {
     return out
   }
 
-  /** It is elsewhere as well, or of no use. False: it was not there. */
+  /** Removes a chunk that is also elsewhere, or is not needed. Returns false if it was not in `sole`. */
   drop(sole: Sole, num: number): boolean {
     if (!sole.nums.delete(num)) return false
     sole.bytes -= this.#p.chunks.get(num)?.len ?? 0
@@ -337,7 +343,7 @@ export class SoleCopies {
     return Buffer.concat([Buffer.from(path === '/' ? path : `${path}/`), tree.openName(place.key, place.name)])
   }
 
-  /** Inodes to which entries behind `since` have given such chunks. */
+  /** The inodes to which entries after `since` have written these chunks. */
   async *#written({ nums }: Sole, since: ReadonlyMap<number, number>): AsyncGenerator<number> {
     const {
       chunks,
@@ -356,11 +362,11 @@ export class SoleCopies {
       }
     }
     yield* found
-    // What merging has put aside got its content by no op of its own.
+    // A conflict copy has no content op of its own.
     for (const [copy, { of }] of tree.rows.conflicts) if (found.has(of)) yield copy
   }
 
-  /** Inodes with such chunks, whoever gave them. */
+  /** The inodes that contain these chunks, whichever entry wrote them. */
   async *#holding(nums: Bits): AsyncGenerator<number> {
     const extents = this.#p.db.sql
       .prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?')

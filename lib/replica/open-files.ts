@@ -9,7 +9,7 @@ export interface OpenFiles {
   flush(inos: ReadonlySet<number>): Promise<unknown> | undefined
   /** The same without waiting, as far as that is possible. */
   flushNow(inos: ReadonlySet<number>): void
-  /** Whether a slice must not be applied before these waiting ops of this device, for the sake of an open file. */
+  /** Whether these waiting ops of this device must be applied before the slice, to protect an open file. */
   mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean
   /** Called before a slice is applied. The function that it returns is called right after. */
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined

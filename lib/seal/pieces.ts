@@ -1,6 +1,6 @@
 /**
- * The cipher of chunks, piece by piece (chunk.ts): by node's own OpenSSL, which the addon reaches (mount/native/seal.c), or by libsodium
- * where there is no addon. Both give the same bytes; OpenSSL takes two thirds of the time.
+ * Encrypts chunks piece by piece (chunk.ts). Uses Node's own OpenSSL through the addon (mount/native/seal.c), or
+ * libsodium if there is no addon. Both produce the same bytes; OpenSSL takes two thirds of the time.
  */
 import sodium from 'sodium-native'
 import { PIECE_BYTES } from '../limits.js'
@@ -8,15 +8,21 @@ import { addon } from '../util/addon.js'
 
 export const TAG_BYTES = 16
 const NONCE_BYTES = 24
-/** Of the content hash, before the number of the piece. */
+/** The nonce is this many bytes of the content hash, followed by the piece number. */
 const NONCE_HASH_BYTES = 20
-/** In the associated data: 1 for the last piece of a chunk. */
+/** Offset of the byte in the associated data that is 1 for the last piece of a chunk. */
 const LAST = 38
 
 export interface PieceCipher {
-  /** Seals a whole chunk into the start of `out`. `ad`: 40 bytes; `h`: the content hash. Gives the bytes written. */
+  /**
+   * Seals a whole chunk into the start of `out`. `ad` has 40 bytes, and `h` is the content hash. Returns the number of
+   * bytes written.
+   */
   sealPieces(key: Buffer, ad: Buffer, h: Uint8Array, plain: Buffer, out: Buffer): number
-  /** Opens pieces from `firstPiece` on, of a chunk of `plainLength` bytes, into all of `out`. False: they are not what was sealed. */
+  /**
+   * Fills `out` by opening the pieces from `firstPiece` on, of a chunk of `plainLength` bytes. Returns false if
+   * authentication fails.
+   */
   openPieces(
     key: Buffer,
     ad: Buffer,
@@ -80,7 +86,7 @@ function begin(ad: Buffer, h: Uint8Array): { nonce: Buffer; adOf: (isLast: boole
   return { nonce, adOf: (isLast) => (isLast ? last : ad) }
 }
 
-/** Undefined: this node does not offer its OpenSSL, or there is no addon. */
+/** Returns undefined if there is no addon, or this build of Node does not export its OpenSSL. */
 export function openSslPieces(): PieceCipher | undefined {
   try {
     const found = addon() as Partial<PieceCipher>

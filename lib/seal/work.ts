@@ -1,6 +1,7 @@
 /**
- * What the sealing pool does, a job at a time: cuts, hashes, seals and opens. Runs in the pool's threads (worker.ts), and on the
- * main thread while there are none. Knows the content keys and nothing else of the drive.
+ * Runs the sealing pool's jobs one at a time: cutting, hashing, sealing and opening. Runs in the pool's threads
+ * (worker.ts), or on the main thread while there are none. It has the content keys and knows nothing else about the
+ * drive.
  *
  * Owns: its descriptors of segment files, until `end`.
  */
@@ -13,15 +14,15 @@ import { ChunkSealer, PIECE, chunkId, pieceRange, sealedLength, type PieceRange 
 import { Chunker, chunkSizes } from './chunker.js'
 import type { Answer, Job, WorkerSetup } from './jobs.js'
 
-/** Of the descriptors for direct I/O in `#descriptors`. */
+/** Key prefix in `#descriptors` for descriptors that use direct I/O. */
 const DIRECT = 'direct:'
 
 export class SealWork {
   readonly #sealer: ChunkSealer
   readonly #chunker: Chunker
-  /** Sealed bytes of one read; a whole chunk at most. */
+  /** Buffer for the sealed bytes of one read, which is at most a whole chunk. */
   readonly #scratch = Buffer.alloc(sealedLength(MAX_CHUNK_BYTES))
-  /** Pages of a segment, past the page cache: read once and for all, they would only push others out of it. */
+  /** Buffer for direct reads. Pages that are read only once would just evict others from the page cache. */
   readonly #pages = new BlockPool(READ_RUN_BYTES, 1).take()
   #isDirect = this.#pages !== undefined && constants.O_DIRECT !== undefined
   /** Least recently used first. */
@@ -32,7 +33,7 @@ export class SealWork {
     this.#chunker = new Chunker(keys.contentHashKey)
   }
 
-  /** Never throws: a failure is an answer. */
+  /** Never throws: an error is returned in the answer. */
   answer(job: Job): Answer {
     try {
       switch (job.type) {
@@ -44,7 +45,8 @@ export class SealWork {
           return this.#open(job)
       }
     } catch (e) {
-      // A native module's complaint (a range outside the arena, say) is the caller's mistake, not an I/O error: it keeps no code.
+      // An error from a native module (such as a range outside the arena) is the caller's bug, not an I/O error, so its
+      // code is dropped.
       return {
         id: job.id,
         error: { code: isDfsError(e) ? e.code : undefined, message: e instanceof Error ? e.message : String(e) },
@@ -140,7 +142,10 @@ export class SealWork {
     return { id: job.id, plain: isInto ? null : plain, at: starts }
   }
 
-  /** All ranges in one read past the page cache, where they lie close together and are worth it; undefined where that does not work. */
+  /**
+   * Reads all ranges with one direct read, if they are close together and large enough. Returns undefined otherwise, or
+   * if the read fails.
+   */
   #readSpan(job: Extract<Job, { type: 'open' }>, ranges: PieceRange[]): { from: number; bytes: Buffer } | undefined {
     if (!this.#isDirect) return undefined
     let from = Infinity
@@ -157,11 +162,11 @@ export class SealWork {
     if (wanted < DIRECT_READ_BYTES || wanted < length / 2 || length > READ_RUN_BYTES) return undefined
     try {
       const fd = this.#descriptor(job.path, true)
-      // Short at the end of the file alone, where a page is not full.
+      // The read is short only at the end of the file, where the last page is not full.
       const n = readSync(fd, this.#pages!.bytes, 0, length, from)
       if (n >= to - from) return { from, bytes: this.#pages!.bytes }
     } catch (e) {
-      // Whatever it is, the plain read works or tells. EINVAL: the file system has no direct I/O.
+      // The buffered read that follows succeeds or reports the error. EINVAL: the file system has no direct I/O.
       if (codeOf(e) === 'EINVAL') this.#isDirect = false
     }
     return undefined

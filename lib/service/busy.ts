@@ -1,12 +1,15 @@
-/** Whether this process gets on with its work: what it reads and writes, on disks and for other devices, by the kernel's count. */
+/** Detects whether this process is making progress, from the kernel's count of its disk and network I/O. */
 import { readFileSync } from 'node:fs'
 
-/** Less is talk: a line of the log, pings to other devices, the start of a small program. */
+/** Anything less is background noise: a log line, pings to other devices, the start of a small program. */
 const MIN_BYTES = 64 * 1024
 
-/** Gives a function that says whether work was done since it was called last. Where the system does not count, there always was. */
+/**
+ * Returns a function that reports whether work was done since its last call. That is always true on a system without
+ * I/O counters.
+ */
 export function busyWatch(read: () => string = () => readFileSync('/proc/self/io', 'latin1')): () => boolean {
-  // What calls move, and what mapped pages bring to the disk (proc(5), /proc/PID/io).
+  // Bytes moved by system calls, plus those written to disk through mapped pages (proc(5), /proc/PID/io).
   const moved = () => {
     try {
       const said = read()

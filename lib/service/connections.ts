@@ -1,10 +1,11 @@
 /**
- * Clients that speak the frames of lib/client/protocol.ts, each over a connection of its own: from the control socket, or through the
- * HTTP server.
+ * Serves clients that speak the frame protocol of lib/client/protocol.ts. Each has its own connection, from the control
+ * socket or through the HTTP server.
  *
- * Invariants: a connection that sends anything but frames is dropped and costs
- * nobody else anything; what is held for all connections together is bounded by
- * their number in frames plus BUDGET_BYTES plus one answer of each call.
+ * Invariants:
+ * - A connection that sends anything but frames is dropped, without affecting the others.
+ * - Memory for all connections together is bounded by one frame per connection, plus BUDGET_BYTES, plus one answer per
+ *   call.
  */
 import type { Socket } from 'node:net'
 import { fail } from '../errors.js'
@@ -23,16 +24,16 @@ import {
 } from '../client/protocol.js'
 import { CALLS_VERSION } from '../client/other-version.js'
 
-/** Payloads of calls under way, all connections together, before reading from the sockets pauses. */
+/** Reading from the sockets pauses when the payloads of all running calls together exceed this. */
 const BUDGET_BYTES = 32 * 1024 * 1024
-/** Answers that a client has not read yet, before reading more of its calls pauses. */
+/** Reading a client's calls pauses when its unread answers exceed this. */
 const MAX_UNREAD_BYTES = 1024 * 1024
-/** Progress is for eyes. */
+/** Progress is only displayed to people, so this is often enough. */
 const PROGRESS_INTERVAL_MS = 100
 /** Half of a header's limit leaves room for the id and for escapes. */
 const MAX_INLINE_VALUE_BYTES = MAX_HEADER_BYTES / 2
 
-/** Hears of errors that are no DfsError: faults of this program. */
+/** Receives errors that are not a DfsError, that is, bugs in dfs. */
 export type OnFault = (call: string, error: unknown) => void
 
 export class Connections {
@@ -49,7 +50,7 @@ export class Connections {
     return this.#all.size
   }
 
-  /** Greets, and serves `service` until the connection ends. */
+  /** Sends the greeting, and serves `service` until the connection ends. */
   accept(socket: Socket, service: ServiceApi): void {
     if (this.#quiescing) return void socket.destroy()
     const connection = new Connection(socket, service, this.#onFault, {
@@ -65,16 +66,16 @@ export class Connections {
   }
 
   /**
-   * The drive is being replaced by one that may lack the last seconds: whoever has something under way, or open, is cut off, and
-   * must not go on as if nothing had happened.
+   * Call when the drive is replaced by one that may lack the last few seconds of changes. Disconnects every client that
+   * has running calls or open files, since it must not continue as if nothing had happened.
    */
   reset(): void {
     for (const connection of this.#all) connection.reset()
   }
 
   /**
-   * No new calls: tells who asks that the daemon is stopping, waits for what is under way and closes the clients' files. The
-   * connections stay: their end tells clients that the store is free.
+   * Rejects new calls with the message that the daemon is stopping, waits for running calls, and closes the clients'
+   * files. The connections stay open, because clients take their end as the sign that the store is free.
    */
   quiesce(): Promise<void> {
     return (this.#quiescing ??= Promise.all([...this.#all].map((c) => c.quiesce())).then(() => {}))
@@ -136,7 +137,7 @@ class Connection {
     await this.#session.close()
   }
 
-  /** Lets the answers that are written reach the client, then ends. */
+  /** Ends the connection after the answers already written have reached the client. */
   async end(): Promise<void> {
     this.#socket.end()
     // A client that does not read must not hold up the end of the daemon.
@@ -157,7 +158,7 @@ class Connection {
     try {
       for (const frame of this.#reader.push(bytes)) this.#take(frame)
     } catch {
-      // Not our protocol: nothing that could be said would be understood.
+      // The client does not speak our protocol, so it would not understand an error message.
       this.#socket.destroy()
     }
     if (this.#isFull()) this.#socket.pause()
@@ -203,7 +204,7 @@ class Connection {
           reportedMs = nowMs
           this.#send({ id, progress })
         },
-        // An older client takes whatever it does not know for the answer.
+        // An older client would mistake an unknown kind of frame for the answer.
         onNotice: (notice) => {
           if (args.notices === true) this.#send({ id, notice })
         },

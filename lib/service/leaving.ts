@@ -1,31 +1,35 @@
 /**
- * Before the daemon ends, what only this device has goes to others: for as long as the command allows that ends it, else for a
- * moment. One at a time; a mount that is wanted meanwhile ends it.
+ * Before the daemon exits, hands the data that only this device has over to other devices. This takes as long as the
+ * stopping command allows, or a few seconds by default. Only one handover runs at a time, and a new mount request
+ * cancels it.
  */
 import type { DriveApi, OnlyHere } from '../api.js'
 import type { LeaveOptions } from '../client/mounting.js'
 import type { DaemonLog } from './log.js'
 
-/** Where nobody has said how long it may take: the end of a service, of a login or of the machine waits for it. */
+/** Default limits. They are short because a service stop, a logout or a shutdown is waiting. */
 const UNASKED = { limitMs: 10_000, stallMs: 3000 }
 
 export class Leaving {
   readonly #log: DaemonLog
   #running: { ended: Promise<OnlyHere | undefined>; end: AbortController } | undefined
   #isDone = false
-  /** What is under way is not the last. */
+  /** The running handover will not be the last one. */
   #isStaying = false
 
   constructor(log: DaemonLog) {
     this.#log = log
   }
 
-  /** It was done, and the daemon is to end. */
+  /** The handover has finished, and the daemon is about to exit. */
   get isDone(): boolean {
     return this.#isDone
   }
 
-  /** What is still only here; undefined where nobody can say. Never throws. What is under way goes on with the limits that it has. */
+  /**
+   * Hands data over, and resolves to what is still only on this device, or undefined if that is unknown. Never throws.
+   * A handover that is already running continues with its own limits.
+   */
   give(drive: DriveApi, { waitMs, signal, onProgress }: LeaveOptions = {}): Promise<OnlyHere | undefined> {
     if (this.#running) return this.#running.ended
     const end = new AbortController()
@@ -41,12 +45,12 @@ export class Leaving {
     return ended
   }
 
-  /** Nobody can wait any longer. */
+  /** Aborts the running handover. */
   stop(): void {
     this.#running?.end.abort()
   }
 
-  /** The daemon goes on: there will be more to give. True if it was about to end. */
+  /** Call when the daemon keeps running, so that another handover will be needed. True if one was running. */
   stay(): boolean {
     this.#isDone = false
     this.#isStaying = true

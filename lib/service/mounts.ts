@@ -1,12 +1,12 @@
 /**
- * What the daemon has mounted. Whether a mount is still where it was made the kernel's table says, which the mounter reads: anybody
- * may take a mount away, or mount something over it, without asking the daemon.
+ * The daemon's mounts. Anybody can unmount one, or mount something over it, without asking the daemon. So the mounter
+ * reads the kernel's mount table to find out whether a mount is still in place.
  *
- *   mounting  the mounter is at work
- *   mounted   it was mounted at `dir`, and is there as far as is known; another mount may hide it
- *   left      it was taken away while programs had files of it open: they go on, and `dir` is free
+ *   mounting  the mounter is working on it
+ *   mounted   it was mounted at `dir`, and is still there as far as is known; another mount may hide it
+ *   left      it was detached while programs had files open: they keep working, and `dir` is free
  *
- * Invariant: what changes a folder waits for what changes it already (#turns), so that two mounts of one folder are one.
+ * Invariant: operations on one folder run one after another (#turns), so two requests to mount it create one mount.
  */
 import type { DriveApi } from '../api.js'
 import { fail } from '../errors.js'
@@ -15,34 +15,38 @@ import type { LeaveOptions, MountRequest, Hidden, MountAnswer, Copy } from '../c
 import { within } from '../util/wait.js'
 import type { DaemonLog } from './log.js'
 
-/** lib knows no FUSE: whoever starts the daemon hands it this. */
+/** lib/ does not depend on FUSE: the code that starts the daemon provides this. */
 export interface Mounter {
   mount(request: MountRequest): Promise<Mounted>
-  /** Who has files open or its working directory below `dir`; without a `pid`, what else keeps it in use. */
+  /** The processes with open files or a working directory below `dir`. Other users of the mount have no `pid`. */
   holders(dir: string): Promise<{ pid?: number; command: string }[]>
-  /** The options of `wanted` that a mount made by `had` does not have. `isReadOnly`: as it is now, if that is known. */
+  /** The options of `wanted` that a mount made with `had` lacks. `isReadOnly`: its current state, if known. */
   lacking?(had: MountRequest, wanted: MountRequest, isReadOnly: boolean | undefined): string[]
 }
 
 /**
- * `here`: who opens the folder comes into the drive. `covered`: it is mounted there, below another mount. `gone`: it is not mounted
- * there, though programs may have files of it open.
+ * - `here`: opening the folder leads into the drive.
+ * - `covered`: the drive is mounted there, but another mount hides it.
+ * - `gone`: the drive is not mounted there, though programs may still have its files open.
  */
 export type Place = { state: 'here'; isReadOnly?: boolean } | { state: 'covered'; by: string } | { state: 'gone' }
 
 export interface Mounted {
   /**
-   * Resolves when the session is over and flushed; with `wait` false, when the folder is free. EBUSY or MOUNTPOINT_BUSY if in use;
-   * `lazy` frees it at once, and its users go on.
+   * Resolves when the session has ended and is flushed, or with `wait` false, when the folder is free. Rejects with
+   * EBUSY or MOUNTPOINT_BUSY if the mount is in use. `lazy` frees the folder at once, and lets its users continue.
    */
   unmount(options?: { lazy?: boolean; wait?: boolean }): Promise<void>
   /** Resolves (or rejects) when the session is over, also if it was ended from outside. */
   closed: Promise<void>
-  /** Whoever still has something open gets errors from now on: what is answered well before this can be flushed. */
+  /** Programs that still have files open get errors from now on, so every write accepted earlier can be flushed. */
   abandon(): void
-  /** Ends the session at once: its users get errors, nothing is flushed. The place may be mounted on again when `closed` has settled. */
+  /**
+   * Ends the session at once: its users get errors, and nothing is flushed. The folder can be mounted again once
+   * `closed` has settled.
+   */
   abort(): void
-  /** major:minor of its file system, where there is such a thing. */
+  /** major:minor of the mounted file system, if it has a device number. */
   device?: string
   hidden?: Hidden
   /** Absent where the system cannot tell. */
@@ -54,36 +58,39 @@ export interface Mount {
   state: 'mounted' | 'left'
   readonly request: MountRequest
   readonly mounted: Mounted
-  /** Resolves when its session has ended and it is forgotten. */
+  /** Resolves when the session has ended and the mount has been removed from the list. */
   readonly over: Promise<void>
-  /** Whoever has ended it waits for that, and does what is to be done then. */
+  /** The caller that unmounted it awaits `over`, and handles what follows. */
   isAwaited: boolean
 }
 
 export interface MountsOptions {
   mounter: Mounter
   log: DaemonLog
-  /** Something was mounted, or a session has ended: `ended`. */
+  /** Called after a mount, or when the session of the mount `ended` is over. */
   onChange(ended?: Mount): void
 }
 
-/** Another mount of the same file system, as in a container, may hold a session for ever: so soon it is told who does. */
+/**
+ * Another mount of the same file system, for example in a container, can keep a session alive forever. The user is told
+ * about it after this delay.
+ */
 const HELD_MS = 1500
-/** And so long it is waited for. */
+/** Longest wait for such a session to end. */
 const HELD_LIMIT_MS = 15_000
-/** Whoever waits for a folder to be free looks into the kernel's table so often. */
+/** Interval between checks of the kernel's mount table while waiting for a folder to be free. */
 const LOOK_MS = 1000
 
 export class Mounts {
   mounter: Mounter
-  /** What a person should know of them as long as it lasts. */
+  /** Current warnings about the mounts. */
   readonly warnings = new Warnings()
   readonly #options: MountsOptions
   /** In the order in which they were made. */
   readonly #all = new Set<Mount>()
-  /** Those that another mount hides, and which. */
+  /** The mounts that are hidden, each with the mount that hides it. */
   readonly #covered = new Map<Mount, string>()
-  /** By folder: the last change of it that was begun. */
+  /** The most recently queued operation of each folder. */
   readonly #turns = new Map<string, Promise<unknown>>()
 
   constructor(options: MountsOptions) {
@@ -91,7 +98,7 @@ export class Mounts {
     this.mounter = options.mounter
   }
 
-  /** Sessions, also those that are at no place any more. */
+  /** The number of sessions, including those that are detached. */
   get size(): number {
     return this.#all.size
   }
@@ -101,7 +108,7 @@ export class Mounts {
     return this.#turns.size > 0
   }
 
-  /** Where the drive is mounted, as far as was known at the last `look`. */
+  /** Where the drive is mounted, as of the last `look`. */
   get places(): { dir: string; driver: string }[] {
     return this.shown.map(({ request: { dir, driver } }) => ({ dir, driver }))
   }
@@ -110,12 +117,12 @@ export class Mounts {
     return this.#mounted().filter((mount) => !this.#covered.has(mount))
   }
 
-  /** Resolves when no folder is being changed, well or not. */
+  /** Resolves when all operations on folders have succeeded or failed. */
   async settled(): Promise<void> {
     while (this.#turns.size > 0) await Promise.allSettled(this.#turns.values())
   }
 
-  /** MOUNTPOINT_BUSY if the drive is mounted there with other options; whatever the mounter throws. */
+  /** Throws MOUNTPOINT_BUSY if the drive is mounted there with other options, and passes on the mounter's errors. */
   mount(request: MountRequest): Promise<MountAnswer> {
     return this.#turn(request.dir, async () => {
       const known = await this.#at(request.dir)
@@ -162,8 +169,8 @@ export class Mounts {
   }
 
   /**
-   * Takes the drive away from `dir`, and gives the mount, whose session may last on (`over`). NOT_MOUNTED; MOUNTPOINT_BUSY, which
-   * names who holds it.
+   * Unmounts the drive from `dir` and returns the mount, whose session may continue until `over`. Throws NOT_MOUNTED,
+   * or MOUNTPOINT_BUSY with the names of the processes that use it.
    */
   unmount(dir: string, { lazy }: { lazy: boolean }): Promise<Mount> {
     return this.#turn(dir, async () => {
@@ -174,7 +181,10 @@ export class Mounts {
     })
   }
 
-  /** MOUNTPOINT_BUSY, naming who holds it. From then on the caller sees to what follows the end of the session (`isAwaited`). */
+  /**
+   * Unmounts. The caller then handles the end of the session (`isAwaited`). Throws MOUNTPOINT_BUSY with the names of
+   * the processes that use the mount.
+   */
   async end(mount: Mount, { lazy }: { lazy: boolean }): Promise<void> {
     const { dir } = mount.request
     mount.isAwaited = true
@@ -184,7 +194,7 @@ export class Mounts {
       mount.isAwaited = false
       const { code, message } = error as NodeJS.ErrnoException
       if (code !== 'EBUSY' && code !== 'MOUNTPOINT_BUSY') throw error
-      // What uses the folder then uses that.
+      // Processes in the folder would be users of the mount on top, so do not list them.
       const above = this.#covered.get(mount)
       if (above !== undefined)
         throw fail(
@@ -199,8 +209,8 @@ export class Mounts {
   }
 
   /**
-   * Until the session of a mount that was taken away is over and flushed, or it is pointless to wait: another mount of the same file
-   * system may last for ever. Then gives those that can be seen.
+   * Waits until the session of a detached mount has ended and is flushed. The wait is limited, because another mount of
+   * the same file system may last forever. On a timeout, returns the other mounts that are visible.
    */
   async ended(
     { request: { dir }, mounted, over }: Mount,
@@ -214,18 +224,18 @@ export class Mounts {
     const copies = async () => (await mounted.copies?.()) ?? []
     const limitMs = Math.min(waitMs, HELD_LIMIT_MS)
     const held = await copies()
-    // Where there are none it may just be slow to end, on a busy machine.
+    // Without other mounts, the session may just be slow to end on a busy machine.
     if (held.length > 0)
       onNotice?.(`${dir} is unmounted, but ${heldText(held)}; waiting for that to end, ctrl-C waits no longer`)
     return (await isOverWithin(over, limitMs, signal)) ? undefined : copies()
   }
 
-  /** All sessions, the last one first: one may lie on another. */
+  /** All sessions, newest first, because one may be mounted over another. */
   all(): Mount[] {
     return [...this.#all].reverse()
   }
 
-  /** Resolves when the drive is not mounted on `dir` any more, by whatever cause. NOT_MOUNTED if it is not. */
+  /** Resolves when the drive is no longer mounted on `dir`, for any reason. NOT_MOUNTED if it is not mounted now. */
   async unmounted(dir: string): Promise<void> {
     const isThere = async () => (await this.#turns.get(dir)?.catch(() => {}), (await this.#at(dir)) !== undefined)
     if (!(await isThere())) throw notMounted(dir)
@@ -240,7 +250,7 @@ export class Mounts {
     for (const mount of this.#mounted()) await this.#look(mount)
   }
 
-  /** The mount that who opens `dir` comes into. */
+  /** The mount that is visible at `dir`. */
   async #at(dir: string): Promise<{ mount: Mount; isReadOnly: boolean | undefined } | undefined> {
     for (const mount of this.#mounted().reverse()) {
       if (mount.request.dir !== dir) continue
@@ -297,7 +307,7 @@ export class Mounts {
     return holders.length === 0 ? '' : ` by ${named}${holders.length > 5 ? ` and ${holders.length - 5} more` : ''}`
   }
 
-  /** After what was begun for `dir` before. */
+  /** Runs `action` after the operations that are already queued for `dir`. */
   async #turn<T>(dir: string, action: () => Promise<T>): Promise<T> {
     const before = this.#turns.get(dir)
     const turn = (async () => {
@@ -326,13 +336,13 @@ function notMounted(dir: string): Error {
   return fail('NOT_MOUNTED', `nothing of this drive is mounted at ${dir}`)
 }
 
-/** What is to be said of files that a mount hides. */
+/** The warning about files that a mount hides. */
 export function hidesText(dir: string, { names, count }: Hidden): string {
   const rest = count - names.length
   return `the folder ${dir} has files of its own, which its mount hides: ${names.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}. They are not in the drive; unmount to get at them`
 }
 
-/** Who has the file system mounted still: a sentence without its beginning. */
+/** Says where the file system is still mounted, as the second half of a sentence. */
 export function heldText(copies: readonly Copy[]): string {
   if (copies.length === 0) return 'something still has files of it open'
   const named = copies

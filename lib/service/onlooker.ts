@@ -1,23 +1,23 @@
 /**
- * Lines for whoever looks on at a daemon in the foreground.
+ * Prints lines for a user who watches a daemon in the foreground.
  *
- * They may stop reading (a terminal after ctrl-S, a pager), or go. The daemon must neither wait for them, for its mount would stand
- * still, nor fail: what they do not take is lost here, and is in daemon.log all the same.
+ * The reader may stall (a terminal after ctrl-S, a pager) or go away. The daemon must neither block, which would freeze
+ * its mount, nor fail. So lines that are not read are dropped; they are still in daemon.log.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
-/** What a pipe holds, and as much again: more is old when it is read. */
+/** Twice the capacity of a pipe. Anything more would be stale by the time it is read. */
 const MAX_UNREAD_BYTES = 128 * 1024
 
-/** Takes whole lines, for standard output (1) or error (2). Never throws, never waits. */
+/** Returns a function that writes whole lines to standard output (1) or error (2). It never throws or blocks. */
 export function onlooker(to: 1 | 2): (line: string) => void {
   return isatty(to) ? terminal(to) : stream(to === 1 ? process.stdout : process.stderr)
 }
 
 /**
- * Node writes to terminals as one that waits. So the terminal is opened once more, not to wait: a flag on the descriptor that we have
- * would hold for the shell, too. One that belongs to another user (sudo) cannot be, and is told nothing.
+ * Node's writes to a terminal block. So the terminal is opened a second time with O_NONBLOCK: setting the flag on our
+ * own descriptor would affect the shell, too. A terminal of another user (sudo) cannot be opened, and gets no output.
  */
 function terminal(to: number): (line: string) => void {
   let fd: number | undefined
@@ -32,14 +32,14 @@ function terminal(to: number): (line: string) => void {
       writeSync(fd, line)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return
-      // It hung up, for good.
+      // The terminal has hung up.
       closeSync(fd)
       fd = undefined
     }
   }
 }
 
-/** Node queues what goes to pipes and sockets, without end. */
+/** Node queues writes to pipes and sockets without a limit. */
 function stream(output: NodeJS.WriteStream): (line: string) => void {
   let isGone = false
   output.on('error', () => (isGone = true))

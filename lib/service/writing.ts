@@ -1,9 +1,12 @@
-/** Tells how much is still to be written, while a daemon does something that waits for it: on a slow disk that takes minutes. */
+/** Reports how much is left to write while the daemon waits for a flush, which takes minutes on a slow disk. */
 import type { OnProgress } from '../api.js'
 
 const LOOK_MS = 200
 
-/** `dirtyBytes`: what programs have written and the disk does not have yet. Less than `LOOK_MS` is not worth a word. */
+/**
+ * `dirtyBytes`: data that programs have written and that is not on disk yet. Work that takes less than `LOOK_MS`
+ * reports no progress.
+ */
 export async function whileWriting<T>(
   dirtyBytes: () => number,
   onProgress: OnProgress | undefined,
@@ -14,7 +17,7 @@ export async function whileWriting<T>(
   let left = dirtyBytes()
   const timer = setInterval(() => {
     const now = dirtyBytes()
-    // It also grows: the kernel gathers writes with -o writeback, and gives them when the folder is unmounted.
+    // The amount can also grow: with -o writeback the kernel buffers writes, and sends them at unmount.
     done += Math.max(0, left - now)
     left = now
     if (left > 0) onProgress({ phase: 'writing to the disk', done, total: done + left, unit: 'bytes' })

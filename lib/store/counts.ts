@@ -1,4 +1,4 @@
-/** How much is in the index, for `dfs status`: whole tables are read, so it is the index's thread that counts. */
+/** Totals of the index, for `dfs status`. Counting reads whole tables, so it runs in the index's thread. */
 import { ELSEWHERE } from './chunk-table.js'
 import type { Database } from './index/database.js'
 import { indexThread } from './index/index-thread.js'
@@ -6,7 +6,7 @@ import { indexThread } from './index/index-thread.js'
 export interface Counts {
   files: number
   logicalBytes: number
-  /** Of these `inline` are in the index itself; `owed`: elsewhere, and needed. */
+  /** `inline`: the part of `here` that is stored in the index itself. `owed`: needed, but on other devices. */
   chunks: { here: number; hereBytes: number; owed: number; owedBytes: number; inline: number; inlineBytes: number }
 }
 
@@ -17,7 +17,7 @@ const CHUNKS = Object.entries({ here: 'seg >= 0', owed: `seg = ${ELSEWHERE} AND 
   )
   .join(', ')
 
-/** Of what was committed. */
+/** Counts committed rows only. */
 export async function countAll(db: Database): Promise<Counts> {
   const index = indexThread(db)
   const [[files], [chunks]] = await Promise.all([

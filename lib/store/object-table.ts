@@ -1,12 +1,12 @@
 /**
- * Which segments lie in a back end, and under which names. Kept in the index: a segment is counted as elsewhere only in the transaction that
- * says so, and its file goes after that is durable.
+ * Records in the index which segments are in a back end, and under which names. A segment counts as stored only from
+ * the transaction that records it, and its file is removed after that transaction is durable.
  *
- *   planned   its name is chosen; the object may be there, or a part of nothing
- *   stored    the provider has confirmed it
- *   dropped   nothing needs it; it is to be removed there
+ *   planned   the name is chosen; the object may or may not exist
+ *   stored    the provider has confirmed the object
+ *   dropped   the object is no longer needed, and is to be removed from the back end
  *
- * A store that never had a back end has none of this, and any dfs that knows the index opens it.
+ * A store that never had a back end lacks these tables, so any dfs that knows the index version can open it.
  */
 import { randomBytes } from 'node:crypto'
 import type { Database } from './index/database.js'
@@ -15,7 +15,7 @@ import { INDEX_VERSION, WITH_BACKEND } from './index/database.js'
 export const STATES = ['planned', 'stored', 'dropped'] as const
 export type ObjectState = (typeof STATES)[number]
 
-/** `backend`: number of the back end that has it. */
+/** `backend`: id of the back end that has the object. */
 export interface SegmentObject {
   name: string
   backend: number
@@ -37,7 +37,7 @@ const TAG = 'backend_tag'
 const TARGET = 'backend_now'
 const CACHE = 'backend_cache'
 
-/** Bytes of the segments that lie in a back end, by number. */
+/** Sizes of the segments that are in a back end, by number. */
 export function storedSegments(db: Database): Map<number, number> {
   const stored = new Map<number, number>()
   if (hasBackend(db))
@@ -45,11 +45,11 @@ export function storedSegments(db: Database): Map<number, number> {
   return stored
 }
 
-/** Whether two addresses mean one place. */
+/** Whether two addresses refer to the same place. */
 function isSamePlace(a: string, b: string): boolean {
   const [x, y] = [a, b].map((text) => {
     const url = new URL(text)
-    // The same bucket, however it is reached.
+    // The region only affects how the bucket is reached.
     url.searchParams.delete('region')
     url.searchParams.sort()
     return url.href.replace(/\/+(?=\?|$)/, '')
@@ -61,7 +61,7 @@ export function hasBackend(db: Database): boolean {
   return (db.getMeta('index_version') as number) >= WITH_BACKEND
 }
 
-/** For another index that takes the place of this one. */
+/** Copies the tables to an index that replaces this one. */
 export function carryObjects(from: Database, to: Database): void {
   if (!hasBackend(from)) return
   const [old, table] = [new ObjectTable(from), new ObjectTable(to)]
@@ -72,7 +72,7 @@ export function carryObjects(from: Database, to: Database): void {
 export class ObjectTable {
   readonly #db: Database
 
-  /** Makes the tables, and keeps older programs from the store, from the transaction on that is open. */
+  /** Creates the tables in the open transaction, and raises the index version to keep older versions of dfs out. */
   constructor(db: Database) {
     this.#db = db
     if (hasBackend(db)) return
@@ -81,17 +81,20 @@ export class ObjectTable {
     if (db.getMeta(TAG) === undefined) this.renewTag()
   }
 
-  /** The first part of the names that this store gives: what begins otherwise may be another store's, too, and is not removed. */
+  /**
+   * The prefix of the object names that this store creates. An object with another prefix may be shared with another
+   * store, and is never removed.
+   */
   get tag(): string {
     return this.#db.getMeta(TAG) as string
   }
 
-  /** The store was copied, or put back from a copy. */
+  /** Call when the store was copied, or restored from a copy. */
   renewTag(): void {
     this.#db.setMeta(TAG, randomBytes(8).toString('hex'))
   }
 
-  /** Says nothing of what it holds. */
+  /** The name is random, so it reveals nothing about the content. */
   newName(): string {
     return `${this.tag}/${randomBytes(16).toString('hex')}`
   }
@@ -122,7 +125,7 @@ export class ObjectTable {
     this.#db.sql.prepare('INSERT OR REPLACE INTO backend VALUES (?,?,?)').run(id, address, credentials)
   }
 
-  /** Number of the back end that segments go to from now on; 0: this disk. What is not given stays. */
+  /** Sets the target for segments and returns its id, or 0 for this disk. Without `cacheBytes` the limit is kept. */
   choose(backend: Omit<KnownBackend, 'id'> | null, cacheBytes?: number): number {
     const known = this.backends()
     const id = backend
@@ -138,7 +141,7 @@ export class ObjectTable {
     return (this.#db.getMeta(TARGET) as number | undefined) ?? 0
   }
 
-  /** What copies here may take. */
+  /** Size limit of the local copies. */
   get cacheBytes(): number | undefined {
     return this.#db.getMeta(CACHE) as number | undefined
   }
@@ -147,7 +150,7 @@ export class ObjectTable {
     this.#db.sql.prepare('DELETE FROM backend WHERE id = ?').run(id)
   }
 
-  /** No segment lies elsewhere any more: the store is as if it had never had a back end. */
+  /** Call when no segment is in a back end any more. The store is then as if it had never had one. */
   end(): void {
     this.#db.sql.exec('DROP TABLE object; DROP TABLE backend')
     this.#db.setMeta('index_version', INDEX_VERSION)

@@ -1,17 +1,17 @@
-/** The bytes of the messages by which devices delegate locks (lib/vfs/locks/delegations.ts). */
+/** Encodes the messages with which devices delegate locks (lib/vfs/locks/delegations.ts). */
 import { MAX_HAVE_LOGS } from '../limits.js'
 import type { Writer } from '../util/codec.js'
 import { LOCK_ANSWERS, type LockMessage } from '../vfs/locks/delegations.js'
 import { DEVICE_BYTES, INCARNATION_BYTES } from './messages.js'
 import type { Strict } from './net/strict-reader.js'
 
-/** The type bytes, among those of all messages (wire.ts). */
+/** The type bytes, which share one number space with all other messages (wire.ts). */
 export const LOCK_TYPES = { lockAsk: 36, lockAnswer: 37 } as const
 
 const NAME_KEY_BYTES = 16
 const GLOBAL_ID_BYTES = 24
 
-/** Writes what follows the type byte. */
+/** Writes the message after its type byte. */
 export function writeLockMessage(w: Writer, m: LockMessage): void {
   w.uint(m.request)
   if (m.type === 'lockAsk') {
@@ -31,7 +31,7 @@ export function writeLockMessage(w: Writer, m: LockMessage): void {
   }
 }
 
-/** Reads what follows the type byte. Throws EIO for what no encoder writes. */
+/** Reads the message after its type byte. Throws EIO if it is malformed. */
 export function readLockMessage(type: LockMessage['type'], r: Strict): LockMessage {
   const request = r.atLeast(1)
   if (type === 'lockAsk') {

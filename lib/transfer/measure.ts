@@ -1,13 +1,13 @@
-/** How much there is to copy, found out while it is being copied: for who watches. */
+/** Measures the total size of a copy while it runs, for the progress display. */
 import { setImmediate as turn } from 'node:timers/promises'
 import type { OnProgress, Path, Progress, Stats } from '../api.js'
 import { linkKey, type CopyReport } from './copy.js'
 import { HostFiles, join, type Files } from './host.js'
 
-/** Smaller files on the average, and their number says more than their bytes. */
+/** If the average file is smaller than this, progress is shown in files instead of bytes. */
 const SMALL_BYTES = 16 * 1024
 
-/** As long as nobody notices: the copy stands still meanwhile. */
+/** The copy is blocked during a slice, so it must be too short to notice. */
 const SLICE_MS = 100
 
 export interface Amounts {
@@ -15,7 +15,7 @@ export interface Amounts {
   bytes: number
 }
 
-/** Of all that is below `sources`; undefined once `signal` is aborted, or if something cannot be looked at. */
+/** Totals everything below `sources`. Returns undefined if `signal` is aborted or something cannot be read. */
 export async function measure(from: Files, sources: Path[], signal: AbortSignal): Promise<Amounts | undefined> {
   const all = { files: 0, bytes: 0 }
   const seen = new Set<string>()
@@ -34,7 +34,7 @@ export async function measure(from: Files, sources: Path[], signal: AbortSignal)
     for (let path = directories.pop(); path !== undefined; path = directories.pop()) {
       signal.throwIfAborted()
       if (from instanceof HostFiles) {
-        // Entry by entry it would be no faster than the copy itself.
+        // Reading entry by entry would be no faster than the copy itself.
         for (const { name, stats } of from.entriesNow(path)) add(join(path, name), stats)
         if (performance.now() > untilMs) {
           await turn()
@@ -50,7 +50,7 @@ export async function measure(from: Files, sources: Path[], signal: AbortSignal)
   }
 }
 
-/** Turns the progress of a copy into that of the whole, as soon as it is known how much that is. */
+/** Reports the progress of a copy against the total, as soon as the total is known. */
 export function ofWhole(whole: Promise<Amounts | undefined>, report: CopyReport, onProgress: OnProgress): OnProgress {
   let total: Amounts | undefined
   void whole.then((amounts) => (total = amounts))

@@ -1,4 +1,4 @@
-/** Work that goes on side by side, so many pieces at a time for a whole copy. Each directory waits for its own. */
+/** Limits the number of concurrent tasks across a whole copy. Each directory waits for its own tasks. */
 export class Slots {
   readonly #most: number
   readonly #running = new Set<Promise<void>>()
@@ -11,19 +11,19 @@ export class Slots {
     return this.#running.size < this.#most
   }
 
-  /** Resolves when a piece of work may begin. */
+  /** Resolves when a task may start. */
   async free(): Promise<void> {
     while (this.#running.size >= this.#most) await Promise.race(this.#running)
   }
 
-  /** `piece` never rejects. */
+  /** `piece` must never reject. */
   take(piece: Promise<void>): void {
     const running = piece.then(() => void this.#running.delete(running))
     this.#running.add(running)
   }
 }
 
-/** The pieces of one directory. */
+/** The tasks of one directory. */
 export class Group {
   readonly #slots: Slots
   readonly #own: Promise<void>[] = []
@@ -33,7 +33,7 @@ export class Group {
     this.#slots = slots
   }
 
-  /** Resolves when the work has begun. Throws what another piece has failed with. */
+  /** Resolves when the task has started. Throws the error of an earlier task that has failed. */
   async start(work: () => Promise<unknown>): Promise<void> {
     await this.#slots.free()
     this.check()
@@ -45,12 +45,12 @@ export class Group {
     this.#slots.take(piece)
   }
 
-  /** When nothing of it goes on any more, whatever came of it. */
+  /** Resolves when all tasks have succeeded or failed. */
   async settled(): Promise<void> {
     await Promise.all(this.#own)
   }
 
-  /** Throws what the first piece has failed with. */
+  /** Throws the error of the first task that failed. */
   check(): void {
     if (this.#failure) throw this.#failure.error
   }

@@ -1,13 +1,13 @@
 /**
- * Many small files at once: what each of them costs is the calls for it, above all where these go to a daemon.
- * `Client.makeFiles` sends them in one call, and a drive that is open here takes them as they are.
+ * Creates small files in batches. The cost of a small file is mostly that of its calls, especially through a daemon.
+ * `Client.makeFiles` sends a batch in one call, and a drive that is open in this process uses the ordinary calls.
  */
 import type { DriveApi, Path } from '../api.js'
 import { join } from './host.js'
 
-/** Larger ones are better off with calls of their own. */
+/** Larger files are better copied with their own calls. */
 export const SMALL_FILE_BYTES = 32 * 1024
-/** Of one call: below what a message takes (client/protocol.ts), whatever the names hold. */
+/** Limits of one call. They keep it below the message size limit (client/protocol.ts), whatever the names contain. */
 const MAX_BATCH_BYTES = 192 * 1024
 const MAX_BATCH_FILES = 128
 const MAX_BATCH_NAME_BYTES = 8 * 1024
@@ -16,24 +16,25 @@ type Makes = Pick<DriveApi, 'open' | 'chown' | 'chmod' | 'utimes'>
 
 export interface SmallFile {
   name: Buffer
-  /** With its special bits. */
+  /** Includes the setuid, setgid and sticky bits. */
   mode: number
   atimeMs: number
   mtimeMs: number
-  /** Absent: those that a new file has. */
+  /** Defaults to the owner that a new file gets. */
   owner?: { uid: number; gid: number }
   data: Buffer
 }
 
-/** What takes small files: a daemon that is older than this command does not. */
+/** A target that accepts batches of small files. A daemon that is older than this command may not. */
 export interface TakesFiles {
-  /** False if it knows no such call: nothing was made. */
+  /** Returns false, without creating anything, if the target does not support the call. */
   makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean>
 }
 
 /**
- * In a directory where nothing has their names. Side by side: where others are asked before there is a file, they are asked
- * for all together. Throws as the calls of the drive do, when no file is being made any more.
+ * Creates files whose names are free in `directory`. They are created concurrently, so that a drive that must ask other
+ * devices first can ask for all of them together. Throws the errors of the drive's calls, after every file has finished
+ * or failed.
  */
 export async function makeSmallFiles(drive: Makes, directory: Path, files: readonly SmallFile[]): Promise<void> {
   const made = await Promise.allSettled(files.map((file) => makeSmallFile(drive, directory, file)))
@@ -63,7 +64,7 @@ async function makeSmallFile(
   await drive.utimes(path, atimeMs, mtimeMs)
 }
 
-/** Gathers the small files of one directory that is being made. */
+/** Collects the small files of a directory that is being created. */
 export class Gatherer {
   readonly #to: Makes & Partial<TakesFiles>
   readonly #directory: Path
@@ -76,7 +77,7 @@ export class Gatherer {
     this.#directory = directory
   }
 
-  /** The files that are to be made now, if it is time. */
+  /** Adds a file. If the batch is full, returns a function that creates its files. */
   add(file: SmallFile): (() => Promise<void>) | undefined {
     this.#files.push(file)
     this.#bytes += file.data.length

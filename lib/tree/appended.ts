@@ -1,12 +1,11 @@
 /**
- * What ops that may yet change their places have appended to files: the runs at
- * the end of each, behind all that was written.
+ * Tracks the bytes that ops which may still be reordered have appended: the runs at the end of each file, after all
+ * written content.
  *
- * A write is merged with appends that its device had not seen by these: they go
- * behind what it writes (merge.ts). Invariants, but for ops that are final, which
- * everybody has seen:
- * - the runs of a file lie one behind the other, in the order of their ops, up to its end;
- * - `root` is the same for all of them: the version that holds what lies before the first.
+ * A merge uses the runs to combine a write with appends that its device had not seen: they are moved after the written
+ * content (merge.ts). Invariants, except for final ops, which every device has seen:
+ * - the runs of a file are contiguous, in the order of their ops, and reach to its end;
+ * - they all have the same `root`: the version that holds the content before the first run.
  */
 import type { Database, Statement } from '../store/index/database.js'
 import type { Run, UndoRecorder } from './undo-record.js'
@@ -15,7 +14,7 @@ export interface AppendedRun extends Run {
   op: number
 }
 
-/** As the table has it: root is there twice, plus 1 if it is loose. */
+/** A row of the table. Its `root` column holds root * 2, plus 1 if the run is loose. */
 type Row = [off: number, len: number, root: number]
 
 function runOf([off, len, root]: Row): Run {
@@ -23,7 +22,7 @@ function runOf([off, len, root]: Row): Run {
 }
 
 export class Appended {
-  /** Of files that have any: how many, and their root. */
+  /** For each file with runs: their number and their root. */
   readonly #files = new Map<number, { runs: number; root: number }>()
   readonly #db: Database
   readonly #recorder: () => UndoRecorder | null
@@ -43,7 +42,7 @@ export class Appended {
     const q = (text: string) => db.sql.prepare(text).raw(true)
     this.#get = q('SELECT off,len,root FROM appended WHERE ino=? AND op=?')
     this.#all = q('SELECT op,off,len,root FROM appended WHERE ino=? ORDER BY off')
-    // Who has seen an op has seen all before it of the same incarnation.
+    // A device that has seen an op has seen all earlier ops of the same incarnation.
     this.#last = q('SELECT max(op) FROM appended WHERE ino=? GROUP BY op >> 32')
     this.#put = p('INSERT OR REPLACE INTO appended VALUES (?,?,?,?,?)')
     this.#delete = p('DELETE FROM appended WHERE ino=? AND op=?')
@@ -60,28 +59,28 @@ export class Appended {
     }
   }
 
-  /** The version that was appended to; undefined: nothing was. */
+  /** The version that was appended to, or undefined if the file has no runs. */
   root(ino: number): number | undefined {
     return this.#files.size === 0 ? undefined : this.#files.get(ino)?.root
   }
 
-  /** Whether the op has appended something that lies there. */
+  /** Whether the file has a run of this op. */
   has(ino: number, op: number): boolean {
     return this.#files.has(ino) && this.#get.get(ino, op) !== undefined
   }
 
-  /** By their offsets. */
+  /** The runs of a file, sorted by offset. */
   of(ino: number): AppendedRun[] {
     if (!this.#files.has(ino)) return []
     return (this.#all.all(ino) as [number, ...Row][]).map(([op, ...row]) => ({ op, ...runOf(row) }))
   }
 
-  /** The last op of each incarnation that has appended to it. */
+  /** The last op of each incarnation that has appended to the file. */
   lastOps(ino: number): number[] {
     return this.#files.has(ino) ? (this.#last.all(ino) as [number][]).map(([op]) => op) : []
   }
 
-  /** null: no longer. */
+  /** null removes the run. */
   set(ino: number, op: number, to: Run | null): void {
     const file = this.#files.get(ino)
     const r = file && (this.#get.get(ino, op) as Row | undefined)
@@ -97,7 +96,7 @@ export class Appended {
     }
   }
 
-  /** All that is there counts as written. */
+  /** Removes all runs of a file, so that their bytes count as written content. */
   clear(ino: number): void {
     for (const { op } of this.of(ino)) this.set(ino, op, null)
   }

@@ -1,6 +1,6 @@
 /**
- * When log entries of other devices arrived here, for those whose own clock says something else: they were delayed,
- * or that clock is wrong. The history needs this when the entries become final, which may be after a restart.
+ * Records when log entries of other devices arrived here, if that differs from the time they state: they were delayed,
+ * or the writer's clock is wrong. The history needs this when the entries become final, which may be after a restart.
  */
 import { INO_HIGH } from '../log/ops.js'
 import type { Database, Statement } from '../store/index/database.js'
@@ -13,7 +13,7 @@ export interface Arrival {
   clockMs: number
   /** When it arrived, by this device's clock. */
   atMs: number
-  /** How far the writer's clock is behind this device's, if the newest of the entries that came with it was fresh. */
+  /** How far the writer's clock is behind ours, assuming that the newest entry of the batch had just been written. */
   offsetMs: number
 }
 
@@ -32,7 +32,7 @@ export class EntryArrivals {
   readonly #delete: Statement
   readonly #db: Database
   #size: number
-  /** The row that was found last: the ops of an entry are asked for one after the other. */
+  /** The last row found. The ops of an entry are looked up one after another. */
   #recent: Row | undefined
 
   constructor(db: Database) {

@@ -11,11 +11,11 @@ import { describe, extentsOf } from './seen-file.js'
 import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
-/** A name that is used again within this time, and within so many renames, counts as a save of the same file. */
+/** A name that is reused within this time and this number of renames counts as a save of the same file. */
 const SAVE_SECONDS = 600
 const MAX_MOVED = 4096
 
-/** A file that lost a name by the op `since`, and has another. */
+/** A file that lost a name through the op `since`, and still has another. */
 interface Moved {
   ino: number
   since: number
@@ -27,7 +27,7 @@ export class BasisNotes {
   readonly isOn: () => boolean
   readonly #tree: Tree
   readonly #rows: Rows
-  /** By the name that has become free; after an exchange, which frees none, by the inode. Two generations. */
+  /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. Two generations. */
   #moved = new Map<string | number, Moved>()
   #movedEarlier = new Map<string | number, Moved>()
   readonly #followers = new WeakSet<Op>()
@@ -55,8 +55,8 @@ export class BasisNotes {
   }
 
   /**
-   * The ops that must follow an applied write whose basis has left out the appended lines that it keeps. They write
-   * these lines where they are. That changes nothing here, and completes the file where a merge had to rebuild it.
+   * The ops that must follow an applied write whose basis omits the appended lines that it keeps. They rewrite these
+   * lines in place. That changes nothing here, but completes the file on a device where a merge had to rebuild it.
    */
   followers(op: Op): Iterable<ContentOp> {
     const file = op.type === 'content' ? op.basis?.file : undefined
@@ -81,13 +81,13 @@ export class BasisNotes {
     }
   }
 
-  /** The ids of recent ops are no longer valid. */
+  /** Call when the ids of recent ops are no longer valid. */
   forget(): void {
     this.#moved.clear()
     this.#movedEarlier.clear()
   }
 
-  /** Whether the op gives a conflict name to a file that has the plain name, or beside one that has. */
+  /** Whether the op creates a conflict name in a directory where the plain name exists. */
   #makesCopy(op: BasedOp): boolean {
     if (op.type !== 'create' && (op.type !== 'rename' || op.exchange)) return false
     const name = op.type === 'create' ? op.name : op.newName
@@ -97,7 +97,7 @@ export class BasisNotes {
 
   #basisOf(op: BasedOp, id: number): Basis | undefined {
     switch (op.type) {
-      // A directory is no new version of a file.
+      // A directory is never a new version of a file.
       case 'create':
         return (op.mode & S_IFMT) === S_IFDIR ? {} : this.#filling(op.parent, op.name, op.ino, op.time.sec)
       case 'link':
@@ -113,7 +113,7 @@ export class BasisNotes {
 
   #ofContent(op: ContentOp): Basis | undefined {
     if (op.appends) return {}
-    // Without a digest, which a file that lacks these lines would not match.
+    // Omit the digest, which a file that lacks these lines would not match.
     if (this.#followers.has(op)) return { file: { root: op.base, size: op.size } }
     // A write may continue the version of a conflict copy.
     const source = [op.ino, copyOf(op.base)].map((ino) => this.#rows.get(ino)).find((i) => i?.version === op.base)
@@ -152,7 +152,7 @@ export class BasisNotes {
     return inode.isFile ? { file: describe(this.#rows, inode, 0) } : {}
   }
 
-  /** If `copy` is a conflict copy: the other side, as `dfs conflicts` shows it. */
+  /** If `copy` is a conflict copy, returns the other side of the conflict, as `dfs conflicts` shows it. */
   #originalOf(copy: Inode, { parent, name }: UnlinkOp | RenameOp): Inode | undefined {
     const conflict = this.#rows.conflicts.get(copy.ino)
     const dir = conflict && this.#rows.get(parent)
@@ -203,7 +203,7 @@ function keyOf(parent: number, name: Buffer): string {
 }
 
 function keeping(name: Buffer, inodes: Inode[]): Basis {
-  // The removal of a database's journal is no choice between versions, and a finished journal must never come back.
+  // Removing a database's journal is not a choice between versions, and a finished journal must never come back.
   if (inodes.length === 0 || splitSuffix(plainName(name)).suffix !== '') return {}
   return { keeps: inodes.slice(0, MAX_KEPT).map(({ ino, version }) => ({ ino, version })) }
 }

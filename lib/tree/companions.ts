@@ -25,7 +25,7 @@ export function splitSuffix(name: Buffer): { stem: Buffer; suffix: Suffix } {
   return { stem: name.subarray(0, name.length - suffix.length), suffix }
 }
 
-/** Whether a journal that is not empty stands beside the file of this name. The file alone is then not the whole database. */
+/** Whether the file of this name has a non-empty journal beside it. If so, the file alone is not the whole database. */
 export function hasJournal(tree: Tree, parent: number, name: Buffer): boolean {
   const dir = tree.get(parent)
   return (

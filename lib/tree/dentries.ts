@@ -1,6 +1,6 @@
 /**
- * The dentry table, behind a cache. A statement that runs between two requests of the kernel finds the processor's caches
- * cold, and takes several times as long as one in a loop. So rows are written in batches, and a busy directory is read whole.
+ * The dentry table, behind a cache. A statement that runs between two kernel requests finds the CPU caches cold, and
+ * takes several times as long as one in a loop. So rows are written in batches, and a busy directory is read whole.
  *
  * Invariants:
  * - the cache has every name with an unwritten change (as 0, if it was removed);
@@ -11,7 +11,7 @@ import { ManyRows } from '../store/index/many-rows.js'
 import { KEY_BYTES, NameCache } from './name-cache.js'
 import type { Named } from './undo-record.js'
 
-/** A name and where it stands. */
+/** A name and the directory that contains it. */
 export interface Place {
   parent: number
   key: Buffer
@@ -28,14 +28,14 @@ export interface DentryLimits {
   wholeNames: number
 }
 
-/** 4 MiB; a millisecond; some 10 ms. */
+/** In this order: about 4 MiB of memory, 1 ms per batch, and 10 ms per directory. */
 const LIMITS: DentryLimits = { cachedNames: 65_536, batchRows: 256, wholeNames: 16_384 }
-/** A directory is first tried after so many misses, then each time that they have doubled. */
+/** Reading a directory whole is first tried after this many misses, and again whenever they have doubled. */
 const FIRST_MISSES = 4
-/** To read so many names at once takes about as long as one miss. */
+/** Reading this many names at once takes about as long as one miss. */
 const NAMES_A_MISS = 16
 
-/** `name` null: removed. */
+/** `name` is null for a removal. */
 interface Change {
   parent: number
   key: Buffer
@@ -52,7 +52,7 @@ export class Dentries {
   readonly #misses = new Map<number, number>()
   /** In the order in which they were made. */
   #unwritten: Change[] = []
-  /** Room for their keys. */
+  /** Reusable buffers for the keys of `#unwritten`. */
   readonly #keys: Buffer[] = []
 
   readonly #getIno: Statement
@@ -68,8 +68,8 @@ export class Dentries {
 
   constructor({ sql }: Pick<Database, 'sql'>, limits = LIMITS) {
     this.#limits = limits
-    // Many rows come joined, since a Buffer for each value would take longer than all else. With a bare parameter as its
-    // limit, SQLite compiles a statement anew for each run.
+    // Queries for many rows concatenate them, since allocating a Buffer for each value would dominate the time. `LIMIT
+    // ?+0`: with a bare parameter as the limit, SQLite recompiles the statement on each run.
     const rows = (text: string): Statement => sql.prepare(text).raw(true)
     this.#getIno = sql.prepare('SELECT ino FROM dentry WHERE parent=? AND key=?').pluck()
     this.#getRow = rows('SELECT name,ino,op FROM dentry WHERE parent=? AND key=?')
@@ -101,7 +101,7 @@ export class Dentries {
     return ino
   }
 
-  /** A name with what it holds and who placed it. */
+  /** A name, with its inode and the op that placed it. */
   named(parent: number, key: Buffer): Named | undefined {
     const cached = this.#cached(parent, key)
     if (cached === 0) return undefined
@@ -139,7 +139,7 @@ export class Dentries {
     return (JSON.parse(inos) as number[]).map((ino, i) => [next(lengths[i][0]), next(lengths[i][1]), ino])
   }
 
-  /** A new directory has no names: none is looked for in the table. */
+  /** Marks a new directory as fully cached: it is empty, so lookups need not query the table. */
   made(dir: number): void {
     this.#whole.add(dir)
   }
@@ -153,11 +153,14 @@ export class Dentries {
     this.#change(parent, key, null, 0, 0)
   }
 
-  /** Writes all changes into the open transaction. After an error they stay, so that the commit fails, too. */
+  /**
+   * Writes all changes into the open transaction. After an error they stay unwritten, so that the commit fails, too.
+   */
   flush(): void {
     if (this.#unwritten.length === 0) return
     const values: unknown[] = []
-    // Removals go first, so that the names of renames go many to a statement, too. The cache knows which of them went again.
+    // Delete first, so that the new names of renames can be inserted in batches, too. The cache shows which of them
+    // were removed again.
     for (const { parent, key, name, ino, op } of this.#unwritten) {
       if (!name) this.#delete.run(parent, key)
       else if (this.#cache.get(parent, key) !== 0) values.push(parent, key, name, ino, op)

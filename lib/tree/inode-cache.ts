@@ -16,9 +16,9 @@ const FRONT_INODES = 1024
 export class InodeCache {
   #young = new Map<number, Inode>()
   #old = new Map<number, Inode>()
-  /** Some of `#young`, by the low bits of their numbers: V8 looks up keys above 2^31 slowly. */
+  /** A subset of `#young`, indexed by the low bits of the inode number: V8 looks up keys above 2^31 slowly. */
   readonly #front = new Array<Inode | undefined>(FRONT_INODES).fill(undefined)
-  /** The number that had no row when last looked up: a create that a quorum has decided asks several times. */
+  /** The last number that was found to have no row. A create that a quorum has decided looks it up several times. */
   #absent = 0
   #rotateAt = CACHE_INODES / 2
   readonly #dirty = new Set<Inode>()
@@ -176,7 +176,7 @@ export class InodeCache {
   }
 }
 
-/** As the inode table has it: the committed side of a file with pending writes. */
+/** The inode's row in the table. For a file with pending writes, this is the committed state. */
 export function rowOf(i: Inode): number[] {
   const d = i.decided ?? i
   const p = i.pending ?? d

@@ -28,8 +28,9 @@ export class MergeChoices {
   }
 
   /**
-   * `op` removes a database's journal. Returns the conflict copy that holds the version which it saw, if a concurrent
-   * write has made one. Beside the conflict copy of the database, that finished journal would be applied again.
+   * `op` removes a database's journal. Returns the conflict copy that holds the version that the op saw, if a
+   * concurrent write has made one. If that finished journal stayed beside the database's conflict copy, it would be
+   * applied again.
    */
   finishedJournal({ ino, name, basis }: UnlinkOp, view: View): Inode | undefined {
     const { rows } = this.#tree
@@ -41,7 +42,7 @@ export class MergeChoices {
       .find((copy) => copy.nlink > 0 && copy.version === basis!.file!.root)
   }
 
-  /** After a removal or a rename: a file that it keeps comes back if another resolution has removed it. */
+  /** After a removal or a rename: restores the files that it keeps, if another resolution has removed them. */
   keep(kept: readonly Kept[], id: number, view: View, time: Time): void {
     for (const { ino } of kept) {
       const inode = this.#tree.get(ino)

@@ -19,7 +19,7 @@ export class MergeCopies {
     this.#names = names
   }
 
-  /** Puts the file's content as it is into a file of its own beside it. */
+  /** Copies the file's current content into a conflict copy beside it. */
   copy(inode: Inode, id: number, ino = copyOf(inode.version)): void {
     const view = inode.pending ?? inode
     const place = this.#rows.findName(inode.parent, inode.ino)
@@ -59,8 +59,8 @@ export class MergeCopies {
   }
 
   /**
-   * A copy that is no longer needed loses its name. It stays known as a copy: where a
-   * program may yet write to it, it gets the name back at once (lib/vfs/conflict-copies.ts).
+   * Removes the name of a copy that is no longer needed. It stays registered as a copy: if a program can still write to
+   * it, it gets its name back at once (lib/vfs/conflict-copies.ts).
    */
   discard(copy: Inode, id: number, time: Time): void {
     const place = this.#rows.findName(copy.parent, copy.ino)
@@ -71,7 +71,7 @@ export class MergeCopies {
     if (known) this.#rows.setConflict(copy.ino, known)
   }
 
-  /** Equal content makes no copy: neither of this file nor this file itself. */
+  /** Discards the copies that equal this file, and the file itself if it is a copy that equals its original. */
   drop(inode: Inode, id: number, time: Time): void {
     for (const ino of [...(this.#rows.conflictsOf(inode.ino) ?? [])]) {
       const copy = this.#rows.get(ino)
@@ -89,14 +89,14 @@ export class MergeCopies {
     return ''
   }
 
-  /** Whether it is a copy beside a file that holds the same. */
+  /** Whether the inode is a conflict copy with the same content as its original. */
   equalsOriginal(inode: Inode): boolean {
     const of = this.#rows.conflicts.get(inode.ino)?.of
     const original = of === undefined ? undefined : this.#rows.get(of)
     return original !== undefined && original.nlink > 0 && this.#isSame(inode, original)
   }
 
-  /** Copies beside a file of what was written to it. */
+  /** The conflict copies that hold versions of this file, as opposed to other files that it displaced. */
   copiesOf(file: number): number[] {
     const all = this.#rows.conflictsOf(file)
     return all ? [...all].filter((ino) => ino % INO_HIGH >= COPY_INO && this.#rows.get(ino)!.nlink > 0) : []

@@ -1,8 +1,8 @@
 /**
- * Joins a log that several devices created under one name (docs/merging.md, "Appends").
+ * Joins logs that several devices created under one name (docs/merging.md, "Appends").
  *
- * The later file keeps the name, as with any two files. When it gets its first lines, it takes over those of the
- * displaced files that were only appended to, and these lose their names.
+ * The later file keeps the name, as with any two files. When it gets its first lines, it takes over the lines of the
+ * displaced files that were only appended to, and these files lose their names.
  */
 import type { Time } from '../clock.js'
 import { WAS_APPENDED_TO, type Inode } from './inode.js'
@@ -27,7 +27,7 @@ export class MergeLogs {
     }
   }
 
-  /** Before the op `id` appends lines to `log`. */
+  /** Call before the op `id` appends lines to `log`. */
   join(log: Inode, id: number, view: View, time: Time): void {
     if (log.version !== 0 || sizeOf(log) > 0) return
     const rows = this.#rows
@@ -45,7 +45,9 @@ export class MergeLogs {
     for (const { other } of others) this.#steps.discard(other, id, time)
   }
 
-  /** The file that has taken over the lines of `log`, and so gets those that its device appended meanwhile. */
+  /**
+   * The file that has taken over the lines of `log`. It also gets the lines that were appended to `log` concurrently.
+   */
   successorOf(log: Inode, view: View): Inode | undefined {
     if (log.nlink > 0) return undefined
     const visited = new Set<Inode>()

@@ -1,4 +1,4 @@
-/** The steps by which a merge gives and takes names, brings removed directories back, and moves files aside. */
+/** The steps by which a merge adds and removes names, restores removed directories, and moves files aside. */
 import type { Time } from '../clock.js'
 import { conflictName } from './conflict-name.js'
 import { authorOf, NEVER_LINKED, ROOT_INO, type Inode } from './inode.js'
@@ -6,7 +6,7 @@ import type { Rows } from './rows.js'
 import { changed, type Tree, type TreeSealer } from './tree.js'
 import type { Named } from './undo-record.js'
 
-/** Directories that are brought back on the way to the root. */
+/** Maximum number of ancestor directories that are restored. */
 const MAX_RESURRECTED = 4096
 
 export class MergeNames {
@@ -21,7 +21,7 @@ export class MergeNames {
     this.#sealer = sealer
   }
 
-  /** An op asks for the same name several times. */
+  /** Caches the last key, because an op looks up the same name several times. */
   key(dir: Inode, name: Buffer): Buffer {
     const last = this.#lastKey
     if (last?.dir === dir.ino && last.name === name) return last.key
@@ -34,23 +34,23 @@ export class MergeNames {
     return this.#rows.named(dir.ino, this.key(dir, name))
   }
 
-  /** `old`: what is there; null: nothing. */
+  /** `old`: the current entry under this name, or null if there is none. */
   put(dir: Inode, name: Buffer, ino: number, mark: number, old?: Named | null): void {
     const key = this.key(dir, name)
     this.#rows.setDentry(dir.ino, key, this.#sealer.sealName(key, name), ino, mark, old)
   }
 
-  /** The directory of this number, brought back if it is gone. */
+  /** Returns a directory, and restores it if it was removed. */
   dir(ino: number, id: number, time: Time): Inode | undefined {
     const dir = this.#rows.get(ino)
     if (!dir?.isDir) return undefined
     if (dir.nlink > 0) return dir
     this.resurrect(dir, id, time)
-    // It may stand for another now.
+    // The number may now be an alias of another directory.
     return this.#rows.get(ino)
   }
 
-  /** One name more for an inode, which may have none. */
+  /** Adds a name to an inode, which may be an orphan. */
   name(inode: Inode, dir: Inode, name: Buffer, mark: number, time: Time): void {
     this.put(dir, name, inode.ino, mark, null)
     this.#rows.touch(inode)
@@ -73,7 +73,7 @@ export class MergeNames {
     this.#tree.dropName(inode, time, this.#tree.grave(dir.ino, key, name, id))
   }
 
-  /** What lost its last name gets it back, or one like it. */
+  /** Restores the last name of an orphan, or gives it a similar one. */
   resurrect(inode: Inode, id: number, time: Time, depth = 0): void {
     const grave = this.#rows.orphan(inode.ino)
     let dir = grave && grave.name.length > 0 && depth < MAX_RESURRECTED ? this.#rows.get(grave.parent) : undefined
@@ -88,7 +88,7 @@ export class MergeNames {
     if (there) {
       const other = this.#rows.get(there.ino)!
       if (inode.isDir && other.isDir) {
-        // Made again meanwhile: what comes goes there.
+        // The directory was created again meanwhile, so the old number becomes an alias of the new one.
         this.#rows.removeOrphan(inode.ino)
         this.#rows.remove(inode)
         this.#rows.setAlias(inode.ino, other.ino)
@@ -105,7 +105,7 @@ export class MergeNames {
     if (beside) this.#rows.setConflict(inode.ino, { of: there!.ino, op: id })
   }
 
-  /** The file under `name` makes room and stands beside it. */
+  /** Moves the file under `name` to a conflict name, to make room for `winner`. */
   displace(dir: Inode, name: Buffer, other: Inode, winner: number, id: number): void {
     const aside = this.conflictName(dir, name, authorOf(other), { sec: other.mtime, nsec: 0 })
     this.#rows.removeDentry(dir.ino, this.key(dir, name))
@@ -116,7 +116,7 @@ export class MergeNames {
     this.#rows.setConflict(other.ino, { of: winner, op: id })
   }
 
-  /** `name (conflict, DEVICE, DATE).ext`, free in `dir`. */
+  /** Returns a name of the form `name (conflict, DEVICE, DATE).ext` that is free in `dir`. */
   conflictName(dir: Inode, name: Buffer, author: number, time: Time): Buffer {
     return conflictName(name, this.#rows.author(author), time.sec, (free) => this.at(dir, free) !== undefined)
   }

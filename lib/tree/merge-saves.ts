@@ -22,7 +22,7 @@ import type { Place, Rows } from './rows.js'
 import { rootOf, sizeOf, slice } from './seen-file.js'
 import { stamp, type Tree } from './tree.js'
 
-/** What logrotate and its relatives add to the name of a log: `.1`, `-20250131`, `.2025-01-31`. */
+/** The suffix that logrotate and similar tools add to the name of a log: `.1`, `-20250131`, `.2025-01-31`. */
 const ROTATION_SUFFIX = /^[.\-_]\d[\d.\-_T]*$/
 
 /** The replacement that the op `id` makes, if any. */
@@ -52,7 +52,7 @@ export class MergeSaves {
     this.#steps = steps
   }
 
-  /** The inode that an op means by `ino` under a name: the stand-in for `ino`, if the name has that now. */
+  /** The inode that an op refers to as `ino` under a name: the stand-in for `ino`, if the name now points to one. */
   meant(op: UnlinkOp | RenameOp, ino: number, parent: number, name: Buffer): number {
     const dir = op.basis && ino !== 0 ? this.#rows.get(parent) : undefined
     const there = dir && this.#steps.at(dir, name)?.ino
@@ -117,7 +117,9 @@ export class MergeSaves {
     return { ...move, exchange: false, time: op.time, basis: file ? { file } : {} }
   }
 
-  /** Lines that arrive late belong in the rotated log, and are no conflict. */
+  /**
+   * Whether the file was rotated like a log. Lines that arrive late then belong in the rotated log, without conflict.
+   */
   #isRotation({ since, name }: Replacement): boolean {
     const move = this.#steps.unsettled().opOf(since)
     if (move?.type !== 'rename' || !move.newName.subarray(0, name.length).equals(name)) return false
@@ -172,7 +174,7 @@ export class MergeSaves {
     return move?.type === 'rename' && move.ino === replacement.ino
   }
 
-  /** A new inode without a name that holds what the replacing device saw. Its version is 0, which all have seen. */
+  /** A new inode without a name that holds what the replacing device saw. Its version is 0, which every op has seen. */
   #standIn(inode: Inode, { id }: Replacement): Inode | undefined {
     const rows = this.#rows
     const view = this.#steps.unsettled().viewOf(id)

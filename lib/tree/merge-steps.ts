@@ -6,21 +6,24 @@ import { INO_HIGH, type Inode } from './inode.js'
 import type { Extent } from './rows.js'
 import type { Named } from './undo-record.js'
 
-/** What the device that made an op had applied before. */
+/** The ops that the device of an op had applied before it made that op. */
 export interface View {
-  /** Whether the op with this id was among it; 0 always is. */
+  /** Whether the op with this id is among them. Always true for 0. */
   sees(op: number): boolean
 }
 
-/** Ids of inodes that merging makes: the op whose content they hold, above all that a device counts. */
+/**
+ * An inode that a merge creates is numbered by the op whose content it holds, plus this offset, which is above any
+ * device's counter.
+ */
 export const COPY_INO = 2 ** 31
 
-/** The inode that holds the content of `version` when it stands aside. */
+/** The number of the conflict copy that holds the content of `version`. */
 export function copyOf(version: number): number {
   return version + COPY_INO
 }
 
-/** The number for an inode that the op `id` has to create, and that no version names. */
+/** The number for an inode that the op `id` has to create, and that corresponds to no version. */
 export function spareOf(id: number): number {
   const counter = id % INO_HIGH
   return id - counter + COPY_INO + ((counter + COPY_INO / 2) % COPY_INO)

@@ -20,17 +20,16 @@ export class MergeVersions {
   }
 
   /**
-   * `op` was written to another version than the one that is there. The later
-   * keeps the name: what is there goes into a copy, and the file becomes what the
-   * op was written to.
+   * Handles an `op` that was written to a version other than the current one. The later write keeps the name: the
+   * current content moves to a conflict copy, and the file is reset to the version that the op was written to.
    */
   fork(inode: Inode, op: ContentOp, id: number, by: View, wasGone: boolean): Appendix[] {
     const isAppended = inode.flags & WAS_APPENDED_TO && !this.isAnother(inode, op, by)
     const { before, goesOn, runs } = isAppended ? this.#appendedBefore(inode, op, by) : this.#before(inode, op)
-    // What was appended by who had not seen what goes aside stays with the file.
+    // Appends whose devices had not seen the content that moves to the copy stay with the file.
     if (before) this.#take(inode, (r) => runs.has(r.op))
     if (!wasGone && (before || !this.seesContent(inode, by))) this.#copies.copy(inode, id)
-    // The version is beyond what is remembered: it was changed in place ever since.
+    // The undo records do not reach back to that version: the file has been changed in place ever since.
     if (!before) return []
     this.#rows.touch(inode)
     this.#rows.dropExtents(inode, 0, Infinity)
@@ -41,7 +40,7 @@ export class MergeVersions {
     return [...runs.values()].filter((r) => !by.sees(r.op))
   }
 
-  /** What `op` was written upon; `goesOn`: the copy that has it. */
+  /** The content that `op` was written to. `goesOn` is the conflict copy that holds it, if any. */
   #before(inode: Inode, op: ContentOp): Before {
     const held = this.#rows.conflicts.get(copyOf(op.base))
     const copy = held?.of === inode.ino ? this.#rows.get(copyOf(op.base)) : undefined
@@ -52,7 +51,7 @@ export class MergeVersions {
     return { before, goesOn, runs: new Map() }
   }
 
-  /** The same of a file that is appended to. */
+  /** Like `#before`, for a file that was appended to. */
   #appendedBefore(inode: Inode, op: ContentOp, by: View): Before {
     const then = this.versionOf(inode, op.base, by)
     if (!then) return { before: undefined, goesOn: undefined, runs: new Map() }
@@ -71,9 +70,11 @@ export class MergeVersions {
   }
 
   /**
-   * The file as an earlier version had it, from the undo records; undefined: they do not reach back so far. With `by`: from before anything was written that this had
-   * not seen, and `since` is what was appended after that by who had not seen it either.
-   * With `test`: the latest state that passes it.
+   * Reconstructs an earlier version of the file from the undo records. Returns undefined if they do not reach back far
+   * enough.
+   *
+   * With `by`, it goes back to before any write that `by` had not seen, and `since` holds the later appends whose
+   * devices had not seen that write either. With `test`, it returns the latest state that passes the test.
    */
   versionOf(inode: Inode, version: number, by?: View, test?: StateTest): Earlier | undefined {
     const extents = new Map<number, Extent>()
@@ -113,13 +114,16 @@ export class MergeVersions {
     return { size, extents: [...extents.values()].sort(byOffset), runs: [...runs.values()].sort(byOffset), root, since }
   }
 
-  /** Whether a file to which lines were appended has what stood beside it where an op was made that has seen all of it. */
+  /**
+   * For a file that was appended to, and an op that has seen all of it: whether reordering has given the file the
+   * content that was a conflict copy on the op's device.
+   */
   isAnother(inode: Inode, { beside = [] }: SeenContent, view: View): boolean {
     if (!this.#order.to.isReordered || !(inode.flags & WAS_APPENDED_TO)) return false
     return this.#copies.copiesOf(inode.ino).some((ino) => view.sees(ino - COPY_INO) && !beside.includes(ino))
   }
 
-  /** Whether all that the file holds was there for the device of an op. */
+  /** Whether the device of an op had seen all of the file's current content. */
   seesContent(inode: Inode, by: View): boolean {
     const root = this.#rows.appended.root(inode.ino)
     return (
@@ -128,7 +132,10 @@ export class MergeVersions {
     )
   }
 
-  /** Where an append goes: to the file, whatever was written to it meanwhile; but if what it was appended to stands aside by now, there. */
+  /**
+   * The target of an append. This is the file, whatever was written to it meanwhile, unless the version that was
+   * appended to has become a conflict copy. Then it is that copy.
+   */
   appendedTo(inode: Inode, op: ContentOp, by: View): Inode {
     const { appended } = this.#rows
     if (by.sees(appended.root(inode.ino) ?? inode.version)) return inode
@@ -139,7 +146,10 @@ export class MergeVersions {
     return this.#copyOf(inode, by, isIt) ?? inode
   }
 
-  /** A copy beside a file that holds what the file was to a device which had not heard of the copy. `isIt`: by the version that was appended to. */
+  /**
+   * Finds the conflict copy that holds what the file contained on a device that had not seen the copy. `isIt` selects
+   * it by the version that was appended to.
+   */
   #copyOf(inode: Inode, by: View, isIt: (root: number, copy: Inode) => boolean): Inode | undefined {
     for (const ino of this.#rows.conflictsOf(inode.ino) ?? []) {
       const copy =
@@ -157,13 +167,13 @@ export class MergeVersions {
     return runs.map((r) => ({ op: r.op, len: r.len, extents: within(extents, r) }))
   }
 
-  /** Takes out of the file what others had appended, unseen by the device of an op. */
+  /** Removes and returns the runs that the device of an op had not seen. */
   takeUnseen(inode: Inode, by: View): Appendix[] {
     if (this.#rows.appended.lastOps(inode.ino).every((op) => by.sees(op))) return []
     return this.#take(inode, (r) => !by.sees(r.op))
   }
 
-  /** Takes runs out of the file; those that follow close up. */
+  /** Removes and returns runs. The following runs move up to close the gaps. */
   #take(inode: Inode, isTaken: (r: AppendedRun) => boolean): Appendix[] {
     const { appended } = this.#rows
     const runs = appended.of(inode.ino)
@@ -180,12 +190,12 @@ export class MergeVersions {
     return moved.filter(({ r }) => isTaken(r)).map(({ bytes }) => bytes)
   }
 
-  /** Behind a write that had not seen them. */
+  /** Appends runs again, after a write that had not seen them. */
   appendAgain(inode: Inode, runs: Appendix[], root: number): void {
     for (const r of runs.sort((a, b) => this.#order.to.compare(a.op, b.op))) this.lay(inode, r, root, true)
   }
 
-  /** At the end of the file. */
+  /** Adds a run at the end of the file. */
   lay(inode: Inode, { op, len, extents }: Appendix, root: number, isLoose: boolean): void {
     const view = inode.pending ?? inode
     const off = view.size
@@ -195,27 +205,30 @@ export class MergeVersions {
   }
 }
 
-/** A file as it was. */
+/** An earlier content of a file. */
 interface Then {
   size: number
   extents: Extent[]
 }
 
-/** With what of it was appended to the version `root`, and what was elsewhere since. */
+/** `runs`: the parts that were appended to the version `root`. `since`: later appends (see `versionOf`). */
 interface Earlier extends Then {
   runs: AppendedRun[]
   root: number
   since: Appendix[]
 }
 
-/** `runs`, by their ops: what was appended to it, by whomever, or to what has come since without having seen that. */
+/**
+ * `runs`, keyed by op: the appends of any device to that content, and the appends to later versions by devices that had
+ * not seen those versions.
+ */
 interface Before {
   before: Then | undefined
   goesOn: Inode | undefined
   runs: Map<number, Appendix>
 }
 
-/** The part of a file's extents that lies in a run, as from 0 on. */
+/** The parts of a file's extents that are inside a run, with offsets relative to the run. */
 function within(extents: readonly Extent[], { off, len }: { off: number; len: number }): Extent[] {
   const out: Extent[] = []
   for (const e of extents) {

@@ -44,7 +44,7 @@ export class MergeWrites {
     return this.#match(inode, file, view, true)?.unseen.length === 0
   }
 
-  /** Makes the file what the write was made to. Returns the concurrent appends that have to follow the write. */
+  /** Resets the file to the content that the write was made to. Returns the concurrent appends that must follow it. */
   prepare(inode: Inode, file: SeenFile, write: Write): Appendix[] {
     const { op, id, view } = write
     const continues = (branch: Inode, mayBeFinal: boolean): Split | undefined => {
@@ -68,7 +68,7 @@ export class MergeWrites {
     return []
   }
 
-  /** Before lines are appended: they do not follow a concurrent append of other data, which becomes a copy instead. */
+  /** Call before lines are appended. They do not follow a concurrent append of other data, which becomes a copy. */
   separateFromRaw(inode: Inode, write: Write): void {
     const root = rootOf(this.#rows, inode)
     const rival = write.view.sees(root) ? undefined : this.#steps.unsettled().opOf(root)

@@ -1,6 +1,6 @@
 /**
- * Inode numbers by directory and key of a name. An open-addressing table over typed arrays, 32 bytes a slot, so that the
- * garbage collector has nothing to trace. Its owner bounds it.
+ * Maps a directory and a name's key to an inode number. It is an open-addressing table over typed arrays, with 32 bytes
+ * per slot, so that the garbage collector has nothing to trace. Its owner limits its size.
  */
 
 export const KEY_BYTES = 16
@@ -21,7 +21,7 @@ export class NameCache {
     return this.#size
   }
 
-  /** Undefined: it was not set. */
+  /** Returns undefined if the name is not cached. */
   get(parent: number, key: Uint8Array): number | undefined {
     const at = this.#find(parent, key, 0) * SLOT_NUMBERS
     return this.#numbers[at] === 0 ? undefined : this.#numbers[at + 1]

@@ -1,17 +1,17 @@
 /**
- * The orphan table: inodes without a name, each with the place where it was last. Rows are written at `flush`, because
- * most orphans are removed before that. Part of Rows, which records the changes.
+ * The orphan table: inodes without a name, each with its last location. Rows are written only at `flush`, because most
+ * orphans are removed before that. Part of Rows, which records the changes.
  */
 import type { Database, Statement } from '../store/index/database.js'
 import type { Grave } from './undo-record.js'
 
-/** Orphans remembered besides those whose rows are not written yet. */
+/** Maximum number of cached orphans, besides those whose rows are not written yet. */
 const CACHE_ORPHANS = 65536
 
 export class Orphans {
   /** Unnamed inodes, and whether the orphan table has the row. */
   readonly #orphans = new Map<number, { grave: Grave; stored: boolean }>()
-  /** Some orphans are in their table alone. */
+  /** Some orphans are only in the table, and not in `#orphans`. */
   #moreOrphans = false
   readonly #anyOrphan: Statement
   readonly #putOrphan: Statement

@@ -1,4 +1,4 @@
-/** Where the content of files lies, for who reads it. What was asked for lately is remembered. */
+/** Looks up the extents of files for reads, and caches recent results. */
 import type { Database, Statement } from '../store/index/database.js'
 import { RecentMap } from '../util/recent-map.js'
 import { firstEndingAfter } from '../util/search.js'
@@ -9,7 +9,7 @@ export interface Extent {
   chunk: number
   coff: number
 }
-/** An extent with what reading needs of its chunk. */
+/** An extent, with the fields of its chunk that a read needs. */
 export interface ReadExtent extends Extent {
   clen: number
   seg: number
@@ -19,29 +19,34 @@ export interface ReadExtent extends Extent {
 
 /** Ranges up to this size are tried as one extent first. */
 const SINGLE_BYTES = 64 << 10
-/** Extents fetched ahead for a reader that goes on, and how many files are remembered. */
+/** Number of extents that are prefetched for a sequential reader. */
 const WINDOW_EXTENTS = 256
-/** A longer answer is not kept. */
+/** A longer result is not cached. */
 const MAX_WINDOW_EXTENTS = 4096
+/** Number of files whose windows are cached. */
 const WINDOWS = 64
 const SINGLES = 16_384
 /**
- * Files that were made together have neighbouring numbers, and are mostly read together. When so many of one group were
- * read from their start, the first extents of all are fetched: that takes about as long as these did.
+ * Files that were created together have neighbouring inode numbers, and are usually read together. Once GROUP_MISSES
+ * files of a group have been read from their start, the first extents of the whole group are fetched, which takes about
+ * as long as those misses did.
  */
 const GROUP_INODES = 32
 const GROUP_MISSES = 3
 const HASH_BYTES = 32
 
-/** Of the extents `e` of an inode (given twice), those that may overlap a range: from (twice), to. The first may end before it. */
+/**
+ * SQL condition for the extents `e` of an inode that may overlap a range. Parameters: ino, ino, from, from, to. The
+ * first extent may end before the range.
+ */
 export const OVERLAPPING =
   'e.ino=? AND e.off>=ifnull((SELECT max(off) FROM extent WHERE ino=? AND off<=?),?) AND e.off<?'
 const COLUMNS = 'e.off,e.len,e.chunk,e.coff,c.len,c.seg,c.off,c.h FROM extent e LEFT JOIN chunk c ON c.num=e.chunk'
 
 export class ReadExtents {
-  /** Extents read lately, complete within [from, to). */
+  /** Recently read extents by inode, complete within [from, to). */
   readonly #windows = new Map<number, { from: number; to: number; list: ReadExtent[] }>()
-  /** Of files read lately, the extent that had all of a small read. */
+  /** For recently read files, the extent that covered a whole small read. */
   readonly #singles = new Map<number, ReadExtent>()
   /** By group. */
   readonly #misses = new RecentMap<number, number>(SINGLES / GROUP_INODES)
@@ -50,11 +55,11 @@ export class ReadExtents {
   readonly #range: Statement
   readonly #one: Statement
 
-  /** `isReaped`: the file is gone, whatever rows it still has. */
+  /** `isReaped`: whether a file is gone, even if it still has rows. */
   constructor(db: Database, isReaped: (ino: number) => boolean) {
     this.#isReaped = isReaped
     const q = (text: string): Statement => db.sql.prepare(text).raw(true)
-    // With a bare parameter as its limit, SQLite compiles a statement anew for each run.
+    // With a bare parameter as the limit, SQLite recompiles the statement on each run.
     this.#range = q(`SELECT ${COLUMNS} WHERE ${OVERLAPPING} ORDER BY e.off LIMIT ?+0`)
     this.#one = q(`SELECT ${COLUMNS} WHERE e.ino=? AND e.off<=? ORDER BY e.off DESC LIMIT 1`)
     // One large number in a row would make V8 keep all of its numbers as floats.
@@ -64,7 +69,7 @@ export class ReadExtents {
       WHERE i.ino>=? AND i.ino<? AND length(c.h)=${HASH_BYTES}`)
   }
 
-  /** Forgets where the content of this file lies (0: of any). */
+  /** Drops the cached extents of this file, or of all files if `ino` is 0. */
   changed(ino: number): void {
     if (ino === 0) {
       this.#windows.clear()
@@ -93,7 +98,7 @@ export class ReadExtents {
         return [found]
       }
     }
-    // A reader that goes on where the window ended gets the next one.
+    // A reader that continues past the end of the window gets the next window.
     if (window && from >= window.from && from <= window.to && to > window.to && limit > 1) {
       const next = this.#query(ino, from, Infinity, WINDOW_EXTENTS)
       const end = next.length < WINDOW_EXTENTS ? Infinity : next[next.length - 1].off + next[next.length - 1].len
@@ -121,10 +126,10 @@ export class ReadExtents {
     })
   }
 
-  /** Fewer than `limit`: those are all. */
+  /** A result with fewer than `limit` extents is complete. */
   #query(ino: number, from: number, to: number, limit: number): ReadExtent[] {
     const out: ReadExtent[] = []
-    // The first row may end before `from`, and then counts for nothing.
+    // The first row may end before `from`, and is then skipped.
     for (const r of this.#range.all(ino, ino, from, from, bound(to), bound(limit + 1)) as ExtentRow[]) {
       if (r[0] + r[1] > from && out.length < limit) out.push(readExtent(r))
     }

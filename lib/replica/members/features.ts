@@ -1,17 +1,17 @@
 /**
- * What devices of one drive may exchange that not every dfs knows: each feature
- * begins when all members know it, and until then nobody uses it.
+ * Negotiates format additions that not every version of dfs supports. A feature begins when all members know it, and no
+ * device uses it before that.
  *
- *   known   each device states in the drive which features its dfs knows: a
- *           setting of it (lib/tree/settings.ts), which devices of before leave alone
- *   begun   a device that sees that all know a feature states that it has begun,
- *           for good; members that are set aside, or silent for as long, do not count
- *   used    by a device that has that statement: whoever gets what it makes has
- *           got the statement before it, for the log goes in causal order
+ *   known   Each device states which features its dfs knows, in a setting of the drive (lib/tree/settings.ts) that
+ *           older versions ignore.
+ *   begun   A device that sees that all members know a feature states that it has begun. This is permanent. Members
+ *           that are set aside, or have been silent for as long, do not count.
+ *   used    A device uses the feature once it has that statement. Logs are applied in causal order, so other devices
+ *           get the statement before any op that depends on it.
  *
- * A device that does not know what has begun is refused in the handshake until
- * its dfs is upgraded: one that was set aside, or that joined elsewhere at that
- * moment. It would take what it cannot read for lies.
+ * A device that does not know a feature that has begun is refused in the handshake until its dfs is upgraded, since it
+ * would treat the entries that it cannot read as lies. This affects a device that was set aside, or that joined through
+ * another member at that moment.
  */
 import type { Clock, Timers } from '../../clock.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
@@ -27,7 +27,7 @@ import type { DriveEngine } from '../../order/engine.js'
 import type { Journal } from '../../log/journal.js'
 import { Signal } from '../../util/signal.js'
 
-/** All that this dfs knows, with what begins by it. Names are kept in drives: never use one again for something else. */
+/** The features that this dfs knows, with descriptions. Drives store the names, so never reuse one. */
 export const FEATURES = {
   append: 'appending to one file on several devices',
   locks: 'locks that hold among connected devices',
@@ -37,9 +37,9 @@ export const FEATURES = {
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
-/** How often it is looked who is a member. */
+/** Interval between checks of the membership. */
 const LOOK_MS = 5000
-/** While this device may say nothing, since part of its log is on its way back. */
+/** Retry interval while this device may not write, because it is fetching a lost part of its own log. */
 const HELD_MS = 200
 
 export interface FeaturesHost {
@@ -50,7 +50,7 @@ export interface FeaturesHost {
     readonly liveness: Pick<Liveness, 'heardMs'>
     readonly engine: Pick<DriveEngine, 'isShared' | 'ownLog'>
     readonly journal: Pick<Journal, 'stopped'>
-    /** `isHeld`: nothing may be written, since part of this device's log is on its way back. */
+    /** `isHeld`: this device may not write, because it is fetching a lost part of its own log. */
     readonly localLog: { readonly isHeld: boolean }
     readonly isEnded: boolean
   }
@@ -61,7 +61,7 @@ export interface FeaturesHost {
   readonly warnings: Warnings
 }
 
-/** What a device says of itself in the handshake, as far as it counts here. */
+/** The fields of a device's handshake that matter here. */
 export interface Greeting {
   kind: string
   name: string
@@ -71,7 +71,7 @@ export interface Greeting {
 export class Features {
   readonly #p: FeaturesHost
   #stops: (() => void)[] = []
-  /** Told when a feature has begun: who does not know it is to be refused from now on. */
+  /** Emitted when a feature has begun. Devices that do not know it must be refused from then on. */
   readonly changed = new Signal()
   #told = ''
   /** The next attempt to append an op while the log is held. */
@@ -88,23 +88,23 @@ export class Features {
     this.#look()
   }
 
-  /** Who can read a drive with a shared log knows all that there is by then. */
+  /** With a shared log all features are on: every dfs that can read such a drive knows them. */
   has(feature: Feature): boolean {
     return !this.#p.replica.engine.ownLog || this.#p.settings.hasBegun(feature)
   }
 
-  /** All that have begun. */
+  /** The features that have begun. */
   get begun(): Feature[] {
     return KNOWN.filter((f) => this.has(f))
   }
 
-  /** A device is met. Gives why it cannot take part; undefined: it can. */
+  /** Checks a device in the handshake. Returns the reason why it cannot take part, or undefined if it can. */
   refuses(device: Buffer, { kind, name, features = [] }: Greeting): string | undefined {
     const { warnings, settings, replica } = this.#p
     const member = replica.members.get(device)
-    // One for all that are no members: anybody with the key can come with any number of names.
+    // Non-members share one warning, because anybody with the drive's key can connect under any number of names.
     const key = `features ${member ? device.toString('hex') : 'guest'}`
-    // Who only stores reads nothing of it.
+    // A storage peer cannot read the ops, so it needs no features.
     const lacking = kind === 'storage' ? [] : KNOWN.filter((f) => settings.hasBegun(f) && !features.includes(f))
     if (lacking.length === 0) {
       warnings.clear(key)
@@ -143,7 +143,7 @@ export class Features {
     this.changed.emit()
   }
 
-  /** Alone nobody needs it, and the next device to join may be of before. */
+  /** False while this device is alone: it needs no feature then, and the next device to join may run an older dfs. */
   #isKnownToAll(feature: Feature): boolean {
     const {
       settings,
@@ -156,7 +156,7 @@ export class Features {
         m.role !== 'storage' &&
         !m.device.equals(device.publicKey) &&
         !fencing.isGone(m.device) &&
-        // Nobody sets aside who does not write.
+        // A read-only device is never set aside, so check how long it has been silent.
         (m.role === 'full' || clock.nowMs() - liveness.heardMs(m.device) < ASIDE_AFTER_MS),
     )
     return others.length > 0 && others.every((m) => settings.known(m.device).includes(feature))

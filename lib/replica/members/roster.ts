@@ -1,4 +1,4 @@
-/** Decides whose logs count: it welcomes devices, sets aside those that are away, and ends logs (docs/membership.md). */
+/** Decides whose logs count: welcomes devices, sets aside those that are away, and ends logs (docs/membership.md). */
 import type { Clock } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'
@@ -15,10 +15,13 @@ import type { Database } from '../../store/index/database.js'
 import type { DriveEngine } from '../../order/engine.js'
 import { QUORUM_LOG } from '../../order/quorum/identity.js'
 
-/** A device that was copied, and is silent for so long since, was put back to that copy: nobody waits for it. */
+/**
+ * If the original of a copied store stays silent for this long, the copy is assumed to be a restored backup that
+ * replaces it, and the original is set aside.
+ */
 const COPIED_SILENT_MS = 86_400_000
 
-/** Who was heard of within this is there: connected devices are heard of every few seconds. */
+/** A device that was heard from within this time is present: connected devices are heard from every few seconds. */
 const PRESENT_MS = 5000
 
 export interface RosterParts {
@@ -49,7 +52,7 @@ export class Roster {
     return this.#p.fencing.isEnded(this.#p.journal.incarnation)
   }
 
-  /** Ends the logs that nobody should wait for any longer. Call it regularly while this device may write. */
+  /** Ends the logs that no device should wait for any longer. Call it regularly while this device may write. */
   review(): void {
     this.#setAside()
     this.#countAgain()
@@ -57,27 +60,30 @@ export class Roster {
     this.#endCopied()
   }
 
-  /** As devices tell each other in the handshake. */
+  /** The view of the membership that devices exchange in the handshake. */
   get view(): DeviceView | undefined {
     const writers = this.#p.members
       .writers()
       .map((c) => c.device)
       .sort(Buffer.compare)
     const awaited = writers.filter((device) => !this.#p.fencing.isAway(device))
-    // The last ones first: it is they that may still be somebody's.
+    // Newest first: those are the logs that a device may still be writing.
     const ended = [...this.#p.fencing.ended()].sort((a, b) => b - a).map((inc) => this.#p.log.incarnationId(inc))
     return awaited[0] && { writers: awaited.length, first: awaited[0], ended }
   }
 
-  /** Whether all that is known of a device was ended: it is set aside, or welcomed and has not begun anew. */
+  /** Whether a device is set aside, or all its known logs have ended: it was welcomed and has not resynced yet. */
   hasEnded(device: Buffer): boolean {
     const incs = this.#incarnationsOf(device)
     return this.#p.fencing.isAway(device) || (incs.length > 0 && incs.every((inc) => this.#p.fencing.isEnded(inc)))
   }
 
-  /** Whether others have ended a log that goes on here, and a log goes on there that was ended here: two sides. What is still on its way looks the same. */
+  /**
+   * Whether the drive has split into two sides: the other side has ended a log that continues here, and continues a log
+   * that was ended here. Entries that are still in transit can give the same result.
+   */
   isApartFrom({ ended }: DeviceView): boolean {
-    // Others than these may be ended there, too.
+    // The list may be truncated.
     if (ended.length >= MAX_TOLD_ENDED) return false
     const there = new Set(ended.map((id) => this.#p.log.find(id)))
     const isTheirs = [...there].some(
@@ -90,19 +96,19 @@ export class Roster {
     return this.#p.log.incarnations.flatMap((_, i) => (this.#p.log.deviceOf(i).equals(device) ? [i] : []))
   }
 
-  /** For whom what is final waits: the incarnations of each device that may write, and is not away. */
+  /** The devices that finality waits for, those that may write and are not away, as lists of their incarnations. */
   awaited(): number[][] {
     const { fencing, members } = this.#p
     const devices = members
       .writers()
       .filter((c) => !fencing.isGone(c.device))
       .map((c) => c.device)
-    // Of whom the certificate is still to come.
+    // Welcomed devices whose certificate has not arrived yet.
     for (const device of fencing.welcomed()) if (!members.get(device)) devices.push(device)
     return devices.map((device) => this.#incarnationsOf(device).filter((inc) => !fencing.isEnded(inc)))
   }
 
-  /** Sets aside who was silent for so long that what it would hold up is as long. */
+  /** Sets aside the devices that have been silent for `afterMs`, if entries have waited as long to become final. */
   #setAside(): void {
     const { afterMs, upMs } = this.#p.aside ?? { afterMs: ASIDE_AFTER_MS, upMs: ASIDE_UP_MS }
     const { fencing, liveness } = this.#p
@@ -121,7 +127,10 @@ export class Roster {
     this.#p.journal.commit()
   }
 
-  /** Who was set aside before anything of it had come, as one that has just joined, is waited for once its log is taken. */
+  /**
+   * A device may be set aside before any of its entries have arrived, for example just after it joined. It counts again
+   * once its log is accepted.
+   */
   #countAgain(): void {
     const { fencing } = this.#p
     for (const { device } of this.#p.members.writers()) {
@@ -135,8 +144,9 @@ export class Roster {
   }
 
   /**
-   * A person says that a device is gone, or away for long: nobody waits for it any more. If it comes it begins anew.
-   * EINVAL: nobody waits for it. EBUSY: it was heard of a moment ago. EROFS.
+   * Sets a device aside at the user's request, because it is gone or away for a long time. No device waits for it any
+   * more, and it resyncs if it returns. Throws EINVAL if no device waits for it anyway, EBUSY if it was heard from a
+   * moment ago, and EROFS if this device may not write.
    */
   setAside(device: Buffer): void {
     if (!this.maySetAside(device)) return
@@ -144,7 +154,7 @@ export class Roster {
     this.#p.journal.commit()
   }
 
-  /** False: it is set aside already. Throws as `setAside`. */
+  /** Returns false if the device is already set aside. Throws like `setAside`. */
   maySetAside(device: Buffer): boolean {
     if (!this.#p.engine.ownLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
     if (!this.#p.keys.canWrite || this.#isEnded || this.#p.localLog.isHeld)
@@ -158,7 +168,7 @@ export class Roster {
     return true
   }
 
-  /** Newcomers that have not seen what was called final without them: they begin anew. */
+  /** Ends the logs of newcomers that have not seen everything that became final without them. They resync. */
   #endRefused(): void {
     for (const device of this.#p.admission.refused()) {
       this.#p.admission.forget(device)
@@ -166,7 +176,7 @@ export class Roster {
     }
   }
 
-  /** The device that this one is a copy of is not there any more, or it is, and goes on by itself. */
+  /** Sets aside the device that this store was copied from, unless it turns out to be running on its own. */
   #endCopied(): void {
     const { db, clock } = this.#p
     const device = db.getMeta('copy_of') as Buffer | undefined
@@ -179,7 +189,7 @@ export class Roster {
     this.#p.journal.touched()
   }
 
-  /** All devices that are waited for, but for those in `but`, are asked what they have of the logs. */
+  /** Ends the logs `incs`. All awaited devices except those in `but` are asked how much of these logs they have. */
   #end(device: Buffer, isBack: boolean, but: Buffer[], incs = this.#incarnationsOf(device)): void {
     const logs = incs.map((inc) => ({ id: this.#p.log.incarnationId(inc), seq: this.#p.engine.applied(inc) }))
     const voters = this.#p.members
@@ -197,14 +207,15 @@ export class Roster {
   }
 
   /**
-   * A device asks for all metadata. If it has written here before it begins anew, and what it has said it has counts no
-   * more. Before the snapshot is made. False: this device can not give one.
+   * Call when a device asks for all metadata, before the snapshot is made. If the device has written to the drive
+   * before, it resyncs, and its earlier statements no longer count. Returns false if this device cannot provide a
+   * snapshot.
    */
   welcome(device: Buffer): boolean {
     if (!this.#p.engine.ownLog) return true
     if (this.#isEnded || this.#p.localLog.isHeld) return false
     if (!this.#p.keys.canWrite || this.#p.members.get(device)?.role !== 'full') return true
-    // Somebody has said so before, and it has not begun yet.
+    // Skip this if the device was already welcomed and has not begun its new log yet.
     if (
       !this.#p.fencing.isAwaited(device) ||
       !this.#incarnationsOf(device).every((inc) => this.#p.fencing.isEnded(inc))
@@ -213,13 +224,16 @@ export class Roster {
     return true
   }
 
-  /** Its logs end, if it has any; its next one is waited for, and taken. */
+  /** Ends the device's logs, if it has any. Its next log will be awaited and accepted. */
   #welcome(device: Buffer): void {
     this.#end(device, true, [device])
     this.#p.journal.commit()
   }
 
-  /** This device has begun anew: its former logs end where they are known to others, also if none of these was who gave the metadata. */
+  /**
+   * Called after this device has resynced. Ends its former logs where other devices' copies of them end, even if the
+   * metadata came from none of those devices.
+   */
   endFormer(ids: Buffer[]): void {
     const { publicKey: device } = this.#p.device
     const logs = ids
@@ -228,7 +242,7 @@ export class Roster {
     if (logs.length > 0) this.#end(device, true, [], logs)
   }
 
-  /** Whether a log is taken that goes on here with an entry which had seen `context`. */
+  /** Whether to accept the next entry of a log, given the `context` that the entry had seen. */
   takes(inc: number, device: Buffer, context: Vector): boolean {
     if (!this.#p.engine.ownLog) return this.#p.log.incarnationId(inc).equals(QUORUM_LOG)
     if (this.#p.log.head(inc).seq > 0) return this.#p.admission.isTaken(inc, device, context, true)

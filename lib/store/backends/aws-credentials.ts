@@ -1,8 +1,8 @@
 /**
- * Access keys as the `aws` command finds them, and their renewal.
+ * Finds access keys the way the `aws` command does, and renews them.
  *
- * The daemon has another environment than the command that chose the back end. So the credentials that the store seals
- * include the variables that matter, and renewal looks for keys again with these.
+ * The daemon's environment differs from that of the command that chose the back end. So the credentials that the store
+ * seals include the relevant variables, and renewal uses these to look for keys again.
  */
 import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'
@@ -23,14 +23,14 @@ export interface AwsKeys {
 
 const KEPT_VARIABLES = /^(AWS_\w+|HOME|PATH|NODE_EXTRA_CA_CERTS|(https?|no)_proxy|(HTTPS?|NO)_PROXY)$/
 const PATH_VARIABLES = /^(AWS_\w+_FILE|AWS_CA_BUNDLE|NODE_EXTRA_CA_CERTS)$/
-/** A `credential_process` may ask a person to touch a key. */
+/** A `credential_process` may wait for the user to touch a security key. */
 const PROVIDER_MS = 60_000
-/** Keys are renewed so long before they expire: an upload that has begun is to finish with them. */
+/** Keys are renewed this long before they expire, so that a running upload can finish with them. */
 const EARLY_MS = 5 * 60_000
-/** While keys are refused, new ones are looked for at most so often. */
+/** Minimum interval between renewal attempts. */
 const RENEW_EVERY_MS = 5000
 
-/** Keys, and how to reach the provider. USAGE if there are no keys. */
+/** Returns the keys and the settings for reaching the provider. Throws USAGE if there are no keys. */
 export async function awsCredentials(given: NodeJS.ProcessEnv): Promise<Credentials> {
   const environment = Object.fromEntries(
     Object.entries(given)
@@ -85,7 +85,7 @@ async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile)
 
 /** The keys of an open back end. */
 export class AccessKeys {
-  /** Undefined for keys that a program gave, or that commit 2c43fe2 sealed. */
+  /** Undefined for keys that a program passed in, or that were sealed by commit 2c43fe2. */
   readonly #environment: NodeJS.ProcessEnv | undefined
   #keys: AwsKeys
   #renewal: Promise<void> | undefined
@@ -96,13 +96,16 @@ export class AccessKeys {
     this.#environment = environment === undefined ? undefined : (JSON.parse(environment) as NodeJS.ProcessEnv)
   }
 
-  /** Renews keys that are about to expire. If that fails they are used until the provider refuses them. */
+  /** Renews keys that are about to expire. If that fails, they are used until the provider refuses them. */
   async current(): Promise<AwsKeys> {
     if (Date.parse(this.#keys.expires ?? '') - Date.now() < EARLY_MS) await this.#renew().catch(() => {})
     return this.#keys
   }
 
-  /** The provider has refused these keys. Returns whether there are others now; rejects with 'denied' if looking fails. */
+  /**
+   * Call when the provider has refused these keys. Returns whether there are new ones. Rejects with 'denied' if the
+   * lookup fails.
+   */
   async replace(refused: AwsKeys): Promise<boolean> {
     if (isSame(this.#keys, refused)) await this.#renew()
     return !isSame(this.#keys, refused)
@@ -112,7 +115,7 @@ export class AccessKeys {
     const environment = this.#environment
     if (!environment) return
     if (performance.now() - this.#renewedMs >= RENEW_EVERY_MS) {
-      // Requests that come meanwhile share this attempt.
+      // Requests that arrive meanwhile share this attempt.
       this.#renewedMs = Infinity
       this.#renewal = readProfile(environment)
         .then((profile) => findKeys(environment, profile))

@@ -13,7 +13,7 @@ type Section = Record<string, string | undefined>
 export interface AwsProfile {
   name: string
   credentialsFile: string
-  /** Of both files together. */
+  /** Merged from both files. */
   settings: Section
   region: string | undefined
   endpoint: string | undefined
@@ -21,14 +21,14 @@ export interface AwsProfile {
   addressing: string | undefined
 }
 
-/** USAGE if a file exists and cannot be read. */
+/** Throws USAGE if a file exists and cannot be read. */
 export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsProfile> {
   const name = environment.AWS_PROFILE || environment.AWS_DEFAULT_PROFILE || 'default'
   const folder = join(environment.HOME || homedir(), '.aws')
   const credentialsFile = environment.AWS_SHARED_CREDENTIALS_FILE || join(folder, 'credentials')
   const config = await sections(environment.AWS_CONFIG_FILE || join(folder, 'config'))
   const own = config.get(`profile ${name}`) ?? (name === 'default' ? config.get(name) : undefined)
-  // Keys in the environment make that file unnecessary.
+  // Keys in the environment make the credentials file unnecessary.
   const keys = environment.AWS_ACCESS_KEY_ID ? undefined : (await sections(credentialsFile)).get(name)
   const settings = { ...own, ...keys }
   const ignores = environment.AWS_IGNORE_CONFIGURED_ENDPOINT_URLS || settings.ignore_configured_endpoint_urls

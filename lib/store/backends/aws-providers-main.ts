@@ -8,7 +8,7 @@ import { agentFor, routeOf } from './http-route.js'
 try {
   const { env } = process
   const { settings, caBundle } = await readProfile(env)
-  // The default chain would pass over a profile that fails, hide the reason, and perhaps find another account's keys.
+  // The default chain would skip a profile that fails, hide the reason, and perhaps find another account's keys.
   const isConfigured = Object.keys(settings).some((key) => /^(role_arn|credential_process|sso_|login_)/.test(key))
   const providerWith = await (
     isConfigured

@@ -1,21 +1,21 @@
 /**
- * What was read of objects, in blocks of BLOCK_BYTES, each a file with a checksum: whatever a crash or the disk does to one, it is fetched
- * again. The one not used for longest goes first.
+ * An LRU cache of object data, in blocks of BLOCK_BYTES. Each block is a file with a checksum, so a block that a crash
+ * or the disk has damaged is fetched again.
  */
 import blakeHash from '@napi-rs/blake-hash'
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** A request costs as much time as half a MiB on a fast line, and what lies beside a small file is often read next. */
+/** On a fast line a request takes as long as half a MiB of data, and a small file's neighbours are often read next. */
 export const BLOCK_BYTES = 512 << 10
 const CHECK_BYTES = 16
 
 export class BlockCache {
   readonly #dir: string
-  /** Names of the files, the least recently used first, and their bytes. */
+  /** File sizes by name, least recently used first. */
   readonly #blocks = new Map<string, number>()
-  /** On their way to the disk. */
+  /** Blocks that are being written to disk. */
   readonly #writing = new Map<string, Buffer>()
   #bytes = 0
 
@@ -28,12 +28,12 @@ export class BlockCache {
     }
   }
 
-  /** On the disk; of those of a former session the most that it can be. */
+  /** Disk usage. Blocks from an earlier run are counted at the maximum size. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Undefined: not there, or damaged. */
+  /** Returns undefined if the block is absent or damaged. */
   async get(object: string, block: number): Promise<Buffer | undefined> {
     const name = nameOf(object, block)
     const bytes = this.#blocks.get(name)
@@ -49,7 +49,7 @@ export class BlockCache {
     return undefined
   }
 
-  /** A full disk is no fault: then it is not kept. */
+  /** A full disk is not an error: the block is simply not cached. */
   async put(object: string, block: number, data: Buffer): Promise<void> {
     const name = nameOf(object, block)
     if (this.#blocks.has(name)) return
@@ -57,17 +57,17 @@ export class BlockCache {
     this.#writing.set(name, data)
     await writeFile(join(this.#dir, name), [data, checksum(data)], { mode: 0o600 }).catch(() => this.#drop(name))
     this.#writing.delete(name)
-    // It was dropped while it was written.
+    // The block was dropped during the write.
     if (!this.#blocks.has(name)) await rm(join(this.#dir, name), { force: true }).catch(() => {})
   }
 
-  /** Nothing reads the object any more. */
+  /** Drops all blocks of an object that is no longer read. */
   forget(object: string, objectBytes: number): void {
     for (let block = 0; block * BLOCK_BYTES < objectBytes; block++)
       if (this.#blocks.has(nameOf(object, block))) this.#drop(nameOf(object, block))
   }
 
-  /** Removes the one that was not used for longest; false: there is none. */
+  /** Removes the least recently used block. Returns false if the cache is empty. */
   dropOldest(): boolean {
     const [name] = this.#blocks.keys()
     if (name === undefined) return false
@@ -91,7 +91,7 @@ export class BlockCache {
   }
 }
 
-/** The last part of an object's name is as good as unique. */
+/** The last part of an object's name is unique in practice. */
 function nameOf(object: string, block: number): string {
   return `${object.slice(object.lastIndexOf('/') + 1)}-${block}`
 }

@@ -1,9 +1,8 @@
 /**
- * Objects as files of a folder: on another disk, a NAS, anything that is mounted. The disk of the store itself is one, too
- * (tiering.ts brings segments back through it).
+ * Stores objects as files in a folder: on another disk, a NAS, or anything else that is mounted.
  *
- * A file system that is not mounted leaves an empty folder behind, on the disk below it. So a folder that is meant to be used carries a
- * marker file, and without it nothing is read or written.
+ * An unmounted file system leaves an empty folder on the underlying disk. So a folder that is in use has a marker file,
+ * without which nothing is read or written.
  */
 import { randomBytes } from 'node:crypto'
 import { constants, type Dirent } from 'node:fs'
@@ -13,20 +12,20 @@ import { fileURLToPath } from 'node:url'
 import { BackendError, type Backend, type BackendModule, type StoredObject } from './backend.js'
 
 const MARKER = '.dfs-backend'
-/** Of files that are being written. */
+/** Suffix of files that are being written. */
 const PART = '.part'
 
 export class FolderBackend implements Backend {
   readonly #dir: string
   readonly #isMarked: boolean
 
-  /** `isMarked`: see above. */
+  /** `isMarked`: whether the marker file is required. */
   constructor(dir: string, { isMarked = true } = {}) {
     this.#dir = dir
     this.#isMarked = isMarked
   }
 
-  /** Makes it one that is meant to be used. */
+  /** Creates the folder and its marker file. */
   async begin(): Promise<void> {
     await understood(async () => {
       await mkdir(this.#dir, { recursive: true, mode: 0o700 })
@@ -69,7 +68,7 @@ export class FolderBackend implements Backend {
     return understood(async () => {
       await this.#check()
       const file = await open(join(this.#dir, name)).catch(async (error: unknown) => {
-        // It may have been unmounted since.
+        // The folder may have been unmounted since the check.
         await this.#check()
         throw error
       })
@@ -143,7 +142,7 @@ async function understood<T>(work: () => Promise<T>): Promise<T> {
 
 async function syncDirectory(path: string): Promise<void> {
   const file = await open(path)
-  // Some network file systems refuse to sync a directory; they have no other way to ask for it.
+  // Some network file systems refuse to sync a directory, and offer no alternative.
   try {
     await file.sync().catch((e: NodeJS.ErrnoException) => {
       if (e.code !== 'EINVAL' && e.code !== 'ENOTSUP') throw e

@@ -8,16 +8,16 @@ import { HttpsProxyAgent } from 'https-proxy-agent'
 import { BackendError } from './backend.js'
 
 export interface Route {
-  /** A file whose authorities replace Node's. */
+  /** A file of certificate authorities that replace Node's. */
   caBundle?: string
-  /** A file whose authorities are added to Node's. */
+  /** A file of certificate authorities that are added to Node's. */
   extraCas?: string
   httpProxy?: string
   httpsProxy?: string
   noProxy?: string
 }
 
-/** Without a limit on sockets: a request that waited for one would count as one that cannot connect. */
+/** Sockets are not limited: a request that waited for one would run into the connection timeout. */
 const AGENT_OPTIONS = { keepAlive: true, maxFreeSockets: 32 }
 
 export function routeOf(environment: NodeJS.ProcessEnv, caBundle: string | undefined): Route {
@@ -31,7 +31,10 @@ export function routeOf(environment: NodeJS.ProcessEnv, caBundle: string | undef
   }
 }
 
-/** Where a request is sent, and what it needs for that. Plain HTTP goes to a proxy with its whole URL (RFC 9112, 3.2.2). */
+/**
+ * The destination, path and extra headers of a request. Plain HTTP is sent to a proxy with its full URL (RFC 9112,
+ * 3.2.2).
+ */
 export function firstHop(url: URL, route: Route): { to: URL; path: string; headers: Record<string, string> } {
   const proxy = url.protocol === 'http:' ? proxyFor(url, route) : undefined
   if (!proxy) return { to: url, path: url.pathname + url.search, headers: {} }
@@ -40,7 +43,7 @@ export function firstHop(url: URL, route: Route): { to: URL; path: string; heade
   return { to: new URL(proxy.origin), path: url.href, headers }
 }
 
-/** A new agent for the origin of `url`. Throws 'refused' for a proxy or a file of authorities that cannot be used. */
+/** A new agent for the origin of `url`. Throws 'refused' if the proxy or a CA file cannot be used. */
 export function agentFor(url: URL, route: Route): http.Agent {
   if (url.protocol === 'http:') return new http.Agent(AGENT_OPTIONS)
   const proxy = proxyFor(url, route)
@@ -66,7 +69,7 @@ function proxyFor({ protocol, hostname, host }: URL, { httpProxy, httpsProxy, no
   if (!proxy || isExempt) return undefined
   const text = proxy.includes('://') ? proxy : `http://${proxy}`
   if (/^https?:/i.test(text) && URL.canParse(text)) return new URL(text)
-  // The value may hold a password.
+  // The message omits the value, which may contain a password.
   throw new BackendError('refused', `${protocol === 'https:' ? 'HTTPS' : 'HTTP'}_PROXY is not the URL of an HTTP proxy`)
 }
 

@@ -1,6 +1,6 @@
 /**
- * One HTTP request after another over connections that stay open. node:http, not fetch: a body from a file needs its length in a header,
- * and must not be sent before the server wants it.
+ * Sends HTTP requests over persistent connections. Uses node:http instead of fetch, because a body from a file needs
+ * its length in a header, and must not be sent before the server asks for it.
  */
 import { createReadStream } from 'node:fs'
 import http, { type IncomingHttpHeaders } from 'node:http'
@@ -8,7 +8,7 @@ import https from 'node:https'
 import { BackendError } from './backend.js'
 import { agentFor, firstHop, type Route } from './http-route.js'
 
-/** `isCut`: its body is longer than was wanted, and ends there. */
+/** `isCut`: the body was truncated at the size limit. */
 export interface Answer {
   status: number
   headers: IncomingHttpHeaders
@@ -16,14 +16,14 @@ export interface Answer {
   isCut: boolean
 }
 
-/** A list of 1000 objects is shorter, and every error. */
+/** Enough for a list of 1000 objects, and for any error. */
 export const MAX_ANSWER_BYTES = 4 << 20
 
-/** A connection is given up after so long without traffic, as by the `aws` command. Storing may take a slow disk longer. */
+/** Idle timeout of a connection, as in the `aws` command. Uploads get longer, since the server's disk may be slow. */
 const IDLE_MS = 60_000
 const STORING_IDLE_MS = 120_000
 const CONNECT_MS = 15_000
-/** A server that does not know 'Expect: 100-continue' gets the body after this. */
+/** A server that does not support 'Expect: 100-continue' gets the body after this delay. */
 const CONTINUE_MS = 1000
 
 export class HttpSender {
@@ -35,7 +35,10 @@ export class HttpSender {
     this.#route = route
   }
 
-  /** `file`: its first bytes are the body. `maxBytes`: of the answer's. Whatever goes wrong on the way is 'temporary'. */
+  /**
+   * The request body is the first `bytes` of `file`. `maxBytes` limits the response body. All transport errors are
+   * 'temporary'.
+   */
   async send(
     url: URL,
     method: string,
@@ -46,7 +49,7 @@ export class HttpSender {
   ): Promise<Answer> {
     for (;;) {
       const sent = await this.#once(url, method, headers, file, signal, maxBytes)
-      // The server closed an idle connection at the moment when it was used again.
+      // Retry if the server closed an idle connection just as it was reused.
       if (sent !== 'stale') return sent
     }
   }
@@ -84,7 +87,7 @@ export class HttpSender {
             { cause: e },
           ),
         )
-      // A request without a socket, as behind a proxy that is silent, emits nothing when it is destroyed.
+      // A request that has no socket yet, for example behind a silent proxy, emits nothing when it is destroyed.
       const giveUp = (error: Error) => {
         request.destroy(error)
         lost(error)
@@ -122,7 +125,7 @@ export class HttpSender {
         response.on('error', lost)
         response.on('end', () => {
           if (!response.complete) return lost(new Error('the answer broke off'))
-          // A server may answer before it has the whole body, and then that connection is of no more use.
+          // A server may answer before it has the whole body. The connection cannot be reused then.
           if (!request.writableFinished) request.destroy()
           answered()
         })

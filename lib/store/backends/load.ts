@@ -1,11 +1,11 @@
-/** From the address that a person gave to the back end itself. */
+/** Loads the back end for an address that the user has entered. */
 import { fail } from '../../errors.js'
 import type { BackendModule } from './backend.js'
 
 const PACKAGE = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/
 const KINDS = 's3://BUCKET/PREFIX, a folder, or plugin:PACKAGE'
 
-/** USAGE unless it is a URL that names a back end. */
+/** Throws USAGE unless `text` is the URL of a back end. */
 export function parseAddress(text: string): URL {
   const address = URL.canParse(text) ? new URL(text) : undefined
   if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
@@ -13,7 +13,7 @@ export function parseAddress(text: string): URL {
   return address
 }
 
-/** USAGE for a plug-in that is not installed, or is none. */
+/** Throws USAGE if a plug-in is not installed, or the package is not a plug-in. */
 export async function loadModule(address: URL): Promise<BackendModule> {
   if (address.protocol === 's3:') return (await import('./s3.js')).module
   if (address.protocol === 'file:') return (await import('./folder.js')).module

@@ -1,4 +1,7 @@
-/** Which objects a back end has lost, or holds in another length: a list for each back end, and a second look at what that lacks. */
+/**
+ * Finds the objects that a back end has lost or truncated. It lists each back end, then tries to read every object that
+ * is not listed with the expected length.
+ */
 import type { SegmentObject } from '../object-table.js'
 import { faultOf, type Backend } from './backend.js'
 import type { Providers } from './providers.js'
@@ -23,7 +26,7 @@ export async function missingObjects(
   return missing
 }
 
-/** The names of those `objects` that a back end holds in their full length. */
+/** The names of those `objects` that a back end holds at their full length. */
 export async function namesAt(
   backend: Backend,
   objects: readonly SegmentObject[],
@@ -41,7 +44,7 @@ function prefixOf({ name }: SegmentObject): string {
   return name.slice(0, name.indexOf('/') + 1)
 }
 
-/** A list may be out of date. */
+/** Checks by reading the last byte, because a listing may be out of date. */
 async function isMissing(providers: Providers, { backend: id, name, bytes }: SegmentObject): Promise<boolean> {
   try {
     await providers.call(id, 'read', (backend, signal) => backend.read(name, bytes - 1, 1, signal))

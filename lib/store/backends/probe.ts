@@ -1,4 +1,4 @@
-/** Whether a back end can be used: something small is stored there, read and removed, so that a mistake shows at once. */
+/** Tests a back end by storing, reading and removing a small object, so that a misconfiguration shows at once. */
 import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,16 +10,16 @@ import { loadModule, parseAddress } from './load.js'
 import { namesAt } from './missing-objects.js'
 import { retrying } from './retry.js'
 
-/** A provider that is busy is asked for so long. */
+/** How long to retry if the provider is busy. */
 const TRY_MS = 10_000
 
-/** `notice`: as Backend.notice. `found`: the names of the objects that are there already. */
+/** `notice`: see Backend.notice. `found`: the names of the objects that the back end already has. */
 export interface Probed {
   notice: string | undefined
   found: Set<string>
 }
 
-/** USAGE for an address that makes no sense, EACCES if the credentials are not accepted, EIO if it does not work. */
+/** Throws USAGE for an invalid address, EACCES if the credentials are refused, and EIO for other failures. */
 export async function tryBackend(
   address: string,
   credentials: Credentials,

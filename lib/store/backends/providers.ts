@@ -1,6 +1,4 @@
-/**
- * The back ends that a store knows, opened when they are needed. Counts requests, and notes what is wrong with which.
- */
+/** The back ends that a store knows, opened on demand. Counts requests, and records the latest failure. */
 import { fail } from '../../errors.js'
 import { openRandom, sealRandom } from '../../seal/random-nonce.js'
 import type { KnownBackend, ObjectTable } from '../object-table.js'
@@ -27,11 +25,11 @@ export class Providers {
   readonly #abort = new AbortController()
   readonly #known = new Map<number, KnownBackend>()
   readonly #opened = new Map<number, Promise<Backend>>()
-  /** Since the start. */
+  /** Counted since the start. */
   readonly requests: Record<RequestKind, number> = { put: 0, read: 0, list: 0, remove: 0 }
-  /** What the last request ended with, if that was a fault. */
+  /** The failure of the last request, if it failed. */
   trouble: Trouble | undefined
-  /** Told when that has changed. */
+  /** Emitted when `trouble` changes. */
   readonly troubled = new Signal()
 
   /** `key` seals credentials, 32 bytes. */
@@ -43,7 +41,7 @@ export class Providers {
     return this.#abort.signal
   }
 
-  /** Also in place of what was known of it. */
+  /** Adds a back end, or replaces the one with the same id. */
   know(backend: KnownBackend): void {
     this.#known.set(backend.id, backend)
     void this.#opened.get(backend.id)?.then(
@@ -51,9 +49,9 @@ export class Providers {
       () => {},
     )
     this.#opened.delete(backend.id)
-    // By the time that it is needed the program may have been replaced.
+    // Load it now: by the time it is needed, dfs may have been replaced on disk.
     this.#open(backend.id).catch(() => {
-      /* told when it is used */
+      /* reported when the back end is used */
     })
   }
 
@@ -71,7 +69,7 @@ export class Providers {
     return this.#known.get(id)?.address
   }
 
-  /** What `work` gives. A fault is noted, but for an object that is missing. */
+  /** Returns the result of `work`. Records any fault except 'missing' in `trouble`. */
   async call<T>(
     id: number,
     kind: RequestKind,

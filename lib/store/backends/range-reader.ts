@@ -1,7 +1,7 @@
-/** Parts of objects, by whole blocks: from the cache, or in as few requests as what is wanted at one moment allows. */
+/** Reads ranges of objects in whole blocks, from the cache or by merging concurrent reads into few requests. */
 import { BLOCK_BYTES, type BlockCache } from './block-cache.js'
 
-/** Fetched in one request: a reader that goes on gets its first bytes before the last have come. */
+/** Blocks per request. The limit lets a sequential reader get its first bytes before the last ones arrive. */
 const RUN_BLOCKS = 8
 
 interface Wanted {
@@ -17,9 +17,9 @@ export interface ReadObject {
 export class RangeReader {
   readonly #cache: BlockCache
   readonly #request: (object: ReadObject, offset: number, length: number) => Promise<Buffer>
-  /** Blocks on their way, by object and number. */
+  /** Blocks that are being fetched, by object and number. */
   readonly #coming = new Map<string, Promise<Buffer>>()
-  /** Asked for in this turn of the loop. */
+  /** Blocks that were requested in this turn of the event loop. */
   readonly #wanted = new Map<ReadObject, Wanted[]>()
 
   constructor(cache: BlockCache, request: (object: ReadObject, offset: number, length: number) => Promise<Buffer>) {
@@ -27,7 +27,7 @@ export class RangeReader {
     this.#request = request
   }
 
-  /** Rejects as `request`. */
+  /** Rejects with the errors of `request`. */
   async read(object: ReadObject, offset: number, length: number): Promise<Buffer> {
     const first = Math.floor(offset / BLOCK_BYTES)
     const last = Math.floor((offset + length - 1) / BLOCK_BYTES)

@@ -1,4 +1,4 @@
-/** Reading segments that are not on this disk: parts through a cache, whole ones as files that stay for a while. */
+/** Reads segments that are not on this disk: ranges through a cache, and whole segments as temporary files. */
 import { mkdirSync, rmSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,15 +13,18 @@ import { RangeReader } from './range-reader.js'
 import { retrying } from './retry.js'
 import { Unreachable } from './unreachable.js'
 
-/** A read that a program may wait for is tried for so long; then others are asked for the chunk. Shorter once it has failed for so long. */
+/**
+ * A program may be waiting for a read, so it is retried only for READ_MS before other devices are asked for the chunk.
+ * Once the back end has been failing for that long, the limit is DOWN_MS.
+ */
 const READ_MS = 10_000
 const DOWN_MS = 500
-/** Of a whole segment, fetched in one request; two at a time. */
+/** A whole segment is downloaded in parts of this size, two at a time. */
 const PART_BYTES = 16 << 20
-/** Whole copies that are kept when nobody uses them: chunks that were written at one time lie in two segments. */
+/** Downloaded segments that are kept while unused. Chunks that were written together are spread over two segments. */
 const MAX_BORROWED = 3
 
-/** `lent`: how many use it. */
+/** `lent`: the number of users. */
 interface Copy {
   path: Promise<string>
   lent: number
@@ -48,7 +51,7 @@ export class RemoteSegments {
     )
   }
 
-  /** EIO if it is not there, or cannot be reached (isUnreachable). */
+  /** Throws EIO if the object is missing or cannot be reached (isUnreachable). */
   async read(object: SegmentObject, offset: number, length: number): Promise<Buffer> {
     const copy = this.#copies.get(object.name)
     if (!copy) return this.#reader.read(object, offset, length)
@@ -63,14 +66,14 @@ export class RemoteSegments {
         await file.close()
       }
     } catch {
-      /* as if there were no copy */
+      /* fall back to the block cache */
     } finally {
       copy.lent--
     }
     return this.#reader.read(object, offset, length)
   }
 
-  /** A file with all of it, past the cache; it stays until `release` is called. Throws as `read`. */
+  /** Provides the whole object as a file until `release` is called, bypassing the block cache. Throws like `read`. */
   async borrow(object: SegmentObject): Promise<Lent> {
     let copy = this.#copies.get(object.name)
     if (!copy) {
@@ -100,12 +103,12 @@ export class RemoteSegments {
     }
   }
 
-  /** Nothing is kept any more. */
+  /** Deletes all cached data. */
   close(): void {
     rmSync(this.#root, { recursive: true, force: true })
   }
 
-  /** Into a file of its own, durable, which is the caller's. */
+  /** Downloads the object into a new file and syncs it. The caller owns the file. */
   async download(object: SegmentObject): Promise<string> {
     const path = join(this.#dir, `${object.segment}-${this.#downloads++}`)
     const file = await open(path, 'w', 0o600)
@@ -119,7 +122,7 @@ export class RemoteSegments {
           await writeAll(file.fd, [part], at)
         }
       }
-      // Both to their ends: by its number a write could reach another file, once this one is closed.
+      // Wait for both lanes: once the file is closed, a late write could reach another file with the same descriptor.
       const stopping = () =>
         lane().catch((error: unknown) => {
           next = object.bytes

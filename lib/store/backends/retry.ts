@@ -1,4 +1,4 @@
-/** Trying again what may work in a moment, less and less often, and not at the same time as everybody else. */
+/** Retries temporary failures with exponential backoff and jitter. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Backoff } from '../../util/backoff.js'
 import { BackendError, faultOf } from './backend.js'
@@ -6,13 +6,16 @@ import { BackendError, faultOf } from './backend.js'
 const FIRST_MS = 200
 const MAX_MS = 30_000
 
-/** How long to wait after failure number `failures` (from 1): random, so that devices which failed together do not return together. */
+/**
+ * The delay after failure number `failures` (from 1). It is random, so that devices that failed together do not retry
+ * together.
+ */
 export function backoffMs(failures: number, error?: unknown): number {
   const asked = error instanceof BackendError ? error.waitMs : 0
   return Math.max(asked, Backoff.delayMs(FIRST_MS, MAX_MS, failures - 1) * (0.5 + Math.random() / 2))
 }
 
-/** Calls `work` until it succeeds, fails for good, or would have to go on for longer than `forMs`. */
+/** Calls `work` until it succeeds, fails permanently, or the next retry would come after `forMs`. */
 export async function retrying<T>(work: () => Promise<T>, forMs: number, signal: AbortSignal): Promise<T> {
   const endMs = performance.now() + forMs
   for (let failures = 1; ; failures++) {

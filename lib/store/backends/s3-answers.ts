@@ -1,6 +1,6 @@
 /**
- * What an answer of S3 means. Only the provider's own word counts: a proxy or a maintenance page in front of it answers
- * 200 and 404, too, and S3 itself may send an error with the status 200.
+ * Interprets S3 responses. The status alone is not enough: a proxy or a maintenance page in front of the provider also
+ * answers 200 and 404, and S3 itself may send an error with status 200.
  */
 import { BackendError, type Fault } from './backend.js'
 import type { Answer } from './http-sender.js'
@@ -37,10 +37,10 @@ const FAULTS_BY_CODE: [Fault, string[]][] = [
     ],
   ],
 ]
-/** Errors are short; so much of a body is searched for one. */
+/** Errors are short, so only this much of a body is searched for one. */
 const ERROR_BYTES = 4096
 
-/** Of an answer that is not the one that was hoped for. */
+/** Classifies an unexpected response. */
 export function faultIn(answer: Answer): Fault {
   const { status } = answer
   const code = errorIn(answer, 'Code') ?? ''
@@ -59,7 +59,7 @@ export function failure(answer: Answer, what: string): BackendError {
   return new BackendError(faultIn(answer), `${what}: the provider answered ${answer.status} (${why})`, { waitMs })
 }
 
-/** A field of the error that the answer holds. */
+/** A field of the error in a response. */
 export function errorIn({ body }: Answer, tag: 'Code' | 'Message' | 'Region'): string | undefined {
   return valueOf(body.toString('utf8', 0, ERROR_BYTES), tag)
 }
@@ -73,7 +73,7 @@ export function rangeIn(answer: Answer, name: string, offset: number, length: nu
   const { status, headers, body } = answer
   if ((status !== 206 && status !== 200) || isWebPage(answer)) throw failure(answer, 'reading an object')
   const [, first, total] = /^bytes (\d+)-\d+\/(\d+|\*)$/.exec(headers['content-range'] ?? '') ?? []
-  // A server that knows no ranges sends the object from its beginning.
+  // A server that does not support ranges sends the object from its beginning.
   const isWhole = status === 200 && first === undefined && headers.etag !== undefined
   const bytes = isWhole ? body.subarray(offset, offset + length) : body
   if (bytes.length === length && (isWhole || Number(first) === offset)) return bytes
@@ -83,7 +83,7 @@ export function rangeIn(answer: Answer, name: string, offset: number, length: nu
     : failure(answer, 'reading an object')
 }
 
-/** The answers are flat, and what is taken from them needs no unescaping: a parser of all XML would be more to trust. */
+/** The responses are flat and the values need no unescaping, so a full XML parser would only be more code to trust. */
 export function valueOf(xml: string, tag: string): string | undefined {
   return new RegExp(`<${tag}>([^<]*)</${tag}>`).exec(xml)?.[1]
 }

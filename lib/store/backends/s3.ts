@@ -1,7 +1,8 @@
 /**
- * Objects in a bucket of any provider that speaks S3. Segments are small enough for one plain PUT, which providers apply whole or not at
- * all: so nothing is left behind by an upload that broke off, as parts of a multipart upload would be. Conditional requests and batch
- * deletes are not used, and the newer checksums only where the ETag is no MD5, since some providers lack them.
+ * Stores objects in a bucket of any S3-compatible provider. Segments are small enough for a single PUT, which providers
+ * apply atomically. So an interrupted upload leaves nothing behind, unlike a multipart upload. Some providers lack
+ * conditional requests, batch deletes and the newer checksums. The first two are therefore not used, and the checksums
+ * only where the ETag is not an MD5.
  */
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
@@ -22,16 +23,16 @@ import { errorIn, failure, faultIn, isWebPage, rangeIn, valueOf } from './s3-ans
 
 export interface S3Place {
   bucket: string
-  /** Without slashes at its ends; may be empty. */
+  /** Without leading or trailing slashes; may be empty. */
   prefix: string
-  /** Absent: Amazon's. */
+  /** Defaults to Amazon's. */
   endpoint?: string | undefined
   region?: string | undefined
   /** 'virtual': the bucket is part of the host name. 'path': it is part of the path. */
   addressing?: string | undefined
 }
 
-/** A request is sent again after a redirect, and with another region, time or key; at most so often in all. */
+/** Maximum attempts of a request, which is sent again after a redirect, or with a corrected region, time or key. */
 const MAX_SIGNED = 5
 const EMPTY_SHA256 = createHash('sha256').digest('hex')
 /** An upload that the provider did not confirm is read back in parts of this size. */
@@ -46,7 +47,10 @@ const VERSIONED =
   'This bucket keeps versions, so what dfs removes stays there and is charged for. ' +
   'Add a lifecycle rule that deletes noncurrent versions.'
 
-/** s3://BUCKET/PREFIX?endpoint=https://...&region=... USAGE for anything else. `defaults`: for what it leaves open. */
+/**
+ * Parses s3://BUCKET/PREFIX?endpoint=https://...&region=..., and throws USAGE for anything else. `defaults` supplies
+ * the settings that the address omits.
+ */
 export function parseS3(address: URL, defaults: Partial<Credentials> = {}): S3Place {
   const { hostname: bucket, searchParams } = address
   const prefix = address.pathname.replace(/^\/+|\/+$/g, '')
@@ -74,7 +78,7 @@ interface Upload {
   sha256: Buffer
 }
 
-/** `maxBytes`: of the answer's body. */
+/** `maxBytes` limits the response body. */
 interface Request {
   key?: string
   query?: Record<string, string>
@@ -90,9 +94,9 @@ export class S3Backend implements Backend {
   readonly #http: HttpSender
   readonly #signingKeys = new Map<string, ArrayBuffer>()
   #region: string
-  /** The provider's clock less ours. */
+  /** The provider's clock minus ours. */
   #skewMs = 0
-  /** The bucket encrypts in a way that makes its ETags no MD5, as with SSE-KMS. */
+  /** Set if the bucket's encryption, such as SSE-KMS, produces ETags that are not an MD5. */
   #sendsChecksum = false
 
   constructor(place: S3Place, credentials: Credentials) {
@@ -102,7 +106,7 @@ export class S3Backend implements Backend {
     this.#region = place.region ?? DEFAULT_REGION
   }
 
-  /** Makes the bucket, if this account has none of that name. */
+  /** Creates the bucket, unless this account already owns it. */
   async makeBucket(signal: AbortSignal): Promise<void> {
     const answer = await this.#send('PUT', {}, signal)
     if (answer.status !== 200 && errorIn(answer, 'Code') !== 'BucketAlreadyOwnedByYou')
@@ -112,7 +116,7 @@ export class S3Backend implements Backend {
   async put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
     const file = await uploadOf(path, bytes, signal)
     const checksum = file.sha256.toString('base64')
-    // A bucket with Object Lock takes nothing without Content-MD5 or a checksum.
+    // A bucket with Object Lock requires Content-MD5 or a checksum.
     const headers = {
       'content-type': 'application/octet-stream',
       'content-md5': file.md5.toString('base64'),
@@ -173,7 +177,7 @@ export class S3Backend implements Backend {
       }
       if (valueOf(xml, 'IsTruncated') !== 'true') return
       const token = valueOf(xml, 'NextContinuationToken')
-      // A provider that knows only the first version of the request gives no token.
+      // A provider that supports only version 1 of the request returns no token.
       next = token ? { 'continuation-token': token } : { marker: last, 'start-after': last }
     }
   }
@@ -238,7 +242,10 @@ export class S3Backend implements Backend {
     }
   }
 
-  /** Whether the answer to a request that was signed for `signedFor` names another region or time. */
+  /**
+   * Adopts the region or time that an error response names, and returns whether it did. `signedFor` is the region that
+   * the request was signed for.
+   */
   #learns(answer: Answer, signedFor: string): boolean {
     const region = answer.headers['x-amz-bucket-region'] ?? errorIn(answer, 'Region')
     if (
@@ -257,7 +264,7 @@ export class S3Backend implements Backend {
   }
 }
 
-/** Where the request is to go instead. Never from HTTPS to HTTP, since a session token goes with it. */
+/** The target of a redirect. Never follows HTTPS to HTTP, since the request may carry a session token. */
 function redirectOf({ status, headers: { location } }: Answer, from: URL): URL | undefined {
   if (![301, 302, 307, 308].includes(status) || !location || !URL.canParse(location, from.href)) return undefined
   const to = new URL(location, from)

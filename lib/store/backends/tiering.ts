@@ -1,16 +1,16 @@
 /**
- * Segments between this disk and a back end. What is written goes to this disk first, as always; a segment that is complete is then put into
- * the back end that was chosen, and its file goes when the local copies have outgrown their cache, or the disk needs room. The index, what
- * was just written, and what is being written stay here.
+ * Moves segments between this disk and a back end. Writes always go to this disk first. A complete segment is then
+ * uploaded to the chosen back end, and its file is removed when the local copies exceed the cache size or the disk
+ * needs space. The index and recently written data stay on this disk.
  *
- *   here ──> planned ──> stored, and here ──> stored          a back end was chosen
- *   stored ──> stored, and here ──> here                      the disk was
+ *   here ──> planned ──> stored, and here ──> stored          the target is a back end
+ *   stored ──> stored, and here ──> here                      the target is this disk
  *
- * Invariants
- * - The file of a segment goes only after the transaction is durable that says where its object is, and that is written only after the
- *   provider has confirmed the object.
- * - An object goes only after the transaction is durable that no longer counts on it.
- * - Each step can be made again: a crash anywhere repeats at most one upload of each lane.
+ * Invariants:
+ * - A segment's file is removed only after the transaction that records its object is durable. That record is written
+ *   only after the provider has confirmed the object.
+ * - An object is removed only after the transaction that drops it is durable.
+ * - Every step is idempotent: a crash at any point repeats at most one upload per lane.
  */
 import { open, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -32,19 +32,19 @@ import { Providers, sealCredentials } from './providers.js'
 import { RemoteSegments } from './remote-segments.js'
 import { backoffMs } from './retry.js'
 
-/** Of copies on this disk, if nobody says. */
+/** Default size limit of the local copies. */
 export const CACHE_BYTES = 10 * 2 ** 30
-/** Segments on their way at a time. */
+/** Number of concurrent transfers. */
 const LANES = 3
 const TICK_MS = 2000
-/** What needs a person is tried again so seldom. */
+/** Retry interval for failures that the user has to fix. */
 const STUCK_MS = 60_000
-/** On a full disk so much is made free at a time. */
+/** How much is freed at a time on a full disk. */
 const TIGHT_BYTES = 256 << 20
-/** A writer who finds the disk full waits so long for an upload that makes room. */
+/** How long a writer on a full disk waits for an upload to free space. */
 const MAKE_ROOM_MS = 15_000
 const FREED_MS = 50
-/** It is looked whether all objects are there. */
+/** Interval between checks that all objects still exist. */
 const CHECK_EVERY_MS = 24 * 3_600_000
 const PROGRESS_MS = 250
 const BATCH_ROWS = 2000
@@ -59,7 +59,7 @@ export interface TieringHost {
   readonly timers: Timers
   readonly space: { readonly isLow: boolean; take(bytes: number, dirtyBytes: number): void }
   readonly warnings: { set(key: string, text: string): void; clear(key: string): void }
-  /** The file at `path` is about to go. */
+  /** `forget` is called when the file at `path` is removed. */
   readonly pool?: { forget(path: string): void }
 }
 
@@ -68,28 +68,27 @@ export class Tiering {
   readonly #providers: Providers
   #table: ObjectTable | undefined
   #remote: RemoteSegments | undefined
-  /** What the index durably counts on, by segment. */
+  /** The objects that the index has durably recorded as stored, by segment. */
   readonly #stored = new Map<number, SegmentObject>()
   readonly #planned = new Map<number, SegmentObject>()
   readonly #dropped = new Map<string, SegmentObject>()
-  /** Segments whose object is gone. Their chunks are asked of other devices; then nothing needs them any more. */
+  /** Segments whose object is lost. Their chunks are fetched from other devices, after which they are garbage. */
   readonly #lost = new Set<number>()
-  /** Number of the back end that segments go to; 0: this disk. */
+  /** Id of the back end that segments are moved to, or 0 for this disk. */
   #target = 0
   #cacheBytes = CACHE_BYTES
-  /** Segments, and names of objects, that a lane works on. */
+  /** The segment numbers and object names that lanes are working on. */
   readonly #busy = new Set<number | string>()
   #lanes = 0
   #failures = 0
   #retryAtMs = 0
   #checkedMs = 0
-  /** Told when something has changed its place, or failed. */
+  /** Callbacks that run when a transfer or removal has finished or failed. */
   readonly #waiting = new Set<() => void>()
-  /** Without a back end nothing wakes the processor. */
+  /** Runs only while there is a back end, to avoid needless wakeups. */
   readonly #ticker: Alarm
   #isClosed = false
 
-  /** `isReplaced`: the store was copied, or put back from a copy. */
   constructor(host: TieringHost) {
     this.#p = host
     this.#ticker = new Alarm(host.timers)
@@ -128,7 +127,7 @@ export class Tiering {
       const other = this.#stored.get(object.segment)
       if (object.state === 'stored' && segments.has(object.segment) && other?.backend !== this.#target) {
         this.#stored.set(object.segment, object)
-        // It was being moved from one back end to another.
+        // The segment was being moved from one back end to another.
         if (other) this.#drop(other)
       } else if (object.state === 'planned' && segments.has(object.segment) && object.backend === this.#target)
         this.#planned.set(object.segment, object)
@@ -136,21 +135,21 @@ export class Tiering {
     }
   }
 
-  /** Whether the segment lies in a back end, here or not. */
+  /** Whether a back end has the segment, with or without a local copy. */
   has(segment: number): boolean {
     return this.#stored.has(segment)
   }
 
-  /** Another store may have the same objects: what there is by now is never removed. */
+  /** Ensures that the existing objects are never removed, because another store may refer to them. */
   disown(): void {
     if (!this.#table || this.#p.journal.stopped) return
     this.#table.renewTag()
     this.#p.journal.touched()
   }
 
-  // --- for people -----------------------------------------------------------
+  // --- commands -------------------------------------------------------------
 
-  /** Undefined: segments are on this disk, and nothing else was ever said. */
+  /** Returns undefined if the store has no back end. */
   status(): BackendStatus | undefined {
     if (!this.#table) return undefined
     const { store } = this.#p
@@ -174,7 +173,9 @@ export class Tiering {
     }
   }
 
-  /** Where segments go from now on; moving them begins. Throws if the back end cannot be used, and nothing has changed then. */
+  /**
+   * Sets the target for segments and starts moving them. If the back end cannot be used, throws and changes nothing.
+   */
   async set({ address, credentials = {}, cacheBytes }: SetBackendOptions): Promise<void> {
     const { db, journal } = this.#p
     if (address === null && !this.#table) return
@@ -187,7 +188,7 @@ export class Tiering {
       this.#remote ??= new RemoteSegments(join(this.#p.dir, 'backend-cache'), this.#providers)
       this.#begin()
     }
-    // At once: what waits for the former target alone would end all of this.
+    // Set the target without yielding: work that still saw the former target could drop the tables (#end).
     const target = (this.#target = this.#table!.choose(
       address === null ? null : { address, credentials: sealCredentials(this.#p.keys.backendKey, credentials) },
       cacheBytes,
@@ -205,8 +206,9 @@ export class Tiering {
   }
 
   /**
-   * The target has these objects already: it is a provider under a new address, or a copy of one. They are read there from now on, and
-   * not removed at the former address, which may lead to the same place.
+   * Adopts objects that the target already has, because it is the same provider under a new address, or a copy of it.
+   * They are read from the target from now on. They are not removed at the former address, which may lead to the same
+   * place.
    */
   #adopt(names: ReadonlySet<string>): void {
     const adopted = [...this.#stored.values()].filter(({ name }) => names.has(name))
@@ -224,7 +226,10 @@ export class Tiering {
       for (const num of [...chunks.bad]) if (recovered.has(chunks.get(num)?.seg ?? 0)) chunks.bad.delete(num)
   }
 
-  /** Resolves when all segments are where they should be, those too that are written to now. Rejects if that needs a person. */
+  /**
+   * Resolves when all segments are at the target, including those that are being written now. Rejects on a failure that
+   * the user has to fix.
+   */
   async move(onProgress?: OnProgress): Promise<void> {
     const { store, journal } = this.#p
     if (!this.#table) return
@@ -258,7 +263,11 @@ export class Tiering {
       throw fail('EIO', `the back end has lost ${lost} of its objects; dfs repair brings back what other devices have`)
   }
 
-  /** Looks whether every object is there, and whole. What is not is uploaded again if it is here, and else its chunks are asked of other devices. Gives the segments that are lost. Rejects if the back end cannot be used. */
+  /**
+   * Checks that every object exists and is complete. If one is not, its segment is uploaded again from the local copy,
+   * or else its chunks are fetched from other devices. Returns the affected segments. Rejects if the back end cannot be
+   * used.
+   */
   async check(): Promise<number[]> {
     if (!this.#table) return []
     this.#checkedMs = this.#p.timers.nowMs()
@@ -289,7 +298,10 @@ export class Tiering {
 
   // --- room on this disk ----------------------------------------------------
 
-  /** The disk is full for a writer: a copy goes, or will as soon as it is uploaded. Undefined: neither. */
+  /**
+   * Frees space for a writer on a full disk by removing a local copy, now or as soon as it is uploaded. Returns
+   * undefined if neither is possible.
+   */
   makeRoom(): Promise<boolean> | undefined {
     if (this.#target === 0 || this.#isClosed) return undefined
     if (this.#dropCopies(TIGHT_BYTES)) return this.#freed()
@@ -307,7 +319,7 @@ export class Tiering {
     return false
   }
 
-  /** Readers close the files a moment later. */
+  /** Waits a moment for readers to close the removed files. */
   #freed(): Promise<boolean> {
     return new Promise((resolve) => void this.#p.timers.after(FREED_MS, () => resolve(true)))
   }
@@ -329,7 +341,7 @@ export class Tiering {
     )
   }
 
-  /** Removes copies of segments, those first that were not used for longest, until so many bytes are free; false: there is none. */
+  /** Removes local copies, least recently used first, until `bytes` are freed. Returns false if there were none. */
   #dropCopies(bytes: number): boolean {
     const { store, pool } = this.#p
     let freed = 0
@@ -359,11 +371,11 @@ export class Tiering {
     this.#work()
     if (this.#stored.size > 0 && this.#p.timers.nowMs() - this.#checkedMs > CHECK_EVERY_MS)
       this.check().catch(() => {
-        /* noted as trouble */
+        /* recorded in `trouble` */
       })
   }
 
-  /** Bytes of segments that are not where they should be; of those that are written to none. */
+  /** Sizes of the segments that are not at the target yet, excluding those that are still being written. */
   #outstanding(): Map<number, number> {
     const { store } = this.#p
     const left = new Map<number, number>()
@@ -444,10 +456,10 @@ export class Tiering {
     const { store } = this.#p
     const { path, release } = await store.borrow(segment)
     const bytes = store.bytesOf(segment)
-    // It was collected while it came from another back end.
+    // The segment was garbage collected while it was downloaded from another back end.
     if (bytes === undefined) return release()
     const before = this.#planned.get(segment)
-    // After a restart more was appended to it.
+    // The segment has grown since a restart.
     if (before && before.bytes !== bytes) this.#drop(before)
     const object = this.#planned.get(segment) ?? {
       name: this.#table!.newName(),
@@ -467,7 +479,7 @@ export class Tiering {
     const former = this.#stored.get(segment)
     const stored: SegmentObject = { ...object, state: 'stored' }
     await this.#write(stored)
-    // It may have been removed, or the target changed, while that became durable.
+    // The segment may have been removed, or the target changed, during the commit.
     if (this.#planned.get(segment) !== object) return this.#drop(stored)
     this.#planned.delete(segment)
     this.#stored.set(segment, stored)
@@ -488,12 +500,15 @@ export class Tiering {
     } finally {
       await directory.close()
     }
-    // It was collected meanwhile.
+    // The segment was garbage collected meanwhile.
     if (this.#stored.get(segment) !== object) return rm(path, { force: true })
     store.tookBack(segment)
   }
 
-  /** What is damaged in two copies was damaged before, and other devices are asked for it when it is read. */
+  /**
+   * Downloads an object, and retries once if it is damaged. Damage in both downloads is in the object itself, and those
+   * chunks are fetched from other devices when they are read.
+   */
   async #intactCopy(object: SegmentObject): Promise<string> {
     const first = await this.#remote!.download(object)
     if (await isIntact(first, object)) return first
@@ -504,7 +519,7 @@ export class Tiering {
   async #erase(object: SegmentObject): Promise<void> {
     const { journal } = this.#p
     await journal.durable()
-    // Another store may go by the same object: see ObjectTable.tag.
+    // Another store may refer to the same object: see ObjectTable.tag.
     if (object.name.startsWith(`${this.#table!.tag}/`) && this.#providers.addressOf(object.backend) !== undefined) {
       await this.#providers.call(object.backend, 'remove', (backend, signal) => backend.remove(object.name, signal))
     }
@@ -513,7 +528,7 @@ export class Tiering {
     journal.touched()
   }
 
-  /** All is on this disk again. */
+  /** Forgets the back ends once all segments are on this disk again. */
   #end(): void {
     const table = this.#table!
     for (const { id } of table.backends()) this.#providers.forget(table, id)
@@ -532,7 +547,7 @@ export class Tiering {
     await this.#p.journal.durable()
   }
 
-  /** Nothing counts on it from the next durable transaction on. */
+  /** Marks an object for removal. The index stops referring to it with the next durable transaction. */
   #drop(object: SegmentObject): void {
     const dropped: SegmentObject = { ...object, state: 'dropped' }
     if (this.#stored.get(object.segment)?.name === object.name) this.#stored.delete(object.segment)
@@ -564,7 +579,7 @@ export class Tiering {
     )
   }
 
-  /** The next change of any segment's place, or that time. */
+  /** Resolves when the next job ends, or after `ms`. */
   #change(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const told = () => {
@@ -577,7 +592,7 @@ export class Tiering {
     })
   }
 
-  /** What is under way is given up, and made again another time. May be called twice. */
+  /** Aborts running transfers, which are repeated after the next start. May be called twice. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true

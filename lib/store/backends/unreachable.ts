@@ -1,4 +1,4 @@
-/** Bytes in a back end that cannot be had now, and may be another time: nothing is wrong with them. */
+/** The back end cannot be reached now. The data is not damaged, and may be available later. */
 import { DfsError } from '../../errors.js'
 
 export class Unreachable extends DfsError {}

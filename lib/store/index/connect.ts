@@ -1,17 +1,17 @@
 /**
- * Connections to a SQLite database in WAL mode, on a disk that may be full.
+ * Opens connections to a SQLite database in WAL mode, on a disk that may be full.
  *
- * SQLite maps the WAL-index (`-shm`) into memory. Where a file system copies on write, a change of a mapped
- * page needs free space, and without any the process gets SIGBUS. There the connections use SQLite's VFS "unix-excl", which has the WAL-index in
- * the memory that all connections of this process share. No other process can then open the database meanwhile:
- * a store has one owner anyway.
+ * SQLite maps the WAL-index (`-shm`) into memory. On a copy-on-write file system, changing a mapped page needs free
+ * space, and the process gets SIGBUS if there is none. On such file systems the connections use SQLite's VFS
+ * "unix-excl", which keeps the WAL-index in memory that all connections of this process share. No other process can
+ * open the database meanwhile, but a store has only one owner anyway.
  */
 import Sqlite from 'better-sqlite3'
 import { readSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { overwritesInPlace } from './in-place.js'
 
-// better-sqlite3 asks for this once, before the first connection of the process.
+// better-sqlite3 reads this once, before the first connection of the process.
 process.env['SQLITE_USE_URI'] = '1'
 let takesUri: boolean | undefined
 
@@ -24,7 +24,7 @@ export function mapsWalIndex(sql: Sqlite.Database): boolean {
   return !sql.name.startsWith('file:')
 }
 
-/** As the name of a file it would not be found. */
+/** Without URI support, the name is treated as a file name, which does not exist. */
 function canTakeUri(): boolean {
   try {
     new Sqlite('file:dfs-probe?mode=memory', { fileMustExist: true }).close()
@@ -41,15 +41,18 @@ function uriOf(path: string): string {
 export const PAGE_BYTES = 4096
 const WAL_HEADER_BYTES = 32,
   FRAME_HEADER_BYTES = 24
-/** Of the two salts, in the header of the log (big-endian) and in that of each frame (walformat.html, 4.1 and 4.2). */
+/** Position of the two salts in the WAL header (big-endian) and in each frame header (walformat.html, 4.1 and 4.2). */
 const SALTS_AT = 16,
   FRAME_SALTS_AT = 8,
   SALTS_BYTES = 8
 
-/** A page and the header of its frame in the log. */
+/** Size of a WAL frame: its header and one page. */
 export const FRAME_BYTES = FRAME_HEADER_BYTES + PAGE_BYTES
 
-/** How many frames the log open as `fd` has since it started over, where no WAL-index can be read: they carry the salts of its header. */
+/**
+ * Counts the frames written to the WAL `fd` since it was last reset, for when there is no WAL-index to read. These
+ * frames have the same salts as the WAL header.
+ */
 export function countFrames(fd: number, fileBytes: number): number {
   const salts = Buffer.alloc(SALTS_BYTES)
   const found = Buffer.alloc(SALTS_BYTES)

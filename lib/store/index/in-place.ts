@@ -1,7 +1,7 @@
 /**
- * Whether a file system changes a block where it is. One that copies on write (btrfs, ZFS, bcachefs, f2fs; XFS after
- * `cp --reflink`) needs free space to overwrite a file, so that blocks which are kept back for a full disk
- * (docs/storage.md) are worth nothing there. btrfs can be told not to.
+ * Whether a file system overwrites blocks in place. A copy-on-write file system (btrfs, ZFS, bcachefs, f2fs; XFS after
+ * `cp --reflink`) needs free space to overwrite a file, so blocks reserved for a full disk (docs/storage.md) are
+ * useless there. On btrfs, copy-on-write can be turned off.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, statfsSync } from 'node:fs'
@@ -18,9 +18,9 @@ export function overwritesInPlace(dir: string): boolean {
 }
 
 /**
- * On btrfs: files that are made in the store `dir` from here on are overwritten in place, by the attribute C (chattr(1)).
- * btrfs has no checksums of them then; dfs has its own of all content, and SQLite of its log. Whoever has no chattr
- * goes on without.
+ * On btrfs, sets the attribute C (chattr(1)), so that files created in the store `dir` from now on are overwritten in
+ * place. btrfs keeps no checksums of such files, but dfs has its own for all content, and SQLite for its log. Does
+ * nothing if chattr is not available.
  */
 export function overwriteInPlace(dir: string): void {
   if (statfsSync(dir).type !== BTRFS) return

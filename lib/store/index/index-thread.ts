@@ -1,8 +1,9 @@
 /**
- * Work on the index that would hold the main thread for long: checkpoints, and queries that read whole tables. A thread does it
- * on a connection of its own; it sees what was committed. While no thread can be had the main thread does it.
+ * Runs index work that would block the main thread for too long: checkpoints, and queries that read whole tables. The
+ * thread has its own connection, and sees only committed data. While no thread can be started, the main thread runs the
+ * queries.
  *
- * Owns: the thread. One for each index, ended before that is closed.
+ * Owns: the thread. Each index has one, which is ended before the index is closed.
  */
 import type { Worker } from 'node:worker_threads'
 import { fail } from '../../errors.js'
@@ -21,12 +22,12 @@ interface Pending {
 }
 
 const SCRIPT = new URL('./index-worker.js', import.meta.url)
-/** A daemon's thread loads this long after the index was opened: others need the processors first. */
+/** A daemon starts the thread this long after the index was opened, to leave the CPU to startup work. */
 const EARLY_START_MS = 10_000
 
 const threads = new WeakMap<Database, IndexThread>()
 
-/** That of an index which is open. */
+/** Returns the thread of an open index. */
 export function indexThread(db: Database): IndexThread {
   let thread = threads.get(db)
   if (!thread) threads.set(db, (thread = new IndexThread(db)))
@@ -48,20 +49,23 @@ export class IndexThread {
       }, EARLY_START_MS).unref()
   }
 
-  /** Moves the write-ahead log into the database as far as readers let it, and waits for nobody. Frames: in the log, and moved. */
+  /**
+   * Checkpoints the write-ahead log as far as readers allow, without waiting for them. Returns the number of frames in
+   * the log, and how many of them were checkpointed.
+   */
   async checkpoint(): Promise<{ log: number; checkpointed: number }> {
     const [done] = await this.#ask({ type: 'checkpoint' })
     return done as { log: number; checkpointed: number }
   }
 
-  /** Rows of a query that changes nothing, as objects. */
+  /** Returns the rows of a read-only query, as objects. */
   async all<T>(text: string): Promise<T[]> {
     return (await this.#ask({ type: 'query', text })) as T[]
   }
 
   #ask(job: NewJob): Promise<unknown[]> {
     if (this.#isClosed) return Promise.reject(fail('EBADF', 'the index is closed'))
-    // A command without a daemon has nobody who waits, and ends sooner than a thread begins.
+    // A command without a daemon blocks no other program, and finishes before a thread would have started.
     const worker = job.type === 'query' && !areThreadsKept() ? undefined : this.#start()
     if (!worker) return new Promise((resolve) => resolve(this.#doHere(job)))
     return new Promise((resolve, reject) => {
@@ -94,7 +98,7 @@ export class IndexThread {
     return (this.#worker = worker)
   }
 
-  /** It has ended by itself, or its program is not there: what it had is done here. */
+  /** The thread has exited unexpectedly, or its script is missing. Runs its pending jobs on the main thread. */
   #lost(worker: Worker): void {
     if (this.#worker !== worker) return
     this.#worker = undefined
@@ -111,7 +115,7 @@ export class IndexThread {
 
   #doHere(job: NewJob): unknown[] {
     if (job.type === 'query') return this.#db.sql.prepare(job.text).all()
-    // Within the open transaction there is none to be made: the log grows until there is a thread again.
+    // No checkpoint is possible inside the open transaction, so the log grows until there is a thread again.
     return [{ log: 0, checkpointed: 0 }]
   }
 

@@ -1,4 +1,4 @@
-/** The thread of index-thread.ts: a connection of its own, on which it makes checkpoints and answers queries, one after another. */
+/** The thread behind index-thread.ts. It runs checkpoints and queries one at a time, on its own connection. */
 import { serveThread } from '../../util/thread.js'
 import { connect } from './connect.js'
 import type { IndexAnswer, IndexJob } from './index-thread.js'

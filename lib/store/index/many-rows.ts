@@ -1,7 +1,7 @@
-/** Inserts rows several to a statement, which takes half the time of one for each. */
+/** Inserts several rows per statement, which takes half the time of one statement per row. */
 import type { Db, Statement } from './database.js'
 
-/** So many are inserted as a whole, or not at all. */
+/** Rows per statement. They are inserted atomically. */
 export const MANY_ROWS = 32
 
 export class ManyRows {
@@ -17,12 +17,12 @@ export class ManyRows {
     this.#columns = columns
   }
 
-  /** Values of a full statement. */
+  /** The number of values in a full statement. */
   get most(): number {
     return MANY_ROWS * this.#columns
   }
 
-  /** `values`: of all rows, one after another. After an error the first ones may be in the table. */
+  /** `values` holds the values of all rows, concatenated. After an error, the first rows may be in the table. */
   insert(values: unknown[]): void {
     const { most } = this
     if (values.length === most) return void this.#many.run(...values)

@@ -1,22 +1,22 @@
-/** Keys of the table `meta` in the index, whose values are numbers, texts or bytes. The compiler refuses others. */
+/** Keys of the index's table `meta`, whose values are numbers, strings or bytes. The compiler rejects other keys. */
 export interface Meta {
-  /** INDEX_VERSION, and WITH_BACKEND more while segments may lie in a back end. */
+  /** INDEX_VERSION, plus WITH_BACKEND while segments may be in a back end. */
   index_version: number
-  /** When SQLite's log was made. */
+  /** When SQLite's write-ahead log was created. */
   opened: number
-  /** 1: the store was made whole. */
+  /** 1: the creation of the store has finished. */
   finished: number
-  /** 1: the metadata of a joined drive is not here yet. */
+  /** 1: the metadata of a joined drive has not arrived yet. */
   joining: number
-  /** Inode number and birth time (ms) of the index file: with another one the store was restored or copied. */
+  /** Inode number and birth time (ms) of the index file. If they change, the store was restored or copied. */
   index_at: string
 
   /** The drive's id. */
   drive: Buffer
-  /** `causal`, `chain...`, or what else decides. */
+  /** The drive's order: `causal`, `chain...` or another one. */
   order: string
   name: string
-  /** The owner of its root. */
+  /** The owner of the root directory. */
   creator_uid: number
   creator_gid: number
 
@@ -24,85 +24,85 @@ export interface Meta {
   /** Local index of the incarnation that this device writes. */
   incarnation: number
 
-  /** Which records of the redo file count. */
+  /** Identifies the valid records in the redo file. */
   redo_session: Buffer
-  /** Writes of the redo file that no op has (lib/log/journaled-writes.ts), JSON. */
+  /** Writes in the redo file that are in no op yet (lib/log/journaled-writes.ts), JSON. */
   redo_writes: string
-  /** Ops that were recovered from it, of the last 16 crashes, JSON. */
+  /** Ops that were recovered from the redo file after the last 16 crashes, JSON. */
   recovered: string
 
   /** 1: other devices take part. */
   shared: number
-  /** The greatest key of a final entry; where a quorum decides, the place of the last call. */
+  /** The greatest key of a final entry. On a quorum drive, the position of the last call. */
   base_key: number
-  /** The end of the own log when the drive was first shared. */
+  /** The end of this device's log when the drive was first shared. */
   shared_seq: number
-  /** 1: the store was put back to a state before that. */
+  /** 1: the store was restored to a state from before the drive was shared. */
   predates_sharing: number
-  /** Who holds which lock, where a quorum decides. */
+  /** The holders of locks, on a quorum drive. */
   locks: Buffer
-  /** The cluster that decides. */
+  /** The cluster that decides the order. */
   quorum_cluster: string
   /** An era that this device has begun (lib/order/quorum/era.ts), JSON. */
   quorum_era: string
 
-  /** 1: history is kept; from which step and time (ms) on it is complete. */
+  /** 1: history is kept. The next two are the step and the time (ms) from which it is complete. */
   history_on: number
   history_first: number
   history_from: number
 
-  /** Given addresses, JSON; the last TCP port. */
+  /** Configured peer addresses, JSON, and the TCP port that was used last. */
   peers: string
   port: number
-  /** Where devices may be reached, and since when that is known, JSON. */
+  /** Known addresses of devices, and when they were learned, JSON. */
   addresses: string
-  /** When devices were connected last, JSON. */
+  /** When each device was last connected, JSON. */
   seen: string
 
-  /** 0: no cache. */
+  /** Size limit of the cache; 0: no cache. */
   cache_bytes: number
-  /** Since when this device may let go of chunks, ms. */
+  /** Since when this device may evict chunks, ms. */
   cache_since: number
-  /** lib/maintenance/scrub.ts, JSON. */
+  /** State of lib/maintenance/scrub.ts, JSON. */
   scrub: string
-  /** Bytes a second in the background; 0: off. */
+  /** Rate of the background scrub in bytes per second; 0: off. */
   scrub_rate: number
 
   /** 1: the table `factor_dir` is complete. */
   factor_dirs: number
   /** Digest of the plan that the table `lacking` is for; empty while it is being filled. */
   lacking_plan: Buffer
-  /** Of a storage peer: the plan that it was given, and when, ms. */
+  /** On a storage peer: the plan that it received, and when, ms. */
   plan: Buffer
   plan_since: number
-  /** The ends of the logs, and the reports of others, when nothing was on this device alone, JSON. */
+  /** The log positions and the other devices' reports at the last time that nothing was only on this device, JSON. */
   handed_over: string
 
-  /** Number of the back end that segments go to; 0: this disk. */
+  /** Id of the back end that segments are moved to; 0: this disk. */
   backend_now: number
-  /** What copies on this disk may take. */
+  /** Size limit of the local copies of segments, in bytes. */
   backend_cache: number
-  /** Begins the names of this store's objects. */
+  /** Prefix of the names of this store's objects. */
   backend_tag: string
 
   /** 1: the metadata came from a storage peer. */
   from_keeper: number
-  /** 1: a resync is not complete; when the last one was, ms, and how many there were of late. */
+  /** 1: a resync is not complete. The next two are the time of the last resync (ms) and the number of recent ones. */
   anew: number
   anew_at: number
   anew_times: number
-  /** Of a store that was copied: keys of the devices that it was, and 1 until it has met others. */
+  /** In a copied store: its former device keys. `another` is 1 until it has met other devices. */
   formerly: Buffer
   another: number
-  /** The device that it was copied from, and when it began to go on without that one, ms. */
+  /** The device that this store was copied from, and when the copy began to run on its own, ms. */
   copy_of: Buffer
   copy_ms: number
-  /** 1: times outside of the limit were replaced. */
+  /** 1: timestamps that were out of range have been replaced. */
   nearest_times: number
 }
 
 /**
- * `building:NAME`: the folder in which a copy is being made under the temporary name NAME. `own_FIELD`: what was said of this device at
- * `dfs join`, until the settings of the drive have it.
+ * `building:NAME`: the folder in which a copy is being made under the temporary name NAME. `own_FIELD`: a setting of
+ * this device that was passed to `dfs join`, kept until the drive's settings have it.
  */
 export type MetaKey = keyof Meta | `building:${string}` | `own_${string}`

@@ -1,6 +1,7 @@
 /**
- * Times that lie further away than a log entry can hold: an index of commit c1b247c may have them, and could neither undo an op on
- * such a file nor give it to a device that joins. They become the nearest one, as whoever reads them in a log takes them.
+ * Replaces timestamps that are outside the range of a log entry. An index written by commit c1b247c may contain them,
+ * and could then neither undo an op on such a file nor send the file to a joining device. They get the value that a
+ * reader of the log would see.
  */
 import { MAX_TIME_S, MIN_TIME_S } from '../../limits.js'
 import type { Database } from './database.js'
@@ -10,13 +11,13 @@ const COLUMNS: [table: string, columns: string[]][] = [
   ['history', ['mtime']],
 ]
 
-/** Once for an index; before a transaction is open. */
+/** Runs once per index. Call it before a transaction is open. */
 export function keepNearestTimes(db: Database): void {
   if (db.getMeta('nearest_times') === 1) return
   db.sql.exec('BEGIN')
   for (const [table, columns] of COLUMNS) {
     for (const column of columns) {
-      // In a log the sign of such a time is lost: all devices take it for the greatest.
+      // The log loses the sign of such a time, so all devices read it as the maximum.
       db.sql
         .prepare(`UPDATE ${table} SET ${column} = ? WHERE ${column} NOT BETWEEN ? AND ?`)
         .run(MAX_TIME_S, MIN_TIME_S, MAX_TIME_S)

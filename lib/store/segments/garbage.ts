@@ -1,34 +1,34 @@
 /**
- * How much of each segment nothing needs any more: what collecting would give back to the disk. Told by the chunk table as
- * chunks lose their last reference, and set right whenever the compactor has looked at all chunks. In memory alone:
- * after a start it is known once that was done.
+ * Tracks the garbage in each segment, that is, the space that collection would free. The chunk table reports chunks
+ * that lose their last reference, and the totals are corrected whenever the compactor has scanned all chunks. They are
+ * kept in memory only, so after a start they are unknown until the first scan.
  */
 import { sealedLength } from '../../seal/chunk.js'
 import { HEADER_BYTES, RECORD_BYTES } from './record.js'
 
-/** Of a segment, what must be garbage for it to be worth copying the rest, where somebody waits for room. */
+/** The fraction of a segment that must be garbage for compaction to be worthwhile when space is needed. */
 export const WORTH_SHARE = 0.1
 
 export class Garbage {
   readonly #bytes = new Map<number, number>()
   readonly #usage: () => ReadonlyMap<number, number>
   readonly #isOnlyHere: (segment: number) => boolean
-  /** All chunks were looked at since the start. */
+  /** All chunks have been scanned since the start. */
   isMeasured = false
 
-  /** `usage`: bytes of each segment that is there. `isOnlyHere`: whether it is on this disk, and in no back end. */
+  /** `usage`: the size of each existing segment. `isOnlyHere`: whether it is on this disk and in no back end. */
   constructor(usage: () => ReadonlyMap<number, number>, isOnlyHere: (segment: number) => boolean = () => true) {
     this.#usage = usage
     this.#isOnlyHere = isOnlyHere
   }
 
-  /** A chunk of so many plaintext bytes has lost its last reference, or has one again. */
+  /** Notes that a chunk of `plainBytes` has lost its last reference, or is referenced again. */
   note(segment: number, plainBytes: number, isUsed: boolean): void {
     const bytes = sealedLength(plainBytes) + RECORD_BYTES
     this.#bytes.set(segment, Math.max(0, (this.#bytes.get(segment) ?? 0) + (isUsed ? -bytes : bytes)))
   }
 
-  /** All chunks were looked at: `live` bytes of each segment are in use. */
+  /** Call after a scan of all chunks. `live`: the bytes in use in each segment. */
   measured(live: ReadonlyMap<number, number>): void {
     this.#bytes.clear()
     this.isMeasured = true
@@ -38,7 +38,7 @@ export class Garbage {
     }
   }
 
-  /** All of it. */
+  /** Total garbage. */
   get bytes(): number {
     const usage = this.#usage()
     let sum = 0
@@ -46,7 +46,7 @@ export class Garbage {
     return sum
   }
 
-  /** What a collection gives back to the disk that was asked for: a segment with little garbage is left as it is. */
+  /** The space that a requested collection would free. Segments with little garbage are not compacted. */
   get reclaimable(): number {
     const usage = this.#usage()
     let sum = 0

@@ -1,10 +1,13 @@
-/** Opening the segments of a store: which there are, where each ends, and which may be appended to. What a crash has torn is cut off. */
+/**
+ * Opens the segments of a store: finds them, their ends, and those that can be appended to. Writes that a crash has
+ * torn are truncated.
+ */
 import { closeSync, ftruncateSync, openSync, readdirSync, statSync, unlinkSync } from 'node:fs'
 import { readMark } from './mark.js'
 import { checkHeader, trueEnd } from './scan.js'
 import { segmentOf, type Segment } from './segment.js'
 
-/** What was cut off the end of a segment: a torn write. */
+/** A torn write that was cut off the end of a segment. */
 export interface CutTail {
   segment: number
   size: number
@@ -12,14 +15,14 @@ export interface CutTail {
 }
 
 export interface OpenedSegments {
-  /** By their numbers; those that are not on this disk come last. */
+  /** Sorted by number, but those that are not on this disk come last. */
   segments: Segment[]
-  /** Of those the last, if they have room. */
+  /** The last segments, if they have room. */
   appendable: Segment[]
   nextNumber: number
-  /** Bytes that no index row names, unless the disk lost what it had promised. */
+  /** No index row refers to these bytes, unless the disk has lost synced data. */
   cut: CutTail[]
-  /** Their header is damaged while records in them are intact: they are read, and not appended to. */
+  /** Segments with a damaged header but intact records. They are read, but not appended to. */
   damaged: number[]
 }
 
@@ -27,13 +30,13 @@ export interface SegmentsOnDisk {
   dir: string
   driveId: Buffer
   pathOf(segment: number): string
-  /** Bytes after which a segment is full. */
+  /** The size at which a segment is full. */
   limitBytes: number
-  /** Bytes of the segments that a back end has, by number. */
+  /** Sizes of the segments that a back end has, by number. */
   stored: ReadonlyMap<number, number>
 }
 
-/** STORE_NEWER for segments of a later format, STORE_DAMAGED for a foreign one. */
+/** Throws STORE_NEWER for a segment in a newer format, and STORE_DAMAGED for one of another drive. */
 export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: SegmentsOnDisk): OpenedSegments {
   const numbers = readdirSync(dir)
     .map((f) => /^(\d{8})\.seg$/.exec(f)?.[1])
@@ -41,7 +44,8 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
     .map(Number)
     .sort((a, b) => a - b)
   const mark = readMark(dir)
-  // Appends end in the last two segments at most that are not full (two heads); those before were synced, or nothing refers to their tail.
+  // Appends go to at most the last two segments that are not full (two heads). Earlier segments were synced, or nothing
+  // refers to their tails.
   const recent = new Set(numbers.slice(-4))
   const old = new Set<number>()
   const segments: Segment[] = []
@@ -50,13 +54,13 @@ export function openSegmentFiles({ dir, driveId, pathOf, limitBytes, stored }: S
   for (const number of numbers) {
     const path = pathOf(number)
     if (stored.has(number) && statSync(path).size !== stored.get(number)) {
-      // The back end has all of it.
+      // The back end has the complete segment.
       unlinkSync(path)
       continue
     }
     const { size, state, endsInZeros } = checkHeader(path, number, driveId)
     if (state === 'empty') {
-      // Made just before a crash: its header never reached the disk, so nothing in it was ever synced.
+      // Created just before a crash: its header never reached the disk, so nothing in it was ever synced.
       cut.push({ segment: number, size: 0, cutBytes: size })
       unlinkSync(path)
       continue

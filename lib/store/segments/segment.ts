@@ -1,24 +1,24 @@
-/** One segment, as the store knows it. */
+/** The in-memory state of a segment. */
 export interface Segment {
   readonly number: number
   size: number
-  /** Up to here everything is durable. */
+  /** Everything up to this offset is durable. */
   synced: number
-  /** Open for writing; -1 = not. */
+  /** The descriptor for writing, or -1. */
   fd: number
-  /** `fd` is for whole pages from whole pages, at whole pages. */
+  /** `fd` uses direct I/O: buffers, lengths and offsets must be page-aligned. */
   isDirect: boolean
-  /** Bytes of blocks that it has had from the start; 0: none. */
+  /** Size of the reserved blocks that the segment was created from, or 0. */
   kept: number
   /** Its file is on this disk. */
   isHere: boolean
-  /** When it was read last: a counter. */
+  /** Value of the use counter at the last read. */
   used: number
-  /** How many use its file by its path. */
+  /** The number of users that access its file by path. */
   lent: number
 }
 
-/** One whose `size` bytes are durable, unless `more` says otherwise. */
+/** Creates a segment whose `size` bytes are durable, unless `more` overrides that. */
 export function segmentOf(number: number, size: number, more: Partial<Segment> = {}): Segment {
   return { number, size, synced: size, fd: -1, isDirect: false, kept: 0, isHere: true, used: 0, lent: 0, ...more }
 }

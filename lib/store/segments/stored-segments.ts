@@ -1,4 +1,4 @@
-/** The segments of a store as they are read: which there are, and where each lies, on this disk or elsewhere. */
+/** The read side of a store's segments: which ones exist, and whether each is on this disk or elsewhere. */
 import { join } from 'node:path'
 import { fail } from '../../errors.js'
 import { SegmentReaders } from './readers.js'
@@ -6,7 +6,7 @@ import { scanSegment, type ScannedRecord } from './scan.js'
 import type { Segment } from './segment.js'
 import { Signal } from '../../util/signal.js'
 
-/** A file with a whole segment, which stays until `release` is called. */
+/** A file that holds a whole segment. It exists until `release` is called. */
 export interface Lent {
   path: string
   release(): void
@@ -14,9 +14,9 @@ export interface Lent {
 
 /** Reads segments whose files are not here (backends/tiering.ts). */
 export interface SegmentsElsewhere {
-  /** Exactly these bytes. Rejects with EIO; `isUnreachable` says of the error whether they may be had another time. */
+  /** Reads exactly these bytes. Rejects with EIO; `isUnreachable` tells whether a later attempt may succeed. */
   read(segment: number, offset: number, length: number): Promise<Buffer>
-  /** Rejects as `read`. */
+  /** Rejects like `read`. */
   borrow(segment: number): Promise<Lent>
   /** No index row needs the segment any more. */
   removed(segment: number): void
@@ -24,9 +24,9 @@ export interface SegmentsElsewhere {
 
 export class StoredSegments {
   readonly dir: string
-  /** Where segments are read whose files are not here. */
+  /** Reads the segments whose files are not on this disk. */
   elsewhere: SegmentsElsewhere | null = null
-  /** Told when the file of a segment has gone from this disk (`path` undefined), or is here again. */
+  /** Emitted when a segment's file is removed from this disk (`path` is undefined), or is back. */
   readonly placeChanged = new Signal<[segment: number, path: string | undefined]>()
   protected readonly segments = new Map<number, Segment>()
   protected readonly readers = new SegmentReaders((segment) => this.pathOf(segment))
@@ -40,26 +40,26 @@ export class StoredSegments {
     return join(this.dir, `${String(segment).padStart(8, '0')}.seg`)
   }
 
-  // --- which there are ---
+  // --- sizes ---
 
-  /** Bytes of each segment, headers included, wherever it lies. */
+  /** The size of each segment, local or not, including headers. */
   usage(): Map<number, number> {
     const sizes = new Map<number, number>()
     for (const s of this.segments.values()) sizes.set(s.number, s.size)
     return sizes
   }
 
-  /** As `usage`, of one; undefined: there is none. */
+  /** The size of one segment, or undefined if it does not exist. */
   bytesOf(segment: number): number | undefined {
     return this.segments.get(segment)?.size
   }
 
-  /** Whether `length` bytes at `offset` lie within a segment that is there. */
+  /** Whether the segment exists and contains `length` bytes at `offset`. */
   holds(segment: number, offset: number, length: number): boolean {
     return offset + length <= (this.bytesOf(segment) ?? -1)
   }
 
-  // --- where they lie ---
+  // --- location ---
 
   isHere(segment: number): boolean {
     return this.segments.get(segment)?.isHere ?? false
@@ -72,7 +72,7 @@ export class StoredSegments {
     return bytes
   }
 
-  /** Segments with a file here, the one first that was not read for longest. */
+  /** The segments on this disk, least recently read first. */
   leastUsed(): number[] {
     return [...this.segments.values()]
       .filter((s) => s.isHere)
@@ -80,7 +80,7 @@ export class StoredSegments {
       .map((s) => s.number)
   }
 
-  /** The file of a segment that is on this disk, now; undefined: it is read through `read` alone. */
+  /** The path of a segment that is currently on this disk. Undefined if it is available only through `read`. */
   localPath(segment: number): string | undefined {
     const s = this.segments.get(segment)
     if (!s?.isHere) return undefined
@@ -88,7 +88,7 @@ export class StoredSegments {
     return this.pathOf(segment)
   }
 
-  /** Its file is here again, durable and whole. */
+  /** Call when the segment's file is back on this disk, complete and durable. */
   tookBack(segment: number): void {
     const s = this.segments.get(segment)
     if (!s) return
@@ -98,19 +98,19 @@ export class StoredSegments {
 
   // --- reading ---
 
-  /** Fills `out[0..length)` from a segment. EIO if the segment is gone or ends before. */
+  /** Fills `out[0..length)` from a segment. Throws EIO if the segment is gone or too short. */
   readSync(segment: number, offset: number, length: number, out: Buffer): void {
     const s = this.segments.get(segment)
     if (s) s.used = ++this.#uses
     this.readers.readSync(segment, offset, length, out)
   }
 
-  /** As SegmentReaders.readAround. */
+  /** See SegmentReaders.readAround. */
   readAround(segment: number, offset: number): void {
     this.readers.readAround(segment, offset)
   }
 
-  /** As readSync, off the loop; gives `out`. */
+  /** Like readSync, but without blocking the event loop. Returns `out`. */
   async read(segment: number, offset: number, length: number, out?: Buffer): Promise<Buffer> {
     const s = this.segments.get(segment)
     if (!s || s.isHere) return this.readers.read(segment, offset, length, out ?? Buffer.allocUnsafeSlow(length))
@@ -118,7 +118,7 @@ export class StoredSegments {
     return out ? (bytes.copy(out), out) : bytes
   }
 
-  /** The segment as a file, wherever it lies. EIO if it cannot be had. */
+  /** Provides the segment as a file, downloading it if necessary. Throws EIO if it is unavailable. */
   async borrow(segment: number): Promise<Lent> {
     const s = this.segments.get(segment)
     if (s && !s.isHere) return this.#away(segment).borrow(segment)
@@ -137,8 +137,8 @@ export class StoredSegments {
   }
 
   /**
-   * The records of a segment in order. `verify`: also compare each id with BLAKE3 of its bytes. A record that
-   * cannot be trusted comes with ok = false. Reads as it goes: the caller may pause between records.
+   * Yields the records of a segment in order. `verify` also compares each id with the BLAKE3 hash of its bytes. A
+   * record that cannot be trusted has ok = false. Reading is lazy, so the caller may pause between records.
    */
   scan(segment: number, options: { verify?: boolean } = {}): Generator<ScannedRecord> {
     return scanSegment(this.pathOf(segment), segment, options.verify ?? false, this.bytesOf(segment))

@@ -14,12 +14,12 @@ import type { WantedChunk } from './chunk-exchange.js'
 const SMALL_CHUNK_BYTES = 32 * 1024
 /** All chunks of a file up to this size are small. */
 const SMALL_FILE_BYTES = 256 * 1024
-/** Limits of what is requested and has not arrived. */
+/** Limits on outstanding requests. */
 const MAX_UNDER_WAY = 64
 const MAX_UNDER_WAY_BYTES = 256 * 1024
 /** The oldest chunks beyond this number take their normal turn. */
 const MAX_QUEUED = 32_768
-/** With fewer bytes wanted than this, nothing is in the way. */
+/** With fewer bytes wanted than this, small chunks are not held up. */
 const BUSY_BYTES = 256 * 1024
 
 export class SmallFirst {
@@ -52,9 +52,9 @@ export class SmallFirst {
   }
 
   /**
-   * Returns the chunks to request now. `wantedBytes` is the total of all chunks that are requested or wait for their
-   * turn. Call it before the same chunks are requested in the background: a peer that has queued them behind large ones
-   * cannot take that back.
+   * Returns the chunks to request now. `wantedBytes` is the total of all chunks that are requested or queued. Call it
+   * before the same chunks are requested in the background: once a peer has queued them behind large ones, it cannot
+   * reorder them.
    */
   next(wantedBytes: number): WantedChunk[] {
     if (!this.#hasLarge && wantedBytes < BUSY_BYTES) this.#queued.clear()

@@ -1,12 +1,12 @@
 /**
- * How much of a peer's copy of a log is known to be the same as ours, and the search for the first entry that is not.
+ * Tracks how much of a peer's copy of a log is known to match ours, and the search for the first entry that differs.
  *
- * An entry holds the hash of the one before it. So one equal hash vouches for everything up to it, and of two histories the
- * first entry that differs is found by halving. A device that was copied, or put back to an older state, writes such
- * histories: see docs/membership.md.
+ * Each entry contains the hash of the previous one. So one equal hash vouches for all entries up to it, and a binary
+ * search finds the first entry in which two histories differ. A device that was copied, or restored to an older state,
+ * writes such histories: see docs/membership.md.
  *
- * Comparing uses ordinary requests for single entries, so devices with an older dfs answer, too. A device that has
- * dropped old entries still knows the hash of the last one: its oldest entry names it.
+ * The comparison uses ordinary requests for single entries, so devices with an older dfs answer, too. A device that has
+ * dropped old entries still knows the hash of the last one it dropped, because its oldest entry contains it.
  */
 
 /** An entry of the peer's copy. */
@@ -15,27 +15,30 @@ export interface Point {
   hash: Buffer
 }
 
-/** The latest points are kept: a writer that goes on all the time has new ones before we have its old entries. */
+/** Several recent points are kept, because a busy writer announces new ones before its earlier entries arrive. */
 const MAX_POINTS = 16
 
 export class Agreement {
-  /** The peer's entries up to here are ours. */
+  /** The peer's entries match ours up to this one. */
   upTo = 0
-  /** Of what the peer has said about its copy, in the order of seq. */
+  /** The hashes that the peer has announced for its copy, sorted by seq. */
   readonly points: Point[] = []
-  /** The peer has another entry `hi`, of which `theirs` is the signed header; those up to `lo` are the same, or one side has dropped them. */
+  /**
+   * The peer's entry `hi` differs from ours, and `theirs` is its signed header. The entries up to `lo` match, or one
+   * side has dropped them.
+   */
   search: { lo: number; hi: number; theirs: Buffer | undefined } | null = null
-  /** The search has come to its end. */
+  /** The search has found the first entry that differs. */
   isApart = false
-  /** An entry that is here waits until it is known whether the peer has the same entry `wanted`. */
+  /** A received entry is waiting until it is known whether the peer's entry `wanted` matches ours. */
   wanted = 0
   wantedMs = 0
-  /** When an entry was asked for to be compared; 0: none is on its way. */
+  /** When an entry was requested for comparison, or 0 if no request is outstanding. */
   askedMs = 0
 
   say(point: Point): void {
     const last = this.points.at(-1)
-    // It began anew with less.
+    // The peer's copy has become shorter: it has resynced.
     if (last && point.seq < last.seq) this.points.length = 0
     else if (last?.seq === point.seq) this.points.pop()
     this.points.push(point)
@@ -49,7 +52,7 @@ export class Agreement {
 
   agree(seq: number): void {
     this.upTo = Math.max(this.upTo, seq)
-    // It has taken the history that we have.
+    // The peer has adopted our history.
     if (this.search && seq >= this.search.hi) {
       this.search = null
       this.isApart = false
@@ -61,7 +64,7 @@ export class Agreement {
     else if (seq < this.search.hi || (seq === this.search.hi && theirs)) Object.assign(this.search, { hi: seq, theirs })
   }
 
-  /** Whether both peers have said the same of an entry at or behind `seq`. */
+  /** Whether both peers have announced the same hash for an entry at or after `seq`. */
   shares(other: Agreement, seq: number): boolean {
     return this.points.some((p) => p.seq >= seq && other.points.some((o) => o.seq === p.seq && o.hash.equals(p.hash)))
   }

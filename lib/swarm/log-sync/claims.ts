@@ -8,15 +8,18 @@ import { MAX_PEER_LOGS, logKey, type Peer } from '../messages.js'
 import type { SyncEffect } from './effects.js'
 import { LogGaps, type Claim } from './log-gaps.js'
 
-/** Liars that are remembered; the host keeps its own record of them. */
+/** Maximum number of liars that are remembered. The host keeps its own record of them. */
 const MAX_LIARS = 1024
 
 interface PeerClaims {
   /** Logs for which the peer has made a claim. */
   readonly logs: Set<string>
-  /** Logs of which it can send entries that are missing here. */
+  /** Logs for which the peer can send entries that are missing here. */
   readonly useful: Set<string>
-  /** Logs of which it has another history. While there is one, its entries are refused: their references may differ. */
+  /**
+   * Logs in which the peer has another history. While there is one, the peer's entries are refused, because their
+   * references may mean something else.
+   */
   readonly apart: Set<string>
 }
 
@@ -82,7 +85,7 @@ export class Claims {
     if (log.isIdle) this.#logs.delete(key)
   }
 
-  /** Works out again which peers can serve entries of a log, and whether a snapshot is needed instead. */
+  /** Recomputes which peers can serve entries of a log, and whether a snapshot is needed instead. */
   changed(log: LogGaps, only?: Peer): void {
     for (const [peer, claim] of log.claims) {
       if (only !== undefined && peer !== only) continue
@@ -108,9 +111,9 @@ export class Claims {
   }
 
   /**
-   * Logs of which believed peers have more, but none has the next entry; each with the last entry that is here.
-   * Devices drop only final entries, which all have had. So a peer that lacks them too was restored from an older
-   * state, as this device was.
+   * The logs of which trusted peers have more entries, but none has the next one, each with the last entry that is
+   * here. Devices drop only final entries, which all devices once had. So a peer that lacks them too was restored from
+   * an older state, like this device.
    */
   stuck(isBelieved: (peer: Peer) => boolean): { log: LogName; seq: number }[] {
     const believed = [...this.#peers.keys()].filter(isBelieved)

@@ -1,4 +1,4 @@
-/** What is here of each log, as far as it counts: nothing behind the end of one that others have ended. */
+/** How much of a log is here. Entries after the point at which other devices have ended it do not count. */
 import type { LogName } from '../../log/log.js'
 import type { SwarmHost } from '../host.js'
 
@@ -16,7 +16,7 @@ export function headsHere({ log, replica: { fencing } }: Pick<SwarmHost, 'log' |
     .filter(({ seq }) => seq > 0)
 }
 
-/** Whether so much of these logs is here, by their incarnations (as latin1). */
+/** Whether this device has these logs up to the given positions, which are keyed by incarnation (as latin1). */
 export function areHere(
   { log, replica: { fencing } }: Pick<SwarmHost, 'log' | 'replica'>,
   logs: ReadonlyMap<string, number>,

@@ -27,9 +27,11 @@ export class LogComparison {
   /** A peer turned out to have another history of some log. */
   readonly diverged = new Signal<[peer: Peer]>()
   readonly lied = new Signal<[peer: Peer, log: LogName, why: string]>()
-  /** `agrees` was asked, and could not tell. */
+  /** `agrees` was called and could not decide yet. */
   isAwaited = false
-  /** Peers that have not shown in time what `agrees` was asked for. The reader clears the set. */
+  /**
+   * Peers that have not shown in time that they have the entry that `agrees` asked about. The reader clears the set.
+   */
   readonly unsure = new Set<Peer>()
   readonly #host: ComparisonHost
   readonly #claims: Claims
@@ -79,7 +81,7 @@ export class LogComparison {
     }
     if (agreed.search) return
     this.#claims.of(peer).apart.delete(log.key)
-    // The hash of a later entry does not tell whether the peer has our last one. That one has to be asked for.
+    // The hash of a later entry does not show whether the peer has our last entry, so request that one.
     const { first, seq } = log.claims.get(peer)!
     if (this.#host.isQuiet && log.durable > agreed.upTo && seq > log.durable && first <= log.durable + 1)
       agreed.want(log.durable, this.#host.nowMs)
@@ -91,7 +93,7 @@ export class LogComparison {
     return log ? Math.max(0, ...[...log.claims.values()].map(({ agreed }) => Math.min(agreed.upTo, log.durable))) : 0
   }
 
-  /** The peer's entry `next` does not follow our entry `seq`. */
+  /** Handles an entry `next` from the peer that does not chain onto our entry `seq`. */
   parted(peer: Peer, log: LogGaps, seq: number, next: SignedEntry): void {
     if (!this.#claims.peers.has(peer)) return
     if (seq === 0) return this.lied.emit(peer, log.name, 'entry 1 is not valid')
@@ -99,7 +101,7 @@ export class LogComparison {
     else this.#differs(peer, log, seq)
   }
 
-  /** The peer has another entry `seq`. */
+  /** Notes that the peer's entry `seq` differs from ours. */
   #differs(peer: Peer, log: LogGaps, seq: number, theirs?: Buffer): void {
     const claim = log.claims.get(peer)
     if (!claim) return
@@ -117,7 +119,7 @@ export class LogComparison {
     let at = Math.max(agreed.wanted, claim.first, log.first - 1)
     if (search) {
       search.lo = Math.max(search.lo, agreed.upTo, claim.first - 1, log.first - 1)
-      // Meanwhile one side has dropped it: what comes after it differs, too.
+      // One side has dropped that entry meanwhile. The entries after it differ, too.
       if (search.hi <= search.lo) Object.assign(search, { hi: search.lo + 1, theirs: undefined })
       if (search.hi === search.lo + 1 && search.theirs) {
         agreed.isApart = true
@@ -155,7 +157,7 @@ export class LogComparison {
     this.#differs(peer, log, seq, entry.signed)
   }
 
-  /** Compares our last entry with the hash that the peer's next one names. */
+  /** Compares our last entry with the previous hash in the peer's next entry. */
   #lookBehind(peer: Peer, log: LogGaps, agreed: Agreement, seq: number, entry: SignedEntry): void {
     const last = seq === log.durable + 1 ? this.#hashOf(log.name, seq - 1) : undefined
     const previous = headerOf(entry.signed)?.previous
@@ -199,7 +201,7 @@ export class LogComparison {
     return false
   }
 
-  /** Entry `seq` of a log came from this peer, and follows upon ours. */
+  /** Notes that entry `seq` of a log came from this peer, and chains onto ours. */
   took(peer: Peer, name: LogName, seq: number): void {
     this.#claims.find(name)?.claims.get(peer)?.agreed.agree(seq)
   }

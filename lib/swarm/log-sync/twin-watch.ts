@@ -1,18 +1,23 @@
 /**
- * Notices that another device runs as this one: a store that was copied, or a machine that was cloned, keeps the device's key.
- * Others take the two for one, and have a link with one of them at a time. One of the two becomes a device of its own.
+ * Detects that another device runs with this device's key, as a copied store or a cloned machine does. Other devices
+ * treat the twins as one, and keep a link to only one of them at a time. One of the two becomes a separate device.
  *
- * Signs of it:
- *   written   our key has signed what this device has not written, since it runs
- *   met       a connection led to our own key, and not to this process (Net.onTwin)
- * That others end our links for newer ones is none: so they do where connections come and go. Twins that write nothing are equal.
+ * The evidence is either of:
+ *   written   since this device started, our key has signed an entry that this device did not write
+ *   met       a connection led to our own key, but not to this process (Net.onTwin)
+ *
+ * It is no evidence that other devices replace our links with newer ones: that also happens on unstable connections.
+ * Twins that write nothing are identical.
  */
 import { entryHash, headerOf } from '../../log/entry.js'
 import type { SwarmHost } from '../host.js'
 import type { SignedEntry } from '../messages.js'
 import type { LogName } from '../../log/log.js'
 
-/** The clock was set, or the machine was put back while it ran: what was written before is of another life. */
+/**
+ * A larger jump means that the clock was set, or the running machine was rolled back. Entries from before the jump
+ * count as those of an earlier run.
+ */
 const JUMP_MS = 10_000
 
 export interface TwinWatchParts {
@@ -23,7 +28,7 @@ export interface TwinWatchParts {
 
 export class TwinWatch {
   readonly #p: TwinWatchParts
-  /** By the wall clock: since when this device runs without a break. */
+  /** Wall-clock time since which this device has run without interruption. */
   #sinceMs: number
   #last: { wallMs: number; steadyMs: number }
 
@@ -45,12 +50,12 @@ export class TwinWatch {
     this.#last = now
   }
 
-  /** Somebody has shown entries of a log. True: a twin has written them. */
+  /** Checks entries of a log that a peer has sent. Returns true if a twin wrote them. */
   shown(name: LogName, entries: readonly SignedEntry[]): boolean {
     const { drive } = this.#p
     const { log, journal, device } = drive
     if (!name.device.equals(device.publicKey) || !drive.replica.localLog) return false
-    // A log that began later is of a twin that has noticed something itself.
+    // A log that began after ours belongs to a twin that has noticed a problem itself.
     const inc = log.find(name.incarnation)
     if (inc < 0 || inc > journal.incarnation) return false
     this.tick()
@@ -63,7 +68,7 @@ export class TwinWatch {
     return isLive
   }
 
-  /** A connection led to a twin, which keeps the key. */
+  /** Call when a connection led to a twin. The twin keeps the key. */
   met(): void {
     this.#become('another device has its key')
   }

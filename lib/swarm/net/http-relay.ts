@@ -1,9 +1,9 @@
 /**
- * HTTP on the port of the devices. Node cannot give a socket to another thread, so what a client of HTTP sends goes to the
- * server in the main thread over a Unix socket, after a line that says whose connection it is: the header of the PROXY protocol,
- * version 1 (haproxy.org/download/3.0/doc/proxy-protocol.txt). lib/gateway/relayed.ts is the other end.
+ * Serves HTTP on the port that devices connect to. Node cannot pass a socket to another thread, so HTTP traffic is
+ * relayed over a Unix socket to the server in the main thread. A first line identifies the client: the header of the
+ * PROXY protocol, version 1 (haproxy.org/download/3.0/doc/proxy-protocol.txt). lib/gateway/relayed.ts is the other end.
  *
- * Owns: the connections that it took.
+ * Owns: the connections that it has accepted.
  */
 import { existsSync } from 'node:fs'
 import { connect, isIPv6, type Socket } from 'node:net'
@@ -12,37 +12,38 @@ import { isLoopback, networkOf, type Address } from './address.js'
 import type { TcpStream } from './tcp-stream.js'
 
 /**
- * Who says nothing for so long gets to the gate: devices of versions that wait for it, and give up after 5 s. A browser may open a
- * connection before it has a request; one that hears from the gate first takes another connection.
+ * A client that is silent for this long is passed to the gate: devices with an older dfs wait for the gate to speak
+ * first, and give up after 5 s. A browser may open a connection before it has a request; if it hears from the gate
+ * first, it uses another connection.
  */
 const FIRST_BYTES_MS = 2000
-/** Set in the first byte that a device sends, and in no letter. */
+/** This bit is set in the first byte that a device sends, and in no ASCII letter. */
 export const FIRST_OF_DEVICE = 0x80
 const FIRST_A = 0x41
 const LAST_Z = 0x5a
 
 export class HttpRelay {
   readonly #path: string
-  /** And the network that each comes from. */
+  /** The relayed sockets, each with the network that it comes from. */
   readonly #taken = new Map<Socket, string>()
 
-  /** `path`: of the HTTP server's Unix socket. */
+  /** `path`: the HTTP server's Unix socket. */
   constructor(path: string) {
     this.#path = path
   }
 
-  /** Whether HTTP is served here at the moment: its server makes the socket, and removes it. */
+  /** Whether HTTP is being served. The server creates the socket when it starts, and removes it when it stops. */
   get isOn(): boolean {
     return existsSync(this.#path)
   }
 
-  /** Whether a connection begins as a request does: with the name of a method. */
+  /** Whether a connection begins like an HTTP request, with the name of a method. */
   async isHttp(stream: TcpStream): Promise<boolean> {
     const [byte] = await stream.first(FIRST_BYTES_MS)
     return byte !== undefined && byte >= FIRST_A && byte <= LAST_Z
   }
 
-  /** Gives why it was refused, if it was. */
+  /** Relays a connection. Returns the reason if it is refused. */
   take(socket: Socket, stream: TcpStream, from: Address, to: Address): string | undefined {
     const network = networkOf(from.host)
     const isCrowded =

@@ -1,6 +1,6 @@
 /**
- * One end of a byte stream that goes over a link with others. What is sent and not read yet on the other side is bounded:
- * who reads tells how much it has taken.
+ * One end of a byte stream that shares a link with other streams. Flow control bounds the data that is sent but not yet
+ * read: the reader reports how much it has consumed.
  */
 import { Duplex } from 'node:stream'
 import {
@@ -11,7 +11,7 @@ import {
   type StreamFinish,
 } from './stream-messages.js'
 
-/** Told so seldom that it costs little, and early enough for the other side to go on. */
+/** Credit is returned in steps of this size: rarely enough to be cheap, and early enough not to stall the sender. */
 const TELL_BYTES = STREAM_WINDOW_BYTES / 4
 
 export type StreamPart = StreamData | StreamCredit | StreamFinish
@@ -19,26 +19,26 @@ export type StreamPart = StreamData | StreamCredit | StreamFinish
 export class LinkStream extends Duplex {
   readonly #send: (part: StreamPart) => void
   readonly #name: { stream: number; isOpener: boolean }
-  /** May be sent. */
+  /** Bytes that may still be sent. */
   #creditBytes = STREAM_WINDOW_BYTES
   #waiting: { bytes: Buffer; done: (e?: Error) => void } | null = null
-  /** Arrived, and not read yet. */
+  /** Received, but not read yet. */
   #unread: Buffer[] = []
   #unreadBytes = 0
-  /** Read, and the other side does not know it. */
+  /** Read, but not yet reported to the other side. */
   #untoldBytes = 0
   #isWanted = false
   #hasEnded = false
   #isGone = false
 
-  /** `isOpener`: this side has opened the stream, and numbered it. */
+  /** `isOpener`: this side opened the stream and chose its number. */
   constructor(stream: number, isOpener: boolean, send: (part: StreamPart) => void) {
     super({ highWaterMark: MAX_STREAM_DATA_BYTES })
     this.#name = { stream, isOpener }
     this.#send = send
   }
 
-  /** False for what the other side may not send. */
+  /** Returns false if the other side has violated the protocol. */
   arrived(part: StreamPart): boolean {
     if (part.type === 'streamCredit') {
       this.#creditBytes += part.bytes
@@ -62,7 +62,7 @@ export class LinkStream extends Duplex {
     return true
   }
 
-  /** The link is gone, or the other side has given the stream up. */
+  /** Call when the link is gone, or the other side has aborted the stream. */
   lost(): void {
     this.#isGone = true
     this.destroy()

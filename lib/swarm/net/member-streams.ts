@@ -1,9 +1,9 @@
 /**
- * What the members of a quorum say to each other, on its way between their sockets and the link. It stays in the network's thread: through
- * the main thread, which has the mount to answer, a change would wait twice as long for its majority. That one only says whose member may
- * be reached, and where its own listens.
+ * Forwards the traffic between quorum members from their sockets to the link and back. It stays in the network thread:
+ * through the main thread, which also serves the mount, a change would wait twice as long for its majority. The main
+ * thread only says which devices' members may be reached, and where its own member listens.
  *
- * Owns: the sockets, and the servers at which this device's member looks for others.
+ * Owns: the sockets, and the servers through which this device's member connects to the others.
  */
 import { connectTo, Forwarders } from '../../order/quorum/member/forward.js'
 import type { Conn } from './conn.js'
@@ -15,7 +15,7 @@ const FIRST_STREAM = 2 ** 30
 
 interface Connected {
   last: number
-  /** By their numbers: opened here, and there. */
+  /** The streams opened by this side and by the peer, by number. */
   own: Map<number, LinkStream>
   theirs: Map<number, LinkStream>
 }
@@ -30,7 +30,7 @@ export class MemberStreams {
     this.#linkTo = linkTo
   }
 
-  /** This device's member, when it connects to the socket at `path`, reaches that of `peer` (in hex): once there is a link. */
+  /** Forwards connections to the socket at `path` to the member of `peer` (in hex), once there is a link. */
   listen(peer: string, path: string): void {
     this.#forwarders.listen(path, () => {
       const conn = this.#linkTo(peer)
@@ -42,7 +42,7 @@ export class MemberStreams {
     })
   }
 
-  /** The peer's member has opened a stream to the one that listens at `path`; undefined: it may not. */
+  /** Connects a stream from the peer's member to the member that listens at `path`. Undefined refuses it. */
   accept(conn: Conn, number: number, path: string | undefined): void {
     const stream = this.#conns.get(conn)?.theirs.get(number)
     if (!stream) return
@@ -51,8 +51,9 @@ export class MemberStreams {
   }
 
   /**
-   * Whether a message is of such a stream, and taken. Of each that the peer opens the main thread hears, too, and answers by `accept`.
-   * `isLent`: the bytes are good until this returns. EIO for what no device sends.
+   * Handles a message of a member stream, and returns whether it was consumed. A message that opens a stream is also
+   * passed to the main thread, which answers with `accept`. `isLent`: the bytes are valid only until this returns.
+   * Throws EIO for a malformed message.
    */
   take(conn: Conn, bytes: Buffer, isLent: boolean): boolean {
     const m = streamMessageIn(bytes)
@@ -63,14 +64,14 @@ export class MemberStreams {
     }
     const at = this.#conns.get(conn)
     const stream = (m.isOpener ? at?.theirs : at?.own)?.get(m.stream)
-    // What was given up here may still be under way there.
+    // The peer may still be sending on a stream that was closed here.
     if (!stream) return m.stream > FIRST_STREAM
     if (m.type === 'streamData' && isLent) m.bytes = Buffer.from(m.bytes)
     if (!stream.arrived(m)) conn.close('it sent more of a stream than it may')
     return true
   }
 
-  /** It is not the link any more. */
+  /** Call when `conn` is no longer the link to its device. */
   closed(conn: Conn): void {
     const at = this.#conns.get(conn)
     if (!at) return
@@ -93,7 +94,7 @@ export class MemberStreams {
     const { theirs } = this.#at(conn)
     if (theirs.has(number)) return conn.close('it opened a stream twice')
     const stream = this.#stream(conn, theirs, number, false)
-    // Told by its end.
+    // Destroying the stream notifies the peer.
     if (theirs.size > MAX_PEER_STREAMS) stream.destroy()
   }
 
@@ -101,7 +102,7 @@ export class MemberStreams {
     const stream = new LinkStream(number, isOpener, (part) => send(conn, part))
     streams.set(number, stream)
     stream.on('error', () => {
-      /* the socket ends with it */
+      /* the socket closes with the stream */
     })
     stream.once('close', () => streams.delete(number))
     return stream

@@ -1,33 +1,35 @@
 /**
- * How much bulk may be on its way. What a slow link takes waits in buffers of the system, where nothing can overtake it: a megabyte there
- * keeps a note waiting for 50 s at 20 kB/s. So of bulk only so much is written that the link is busy until the next answer comes.
+ * Limits the bulk data in flight. On a slow link, written data waits in the system's buffers, where nothing can
+ * overtake it: at 20 kB/s, a megabyte there delays a note by 50 s. So only enough bulk data is written to keep the link
+ * busy until the next answer arrives.
  *
- * A ping is a mark: its pong says that all before it has arrived, and how long that took. If it took longer than a round trip without
- * load and TARGET_MS, what was on its way shows how fast the link is, and the limit follows from that. If it did not, the limit
- * doubles: after a few round trips it is above the window (conn.ts), and says nothing any more.
+ * A ping serves as a mark: its pong shows that everything before it has arrived, and how long that took. If it took
+ * longer than an unloaded round trip plus TARGET_MS, the data in flight gives the speed of the link, and the limit is
+ * computed from that. Otherwise the limit doubles. After a few round trips it exceeds the window (conn.ts), and no
+ * longer has an effect.
  */
 export const FIRST_LIMIT_BYTES = 64 * 1024
-/** A few packets of a network. */
+/** A few network packets. */
 export const MIN_LIMIT_BYTES = 6 * 1024
 const MAX_LIMIT_BYTES = 64 * 1024 * 1024
-/** What waits on the way at most. It hides that pongs take their time. */
+/** The target for the queueing delay. It also covers the time that a pong takes. */
 const TARGET_MS = 150
 
 export class Pace {
   limitBytes = FIRST_LIMIT_BYTES
   #sentBytes = 0
   #arrivedBytes = 0
-  /** Sent before the mark that is under way. */
+  /** Bytes sent before the outstanding mark. */
   #markedBytes = 0
   #leastMs = Infinity
-  /** It has kept bulk back since the last mark. */
+  /** Bulk data was held back since the last mark. */
   #hasHeld = false
 
   get onWayBytes(): number {
     return this.#sentBytes - this.#arrivedBytes
   }
 
-  /** Of a message: so many bytes may go in the next packet; 0: none until a pong comes. */
+  /** How many bytes of a message may go into the next packet. 0 means none until a pong arrives. */
   room(): number {
     const left = this.limitBytes - this.onWayBytes
     if (left > 0) return Math.max(MIN_LIMIT_BYTES / 4, this.limitBytes / 4)
@@ -35,7 +37,7 @@ export class Pace {
     return 0
   }
 
-  /** It is time for a mark: so that the next answer comes before the limit is reached. */
+  /** Whether to send a mark now, so that its answer arrives before the limit is reached. */
   get wantsMark(): boolean {
     return this.onWayBytes >= this.limitBytes / 2 && this.#sentBytes > this.#markedBytes
   }
@@ -44,16 +46,17 @@ export class Pace {
     this.#sentBytes += bytes
   }
 
-  /** A ping goes out. */
+  /** Call when a ping is sent. */
   marked(): void {
     this.#markedBytes = this.#sentBytes
   }
 
-  /** Its pong is here. */
+  /** Call when its pong arrives. */
   ponged(tookMs: number): void {
     const onWay = this.#markedBytes - this.#arrivedBytes
     this.#arrivedBytes = this.#markedBytes
-    // With nothing on its way it is the way itself that took so long: it may be another one by now.
+    // With almost nothing in flight, this is the unloaded round trip. It replaces the minimum, since the route may have
+    // changed.
     this.#leastMs = onWay < MIN_LIMIT_BYTES ? tookMs : Math.min(tookMs, this.#leastMs)
     const waitedMs = tookMs - this.#leastMs
     if (waitedMs > TARGET_MS)

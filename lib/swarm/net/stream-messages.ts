@@ -1,15 +1,15 @@
-/** Byte streams between the members of a quorum, which share the link of two devices: their messages, and their bytes. */
+/** The messages, and their encoding, of the byte streams between quorum members that share a link of two devices. */
 import { STREAM_ENDS, type StreamEnd } from '../../order/quorum/member/link.js'
 import { Writer } from '../../util/codec.js'
 import { Strict, wrong } from './strict-reader.js'
 
-/** Of a stream, sent and not read yet. */
+/** Maximum bytes per stream that are sent but not yet read. */
 export const STREAM_WINDOW_BYTES = 256 * 1024
 export const MAX_STREAM_DATA_BYTES = 64 * 1024
-/** That one device may have open here: 16 MiB of windows. A member has some ten to each other one. */
+/** Streams that one peer may have open here: 16 MiB of windows. A member has about ten to each other member. */
 export const MAX_PEER_STREAMS = 64
 
-/** The sender opens a stream under a number of its own. All that follows in it goes in the lane 'now'. */
+/** Opens a stream, under a number that the sender chooses. All its later messages use the lane 'now'. */
 export interface StreamOpen {
   type: 'streamOpen'
   stream: number
@@ -22,14 +22,14 @@ export interface StreamData {
   isOpener: boolean
   bytes: Buffer
 }
-/** So much more may be sent: the sender of this has read it. */
+/** The sender of this message has read `bytes`, so the other side may send that much more. */
 export interface StreamCredit {
   type: 'streamCredit'
   stream: number
   isOpener: boolean
   bytes: number
 }
-/** The sender sends no more in it; with `isBroken` it takes no more either. */
+/** The sender will write no more to the stream. With `isBroken` it reads no more either. */
 export interface StreamFinish {
   type: 'streamFinish'
   stream: number
@@ -38,7 +38,7 @@ export interface StreamFinish {
 }
 export type StreamMessage = StreamOpen | StreamData | StreamCredit | StreamFinish
 
-/** The type bytes, among those of all messages (lib/swarm/wire.ts). */
+/** The type bytes, which share one number space with all other messages (lib/swarm/wire.ts). */
 export const STREAM_TYPES = { streamOpen: 32, streamData: 33, streamCredit: 34, streamFinish: 35 } as const
 const NAMES = new Map(Object.entries(STREAM_TYPES).map(([name, n]) => [n as number, name as StreamMessage['type']]))
 
@@ -56,7 +56,10 @@ export function encodeStreamMessage(m: StreamMessage): Buffer {
   return w.take()
 }
 
-/** Undefined: it is another message. `bytes` become the message's. EIO for what no encoder writes. */
+/**
+ * Returns undefined for other message types. The message refers to `bytes` without copying them. Throws EIO if it is
+ * malformed.
+ */
 export function streamMessageIn(bytes: Buffer): StreamMessage | undefined {
   const type = NAMES.get(bytes[0])
   if (type === undefined) return undefined
@@ -67,7 +70,7 @@ export function streamMessageIn(bytes: Buffer): StreamMessage | undefined {
   return m
 }
 
-/** What follows the type byte. */
+/** Reads the message after its type byte. */
 export function readStreamMessage(type: StreamMessage['type'], r: Strict): StreamMessage {
   const stream = r.atLeast(1)
   if (type === 'streamOpen') return { type, stream, end: r.oneOf(STREAM_ENDS) }

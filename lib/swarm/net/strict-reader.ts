@@ -1,8 +1,8 @@
-/** Reads what a peer has sent: throws a DfsError EIO for anything that no encoder writes. */
+/** Reads data from a peer, and throws a DfsError EIO for anything malformed. */
 import { fail, type DfsError } from '../../errors.js'
 import { Reader } from '../../util/codec.js'
 
-/** Accepts one form of each value only: a message has one encoding. */
+/** Accepts only the canonical form of each value, so a message has exactly one encoding. */
 export class Strict extends Reader {
   override uint(): number {
     const before = this.left
@@ -38,7 +38,7 @@ export class Strict extends Reader {
     return this.fixed(this.within(min, max))
   }
 
-  /** `eachBytes`: none takes less, so that a count cannot ask for more than is there. */
+  /** `eachBytes` is the minimum size of an item, so that a count cannot ask for more data than there is. */
   list<T>(min: number, max: number, eachBytes: number, read: () => T): T[] {
     const n = this.within(min, max)
     if (n * eachBytes > this.left) throw wrong('it ends too early')

@@ -1,4 +1,4 @@
-/** Byte streams over the links to other devices, for the quorum that devices of the drive make up (lib/order/quorum/member/). */
+/** Byte streams over the links to other devices, for a quorum of the drive's devices (lib/order/quorum/member/). */
 import { encodeZ32 } from '../../keys/zbase32.js'
 import type { DeviceLink, OpenedEnd, StreamEnd, StreamHost } from '../../order/quorum/member/link.js'
 import type { Peer } from '../messages.js'
@@ -8,16 +8,16 @@ import { MAX_PEER_STREAMS, type StreamMessage } from '../net/stream-messages.js'
 export interface StreamsParts {
   readonly host: StreamHost
   send(peer: Peer, m: StreamMessage): void
-  /** Undefined: it is not connected any more. */
+  /** Returns undefined if the peer is no longer connected. */
   linked(peer: Peer): { name: string; role: DeviceLink['role']; rttMs: number } | undefined
-  /** As Link. */
+  /** See Link. */
   acceptMember(peer: Peer, stream: number, path: string | undefined): void
   lying(peer: Peer, why: string): void
 }
 
 interface Connected {
   link: DeviceLink
-  /** By their numbers: opened here, and there. */
+  /** The streams opened by this side and by the peer, by number. */
   own: Map<number, LinkStream>
   theirs: Map<number, LinkStream>
   last: number
@@ -31,7 +31,7 @@ export class Streams {
     this.#p = parts
   }
 
-  /** A device that takes streams is connected. */
+  /** Call when a device that supports streams has connected. */
   up(peer: Peer): void {
     const { linked, host } = this.#p
     const last = linked(peer)!
@@ -63,7 +63,7 @@ export class Streams {
     const connected = this.#peers.get(peer)
     if (!connected) return
     if (m.type === 'streamOpen') return this.#accept(peer, connected, m.stream, m.end)
-    // What was given up here may still be under way there.
+    // The peer may still be sending on a stream that was closed here.
     const stream = (m.isOpener ? connected.theirs : connected.own).get(m.stream)
     if (stream && !stream.arrived(m)) this.#p.lying(peer, 'it sent more of a stream than it may')
   }
@@ -89,7 +89,7 @@ export class Streams {
       return void this.#p.host.memberSocket(link).then((path) => this.#p.acceptMember(peer, stream, path))
     if (theirs.has(stream)) return this.#p.lying(peer, 'it opened a stream twice')
     const made = new LinkStream(stream, false, (part) => this.#p.send(peer, part))
-    // Told by its end.
+    // Destroying the stream notifies the peer.
     if (theirs.size >= MAX_PEER_STREAMS) return void made.destroy()
     this.#keep(theirs, stream, made)
     this.#p.host.accept(link, end, made)
@@ -98,7 +98,7 @@ export class Streams {
   #keep(streams: Map<number, LinkStream>, number: number, stream: LinkStream): void {
     streams.set(number, stream)
     stream.on('error', () => {
-      /* whoever uses it sees that it has closed */
+      /* its user sees that it has closed */
     })
     stream.once('close', () => streams.delete(number))
   }
