@@ -1,28 +1,28 @@
 /**
- * Files that programs are making while the journal gathers ops: what others are to see is a file with its content, never an empty
- * one that is filled a moment later. So an entry ends between files, and takes along what was written to those that it makes.
+ * Tracks the files that programs are creating while the journal collects ops. Other devices should see a file together
+ * with its content, never an empty file that is filled a moment later. So an entry ends between files, and includes the
+ * data written to the files that it creates.
  *
- * It waits for a file as long as something happens to it, and never longer than LONGEST_MS.
+ * The journal waits for a file as long as it is being written, but never longer than LONGEST_MS.
  */
 import { S_IFMT, S_IFREG } from './fields.js'
 import type { Op } from './ops.js'
 import type { Port } from '../util/port.js'
 import type { PendingContent } from './pending-content.js'
 
-/** A program that has a file open and does nothing with it is waited for so long. */
+/** How long to wait for a program that has a file open but does not write to it. */
 export const IDLE_MS = 200
-/** All together, from when the entry was due. */
+/** Longest total wait, counted from when the entry was due. */
 export const LONGEST_MS = 1000
 
-/** What is known of files that are open, or have unflushed writes. */
 export class InMaking {
   readonly #files: Port<PendingContent>
   readonly #nowMs: () => number
-  /** Made, or written anew from the start, by ops of the open batch. */
+  /** Files that ops of the open batch have created, or rewritten from the start. */
   #made = new Set<number>()
-  /** Those of them that were not seen finished yet. */
+  /** The files in `#made` that are not yet known to be finished. */
   readonly #open = new Set<number>()
-  /** The batch is to end since then. */
+  /** When the batch became due to end. */
   #dueMs: number | undefined
 
   constructor(files: Port<PendingContent>, nowMs: () => number) {
@@ -40,7 +40,7 @@ export class InMaking {
     return this.#made.has(ino)
   }
 
-  /** An op of the batch. */
+  /** Call this for each op of the batch. */
   note(op: Op): void {
     const isMade = (op.type === 'create' && (op.mode & S_IFMT) === S_IFREG) || (op.type === 'content' && op.cut === 0)
     if (!isMade) return
@@ -48,7 +48,7 @@ export class InMaking {
     this.#open.add(op.ino)
   }
 
-  /** The batch is to end: whether it can without cutting a file off from its content. */
+  /** Marks the batch as due, and returns whether it can end without separating a file from its content. */
   mayEnd(): boolean {
     if (this.isEmpty) return true
     const nowMs = this.#nowMs()
@@ -56,7 +56,7 @@ export class InMaking {
     return nowMs - this.#dueMs >= LONGEST_MS || this.isWhole(this.#dueMs)
   }
 
-  /** Whether nobody is in the middle of making one of the files, as far as something has happened to it since then. */
+  /** Whether none of the files is still being written. A file's idle time counts from `sinceMs` at the earliest. */
   isWhole(sinceMs: number): boolean {
     for (const ino of this.#open) {
       if (this.#files.to.isBeingWritten(ino, sinceMs)) return false
@@ -65,12 +65,12 @@ export class InMaking {
     return true
   }
 
-  /** Before the batch ends; `but` one inode. */
+  /** Flushes the batch's files, except the inode `but`. Call this before the batch ends. */
   flush(but: number): void {
     for (const ino of this.#made) if (ino !== but) this.#files.to.flush(ino)
   }
 
-  /** The batch has ended. Gives its files. */
+  /** Call this when the batch has ended. Returns the files that it created. */
   clear(): ReadonlySet<number> {
     const made = this.#made
     this.#dueMs = undefined

@@ -1,8 +1,8 @@
 /**
- * Bytes of files that an fsync has put into the redo file as they were written, ahead of the content op that will have them. They are
- * replayed after a crash unless such an op came first.
+ * File data that an fsync has put into the redo file as it was written, ahead of the content op that will contain it.
+ * After a crash the data is replayed, unless that op was recorded first.
  *
- * Records of the redo file are numbered. A content op says up to which record it has what was written to its file.
+ * Records of the redo file are numbered. A content op states up to which record it covers the writes to its file.
  */
 import type { Time } from '../clock.js'
 
@@ -13,23 +13,26 @@ export interface JournaledWrite {
   ctime: Time
 }
 
-/** Up to record `upTo`, the tree has what was written to the file. */
+/** The tree contains the writes to the file up to record `upTo`. */
 export interface Covered {
   ino: number
   upTo: number
 }
 
-/** As of a commit: all records after `last` are needed, and before that those of some files. In the index, as JSON. */
+/**
+ * The records needed as of a commit: all after `last`, and earlier ones for the files in `still`. Stored in the index
+ * as JSON.
+ */
 interface State {
   last: number
   still: [ino: number, after: number][]
 }
 
 export class JournaledWrites {
-  /** Files with writes that no content op has yet: up to which record one has, and the file's last. */
+  /** Files with writes that no content op covers yet: the last covered record, and the file's last record. */
   readonly #files = new Map<number, { upTo: number; last: number }>()
 
-  /** Record `number` has bytes of the file. */
+  /** Notes that record `number` contains data of the file. */
   add(ino: number, number: number): void {
     const file = this.#files.get(ino)
     if (file) file.last = number
@@ -43,7 +46,7 @@ export class JournaledWrites {
     else file.upTo = Math.max(file.upTo, upTo)
   }
 
-  /** By their numbers. */
+  /** Inode numbers. */
   get files(): number[] {
     return [...this.#files.keys()]
   }
@@ -52,7 +55,7 @@ export class JournaledWrites {
     return this.#files.has(ino)
   }
 
-  /** The file is gone, and nobody misses its bytes. */
+  /** Forgets a deleted file, whose data is no longer needed. */
   drop(ino: number): void {
     this.#files.delete(ino)
   }
@@ -61,7 +64,7 @@ export class JournaledWrites {
     return this.#files.size === 0
   }
 
-  /** Nothing up to this record is needed. `last`: the newest one. */
+  /** Returns the record up to which none is needed. `last` is the newest record. */
   doneTo(last: number): number {
     let done = last
     for (const { upTo } of this.#files.values()) done = Math.min(done, upTo)
@@ -74,14 +77,14 @@ export class JournaledWrites {
   }
 }
 
-/** Gathers from the records of a crashed session, in their order, what the tree lacks. */
+/** Collects the writes that the tree lacks from the records of a crashed session, in order. */
 export class LostWrites {
-  /** The last record before the commit that the index has. */
+  /** The last record before the index's latest commit. */
   readonly last: number
   readonly #still: ReadonlyMap<number, number>
   #writes: { write: JournaledWrite; number: number }[] = []
 
-  /** `state`: as JournaledWrites.state gave it at that commit. */
+  /** `state` is the result of JournaledWrites.state at that commit. */
   constructor(state: string | undefined) {
     const { last, still } = state ? (JSON.parse(state) as State) : { last: 0, still: [] }
     this.last = last

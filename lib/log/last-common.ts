@@ -1,5 +1,6 @@
 /**
- * How much two copies of one log have in common: a device that was copied, or put back to an older state, writes two.
+ * Finds the common prefix of two copies of one log. A log forks when its device is copied, or restored to an older
+ * state.
  *
  * Rebase needs this because equal numbers may mean different changes in the two copies.
  */
@@ -11,7 +12,7 @@ export interface Copy {
   inc: number
 }
 
-/** The last entry that both have; undefined if it can not be told from what both still hold. */
+/** Returns the last entry that both copies have, or undefined if the entries that they still hold do not show it. */
 export function lastCommon(a: Copy, b: Copy): number | undefined {
   let hi = Math.min(a.log.head(a.inc).seq, b.log.head(b.inc).seq)
   let lo = Math.max(a.log.head(a.inc).first, b.log.head(b.inc).first) - 1
@@ -21,7 +22,7 @@ export function lastCommon(a: Copy, b: Copy): number | undefined {
   }
   const atEnd = isSame(hi)
   if (hi === 0 || atEnd) return hi
-  // The last one differs; an equal one vouches for all before it.
+  // The last entry differs. Bisect: if an entry is equal, so are all before it.
   if (atEnd === undefined || (lo > 0 && !isSame(lo))) return undefined
   while (hi - lo > 1) {
     const middle = Math.floor((lo + hi) / 2)

@@ -11,7 +11,7 @@ export interface OpBatchParts {
   sealer: EntrySealer
   clock: Clock
   drive: Buffer
-  /** What the entry that is about to be closed has seen, as a difference to the one before: (local index, seq). */
+  /** The entries that the new entry has seen, as a delta against the previous entry: (local index, seq). */
   context(): [inc: number, seq: number][]
 }
 

@@ -1,13 +1,14 @@
 /**
- * Identifies reapplied appends. A device that downloads the metadata of others (lib/join/resync.ts) appends once more what only its former index had. A copy
- * of the device may do the same, and the original entry may still reach the others. All three have one origin, and merging applies only the first.
+ * Identifies reapplied appends. A device that resyncs its metadata from others (lib/join/resync.ts) repeats the appends
+ * that only its former index had. A copy of the device may do the same, and the original entry may still reach the
+ * others. All three have the same origin, and merging applies only the first.
  */
 import blake from '@napi-rs/blake-hash'
 import { INO_HIGH, type Op } from './ops.js'
 
 /**
- * The origin of the op `id` of an incarnation; undefined unless it appends something. The content is part of it: two copies of a device give one
- * number to different ops.
+ * Returns the origin of op `id` of an incarnation, or undefined unless the op appends data. The origin includes the
+ * content, because two copies of a device assign the same number to different ops.
  */
 export function originOf(op: Op | undefined, id: number, incarnation: Buffer): number | undefined {
   if (op?.type !== 'content' || !op.appends || !op.chunks[0]) return undefined

@@ -1,15 +1,17 @@
 /** The port through which the journal asks about bytes that programs have written and the tree does not have yet. */
 export interface PendingContent {
-  /** Whether more is to come: a program has written to the file since `sinceMs`, or it is being flushed. */
+  /** Whether more data is expected: a program has written to the file since `sinceMs`, or it is being flushed. */
   isBeingWritten(ino: number, sinceMs: number): boolean
-  /** Brings what was written to the file into the open batch, if that is possible without waiting. */
+  /** Adds the file's unflushed writes to the open batch, if that is possible without waiting. */
   flush(ino: number): void
-  /** Brings what was written to all files into the tree. */
+  /** Flushes the writes of all files into the tree. */
   flushAll(): Promise<void>
   /** Whether the open batch gives a name to a file whose content is not submitted yet. */
   readonly isOwed: boolean
   submitOwed(): void
-  /** Where a quorum decides: submits all that programs have written so far. Undefined if that is done already. */
+  /**
+   * With strong order: submits everything that programs have written so far. Undefined if nothing is left to submit.
+   */
   submitWritten(): Promise<void> | undefined
 }
 

@@ -1,8 +1,10 @@
 /**
- * What each field of an op may hold. Whoever makes an op is refused here, before anything has changed, what a decoder would refuse
- * later: a value that is written and cannot be read back makes the store unreadable, and stops what other devices get.
+ * The valid range of each field of an op. An op that a decoder would reject is refused here, before anything has
+ * changed: a value that is written but cannot be read back makes the store unreadable, and stops replication to other
+ * devices.
  *
- * Invariant: `faultOf(op) === ''` implies that `decodeOp` gives back what `encodeOp` wrote, field by field (test/unit/ranges).
+ * Invariant: `faultOf(op) === ''` implies that `decodeOp` returns what `encodeOp` wrote, field by field
+ * (test/unit/ranges).
  */
 import { isStorableTime, type Time } from '../clock.js'
 import {
@@ -26,7 +28,7 @@ import type { Op } from './ops.js'
 const MAX_PERMISSIONS = 0o7777
 const NUL = 0
 
-/** '' if every field can be written and read back; else what the caller is to be told. */
+/** Returns '' if every field can be written and read back, and otherwise the error code for the caller. */
 export function faultOf(op: Op): Fault {
   switch (op.type) {
     case 'create':
@@ -69,7 +71,7 @@ export function faultOf(op: Op): Fault {
         op.data.length === (op.action === 'append' ? RECORD_BYTES : 0)
       return isGood ? '' : 'EINVAL'
     }
-    // Made by no program.
+    // Only dfs itself creates these ops.
     case 'call':
     case 'end':
     case 'stamp':
@@ -94,7 +96,7 @@ export function faultOf(op: Op): Fault {
 
 function targetFault(mode: number, target: Buffer | undefined): Fault {
   if ((mode & S_IFMT) !== S_IFLNK) return target === undefined ? '' : 'EINVAL'
-  // As symlink(2).
+  // The same errors as symlink(2).
   if (target === undefined || target.length === 0) return 'ENOENT'
   if (target.length > MAX_SYMLINK_BYTES) return 'ENAMETOOLONG'
   return target.includes(NUL) ? 'EINVAL' : ''

@@ -1,10 +1,11 @@
 /**
- * Ops that were recovered from the redo file after a crash. If the store is a copy, the original has recovered the same ops under the same numbers,
- * in an entry of its own: rebase.ts must not take them for changes that only the copy has.
+ * Ops that were recovered from the redo file after a crash. If the store is a copy, the original has recovered the same
+ * ops under the same numbers, in an entry of its own. rebase.ts must not mistake them for changes that only the copy
+ * has.
  */
 import type { Database } from '../store/index/database.js'
 
-/** Counters of ops, from the first to the last. `incarnation`: its local index. */
+/** An inclusive range of op counters. `incarnation` is a local index. */
 export interface Recovered {
   incarnation: number
   from: number
@@ -12,10 +13,10 @@ export interface Recovered {
 }
 
 const KEY = 'recovered'
-/** Crashes since the copy was made, mostly one. */
+/** One range is needed for each crash since the store was copied, which usually means just one. */
 const MAX_KEPT = 16
 
-/** Within the open transaction. */
+/** Writes within the open transaction. */
 export function noteRecovered(db: Database, range: Recovered): void {
   db.setMeta(KEY, JSON.stringify([...recoveredIn(db), range].slice(-MAX_KEPT)))
 }

@@ -1,8 +1,10 @@
 /**
- * What the redo file has of the open batch, what it lacks, and from which record on the index needs it.
+ * Tracks which part of the open batch the redo file has, which part it lacks, and the first record that the index still
+ * needs.
  *
- * Invariant: the index says that a record is not needed (`note`) only in the commit that has its ops, and the ops with what it has of files.
- * So a commit while the journal is held does not call `note`: the ops were taken back, and after a crash only the redo file has them.
+ * Invariant: the index marks a record as unneeded (`note`) only in the commit that contains its ops, and the ops that
+ * cover its file data. So a commit while the journal is held does not call `note`: the ops were taken back, and after a
+ * crash only the redo file has them.
  */
 import { randomBytes } from 'node:crypto'
 import { MAX_REDO_RECORD_BYTES } from '../limits.js'
@@ -12,13 +14,13 @@ import { JournaledWrites, LostWrites, type Covered, type JournaledWrite } from '
 import type { ContentOp, Op, PlacedChunk } from './ops.js'
 import { readRedo, RedoFile, SESSION_BYTES, type Batch, type RedoOwner } from './redo.js'
 
-/** `nextOp`: counter of the op that comes after it. */
+/** `nextOp` is the counter of the op after the batch. */
 export interface OpenBatch extends Pick<Batch, 'opCount' | 'table'> {
   nextOp: number
   ops: Writer
 }
 
-/** What a crash took from the index. `last`: number of the last record. */
+/** The changes that the index lost in a crash. `last` is the number of the last record. */
 export interface Lost {
   ops: Op[]
   writes: JournaledWrite[]
@@ -28,26 +30,26 @@ export interface Lost {
 export class RedoTail {
   readonly #db: Database
   readonly #owner: () => RedoOwner
-  /** Where a file is made when it is needed; null: it is there, not wanted, or there is no room. */
+  /** Where to create the file when it is needed. Null if it is open already, is not wanted, or there is no room. */
   #path: string | null = null
   #file: RedoFile | null = null
-  /** Ops of the open batch, and bytes of them, that the file has. */
+  /** How many ops of the open batch the file has, and their size in bytes. */
   #ops = 0
   #bytes = 0
-  /** Chunks of the ops that it does not have; null: too much for a record. */
+  /** Chunks of the ops that the file lacks. Null if they are too large for a record. */
   #placed: PlacedChunk[] | null = []
   #placedBytes = 0
-  /** Bytes of files that only the redo file has for good. */
+  /** File data that is durable only in the redo file. */
   readonly writes = new JournaledWrites()
-  /** What ops have of them that are not in the redo file. */
+  /** The journaled writes covered by ops that are not in the redo file yet. */
   #covered: Covered[] = []
   /** Number of the last record. */
   #last = 0
-  /** As the index has it. */
+  /** The value of `redo_writes` in the index. */
   #state = ''
-  /** Nothing that records up to this one have of files is needed after the last commit. */
+  /** As of the last commit, the file data in records up to this one is no longer needed. */
   committedTo = 0
-  /** ...after the last durable commit. */
+  /** The same, as of the last durable commit. */
   durableTo = 0
 
   constructor(db: Database, owner: () => RedoOwner) {
@@ -55,7 +57,7 @@ export class RedoTail {
     this.#owner = owner
   }
 
-  /** Of the record that was written last. */
+  /** The number of the last record written. */
   get number(): number {
     return this.#last
   }
@@ -64,7 +66,7 @@ export class RedoTail {
     return this.#ops === opCount
   }
 
-  /** An op of the open batch. */
+  /** Call this for each content op of the open batch. */
   add({ ino, chunks, covers }: ContentOp): void {
     for (const c of chunks) this.#place(c as PlacedChunk)
     if (!covers) return
@@ -81,8 +83,8 @@ export class RedoTail {
   }
 
   /**
-   * Prepares a record of what the file lacks, and of `writes`: `write` or `writeNow` comes next. `commit` is the number of the one to come,
-   * `synced` that of the last durable one. Gives what RedoFile.prepare does.
+   * Prepares a record with `writes` and the ops that the file lacks. Call `write` or `writeNow` next. `commit` is the
+   * number of the next commit, and `synced` that of the last durable one. Returns the same as RedoFile.prepare.
    */
   record(batch: OpenBatch, writes: JournaledWrite[], commit: number, synced: number): 'none' | 'same' | 'turned' {
     if (this.#file === null || this.#placed === null) return 'none'
@@ -117,7 +119,7 @@ export class RedoTail {
     this.#file!.writeNow()
   }
 
-  /** Within the transaction of a commit. */
+  /** Stores in the index which records are still needed. Call this within the transaction of a commit. */
   note(): void {
     if (this.#file === null && this.#last === 0) return
     const state = this.writes.state(this.#last)
@@ -127,7 +129,7 @@ export class RedoTail {
     this.#covered = []
   }
 
-  /** The next batch begins. */
+  /** Starts the next batch. */
   begin(): void {
     this.#reset(0, 0)
   }
@@ -139,14 +141,17 @@ export class RedoTail {
     this.#placedBytes = 0
   }
 
-  /** The file gets nothing more: what it has of the open batch is not what will be. */
+  /** Stops using the file, because its records no longer match the open batch. */
   giveUp(): void {
     this.close()
     this.#file = null
     this.begin()
   }
 
-  /** What the file at `path` has and the index has not. Undefined: there was none. From then on a file can be made there. */
+  /**
+   * Returns the changes that the file at `path` has and the index lacks, or undefined if there was no redo file. After
+   * this call, `open` can create a file at `path`.
+   */
   lost(path: string, nextOp: number): Lost | undefined {
     this.#path = path
     const session = this.#db.getMeta('redo_session') as Buffer | undefined
@@ -170,12 +175,15 @@ export class RedoTail {
     return { ops, writes: writes.all, last }
   }
 
-  /** The next commit has all up to record `last`. */
+  /** Notes that the next commit covers all records up to `last`. */
   recovered(last: number): void {
     this.#last = last
   }
 
-  /** Whether a file was made just now. Its records bear the number of a session, which the commit to come makes known. */
+  /**
+   * Returns whether this call created the file. Its records carry a session id, which the next commit stores in the
+   * index.
+   */
   open(): boolean {
     const path = this.#path
     if (this.#file !== null || path === null) return false
@@ -184,7 +192,7 @@ export class RedoTail {
     try {
       this.#file = RedoFile.open(path, session, this.#owner()) ?? null
     } catch (e) {
-      // Without it every fsync is a commit, as sound and slower.
+      // Without the file every fsync is a commit, which is just as safe but slower.
       process.emitWarning(`${path}: ${(e as Error).message}`)
     }
     if (this.#file === null) return false

@@ -1,4 +1,4 @@
-/** The thread of index-check.ts: one check, then it is ended. */
+/** The worker thread of index-check.ts. It runs one check, and is then terminated. */
 import { connect } from '../store/index/connect.js'
 import { giveWay } from '../util/give-way.js'
 import { serveThread } from '../util/thread.js'
@@ -16,10 +16,10 @@ serveThread<string, never>((path, post) => {
   }
   return {
     take() {
-      /* nothing more is asked */
+      /* no requests follow */
     },
     end() {
-      /* all is closed */
+      /* everything is closed already */
     },
   }
 })

@@ -1,7 +1,7 @@
 /**
- * Whether the index is sound, and its tables fit together: queries that read all of it, for `dfs fsck`. They take seconds on a
- * large drive, so a thread runs them on a connection of its own (index-check-worker.ts), in one consistent read of what was
- * committed. The main thread does so only where no thread can be had.
+ * Checks for `dfs fsck` that the index is intact and that its tables are consistent. The queries read the whole index
+ * and take seconds on a large drive, so a thread runs them on its own connection (index-check-worker.ts), on one
+ * snapshot of the committed state. The main thread runs them only if no thread can be started.
  */
 import { startThread } from '../util/threads.js'
 import type { FsckProblem } from '../api.js'
@@ -12,9 +12,9 @@ import { checkTree, type Finding } from '../tree/check.js'
 export interface IndexReport {
   /** Pages that are damaged, or cannot be read. */
   problems: FsckProblem[]
-  /** Of the tree; `isMendable`: checkTree on the index itself has a way. */
+  /** Problems in the tree. `isMendable`: checkTree can repair the problem when it runs on the index itself. */
   findings: (Omit<Finding, 'mend'> & { isMendable: boolean })[]
-  /** Segments that chunks are said to be in. */
+  /** The segments that the chunk table refers to. */
   segments: number[]
   rows: { inode: number; dentry: number; extent: number; chunk: number }
 }
@@ -26,7 +26,7 @@ export function checkIndex(sql: Db): IndexReport {
     segments: [],
     rows: { inode: 0, dentry: 0, extent: 0, chunk: 0 },
   }
-  /** A page that cannot be read is a finding, not the end. */
+  /** Reports an unreadable page as a problem, so that the other checks still run. */
   const reading = (what: string, check: () => void): void => {
     try {
       check()
@@ -57,12 +57,12 @@ export function checkIndex(sql: Db): IndexReport {
 
 const SCRIPT = new URL('./index-check-worker.js', import.meta.url)
 
-/** Of what was committed so far. */
+/** Checks the committed state of the index, in a thread if possible. */
 export async function checkIndexAside(db: Database): Promise<IndexReport> {
   return (await inThread(db.path)) ?? checkIndex(db.sql)
 }
 
-/** Undefined: no thread can be had, or it could not open the index. */
+/** Returns undefined if no thread can be started, or if the thread could not open the index. */
 async function inThread(path: string): Promise<IndexReport | undefined> {
   let worker: ReturnType<typeof startThread>
   try {

@@ -1,17 +1,18 @@
 /**
- * Gives the disk back what deleted rows took in the index. SQLite keeps their pages for later rows; here pages from the end of the file
- * move into free ones, a few at a time between turns of the loop, and a checkpoint cuts the file off.
+ * Returns the space of deleted index rows to the file system. SQLite keeps free pages for later rows. The compactor
+ * moves pages from the end of the file into free ones, a few per turn of the event loop, and a checkpoint then
+ * truncates the file.
  */
 import { slicer } from '../clock.js'
 import type { Journal } from '../log/journal.js'
 import type { Database } from '../store/index/database.js'
 import { indexThread } from '../store/index/index-thread.js'
 
-/** Pages that move without a pause: a millisecond or so. */
+/** Pages moved in one step, which takes about a millisecond. */
 const STEP_PAGES = 32
-/** Then they are committed: more at a time would outgrow the room that the write-ahead log has. */
+/** Steps per commit. More would outgrow the space reserved for the write-ahead log. */
 const COMMIT_STEPS = 4
-/** Fewer free pages than this (4 MiB), or than this share of all, are left for new rows. */
+/** If fewer pages are free than this (4 MiB), or than this share of all pages, they are left for new rows. */
 const MIN_FREE_PAGES = 1024
 const MIN_FREE_SHARE = 0.1
 
@@ -27,14 +28,17 @@ export class IndexCompactor {
     this.#p = host
   }
 
-  /** Whether so much is free that it is worth the work. False for an index that an older dfs made: SQLite cannot shrink it in steps. */
+  /**
+   * Whether enough pages are free to make compaction worthwhile. False for an index that an older dfs created, because
+   * SQLite cannot shrink it incrementally.
+   */
   get isWorthIt(): boolean {
     const { db } = this.#p
     const free = db.freePages()
     return free >= MIN_FREE_PAGES && free >= db.pages() * MIN_FREE_SHARE && db.canShrink
   }
 
-  /** Goes on until no page is free, or `isOver`. */
+  /** Runs until no page is free, or until `isOver` returns true. */
   async run(isOver: () => boolean): Promise<void> {
     const { db, journal } = this.#p
     const pause = slicer()

@@ -1,4 +1,4 @@
-/** What callers of node:fs may write in several ways. */
+/** Normalizes the arguments that node:fs accepts in several forms. */
 import type { Mode, PathLike, TimeLike } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { Path } from '../api.js'
@@ -14,7 +14,7 @@ export function optionsOf<T>(options: Options<T>): T & { encoding?: BufferEncodi
   }
 }
 
-/** EINVAL for what is none, such as a file handle of node's: those are of this machine. */
+/** Throws EINVAL for anything but a path, such as one of Node's file handles, which refer to local files. */
 export function pathOf(path: PathLike): Path {
   if (path instanceof URL) return fileURLToPath(path)
   if (typeof path !== 'string' && !Buffer.isBuffer(path))
@@ -26,7 +26,7 @@ export function modeOf(mode: Mode | null | undefined): number | undefined {
   return typeof mode === 'string' ? parseInt(mode, 8) : (mode ?? undefined)
 }
 
-/** Seconds since 1970, or a date, to milliseconds. */
+/** Converts seconds since 1970, or a date, to milliseconds. */
 export function msOf(time: TimeLike): number {
   const ms = time instanceof Date ? time.getTime() : Number(time) * 1000
   if (!Number.isFinite(ms)) throw fail('EINVAL', 'a time is a date, or seconds since 1970')

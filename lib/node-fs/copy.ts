@@ -1,4 +1,4 @@
-/** `cp` of node:fs/promises: files, and folders with all that is in them, within a drive. */
+/** `cp` of node:fs/promises: copies files and folder trees within a drive. */
 import type { CopyOptions, Stats } from 'node:fs'
 import type * as node from 'node:fs/promises'
 import { isAbsolute, resolve } from 'node:path/posix'
@@ -20,11 +20,11 @@ export async function copyTree(fs: Fs, from: Buffer, to: Buffer, options: CopyOp
   await copyOne(fs, from, to, options)
 }
 
-/** ERR_FS_CP_EINVAL if a folder would be copied into itself, which never ends. */
+/** Throws ERR_FS_CP_EINVAL if a folder would be copied into itself, which would never end. */
 async function refuseWithin(fs: Fs, from: Buffer, { ino }: Stats, to: Buffer): Promise<void> {
   for (let at = to; ; at = parentOf(at)) {
     const stats = await ifThere(fs.stat(at)).catch((error: unknown) => {
-      // Above the folder of a token, and so above `from`.
+      // This path is above the folder that a token is limited to, and therefore above `from`.
       if (isDfsError(error, 'EACCES')) return undefined
       throw error
     })
@@ -63,7 +63,7 @@ async function copyOne(fs: Fs, from: Buffer, to: Buffer, options: CopyOptions): 
   }
 }
 
-/** A relative one leads to the same as before, unless it is to be copied as it is. */
+/** Resolves a relative link so that the copy points to the same target, unless `verbatimSymlinks` is set. */
 async function copyLink(
   fs: Fs,
   from: Buffer,

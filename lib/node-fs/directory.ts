@@ -1,4 +1,4 @@
-/** What folders hold, all at once or one by one. */
+/** Lists the entries of folders, all at once or one by one. */
 import type { Dir, Dirent as NodeDirent } from 'node:fs'
 import type { Dirent, DriveApi } from '../api.js'
 import { encoded } from './arguments.js'
@@ -7,9 +7,9 @@ import { joined } from './paths.js'
 import { nodeDirent } from './stats.js'
 
 export interface Found extends Dirent {
-  /** In which folder. */
+  /** The folder that contains the entry. */
   at: Buffer
-  /** From the folder where the search began. */
+  /** The entry's path, relative to the folder where the listing began. */
   below: Buffer
 }
 
@@ -29,7 +29,7 @@ export function direntOf({ name, type, at }: Found, encoding: BufferEncoding | '
   return nodeDirent(encoded(name, encoding), at.toString(), type)
 }
 
-/** Without what blocks the program, and callbacks. */
+/** Node's Dir without the synchronous and callback methods. */
 export interface DriveDirectory extends Pick<Dir, 'path'>, AsyncIterable<NodeDirent> {
   read(): Promise<NodeDirent | null>
   close(): Promise<void>
@@ -54,7 +54,7 @@ export class Directory implements DriveDirectory {
     this.#first = first
   }
 
-  /** ENOENT, ENOTDIR. */
+  /** Throws ENOENT or ENOTDIR. */
   static async open(
     drive: DriveApi,
     path: Buffer,

@@ -1,6 +1,6 @@
 /**
- * A drive with the functions of node:fs/promises, for programs and libraries that take such an object. They need no `this`. Errors have
- * the codes of node's. Paths count from the root of the drive.
+ * Exposes a drive through the functions of node:fs/promises, for programs and libraries that accept such an object. The
+ * functions need no `this`. Errors have Node's codes. Paths are relative to the root of the drive.
  */
 import { constants, type CopyOptions, type Mode, type PathLike, type TimeLike } from 'node:fs'
 import type * as node from 'node:fs/promises'
@@ -17,15 +17,15 @@ import { bigFields, bigStats, nodeStats } from './stats.js'
 import { readStream, writeStream, type ReadStreamOptions, type WriteStreamOptions } from './streams.js'
 import { watchPath } from './watch.js'
 
-/** Of a mount of the drive: FUSE_SUPER_MAGIC (linux/magic.h). */
+/** The file system type of a mounted drive: FUSE_SUPER_MAGIC (linux/magic.h). */
 const FUSE_TYPE = 0x65735546
 const BLOCK_BYTES = 4096
-/** As a mount tells it. */
+/** The same number that a mount reports. */
 const MAX_INODES = 2 ** 32
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
 const MAX_TRIES = 100
 
-/** A path, or a file of this drive that is open. */
+/** A path, or an open file of this drive. */
 type Target = PathLike | DriveFileHandle
 
 export interface DriveFs extends Pick<
@@ -113,7 +113,7 @@ export function fsOf(drive: DriveApi): DriveFs {
       await withFile(path, flag ?? standard, mode, (file) => file.writeFile(data, rest))
     }
 
-  /** The first folder that it had to make. */
+  /** With `recursive`, returns the first folder that had to be created. */
   const mkdir = async (
     path: PathLike,
     options?: Mode | { recursive?: boolean; mode?: Mode } | null,
@@ -200,7 +200,7 @@ export function fsOf(drive: DriveApi): DriveFs {
     realpath: async (path: PathLike, options?: Options<object>) =>
       encoded(await realPath(drive, pathOf(path)), optionsOf(options).encoding ?? 'utf8'),
     access: async (path: PathLike, mode = constants.F_OK) => {
-      // A drive checks no owners: who has it may all, but run what nobody may.
+      // A drive does not check ownership. Everything is allowed, except executing a file without any execute bit.
       const stats = await drive.stat(pathOf(path))
       if (mode & constants.X_OK && stats.type === 'file' && !(stats.mode & 0o111))
         throw fail('EACCES', `${pathOf(path).toString()}: it is no program`)
@@ -245,7 +245,7 @@ export function fsOf(drive: DriveApi): DriveFs {
     truncate: async (path: PathLike, length = 0) => withFile(path, 'r+', undefined, (file) => file.truncate(length)),
     cp: async (from: string | URL, to: string | URL, options: CopyOptions = {}) =>
       copyTree(functions, rooted(pathOf(from)), rooted(pathOf(to)), options),
-    // As on Linux.
+    // Node does not implement it on Linux either.
     lchmod: async () => {
       throw nodeError('ERR_METHOD_NOT_IMPLEMENTED', 'The lchmod() method is not implemented')
     },
@@ -256,12 +256,12 @@ export function fsOf(drive: DriveApi): DriveFs {
       readStream(() => open(path, options?.flags), options),
     createWriteStream: (path: PathLike, options?: WriteStreamOptions) =>
       writeStream(() => open(path, options?.flags ?? 'w', options?.mode), options),
-    // What each gives depends on its options: node's types say so in overloads, which an object like this cannot have.
+    // Return types depend on the options. Node's types use overloads for that, which an object literal cannot have.
   } as unknown as DriveFs
   return functions
 }
 
-/** The names that node gives to the calls of the system, where they are others. */
+/** The syscall names in Node's errors, where they differ from the function names. */
 const SYSCALLS: Record<string, string> = {
   readdir: 'scandir',
   utimes: 'utime',
@@ -271,7 +271,7 @@ const SYSCALLS: Record<string, string> = {
 }
 const OF_TWO_PATHS = ['rename', 'link', 'symlink', 'copyFile']
 
-/** The same functions, whose errors say what node's do. */
+/** Wraps the functions so that their errors have the same fields as Node's. */
 function describing<T extends Record<string, (...args: never[]) => Promise<unknown>>>(calls: T): T {
   return Object.fromEntries(
     Object.entries(calls).map(([name, call]) => [

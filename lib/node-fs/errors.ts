@@ -1,13 +1,13 @@
-/** Errors as programs know them from node:fs. */
+/** Errors in the form that node:fs throws them. */
 import { constants } from 'node:os'
 import { isDfsError } from '../errors.js'
 
-/** With a code that only node has. */
+/** Creates an error with a Node-specific code. */
 export function nodeError(code: string, message: string): Error & { code: string } {
   return Object.assign(new Error(message), { code })
 }
 
-/** Throws as node's functions do once their signal is aborted. */
+/** Throws the same error as Node's functions if the signal is aborted. */
 export function checkAborted(signal: AbortSignal | undefined | null): void {
   if (signal?.aborted) throw abortError(signal)
 }
@@ -17,7 +17,9 @@ export function abortError({ reason }: AbortSignal): Error {
   return Object.assign(error, { name: 'AbortError', code: 'ABORT_ERR' })
 }
 
-/** Adds what node says of a failed call: errno, syscall, and the paths. Not if a call within it has done so. */
+/**
+ * Adds the fields that Node sets on a failed call (errno, syscall and the paths), unless a nested call has set them.
+ */
 export function described(error: unknown, syscall: string, path?: unknown, dest?: unknown): unknown {
   if (!isDfsError(error) || 'syscall' in error || !(error.code in constants.errno)) return error
   const errno = -constants.errno[error.code as keyof typeof constants.errno]

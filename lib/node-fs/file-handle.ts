@@ -11,7 +11,7 @@ import { followed } from './paths.js'
 import { bigStats, nodeStats } from './stats.js'
 import { PIECE_BYTES, readStream, writeStream, type ReadStreamOptions, type WriteStreamOptions } from './streams.js'
 
-/** Without what belongs to a file descriptor of this machine. */
+/** Node's FileHandle without the members that need a local file descriptor. */
 export type DriveFileHandle = Pick<
   NodeFileHandle,
   | 'appendFile'
@@ -43,7 +43,7 @@ interface Place {
 }
 type Writing = Options<{ signal?: AbortSignal; flush?: boolean }>
 
-/** What open(2) is to do. Whoever may write may read, too. */
+/** The decoded flags of open(2). Write access includes read access. */
 interface Wish {
   write?: boolean
   create?: boolean
@@ -57,7 +57,7 @@ const create = true
 const exclusive = true
 const truncate = true
 const append = true
-/** As node knows them, without 's' for synchronous and with the letters of 'ax' and 'wx' in this order. */
+/** Node's flag strings, normalized: without 's' (synchronous), and with 'x' after 'a' or 'w'. */
 const FLAGS: Record<string, Wish> = {
   r: {},
   'r+': { write },
@@ -94,7 +94,7 @@ export async function openFile(
   flags: string | number = 'r',
   mode = 0o666,
 ): Promise<OpenFile> {
-  // As node creates files under the usual umask.
+  // Apply the usual umask, to get the same mode as Node would.
   return new OpenFile(drive, path, await openAs(drive, path, wishOf(flags), mode & ~0o022))
 }
 
@@ -113,7 +113,7 @@ async function openAs(drive: DriveApi, path: Path, wish: Wish, mode: number): Pr
   return drive.open(path, wish.append ? 'a' : 'w', mode)
 }
 
-/** What is there stays as it is. */
+/** Does not truncate an existing file. */
 async function openOrCreate(drive: DriveApi, path: Path, mode: number): Promise<FileHandle> {
   for (;;) {
     const there = await ifThere(drive.open(path, 'r+'))
@@ -121,7 +121,7 @@ async function openOrCreate(drive: DriveApi, path: Path, mode: number): Promise<
     try {
       return await drive.open(path, 'wx', mode)
     } catch (error) {
-      // Somebody else has made it meanwhile.
+      // On EEXIST, another caller has just created the file: open it.
       if (!isDfsError(error, 'EEXIST')) throw error
     }
   }
@@ -139,7 +139,7 @@ export class OpenFile {
     this.#path = path
   }
 
-  /** Where reads and writes without a position go on. */
+  /** The current offset, for reads and writes without a position. */
   get place(): number {
     return this.#at
   }
@@ -217,7 +217,7 @@ export class OpenFile {
     }
   }
 
-  /** Until one is not filled. */
+  /** Transfers the buffers in turn, and stops after the first short transfer. */
   async #each(
     buffers: readonly NodeJS.ArrayBufferView[],
     position: number | null | undefined,
@@ -233,7 +233,7 @@ export class OpenFile {
     return bytes
   }
 
-  /** From where the last read ended. */
+  /** Reads from the current offset to the end. */
   async readFile(options?: Options<{ signal?: AbortSignal }>): Promise<Buffer | string> {
     const { encoding, signal } = optionsOf(options)
     const pieces: Buffer[] = []
@@ -281,7 +281,7 @@ export class OpenFile {
     return this.close()
   }
 
-  /** A drive changes these by path. ENOENT if another file has it by now. */
+  /** A drive changes mode, owner and times by path. Throws ENOENT if the path now names another file. */
   async chmod(mode: Mode): Promise<void> {
     await this.#drive.chmod(await this.#pathNow(), modeOf(mode)!)
   }
@@ -311,7 +311,7 @@ export class OpenFile {
   }
 }
 
-/** Undefined: where the last one ended. Node takes -1 for that, too. */
+/** Returns undefined for "the current offset", which Node also accepts as -1. */
 function placeOf(position: number | bigint | null | undefined): number | undefined {
   return position === null || position === undefined || position < 0 ? undefined : Number(position)
 }

@@ -3,7 +3,7 @@ import { basename } from 'node:path/posix'
 import type { DriveApi, Path } from '../api.js'
 import { fail, ifThere } from '../errors.js'
 
-/** As Linux. */
+/** The same limit as in Linux. */
 const MAX_SYMLINKS = 40
 const SLASH = 0x2f
 
@@ -18,13 +18,13 @@ export function withoutSlash(path: Path): Buffer {
   return bytes.subarray(0, end)
 }
 
-/** Paths count from the root, also without a slash. */
+/** Makes a path absolute. A path without a leading slash is relative to the root. */
 export function rooted(path: Path): Buffer {
   const bytes = Buffer.from(path)
   return bytes[0] === SLASH ? bytes : Buffer.concat([Buffer.from('/'), bytes])
 }
 
-/** Of a path that begins at the root. */
+/** `path` must be absolute. */
 export function parentOf(path: Buffer): Buffer {
   const bytes = withoutSlash(path)
   return bytes.subarray(0, Math.max(1, bytes.lastIndexOf(SLASH)))
@@ -34,7 +34,7 @@ export function nameOf(path: Path): Buffer {
   return Buffer.from(basename(Buffer.from(path).toString('latin1')), 'latin1')
 }
 
-/** What a path means whose last name is a symlink: calls of a drive that change owners and times do not follow it. */
+/** Follows symlinks in the last component of a path. The drive's chown and utimes do not follow them. */
 export async function followed(drive: DriveApi, path: Path): Promise<Path> {
   let at = withoutSlash(path)
   for (let links = 0; links < MAX_SYMLINKS; links++) {
@@ -45,7 +45,7 @@ export async function followed(drive: DriveApi, path: Path): Promise<Path> {
   throw fail('ELOOP', `${path.toString()}: too many symlinks`)
 }
 
-/** One byte a character. */
+/** Splits a path into latin1 strings, with one character per byte. */
 function namesIn(path: Path): string[] {
   return Buffer.from(path)
     .toString('latin1')
@@ -53,7 +53,7 @@ function namesIn(path: Path): string[] {
     .filter((name) => name !== '' && name !== '.')
 }
 
-/** From the root, without symlinks, '.' and '..'. ENOENT, ENOTDIR, ELOOP. */
+/** Returns the absolute path without symlinks, '.' and '..'. Throws ENOENT, ENOTDIR or ELOOP. */
 export async function realPath(drive: DriveApi, path: Path): Promise<Buffer> {
   const found: string[] = []
   const todo = namesIn(path)
@@ -76,7 +76,7 @@ export async function realPath(drive: DriveApi, path: Path): Promise<Buffer> {
   return Buffer.from(`/${found.join('/')}`, 'latin1')
 }
 
-/** Of a path and what lies above it; undefined if all is there. */
+/** Returns the topmost missing path among `path` and its ancestors, or undefined if `path` exists. */
 export async function firstMissing(drive: DriveApi, path: Path): Promise<string | undefined> {
   let missing: string | undefined
   for (let at = withoutSlash(path); at.length > 0; at = withoutSlash(at.subarray(0, at.lastIndexOf(SLASH) + 1))) {

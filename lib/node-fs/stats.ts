@@ -1,13 +1,13 @@
-/** What node:fs tells of a file, made from what a drive tells. */
+/** Converts a drive's file metadata to the objects of node:fs. */
 import type { BigIntStats, Dirent as NodeDirent, Stats as NodeStats } from 'node:fs'
 import type { FileType, Stats } from '../api.js'
 
-/** Of what a drive's files count as blocks; st_blocks is in units of 512. */
+/** The block size reported for a drive's files. st_blocks is in units of 512 bytes. */
 const BLOCK_BYTES = 4096
 const UNIT_BYTES = 512
 
 class Typed {
-  // Not enumerable: it is no field of node's.
+  // Private, so that it is not enumerable: Node's objects have no such field.
   readonly #type: FileType
   constructor(type: FileType) {
     this.#type = type
@@ -36,7 +36,7 @@ class Typed {
   }
 }
 
-/** A drive keeps no time of birth: as node does then, the last change stands for it. */
+/** A drive stores no birth time. Like Node in that case, report the ctime instead. */
 function times({ atimeMs, mtimeMs, ctimeMs }: Stats) {
   return { atimeMs, mtimeMs, ctimeMs, birthtimeMs: ctimeMs }
 }

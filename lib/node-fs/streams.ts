@@ -1,10 +1,10 @@
-/** Files as streams: what is read or written is never all in memory. */
+/** Read and write streams for files. They never hold the whole content in memory. */
 import { Readable, Writable } from 'node:stream'
 import type { FileHandle } from '../api.js'
 
 export const PIECE_BYTES = 1 << 20
 
-/** `end`: the last byte that is wanted. Without `autoClose` the file stays open. */
+/** `end` is inclusive. If `autoClose` is false, the file stays open. */
 export interface ReadStreamOptions {
   flags?: string
   encoding?: BufferEncoding
@@ -14,7 +14,7 @@ export interface ReadStreamOptions {
   autoClose?: boolean
   signal?: AbortSignal
 }
-/** `flush`: it survives a power cut before `finish`. */
+/** With `flush`, the data is durable before `finish` is emitted. */
 export interface WriteStreamOptions {
   flags?: string
   encoding?: BufferEncoding
@@ -26,7 +26,7 @@ export interface WriteStreamOptions {
   signal?: AbortSignal
 }
 
-/** An open file; `place`: where reads and writes go on. */
+/** An open file. `place` is its current offset. */
 interface Source {
   file: FileHandle
   place: number
@@ -35,7 +35,7 @@ interface Source {
 }
 type Open = () => Promise<Source>
 
-/** Begins where the file was read last, unless `start` says otherwise. */
+/** Starts at the file's current offset, unless `start` is given. */
 export function readStream(
   open: Open,
   { start, end = Infinity, highWaterMark = PIECE_BYTES, autoClose = true, ...options }: ReadStreamOptions = {},

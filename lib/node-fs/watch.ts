@@ -1,6 +1,6 @@
 /**
- * `watch` of node:fs/promises. A drive elsewhere does not tell programs of changes, so this looks for them, and pauses
- * for longer the longer a look takes. What comes and goes between two looks is not seen.
+ * `watch` of node:fs/promises. A remote drive does not notify programs of changes, so this polls, and pauses longer
+ * when a scan takes longer. A file that appears and disappears between two scans is not reported.
  */
 import type { DriveApi, Stats } from '../api.js'
 import { isDfsError } from '../errors.js'
@@ -21,10 +21,10 @@ export interface WatchEvent {
 }
 
 const MIN_PAUSE_MS = 250
-/** A look takes at most one part in so many of the time. */
+/** The pause after a scan is at least this many times as long as the scan. */
 const PAUSE_SHARE = 10
 
-/** What is there, by name (one byte a character), and what tells a change of it. */
+/** The result of a scan: the entries by name (latin1), with the fields that reveal a change. */
 type Look = Map<string, { ino: number; state: string; ctimeMs: number }>
 
 export async function* watchPath(
@@ -44,13 +44,13 @@ export async function* watchPath(
   } catch (error) {
     throw described(error, 'watch', path)
   }
-  // The program may have gone on while this looked for the first time.
+  // The program may have changed files during the first scan.
   for (const [name, { ctimeMs }] of before) if (ctimeMs >= begunMs) yield event('rename', name)
   for (let lookMs = 0; ;) {
     await pause(Math.max(MIN_PAUSE_MS, PAUSE_SHARE * lookMs), persistent, signal)
     const startMs = performance.now()
     const now = await look(drive, path, recursive).catch((error: unknown) => {
-      // It is gone, and may come again.
+      // The watched path was removed, and may be created again.
       if (isDfsError(error, 'ENOENT')) return new Map() as Look
       throw error
     })
@@ -69,7 +69,7 @@ async function look(drive: DriveApi, path: Buffer, isRecursive: boolean): Promis
   const found: Look = new Map()
   const note = (name: Buffer, stats: Stats): void => {
     const { ino, type, mode, size, mtimeMs, ctimeMs } = stats
-    // What happens in a folder is no change of the folder.
+    // A change inside a folder does not count as a change of the folder.
     const state = type === 'directory' ? String(mode) : [mode, size, mtimeMs, ctimeMs].join(' ')
     found.set(name.toString('latin1'), { ino, ctimeMs, state })
   }
@@ -79,7 +79,7 @@ async function look(drive: DriveApi, path: Buffer, isRecursive: boolean): Promis
   return found
 }
 
-/** Rejects as node does when it is aborted. */
+/** Rejects with Node's AbortError if the signal is aborted. */
 function pause(ms: number, isPersistent: boolean, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = (): void => {

@@ -1,9 +1,9 @@
 /**
- * The chunks of a file, and who has each as far as this device knows. A device that reported a group as whole has all chunks of it that
- * the logs named up to its report (report.ts). Chunks that were named since count as planned there until it reports again; its report
- * stays good when it is not connected.
+ * Lists the chunks of a file, and which devices hold each, as far as this device knows. A device that reported a group
+ * as whole has all chunks of that group that the logs named up to its report (report.ts). Chunks named later count as
+ * planned for that device until it reports again. A report stays valid while the device is offline.
  *
- * Not counted: devices that were set aside, are lost, or could not show what they reported.
+ * Devices that were set aside, are lost, or failed to prove what they reported are not counted.
  */
 import type { ChunkHolder, FileChunk, FileChunks, FileChunksOptions, OnProgress } from '../api.js'
 import { slicer } from '../clock.js'
@@ -23,7 +23,7 @@ import { groupOf } from './placement.js'
 import { isStoring, isWhole, NO_PLAN, type Report } from './report.js'
 import type { Reports } from './reports.js'
 
-/** Log entries that are read in one go of the loop. */
+/** Bytes of log entries that are read at a time. */
 const SLICE_BYTES = 1 << 20
 
 export interface FileChunksHost {
@@ -47,7 +47,7 @@ interface Other {
   uncovered: Set<string> | 'all'
 }
 
-/** As DriveApi.chunksOf. */
+/** See DriveApi.chunksOf. */
 export async function chunksOfFile(
   p: FileChunksHost,
   file: Inode,
@@ -64,7 +64,10 @@ export async function chunksOfFile(
   }
 }
 
-/** The one that was kept, or of the content that is here. Nothing is fetched for it unasked: that could take hours. */
+/**
+ * Returns the stored hash, or computes it from local content. Fetches content only if `mayFetch`, because that could
+ * take hours.
+ */
 async function hashOf(
   { contentHashes, replica: { tree } }: FileChunksHost,
   file: Inode,
@@ -93,7 +96,7 @@ async function listChunks(
   const ids = new Map<number, Buffer>()
   for (const { chunk } of extents) {
     const known = chunks.identity(chunk)
-    // Else the file has changed just now, and this chunk is gone.
+    // The chunk is unknown if the file has just changed and the chunk was deleted.
     if (known) ids.set(chunk, known.id)
     await pause()
   }
@@ -134,7 +137,7 @@ function holdersOf(
   return { holders, planned }
 }
 
-/** `ids`: of the chunks in question, as latin1. */
+/** `ids` are the ids of the chunks in question, as latin1. */
 async function othersOf(p: FileChunksHost, ids: ReadonlySet<string>): Promise<Other[]> {
   const {
     device,
@@ -171,7 +174,7 @@ async function othersOf(p: FileChunksHost, ids: ReadonlySet<string>): Promise<Ot
   return others
 }
 
-/** Goes through the log entries that some device had not seen when it reported. */
+/** Scans the log entries that some device had not seen when it reported. */
 async function findUncovered(
   { replica: { log } }: FileChunksHost,
   others: readonly Other[],
@@ -184,7 +187,7 @@ async function findUncovered(
     const { first } = log.head(inc)
     const behind: { seen: number; uncovered: Set<string> }[] = []
     for (const other of others) {
-      // What a device names itself, it has.
+      // A device has the chunks that its own entries name.
       if (!other.report || other.uncovered === 'all' || other.key === author) continue
       const seen = other.report.logs.get(incarnation) ?? 0
       if (seen >= last) continue

@@ -1,6 +1,7 @@
 /**
- * Before a device leaves: waits until others have what only it has. They fetch it by themselves; here it is found out what has
- * arrived, by asking those who keep it for good (Receipts), and whether anything still moves.
+ * Before a device leaves, waits until other devices have the data that only this device has. They fetch it on their
+ * own. This module finds out what has arrived, by asking the devices that store it permanently (Receipts), and whether
+ * the transfer is still making progress.
  */
 import type { HandOverOptions, OnlyHere, OnProgress, PeerStatus } from '../api.js'
 import type { Timers } from '../clock.js'
@@ -12,20 +13,23 @@ import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import type { Port } from '../util/port.js'
 
-/** Nothing has moved for so long: the others stand still, or have no room. */
+/** After this long without progress, the other devices are considered stalled or full. */
 export const STALL_MS = 5000
-/** As much for a daemon that is ended by a signal: the machine may be shutting down. */
+/** Shorter limits for a daemon that is stopped by a signal, because the machine may be shutting down. */
 const END_MS = 2000
 const END_STALL_MS = 500
 const TOLD_MS = 10_000
-/** It is looked at least so often what has come, and told. */
+/** The longest interval between progress checks and reports. */
 const LOOK_MS = 100
-/** Chunks that are asked about at a time; an answer that does not come in time is not waited for. */
+/** How many chunks are queried at a time, and how long to wait for the answers. */
 const PART = 2048
 const ANSWER_MS = 2000
-/** All were asked about: they are again, this much later. Whoever gets one says so by itself, but for many at once. */
+/**
+ * Interval between passes over all chunks. A device reports a chunk that it receives without being asked, except when
+ * it receives many at once.
+ */
 const PASS_MS = 500
-/** A peer that takes less in one look is not taking anything: links are never quite still. */
+/** Less traffic than this does not count as progress, because links are never completely idle. */
 const MOVED_BYTES = 4096
 
 /** What other devices have acknowledged (swarm/receipts.ts). Peers are device ids in hex. */
@@ -50,14 +54,14 @@ export interface HandOverHost {
 
 export class HandOver {
   readonly #p: HandOverHost
-  /** Somebody was told then that something is only here. */
+  /** When the user was last told that some data exists only on this device. */
   #toldMs = -Infinity
 
   constructor(parts: HandOverHost) {
     this.#p = parts
   }
 
-  /** As DriveApi.handOver. */
+  /** See DriveApi.handOver. */
   async run(options: HandOverOptions = {}, onProgress?: OnProgress): Promise<OnlyHere> {
     const { timers, soles, receipts } = this.#p
     if (!soles.hasOthers) return { files: 0, bytes: 0, paths: [], changes: 0, connected: 0 }
@@ -67,14 +71,17 @@ export class HandOver {
     return left
   }
 
-  /** The daemon ends, and nobody looks on: what is being sent just now still goes over. Somebody who was told just now what is only here has chosen to go. */
+  /**
+   * Lets transfers in progress finish when the daemon stops unattended. Does nothing if the user was just told what
+   * exists only on this device, and chose to leave anyway.
+   */
   async end(): Promise<void> {
     const { timers, soles } = this.#p
     if (soles.hasOthers && timers.nowMs() - this.#toldMs > TOLD_MS)
       await this.#give({ limitMs: END_MS, stallMs: END_STALL_MS })
   }
 
-  /** What is left. */
+  /** Waits for the transfer, and returns the chunks that are still only on this device. */
   async #give(
     { limitMs = Infinity, stallMs = STALL_MS, signal }: HandOverOptions,
     onProgress?: OnProgress,
@@ -98,7 +105,7 @@ export class HandOver {
         const idleMs = nowMs - movement.lastMs
         if (signal?.aborted || nowMs - startMs >= limitMs || idleMs >= stallMs) break
         onProgress?.({ phase: 'sending to other devices', done: total - sole.bytes, total, unit: 'bytes' })
-        // Nobody asks for what has lost its last name meanwhile.
+        // No device fetches the chunks of files that were deleted meanwhile, so stop waiting for those.
         if (!isNamed && idleMs > PASS_MS) {
           await soles.files(sole)
           isNamed = true
@@ -113,7 +120,7 @@ export class HandOver {
     }
   }
 
-  /** Until something has come, or `ms` later. */
+  /** Resolves when answers arrive, or after `ms`. */
   #news(asking: Asking, ms: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const go = () => {
@@ -129,17 +136,17 @@ export class HandOver {
   }
 }
 
-/** Asks who has the chunks, some at a time, and takes out what somebody has. */
+/** Asks other devices about the chunks in batches, and removes those that another device has from `sole`. */
 class Asking {
   readonly #p: HandOverHost
   readonly #sole: Sole
   readonly #end: () => void
-  /** By id (as latin1): peers that have not answered. */
+  /** For each chunk id (latin1), the number of peers that have not answered. */
   readonly #open = new Map<string, number>()
   #askedMs = 0
   #cursor = 0
   #passMs = 0
-  /** Somebody in this pass, or in the one before, could take something. */
+  /** Whether the current pass has found a chunk that some peer would store. */
   #found = false
   mayBeTaken = true
   onNews: () => void = () => {}
@@ -169,7 +176,7 @@ class Asking {
     while (this.#open.size < PART) {
       const num = nums.next(this.#cursor)
       if (num < 0) {
-        // Who has just come says in a moment what it keeps.
+        // A peer that has just connected will say shortly which chunks it stores.
         this.mayBeTaken = this.#found || peers.some((peer) => !receipts.hasSaid(peer))
         this.#found = false
         this.#cursor = -1
@@ -203,12 +210,12 @@ class Asking {
   }
 }
 
-/** When something has last gone over. */
+/** Tracks when the transfer last made progress. */
 class Movement {
   readonly #p: HandOverHost
   #left = Infinity
   #changes = Infinity
-  /** Bytes that had been sent to each device when it last took some. */
+  /** The bytes that had been sent to each device at its last progress. */
   readonly #sent = new Map<string, number>()
   lastMs = 0
 
@@ -225,7 +232,7 @@ class Movement {
     let hasMoved = left < this.#left || changes < this.#changes
     this.#left = left
     this.#changes = changes
-    // One chunk may take long: its bytes count.
+    // A single chunk may take long, so bytes sent count as progress too.
     for (const { device, bytesOut, chunksWaiting, queuedBytes } of network?.peers() ?? []) {
       const sent = this.#sent.get(device)
       if (sent !== undefined && bytesOut < sent + MOVED_BYTES) continue

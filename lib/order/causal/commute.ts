@@ -1,6 +1,6 @@
 /**
- * Entries that change places with others that they have nothing to do with: the tree stays as it is, but for the times
- * of directories, which the last change of a name sets. footprints.ts says why.
+ * Reorders independent entries without reapplying them. The tree stays the same, except for the times of directories,
+ * which are set by the last change of a name. footprints.ts explains why.
  */
 import type { Op } from '../../log/ops.js'
 import type { Rows } from '../../tree/rows.js'
@@ -16,8 +16,8 @@ export interface CommuteParts {
 }
 
 /**
- * Puts entries from the order `was` into the order `now`, which `after` follow in both. Gives the records that are
- * different now; undefined, and nothing has changed: some have to do with each other.
+ * Moves entries from the order `was` to the order `now`. The entries `after` follow in both orders. Returns the undo
+ * records that changed. If some entries depend on each other, returns undefined and changes nothing.
  */
 export function commute(
   was: readonly PlacedEntry[],
@@ -37,7 +37,7 @@ function areApart(
   { rows, names, opsOf }: CommuteParts,
 ): boolean {
   const at = new Map(was.map((e, i) => [e, i]))
-  // Of each thing, the last place from before among the entries that have touched it so far in the new order.
+  // For each inode or name: the highest old position among the entries that have touched it so far in the new order.
   const [whole, within, named] = [new Map<number, number>(), new Map<number, number>(), new Map<number, number>()]
   let apart = true
   for (const e of now) {
@@ -87,8 +87,8 @@ interface Step {
 }
 
 /**
- * Each record of a change of names has the directory's times from before. Undefined, and nothing has changed: more hangs
- * on them.
+ * Corrects the directory times for the new order. The undo record of a name change holds the directory's previous
+ * times. If anything else depends on these times, returns undefined and changes nothing.
  */
 function restamp(
   was: readonly PlacedEntry[],
@@ -111,7 +111,7 @@ function restamp(
     for (let n = 0; n < theirs.length; n++) {
       for (const image of theirs[n]) {
         if ((image.t !== 'names' && image.t !== 'inode') || !steps.has(image.ino) || next.has(image.ino)) continue
-        // Such a change need not set the times: it may have left them as it found them.
+        // Such a change may have left the times as it found them, instead of setting them.
         if (image.t === 'inode' || !isPlain(opsOf(e)[n], theirs[n], names)) return undefined
         next.set(image.ino, { of: e, image })
         changed.set(e, theirs)
@@ -141,16 +141,17 @@ function restamp(
 
 export interface StampParts {
   rows: Rows
-  /** Entries that come later and may have changed names of a directory, in order. */
+  /** The later entries that may have changed names in the directory, in order. */
   nextIn(dir: number): Iterable<PlacedEntry>
   recordsOf(e: PlacedEntry): UndoRecord[]
-  /** The records of `e` are others now. */
+  /** Replaces the undo records of `e`. */
   mend(e: PlacedEntry, records: UndoRecord[]): void
 }
 
 /**
- * An entry was applied where the tree is, and has set the times of directories in which later entries have changed
- * names too. They get back the times that these set, and of the records each has what it would have found.
+ * Corrects directory times after an entry was applied out of order, on top of later entries that changed names in the
+ * same directories. Each directory gets back the times that the later entries set, and each undo record gets the times
+ * that it would have found in the correct order.
  */
 export function stampInOrder(records: readonly UndoRecord[], { rows, nextIn, recordsOf, mend }: StampParts): void {
   const done = new Set<number>()
@@ -168,7 +169,7 @@ export function stampInOrder(records: readonly UndoRecord[], { rows, nextIn, rec
   }
 }
 
-/** Where the first of `entries` that changed names of `dir` has kept the times from before. */
+/** Finds the saved previous times of `dir` in the first of `entries` that changed a name in it. */
 function firstStamp(
   dir: number,
   entries: Iterable<PlacedEntry>,

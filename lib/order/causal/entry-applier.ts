@@ -1,6 +1,6 @@
 /**
- * Applies entries at their place in the order. Entries that come after that place are undone and applied again, unless the
- * new one has nothing to do with them (footprints.ts).
+ * Applies entries at their place in the order. Entries after that place are undone and reapplied, unless the new entry
+ * is independent of them (footprints.ts).
  */
 import type { Op } from '../../log/ops.js'
 import { INO_HIGH } from '../../log/ops.js'
@@ -30,13 +30,13 @@ type News = ReadonlyMap<PlacedEntry, { ops: Op[]; context: Vector }>
 
 export class EntryApplier {
   readonly footprints: Footprints
-  /** Whether entries that have nothing to do with those after them are applied without taking these back. Tests compare. */
+  /** Whether an entry that is independent of later ones is applied without undoing them. Tests compare both modes. */
   appliesInPlace = true
-  /** Ops that were taken back and applied anew so far. */
+  /** The number of ops that were undone and reapplied so far. */
   redone = 0
-  /** Of the entry that is being applied. */
+  /** The entry that is being applied, with its undo records so far. */
   #under: { first: number; inc: number; records: UndoRecord[] } | null = null
-  /** Rises when the tail has changed other than at its end. */
+  /** Incremented when the tail changes anywhere but at its end. */
   revision = 0
   readonly #host: EngineHost
   readonly #timeline: Timeline
@@ -92,14 +92,14 @@ export class EntryApplier {
     return this.#under?.inc === inc ? this.#under.records[counter - this.#under.first] : undefined
   }
 
-  /** Remembers what an entry does, and where; its ops are those that were applied. */
+  /** Stores an applied entry's ops and undo records, and notes its footprint. */
   settleIn(e: PlacedEntry, ops: Op[], context: Vector, records: UndoRecord[]): void {
     this.#kept.put(e, { ops, records, context })
     const { tail } = this.#timeline
     this.footprints.note(e, ops, records, tail[tail.length - 1]!)
   }
 
-  /** From the last one on. */
+  /** Undoes entries in reverse order. */
   #takeBack(entries: readonly PlacedEntry[]): void {
     const { rows } = this.#host.tree
     for (let i = entries.length - 1; i >= 0; i--) {
@@ -108,7 +108,7 @@ export class EntryApplier {
     }
   }
 
-  /** Entries of `news` were applied: where blocks have come among them, others may stand elsewhere. */
+  /** Called after `news` were applied. If they contain blocks, other entries may have to be reordered. */
   #rearrange(news: News): void {
     const places = this.#places
     if (!places) return
@@ -148,11 +148,11 @@ export class EntryApplier {
         this.settleIn(e, ops, context, this.#apply(e, ops, context))
       }
     }
-    // It goes by the order in which they were noted.
+    // Footprints depend on the order in which entries were noted, so they are invalid now.
     this.footprints.reset(tail[tail.length - 1]!)
   }
 
-  /** Takes back what comes after the first of `news`, applies these, and the others anew. */
+  /** Undoes the entries after the first of `news`, then applies the new and the undone entries in order. */
   #applyAnew(news: PlacedEntry[], of: News): void {
     const fresh = new Set(news)
     const from = this.#timeline.after(news[0]!) - 1
@@ -169,9 +169,8 @@ export class EntryApplier {
   }
 
   /**
-   * Applies an entry where the tree is now, with later ones in it; undefined, and
-   * nothing has changed: it has to do with one of them. Why it is the same:
-   * footprints.ts.
+   * Applies an entry to the current tree, which already contains later entries. If it depends on one of them, returns
+   * undefined and changes nothing. footprints.ts explains why the result is the same as in order.
    */
   #applyInPlace(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[] | undefined {
     if (!this.appliesInPlace || !this.footprints.reaches(e)) return undefined
@@ -196,7 +195,7 @@ export class EntryApplier {
   }
 
   #apply(e: PlacedEntry, ops: Op[], context: Vector): UndoRecord[]
-  /** With `accept`: undefined, and nothing has changed, once it does not take what an op did. */
+  /** If `accept` rejects the effects of an op, undoes the whole entry and returns undefined. */
   #apply(
     e: PlacedEntry,
     ops: Op[],
@@ -241,7 +240,7 @@ export class EntryApplier {
   }
 }
 
-/** Runs `apply`, and gives its changes of rows to the recorder. */
+/** Runs `apply`, and passes its row changes to the recorder. */
 export function recording(rows: Rows, recorder: UndoRecorder, apply: () => Outcome): Outcome {
   rows.recorder = recorder
   try {

@@ -1,14 +1,13 @@
 /**
- * What is known of entries that may yet change their places: their ops, what they had seen, and how to take them back.
- * The tables have all of it; of those that were applied last, which are mostly what is taken back, it is in memory,
- * too.
+ * Keeps the ops, contexts and undo records of entries that may still be reordered. The tables have all of them. The
+ * most recently applied entries, which are the most likely to be undone, are also cached in memory.
  */
 import type { Op } from '../../log/ops.js'
 import { decodeVector, encodeVector, type Vector } from '../../log/version-vector.js'
 import { decodeUndo, encodeUndo, type UndoRecord } from '../../tree/undo-record.js'
 import type { PlacedEntry, UnstableEntries } from './unstable-entries.js'
 
-/** Of so many ops everything is kept in memory, about a kilobyte each. */
+/** The number of ops cached in memory, at about a kilobyte each. */
 const MAX_HELD_OPS = 16_384
 
 export interface Held {
@@ -22,7 +21,7 @@ export class PlacedRecords {
   readonly #ops: (inc: number, seq: number) => Op[]
   readonly #held = new Map<PlacedEntry, Held>()
   #heldOps = 0
-  /** Records that differ from what the tables have, until `flush`. */
+  /** Changed undo records that `flush` has not yet written to the tables. */
   readonly #mended = new Map<PlacedEntry, UndoRecord[]>()
 
   constructor(placed: UnstableEntries, ops: (inc: number, seq: number) => Op[]) {
@@ -42,7 +41,7 @@ export class PlacedRecords {
     return this.#held.get(e)?.ops ?? this.#ops(e.inc, e.seq)
   }
 
-  /** It was applied, for the first time or anew; into the tables. */
+  /** Stores an entry that was applied or reapplied. */
   put(e: PlacedEntry, held: Held): void {
     this.#placed.put(e, encodeVector(held.context), encodeUndo(held.records))
     this.#mended.delete(e)
@@ -55,7 +54,7 @@ export class PlacedRecords {
     }
   }
 
-  /** Its records are others than they were. */
+  /** Replaces the entry's undo records. */
   mend(e: PlacedEntry, records: UndoRecord[]): void {
     this.#mended.set(e, records)
   }

@@ -2,25 +2,25 @@ import type { Op } from '../../log/ops.js'
 import type { Vector } from '../../log/version-vector.js'
 
 /**
- * Who gives entries places that do not follow from the entries alone: by the height at which they stand, then by their
- * keys; those without one come last. Each entry's height is at least that of all that it had seen.
+ * Assigns entries positions that do not follow from the entries alone. Entries are sorted by height, then by key, and
+ * entries without a height come last. An entry's height is at least that of every entry that it had seen.
  */
 export interface Places {
-  /** An entry was applied; within its transaction. */
+  /** Called after an entry was applied, within its transaction. */
   took(inc: number, seq: number, ops: readonly Op[], context: Vector): void
-  /** Decides anew. undefined: all heights are as they were. */
+  /** Recomputes the heights. Returns the height above which entries may have moved, or undefined if none has. */
   advance(): number | undefined
-  /** Of an entry that may yet change its place. */
+  /** Only for entries that may still be reordered. */
   heightOf(inc: number, seq: number): number | undefined
-  /** Up to which no height will change, where devices have stated that they have seen these. */
+  /** The height up to which nothing will be reordered, given the entries that each device has acknowledged. */
   finalHeight(members: readonly Vector[]): number
-  /** Entries up to this height are final. */
+  /** Marks the entries up to this height as final. */
   settle(height: number): void
   /** Reads the tables again. */
   reload(): void
 }
 
-/** What it asks of the engine, of entries that may yet change their places. */
+/** The queries that `Places` asks the engine about entries that may still be reordered. */
 export interface PlacedLogs {
   contextOf(inc: number, seq: number): Vector
   firstOp(inc: number, seq: number): number

@@ -1,4 +1,4 @@
-/** How much of the order can be final: what no entry asks for that may yet come, or be applied anew. */
+/** Decides how much of the order can become final: the entries that no future or reapplied entry will need. */
 import type { Vector } from '../../log/version-vector.js'
 import type { Timeline } from './timeline.js'
 import type { PlacedEntry } from './unstable-entries.js'
@@ -10,9 +10,9 @@ export interface StabilityParts {
 }
 
 /**
- * How many entries of the tail all `members` have stated to have: the incarnations of each device that may write. If
- * they can go without the rest, those with the first `maxOps` ops or so. `limit`: the greatest height of one that may
- * be among them.
+ * Returns how many entries of the tail all `members` have acknowledged. Each member lists the incarnations of one
+ * device that may write. The result is limited to about `maxOps` ops if those entries can become final without the
+ * rest. `limit` is the greatest height that an included entry may have.
  */
 export function stable(p: StabilityParts, members: readonly number[][], maxOps: number, limit?: number): number {
   const { tail } = p.timeline
@@ -27,15 +27,14 @@ export function stable(p: StabilityParts, members: readonly number[][], maxOps: 
 }
 
 /**
- * How many of the first `n` entries all that come after them have seen. The
- * others are needed yet: an entry that is concurrent with them may be applied
- * anew, and then asks what they have changed. One without ops asks nothing.
+ * Returns how many of the first `n` entries were seen by all entries after them. The others are still needed: a
+ * concurrent entry may be reapplied, and then asks what they changed. An entry without ops never asks.
  */
 function seenByRest({ timeline, contextOf }: StabilityParts, n: number): number {
   while (n > 0) {
     let lowest = n
     for (const inc of timeline.incarnations()) {
-      // Those that follow in its log have seen at least as much.
+      // Later entries of the same log have seen at least as much.
       const e = timeline.firstFrom(inc, n)
       if (!e) continue
       const context = contextOf(e)

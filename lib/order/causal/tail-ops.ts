@@ -15,7 +15,7 @@ export class TailOps implements UnsettledOps {
   /** Both are filled on demand, so that a device without concurrent entries reads none. */
   readonly #replacements: ByInode<Replacement> = new Map()
   readonly #choices: ByInode<Choice> = new Map()
-  /** Of each log, the entries that were read for them. */
+  /** For each log, the range of entries that was read into the two maps. */
   readonly #read = new Map<number, { from: number; to: number }>()
   /** The entry that is being applied, whose context the tables may not have yet. */
   #current: { entry: PlacedEntry; view: View; context: ReadonlyMap<number, number>; isRead: boolean } | undefined

@@ -1,8 +1,9 @@
 /**
- * A block: its miner's signed word on which log entries come next in the order.
+ * A block is its miner's signed statement of which log entries come next in the order.
  *
- * It names for each log the last entry that it places. Since each entry has the hash of the one before it, that covers
- * all before. The header stands for the rest by hashes, so that a proof needs headers alone (docs/format.md, "Block").
+ * For each log it names the last entry that it places. Each entry contains the hash of its predecessor, so this covers
+ * all earlier entries. The header commits to the rest of the block by hashes, so a proof needs only headers
+ * (docs/format.md, "Block").
  */
 import blake from '@napi-rs/blake-hash'
 import sodium from 'sodium-native'
@@ -13,9 +14,9 @@ const VERSION = 1
 const DOMAIN = Buffer.from('dfs block 1\0')
 const SIGNATURE_BYTES = 64
 const MAX_HEADS = 1 << 16
-/** The first bits of a hash, as a number, are what its work is measured by. */
+/** The work of a hash is measured by this many leading bits, read as a number. */
 const MEASURED_BITS = 48
-/** More could not be measured. */
+/** More work could not be measured. */
 export const MAX_WORK = 2 ** 40
 export const NO_STAMPS = Buffer.alloc(32)
 
@@ -28,7 +29,7 @@ export interface Head {
 
 export interface BlockHeader {
   drive: Buffer
-  /** Hash of the block before; of the first one: what the drive begins with. */
+  /** Hash of the previous block, or the drive's genesis hash in the first block. */
   previous: Buffer
   /** 1, 2, 3, ... */
   height: number
@@ -36,20 +37,20 @@ export interface BlockHeader {
   timeMs: number
   /** The device that made it. */
   miner: Buffer
-  /** How many hashes it takes to find one, on average. */
+  /** The average number of hashes needed to find such a block. */
   work: number
-  /** Ops that it places, but for blocks and names of devices. */
+  /** The number of ops that it places, not counting blocks and device names. */
   changes: number
   /** BLAKE3 of the encoded heads. */
   headsHash: Buffer
-  /** Root over the stamps of the files that it places (stamps.ts). */
+  /** Merkle root of the stamps of the files that it places (stamps.ts). */
   stamps: Buffer
 }
 
 export interface Block extends BlockHeader {
   heads: Head[]
   hash: Buffer
-  /** The header as it was signed, with its nonce and signature: what a proof holds of it. */
+  /** The signed header, with its nonce and signature. A proof contains only this part of the block. */
   signed: Buffer
 }
 
@@ -83,7 +84,7 @@ export function encodeBlockHeader(h: BlockHeader): Buffer {
   return w.take()
 }
 
-/** What is hashed with each nonce. */
+/** The digest of the header, which is hashed with each nonce. */
 export function sealOf(header: Buffer): Buffer {
   return blake.blake3(Buffer.concat([DOMAIN, header]))
 }
@@ -100,12 +101,12 @@ function writeNonce(bytes: Buffer, nonce: number, at: number): void {
   bytes.writeUInt16LE(0, at + 6)
 }
 
-/** Whether a hash shows so much work. */
+/** Whether a hash proves this amount of work. */
 export function shows(hash: Buffer, work: number): boolean {
   return hash.readUIntBE(0, MEASURED_BITS / 8) < 2 ** MEASURED_BITS / work
 }
 
-/** The first nonce from `from` on, of `count`, that will do. */
+/** Tries `count` nonces starting at `from`, and returns the first that proves the work. */
 export function findNonce(seal: Buffer, work: number, from: number, count: number): number | undefined {
   const bytes = Buffer.allocUnsafe(seal.length + 8)
   seal.copy(bytes)
@@ -117,7 +118,7 @@ export function findNonce(seal: Buffer, work: number, from: number, count: numbe
   return undefined
 }
 
-/** Signs a header whose nonce was found. Gives the block as an op holds it. */
+/** Signs a header whose nonce was found. Returns the encoded block for an op. */
 export function signBlock(header: Buffer, nonce: number, heads: readonly Head[], secretKey: Buffer): Buffer {
   const signature = Buffer.allocUnsafe(SIGNATURE_BYTES)
   sodium.crypto_sign_detached(signature, Buffer.concat([DOMAIN, hashWith(sealOf(header), nonce)]), secretKey)
@@ -129,7 +130,7 @@ export function signBlock(header: Buffer, nonce: number, heads: readonly Head[],
   return w.take()
 }
 
-/** EIO for what no encoder writes, or whose work, heads or signature are wrong. */
+/** Throws EIO if the block is malformed, or if its work, heads or signature are wrong. */
 export function openBlock(bytes: Buffer): Block {
   const r = new Reader(bytes)
   const { header, hash, signedBytes } = openSigned(r, bytes)
@@ -145,7 +146,7 @@ export function openBlock(bytes: Buffer): Block {
   return { ...header, heads, hash, signed: Buffer.from(signedBytes) }
 }
 
-/** Of a proof: the header alone. */
+/** Decodes and verifies a header without its block, as found in a proof. */
 export function openHeader(signed: Buffer): BlockHeader & { hash: Buffer } {
   const r = new Reader(signed)
   const { header, hash } = openSigned(r, signed)
@@ -168,7 +169,7 @@ function openSigned(r: Reader, bytes: Buffer): { header: BlockHeader; hash: Buff
   return { header, hash, signedBytes }
 }
 
-/** EIO for what is none. */
+/** Throws EIO for a malformed header. */
 export function decodeBlockHeader(bytes: Buffer): BlockHeader {
   const r = new Reader(bytes)
   const version = r.byte()

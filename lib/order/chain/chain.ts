@@ -1,19 +1,18 @@
 /**
- * The chain of blocks, as this device knows it: which blocks are valid, which branch counts, and at what height each
- * entry stands.
+ * This device's view of the chain: which blocks are valid, which branch is the main one, and the height of each entry.
  *
- * Blocks are ops in the logs of their miners. So they spread, are kept and are missing as entries are, and each says
- * with its entry's context what its miner had seen. Whether a block is valid follows from the logs alone; all devices
- * agree on it.
+ * Blocks are ops in the logs of their miners, so they are replicated and stored like any entry, and may be missing like
+ * one. The context of a block's entry says what its miner had seen. Validity follows from the logs alone, so all
+ * devices agree on it.
  *
  * A block is valid if
- * - it follows a valid one that its entry had seen, later than that, with at least the work that follows from it;
- * - it does not leave the best branch that its entry had seen more than MAX_FORK blocks ago;
- * - it places entries that its entry had seen, of each log without a gap, after all that these had seen;
- * - their devices can pay (`#pay`).
+ * - its parent is a valid block that its entry had seen, its time is later, and it has at least the required work;
+ * - it forks at most MAX_FORK blocks below the tip of the best branch that its entry had seen;
+ * - it places only entries that its entry had seen, without gaps in a log, and after all entries that these had seen;
+ * - the devices that wrote those entries can pay (`#pay`).
  *
- * Invariants: each node's parent is a node, but for `#base`; `#tip` is what the tables and the tree go by; entries that
- * `#base` places are final.
+ * Invariants: every node except `#base` has a node as its parent; the tables and the tree reflect `#tip`; the entries
+ * that `#base` places are final.
  */
 import { isDfsError } from '../../errors.js'
 import type { Op, StampOp } from '../../log/ops.js'
@@ -25,16 +24,13 @@ import { costOf, firstPace, genesisOf, isChange, paceWith, parseChain, workAfter
 import { rootOf } from './stamps.js'
 import type { ChainTables } from './tables.js'
 
-/** A clock may be ahead by so much; a block from later than that is looked at when its time has come. */
+/** Tolerated clock skew. A block dated further in the future is considered only when its time has come. */
 export const AHEAD_MS = 120_000
-/**
- * A miner that has seen a branch does not leave it further back than this. Honest ones do so only where their clocks
- * differ.
- */
+/** How far back a miner may fork from a branch that it has seen. Honest miners do so only if their clocks differ. */
 const MAX_FORK = 10
 /**
- * What is so deep, for all devices, keeps its place for good. A drive at rest gets there within hours, and frees what
- * was deleted.
+ * A block that is this deep on all devices is final. An idle drive reaches this depth within hours, and then frees
+ * deleted data.
  */
 export const FINAL_DEPTH = 20
 
@@ -55,16 +51,16 @@ export interface ChainHost {
   deviceOf(inc: number): Buffer
   hashAt(inc: number, seq: number): Buffer | undefined
   ops(inc: number, seq: number): Op[]
-  /** Counter of the first op of an entry that may yet change its place. */
+  /** Counter of the first op of an entry that may still be reordered. */
   firstOp(inc: number, seq: number): number
-  /** What an entry had seen that may yet change its place. */
+  /** The context of an entry that may still be reordered. */
   contextOf(inc: number, seq: number): Vector
   applied(inc: number): number
   /** Milliseconds since 1970. */
   nowMs(): number
 }
 
-/** Why a block does not count; for tests and for people. */
+/** Why a block was rejected, for tests and diagnostics. */
 export type Refusal =
   | 'forged'
   | 'other drive'
@@ -86,14 +82,14 @@ export class Chain {
   readonly #infos = new Map<number, Map<number, EntryInfo>>()
   #base: Node
   #tip: Node
-  /** At what height the entries stand that `#tip` places: of each log, last entry and height, ascending. */
+  /** The heights of the entries that `#tip` places: for each log, the last entry at each height, ascending. */
   readonly #places = new Map<number, { seq: number; height: number }[]>()
-  /** Blocks that did not count, by why. */
+  /** The number of rejected blocks, by reason. */
   readonly refused: Partial<Record<Refusal, number>> = {}
   /** Depth of the deepest reorganisation so far, and how many there were. */
   deepest = 0
   reorganised = 0
-  /** Entries that came so far. */
+  /** The number of entries applied so far. */
   taken = 0
 
   constructor(host: ChainHost, tables: ChainTables) {
@@ -120,7 +116,7 @@ export class Chain {
     }
   }
 
-  /** Reads the tables again: a snapshot was taken in. */
+  /** Reloads the tables, as needed after a snapshot was imported. */
   reload(): void {
     this.#nodes.clear()
     this.#places.clear()
@@ -132,7 +128,7 @@ export class Chain {
       const parent =
         this.#nodes.get(keyOf(block.previous)) ?? (block.previous.equals(genesis.hash) ? genesis : undefined)
       const node: Node = { ...row, block, hash: block.hash, height: block.height, parent }
-      // In order of height: the first one is final, or follows the beginning.
+      // Rows are sorted by height, so the first one is either final or a child of the genesis node.
       if (isFirst) this.#base = parent ?? node
       isFirst = false
       this.#nodes.set(keyOf(node.hash), node)
@@ -159,16 +155,16 @@ export class Chain {
     return list
   }
 
-  /** The height at which an entry stands that may yet change its place; undefined: in no block. */
+  /** The height of an entry that may still be reordered, or undefined if it is in no block. */
   heightOf(inc: number, seq: number): number | undefined {
     const list = this.#places.get(inc)
     if (!list || list.length === 0 || list[list.length - 1].seq < seq) return undefined
     return list[firstIndex(list, (place) => place.seq >= seq)].height
   }
 
-  // --- entries and blocks that come -------------------------------------------
+  // --- incoming entries and blocks --------------------------------------------
 
-  /** An entry was applied, after all that it had seen. */
+  /** Called after an entry was applied. All entries that it had seen were applied before it. */
   took(inc: number, seq: number, ops: readonly Op[], context: Vector): void {
     this.#note(inc, seq, ops)
     this.taken++
@@ -205,7 +201,7 @@ export class Chain {
     return this.#infoOf(inc, seq).cost
   }
 
-  /** What a block would be that the entry `seq` of a log holds, or why it does not count. */
+  /** Validates a block in entry `seq` of a log. Returns its node, or the reason for rejecting it. */
   judge(bytes: Buffer, inc: number, seq: number, context: Vector): Node | Refusal {
     let block: Block
     try {
@@ -215,7 +211,7 @@ export class Chain {
       return 'forged'
     }
     if (!block.drive.equals(this.#p.driveId)) return 'other drive'
-    // A block counts in the log of its miner alone: copied elsewhere it could not say what its miner had seen.
+    // A block is valid only in its miner's log. In another log, the context would not say what the miner had seen.
     if (!block.miner.equals(this.#p.deviceOf(inc))) return 'forged'
     const known = this.#nodes.get(keyOf(block.hash))
     if (known) return known
@@ -231,7 +227,7 @@ export class Chain {
     const state = this.next(parent, heads, block, new Map(context).set(inc, seq - 1))
     if (typeof state === 'string') return state
     if (state.changes !== block.changes) return 'entries'
-    // What was a block of a drive at rest may press by the time it is said.
+    // Extra work is allowed: changes may have arrived between mining a block for an idle drive and publishing it.
     if (block.work < state.work) return 'work'
     if (!state.stamps.equals(block.stamps)) return 'stamps'
     return {
@@ -247,7 +243,7 @@ export class Chain {
     }
   }
 
-  /** By local index; undefined if they are not what a block may place. */
+  /** Returns the heads by local index, or undefined if the block may not place them. */
   #heads(heads: readonly Head[], parent: Node, hasSeen: (inc: number, seq: number) => boolean): Vector | undefined {
     const out: Vector = new Map()
     for (const { incarnation, seq, hash } of heads) {
@@ -260,7 +256,9 @@ export class Chain {
     return out
   }
 
-  /** What a block leaves behind that places these after `parent`. `seen`: all that its miner has. */
+  /**
+   * Computes the state after a block that places `heads` on top of `parent`. `seen`: all entries that its miner has.
+   */
   next(
     parent: Node,
     heads: Vector,
@@ -294,7 +292,7 @@ export class Chain {
     }
     const coins = this.#pay(parent, heads, costs)
     if (!coins) return 'coins'
-    // Earned once another block has followed.
+    // A miner is rewarded only when another block follows its block.
     const { block: before } = parent
     if (before) {
       const miner = before.miner.toString('hex')
@@ -319,7 +317,7 @@ export class Chain {
     }
   }
 
-  /** Whether changes wait that nobody has paid. */
+  /** Whether the block leaves out changes that its miner has seen, which happens if nobody can pay for them. */
   #leaves(covered: Vector, seen: Vector): boolean {
     for (const [inc, seq] of seen) {
       for (let at = seq; at > (covered.get(inc) ?? 0); at--) if (this.#infoOf(inc, at).changes > 0) return true
@@ -327,14 +325,15 @@ export class Chain {
     return false
   }
 
-  /** As all devices see them. */
+  /** Sorts the logs in an order that is the same on all devices. */
   sorted(heads: Vector): number[] {
     return [...heads.keys()].sort((a, b) => Buffer.compare(this.#p.incarnationId(a), this.#p.incarnationId(b)))
   }
 
   /**
-   * Who cannot pay is placed only as far as others have built upon it who can: their changes would wait for ever
-   * otherwise. It then owes the coins.
+   * Charges the devices for their entries. The entries of a device that cannot pay are placed only as far as paying
+   * devices have built on them, because the changes of those devices would otherwise wait forever. The device then owes
+   * the coins.
    */
   #pay(parent: Node, heads: Vector, costs: ReadonlyMap<number, number>): Map<string, number> | undefined {
     const coins = new Map(parent.coins)
@@ -351,23 +350,23 @@ export class Chain {
     return coins
   }
 
-  // --- which branch counts -----------------------------------------------------
+  // --- choosing the main branch ------------------------------------------------
 
-  /** The best tip now: the most work, then the lower hash. What is final stays. */
+  /** The best tip at present: the most work wins, then the lower hash. Final blocks are never abandoned. */
   best(nowMs = this.#p.nowMs()): Node {
     return heaviest(this.#nodes.values(), (n) => (n.block?.timeMs ?? 0) <= nowMs + AHEAD_MS) ?? this.#tip
   }
 
   /**
-   * Goes by the best branch from now on. Gives the height from which on entries may stand elsewhere; undefined: nothing
-   * has changed.
+   * Switches to the best branch. Returns the height above which entries may have moved, or undefined if nothing has
+   * changed.
    */
   advance(): number | undefined {
     const best = this.best()
     if (best === this.#tip) return undefined
     const from = fork(this.#tip, best)
     const depth = this.#tip.height - from.height
-    // Mostly a block follows the tip, and nothing stands above that.
+    // Usually the new block extends the tip, and there is nothing to remove.
     if (depth > 0) {
       this.reorganised++
       this.deepest = Math.max(this.deepest, depth)
@@ -380,7 +379,7 @@ export class Chain {
     return from.height
   }
 
-  /** Nothing stands above `height` any more. */
+  /** Removes all placements above `height`. */
   #cut(height: number): void {
     for (const list of this.#places.values()) {
       while (list.length > 0 && list[list.length - 1].height > height) list.pop()
@@ -411,8 +410,8 @@ export class Chain {
   }
 
   /**
-   * The height up to which all devices have it so deep that none of them can leave it. `members`: what each device that
-   * is waited for has said that it has seen.
+   * The height up to which the main branch is so deep on all devices that none of them can abandon it. `members`: the
+   * entries acknowledged by each device that finality waits for.
    */
   finalHeight(members: readonly Vector[]): number {
     let height = this.#tip.height
@@ -423,7 +422,7 @@ export class Chain {
       height = Math.min(height, Math.min(best.height - FINAL_DEPTH, fork(best, this.#tip).height))
       least = Math.min(least, best.total)
     }
-    // A branch that some device may still take for the best.
+    // Stay below any branch that some device may still consider the best.
     const main = new Set<Node>()
     for (let n: Node | undefined = this.#tip; n; n = n.parent) main.add(n)
     for (let node of this.#nodes.values()) {
@@ -434,7 +433,7 @@ export class Chain {
     return height
   }
 
-  /** All entries up to a height are final: branches that leave before it are forgotten. */
+  /** Marks all entries up to a height as final, and forgets the branches that fork below it. */
   settle(height: number): void {
     if (height <= this.#base.height) return
     let base = this.#tip

@@ -1,7 +1,7 @@
 /**
- * Causal order with places from blocks: every device applies its changes at once, and merges those of others. A block
- * then says for good what came before what; where that is another order than the one that is here, the causal engine
- * takes back and applies anew.
+ * Causal order in which blocks decide the positions of entries. Every device applies its own changes at once, and
+ * merges those of others. A block later fixes their order permanently. If that differs from the local order, the causal
+ * engine undoes and reapplies entries.
  */
 import { MAX_BESIDE } from '../../limits.js'
 import type { Op, SeenContent } from '../../log/ops.js'
@@ -52,7 +52,7 @@ export class ChainEngine extends CausalEngine {
     this.#logs = logs
   }
 
-  /** An op of this device was applied. */
+  /** Emitted when an op of this device was applied. */
   readonly submitted = new Signal<[op: Op]>()
 
   override submitNow(op: Op): Outcome {
@@ -63,7 +63,10 @@ export class ChainEngine extends CausalEngine {
     return outcome
   }
 
-  /** A block may yet say that another content has the file's name, and this one stands beside it. */
+  /**
+   * Records which content the op saw: a block may still give the file's name to other content, and make this content a
+   * conflict copy.
+   */
   #note(op: SeenContent & { type: Op['type'] }, ino: number): void {
     const { tree, applier } = this.#host
     const inode = tree.get(ino)
@@ -73,7 +76,7 @@ export class ChainEngine extends CausalEngine {
     op.beside = copies.length > 0 ? copies.slice(0, MAX_BESIDE) : undefined
   }
 
-  /** What this device would put into the next block. */
+  /** Prepares the next block that this device would mine. */
   template(miner: Buffer): Template {
     const host = this.#host
     return prepare(

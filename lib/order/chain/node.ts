@@ -1,26 +1,26 @@
-/** A block in its place: what it follows, and what it leaves behind. */
+/** A block's position in the chain: its parent, and the state that results from it. */
 import type { Vector } from '../../log/version-vector.js'
 import type { Block } from './block.js'
 import type { Pace } from './rules.js'
 
-/** What a block leaves behind. */
+/** The state of the chain after a block. */
 export interface ChainState {
-  /** Of each log, the last entry that is placed. */
+  /** The last placed entry of each log. */
   covered: Map<number, number>
-  /** Of each device (hex), what it has; less than nothing if others have built on changes that it could not pay. */
+  /** The balance of each device (hex). Negative if others have built on changes that it could not pay for. */
   coins: Map<string, number>
   pace: Pace
-  /** Work of all blocks up to here. */
+  /** The total work of this block and its ancestors. */
   total: number
 }
 
 export interface Node extends ChainState {
-  /** undefined: what the drive begins with. */
+  /** Undefined for the genesis node. */
   block: Block | undefined
   hash: Buffer
   height: number
   parent: Node | undefined
-  /** The entry that holds it, and what that had seen. */
+  /** The entry that contains the block, and that entry's context. */
   inc: number
   seq: number
   context: Vector
@@ -30,7 +30,7 @@ export function keyOf(hash: Buffer): string {
   return hash.toString('latin1')
 }
 
-/** With the most work, then the lowest hash. */
+/** Among the nodes that `counts` accepts, returns the one with the most work, then the lowest hash. */
 export function heaviest(nodes: Iterable<Node>, counts: (n: Node) => boolean): Node | undefined {
   let best: Node | undefined
   for (const n of nodes) {
@@ -40,7 +40,7 @@ export function heaviest(nodes: Iterable<Node>, counts: (n: Node) => boolean): N
   return best
 }
 
-/** The last node that two branches share; the lower one's root if they share none that is known. */
+/** The last node that two branches share. If no shared node is known, the root of one of them. */
 export function fork(a: Node, b: Node): Node {
   while (a !== b) {
     if (a.height > b.height) {

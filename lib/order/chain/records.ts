@@ -1,10 +1,9 @@
 /**
- * The record file system that a chain also offers: files of records of 512 bytes in one flat name space, appended and
- * never changed.
+ * The record file system that a chain also offers: append-only files of 512-byte records in a flat namespace.
  *
- * Its state is that of the chain: ops count in the order of their blocks, and what breaks the rules there has no
- * effect. So a name is made once, however many devices asked for it. `height` says by which block a row came, and by
- * which it went: a reorganisation takes rows back by it.
+ * Its state follows the chain. Ops take effect in block order, and an op that breaks the rules at its position has no
+ * effect. So a name is created only once, however many devices asked for it. Each row stores the heights of the blocks
+ * that created and deleted it, so that a reorganisation can roll it back.
  */
 import { MAX_RECORDS } from '../../limits.js'
 import { INO_HIGH, type RecordOp } from '../../log/ops.js'
@@ -29,7 +28,7 @@ export class Records {
     return this.#db.sql.prepare(text).get(...values) as T | undefined
   }
 
-  /** `counter`: of the op in its log. */
+  /** `counter` is the op's counter in its log. */
   apply(op: RecordOp, inc: number, counter: number, height: number): void {
     const key = this.#sealer.xattrKey(FILES, op.name)
     const file = this.#file(key)
@@ -61,14 +60,14 @@ export class Records {
     }
   }
 
-  /** What came above `height` is taken back. */
+  /** Rolls back all changes above `height`. */
   cut(height: number): void {
     this.#run('DELETE FROM record WHERE height > ?', height)
     this.#run('DELETE FROM record_file WHERE height > ?', height)
     this.#run('UPDATE record_file SET gone = NULL WHERE gone > ?', height)
   }
 
-  /** What went up to `height` does not come back. */
+  /** Permanently removes the files that were deleted at or below `height`. */
   settle(height: number): void {
     this.#run('DELETE FROM record WHERE file IN (SELECT op FROM record_file WHERE gone <= ?)', height)
     this.#run('DELETE FROM record_file WHERE gone <= ?', height)
@@ -77,7 +76,7 @@ export class Records {
   #file(key: Buffer): number | undefined {
     return this.#get<{ op: number }>('SELECT op FROM record_file WHERE key = ? AND gone IS NULL', key)?.op
   }
-  /** They are numbered from 0 on, without gaps. To count them takes long where there are many. */
+  /** Records are numbered from 0 without gaps, so this uses max(n): count(*) is slow for large files. */
   #countOf(file: number): number {
     return this.#get<{ n: number }>('SELECT ifnull(max(n) + 1, 0) AS n FROM record WHERE file = ?', file)!.n
   }
@@ -89,7 +88,7 @@ export class Records {
     return rows.map(({ key, name }) => this.#sealer.openValue('xattr-value', key, name))
   }
 
-  /** undefined: there is no such file. */
+  /** Returns undefined if there is no such file. */
   count(name: Buffer): number | undefined {
     const file = this.#file(this.#sealer.xattrKey(FILES, name))
     return file === undefined ? undefined : this.#countOf(file)
@@ -101,7 +100,7 @@ export class Records {
     return row && this.#sealer.openValue('xattr-value', key, row.data)
   }
 
-  /** What an op has done that is in a block: its record's number, or 0 for a file that it made. undefined: nothing. */
+  /** The result of an op in a block: its record's number, 0 if it created a file, or undefined if it had no effect. */
   resultOf(id: number): number | undefined {
     if (this.#get('SELECT 1 FROM record_file WHERE op = ?', id)) return 0
     return this.#get<{ n: number }>('SELECT n FROM record WHERE op = ?', id)?.n

@@ -1,9 +1,9 @@
 /**
- * What all devices of a drive with a chain go by: the settings that its order names, how much work a block takes, and
- * what a change costs.
+ * The rules that all devices of a drive with a chain follow: the settings in the drive's order, the work that a block
+ * requires, and the cost of a change.
  *
- * The names are those of the consensus file system's configuration. The drive's order is `chain`, or
- * `chain?NAME=VALUE&...` with the settings that are not as here; it is fixed for the life of the drive.
+ * The setting names come from the configuration of the consensus file system. The drive's order is `chain`, or
+ * `chain?NAME=VALUE&...` with the settings that differ from the defaults. It is fixed for the life of the drive.
  */
 import blake from '@napi-rs/blake-hash'
 import { fail } from '../../errors.js'
@@ -12,7 +12,7 @@ import { MAX_WORK } from './block.js'
 
 export const CHAIN = 'chain'
 
-/** [least, default, greatest, what it is] */
+/** [minimum, default, maximum, description] */
 const NUMBERS = {
   MinedCoinsPerOpBlock: [0, 10_000, 1e9, 'coins for a block with changes'],
   MinedCoinsPerNoOpBlock: [0, 1000, 1e9, 'coins for an empty block'],
@@ -34,7 +34,7 @@ export interface ChainSettings extends ChainNumbers {
   GenesisBlockHash: string
 }
 
-/** Settings of one miner in such a file, and where dfs has them. */
+/** The per-miner settings of such a configuration file, and their equivalents in dfs. */
 export const MINER_SETTINGS: Readonly<Record<string, string>> = {
   MinerID: 'the device name (NODE_ID)',
   PeerMinersAddrs: 'dfs mount --peer',
@@ -44,12 +44,12 @@ export const MINER_SETTINGS: Readonly<Record<string, string>> = {
 }
 
 /**
- * So many blocks follow a change soon, or as many as records ask for; then an empty one comes every IDLE_TIMES blocks'
- * time.
+ * After a change, this many blocks follow at full speed, or more if records need more confirmations. After that, the
+ * interval between empty blocks is IDLE_TIMES as long.
  */
 const BUSY_BLOCKS = 6
 const IDLE_TIMES = 60
-/** The work changes by at most so much from block to block. */
+/** These limit how much the required work changes from one block to the next. */
 const EASING = 8
 const MAX_EASE = 4
 
@@ -57,7 +57,7 @@ export function isChain(order: string): boolean {
   return order === CHAIN || order.startsWith(`${CHAIN}?`)
 }
 
-/** USAGE for what is no such order. */
+/** Throws USAGE if the order has an invalid setting. */
 export function parseChain(order: string): ChainSettings {
   const settings: Record<string, number | string> = { GenesisBlockHash: '' }
   for (const [name, [, value]] of Object.entries(NUMBERS)) settings[name] = value
@@ -88,7 +88,8 @@ function checked(name: string, value: unknown): number | string {
 }
 
 /**
- * The order of a drive with the settings of such a file, JSON. `ignored`: names in it that belong to one miner. USAGE.
+ * Converts a JSON configuration file to a drive's order. `ignored` lists its per-miner settings. Throws USAGE if the
+ * file is invalid.
  */
 export function chainOrder(json: string): { order: string; ignored: string[] } {
   let file: unknown
@@ -100,7 +101,7 @@ export function chainOrder(json: string): { order: string; ignored: string[] } {
   if (typeof file !== 'object' || file === null || Array.isArray(file)) {
     throw fail('USAGE', 'the settings of the chain are a JSON object of names and values')
   }
-  // Go's encoder may have put the settings that all share into an object of their own.
+  // Go's encoder may have nested the shared settings in an object of their own.
   const { Settings: shared, CommonMinerSettings: common, ...own } = file as Record<string, unknown>
   const all = { ...own, ...(shared as object | undefined), ...(common as object | undefined) }
   const ignored = Object.keys(all).filter((name) => Object.hasOwn(MINER_SETTINGS, name))
@@ -116,16 +117,16 @@ export function chainOrder(json: string): { order: string; ignored: string[] } {
   return { order: text === '' ? CHAIN : `${CHAIN}?${text}`, ignored }
 }
 
-/** What the first block follows. */
+/** The hash that the first block names as its predecessor. */
 export function genesisOf(drive: Buffer, order: string): Buffer {
   return blake.blake3(Buffer.concat([Buffer.from('dfs chain 1\0'), drive, Buffer.from(order)]))
 }
 
-/** What the next block's work depends on. */
+/** The state that determines the work required for the next block. */
 export interface Pace {
-  /** Of a block while there are changes. */
+  /** The work required while there are changes. */
   base: number
-  /** Blocks since the last one that was pressing. */
+  /** Blocks since the last one for which `presses` was true (see `workAfter`). */
   sincePress: number
   height: number
   timeMs: number
@@ -140,8 +141,8 @@ function isBusy(p: Pace, s: ChainSettings): boolean {
 }
 
 /**
- * The work that a block takes behind the one with this pace. `presses`: it has changes, or leaves some that its miner
- * has seen.
+ * The work required for the block that follows one with this pace. `presses`: the block has changes, or leaves out
+ * changes that its miner has seen.
  */
 export function workAfter(p: Pace, presses: boolean, s: ChainSettings): number {
   if (presses || isBusy(p, s)) return p.base
@@ -149,8 +150,8 @@ export function workAfter(p: Pace, presses: boolean, s: ChainSettings): number {
 }
 
 /**
- * The pace with that block. All mine all the time while changes are followed by blocks, and while nothing happens: then
- * the time that a block took tells how much work there is. A change that ends a rest tells nothing.
+ * Returns the pace after a block. All devices mine continuously during both busy and idle periods, so the time that a
+ * block took measures their hash rate. A block whose change ends an idle period is no such measure.
  */
 export function paceWith(p: Pace, presses: boolean, timeMs: number, s: ChainSettings): Pace {
   const busy = isBusy(p, s)
@@ -163,13 +164,13 @@ export function paceWith(p: Pace, presses: boolean, timeMs: number, s: ChainSett
   return { base, sincePress: presses ? 0 : p.sincePress + 1, height: p.height + 1, timeMs }
 }
 
-/** What an op costs the device that made it. */
+/** The coins that an op costs the device that made it. */
 export function costOf(op: Op, s: ChainSettings): number {
   if (op.type === 'create' || (op.type === 'record' && op.action === 'create')) return s.NumCoinsPerFileCreate
   return op.type === 'content' || op.type === 'record' ? 1 : 0
 }
 
-/** Whether somebody waits for the op to be in a block. */
+/** Whether the op is a change that needs to be confirmed by a block. */
 export function isChange(op: Op): boolean {
   return op.type !== 'block' && op.type !== 'author'
 }

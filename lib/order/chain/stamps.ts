@@ -1,7 +1,7 @@
 /**
- * Stamps: what an outsider can be shown of a file. A stamp is a salted hash of a file's content, made by the device
- * that wrote it. A block has the root of a hash tree over the stamps of all that it places; a proof is the way from one
- * of them to that root.
+ * Stamps let you prove a file's content to an outsider. A stamp is a salted hash of the content, made by the device
+ * that wrote it. A block contains the root of a Merkle tree over the stamps of the entries that it places. A proof is
+ * the path from one stamp to that root.
  */
 import blake from '@napi-rs/blake-hash'
 import { NO_STAMPS } from './block.js'
@@ -13,7 +13,8 @@ export interface Stamped {
   salt: Buffer
   device: Buffer
   size: number
-  /** BLAKE3 of the content. */ hash: Buffer
+  /** BLAKE3 of the content. */
+  hash: Buffer
 }
 
 export function stampOf({ salt, device, size, hash }: Stamped): Buffer {
@@ -26,7 +27,7 @@ function join(left: Buffer, right: Buffer): Buffer {
   return blake.blake3(Buffer.concat([NODE, left, right]))
 }
 
-/** Of the last one, if their number is odd, it goes up as it is. */
+/** Computes the next level of the tree. With an odd number of nodes, the last one moves up unchanged. */
 function above(level: readonly Buffer[]): Buffer[] {
   const out: Buffer[] = []
   for (let i = 0; i < level.length; i += 2) out.push(i + 1 < level.length ? join(level[i], level[i + 1]) : level[i])
@@ -40,7 +41,7 @@ export function rootOf(stamps: readonly Buffer[]): Buffer {
   return level[0]
 }
 
-/** A step of the way up: the neighbour, and whether it stands to the left. */
+/** One step of a Merkle path: the sibling's hash, and whether the sibling is on the left. */
 export interface Step {
   hash: Buffer
   isLeft: boolean

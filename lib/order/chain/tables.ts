@@ -1,6 +1,6 @@
 /**
- * The chain in the index: blocks, the place of each entry, stamps and records. Rows are written in the transaction of
- * the entries that hold the blocks, or of the change of order that they make.
+ * The chain's tables in the index: blocks, the place of each entry, stamps and records. Rows are written in the same
+ * transaction as the entries that contain the blocks, or as the reordering that the blocks cause.
  */
 import { Reader, Writer } from '../../util/codec.js'
 import { decodeVector, encodeVector, type Vector } from '../../log/version-vector.js'
@@ -43,7 +43,7 @@ export class ChainTables {
     this.#stamp = db.sql.prepare('INSERT OR REPLACE INTO stamp VALUES (?,?,?,?,?)')
   }
 
-  /** Blocks that may yet change, and the last that does not; parents first. */
+  /** The blocks that are not final, and the last final one. Parents come first. */
   nodes(): NodeRow[] {
     const rows: NodeRow[] = []
     const all = this.#db.sql
@@ -51,14 +51,14 @@ export class ChainTables {
       .raw(true)
     for (const row of all.iterate()) {
       const [bytes, inc, seq, context, state, main] = row as [Buffer, number, number, Buffer, Buffer | null, number]
-      // All below is final, and may be much.
+      // All lower blocks are final, and there may be many.
       if (state === null) break
       rows.push({ bytes, inc, seq, context: decodeVector(context), isMain: main === 1, ...decodeState(state) })
     }
     return rows.reverse()
   }
 
-  /** Of entries that blocks from `height` on place. */
+  /** The places of the entries in blocks at or above `height`. */
   places(height: number): PlaceRow[] {
     return this.#db.sql
       .prepare('SELECT inc,seq,height FROM block_place WHERE height >= ? ORDER BY height')
@@ -69,7 +69,7 @@ export class ChainTables {
     this.#add.run(n.hash, n.height, n.inc, n.seq, bytes, encodeVector(n.context), encodeState(n))
   }
 
-  /** Nothing stands above `height` any more. */
+  /** Removes everything above `height` from the main branch. */
   cut(height: number): void {
     this.#db.sql.prepare('UPDATE block SET main = 0 WHERE height > ? AND main = 1').run(height)
     for (const table of ['block_place', 'stamp']) {
@@ -82,7 +82,7 @@ export class ChainTables {
     this.#connect.run(n.hash)
   }
 
-  /** Ops of a log below `op` stand at `height` at the latest, as do its entries up to `seq`. */
+  /** Records that a log's ops below `op`, and its entries up to `seq`, are placed at or below `height`. */
   place(inc: number, op: number, seq: number, height: number): void {
     this.#place.run(inc, op, seq, height)
   }
@@ -91,19 +91,19 @@ export class ChainTables {
     this.#stamp.run(height, index, op.ino, op.version, op.stamp)
   }
 
-  /** A later block is final: nobody asks any more what this one leaves behind. */
+  /** Drops a block's state, which is no longer needed once a later block is final. */
   finish(n: Node): void {
     this.#finish.run(n.hash)
   }
 
-  /** A block is on a branch that cannot count any more. */
+  /** Deletes a block whose branch can no longer become the main one. */
   forget(n: Node): void {
     this.#forget.run(n.hash)
   }
 
-  // --- what can be asked ---
+  // --- queries ---
 
-  /** Blocks that count, from `height` on. */
+  /** The blocks of the main branch, starting at `height`. */
   blocks(height: number, limit: number): Buffer[] {
     return this.#db.sql
       .prepare('SELECT bytes FROM block WHERE main = 1 AND height >= ? ORDER BY height LIMIT ?')
@@ -111,7 +111,7 @@ export class ChainTables {
       .all(height, limit) as Buffer[]
   }
 
-  /** At what height an op stands; undefined: in no block. */
+  /** The height of an op, or undefined if it is in no block. */
   heightOfOp(inc: number, counter: number): number | undefined {
     return this.#db.sql
       .prepare('SELECT height FROM block_place WHERE inc = ? AND op > ? ORDER BY op LIMIT 1')
@@ -119,7 +119,7 @@ export class ChainTables {
       .get(inc, counter) as number | undefined
   }
 
-  /** Stamps of a version of a file, the first one that was placed. */
+  /** The earliest placed stamp of a version of a file. */
   stampOf(ino: number, version: number): { height: number; index: number; stamp: Buffer } | undefined {
     return this.#db.sql
       .prepare('SELECT height, n AS "index", stamp FROM stamp WHERE ino = ? AND version = ? ORDER BY height, n')

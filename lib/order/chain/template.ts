@@ -1,4 +1,4 @@
-/** What this device would put into the next block: as much as all rules allow. */
+/** Prepares the next block that this device would mine, with as many entries as the rules allow. */
 import type { Vector } from '../../log/version-vector.js'
 import { encodeBlockHeader, encodeHeads, headsHashOf, type BlockHeader, type Head } from './block.js'
 import type { Chain, ChainHost } from './chain.js'
@@ -14,11 +14,11 @@ export interface Template {
 type Known = 'driveId' | 'incarnationId' | 'deviceOf' | 'hashAt' | 'contextOf' | 'applied'
 
 export interface TemplateHost extends Pick<ChainHost, Known> {
-  /** Of all logs that are known, by local index. */
+  /** The local indexes of all known logs. */
   logs(): Iterable<number>
 }
 
-/** `miner`: the device that makes it. */
+/** `miner` is the public key of the mining device. */
 export function prepare(chain: Chain, host: TemplateHost, miner: Buffer, nowMs: number): Template {
   const { tip } = chain
   const timeMs = Math.max(Math.floor(nowMs), tip.pace.timeMs + 1)
@@ -35,13 +35,11 @@ export function prepare(chain: Chain, host: TemplateHost, miner: Buffer, nowMs: 
     close(chain, host, heads)
     next = chain.next(tip, heads, { timeMs }, seen)
   }
-  const named = chain
-    .sorted(heads)
-    .map((inc) => ({
-      incarnation: host.incarnationId(inc),
-      seq: heads.get(inc)!,
-      hash: host.hashAt(inc, heads.get(inc)!)!,
-    }))
+  const named = chain.sorted(heads).map((inc) => ({
+    incarnation: host.incarnationId(inc),
+    seq: heads.get(inc)!,
+    hash: host.hashAt(inc, heads.get(inc)!)!,
+  }))
   const header: BlockHeader = {
     drive: host.driveId,
     previous: tip.hash,
@@ -56,7 +54,7 @@ export function prepare(chain: Chain, host: TemplateHost, miner: Buffer, nowMs: 
   return { header: encodeBlockHeader(header), heads: named, work: header.work, previous: tip.hash }
 }
 
-/** Leaves out what has seen something that is left out. */
+/** Leaves out the entries that have seen an entry which is left out. */
 function close(chain: Chain, host: TemplateHost, heads: Vector): void {
   const { covered } = chain.tip
   const placed = (inc: number) => heads.get(inc) ?? covered.get(inc) ?? 0
@@ -66,7 +64,7 @@ function close(chain: Chain, host: TemplateHost, heads: Vector): void {
       const fits = (at: number) => [...host.contextOf(inc, at)].every(([i, s]) => i === inc || s <= placed(i))
       if (fits(seq)) continue
       isClosed = false
-      // What comes later has seen at least as much.
+      // Bisect: a later entry has seen at least as much.
       let lo = covered.get(inc) ?? 0
       let hi = seq - 1
       while (lo < hi) {
@@ -84,7 +82,7 @@ function lower(chain: Chain, heads: Vector, inc: number, seq: number): void {
   else heads.set(inc, seq)
 }
 
-/** Leaves out changes that nobody pays. */
+/** Leaves out the changes that nobody can pay for. */
 function afford(chain: Chain, host: TemplateHost, heads: Vector): void {
   const { covered, coins } = chain.tip
   const left = new Map<string, number>()
@@ -112,7 +110,7 @@ function afford(chain: Chain, host: TemplateHost, heads: Vector): void {
       ownerOf(b) === ownerOf(inc) ? 0 : (host.contextOf(b, heads.get(b)!).get(inc) ?? 0),
     )
     const to = Math.max(seq, ...built)
-    // Where that is all of it, the rules have refused it for another reason: then what can be paid is all there is.
+    // If `to` covers all entries, the rules refused them for another reason. Then keep only those that are paid for.
     lower(chain, heads, inc, to < heads.get(inc)! ? to : seq)
   }
 }

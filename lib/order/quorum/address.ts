@@ -1,9 +1,9 @@
 /**
- * Where the etcd cluster of a drive is:
+ * The address of a drive's etcd cluster:
  * etcd://HOST:PORT,HOST:PORT/PREFIX?cacert=FILE&cert=FILE&key=FILE&user=NAME&password=FILE
  *
- * It is part of the drive's metadata, which all its devices have. So it names files, which each device has itself, and
- * no secrets.
+ * The address is part of the drive's metadata, which is replicated to all devices. So it contains no secrets, only the
+ * paths of files that each device has locally.
  */
 import { isAbsolute } from 'node:path'
 import { fail } from '../../errors.js'
@@ -11,7 +11,7 @@ import { fail } from '../../errors.js'
 export interface EtcdAddress {
   /** 'HOST:PORT' each. */
   endpoints: string[]
-  /** All keys of the drive begin with it. */
+  /** The prefix of all keys of the drive. */
   prefix: string
   /** Absolute paths. With `cacert`, or `cert` and `key`, the connection is encrypted by TLS. */
   cacert?: string
@@ -32,7 +32,7 @@ export function isEtcdAddress(text: string): boolean {
   return text.startsWith(SCHEME)
 }
 
-/** USAGE for what is no such address. */
+/** Throws USAGE for an invalid address. */
 export function parseEtcdAddress(text: string): EtcdAddress {
   const [, hosts, prefix, query] = /^etcd:\/\/([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/.exec(text) ?? []
   if (!hosts) throw fail('USAGE', `"${text}" names no etcd cluster; give it ${EXAMPLE}`)

@@ -1,9 +1,10 @@
 /**
- * Attributes that a program has set and that have no place in the order yet: the program goes on meanwhile, and sees
- * them as it has set them. What the tree has is kept beside (Inode.decided), so that the index, and whatever an earlier
- * call does to the inode, go by that alone.
+ * Attributes that a program has set but that have no place in the order yet. The program continues meanwhile, and sees
+ * the values that it set. The tree's values are kept in Inode.decided, so that the index, and any earlier call that
+ * changes the inode, use only those.
  *
- * No outcome of an op hangs on attributes: so nobody can tell when this device has set them, only in which order.
+ * The outcome of an op never depends on attributes. So only the order in which this device set them is observable, not
+ * the time.
  */
 import { S_IFMT } from '../../log/fields.js'
 import type { Op, SetAttrOp, XattrOp } from '../../log/ops.js'
@@ -11,14 +12,14 @@ import type { Inode } from '../../tree/inode.js'
 
 export type AttributeOp = SetAttrOp | XattrOp
 
-/** So many may wait; beyond, programs do. */
+/** With this many ops pending, programs have to wait for the outcome. */
 export const MAX_AHEAD = 4096
 
 export class AttributesAhead {
-  /** In the order in which they were set. An inode that is here is held. */
+  /** The pending ops of each inode, in the order in which they were made. These inodes are pinned. */
   readonly #ops = new Map<Inode, AttributeOp[]>()
   readonly #of = new Map<Op, Inode>()
-  /** Times of files with unflushed writes, as programs see them, while the tree is changed. */
+  /** Saves the visible times of files with unflushed writes between `lower` and `raise`. */
   readonly #seen = new Map<Inode, Pick<Inode, 'mtime' | 'mtimeNs' | 'ctime' | 'ctimeNs'>>()
 
   get size(): number {
@@ -29,7 +30,7 @@ export class AttributesAhead {
     return this.#of.has(op)
   }
 
-  /** The program sees it from now on. */
+  /** Makes the op's attributes visible to programs. */
   add(inode: Inode, op: AttributeOp): void {
     const ops = this.#ops.get(inode)
     if (ops) ops.push(op)
@@ -42,7 +43,7 @@ export class AttributesAhead {
     lay(inode, op, true)
   }
 
-  /** Before calls are applied: all inodes are as the tree has them. */
+  /** Resets all inodes to the tree's values. Call this before calls are applied. */
   lower(): void {
     for (const inode of this.#ops.keys()) {
       const { xattrs: _, mode, uid, gid, ...times } = inode.decided!
@@ -55,7 +56,7 @@ export class AttributesAhead {
     }
   }
 
-  /** The op was applied in its place, or never will be. Between `lower` and `raise`. */
+  /** Forgets an op that was applied at its place, or never will be. Call this between `lower` and `raise`. */
   end(op: Op): void {
     const inode = this.#of.get(op)
     if (!inode) return
@@ -64,7 +65,7 @@ export class AttributesAhead {
     ops.splice(ops.indexOf(op as AttributeOp), 1)
   }
 
-  /** After that: programs see again what they have set. */
+  /** Makes the pending attributes visible again. Call this after calls were applied. */
   raise(): void {
     for (const [inode, ops] of this.#ops) {
       const seen = this.#seen.get(inode)

@@ -1,4 +1,4 @@
-/** Brings the calls of a cluster to the follower: in order, without a gap, and none after the seal of an era. */
+/** Delivers a cluster's calls to the follower, in order and without gaps, and stops at the seal of an era. */
 import type { Timers } from '../../clock.js'
 import { SEAL, type Cluster, type Page } from './cluster.js'
 import { isTimeout } from './etcd-client.js'
@@ -15,9 +15,9 @@ export class Sealed extends Error {
   }
 }
 
-/** Its methods reject with Sealed at the seal, and where the follower does. */
+/** Its methods reject with Sealed at the seal, and with the follower's error if the follower rejects. */
 export class CallFeed {
-  /** The follower was given all calls up to this place. */
+  /** All calls up to this place were delivered to the follower. */
   givenTo = 0
   readonly #cluster: Cluster
   readonly #follower: Follower
@@ -32,12 +32,14 @@ export class CallFeed {
     this.#timers = timers
   }
 
-  /** Until the follower has taken all that it was given. After one failure it takes nothing more from this feed. */
+  /** Resolves when the follower has processed all delivered calls. After a failure, the feed delivers nothing more. */
   get taken(): Promise<void> {
     return this.#taken
   }
 
-  /** Gives all calls from the follower's last one on. That one shows whether the cluster has the same history. */
+  /**
+   * Delivers all calls, starting with the follower's last one, which shows whether the cluster has the same history.
+   */
   async begin(): Promise<void> {
     const { place } = this.#follower
     const page = await this.#page(place, place + 1)
@@ -47,7 +49,7 @@ export class CallFeed {
     if (page.isMore) await this.catchUp()
   }
 
-  /** Gives all calls that the cluster has now, and returns their number. */
+  /** Delivers all calls that the cluster has now, and returns their number. */
   async catchUp(): Promise<number> {
     let count = 0
     for (let isMore = true; isMore;) {
@@ -59,7 +61,7 @@ export class CallFeed {
     return count
   }
 
-  /** No call is missing up to `upTo`. Some may have been given before. */
+  /** Delivers calls, possibly for the second time. No call may be missing up to `upTo`. */
   give(calls: Decided[], upTo: number): Promise<void> {
     const end = calls.findIndex(({ name }) => name === SEAL)
     if (end >= 0) [calls, upTo] = [calls.slice(0, end), calls[end].place - 1]

@@ -1,11 +1,12 @@
 /**
- * A call: ops of one device that get their place together. Sealed as a whole; the quorum sees a name and a length.
+ * A call is a group of ops of one device that get their place together. It is sealed as a whole, so the quorum sees
+ * only its name and length.
  *
- * The number space in which a device makes its inodes is its session: a new one each time that a store is opened and
- * changes something. Calls of a session are numbered, and count only one after the other. So one that comes twice, or
- * late, changes nothing.
+ * A session is the number space in which a device creates inodes. A new one begins each time a store is opened and
+ * makes a change. The calls of a session are numbered, and take effect only in sequence, so a duplicate or late call
+ * changes nothing.
  *
- * docs/format.md, "Call".
+ * See docs/format.md, "Call".
  */
 import { fail } from '../../errors.js'
 import { MAX_CALL_BYTES } from '../../limits.js'
@@ -15,10 +16,10 @@ import { Reader, Writer } from '../../util/codec.js'
 const VERSION = 1
 const DOMAIN = Buffer.from('dfs call 1\0', 'latin1')
 const NAME = /^([0-9a-f]{32})-([0-9a-f]{12})$/
-/** Number spaces that the ops of a call refer to. */
+/** Limit on the sessions that the ops of a call refer to. */
 const MAX_SESSIONS = 1 << 16
 
-/** Sealed bytes of a small chunk: who gets the call needs nobody to read it. */
+/** The sealed bytes of a small chunk, sent with the call so that receivers need not fetch it. */
 export interface CallChunk {
   id: Buffer
   data: Buffer
@@ -37,31 +38,31 @@ export interface Call {
   chunks: CallChunk[]
 }
 
-/** What seals ops: lib/seal/entry.ts. */
+/** Implemented in lib/seal/entry.ts. */
 export interface CallSealer {
   sealOps(plain: Buffer, aad: Buffer): Buffer
   openOps(sealed: Buffer, aad: Buffer): Buffer
 }
 
-/** Number spaces by their local indexes, and back. */
+/** Maps between session ids and their local indexes. */
 export interface SessionTable {
   incarnationId(inc: number): Buffer
-  /** Makes one that is new. */
+  /** Assigns an index if the id is new. */
   index(id: Buffer): number
 }
 
-/** Where the quorum keeps it. */
+/** The name under which the quorum stores a call. */
 export function nameOf(session: Buffer, number: number): string {
   return `${session.toString('hex')}-${number.toString(16).padStart(12, '0')}`
 }
 
-/** Undefined for what names no call. */
+/** Returns undefined if `name` is not the name of a call. */
 export function parseName(name: string): { session: Buffer; number: number } | undefined {
   const [, session, number] = NAME.exec(name) ?? []
   return session && number ? { session: Buffer.from(session, 'hex'), number: parseInt(number, 16) } : undefined
 }
 
-/** One op as it counts against MAX_CALL_BYTES. */
+/** The size of an op, as it counts against MAX_CALL_BYTES. */
 export function opBytes(op: Op): number {
   const w = new Writer(256)
   encodeOp(w, op, { outgoing: () => 0, incoming: () => 0 })
@@ -97,8 +98,8 @@ export function sealCall(call: Call, drive: Buffer, table: SessionTable, sealer:
 }
 
 /**
- * EIO for what no device with the drive's keys has made: it never counts, for nobody can read it. STORE_NEWER: a later
- * dfs has made it, and nothing behind it can be known here.
+ * Throws EIO if the call was not made with the drive's keys. No device can read such a call, so it never takes effect.
+ * Throws STORE_NEWER if a later version of dfs made it: this device then cannot apply any later call either.
  */
 export function openCall(
   name: { session: Buffer; number: number },

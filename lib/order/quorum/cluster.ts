@@ -1,8 +1,9 @@
 /**
- * The keys of one drive in an etcd cluster of version 3.4 or later (docs/format.md, "Call"), through one member.
+ * Accesses the keys of one drive in an etcd cluster of version 3.4 or later, through one member (docs/format.md,
+ * "Call").
  *
- * A call's place is the revision of its key, plus a constant after a move. So what a device lacks is all keys of a later
- * revision, whether the cluster has compacted its history meanwhile or not.
+ * A call's place is the revision of its key, plus a constant after a move. So a device catches up by reading all keys
+ * with a later revision, which works even if the cluster has compacted its history.
  */
 import sodium from 'sodium-native'
 import { fail } from '../../errors.js'
@@ -24,16 +25,16 @@ import { MOVED, PUT_BACK, type Decided } from './sequencer.js'
 
 /** The name of the call that ends an era. No call after it counts. */
 export const SEAL = nameOf(Buffer.alloc(16), 1)
-/** A call of version 2: released devices stop at it, and ask for an update. */
+/** Looks like a call of version 2, so that released versions of dfs stop at it and ask for an upgrade. */
 const SEAL_VALUE = Buffer.of(2)
 
-/** Keys that one answer brings at most. */
+/** The maximum number of keys in one response. */
 export const PAGE_KEYS = 512
-/** Changes of one transaction; etcd takes 128, unless it is told otherwise. */
+/** Operations per transaction. etcd's default limit is 128. */
 const TXN_OPS = 100
-/** With more calls than these in the cluster, it keeps none for a device that is away. */
+/** If the cluster holds more calls than this, it stops keeping them for devices that are offline. */
 const MAX_KEPT_CALLS = 20_000
-/** For requests that look through all calls. */
+/** Timeout for requests that scan all calls. */
 const SCAN_MS = 60_000
 const MARK_BYTES = 32
 
@@ -41,15 +42,15 @@ export interface ClusterParts {
   readonly client: EtcdClient
   readonly prefix: string
   readonly driveId: Buffer
-  /** Undefined: the first. */
+  /** Undefined for the first era. */
   readonly era: Era | undefined
-  /** How long an answer is waited for. */
+  /** The request timeout. */
   answerMs(): number
 }
 
 /** What the cluster has at the prefix. */
 export interface Found {
-  /** Of the cluster. */
+  /** The cluster's id. */
   id: string
   revision: number
   drive: 'none' | 'ours' | 'other'
@@ -58,7 +59,7 @@ export interface Found {
   since: number
 }
 
-/** `upTo`: no call is missing up to this place. `first`: the place from which on the cluster has all calls. */
+/** `upTo`: no call is missing up to this place. `first`: the cluster still has all calls from this place on. */
 export interface Page {
   calls: Decided[]
   upTo: number
@@ -66,10 +67,10 @@ export interface Page {
   first: number
 }
 
-/** Its methods reject with a GrpcError where the member does not answer. */
+/** Its methods reject with a GrpcError if the member does not answer. */
 export class Cluster {
   readonly #p: ClusterParts
-  /** Place less revision; known after `check`. */
+  /** Place minus revision. Set by `check`. */
   #offset = 0
 
   constructor(parts: ClusterParts) {
@@ -100,10 +101,10 @@ export class Cluster {
     }
   }
 
-  /** For a new drive. EEXIST if another has the prefix. */
+  /** Claims the prefix for a new drive. Throws EEXIST if another drive has it. */
   async claim(): Promise<Found> {
     await this.#putNew(this.#driveKey, markOf(this.#p.driveId))
-    // Whether this put has made it does not count: an answer may have been lost, and this the second attempt.
+    // It does not matter whether this put created the key: it may be a retry after a lost response.
     const found = await this.find()
     if (found.drive !== 'ours') throw this.taken()
     return found
@@ -117,8 +118,8 @@ export class Cluster {
   }
 
   /**
-   * Rejects unless this is the cluster `id`, if one is given, and has this era of the drive up to `place` at least. Returns
-   * its id and its latest place.
+   * Rejects unless this is the cluster `id` (if given), and it has this era of the drive at least up to `place`.
+   * Returns the cluster's id and its latest place.
    */
   async check(id: string | undefined, place: number): Promise<{ id: string; place: number }> {
     const { prefix, era } = this.#p
@@ -136,13 +137,13 @@ export class Cluster {
 
   // --- calls ------------------------------------------------------------------
 
-  /** `isNew`: this request has put it, at `place`. Otherwise it was there, at an earlier place. */
+  /** `isNew`: this request stored the call, at `place`. Otherwise the call already existed, at an earlier place. */
   async put(name: string, value: Buffer): Promise<{ isNew: boolean; place: number }> {
     const { succeeded, header } = await this.#putNew(this.#key(`op/${name}`), value)
     return { isNew: succeeded, place: Number(header.revision) + this.#offset }
   }
 
-  /** At most `limit` calls from a place on. */
+  /** Reads at most `limit` calls, starting at place `from`. */
   async page(from: number, limit: number): Promise<Page> {
     const requestRange = {
       ...this.#all('op'),
@@ -151,7 +152,7 @@ export class Cluster {
       sortOrder: ASCEND,
       sortTarget: BY_MOD_REVISION,
     }
-    // In one read: calls may be dropped at any time.
+    // Read both in one transaction, because calls may be dropped at any time.
     const success = [{ requestRange: { key: this.#key('first') } }, { requestRange }]
     const { header, responses } = await this.#ask<TxnResponse>('Txn', { success })
     const [first, { kvs, more }] = responses.map((r) => r.responseRange!)
@@ -160,7 +161,7 @@ export class Cluster {
     return { calls, upTo, isMore: more, first: numberIn(first.kvs[0]) }
   }
 
-  /** Passes on the calls from a place on, in their order. Rejects when the member tells no more. */
+  /** Streams the calls in order, starting at place `from`. Rejects when the watch ends. */
   watch(from: number, onCalls: (calls: Decided[]) => Promise<void>): Promise<never> {
     const createRequest = { ...this.#all('op'), startRevision: from - this.#offset, filters: [NO_DELETES] }
     return new Promise<never>((_, reject) => {
@@ -174,7 +175,7 @@ export class Cluster {
     })
   }
 
-  /** As Sequencer.have. */
+  /** See Sequencer.have. */
   async have(device: string, place: number, isRetired: (device: string) => boolean): Promise<void> {
     const own = this.#key(`have/${device}`)
     const ranges = [this.#all('have'), { key: this.#key('first') }, { ...this.#all('op'), countOnly: true }]
@@ -198,7 +199,7 @@ export class Cluster {
     const isAlone = others.length === 0 || (Number(count) > MAX_KEPT_CALLS && numberIn(first) > shared)
     const upTo = isAlone ? place : shared
     if (numberIn(first) > upTo) return
-    // First it is said, then done: a device that reads meanwhile is not misled.
+    // Advance `first` before deleting, so that a device that reads meanwhile knows that calls are missing.
     const said = await this.#ask<TxnResponse>('Txn', {
       compare: [{ target: OF_MOD_REVISION, key: this.#key('first'), modRevision: first?.modRevision ?? 0 }],
       success: [{ requestPut: { key: this.#key('first'), value: Buffer.from(String(upTo + 1)) } }],
@@ -221,7 +222,7 @@ export class Cluster {
     }
   }
 
-  // --- sessions with locks; as Sequencer has them -------------------------------
+  // --- sessions with locks (see Sequencer) --------------------------------------
 
   async beat(session: string): Promise<void> {
     await this.#ask('Txn', {
@@ -272,7 +273,7 @@ export class Cluster {
     return Buffer.from(`${this.#p.prefix}/${era ? `${era.id}/` : ''}${name}`)
   }
 
-  /** All keys in a folder: '0' comes after '/'. */
+  /** The range of all keys in a folder. '0' is the character after '/'. */
   #all(folder: string): { key: Buffer; rangeEnd: Buffer } {
     return { key: this.#key(`${folder}/`), rangeEnd: this.#key(`${folder}0`) }
   }
@@ -281,7 +282,7 @@ export class Cluster {
     return { name: key.toString('latin1', this.#key('op/').length), value, place: Number(modRevision) + this.#offset }
   }
 
-  /** Puts a key unless it is there. */
+  /** Puts a key unless it exists. */
   #putNew(key: Buffer, value: Buffer): Promise<TxnResponse> {
     const compare = [{ target: OF_CREATE_REVISION, key, createRevision: 0 }]
     return this.#ask<TxnResponse>('Txn', { compare, success: [{ requestPut: { key, value } }] })
@@ -292,7 +293,7 @@ export class Cluster {
   }
 }
 
-/** Says which drive has a prefix to those who have the drive's id, and to nobody else. */
+/** Marks a prefix as belonging to a drive. Only someone who knows the drive's id can recognize the mark. */
 function markOf(driveId: Buffer): Buffer {
   const mark = Buffer.alloc(MARK_BYTES)
   sodium.crypto_generichash(mark, Buffer.concat([Buffer.from('dfs quorum 1\0'), driveId]))

@@ -1,12 +1,12 @@
 /**
- * Strong order: a quorum gives each call its place, and every device applies all calls in these places. Nothing is
- * merged, nothing taken back; an op that does not fit where it stands is refused, everywhere alike.
+ * Strong order: a quorum assigns each call its place, and every device applies all calls in that order. Nothing is
+ * merged or undone. An op that is invalid at its place is refused in the same way on every device.
  *
- * All devices follow one log, whose entries each of them makes of the calls (services/shared-log.ts), or has from
- * others. So the tree is what the entries of that log make of the tree that the drive began with.
+ * All devices follow one log. Each builds the entries from the calls (services/shared-log.ts), or gets them from other
+ * devices. So the tree is the result of applying that log to the drive's initial tree.
  *
- * What a refused op leaves, unnamed inodes and the numbers of chunks are of this device alone, and no outcome on
- * another hangs on them.
+ * The leftovers of a refused op, unnamed inodes and chunk numbers are local to this device. No outcome on another
+ * device depends on them.
  */
 import type { ChunkRef, ContentOp, CreateOp, LocalChunk, LockOp, Op } from '../../log/ops.js'
 import { INO_HIGH } from '../../log/ops.js'
@@ -33,13 +33,16 @@ import { SubmissionOrder } from './submission-order.js'
 import { UndecidedChunks } from './undecided-chunks.js'
 import { Signal } from '../../util/signal.js'
 
-/** Of a session that has ended, in place of its last call. */
+/** Replaces the number of the last call of a session that has ended. */
 const ENDED = 2 ** 52
-/** A program that locks again does so within this. */
+/** How long an unlock is delayed. A program that locks again right away does so within this time. */
 const LET_GO_MS = 1
-/** In the index: the locks of all devices. */
+/** The index key for the locks of all devices. */
 const LOCKS = 'locks'
-/** A call of a former session may come so long after this device has caught up: what it names is kept until then. */
+/**
+ * A call of a former session may arrive this long after the device has caught up. The data that it refers to is kept
+ * until then.
+ */
 const LATE_CALL_MS = 60_000
 
 export class QuorumEngine implements DriveEngine {
@@ -48,7 +51,7 @@ export class QuorumEngine implements DriveEngine {
   readonly ownLog = undefined
   readonly isShared = true
   readonly revises = false
-  /** Of an op that is submitted the outcome comes later. */
+  /** The outcome of a submitted op is asynchronous. */
   readonly isHeld = true
   readonly revision = 0
   readonly redone = 0
@@ -61,11 +64,11 @@ export class QuorumEngine implements DriveEngine {
   readonly #ahead = new AttributesAhead()
   readonly #setSeen: Statement
   /**
-   * Of each session the last call that counted, and how many ops its calls had; of the shared log the counter of its
-   * next op.
+   * For each session: its last applied call, and the total number of ops in its calls. For the shared log: the counter
+   * of its next op.
    */
   readonly #counted = new Map<number, { last: number; ops: number }>()
-  /** Those whose rows differ; the place and the locks are written with them. */
+  /** The keys of `#counted` whose rows are out of date. The place and the locks are written together with them. */
   readonly #unwritten = new Set<number>()
   /** The place of the last call that is applied. */
   #place: number
@@ -74,22 +77,22 @@ export class QuorumEngine implements DriveEngine {
   #isFounding = false
   /** Files that are about to get their first name. */
   readonly #introduced = new Set<number>()
-  /** Unnamed inodes of a former session may go. */
+  /** Whether the unnamed inodes of former sessions may be deleted. */
   #mayReapFormer = false
   readonly #reaping: Alarm
   readonly #locks: LockTable
-  /** Files that this session had locked when it ended, in the calls that are being applied. */
+  /** Set if the calls being applied have ended this session: the files that it had locked. */
   #lost: number[] | null = null
-  /** A lock was granted for which this device has asked so. */
+  /** Emitted when a lock request of this device is granted. */
   readonly lockGranted = new Signal<[ask: number]>()
-  /** The session of this device has ended, and its locks on these files. */
+  /** Emitted when this device's session has ended, with the files whose locks it lost. */
   readonly sessionEnded = new Signal<[inos: number[]]>()
-  /** Calls of this device that have come back. */
+  /** The number of this device's calls that have come back from the quorum. */
   answered = 0
-  /** Entries that were applied since `settle`. */
+  /** The number of entries applied since the last `settle`. */
   #fresh = 0
 
-  /** `name`: as status shows it. */
+  /** `name` is shown in the status. */
   constructor(host: EngineHost, name: string) {
     this.#host = host
     this.name = name
@@ -159,12 +162,12 @@ export class QuorumEngine implements DriveEngine {
     return this.proposer.isUp
   }
 
-  /** Changes go to the quorum from now on. */
+  /** Starts sending changes to the quorum. */
   connect(sequencer: Sequencer): void {
     this.proposer.connect(sequencer)
   }
 
-  /** What was decided before this device was there is applied. */
+  /** Called when all calls that were decided while this device was offline are applied. */
   caughtUp(): void {
     this.proposer.changed(true)
     if (this.#mayReapFormer || this.#reaping.isSet) return
@@ -175,8 +178,8 @@ export class QuorumEngine implements DriveEngine {
   }
 
   /**
-   * Makes what a drive begins with, which no call says: all others get it with the metadata. `place`: of what comes
-   * after it.
+   * Builds the drive's initial state. No call describes it: other devices get it with the metadata. The drive's calls
+   * come after `place`.
    */
   found(place: number, make: () => void): void {
     this.#isFounding = true
@@ -189,23 +192,23 @@ export class QuorumEngine implements DriveEngine {
     this.#host.setMeta('base_key', place)
   }
 
-  /** Whether a call counts that has its place after all that is applied. */
+  /** Whether a newly decided call is the next one of its session, and so takes effect. */
   isNext(session: number, number: number): boolean {
     return number === (this.#counted.get(session)?.last ?? 0) + 1
   }
 
-  /** Whether a call is the last of its session that has counted. */
+  /** Whether a call is the last one of its session that took effect. */
   isLast(session: number, number: number): boolean {
     const last = this.#counted.get(session)?.last
     return last === number || last === ENDED
   }
 
-  /** Another era begins, in which no call counts that is on its way: what it wanted goes in another session. */
+  /** Called when a new era begins. Calls in flight will not take effect, so their ops are resent in a new session. */
   eraBegan(): void {
     if (this.proposer.hasSent) this.#renew(this.lockedFiles())
   }
 
-  /** The number space of this session, which begins with the first change. */
+  /** Returns the session's local index. The session begins on first use, with the first change. */
   beginSession(): number {
     return this.#session < 0 ? (this.#session = this.#calls.beginSession()) : this.#session
   }
@@ -233,27 +236,29 @@ export class QuorumEngine implements DriveEngine {
     return this.#locks.isLocked(ino)
   }
 
-  /** What stands against a lock of this device. */
+  /** Returns a lock that conflicts with one that this device wants. */
   lockAgainst(lock: Omit<Lock, 'session'> & { ino: number }): (Lock & { isHere: boolean }) | undefined {
     const found = this.#locks.conflict(lock.ino, { ...lock, session: this.beginSession() })
     return found && { ...found, isHere: found.session === this.#session }
   }
 
-  /** '' when it is granted (`onGranted`), waits, or is free; else why not. */
+  /**
+   * Resolves with '' if the lock is granted (see `lockGranted`), queued or released, and otherwise with an error code.
+   */
   submitLock(op: LockOp): Promise<Outcome> {
     const isAnswered = op.mode === 'none' || op.mode === 'withdraw'
     const submit = () => {
       const done = this.proposer.submit([op], [], isAnswered)
-      // Letting go goes with what the program does at once after it, unless somebody waits for it.
+      // Delay an unlock so that it shares a call with the program's next change, unless the lock has a waiter.
       if (op.mode !== 'none' || this.#locks.isWaitedFor(op.ino)) this.proposer.hurry()
       else this.#calls.timers.after(LET_GO_MS, () => this.proposer.hurry())
       return done
     }
-    // Without a limit on the wait: a later request of the same program must not overtake this one.
+    // Wait without a timeout: a later request of the same program must not overtake this one.
     return this.submissions.afterWritten(true, () => this.submissions.inTurn([op], undefined, submit))
   }
 
-  /** Ends a session, in hex; this device's own unless another is named. */
+  /** Ends the session `id` (hex), by default this device's own. */
   endSession(id = this.sessionId): Promise<Outcome> {
     const session = this.#calls.index(Buffer.from(id, 'hex'))
     const done = this.proposer.submit([{ type: 'end', session }], [], true).then(([outcome]) => outcome)
@@ -284,11 +289,11 @@ export class QuorumEngine implements DriveEngine {
     return this.submissions.afterWritten(false, () => this.#propose([op]))
   }
 
-  /** The program need not wait: it sees what it has set, and others will, before whatever it does next. */
+  /** The program need not wait. It sees the attributes at once, and other devices see them before its next change. */
   #setAhead(op: AttributeOp): Outcome | Promise<Outcome> {
     const inode = this.#host.tree.get(op.ino)
     if (!inode) return 'ENOENT'
-    // Who configures the drive wants to know that it is configured.
+    // A caller that changes a setting needs to know that it has taken effect.
     const isSetting = op.type === 'xattr' && (op.ino === ROOT_INO || isReservedXattr(op.name))
     if (isSetting) return this.submissions.afterWritten(false, () => this.#propose([op]))
     if (this.proposer.isRefusing) return 'EROFS'
@@ -311,7 +316,7 @@ export class QuorumEngine implements DriveEngine {
     const chunks: CallChunk[] = []
     let room = CALL_CONTENT_BYTES
     for (const chunk of ops.flatMap((op) => (op.type === 'content' ? (op.chunks as LocalChunk[]) : []))) {
-      // Known small content, too: others may have let go of it, or never had it.
+      // Include small chunks even if they are known: other devices may have dropped them, or never had them.
       const data =
         chunk.data ??
         (chunk.num > 0 && chunk.len <= room ? this.#host.tree.rows.chunks.inlineData(chunk.num) : undefined)
@@ -329,13 +334,16 @@ export class QuorumEngine implements DriveEngine {
     }
   }
 
-  /** Whether it changes a file that has no name, which nobody else knows. */
+  /** Whether the op changes an unnamed file, which no other device knows. */
   #isLocal(op: Op): boolean {
     if (op.type !== 'content' && op.type !== 'setattr' && op.type !== 'xattr') return false
     return this.#host.tree.get(op.ino)?.nlink === 0 && !this.#introduced.has(op.ino)
   }
 
-  /** The unnamed file keeps its number: where the call has its place it gets the name here, and is made elsewhere. */
+  /**
+   * Links an unnamed file, which keeps its inode number. When the call is applied, this device adds the name, and other
+   * devices create the file.
+   */
   introduce(_apply: (id: number) => Outcome, ops: () => Iterable<Op>): Promise<Outcome> {
     return this.submissions.afterWritten(false, () => this.#introduce(ops))
   }
@@ -343,12 +351,12 @@ export class QuorumEngine implements DriveEngine {
   async #introduce(ops: () => Iterable<Op>): Promise<Outcome> {
     const all: Op[] = []
     for (const op of ops()) {
-      // It had a name, and has lost it: others have none of it any more.
+      // The file was unlinked, so other devices no longer have its data.
       if (op.type === 'create' && !((this.#host.tree.get(op.ino)?.flags ?? 0) & NEVER_LINKED)) return 'ENOENT'
       all.push(op)
     }
     const { ino } = all[0] as CreateOp
-    // What is written to it from here on comes after that.
+    // From now on, writes to the file go to the quorum, after this call.
     this.#introduced.add(ino)
     try {
       return await this.#propose(all)
@@ -365,7 +373,7 @@ export class QuorumEngine implements DriveEngine {
     return this.submissions.settled()
   }
 
-  // --- calls in their places ------------------------------------------------
+  // --- applying decided calls -----------------------------------------------
 
   receive(batch: Arrived[]): ChangeSet {
     const {
@@ -380,10 +388,10 @@ export class QuorumEngine implements DriveEngine {
         const call = arrived.ops[0]
         const mine =
           call?.type === 'call' && call.session === this.#session ? this.proposer.decided(call.number) : undefined
-        // Whoever asked knows what has changed.
+        // The local caller already knows what its own call has changed.
         rows.changes = mine ? own : changes
         const ops = arrived.ops.slice(1)
-        // By its id an op is one of the device that wanted it.
+        // An op's id attributes it to the session that proposed it.
         const session = call?.type === 'call' ? call.session : arrived.inc
         const before = this.#counted.get(session)?.ops ?? 0
         const outcomes = ops.map((op, i) => {
@@ -417,7 +425,7 @@ export class QuorumEngine implements DriveEngine {
     return changes
   }
 
-  /** This device was taken for dead, or has given up its locks: it goes on as another session. */
+  /** Continues in a new session, after this device was declared dead or gave up its locks. */
   #renew(lost: number[]): void {
     this.#lost = null
     this.submissions.sessionEnded(lost)
@@ -431,7 +439,7 @@ export class QuorumEngine implements DriveEngine {
     this.#unwritten.add(inc)
   }
 
-  /** Before a commit, and not with each call: a program waits for that. */
+  /** Runs before a commit instead of with each call, because a program is waiting while a call is applied. */
   #writeCounts(): void {
     if (this.#unwritten.size === 0) return
     const { db } = this.#host
@@ -446,10 +454,10 @@ export class QuorumEngine implements DriveEngine {
     this.#unwritten.clear()
   }
 
-  /** An op as it was submitted: it says where the bytes of its chunks are. */
+  /** Applies an op in the form in which it was submitted, which says where the data of its chunks is stored. */
   #applyOwn(op: Op, id: number, clockMs: number): Outcome {
     if (op.type === 'content') {
-      // Known chunks may have got another row since.
+      // A known chunk may have moved to another row since the op was submitted.
       const chunks = (op.chunks as LocalChunk[]).map((c): LocalChunk => ({
         ...c,
         num: 0,
@@ -477,7 +485,7 @@ export class QuorumEngine implements DriveEngine {
     if (op.type === 'end') return this.#end(op.session)
     const { applier, history, tree } = this.#host
     if (op.type === 'content') op = this.#fitted(op)
-    // Not so of a file without a name, which another device may have let go of.
+    // An unnamed inode does not count as existing, because other devices may have deleted it already.
     if (op.type === 'create' && (tree.get(op.ino)?.nlink ?? 0) > 0) return 'EEXIST'
     if (!history?.isOn()) return applier.apply(op, id, this.#chunk)
     const recorder = new UndoRecorder()
@@ -492,7 +500,7 @@ export class QuorumEngine implements DriveEngine {
     return outcome
   }
 
-  /** Who wrote may not have known how long the file has become: what lies behind stays, unless it was cut off. */
+  /** The writer may not have known that the file had grown. Keeps the data past its size, unless the op truncates. */
   #fitted(op: ContentOp): ContentOp {
     if (op.appends || op.cut !== Infinity) return op
     const inode = this.#host.tree.get(op.ino)
@@ -502,9 +510,9 @@ export class QuorumEngine implements DriveEngine {
 
   readonly #chunk = (ref: ChunkRef): number => this.#host.chunkNumber(ref)
 
-  // --- as others follow a log -----------------------------------------------
+  // --- the state of the log, for replication --------------------------------
 
-  /** Of the shared log, the last entry that is applied. */
+  /** The last applied entry of the shared log. */
   readonly #seqs: Vector = new Map()
 
   has(): Vector {
@@ -535,7 +543,7 @@ export class QuorumEngine implements DriveEngine {
     return false
   }
 
-  /** What has its place keeps it. */
+  /** Every applied entry is final at once. */
   settle(): number {
     const fresh = this.#fresh
     this.#fresh = 0

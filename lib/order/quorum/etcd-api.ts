@@ -1,6 +1,6 @@
 /**
- * What dfs uses of etcd's API, version 3, with the field numbers of its api/etcdserverpb/rpc.proto and
- * api/mvccpb/kv.proto, in the form that @grpc/proto-loader takes. No field changes its number between etcd 3.4 and 3.6.
+ * The part of etcd's v3 API that dfs uses, in the format of @grpc/proto-loader. The field numbers come from etcd's
+ * api/etcdserverpb/rpc.proto and api/mvccpb/kv.proto, and are the same from etcd 3.4 to 3.6.
  */
 
 type Fields = Record<string, [type: string, id: number]>
@@ -40,7 +40,7 @@ export const ETCD_API = {
     etcdserverpb: {
       nested: {
         ResponseHeader: message({ clusterId: ['uint64', 1], memberId: ['uint64', 2], revision: ['int64', 3] }),
-        // Of the same, what a change needs: to make text of the two ids takes longer than to decode all else.
+        // ResponseHeader without the ids, for writes: converting them to text takes longer than all other decoding.
         Revision: message({ revision: ['int64', 3] }),
         RangeRequest: message({
           key: ['bytes', 1],
@@ -132,7 +132,7 @@ export const ASCEND = 1,
   OF_MOD_REVISION = 2,
   NO_DELETES = 1
 
-/** 64-bit numbers come as text. */
+/** 64-bit numbers are decoded as strings. */
 export interface Header {
   clusterId: string
   memberId: string

@@ -16,15 +16,15 @@ export const CANCELLED = 1,
   RESOURCE_EXHAUSTED = 8,
   UNAVAILABLE = 14
 
-/** The texts of etcd's api/v3rpc/rpctypes/error.go, by which its own client goes, too. */
+/** Messages from etcd's api/v3rpc/rpctypes/error.go. etcd's own client also matches on them. */
 const AUTH_IS_OFF = 'authentication is not enabled'
 const NEEDS_NEW_TOKEN = /invalid auth token|user name is empty|revision of auth store is old/
 
 const CHANNEL_OPTIONS = {
-  // A page of calls is bounded by their number.
+  // A page is limited by its number of calls instead.
   'grpc.max_receive_message_length': -1,
   'grpc-node.flow_control_window': 4 << 20,
-  // Each client has a connection of its own, which ends with it.
+  // Give each client its own connection, which is closed with the client.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
@@ -35,7 +35,7 @@ const CHANNEL_OPTIONS = {
 }
 
 export class GrpcError extends Error {
-  /** `details`: for people. */
+  /** `details` is a human-readable message. */
   constructor(
     readonly code: number,
     readonly details: string,
@@ -48,7 +48,7 @@ export function isTimeout(error: unknown): boolean {
   return error instanceof GrpcError && error.code === DEADLINE_EXCEEDED
 }
 
-/** The files and the user with which a member is reached. */
+/** The TLS files and credentials for connecting to a member. */
 export type EtcdAccess = Omit<EtcdAddress, 'endpoints' | 'prefix'>
 
 type Method = MethodDefinition<object, object>
@@ -77,9 +77,9 @@ export class EtcdClient {
   readonly #loaded: Loaded
   readonly #client: Client
   readonly #access: EtcdAccess
-  /** Functions that end the calls under way, and the sockets. Closing a channel would wait for them. */
+  /** Functions that cancel the pending calls and destroy the sockets. Closing the channel would wait for them. */
   readonly #open = new Set<() => void>()
-  /** Resolves with undefined if the cluster asks for no user. */
+  /** Resolves with undefined if the cluster has authentication turned off. */
   #token: Promise<string | undefined> | undefined
   #isClosed = false
 
@@ -93,29 +93,29 @@ export class EtcdClient {
     this.#client = new Client(target.startsWith('unix:/') ? target : `dns:${target}`, security, CHANNEL_OPTIONS)
   }
 
-  /** `target`: HOST:PORT or unix:/PATH. It connects when something is asked. USAGE without the optional packages. */
+  /** `target` is HOST:PORT or unix:/PATH. Connects on the first request. Throws USAGE without the optional packages. */
   static async at(target: string, access: EtcdAccess = {}): Promise<EtcdClient> {
     return new EtcdClient(await (loading ??= load()), target, access)
   }
 
-  /** One message each way, as for 'KV/Txn'. Rejects with a GrpcError. */
+  /** Makes a unary call, such as 'KV/Txn'. Rejects with a GrpcError. */
   async ask<T>(method: string, request: object, answerMs: number): Promise<T> {
     if (this.#access.user === undefined) return this.#call(method, request, answerMs)
     const token = this.#authenticated(answerMs)
     try {
       return await this.#call(method, request, answerMs, await token)
     } catch (e) {
-      // A token ends after some minutes, when the users change, and when the cluster begins to ask for them.
+      // A new token is needed after a few minutes, when the users change, and when authentication is turned on.
       if (!(e instanceof GrpcError) || !NEEDS_NEW_TOKEN.test(e.details)) throw e
       if (this.#token === token) this.#token = undefined
       return this.#call(method, request, answerMs, await this.#authenticated(answerMs))
     }
   }
 
-  /** Passes on what the member sends until the stream ends, and then rejects with a GrpcError. Call `ask` before. */
+  /** Passes on the member's messages until the stream ends, and then rejects with a GrpcError. Call `ask` first. */
   async listen<T>(name: string, request: object, onMessage: (message: T) => void): Promise<never> {
     const metadata = this.#metadata(await this.#token)
-    // The member then ends the stream when it has no leader.
+    // Makes the member end the stream when it has no leader.
     metadata.set('hasleader', 'true')
     const { path, requestSerialize, responseDeserialize } = this.#methodOf(name)
     const stream = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
@@ -128,7 +128,7 @@ export class EtcdClient {
     }).finally(() => this.#open.delete(cancel))
   }
 
-  /** All calls under way are rejected. May be called twice. */
+  /** Rejects all pending calls. May be called twice. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -137,8 +137,8 @@ export class EtcdClient {
   }
 
   /**
-   * grpc-js leaves a socket open if its channel is closed while it connects, or while the member is silent. This private
-   * method is the only place at which it shows its sockets (docs/architecture.md, "Private interfaces").
+   * grpc-js leaves a socket open if its channel is closed while it connects, or while the member is unresponsive. This
+   * private method is the only place where it exposes its sockets (docs/architecture.md, "Private interfaces").
    */
   #ownSockets(security: ChannelCredentials): void {
     const create = security._createSecureConnector.bind(security)

@@ -1,9 +1,10 @@
 /**
- * The quorum as an etcd cluster (cluster.ts).
+ * The sequencer for an etcd cluster (cluster.ts).
  *
- * One member at a time is asked, in rounds. A round checks that the cluster has this device's history, reads the calls that
- * are missing here, and then watches for more. Nothing is put before that check. After a failure the next round asks the
- * member that was not asked for the longest time. A device that votes returns to its own member when that answers well.
+ * It talks to one member at a time, in rounds. A round checks that the cluster has this device's history, reads the
+ * calls that this device lacks, and then watches for more. Nothing is put before that check. After a failure, the next
+ * round uses the least recently tried member. A device that votes returns to its own member when that responds quickly
+ * enough.
  */
 import type { Timers } from '../../clock.js'
 import { fail } from '../../errors.js'
@@ -16,28 +17,40 @@ import { LinkPace } from './link-pace.js'
 import { moveOrder } from './move.js'
 import type { Follower, MoveRequest, QuorumState, Sequencer } from './sequencer.js'
 
-/** A leader that dies takes with it what it was told. So what has no answer after this is put again: it counts once. */
+/**
+ * Requests are lost when a leader dies, so a put is repeated if it has no answer after this time. It still takes effect
+ * only once.
+ */
 const PUT_AGAIN_MS = 250
-/** ... and a millisecond later for each of these: a slow link is to carry much only once. */
+/** Each such number of bytes adds a millisecond to PUT_AGAIN_MS, so that a slow link carries a large call only once. */
 const SLOW_LINK_BYTES = 128
-/** A call of this size may be too much for a link, however well the member is. */
+/** A call of this size may time out because of the link, even if the member is healthy. */
 const LARGE_CALL_BYTES = 4096
-/** It is asked so often whether there is a majority. */
+/** Interval between checks for a majority. */
 const PROBE_MS = 1000
-/** A voter that asks another device's member tries its own at most so often, and accepts it if it is this much slower. */
+/**
+ * A voter that uses another device's member tries its own at most once per TRY_OWN_MS, and switches back if its own is
+ * at most OWN_SLOWER_MS slower.
+ */
 const TRY_OWN_MS = 10_000
 const OWN_SLOWER_MS = 50
-/** A member that failed is not asked again at once. */
+/** Pause after a failed round. */
 const PAUSE_MS = 200
-/** A command that only reads has ended by then. To load what speaks to etcd takes it longer than all else. */
+/**
+ * Delay before connecting. A read-only command has ended by then, and loading the gRPC client would take longer than
+ * the rest of the command.
+ */
 const BEGIN_MS = 100
-/** The watch brings a call within this time, and costs the cluster less than a page. */
+/** The watch delivers a call within this time, and is cheaper for the cluster than a page request. */
 const WATCH_LAG_MS = 2
-/** A watch can go silent on a connection that works, as behind etcd's gRPC proxy. After so many probes without a call, a page shows that. */
+/**
+ * A watch can go silent on a working connection, for example behind etcd's gRPC proxy. After this many probes without a
+ * call, a page is read to detect that.
+ */
 const SILENT_PROBES = 10
 const MOVE_ANSWER_MS = 10_000
 
-/** `target`: as EtcdClient takes it. `name`: for people. `isOwn`: it runs on this device. */
+/** `target`: see EtcdClient.at. `name`: for messages. `isOwn`: the member runs on this device. */
 export interface EtcdMember {
   target: string
   name: string
@@ -45,21 +58,21 @@ export interface EtcdMember {
 }
 
 export interface EtcdParts {
-  /** Of the first era. */
+  /** The address of the first era. */
   readonly address: EtcdAddress
-  /** Members that can be asked now, where dfs runs them itself. Absent: those of the address. */
+  /** The members that are reachable now, if dfs runs them itself. Defaults to the endpoints of the address. */
   readonly reachable?: () => readonly EtcdMember[]
-  /** Why no majority answers, if that is known better than from what a member says. */
+  /** Explains why no majority answers, if a better reason is known than the member's error. */
   readonly explain?: () => string | undefined
-  /** A majority has answered, and took so long. */
+  /** Called when a majority has answered a probe, with the time that it took. */
   readonly onProbe?: (ms: number) => void
   readonly driveId: Buffer
   readonly timers: Timers
-  /** The present one; undefined: the first. */
+  /** Returns the current era, or undefined for the first. */
   readonly era?: () => Era | undefined
-  /** The id of the first era's cluster, as this device has met it first; undefined: never. */
+  /** The id of the first era's cluster, as seen on first contact. Undefined if there has been none. */
   readonly cluster: string | undefined
-  /** It was met. */
+  /** Called on first contact, with the cluster's id. */
   onCluster(id: string): void
 }
 
@@ -75,17 +88,17 @@ export class EtcdSequencer implements Sequencer {
   #state: QuorumState = { isUp: false, why: 'the etcd cluster has not answered yet' }
   #follower: Follower | null = null
   #firstClusterId: string | undefined
-  /** Of the round under way. */
+  /** The connection of the current round. */
   #cluster: Cluster | undefined
-  /** The round under way, or else the next one. Rejects if it fails before it has caught up. */
+  /** The current round, or else the next one. Rejects if the round fails before it has caught up. */
   #round = pending<Round>()
-  /** Puts of large calls without an answer. */
+  /** The number of pending puts of large calls. */
   #largePuts = 0
   #asked: EtcdMember | undefined
   /** The member to ask from the next round on. */
   #preferred: EtcdMember | undefined
   #triedOwnMs = -Infinity
-  /** In which round each member was asked last. */
+  /** The round in which each member was last used. */
   readonly #askedIn = new Map<string, number>()
   #isClosed = false
   #isMoving = false
@@ -93,13 +106,15 @@ export class EtcdSequencer implements Sequencer {
   /** Rounds that have ended, and how many in a row have timed out. */
   #rounds = 0
   #timeouts = 0
-  /** So often there was a reason to ask again whether there is a majority. */
+  /** Incremented by `doubt`, which invalidates earlier answers about the majority. */
   #doubts = 0
-  /** What ends pauses. */
+  /** Functions that end the current pauses early. */
   readonly #pauses = new Set<() => void>()
-  /** Of this device's last change: why the cluster took none. */
+  /** Why the cluster refused this device's last change, if it did. */
   #refusal: string | undefined
-  /** The last change of this device came right behind the one before it: nobody else uses the cluster just now. */
+  /**
+   * Whether this device's last call directly followed the previous one, so that no other device seems to be writing.
+   */
   #isAlone = false
 
   constructor(parts: EtcdParts) {
@@ -111,7 +126,7 @@ export class EtcdSequencer implements Sequencer {
     return this.#state
   }
 
-  /** The prefix is that of this drive from now on. */
+  /** Claims the prefix for this drive. */
   async claim(): Promise<number> {
     const cluster = await this.#reach(this.#address)
     try {
@@ -133,10 +148,10 @@ export class EtcdSequencer implements Sequencer {
   async put(name: string, value: Buffer): Promise<void> {
     const era = this.#p.era?.()
     const { cluster, feed } = await this.#round.promise
-    // What the call wanted is proposed again in the next era, and would be done twice.
+    // The call's ops are proposed again in the next era, and would otherwise be applied twice.
     if (cluster.era !== era) throw new Error('the call is of another era')
     const next = feed.givenTo + 1
-    // When the request is written.
+    // Prepare the entry after the request has been sent, while waiting for the answer.
     if (this.#isAlone) this.#p.timers.soon(() => this.#follower?.expect({ name, value, place: next }))
     const large = Number(value.length >= LARGE_CALL_BYTES)
     this.#largePuts += large
@@ -144,10 +159,10 @@ export class EtcdSequencer implements Sequencer {
       const { isNew, place } = await this.#putUntilAnswered(cluster, name, value)
       this.#refusal = undefined
       this.#isAlone = place === next
-      // Nothing was decided in between: the watch would say the same a moment later.
+      // No other call was decided in between, so there is no need to wait for the watch.
       if (isNew && place === feed.givenTo + 1)
         feed.give([{ name, value, place }], place).catch(() => {
-          /* the probe finds it */
+          /* the next probe detects the failure */
         })
     } catch (e) {
       if (large && isTimeout(e)) this.#pace.tooLarge()
@@ -222,7 +237,10 @@ export class EtcdSequencer implements Sequencer {
     }
   }
 
-  /** There may be no majority any more: nothing is sent until one has answered. So it is surely not done, and can be refused. */
+  /**
+   * Reports that the majority may be lost. Nothing is sent until a majority answers again, so waiting changes are known
+   * not to have happened, and can be refused.
+   */
   doubt(why: string): void {
     this.#doubts++
     if (!this.#state.isUp) return
@@ -249,7 +267,7 @@ export class EtcdSequencer implements Sequencer {
         this.#round.reject(e as Error)
         if (!this.#isClosed) this.#failed(e as Error)
       }
-      // Else its probe would go on, and say that all is well.
+      // Stop the round's probe, which would otherwise keep reporting that the quorum is up.
       this.#rounds++
       this.#round = pending()
       this.#cluster?.close()
@@ -265,7 +283,7 @@ export class EtcdSequencer implements Sequencer {
     this.#set({ isUp: false, why: this.#p.explain?.() ?? why })
   }
 
-  /** Ends, mostly by throwing, when the member answers no more. */
+  /** Runs one round. It ends, usually by throwing, when the member stops answering. */
   async #followOnce(): Promise<void> {
     const doubts = this.#doubts
     const cluster = (this.#cluster = await this.#open(this.#nextMember(), this.#address, () => this.#pace.answerMs))
@@ -276,16 +294,17 @@ export class EtcdSequencer implements Sequencer {
     if (this.#clusterId === undefined) this.#p.onCluster((this.#firstClusterId = id))
     this.#timeouts = 0
     this.#round.resolve({ cluster, feed })
-    // The majority may be gone since it answered: then the next probe decides.
+    // If the majority may have been lost since it answered, the next probe decides.
     if (doubts === this.#doubts) this.#set({ isUp: true })
-    // A member that has much to tell does so in parts, and names the last revision in each.
+    // A member splits a large backlog over several responses, and each header has the latest revision. So use the place
+    // of the last call instead.
     const watching = cluster.watch(feed.givenTo + 1, async (calls) => {
       if (calls.at(-1)!.place > feed.givenTo) await feed.give(calls, calls.at(-1)!.place)
     })
     await Promise.race([watching, this.#probe(this.#rounds, { cluster, feed })])
   }
 
-  /** Rejects when there is no majority, or the cluster is another. Resolves when the next round is to begin. */
+  /** Rejects if there is no majority, or if the cluster was replaced. Resolves when the next round should begin. */
   async #probe(round: number, { cluster, feed }: Round): Promise<void> {
     const follower = this.#follower!
     for (let [silent, givenTo] = [0, feed.givenTo]; ; givenTo = feed.givenTo) {
@@ -294,7 +313,7 @@ export class EtcdSequencer implements Sequencer {
       const doubts = this.#doubts
       const askedMs = this.#p.timers.nowMs()
       const ask = () => cluster.check(this.#clusterId, Math.max(feed.givenTo, follower.place))
-      // A new leader has it asked again. Behind a large call it may take as long as that, and a moment more.
+      // Retry once: a change of leader fails the request, and a large call ahead of it can make it time out.
       const { place } = await ask().catch((e: unknown) => {
         if (!(e instanceof GrpcError) || (isTimeout(e) && this.#largePuts === 0)) throw e
         return ask()
@@ -303,7 +322,7 @@ export class EtcdSequencer implements Sequencer {
       await (follower.isConfirmed ? feed.taken : feed.catchUp())
       silent = feed.givenTo === givenTo && place > givenTo ? silent + 1 : 0
       if (silent >= SILENT_PROBES && (await feed.catchUp()) > 0) return
-      // It may have been answered before.
+      // The answer may predate the doubt, or the end of the round.
       if (doubts !== this.#doubts || round !== this.#rounds) continue
       if (this.#largePuts === 0) this.#pace.probed(tookMs)
       this.#p.onProbe?.(tookMs)
@@ -314,7 +333,10 @@ export class EtcdSequencer implements Sequencer {
     }
   }
 
-  /** Prefers this device's own member if it answers within `limitMs`: through another, each call crosses a link twice more. */
+  /**
+   * Prefers this device's own member if it answers within `limitMs`. Through another member, each call crosses a link
+   * two more times.
+   */
   async #tryOwn(limitMs: number): Promise<void> {
     const { reachable, timers } = this.#p
     if (this.#asked?.isOwn || timers.nowMs() - this.#triedOwnMs < TRY_OWN_MS) return
@@ -384,7 +406,7 @@ export class EtcdSequencer implements Sequencer {
     })
   }
 
-  /** The first member that answers, outside of the rounds. EIO if none does. */
+  /** Connects to the first member that answers, independently of the rounds. Throws EIO if none does. */
   async #reach(address: EtcdAddress): Promise<Cluster> {
     const reasons: string[] = []
     for (const member of this.#members(address)) {
@@ -405,7 +427,7 @@ function silenceOf(e: unknown): unknown {
   return e instanceof GrpcError ? fail('EIO', `the etcd cluster does not take the request: ${e.details}`, e) : e
 }
 
-/** As Promise.withResolvers of Node 22. A rejection need not be awaited. */
+/** Like Promise.withResolvers of Node 22, but a rejection need not be handled. */
 function pending<T>(): { promise: Promise<T>; resolve(value: T): void; reject(error: Error): void } {
   let [resolve, reject]: [(value: T) => void, (error: Error) => void] = [() => {}, () => {}]
   const promise = new Promise<T>((...both) => {

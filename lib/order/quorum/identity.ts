@@ -1,24 +1,24 @@
 /**
- * To everybody else the quorum is one device, with one log. Each device that may write derives its key, and makes the
- * same entries of the same calls: so the log can be had from any of them, also by devices that cannot reach the quorum,
- * or read nothing.
+ * To other devices the quorum looks like one device with one log. Every device that may write derives the quorum's key,
+ * and builds identical entries from the same calls. So any of them can serve the log, even to devices that cannot reach
+ * the quorum or cannot decrypt anything.
  */
 import sodium from 'sodium-native'
 import { certify } from '../../keys/certificate.js'
 import type { DriveKeys } from '../../keys/derive.js'
 
 /**
- * The name in its certificate. No device is called so: the names of devices come from the environment, which has no
- * NUL.
+ * The name in the quorum's certificate. No device can have it, because device names come from the environment, which
+ * cannot contain NUL.
  */
 export const QUORUM_NAME = '\0quorum'
-/** Of its log, in every drive. */
+/** The incarnation id of the shared log, the same in every drive. */
 export const QUORUM_LOG = Buffer.from('dfs shared log\0\0', 'latin1')
 
 const NONCE_BYTES = 24
 const TAG_BYTES = 16
 
-/** What signs and seals the entries of the shared log. */
+/** Signs and seals the entries of the shared log. */
 export class QuorumIdentity {
   /** 32 bytes. */
   readonly publicKey = Buffer.alloc(32)
@@ -30,7 +30,7 @@ export class QuorumIdentity {
 
   /** `keys`: the full key of the drive. */
   constructor(keys: DriveKeys) {
-    // The first half of an Ed25519 secret key is its seed, which only the full key gives.
+    // The first half of an Ed25519 secret key is its seed, which is available only with the full key.
     const seed = keys.authoritySecretKey!.subarray(0, 32)
     sodium.crypto_sign_seed_keypair(this.publicKey, this.secretKey, derived(seed, 'dfs-quor'))
     this.#nonceKey = derived(seed, 'dfs-qnon')
@@ -39,8 +39,8 @@ export class QuorumIdentity {
   }
 
   /**
-   * As EntrySealer.sealOps, with a nonce that follows from what is sealed: all devices get the same bytes, and no two
-   * texts the same nonce.
+   * Like EntrySealer.sealOps, but derives the nonce from the input. All devices get the same bytes, and different
+   * inputs get different nonces.
    */
   sealOps(plain: Buffer, aad: Buffer): Buffer {
     const out = Buffer.allocUnsafe(NONCE_BYTES + plain.length + TAG_BYTES)

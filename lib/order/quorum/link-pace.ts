@@ -1,16 +1,16 @@
 /**
- * How long an answer of the cluster is waited for, and how many calls are asked for at once. A dead member is to be given
- * up soon, and a slow link must still carry the largest call, so both adapt to what the link has shown.
+ * The request timeout and the page size for the cluster. A dead member should be abandoned quickly, but a slow link
+ * must still carry the largest call, so both values adapt to the link's observed speed.
  */
 import { PAGE_KEYS } from './cluster.js'
 
-/** An answer that needs a majority takes some milliseconds; after a member has died, a second or two. */
+/** A request that needs a majority takes a few milliseconds, or a second or two after a member has died. */
 const SHORTEST_MS = 2000
 const LONGEST_MS = 300_000
-/** For small requests. A link on which they take longer is of no use. */
+/** The longest timeout for small requests. A link on which they take longer is unusable. */
 const LONGEST_SMALL_MS = 16_000
 const FIRST_PAGE_KEYS = 32
-/** The wait shrinks by this factor with each probe that is answered. */
+/** The timeout shrinks by this factor with each successful probe. */
 const DECAY = 0.9
 
 export class LinkPace {
@@ -28,7 +28,7 @@ export class LinkPace {
     this.answerMs = Math.max(this.answerMs, Math.min(LONGEST_SMALL_MS, this.answerMs * 2))
   }
 
-  /** A full page has come. */
+  /** A full page has arrived. */
   paged(tookMs: number): void {
     if (tookMs < this.answerMs / 4) this.pageKeys = Math.min(PAGE_KEYS, this.pageKeys * 2)
   }

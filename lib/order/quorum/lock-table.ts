@@ -1,16 +1,16 @@
 /**
- * The locks of all programs on all devices, as the calls so far have made them: a function of the log, and the same on
- * every device. Follows fs/locks.c of Linux, where a lock on one machine would.
+ * The locks of all programs on all devices, as of the calls applied so far. The table is a function of the log, and so
+ * is the same on every device. Its semantics follow Linux's fs/locks.c for locks on one machine.
  *
- *   held      owners that exclude others
- *   waiting   those who asked to wait, in the order of the log; who is free to have the lock gets it in this order
+ *   held      granted locks, which exclude other owners
+ *   waiting   blocked requests in log order, which is also the order in which they are granted when possible
  *
  * An owner is a process (range locks) or an open file (flock), in a session of a device.
  */
 import type { LockOp } from '../../log/ops.js'
 import { Signal } from '../../util/signal.js'
 
-/** Held and waited for, in the whole drive: all are kept in one value of the index. */
+/** Limit on held and waiting locks in the whole drive, because all are stored in one value of the index. */
 export const MAX_LOCKS = 4096
 
 export interface Lock {
@@ -31,21 +31,21 @@ interface File {
   waiting: Request[]
 }
 
-/** '': it is held, or not any more, or waited for. */
+/** '' means that the lock was granted, released or queued. */
 export type LockOutcome = '' | 'EAGAIN' | 'EDEADLK' | 'ENOLCK'
 
 export class LockTable {
   readonly #files: Map<number, File>
   readonly #maxLocks: number
   #count = 0
-  /** A request that `ask` numbers is granted; in the middle of applying a call. */
+  /** Emitted when the request with number `ask` is granted, while a call is being applied. */
   readonly granted = new Signal<[session: number, ask: number]>()
-  /** Somebody waits for a lock that another has. */
+  /** Emitted when a request starts waiting for a lock. */
   readonly waiterAdded = new Signal()
   /** Changed since `save`. */
   isChanged = false
 
-  /** `saved`: as `save` gave it. */
+  /** `saved` is the result of `save`. */
   constructor(saved?: string, maxLocks = MAX_LOCKS) {
     this.#maxLocks = maxLocks
     this.#files = new Map(
@@ -54,7 +54,7 @@ export class LockTable {
     for (const file of this.#files.values()) this.#count += file.held.length + file.waiting.length
   }
 
-  /** JSON has no infinity, but null. */
+  /** JSON stores Infinity as null, which the constructor converts back. */
   save(): string {
     this.isChanged = false
     return JSON.stringify([...this.#files])
@@ -88,7 +88,7 @@ export class LockTable {
     }
     if (this.#count >= this.#maxLocks) return 'ENOLCK'
     if (lock.isFlock) {
-      // As flock(2) has it: who changes its kind lets go of it first.
+      // As in flock(2), converting a lock releases it first.
       const own = file.held.find((h) => isSame(h, lock))
       if (own && own.isWrite !== lock.isWrite) {
         carve(file, lock)
@@ -121,12 +121,12 @@ export class LockTable {
     return (this.#files.get(ino)?.waiting.length ?? 0) > 0
   }
 
-  /** What stands against a lock; undefined: nothing. */
+  /** Returns a held lock that conflicts with `lock`, if there is one. */
   conflict(ino: number, lock: Lock): Lock | undefined {
     return this.#files.get(ino)?.held.find((h) => excludes(h, lock))
   }
 
-  /** All that a session has and waits for goes. Gives the files that it had locked. */
+  /** Removes all locks and waiting requests of a session. Returns the files that it had locked. */
   end(session: number): number[] {
     const inos: number[] = []
     for (const [ino, file] of this.#files) {
@@ -149,7 +149,7 @@ export class LockTable {
     return [...this.#files].flatMap(([ino, { held }]) => (held.some((h) => h.session === session) ? [ino] : []))
   }
 
-  /** All that have a lock or wait for one. */
+  /** All sessions that hold a lock or wait for one. */
   sessions(): Set<number> {
     const all = new Set<number>()
     for (const { held, waiting } of this.#files.values()) for (const l of [...held, ...waiting]) all.add(l.session)
@@ -158,7 +158,7 @@ export class LockTable {
 
   #hold(file: File, { ask, ...lock }: Request): void {
     carve(file, lock)
-    // Ranges that go on become one: else a program that locks byte by byte fills the table.
+    // Merge adjacent ranges, or a program that locks byte by byte would fill the table.
     const next = file.held.filter(
       (h) => isSame(h, lock) && h.isWrite === lock.isWrite && (h.end === lock.start || h.start === lock.end),
     )
@@ -175,12 +175,12 @@ export class LockTable {
       if (file.held.some((h) => excludes(h, request))) continue
       file.waiting.splice(i, 1)
       this.#hold(file, request)
-      // A lock that became a weaker one may let others in, who came before.
+      // Start over: a downgraded lock may unblock earlier requests.
       i = -1
     }
   }
 
-  /** Follows who waits for whom, as posix_locks_deadlock does. */
+  /** Detects a deadlock by following the wait-for graph, like posix_locks_deadlock. */
   #wouldWaitForItself(file: File, lock: Request): boolean {
     const seen = new Set<Lock>()
     const next = file.held.filter((h) => excludes(h, lock))
@@ -211,7 +211,7 @@ function excludes(held: Lock, wanted: Lock): boolean {
   )
 }
 
-/** The owner lets go of a range. */
+/** Releases the owner's locks within a range. */
 function carve(file: File, lock: Lock): void {
   file.held = file.held.flatMap((h) => {
     if (!isSame(h, lock) || h.end <= lock.start || lock.end <= h.start) return [h]

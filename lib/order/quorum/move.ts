@@ -8,7 +8,7 @@ import type { Cluster, Found } from './cluster.js'
 import type { Era } from './era.js'
 
 export interface MoveParts {
-  /** Both are asked in the present era. `from` is undefined if it does not answer. */
+  /** Both clusters are accessed in the current era. `from` is undefined if it does not answer. */
   readonly from: Cluster | undefined
   readonly to: Cluster
   readonly isSameAddress: boolean
@@ -38,7 +38,7 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   const source =
     (from && (await follow(p, from, p.clusterId))) ?? (await follow(p, to, p.isForced ? undefined : p.clusterId))
   if (source && source.cluster === from && p.isSameAddress && !source.isSealed) return undefined
-  // Another device has moved the drive here from the same state, or an earlier attempt has.
+  // Another device, or an earlier attempt, has already moved the drive here from the same state.
   if (found.era?.id === p.next().id) return { ...p.next(), cluster: found.id }
   if (await isAhead(to, found))
     throw fail(
@@ -51,13 +51,13 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
       'no cluster has the whole order of this drive. Connect all devices that you can, and repeat the command with --force on ' +
         'the one with the latest changes; a device that has changes which this one lacks cannot take part afterwards',
     )
-  // First where the drive goes: if nothing can be written there, the drive stays in use.
+  // Seal the destination first: if it is not writable, the drive stays usable in the old cluster.
   await to.seal(found.era)
   if (source) {
     await source.cluster.seal(to.era)
     await untilSealed(source.feed.catchUp())
   }
-  // Other devices may still use it.
+  // Other devices may still be using the old cluster.
   if (from && source?.cluster !== from) await from.seal(to.era).catch(() => {})
   const era = { ...p.next(), cluster: found.id }
   if ((await to.begin(era, found)) || (await to.find()).era?.id === era.id) return era
@@ -75,7 +75,7 @@ async function follow(p: MoveParts, cluster: Cluster, id: string | undefined): P
   }
 }
 
-/** Whether the cluster has an era in use that this device has not come to. */
+/** Whether the cluster has an era in use that this device has not reached. */
 async function isAhead(cluster: Cluster, { era }: Found): Promise<boolean> {
   return (
     era !== undefined &&

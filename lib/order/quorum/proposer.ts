@@ -1,17 +1,18 @@
 /**
- * What this device wants to change, on its way to the quorum:
+ * Sends this device's changes to the quorum. A change passes through these states:
  *
- *   queued    nobody else has heard of it. Refused with EROFS when no majority answers for REFUSED_AFTER_MS: it is
- *             surely not done.
- *   sent      in a call. Put again until that has its place.
- *   decided   it came back in its place, and was applied: its outcome is known.
+ *   queued    Not sent yet, so it certainly has not happened. Refused with EROFS if no majority answers for
+ *             REFUSED_AFTER_MS.
+ *   sent      Part of a call, which is retried until it has its place.
+ *   decided   The call came back and was applied at its place, so the outcome is known.
  *
- * A name that waits as `sent` for UNKNOWN_AFTER_MS fails with EIO: it may yet be done. Content waits on, since who
- * writes it again would have it twice. So do attributes, which a program was told are set.
+ * A name change that stays `sent` for UNKNOWN_AFTER_MS fails with EIO, although it may still happen. Content keeps
+ * waiting, because a program that wrote it again would duplicate it. So do attributes, which were already reported to
+ * the program as set.
  *
- * A call is put when the one before has its place. So they have their places in the order of their numbers, and what
- * comes meanwhile goes together. Programs that were answered together mostly come back together: the first waits a
- * moment for the others, or they would go by turns for ever, and each wait twice.
+ * A call is put only when the previous one has its place. So calls are placed in the order of their numbers, and the
+ * changes that arrive meanwhile are batched. Programs that were answered together usually return together, so the first
+ * waits briefly for the others. Otherwise they would alternate forever, and each would wait for two calls.
  */
 import type { Timers } from '../../clock.js'
 import type { Op } from '../../log/ops.js'
@@ -26,32 +27,34 @@ import type { Sequencer } from './sequencer.js'
 export const REFUSED_AFTER_MS = 3000
 export const UNKNOWN_AFTER_MS = 30_000
 const LOOK_MS = 100
-/** A put that failed is tried again so soon, and then after twice as long each time. */
+/** Delay before retrying a failed put. It doubles each time. */
 const AGAIN_MS = 20
 const AGAIN_LONGEST_MS = 1000
 const MAX_CALL_OPS = 4096
 /**
- * What nobody waits for goes with the next change that somebody does wait for, or so long after this device's last answer: a program
- * that unpacks files makes the next one soon, and would have to wait for a call of its own content.
+ * A change that no program waits for is sent with the next one that a program does wait for, or this long after the
+ * device's last answer. A program that unpacks files creates the next file soon, and would otherwise have to wait for
+ * the call with the previous file's content.
  */
 const REST_MS = 10
 /**
- * Programs that were just answered are awaited for as long as their call took, within these bounds: one that misses the
- * next call loses as much. The wait ends sooner when none has come for a share of that time.
+ * Bounds on the wait for programs that were just answered. The wait is as long as their call took, which is the time
+ * that a program loses if it misses the next call. It ends early if no change arrives for GATHER_GAP_SHARE of that
+ * time.
  */
 const GATHER_SHORTEST_MS = 4
 const GATHER_LONGEST_MS = 20
 const GATHER_GAP_SHARE = 0.5
-/** Calls that have their place and have not come back. */
+/** Limit on calls that have their place but have not come back. */
 const MAX_SENT = 8
 
-/** Ops that this device wants, and what waits for them. */
+/** Submitted ops, and the callback for their outcomes. */
 interface Wanted {
   readonly ops: Op[]
   readonly chunks: CallChunk[]
   readonly bytes: number
   readonly sinceMs: number
-  /** It was answered already, and waits for as long as it takes. */
+  /** The program was already told that the ops succeeded, so they wait without a timeout. */
   readonly isAnswered: boolean
   /** Called once. */
   settle: ((outcomes: Outcome[]) => void) | null
@@ -66,7 +69,7 @@ interface Sent {
 
 export interface ProposerParts {
   readonly timers: Timers
-  /** The session has begun, and its calls are numbered from 1. `introduction`: goes before anything else. */
+  /** Begins a session, whose calls are numbered from 1. `introduction` is sent before any other op. */
   begin(): {
     introduction: Op
     name(number: number): string
@@ -75,7 +78,7 @@ export interface ProposerParts {
 }
 
 export class Proposer {
-  /** So often changes were refused because no majority answered. */
+  /** How often changes were refused because no majority answered. */
   refusals = 0
   readonly #p: ProposerParts
   #sequencer: Sequencer | null = null
@@ -83,25 +86,30 @@ export class Proposer {
   #queue: Wanted[] = []
   /** Invariant: all but the last have their place. */
   #sent: Sent[] = []
-  /** Of the last call. */
+  /** The number of the last call. */
   #number = 0
-  /** What was decided before this device was there is here. */
+  /** Whether this device has caught up with the calls that were decided while it was offline. */
   #isReady = false
-  /** No majority has answered since; undefined: one does, or nothing was wanted before this device was ready. */
+  /**
+   * Since when no majority has answered. Undefined if one does, or if the device is not ready and nothing was
+   * submitted.
+   */
   #downSinceMs: number | undefined
   readonly #looking: Alarm
-  /** Set while all that is queued may rest. */
+  /** Set while the queued changes may be delayed (REST_MS). */
   #isResting = false
   readonly #restEnd: Alarm
-  /** So many programs may want something in a moment, or do already: what is queued waits for them. 0: for nobody. */
+  /**
+   * The number of programs expected in the next call, including those already queued. 0 if the queue waits for none.
+   */
   #company = 0
-  /** Set while they are waited for, and until when. */
+  /** Set while the queue waits for those programs, until `#gatherUntilMs` at the latest. */
   readonly #gathering: Alarm
   #gatherUntilMs = 0
   #gatherGapMs = 0
   #isClosed = false
   #isHurried = false
-  /** Of all that waits. */
+  /** The pending outcomes that `settled` waits for. */
   readonly #open = new Set<Promise<unknown>>()
 
   constructor(parts: ProposerParts) {
@@ -111,17 +119,17 @@ export class Proposer {
     this.#gathering = new Alarm(parts.timers)
   }
 
-  /** Whether a change would have its place in a moment. */
+  /** Whether a change would get its place promptly. */
   get isUp(): boolean {
     return this.#isReady && this.#downSinceMs === undefined
   }
 
-  /** So many changes wait. */
+  /** The number of changes that are queued or sent. */
   get waiting(): number {
     return this.#queue.length + this.#sent.reduce((n, s) => n + s.wanted.length, 0)
   }
 
-  /** Whether a call is on its way. */
+  /** Whether a call is in flight. */
   get hasSent(): boolean {
     return this.#sent.length > 0
   }
@@ -130,7 +138,7 @@ export class Proposer {
     this.#sequencer = sequencer
   }
 
-  /** The state of the sequencer has changed, or this device has what was decided before it was there. */
+  /** Called when the sequencer's state has changed, or with `isReady` when this device has caught up. */
   changed(isReady: boolean): void {
     this.#isReady ||= isReady
     const isUp = this.#isReady && this.#sequencer?.state.isUp === true
@@ -140,13 +148,13 @@ export class Proposer {
   }
 
   /**
-   * Resolves with the outcome of each op, when they are applied in their place or it is known that they will not be.
-   * `isAnswered`: a program was told that they are done.
+   * Resolves with the outcome of each op, once the ops are applied at their place or known never to be applied.
+   * `isAnswered`: a program was already told that they succeeded.
    */
   submit(ops: Op[], chunks: CallChunk[] = [], isAnswered = false): Promise<Outcome[]> {
     const bytes = ops.reduce((n, op) => n + opBytes(op), 0) + chunks.reduce((n, c) => n + c.data.length + 64, 0)
     if (bytes > MAX_CALL_BYTES) return Promise.resolve(ops.map(() => 'EFBIG'))
-    // However long this device took to start, the first program waits until it has met the others.
+    // Count the timeout from the first change, so that a program waits for the quorum however long startup took.
     if (!this.#isReady) this.#downSinceMs ??= this.#p.timers.nowMs()
     if (this.#isClosed || (this.isRefusing && !isAnswered)) {
       this.refusals++
@@ -166,7 +174,7 @@ export class Proposer {
     return done
   }
 
-  /** Somebody waits for what is queued. What is wanted in the same turn goes together. */
+  /** Sends the queue without delay, because a caller is waiting. Changes submitted in the same turn share a call. */
   hurry(): void {
     this.#restEnd.cancel()
     this.#isResting = false
@@ -178,7 +186,7 @@ export class Proposer {
     })
   }
 
-  /** While a call is on its way, this goes on until that is answered. */
+  /** Delays the queue by REST_MS. If a call is in flight, the delay lasts until that call is answered. */
   #rest(): void {
     this.#isResting = true
     this.#restEnd.after(REST_MS, () => {
@@ -186,12 +194,12 @@ export class Proposer {
     })
   }
 
-  /** A call has come back in its place. Gives what was wanted by it, as it was submitted, if it is ours. */
+  /** Called when a call has come back with its place. If it is ours, returns its ops as they were submitted. */
   decided(number: number): { ops: Op[]; settle(outcomes: Outcome[]): void } | undefined {
     const sent = this.#sent.find((s) => s.number === number)
     if (!sent) return undefined
     this.#sent.splice(this.#sent.indexOf(sent), 1)
-    // What waits goes while this is applied.
+    // Send the queued changes now, so that they travel while this call is applied.
     if (!this.#gathers(sent)) this.#send()
     return {
       ops: sent.wanted.flatMap((w) => w.ops),
@@ -209,15 +217,16 @@ export class Proposer {
     }
   }
 
-  /** Resolves when all has an outcome that was submitted so far; undefined: it has. */
+  /** Resolves when everything submitted so far has an outcome. Returns undefined if that is already so. */
   settled(): Promise<void> | undefined {
     this.hurry()
     return this.#open.size > 0 ? Promise.all(this.#open).then(() => {}) : undefined
   }
 
   /**
-   * The session has ended, and none of its calls counts that has not come back: what waits goes in the next one. Not what was
-   * written to `lost`, files on which others may have the locks now, nor what the session wanted of locks.
+   * Called when the session has ended, which voids its calls that have not come back. Requeues the waiting changes for
+   * the next session. Lock requests fail with EIO instead, and so do writes to the files in `lost`, which other devices
+   * may have locked by now.
    */
   renew(lost: readonly number[]): void {
     const waiting = [...this.#sent.splice(0).flatMap((s) => s.wanted), ...this.#queue.splice(0)].filter((w) => w.settle)
@@ -230,7 +239,7 @@ export class Proposer {
     this.hurry()
   }
 
-  /** Nothing more is sent; what waits is refused. */
+  /** Stops sending, and refuses all waiting changes. */
   close(): void {
     this.#isClosed = true
     this.#gathering.close()
@@ -240,7 +249,7 @@ export class Proposer {
     this.#stopLookingIfDone()
   }
 
-  /** Whether changes fail at once, for no majority has answered for a while. */
+  /** Whether changes fail at once, because no majority has answered for a while. */
   get isRefusing(): boolean {
     return this.#downSinceMs !== undefined && this.#p.timers.nowMs() - this.#downSinceMs >= REFUSED_AFTER_MS
   }
@@ -266,7 +275,7 @@ export class Proposer {
       bytes += next.bytes
       ops += next.ops.length
       wanted.push(this.#queue.shift()!)
-      // It may be this session that ends: then what follows is of the next.
+      // The op may end this session, and then the following changes belong to the next one.
       if (next.ops[0]?.type === 'end') break
     }
     const sent = { number: ++this.#number, wanted, sinceMs: this.#p.timers.nowMs(), hasPlace: false }
@@ -288,9 +297,9 @@ export class Proposer {
     this.#send()
   }
 
-  /** Until it is there. The next call waits for that: a later one would count for nothing without it. */
+  /** Retries until the call has its place. The next call waits for that, because it would be void without this one. */
   async #put(sent: Sent, name: string, value: Buffer): Promise<void> {
-    // It may come back although its answer is lost.
+    // The call may come back even though the response to its put was lost.
     const pause = new Backoff(AGAIN_MS, AGAIN_LONGEST_MS)
     while (this.#sent.includes(sent)) {
       try {
@@ -305,7 +314,7 @@ export class Proposer {
     else this.#send()
   }
 
-  /** Whether what is queued waits for the programs that this call answers. */
+  /** Decides whether the queue should wait for the programs that this call answers. */
   #gathers({ wanted }: Sent): boolean {
     const company = programsIn(wanted) + programsIn(this.#queue)
     this.#company = company > 1 ? company : 0
@@ -320,21 +329,21 @@ export class Proposer {
     this.#gather()
   }
 
-  /** Ends when nobody has come for a moment. */
+  /** Stops waiting if no further change arrives within `#gatherGapMs`. */
   #gather(): void {
     this.#gathering.after(this.#gatherGapMs, () => this.#gathered())
   }
 
-  /** While something waits it is looked for how long. */
+  /** Checks for timeouts periodically, as long as changes are waiting. */
   #look(): void {
     if (this.#looking.isSet) return
     this.#looking.after(LOOK_MS, () => {
       const nowMs = this.#p.timers.nowMs()
       const isLate = (w: Wanted) => !w.isAnswered && nowMs - w.sinceMs >= REFUSED_AFTER_MS
       const sent = this.#sent.flatMap((s) => s.wanted)
-      // While a call has no answer, or nobody is there to get one, nothing behind it has been sent.
+      // While a call is unanswered or the quorum is down, none of the queued changes has been sent.
       const isStuck = !this.isUp || sent.some(isLate)
-      // All of it: what is refused and tried again must not come after what was behind it.
+      // Refuse the whole queue, so that a change that is retried cannot end up behind a later one.
       if (isStuck && this.#queue.some(isLate)) {
         this.refusals++
         const refused = this.#queue.filter((w) => !w.isAnswered)
@@ -355,12 +364,12 @@ export class Proposer {
   }
 }
 
-/** Whether an op must not go on in the next session. `lost`: the files that the last one had locked. */
+/** Whether an op must not be carried over to the next session. `lost`: the files that the ended session had locked. */
 export function endsWithSession(op: Op, lost: readonly number[]): boolean {
   return op.type === 'lock' || (op.type === 'content' && lost.includes(op.ino))
 }
 
-/** How many programs wait. */
+/** The number of programs that are waiting for these changes. */
 function programsIn(wanted: readonly Wanted[]): number {
   return wanted.reduce((n, w) => n + (w.settle && !w.isAnswered && w.ops[0]?.type !== 'content' ? 1 : 0), 0)
 }

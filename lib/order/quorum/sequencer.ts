@@ -1,12 +1,12 @@
 /**
- * What puts the calls of all devices into one order: a quorum, as this device reaches it.
+ * A sequencer puts the calls of all devices into one order. It is this device's interface to a quorum.
  *
- * A call is put under a name of its own, once. Every device gets every call, in the same order, with the place that it
- * has there.
+ * Each call is stored once, under a unique name. Every device receives every call, in the same order, together with its
+ * place.
  */
 import type { Era } from './era.js'
 
-/** Reasons for which a device does not follow a cluster, for people. */
+/** Messages that explain why a device does not follow a cluster. */
 export const PUT_BACK = 'it was replaced, or put back to a backup. `dfs quorum move` makes the drive use it again'
 export const MOVED =
   'the drive is being moved to another cluster. This device follows when it is connected to the one on ' +
@@ -17,70 +17,77 @@ export interface Decided {
   name: string
   /** As it was put. */
   value: Buffer
-  /** Greater than that of the call before. */
+  /** Greater than the place of the previous call. */
   place: number
 }
 
-/** `isUp`: a majority has answered a moment ago. `why`: what is wrong, for people. */
+/** `isUp`: a majority has answered recently. `why`: a human-readable description of the problem. */
 export type QuorumState = { isUp: true } | { isUp: false; why: string }
 
-/** Who follows the order. */
+/** Receives the calls in order. */
 export interface Follower {
-  /** The place of the last call that it has; asked each time when following begins. */
+  /** The place of the follower's last call. Read each time following begins. */
   readonly place: number
-  /** Whether the quorum is known to have that call. Entries that other devices gave may be of another history. */
+  /** Whether the quorum is known to have that call. Entries from other devices may belong to another history. */
   readonly isConfirmed: boolean
-  /** Following begins. `place`: the quorum counts as having this call; undefined: `take` has to bring the last one again. */
+  /**
+   * Called when following begins. The quorum is assumed to have the call at `place`. If `place` is undefined, `take`
+   * has to deliver the follower's last call again.
+   */
   confirm(place: number | undefined): void
   /**
-   * Calls in their order. The next come when this has resolved. `upTo`: none is missing up to this place. Rejects if they
-   * pass the follower's last call without having it.
+   * Delivers calls in order, and is called again only after it has resolved. No call is missing up to `upTo`. Rejects
+   * if the calls go past the follower's last call without including it.
    */
   take(calls: Decided[], upTo: number): Promise<void>
-  /** A call of this device is on its way. If no other comes before it, this is its place: all that hangs on that can be made meanwhile. */
+  /**
+   * Announces a call of this device that is in flight, with the place that it gets if no other call comes first. The
+   * follower can prepare its entry meanwhile.
+   */
   expect(call: Decided): void
-  /** The state may have changed. */
+  /** Called when the sequencer's state may have changed. */
   changed(): void
 }
 
 export interface MoveRequest {
-  /** As Era.order. */
+  /** See Era.order. */
   order: string
   isForced: boolean
   /** The era that would begin after the follower's last call. */
   next(): Omit<Era, 'cluster'>
-  /** Makes it this device's present one. */
+  /** Makes `era` the current era of this device. */
   begin(era: Era): Promise<void>
 }
 
 export interface Sequencer {
   readonly state: QuorumState
   /**
-   * For a new drive, whose calls come after the place that it gives. EEXIST: there is another already. EIO: nobody
-   * answers.
+   * Claims the quorum for a new drive, and returns the place after which its calls begin. Throws EEXIST if another
+   * drive is there already, and EIO if the quorum does not answer.
    */
   claim(): Promise<number>
-  /** Once. Ends with `close`. */
+  /** Starts delivering calls, until `close`. Call this only once. */
   follow(follower: Follower): void
   /**
-   * Resolves when the call has its place. Rejects when it is not known whether it has: then it may be put again, and is
-   * there once.
+   * Resolves when the call has its place. Rejects if the result is unknown. The call may then be put again, and is
+   * stored only once.
    */
   put(name: string, value: Buffer): Promise<void>
   /**
-   * This device, `device` in hex, has all calls up to `place` for good. What two devices have, or the only one, need
-   * not be kept for those who are away: they get it from others. A retired device does not count.
+   * Reports that this device (`device`, in hex) has durably stored all calls up to `place`. Once two devices have a
+   * call, or the drive's only device does, the quorum need not keep it: offline devices get it from the others. A
+   * retired device does not count.
    */
   have(device: string, place: number, isRetired: (device: string) => boolean): Promise<void>
-  /** Resolves when the follower has all calls that had their places before. Rejects if the quorum does not answer. */
+  /** Resolves when the follower has all calls that were decided so far. Rejects if the quorum does not answer. */
   caughtUp(): Promise<void>
-  /** Begins another era (move.ts). False: there was no need. */
+  /** Begins a new era (move.ts). Returns false if there was no need. */
   move(request: MoveRequest): Promise<boolean>
-  /** A sign that a session goes on. Resolves when a majority has it. */
+  /** Sends a heartbeat for a session. Resolves when a majority has it. */
   beat(session: string): Promise<void>
-  /** The last sign of each session that has given one: another number each time. */
+  /** The last heartbeat of each session that has sent one, as a number that changes with each heartbeat. */
   beats(): Promise<Map<string, number>>
-  /** The session is over: its signs go. */
+  /** Deletes the heartbeat of a session that has ended. */
   silence(session: string): Promise<void>
   /** May be called twice. */
   close(): Promise<void>

@@ -1,9 +1,10 @@
 /**
- * Locks end with the device that has them. Its session says so often that it goes on; when it is silent for DEAD_MS,
- * who sees that proposes its end, and from that place on none of its calls counts.
+ * Releases the locks of devices that have died. A session with locks sends regular heartbeats. If it is silent for
+ * DEAD_MS, any device that notices proposes to end it, and none of its calls after that place takes effect.
  *
- * No clock is compared with another's: each device measures how long it has seen no sign. A device gives its own locks
- * up GIVE_UP_MS after it has sent the last sign that was answered, which is before anybody else may.
+ * Clocks are never compared: each device measures for itself how long it has seen no heartbeat. A device gives up its
+ * own locks GIVE_UP_MS after it sent its last acknowledged heartbeat, which is before any other device may end its
+ * session.
  */
 import type { Timers } from '../../clock.js'
 import { Alarm } from '../../util/alarm.js'
@@ -18,15 +19,15 @@ export interface SessionWatchHost {
   readonly timers: Timers
   /** Id of this device's session, in hex. */
   own(): string
-  /** Others that have locks or wait for them, in hex. */
+  /** Other sessions that hold locks or wait for them, in hex. */
   others(): string[]
-  /** Whether this device's has one. */
+  /** Whether this device's session holds a lock. */
   isHolding(): boolean
-  /** It may want one, too. */
+  /** Whether this device's session is requesting a lock. */
   isAsking(): boolean
   /** A session was silent for too long. */
   dead(session: string): void
-  /** This device's may have been taken for dead. */
+  /** Called when other devices may consider this device's session dead. */
   lost(): void
 }
 
@@ -35,12 +36,12 @@ export class SessionWatch {
   readonly #sequencer: Sequencer
   readonly #beats: Alarm
   readonly #looks: Alarm
-  /** The session that has said something, and when the last sign was sent that was answered. */
+  /** The session of the last acknowledged heartbeat, and when that heartbeat was sent. */
   #session = ''
   #goodMs = 0
   #beating: Promise<void> | null = null
   #isLooking = false
-  /** The last sign of each, and since when it is known. */
+  /** The last heartbeat of each other session, and when it was first seen. */
   #signs = new Map<string, { sign: number; sinceMs: number }>()
 
   constructor(host: SessionWatchHost, sequencer: Sequencer) {
@@ -50,12 +51,12 @@ export class SessionWatch {
     this.#looks = new Alarm(host.timers).every(LOOK_MS, () => void this.#look())
   }
 
-  /** Before the first lock: others know that this session goes on. Rejects when the quorum does not answer. */
+  /** Ensures a recent heartbeat. Call this before taking a lock. Rejects if the quorum does not answer. */
   async begin(): Promise<void> {
     const ageMs = this.#session === this.#p.own() ? this.#p.timers.nowMs() - this.#goodMs : Infinity
     if (ageMs < BEAT_MS) return
     const said = this.#beat()
-    // Else there is time for it.
+    // Wait for the heartbeat only if the previous one is close to expiring.
     if (ageMs >= GIVE_UP_MS / 2) return said
     said.catch(() => {
       /* the next one may get through */
@@ -70,7 +71,7 @@ export class SessionWatch {
     this.#session = ''
     if (session !== '')
       await this.#sequencer.silence(session).catch(() => {
-        /* whoever finds it dead does it */
+        /* the device that finds the session dead deletes it */
       })
   }
 
@@ -114,7 +115,7 @@ export class SessionWatch {
         await this.#sequencer.silence(session)
       }
     } catch {
-      /* without a quorum nobody is found dead */
+      /* without a quorum, no session is declared dead */
     } finally {
       this.#isLooking = false
     }

@@ -1,23 +1,23 @@
 /**
- * Brings changes to the proposer in the order in which programs made them, although some have to wait: a change of a name
- * for content that was written before it, and content for its chunks to be durable.
+ * Passes changes to the proposer in the order in which programs made them, even though some have to wait: a name change
+ * waits for content that was written before it, and content waits for its chunks to be durable.
  */
 import type { Op } from '../../log/ops.js'
 import type { Outcome } from '../../tree/tree.js'
 import { endsWithSession, type Proposer } from './proposer.js'
 import type { CallHost } from '../engine.js'
 
-/** A change that waits for earlier content looks so often whether the quorum is still there. */
+/** How often a change that waits for earlier content checks whether the quorum is still reachable. */
 const LOOK_MS = 100
 
 export class SubmissionOrder {
   readonly #proposer: Proposer
   readonly #host: Pick<CallHost, 'timers' | 'submitWritten'>
-  /** Set while a change waits for its turn, until the last of them has had it. */
+  /** Set while changes wait for their turn. Resolves when the last of them has been submitted. */
   #turn: Promise<void> | undefined
-  /** Changes that have had to wait, until they have their outcomes. */
+  /** Delayed changes that have no outcome yet. */
   readonly #delayed = new Set<Promise<unknown>>()
-  /** The files that the last session had locked. Another array each time that a session ends. */
+  /** The files that the previous session had locked. Replaced by a new array each time a session ends. */
   #lost: readonly number[] = []
 
   constructor(proposer: Proposer, host: Pick<CallHost, 'timers' | 'submitWritten'>) {
@@ -26,8 +26,8 @@ export class SubmissionOrder {
   }
 
   /**
-   * Proposes a change after all that was written before it, to whichever file: a program that releases a lock by `rmdir`
-   * counts on that. Unless `isPatient`, the change is refused when the quorum is lost meanwhile.
+   * Proposes a change after all earlier writes to any file. A program that releases a lock with `rmdir` relies on that.
+   * Unless `isPatient`, the change is refused if the quorum is lost meanwhile.
    */
   afterWritten(isPatient: boolean, propose: () => Promise<Outcome>): Promise<Outcome> {
     const written = this.#host.submitWritten()
@@ -51,7 +51,9 @@ export class SubmissionOrder {
     )
   }
 
-  /** Submits changes in the order in which they come here, each when it is `ready`. Returns the first op's outcome. */
+  /**
+   * Submits changes in the order of the calls to this method, each once it is `ready`. Returns the first op's outcome.
+   */
   async inTurn(ops: Op[], ready: Promise<void> | undefined, submit: () => Promise<Outcome[]>): Promise<Outcome> {
     if (!ready && !this.#turn) return (await submit())[0]
     const [lost, { refusals }] = [this.#lost, this.#proposer]
@@ -60,7 +62,8 @@ export class SubmissionOrder {
         if (this.#turn === turn) this.#turn = undefined
         if (made.status === 'rejected') throw made.reason
         if (lost !== this.#lost && ops.some((op) => endsWithSession(op, this.#lost))) return { outcomes: ['EIO'] }
-        // Content that was refused meanwhile is tried again, and must not come after what was written later.
+        // Content that was refused meanwhile will be retried. Refuse this later content too, so that it cannot overtake
+        // it.
         if (ops[0].type === 'content' && refusals !== this.#proposer.refusals) {
           this.#proposer.refusals++
           return { outcomes: ['EROFS'] }
@@ -75,12 +78,12 @@ export class SubmissionOrder {
     return (await this.#delay(submitted.then(({ outcomes }) => outcomes)))[0]
   }
 
-  /** As Proposer.renew, for the changes that wait here. */
+  /** Like Proposer.renew, for the changes that wait here. */
   sessionEnded(lost: readonly number[]): void {
     this.#lost = [...lost]
   }
 
-  /** As Proposer.settled, with the changes that wait here. */
+  /** Like Proposer.settled, but includes the changes that wait here. */
   settled(): Promise<void> | undefined {
     const settled = this.#proposer.settled()
     return this.#delayed.size === 0 ? settled : Promise.all([settled, ...this.#delayed]).then(() => {})

@@ -1,9 +1,9 @@
 /**
- * Chunks that a call names which has no place yet. Their bytes are in the store, and no file has them: should this
- * device lose its power now, and the call count all the same, others would see a file that nobody can read. So a file
- * without a name has them meanwhile.
+ * Protects the chunks of calls that have no place yet. Their data is in the store, but no file refers to it. If this
+ * device lost power and the call took effect anyway, other devices would see a file that nobody can read. So an unnamed
+ * file holds the chunks meanwhile.
  *
- * Files without a name stay when a store is opened, until what was decided before is here (QuorumEngine.mayReap).
+ * When a store is opened, unnamed files are kept until the device has caught up (QuorumEngine.mayReap).
  */
 import type { LocalChunk, Op } from '../../log/ops.js'
 import { S_IFREG } from '../../log/fields.js'
@@ -25,14 +25,14 @@ export class UndecidedChunks {
     this.#p = host
   }
 
-  /** Number of the file that has them; 0: there is none. */
+  /** The inode number of the file that holds the chunks, or 0 if there is none. */
   get ino(): number {
     return this.#inode?.ino ?? 0
   }
 
   /**
-   * Undefined: all that the ops name travels with them. Else what to call when they have an outcome; durable with the
-   * next commit.
+   * Holds the ops' chunks, durably from the next commit on. Returns a function to call when the ops have an outcome, or
+   * undefined if all chunks travel in the call itself.
    */
   keep(ops: Op[]): (() => void) | undefined {
     const named = ops.flatMap((op) => (op.type === 'content' ? (op.chunks as LocalChunk[]).filter((c) => !c.data) : []))
@@ -61,7 +61,7 @@ export class UndecidedChunks {
       rdev: 0,
       time: { sec: 0, nsec: 0 },
     })
-    // It is held for as long as the store is open.
+    // Pinned for as long as the store is open.
     inode.pins++
     return inode
   }

@@ -1,11 +1,12 @@
 /**
- * Locks of programs (flock and fcntl) on a drive that a quorum orders: they hold on all devices.
+ * File locks (flock and fcntl) on a drive with strong order. They apply across all devices.
  *
- * Who lets go of a lock has sent before what was written to the file, and who gets one has applied all that came before
- * it, and its kernel has dropped what it knew: so a program sees under a lock what the last holder has written.
+ * A device sends the writes to a file before it releases the lock. A device that acquires a lock first applies all
+ * earlier calls, and invalidates its kernel's caches. So a program that holds a lock sees what the previous holder
+ * wrote.
  *
- * If others may take this device for dead, its locks are lost: what was written under them and not sent yet is dropped,
- * and writing to these files fails until all who have them open have closed them.
+ * If other devices may consider this device dead, its locks are lost. Unsent writes made under them are dropped, and
+ * writes to these files fail until every program has closed them.
  */
 import type { Timers } from '../../clock.js'
 import type { DfsErrorCode } from '../../errors.js'
@@ -19,9 +20,9 @@ import type { LockRequest, MountLocks } from '../../vfs/locks/mount-locks.js'
 import type { Watchers } from '../../vfs/watchers.js'
 import { within } from '../../util/wait.js'
 
-/** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
+/** Longest wait for kernel cache invalidation, which normally takes a few milliseconds. */
 const TOLD_MS = 10_000
-/** Closing a drive waits so long until its locks are free; after that others find out. */
+/** How long closing a drive waits for its locks to be released. After that, other devices detect the dead session. */
 const END_MS = 2000
 
 export interface FileLocksHost {
@@ -34,7 +35,7 @@ export class FileLocks implements MountLocks {
   readonly #p: FileLocksHost
   readonly #engine: QuorumEngine
   readonly #watch: SessionWatch
-  /** Who has asked for a lock here, and may have one. */
+  /** The local owners that have requested a lock, and may hold one. */
   readonly #owners = new Set<string>()
   /** Requests that are neither granted nor refused. */
   readonly #asks = new Map<number, (outcome: '' | DfsErrorCode) => void>()
@@ -73,14 +74,15 @@ export class FileLocks implements MountLocks {
     return this.#engine.isLocked(ino)
   }
 
-  /** What stands against a lock, as far as this device knows; undefined: nothing. `isHere`: one of its own programs has it. */
+  /** Returns a conflicting lock, as far as this device knows, or undefined. `isHere`: a local program holds it. */
   test(request: LockRequest, isWrite: boolean): (Lock & { isHere: boolean }) | undefined {
     return this.#engine.lockAgainst({ ...request, isWrite })
   }
 
   /**
-   * Resolves when the program has the lock. EAGAIN: another has it. With `waits` that is waited for, until `onInterrupt`
-   * calls back: then EINTR. ENOLCK: the quorum does not answer.
+   * Resolves with '' when the program has the lock, or with EAGAIN if another owner has it. With `waits`, it waits for
+   * the lock instead, and resolves with EINTR if `onInterrupt` calls back. Resolves with ENOLCK if the quorum does not
+   * answer.
    */
   async lock(
     request: LockRequest,
@@ -95,7 +97,7 @@ export class FileLocks implements MountLocks {
     const granted = new Promise<'' | DfsErrorCode>((resolve) => {
       this.#asks.set(ask, resolve)
     })
-    // While the quorum is asked for the first sign, too.
+    // Registered first, because an interrupt can also arrive during the first heartbeat.
     onInterrupt(() => {
       if (!this.#asks.has(ask)) return
       void engine.submitLock({ ...op, mode: 'withdraw' }).then((o) => {
@@ -118,7 +120,7 @@ export class FileLocks implements MountLocks {
     return outcome
   }
 
-  /** EIO: what was written under the lock is not known to others. */
+  /** Resolves with EIO if the data written under the lock did not reach the other devices. */
   async unlock(request: LockRequest): Promise<'' | DfsErrorCode> {
     const file = this.#p.files.find(request.ino)
     if (!this.#owners.has(keyOf(request))) return file?.isFenced ? 'EIO' : ''
@@ -133,13 +135,16 @@ export class FileLocks implements MountLocks {
     return outcome
   }
 
-  /** A process closes a file, and loses its range locks on it; or an open file is over, and its flock. Undefined: it had none. */
+  /**
+   * Releases a process's range locks when it closes a file, or an open file's flock at its last close. Returns
+   * undefined if the owner had no lock.
+   */
   closed(ino: number, owner: string, isFlock: boolean): Promise<'' | DfsErrorCode> | undefined {
     const request = { ino, owner, isFlock, start: 0, end: Infinity, pid: 0 }
     return this.#owners.has(keyOf(request)) ? this.unlock(request) : undefined
   }
 
-  /** All locks of this device are free. May be called twice. */
+  /** Releases all locks of this device. May be called twice. */
   async close(): Promise<void> {
     const engine = this.#engine
     if (engine.lockedFiles().length > 0 && engine.answersSoon) {

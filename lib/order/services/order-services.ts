@@ -1,6 +1,6 @@
 /**
- * What an order offers beside deciding the order of changes. Each engine has a subclass that overrides what it supports,
- * so the rest of dfs never asks which engine a drive has.
+ * The services that an order offers besides ordering changes. Each engine has a subclass that overrides what it
+ * supports, so the rest of dfs never asks which engine a drive has.
  */
 import type {
   ChainStatus,
@@ -58,9 +58,9 @@ export const NO_LOCKS_SETTING =
   'the setting locks is for drives with causal order or a chain; where a quorum decides, locks hold on all devices'
 
 export class OrderServices {
-  /** Keeps open files steady, where changes are merged. */
+  /** Keeps the content of open files stable, on drives whose changes are merged. */
   readonly views: FileViews | undefined
-  /** Hands locks from device to device, where each device grants its own. */
+  /** Passes locks from device to device, on drives where each device grants its own. */
   readonly delegations: Delegations | undefined
   /** Locks that hold on all devices, whichever of them are connected. */
   readonly strictLocks: FileLocks | undefined
@@ -106,7 +106,10 @@ export class OrderServices {
     return common
   }
 
-  /** Sets a setting that belongs to the order, and returns whether it was one. Throws USAGE if the order rules it out. */
+  /**
+   * Sets a setting that belongs to the order, and returns whether `name` is such a setting. Throws USAGE if the order
+   * does not allow it.
+   */
   set(_name: string, _value: string | null): boolean {
     return false
   }

@@ -1,8 +1,8 @@
 /**
- * A drive with strong order, and the quorum that decides it: brings what is wanted here to it, and what it has decided
- * into the tree.
+ * Connects a drive with strong order to its quorum: sends local changes to the quorum, and applies its decisions to the
+ * tree.
  *
- * A device that may only read has none: it follows the shared log, as others give it.
+ * A read-only device has no such connection. It gets the shared log from other devices.
  */
 import { createHash } from 'node:crypto'
 import type { Clock, Timers } from '../../clock.js'
@@ -28,19 +28,19 @@ import { delay } from '../../util/wait.js'
 import { SharedLog } from './shared-log.js'
 import { Signal } from '../../util/signal.js'
 
-/** The quorum hears so often what this device has for good, if that is more by so many places. */
+/** How often this device reports its durable calls to the quorum, if it has advanced by at least HAVE_PLACES. */
 const HAVE_MS = 60_000
 const HAVE_PLACES = 100
 
-/** In the index: which cluster it is. */
+/** The index key for the cluster's id. */
 const CLUSTER = 'quorum_cluster'
-/** In the index: an era that this device has begun. It counts until the tree has it. */
+/** The index key for an era that this device has begun. It applies until the tree records that era. */
 const BEGUN = 'quorum_era'
 const AGAIN_MS = 50
-/** A leader that died is followed by the next within this: no reason to say anything. */
+/** Delay before warning of an outage. A dead leader is replaced within this time. */
 const TELL_AFTER_MS = 3000
 
-/** Makes what reaches the quorum; tests have their own. */
+/** Creates the sequencer. Tests supply their own. */
 export type MakeSequencer = (parts: Omit<EtcdParts, 'address'>) => Sequencer
 
 export interface QuorumHost {
@@ -55,7 +55,10 @@ export interface QuorumHost {
   readonly warnings: Warnings
 }
 
-/** A new drive gets its place in the order. Gives what `Quorum.found` takes. EEXIST, EIO as EtcdSequencer.claim. */
+/**
+ * Claims the quorum for a new drive, and returns the argument for `Quorum.found`. Throws EEXIST or EIO like
+ * EtcdSequencer.claim.
+ */
 export async function claimOrder(
   order: string,
   keys: DriveKeys,
@@ -84,17 +87,17 @@ export class Quorum {
   readonly #sequencer: Sequencer
   readonly #sharedLog: SharedLog
   readonly #alarms: Alarm[]
-  /** As the quorum was told. */
+  /** The last place reported to the quorum by `tellHave`. */
   #had = 0
   #downSinceMs: number | undefined
-  /** Undefined: the first. */
+  /** Undefined for the first era. */
   #era: Era | undefined
-  /** The op that brings it into the tree is on its way. */
+  /** Whether the op that records the era in the tree is in flight. */
   #isAnnouncing = false
   /** The last request of `caughtUp`, and the one that waits to be sent after it. */
   #reading: Promise<unknown> = Promise.resolve()
   #nextReading: Promise<void> | undefined
-  /** Another device has begun an era. */
+  /** Emitted when another device has begun an era. */
   readonly eraChanged = new Signal<[era: Era]>()
 
   constructor(host: QuorumHost, engine: QuorumEngine, make = etcdAt(engine.name)) {
@@ -141,7 +144,7 @@ export class Quorum {
       new Alarm(timers).every(HAVE_MS, () => {
         if (engine.place >= this.#had + HAVE_PLACES)
           this.tellHave().catch(() => {
-            /* next time */
+            /* retried at the next interval */
           })
       }),
     ]
@@ -150,7 +153,7 @@ export class Quorum {
   get state(): QuorumState {
     return this.#sequencer.state
   }
-  /** As SharedLog.isFlowing. */
+  /** See SharedLog.isFlowing. */
   get isFlowing(): boolean {
     return this.#sharedLog.isFlowing
   }
@@ -158,7 +161,7 @@ export class Quorum {
     return this.#sequencer
   }
 
-  /** What the drive begins with. `make` changes the tree. */
+  /** Builds the drive's initial state. `make` changes the tree. */
   found({ place, cluster }: { place: number; cluster: string }, make: () => void): void {
     this.#p.db.setMeta(CLUSTER, cluster)
     this.#engine.found(place, make)
@@ -168,7 +171,7 @@ export class Quorum {
     this.#sequencer.follow(this.#sharedLog)
   }
 
-  /** Says what this device has for good, so that the quorum need not keep it. */
+  /** Reports which calls this device has stored durably, so that the quorum need not keep them. */
   async tellHave(): Promise<void> {
     const {
       replica: { journal, fencing },
@@ -184,7 +187,7 @@ export class Quorum {
     this.#had = place
   }
 
-  /** Resolves when all that was decided before this call is applied here. EIO if the quorum does not answer. */
+  /** Resolves when everything decided so far is applied here. Throws EIO if the quorum does not answer. */
   caughtUp(): Promise<void> {
     // A request that is under way may have been answered before the change that this caller must see.
     return (this.#nextReading ??= this.#reading.then(() => {
@@ -213,7 +216,7 @@ export class Quorum {
     throw fail('EIO', 'the quorum of the drive does not answer')
   }
 
-  /** As DriveApi.moveOrder. */
+  /** See DriveApi.moveOrder. */
   async move(address: string | undefined, isForced: boolean): Promise<boolean> {
     const {
       db,
@@ -255,7 +258,9 @@ export class Quorum {
     return isMoved
   }
 
-  /** Returns a function that throws if an index lacks calls which this device has now. They could not be applied again. */
+  /**
+   * Returns a function that throws if an index lacks calls that this device has now, since they could not be reapplied.
+   */
   historyCheck(): (taken: Database) => void {
     this.#p.replica.tree.rows.flush()
     const own = callCounts(this.#p.db)
@@ -267,7 +272,7 @@ export class Quorum {
     }
   }
 
-  /** Another device has a history of the shared log that differs from this one's. */
+  /** Warns that another device has a different history of the shared log. */
   parted(name: string): void {
     this.#p.warnings.set(
       'history',
@@ -276,7 +281,7 @@ export class Quorum {
     )
   }
 
-  /** Nothing that waits is brought there any more. */
+  /** Stops sending changes to the quorum, and refuses those that are waiting. */
   giveUp(): void {
     this.#engine.proposer.close()
   }
@@ -300,7 +305,7 @@ export class Quorum {
     this.#engine.eraBegan()
   }
 
-  /** Follows an era that another device has begun, and tells the others of one that this device has. */
+  /** Follows an era that another device has begun, or announces one that this device has begun. */
   #lookAtEra(): void {
     const {
       replica: { tree, journal },

@@ -1,9 +1,10 @@
 /**
- * The log that all devices of a drive with strong order share. A quorum gives calls their places; here each call that
- * counts becomes an entry, and is applied.
+ * The log that all devices of a drive with strong order share. The quorum assigns places to calls. This class turns
+ * each valid call into an entry, and applies it.
  *
- * Invariant: the entry is a function of the call, its place and the entry before. So all devices make the same bytes,
- * whoever has them from others can go on with the next call, and a device that was away takes from either.
+ * Invariant: an entry is a function of the call, its place and the previous entry. So all devices produce the same
+ * bytes, a device that got entries from others can continue with the next call, and a device that was offline can catch
+ * up from either source.
  */
 import type { Timers } from '../../clock.js'
 import { isDfsError } from '../../errors.js'
@@ -20,9 +21,9 @@ import { Writer } from '../../util/codec.js'
 import type { Waiting } from '../../replica/inbox.js'
 import { nextTurn } from '../../util/wait.js'
 
-/** Applied in one turn of the loop: some milliseconds. */
+/** Calls applied per turn of the event loop, which takes a few milliseconds. */
 const SLICE_CALLS = 32
-/** After so long without a call, entries that other devices have may not be on their way from the quorum. */
+/** After this long without a call, this device no longer expects the quorum to deliver the entries that others have. */
 const FLOWING_MS = 500
 
 export interface SharedLogHost {
@@ -31,13 +32,13 @@ export interface SharedLogHost {
   readonly engine: QuorumEngine
   readonly sealer: CallSealer
   readonly timers: Timers
-  /** Applies entries that follow upon what is here. */
+  /** Applies entries that directly follow the local head. */
   apply(entries: Waiting[]): void
-  /** Nothing more can be taken in. */
+  /** Whether the store has stopped accepting entries. */
   isStopped(): boolean
-  /** Whether the quorum can be reached may have changed. */
+  /** Called when the quorum's reachability may have changed. */
   changed(): void
-  /** It cannot go on: why, for people. */
+  /** Called with a human-readable reason when the log cannot continue. */
   stuck(why: string): void
 }
 
@@ -50,7 +51,9 @@ export class SharedLog implements Follower {
   #tookMs = -Infinity
   /** The place of the last call that is both in the log and known to be the quorum's. */
   #confirmed: number | undefined
-  /** The entry of a call that has no place yet, should it come next; `before`: the one that it would follow. */
+  /**
+   * The entry prepared for a call that has no place yet, in case it comes next. `before` is the head that it follows.
+   */
   #expected: { name: string; place: number; before: Head; entry: Waiting } | undefined
 
   constructor(host: SharedLogHost, identity: QuorumIdentity) {
@@ -79,7 +82,7 @@ export class SharedLog implements Follower {
     this.#confirmed = place
   }
 
-  /** Whether the quorum has brought calls a moment ago, and so will bring those that follow. */
+  /** Whether the quorum has delivered calls recently, and so can be expected to deliver the next ones. */
   get isFlowing(): boolean {
     return this.#p.timers.nowMs() - this.#tookMs < FLOWING_MS
   }
@@ -95,7 +98,7 @@ export class SharedLog implements Follower {
     for (const decided of calls) {
       const { answered } = engine
       this.#take(decided)
-      // Who waited for it is to see the tree as it is at this place: the next call may take away what it has made.
+      // Yield after a local call, so that its caller sees the tree at this place: the next call may remove its result.
       if (engine.answered === answered && ++inTurn < SLICE_CALLS) continue
       inTurn = 0
       await nextTurn(timers)
@@ -105,7 +108,7 @@ export class SharedLog implements Follower {
     engine.caughtUp()
   }
 
-  /** The quorum's calls have passed the last one here. */
+  /** Call this once the quorum's calls have passed the last local one, which must be confirmed by then. */
   #checkHistory(): void {
     if (!this.isConfirmed) throw new Error(`the etcd cluster lacks changes that this device has: ${PUT_BACK}`)
   }
@@ -119,7 +122,7 @@ export class SharedLog implements Follower {
   }
 
   #take({ name, value, place }: Decided): void {
-    // Others may have given its entry already.
+    // The entry may already have arrived from another device.
     const { log, engine, timers } = this.#p
     if (this.#isStuck || this.#p.isStopped() || place < engine.place) return
     const id = parseName(name)
@@ -132,7 +135,7 @@ export class SharedLog implements Follower {
     this.#tookMs = timers.nowMs()
     const expected = this.#expected
     this.#expected = undefined
-    // It may have been made while the one before was applied.
+    // The expected entry may have been prepared while the previous one was being applied, and so be stale.
     const isNext = expected?.before === log.head(this.#inc) && expected.entry.arrived.first === engine.nextOp(this.#inc)
     if (isNext && expected.name === name && expected.place === place) return this.#apply(expected.entry)
     let call: Call
@@ -197,7 +200,7 @@ export class SharedLog implements Follower {
     }
   }
 
-  /** Small content has come with the call, and need not be fetched. */
+  /** Attaches the small chunks that came with the call to its ops, so that they need not be fetched. */
   #bring(call: Call): void {
     const data = new Map(call.chunks.map((c) => [c.id.toString('latin1'), c.data]))
     if (data.size === 0) return

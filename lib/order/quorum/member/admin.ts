@@ -1,11 +1,11 @@
-/** Asks one member of an etcd cluster about the cluster, and changes who belongs to it. */
+/** Queries the state of an etcd cluster and changes its membership, through one member. */
 import type { Member, MembersResponse, StatusResponse } from '../etcd-api.js'
 import { EtcdClient } from '../etcd-client.js'
 
-/** Changes of the members go through the log, as calls do. */
+/** Membership changes go through the Raft log, as calls do. */
 const ANSWER_MS = 5000
 
-/** Rejects with a GrpcError: `details` says why, for people. */
+/** Its methods reject with a GrpcError, whose `details` is a human-readable reason. */
 export class MemberAdmin {
   readonly #client: EtcdClient
 
@@ -13,7 +13,7 @@ export class MemberAdmin {
     this.#client = client
   }
 
-  /** `target`: of a member, as EtcdClient takes it. */
+  /** `target` is a member's address: see EtcdClient.at. */
   static async at(target: string): Promise<MemberAdmin> {
     return new MemberAdmin(await EtcdClient.at(target))
   }
@@ -22,17 +22,17 @@ export class MemberAdmin {
     return this.#ask('Maintenance/Status', {})
   }
 
-  /** As that member knows them, also without a majority. */
+  /** The member's own list, which is available even without a majority. */
   async members(): Promise<Member[]> {
     return (await this.#ask<MembersResponse>('Cluster/MemberList', {})).members
   }
 
-  /** It has no vote until it is promoted. */
+  /** A learner has no vote until it is promoted. */
   addLearner(url: string): Promise<MembersResponse & { member: Member }> {
     return this.#ask('Cluster/MemberAdd', { peerUrls: [url], isLearner: true })
   }
 
-  /** Rejects while it has not caught up. */
+  /** Rejects if the learner has not caught up yet. */
   promote(id: string): Promise<MembersResponse> {
     return this.#ask('Cluster/MemberPromote', { id })
   }
@@ -41,7 +41,7 @@ export class MemberAdmin {
     return this.#ask('Cluster/MemberRemove', { id })
   }
 
-  /** Only of the member that leads. */
+  /** Works only on the leader. */
   async moveLeader(targetId: string): Promise<void> {
     await this.#ask('Maintenance/MoveLeader', { targetId })
   }

@@ -1,8 +1,8 @@
 /**
- * Chooses who votes while the drive is in use: one device after the other, so that there is a majority at any time. A new
- * one learns first, and votes when it has caught up.
+ * Changes the voters while the drive is in use, one device at a time, so that there is always a majority. A new voter
+ * joins as a learner, and is promoted when it has caught up.
  *
- * Whoever is interrupted says the same again: what is done stays done.
+ * An interrupted change can be repeated, and keeps the steps that were completed.
  */
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
@@ -12,11 +12,14 @@ import type { MemberAdmin } from './admin.js'
 import { idOf, peerUrl } from './folder.js'
 import type { QuorumAnswer, QuorumRequest } from './request.js'
 
-/** A member that takes the whole history over a slow link. */
+/** Long enough for a member to receive the whole history over a slow link. */
 const CATCH_UP_MS = 600_000
 /** A cluster refuses or drops changes while it elects a leader. */
 const ELECTION_MS = 15_000
-/** A new member ends if the others do not list it yet, and is started again. One that fails for longer is given up. */
+/**
+ * A new member exits if the others do not list it yet, and is restarted. If it keeps failing for longer than this, it
+ * is given up.
+ */
 const FAILING_MS = 8000
 const POLL_MS = 200
 const REBUILD = 'if voters are gone for good, run dfs quorum rebuild --force'
@@ -27,19 +30,22 @@ export interface ChangeParts {
   readonly timers: Timers
   nameOf(id: string): string
   isConnected(id: string): boolean
-  /** Of one member, or of any that answers. */
+  /** Connects to the member of device `id`, or by default to any reachable member. */
   admin(id?: string): Promise<MemberAdmin>
   request(id: string, request: QuorumRequest): Promise<QuorumAnswer>
-  /** `done`: devices whose turn is over. May throw, to end the change where it is. */
+  /** `done` is the number of completed steps. May throw to abort the change. */
   onProgress(text: string, done: number): void
 }
 
-/** Whether a device says that its member runs. */
+/** Whether a device reports that its member is running. */
 export function isWorking(answer: QuorumAnswer | undefined): boolean {
   return answer?.isMember === true && !answer.failure
 }
 
-/** USAGE: so it cannot be, and nothing was changed. EIO: no majority answers, or one that was to vote does not begin. */
+/**
+ * Throws USAGE, without changing anything, if the wanted voters are impossible. Throws EIO if no majority answers, or
+ * if a new voter fails to start.
+ */
 export async function changeVoters(p: ChangeParts): Promise<void> {
   const listed = await using(p, undefined, (admin) => admin.members()).catch((e: Error) => {
     throw fail('EIO', `${e.message}; ${REBUILD}`, e)
@@ -52,7 +58,8 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
     .filter((id) => members.get(id)?.isLearner !== false || lost.includes(id))
     .sort((a, b) => Number(isLearner(b)) - Number(isLearner(a)))
   const removed = [...members.keys()].filter((id) => !p.wanted.includes(id))
-  // What does not answer weakens the majority while others are added; this device goes last, for it says what comes next.
+  // Remove unresponsive members first, because they weaken the majority while others are added. Remove this device
+  // last, because it coordinates the change.
   const rank = (id: string) => (isLearner(id) || !p.isConnected(id) || lost.includes(id) ? 0 : id === p.own ? 2 : 1)
   removed.sort((a, b) => rank(a) - rank(b))
   const dead = removed.filter((id) => rank(id) === 0)
@@ -85,7 +92,7 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
   }
 }
 
-/** Before anything is changed. Returns the members whose devices are connected and do not run them any more. */
+/** Checks that the change is possible. Returns the members whose devices are connected but no longer run them. */
 async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Promise<string[]> {
   const asked = [...new Set([...p.wanted, ...members.keys()])].filter((id) => p.isConnected(id))
   const ask = (id: string) =>
@@ -96,7 +103,7 @@ async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Prom
   const answers = new Map<string, QuorumAnswer>(
     await Promise.all(asked.map(async (id) => [id, await ask(id)] as const)),
   )
-  // A device that refuses has no etcd program any more, but its member may still run.
+  // A device that refuses no longer has an etcd program, but its member may still be running.
   const lost = asked.filter(
     (id) => members.has(id) && answers.get(id)!.refused === undefined && !isWorking(answers.get(id)),
   )
@@ -123,7 +130,7 @@ async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Prom
   return lost
 }
 
-/** A cluster speaks the version of its oldest member. Undefined if a member does not say. */
+/** A cluster runs at the version of its oldest member. Returns undefined if a member does not answer. */
 async function oldestVersion(p: ChangeParts, voters: readonly string[]): Promise<string | undefined> {
   const all = await Promise.all(voters.map((id) => using(p, id, (admin) => admin.status()))).catch(() => [])
   return all.map(({ version }) => version).sort((a, b) => minorOf(a) - minorOf(b))[0]
@@ -145,8 +152,8 @@ function minorOf(version: string): number {
 }
 
 /**
- * A step whose answer was lost may be done all the same, so each attempt reads the members first. `removed`: the device's
- * former member, which a slow follower may still list.
+ * A step may have succeeded even though its response was lost, so each attempt reads the members first. `removed` is
+ * the device's former member, which a slow follower may still list.
  */
 async function add(
   p: ChangeParts,
@@ -206,7 +213,7 @@ async function add(
   )
 }
 
-/** `voting`: who can be asked for it. */
+/** `voting`: the voters through which the removal can be requested. */
 async function remove(p: ChangeParts, member: Member, voting: ReadonlySet<string>): Promise<void> {
   const id = idOf(member)
   const others = [...voting].filter((one) => one !== id && p.isConnected(one))
@@ -214,14 +221,14 @@ async function remove(p: ChangeParts, member: Member, voting: ReadonlySet<string
   if (other === undefined)
     throw fail('USAGE', `${p.nameOf(id)} is the only voter that is connected; add another one first`)
   await using(p, other, async (admin) => {
-    // Else nobody leads for a second.
+    // Transfer the leadership first, or the cluster would have no leader for a second.
     const [{ leader }, members] = await Promise.all([admin.status(), admin.members()])
     const next = members.find((m) => idOf(m) === other)
     if (leader === member.id && next && p.isConnected(id))
       await using(p, id, (leading) => leading.moveLeader(next.id)).catch(() => {})
     await admin.remove(member.id)
   })
-  // One that is away finds out when it comes back.
+  // A device that is offline finds out when it reconnects.
   if (p.isConnected(id)) await p.request(id, { ask: 'leave' }).catch(() => {})
 }
 

@@ -1,14 +1,14 @@
 /**
- * The folder `quorum/` of a store whose drive is ordered by members that dfs runs. Open to its user alone.
+ * The `quorum/` folder in the store of a drive whose etcd members dfs runs itself. Only its owner can access it.
  *
- *   voters.json   which devices vote, as this one knows it
- *   data/         of the member, if this device votes
- *   client:1      where the member listens for those who want to change something
- *   peer.ID:1     ... and for other members, with the id of this device
- *   client.ID:1   the same of other devices: here the daemon listens, and passes on what comes
+ *   voters.json   the devices that vote, as far as this device knows
+ *   data/         the member's data, if this device votes
+ *   client:1      the member's socket for clients
+ *   peer.ID:1     the member's socket for other members; ID is this device's id
+ *   client.ID:1   the same sockets for other devices: the daemon listens on them and forwards the connections
  *   peer.ID:1
- *   etcd.json     settings of the member, written at each start
- *   etcd.log      what the member says
+ *   etcd.json     the member's settings, written at each start
+ *   etcd.log      the member's log
  */
 import {
   closeSync,
@@ -30,9 +30,9 @@ export interface Voters {
   ids: string[]
   /** Members that have no vote yet, since they are catching up. */
   learners: string[]
-  /** This device is about to found the cluster; else it joins one. */
+  /** Set if this device is about to create the cluster, instead of joining one. */
   isFounder?: boolean
-  /** To the farthest of them, as it was last. */
+  /** The last known round-trip time to the farthest voter. */
   rttMs?: number
 }
 
@@ -41,11 +41,11 @@ export interface QuorumView extends Voters {
   leader: string
 }
 
-/** Of a device in the cluster. etcd takes a unix:// address for a path that is relative to its working directory. */
+/** A device's peer URL in the cluster. etcd treats a unix:// address as a path relative to its working directory. */
 export function peerUrl(id: string): string {
   return `unix://peer.${id}:1`
 }
-/** The device of a member: its name is empty until it has started. */
+/** The device id of a member. It is taken from the URL, because the name is empty until the member has started. */
 export function idOf({ peerUrls }: { peerUrls: string[] }): string {
   return /peer\.(\w+):1$/.exec(peerUrls[0] ?? '')?.[1] ?? ''
 }
@@ -61,7 +61,7 @@ export class QuorumFolder {
     this.path = join(storeDir, 'quorum')
   }
 
-  /** Of a member that has started once. */
+  /** Whether the member's data exists. It is created at the member's first start. */
   get hasData(): boolean {
     return existsSync(join(this.path, 'data'))
   }
@@ -70,7 +70,7 @@ export class QuorumFolder {
     try {
       return JSON.parse(readFileSync(join(this.path, 'voters.json'), 'utf8')) as Voters
     } catch {
-      // Whoever is connected is asked.
+      // The voters are then learned from connected devices.
       return { ids: [], learners: [] }
     }
   }
@@ -82,7 +82,7 @@ export class QuorumFolder {
     renameSync(`${path}.new`, path)
   }
 
-  /** As etcd takes them from a file: other users can see the arguments of a program. */
+  /** The settings are passed to etcd in a file, because other users can see a program's arguments. */
   writeSettings(settings: object): void {
     this.make()
     writeFileSync(join(this.path, SETTINGS_FILE), JSON.stringify(settings, undefined, 2), { mode: 0o600 })
@@ -92,7 +92,7 @@ export class QuorumFolder {
     mkdirSync(this.path, { recursive: true, mode: 0o700 })
   }
 
-  /** Of the own member, or of that of another device. */
+  /** The client socket for the member of device `id`, by default this device's own. */
   clientSocket(id?: string): string {
     return this.socket(id === undefined ? CLIENT_SOCKET : `client.${id}:1`)
   }
@@ -101,7 +101,7 @@ export class QuorumFolder {
     return this.socket(`peer.${id}:1`)
   }
 
-  /** To listen at or to connect to, however deep the store lies. */
+  /** Returns a path that is short enough for a Unix socket, however long the store's path is. */
   socket(name: string): string {
     const path = join(this.path, name)
     if (Buffer.byteLength(path) <= MAX_SOCKET_BYTES) return path
@@ -110,12 +110,12 @@ export class QuorumFolder {
     return `/proc/self/fd/${this.#fd}/${name}`
   }
 
-  /** What a killed member has left at its addresses. */
+  /** Removes the sockets that a killed member has left behind. */
   clearSockets(id: string): void {
     for (const path of [this.clientSocket(), this.peerSocket(id)]) rmSync(path, { force: true })
   }
 
-  /** The member of this device is gone for good. */
+  /** Permanently deletes the data of this device's member. */
   dropData(): void {
     rmSync(join(this.path, 'data'), { recursive: true, force: true })
   }

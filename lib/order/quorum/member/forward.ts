@@ -1,9 +1,9 @@
-/** Joins sockets in the folder of the quorum to streams that lead to other devices. */
+/** Connects the sockets in the quorum folder to streams that lead to other devices. */
 import { rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 
-/** Each gets what the other one sends; both end together. */
+/** Pipes two streams into each other. When one closes, so does the other. */
 export function joinStreams(a: Duplex, b: Duplex): void {
   a.pipe(b).pipe(a)
   for (const [one, other] of [
@@ -11,17 +11,17 @@ export function joinStreams(a: Duplex, b: Duplex): void {
     [b, a],
   ]) {
     one.on('error', () => {
-      /* it closes */
+      /* 'close' follows */
     })
     one.once('close', () => {
-      // What was sent before a regular end may still be on its way.
+      // After a regular end, data may still be in flight.
       if (one.readableEnded && !other.writableFinished) other.once('finish', () => other.destroy())
       else other.destroy()
     })
   }
 }
 
-/** What another device has opened goes to a socket of this one. */
+/** Connects a stream that another device has opened to a local socket. */
 export function connectTo(path: string, stream: Duplex): void {
   joinStreams(connect({ path, allowHalfOpen: true }), stream)
 }
@@ -30,7 +30,7 @@ export function connectTo(path: string, stream: Duplex): void {
 export class Forwarders {
   readonly #servers = new Map<string, { server: Server; open: Set<Socket> }>()
 
-  /** Connections to the socket at `path` lead to what `open` gives; undefined: it is not connected. */
+  /** Forwards each connection at `path` to a stream from `open`, which returns undefined if the device is offline. */
   listen(path: string, open: () => Duplex | undefined): void {
     if (this.#servers.has(path)) return
     rmSync(path, { force: true })
@@ -43,11 +43,11 @@ export class Forwarders {
       else
         socket
           .on('error', () => {
-            /* it closes */
+            /* it is being closed anyway */
           })
           .destroy()
     })
-    // Who wants to connect finds nobody, and says so.
+    // Clients then fail to connect, and report that themselves.
     server.on('error', () => this.end(path))
     server.listen(path)
     this.#servers.set(path, { server, open: sockets })

@@ -1,13 +1,15 @@
-/** How the quorum uses the links between devices; lib/swarm/streams/ and lib/swarm/net/member-streams.ts carry it. */
+/**
+ * How the quorum uses the links between devices. Implemented in lib/swarm/streams/ and lib/swarm/net/member-streams.ts.
+ */
 import type { Duplex } from 'node:stream'
 
 /**
- * Where a stream leads on the other device: to its member, for another one (`member`) or for who wants to change
- * something (`client`); or to its daemon (`daemon`, request.ts).
+ * Where a stream leads on the other device: to its member's peer socket (`member`), to its member's client socket
+ * (`client`), or to its daemon (`daemon`, see request.ts).
  */
 export const STREAM_ENDS = ['member', 'client', 'daemon'] as const
 export type StreamEnd = (typeof STREAM_ENDS)[number]
-/** Those that this thread sees. */
+/** The kinds of stream that the main thread handles. */
 export type OpenedEnd = Exclude<StreamEnd, 'member'>
 
 /** Another device that is connected. */
@@ -15,20 +17,26 @@ export interface DeviceLink {
   /** z-base-32 of its public key. */
   readonly id: string
   readonly name: string
-  /** Undefined: nobody has enrolled it. */
+  /** Undefined if the device is not enrolled. */
   readonly role: 'full' | 'read-only' | 'storage' | undefined
   readonly rttMs: number
   open(end: OpenedEnd): Duplex
 }
 
-/** What a device does with the streams that others open. */
+/** Handles the streams that other devices open. */
 export interface StreamHost {
-  /** There is a network from now on. `listen`: the member of this device reaches that of the device `id` by the Unix socket at `path`. */
+  /**
+   * Called when the network starts. `listen` lets this device's member reach the member of device `id` through the Unix
+   * socket at `path`.
+   */
   begin(listen: (id: string, path: string) => void): void
   up(link: DeviceLink): void
   down(link: DeviceLink): void
-  /** `link` has opened it. Destroying it tells the other side. */
+  /** Accepts a stream that `link` has opened. Destroying the stream notifies the other side. */
   accept(link: DeviceLink, end: OpenedEnd, stream: Duplex): void
-  /** The member of another device wants to reach that of this one: the Unix socket at which it listens; undefined: it may not. */
+  /**
+   * Called when another device's member connects. Returns the Unix socket of this device's member, or undefined to
+   * refuse the connection.
+   */
   memberSocket(link: DeviceLink): Promise<string | undefined>
 }

@@ -1,4 +1,4 @@
-/** The etcd member of this device: its settings, its process, and what it says of the cluster. */
+/** The etcd member of this device: its settings, its process, and its view of the cluster. */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
@@ -10,18 +10,18 @@ import { paceFor, type Pace } from './pace.js'
 import { MemberProcess } from './process.js'
 import { findEtcd } from './program.js'
 
-/** A member that starts on a busy machine. */
+/** Long enough for a member to start on a busy machine. */
 const READY_MS = 60_000
 const POLL_MS = 100
-/** Of its log, where it says why it ended. */
+/** How much of the end of the member's log is searched for the reason that it exited. */
 const LAST_WORDS_BYTES = 4096
 const REMOVED = 'permanently removed'
-/** The last error or message of a line in its log that tells why it ends. */
+/** Captures the last `error` or `msg` field of a fatal line in the member's log. */
 const FATAL = /"level":"(?:fatal|panic)".*"(?:msg|error)":"([ -!#-[\]-~]{1,200})/g
 
 /**
- * Beyond etcd's defaults: what fits the calls of dfs, which go when devices have them. dfs itself sees to it that a change
- * of the voters leaves a majority.
+ * Overrides of etcd's defaults. They suit the calls of dfs, which are deleted once devices have them. dfs itself
+ * ensures that a change of voters leaves a majority.
  */
 const SETTINGS = {
   'pre-vote': true,
@@ -41,7 +41,7 @@ export interface OwnMemberParts {
   readonly folder: QuorumFolder
   readonly timers: Timers
   readonly warnings: Warnings
-  /** The others have removed it, and it has heard of that. */
+  /** Called when the member learns that it was removed from the cluster. */
   onRemoved(): Promise<void>
 }
 
@@ -49,11 +49,11 @@ export class OwnMember {
   readonly #p: OwnMemberParts
   #process: MemberProcess | null = null
   #admin: Promise<MemberAdmin> | null = null
-  /** It goes on alone with what it has: once. */
+  /** Set while the member is started once with `force-new-cluster`, to continue alone with its data. */
   #isForced = false
-  /** Which it has started with; undefined: it has not. */
+  /** The pace that the member was started with. Undefined if it has not started. */
   pace: Pace | undefined
-  /** Why it has ended by itself, until it answers again. */
+  /** Why the member exited unexpectedly. Cleared when it answers again. */
   failure: string | undefined
   /** The id of its cluster, once it has answered. */
   clusterId: string | undefined
@@ -62,12 +62,12 @@ export class OwnMember {
     this.#p = parts
   }
 
-  /** Whether it is to run. */
+  /** Whether the member is supposed to be running. */
   get isOn(): boolean {
     return this.#process !== null
   }
 
-  /** May be called while it runs. */
+  /** Does nothing if the member is running already. */
   start(): void {
     if (this.#process) return
     const { folder, timers, warnings } = this.#p
@@ -87,7 +87,7 @@ export class OwnMember {
     made.start()
   }
 
-  /** With the settings as they are now. */
+  /** Restarts the member with the current settings. */
   restart(): void {
     this.#process?.restart()
   }
@@ -111,7 +111,7 @@ export class OwnMember {
     return this.stop()
   }
 
-  /** EIO if it ends, or has no leader after READY_MS. */
+  /** Waits for a leader. Throws EIO if the member exits, or has no leader after READY_MS. */
   async ready(): Promise<void> {
     const { timers, warnings } = this.#p
     const untilMs = timers.nowMs() + READY_MS
@@ -125,7 +125,7 @@ export class OwnMember {
     }
   }
 
-  /** Undefined: it does not run, does not answer, or may not say yet. */
+  /** Returns undefined if the member is not running, does not answer, or does not serve these requests yet. */
   async view(): Promise<QuorumView | undefined> {
     if (!this.#process) return undefined
     try {
@@ -144,7 +144,7 @@ export class OwnMember {
     }
   }
 
-  /** The others are gone for good: it is the only member from now on. EIO as `ready`. */
+  /** Makes this the only member, after the others were lost permanently. Throws EIO like `ready`. */
   async goOnAlone(): Promise<void> {
     await this.stop()
     this.#isForced = true
@@ -160,7 +160,7 @@ export class OwnMember {
     if (target) await admin?.moveLeader(target.id)
   }
 
-  /** Gives the program, when its settings are written. */
+  /** Writes the settings, and returns the path of the etcd program. */
   async #prepare(): Promise<string> {
     const { folder, id } = this.#p
     const { path } = await findEtcd()

@@ -1,23 +1,27 @@
 /**
- * How soon a member takes its leader for dead. etcd wants the same of all members: signs of life about as often as a
- * message takes there and back, and ten times that until an election. So it follows the links between those who vote.
+ * How soon a member considers its leader dead. etcd recommends the same values on all members: a heartbeat interval of
+ * about one round-trip time, and an election timeout of ten times that. So the pace adapts to the links between the
+ * voters.
  *
- * A member has to start again to take another pace. So it does only if that makes a difference, one member at a time.
+ * A new pace requires a restart. So members restart only if the difference is significant, and one at a time.
  */
 export interface Pace {
   'heartbeat-interval': number
   'election-timeout': number
 }
 
-/** Others go on within two seconds, and a voter that is busy for some hundred milliseconds is not given up. */
+/**
+ * The shortest election timeout. Failover takes under two seconds, and a voter may still be busy for a few hundred
+ * milliseconds.
+ */
 const SHORTEST_MS = 700
 const HEARTBEAT_MS = 100
-/** Links that take longer have bad days: to wait for ten of those would help nobody. */
+/** A longer round trip is treated as a temporary problem: waiting ten times as long would not help. */
 const FARTHEST_MS = 500
 const STEP_MS = 50
-/** Of the last minute. */
+/** The number of samples kept, which cover the last minute. */
 const KEPT = 12
-/** Each voter has its own minute in which it may start again. */
+/** Voters take turns of this length, and may restart only in their own turn. */
 const TURN_MS = 60_000
 
 export function paceFor(rttMs: number): Pace {
@@ -25,14 +29,14 @@ export function paceFor(rttMs: number): Pace {
   return { 'heartbeat-interval': Math.max(HEARTBEAT_MS, farMs), 'election-timeout': Math.max(SHORTEST_MS, farMs * 10) }
 }
 
-/** The round trip to the farthest voter, as it mostly is. */
+/** The median round-trip time to the farthest voter. */
 export class RoundTrips {
   readonly #seenMs: number[] = []
 
-  /** `knownMs`: from before. */
+  /** `typicalMs` starts as the last saved value. */
   constructor(public typicalMs: number) {}
 
-  /** Each of `rttsMs` is that to another voter. */
+  /** Adds a sample. `rttsMs` has the round-trip time to each other voter. */
   see(rttsMs: number[]): void {
     if (rttsMs.length === 0) return
     this.#seenMs.push(Math.max(...rttsMs))
@@ -41,13 +45,13 @@ export class RoundTrips {
     this.typicalMs = [...this.#seenMs].sort((a, b) => a - b)[this.#seenMs.length >> 1]
   }
 
-  /** Seen for a minute. */
+  /** Whether there is a full minute of samples. */
   get isSure(): boolean {
     return this.#seenMs.length === KEPT
   }
 }
 
-/** Whether a member with this pace is to start again now: it is the turn of voter `index` of `count`. */
+/** Whether a member should restart now: its pace is far off, and it is the turn of voter `index` of `count`. */
 export function isOutOfPace(running: Pace, rttMs: number, index: number, count: number, nowMs: number): boolean {
   const [is, wanted] = [running['election-timeout'], paceFor(rttMs)['election-timeout']]
   return (wanted >= 1.5 * is || wanted <= is / 2) && Math.floor(nowMs / TURN_MS) % count === index

@@ -1,6 +1,6 @@
 /**
- * The process of an etcd member. It never outlives this one: a shell beside it reads from a socket pair whose other end
- * is here, and kills the member when that closes without a word, as after kill -9.
+ * The process of an etcd member. It never outlives this process: a watchdog shell reads from a socket pair whose other
+ * end is held here, and kills the member if that end closes without sending a line, as after kill -9.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { copyFileSync, fstatSync, ftruncateSync, openSync, closeSync } from 'node:fs'
@@ -11,26 +11,26 @@ import { Alarm } from '../../../util/alarm.js'
 import { Backoff } from '../../../util/backoff.js'
 import { SETTINGS_FILE } from './folder.js'
 
-/** After a member that ended by itself; twice as long each time. */
+/** Pause before restarting a member that exited unexpectedly. It doubles each time. */
 const PAUSE_MS = 500
 const LONGEST_PAUSE_MS = 60_000
-/** A member that ran for so long was well. */
+/** A member that ran this long counts as healthy, which resets the pause. */
 const WELL_MS = 60_000
-/** A leader hands over to another one first. */
+/** Time between SIGTERM and SIGKILL, during which a leader transfers its leadership. */
 const END_MS = 5000
-/** As the daemon's own log. */
+/** The same limit as for the daemon's log. */
 const MAX_LOG_BYTES = 1024 * 1024
 const LOOK_AT_LOG_MS = 60_000
-/** `$$` is the shell, whose process the member then has. */
+/** `$$` is the shell's pid, which the member takes over through `exec`. */
 const WATCHED = '{ read -r _ || kill -9 $$; } <&3 >/dev/null 2>&1 & exec "$0" "$@" 3<&-'
 
 export interface MemberProcessParts {
-  /** Its working directory: addresses of sockets are relative to it. */
+  /** The member's working directory. Socket addresses are relative to it. */
   readonly dir: string
   readonly timers: Timers
-  /** Before each start: writes the settings, and gives the path of the program. */
+  /** Called before each start. Writes the settings, and returns the path of the program. */
   prepare(): Promise<string>
-  /** It ended by itself, or could not start; undefined: it runs. */
+  /** Called with the reason if the member exits unexpectedly or cannot start, and with undefined when it starts. */
   onTrouble(why: string | undefined): void
 }
 
@@ -58,13 +58,13 @@ export class MemberProcess {
     return this.#child?.pid
   }
 
-  /** From now on it runs, until `close`. */
+  /** Keeps the member running until `close`. */
   start(): void {
     this.#over ??= this.#run()
     if (!this.#logTrimmer.isSet) this.#logTrimmer.every(LOOK_AT_LOG_MS, () => this.#trimLog())
   }
 
-  /** It ends, and begins at once. */
+  /** Stops the member, and starts it again without a pause. */
   restart(): void {
     if (!this.#child) return
     this.#isRestarting = true
@@ -110,13 +110,13 @@ export class MemberProcess {
     }
   }
 
-  /** Resolves with how it ended. */
+  /** Runs the member once, and resolves with a description of how it exited. */
   async #once(): Promise<string> {
     const program = await this.#p.prepare()
     if (this.#isClosed) return ''
     const log = openSync(this.logPath, 'a', 0o600)
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD')))
-    // The makers of etcd test it on few processors, and have it refuse to start on others.
+    // etcd refuses to start on architectures that its developers do not test, unless this is set.
     if (process.arch === 'arm64') env.ETCD_UNSUPPORTED_ARCH = 'arm64'
     const child = spawn('/bin/sh', ['-c', WATCHED, program, '--config-file', SETTINGS_FILE], {
       cwd: this.#p.dir,
@@ -126,7 +126,7 @@ export class MemberProcess {
     closeSync(log)
     const lifeline = child.stdio[3] as Writable
     lifeline.on('error', () => {
-      /* the shell has gone with the member */
+      /* the watchdog has exited with the member */
     })
     this.#child = child
     const how = new Promise<string>((resolve) => {
@@ -135,13 +135,13 @@ export class MemberProcess {
     })
     this.#p.onTrouble(undefined)
     const why = await how
-    // Its number may soon be that of another process: the shell is to leave that alone.
+    // Dismiss the watchdog, because the pid may soon be reused by another process.
     lifeline.end('\n')
     this.#child = null
     return `the etcd member of this device ended (${why}); ${this.logPath} says why`
   }
 
-  /** Emptied in place: the member has it open, in append mode. */
+  /** Truncates the log in place, because the member has it open in append mode. */
   #trimLog(): void {
     try {
       const fd = openSync(this.logPath, 'r+')

@@ -1,11 +1,11 @@
-/** The etcd program, with which a device votes. dfs brings none along. */
+/** Finds the etcd program, which a device needs in order to vote. dfs does not bundle it. */
 import { execFile } from 'node:child_process'
 import { accessSync, constants, statSync } from 'node:fs'
 import { delimiter, isAbsolute, join } from 'node:path'
 import { promisify } from 'node:util'
 import { fail } from '../../../errors.js'
 
-/** From 3.4 on a member can learn before it votes. */
+/** etcd 3.4 introduced learners. */
 const OLDEST = [3, 4]
 const ANSWER_MS = 10_000
 const HOW = 'install etcd 3.4 or later (the package etcd-server of Debian and Ubuntu), or name the program in DFS_ETCD'
@@ -15,7 +15,7 @@ export interface EtcdProgram {
   version: string
 }
 
-/** From DFS_ETCD, or on the path. USAGE if there is none, or it is too old. */
+/** Uses DFS_ETCD, or searches PATH. Throws USAGE if etcd is missing or too old. */
 export async function findEtcd({ DFS_ETCD, PATH = '' }: NodeJS.ProcessEnv = process.env): Promise<EtcdProgram> {
   const path =
     DFS_ETCD ||

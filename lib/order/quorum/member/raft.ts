@@ -1,9 +1,10 @@
 /**
- * The quorum of a drive that dfs runs by itself (`--order raft`), as one device takes part in it: its own etcd member, if
- * it votes, and the way to the members of others.
+ * This device's part in a quorum that dfs runs itself (`--order raft`): its own etcd member, if it votes, and the
+ * connections to the members of other devices.
  *
- * A member knows others by sockets in its working directory. There the daemon listens for each other device, and passes on
- * what comes over its link to it. So members need no ports, no certificates, and get through NATs as dfs does.
+ * A member reaches the others through sockets in its working directory. The daemon listens there for each other device,
+ * and forwards connections over its link to that device. So members need no ports or certificates, and traverse NATs
+ * just as dfs does.
  */
 import type { Duplex } from 'node:stream'
 import type { Timers } from '../../../clock.js'
@@ -24,24 +25,27 @@ import { answer, ask, type QuorumAnswer, type QuorumRequest } from './request.js
 
 /** The order of such a drive. */
 export const RAFT = 'raft'
-/** The cluster has no other. */
+/** The prefix can be fixed, because the cluster holds only one drive. */
 const PREFIX = 'dfs'
-/** So often it is looked who votes and who leads. */
+/** Interval between refreshes of the voters and the leader. */
 const LOOK_MS = 5000
-/** A leader whose disk takes this long holds up all changes: after so many slow answers another one leads, and then for a while. */
+/**
+ * A leader with a slow disk delays all changes. After SLOW_ANSWERS probes in a row that take over SLOW_MS, it transfers
+ * its leadership, at most once per STAYS_MS.
+ */
 const SLOW_MS = 200
 const SLOW_ANSWERS = 2
 const STAYS_MS = 60_000
-/** A command that only reads has ended by then, and needs no member. */
+/** Delay before starting the member. A read-only command has ended by then, and needs none. */
 const BEGIN_MS = 50
 
 export interface RaftHost {
-  /** Of the store. */
+  /** The store's directory. */
   readonly dir: string
   readonly device: { readonly publicKey: Buffer }
   readonly timers: Timers
   readonly warnings: Warnings
-  /** Of the drive, by their public keys. */
+  /** The drive's devices, by public key. */
   readonly members?: { get(device: Buffer): { name: string } | undefined }
 }
 
@@ -61,7 +65,7 @@ export class RaftQuorum implements StreamHost {
   readonly #starter: Alarm
   #isClosed = false
   #isRebuilding = false
-  /** As `leaveUnless` was told, until this device is made a voter. */
+  /** The cluster id passed to `leaveUnless`. Cleared when this device is made a voter. */
   #eraCluster: string | undefined
   #slowAnswers = 0
   #staysUntilMs = 0
@@ -85,7 +89,7 @@ export class RaftQuorum implements StreamHost {
     })
   }
 
-  /** For a new drive, whose first voter this device is. USAGE without etcd. */
+  /** Creates the quorum of a new drive, with this device as its first voter. Throws USAGE if etcd is missing. */
   static async found(host: RaftHost): Promise<RaftQuorum> {
     await findEtcd()
     const raft = new RaftQuorum(host)
@@ -98,7 +102,7 @@ export class RaftQuorum implements StreamHost {
     }
   }
 
-  /** Starts a new cluster with this device as its only member. What a former member has left is dropped. */
+  /** Starts a new cluster with this device as its only member, and deletes the data of any former member. */
   async #found(): Promise<void> {
     await this.#own.stop()
     this.#folder.dropData()
@@ -119,12 +123,12 @@ export class RaftQuorum implements StreamHost {
     return this.#view
   }
 
-  /** This device is, to itself. */
+  /** This device always counts as connected. */
   isConnected(id: string): boolean {
     return id === this.#id || this.#links.has(id)
   }
 
-  /** Makes what brings calls to the quorum, and back. */
+  /** Creates the sequencer that sends calls to this quorum and receives them from it. */
   readonly sequencer = (parts: Omit<EtcdParts, 'address'>): EtcdSequencer =>
     (this.#sequencer = new EtcdSequencer({
       ...parts,
@@ -134,20 +138,20 @@ export class RaftQuorum implements StreamHost {
       onProbe: (ms) => this.#answered(ms),
     }))
 
-  /** The store is open. A member that needs others begins with the network. */
+  /** Called when the store is open. Starts a sole member. A member that needs others starts with the network. */
   start(): void {
     const isAlone = this.#view.ids.length + this.#view.learners.length === 1
     if (isAlone && !this.#starter.isSet) this.#starter.after(BEGIN_MS, () => this.#begin())
   }
 
-  /** Who votes is read anew. */
+  /** Refreshes the list of voters. */
   look(): Promise<void> {
     return (this.#looking ??= this.#look().finally(() => {
       this.#looking = null
     }))
   }
 
-  /** As DriveApi.setVoters. */
+  /** See DriveApi.setVoters. */
   async change(
     wanted: readonly string[],
     nameOf: (id: string) => string,
@@ -163,12 +167,15 @@ export class RaftQuorum implements StreamHost {
       request: (id, request) => this.#request(id, request),
       onProgress: onProgress ?? (() => {}),
     })
-    // A look that is under way may have begun before the change.
+    // A refresh in progress may have started before the change.
     await this.#looking
     await this.look()
   }
 
-  /** The voters have no majority for good: this device is the only one from now on. Without a member that works, its cluster is empty. */
+  /**
+   * Makes this device the only voter, after the majority was lost permanently. If the device has no working member, the
+   * new cluster starts empty.
+   */
   async rebuild(): Promise<void> {
     await findEtcd()
     const { ids } = this.#view
@@ -194,15 +201,18 @@ export class RaftQuorum implements StreamHost {
     }
   }
 
-  /** Another device has moved the drive to the cluster with this id. A member of another cluster is of no use any more. */
+  /**
+   * Called when another device has moved the drive to the cluster with this id. A member of any other cluster is then
+   * obsolete, and is removed.
+   */
   async leaveUnless(cluster: string): Promise<void> {
     this.#eraCluster = cluster
     await this.look()
   }
 
   /**
-   * The store was put back to a backup: its member may have forgotten what it has accepted, and must not vote again. A
-   * cluster of one has nobody who would know better.
+   * Called when the store was restored from a backup. Its member may have forgotten entries that it had accepted, and
+   * must not vote again. A sole member is kept, because no other member has newer data.
    */
   forget(): void {
     if (this.#view.ids.length < 2 || !this.#folder.hasData) return
@@ -213,7 +223,7 @@ export class RaftQuorum implements StreamHost {
     )
   }
 
-  /** While the links are up: another member leads from now on, so that nobody waits for an election. */
+  /** Transfers the leadership to another member, to avoid waiting for an election. Call this while the links are up. */
   async retire(): Promise<void> {
     const next = this.#view.ids.find((id) => this.#links.has(id))
     if (this.#view.leader === this.#id && next !== undefined) await this.#own.handOver(next)
@@ -230,7 +240,7 @@ export class RaftQuorum implements StreamHost {
     this.#folder.close()
   }
 
-  /** The voters took so long to agree that this device may ask them. */
+  /** Called with the duration of each probe. If this device is the leader and probes stay slow, it steps down. */
   #answered(ms: number): void {
     this.#slowAnswers = ms > SLOW_MS + 2 * this.#roundTrips.typicalMs ? this.#slowAnswers + 1 : 0
     const nowMs = this.#p.timers.nowMs()
@@ -240,7 +250,7 @@ export class RaftQuorum implements StreamHost {
     void this.look()
       .then(() => this.retire())
       .catch(() => {
-        /* it goes on */
+        /* the leader stays the same */
       })
   }
 
@@ -264,7 +274,7 @@ export class RaftQuorum implements StreamHost {
     if (this.#links.get(link.id) !== link) return
     this.#links.delete(link.id)
     this.#forwarders.end(this.#folder.clientSocket(link.id))
-    // Others may be connected to a majority all the same.
+    // Only a doubt, because other devices may still be connected to a majority.
     const why = this.#explain()
     if (why !== undefined) this.#sequencer?.doubt(why)
   }
@@ -278,7 +288,7 @@ export class RaftQuorum implements StreamHost {
 
   async memberSocket(link: DeviceLink): Promise<string | undefined> {
     const isMember = () => this.#own.isOn && [...this.#view.ids, ...this.#view.learners].includes(link.id)
-    // It may have become one just now.
+    // The device may have just become a member.
     if (!isMember()) await this.look()
     return isMember() ? this.#folder.peerSocket(this.#id) : undefined
   }
@@ -318,9 +328,12 @@ export class RaftQuorum implements StreamHost {
     return {}
   }
 
-  // --- who votes ----------------------------------------------------------------
+  // --- voters -------------------------------------------------------------------
 
-  /** Without its data it would have forgotten what it has accepted: then it is added anew, or not at all. */
+  /**
+   * Starts the member only if it has its data. Otherwise it has forgotten the entries that it accepted, and has to be
+   * added again.
+   */
   #begin(): void {
     const isListed = [...this.#view.ids, ...this.#view.learners].includes(this.#id)
     if (!isListed || !this.#folder.hasData || this.#isClosed) return
@@ -328,7 +341,7 @@ export class RaftQuorum implements StreamHost {
     this.#own.start()
   }
 
-  /** Where the member of this device looks for the others. */
+  /** Listens on the sockets through which this device's member reaches the others. */
   #listen(): void {
     const { ids, learners } = this.#view
     const all = [...ids, ...learners]
@@ -336,7 +349,7 @@ export class RaftQuorum implements StreamHost {
     for (const id of all) if (id !== this.#id) this.#listenFor?.(id, this.#folder.peerSocket(id))
   }
 
-  /** The nearest first, and those that are known to vote. */
+  /** The reachable members, nearest first. If the voters are unknown, all connected devices are tried. */
   #reachable(): EtcdMember[] {
     const { ids } = this.#view
     const linked = [...this.#links.values()].sort((a, b) => a.rttMs - b.rttMs)
@@ -349,7 +362,7 @@ export class RaftQuorum implements StreamHost {
     ]
   }
 
-  /** Undefined: enough voters are connected. */
+  /** Says which voters are missing, or returns undefined if a majority is connected. */
   #explain(): string | undefined {
     const { ids } = this.#view
     const away = ids.filter((id) => !this.isConnected(id))
@@ -381,7 +394,7 @@ export class RaftQuorum implements StreamHost {
     this.#keepPace()
   }
 
-  /** The member starts again if the links to the others have become much slower or faster, and all of them are there. */
+  /** Restarts the member if the links to the other voters have become much slower or faster, and all are connected. */
   #keepPace(): void {
     const { ids } = this.#view
     this.#roundTrips.see([...this.#links.values()].filter((link) => ids.includes(link.id)).map((link) => link.rttMs))
@@ -393,7 +406,7 @@ export class RaftQuorum implements StreamHost {
     this.#writeVoters()
     void this.retire()
       .catch(() => {
-        /* then the others elect one */
+        /* then the others elect a leader */
       })
       .then(() => this.#own.restart())
   }

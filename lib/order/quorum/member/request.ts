@@ -1,35 +1,37 @@
-/** What the daemons of a drive ask each other about its quorum: a line of JSON each way, on a stream of its own. */
+/**
+ * Requests between the daemons of a drive about its quorum. Each uses its own stream, with one line of JSON each way.
+ */
 import type { Duplex } from 'node:stream'
 import { fail } from '../../../errors.js'
 import type { DeviceLink } from './link.js'
 
 export type QuorumRequest =
-  /** Who votes, as the device knows it. */
+  /** Asks for the voters, as far as the device knows them. */
   | { ask: 'voters' }
-  /** Whether it has what it takes to vote. */
+  /** Asks whether the device is able to vote. */
   | { ask: 'able' }
-  /** It is a member from now on, beside those that are named. */
+  /** Tells the device to join the members `ids`. */
   | { ask: 'vote'; ids: string[] }
-  /** It is none any more. */
+  /** Tells the device that it is no longer a member. */
   | { ask: 'leave' }
 
 export interface QuorumAnswer {
-  /** Why not, for people. */
+  /** A human-readable reason for refusing the request. */
   refused?: string
-  /** To `able`: it has a member that runs. */
+  /** For `able`: whether the device runs a member. */
   isMember?: boolean
-  /** To `able`: the version of its etcd program. */
+  /** For `able`: the version of its etcd program. */
   version?: string
-  /** To `able`: why its member has ended, if that has not worked since. */
+  /** For `able`: why its member exited, if it has not recovered since. */
   failure?: string
-  /** To `voters`. `leader`: empty if it knows of none. */
+  /** For `voters`. `leader` is empty if none is known. */
   voters?: { ids: string[]; learners: string[]; leader: string }
 }
 
 const MAX_LINE_CHARS = 64 * 1024
 const ANSWER_MS = 10_000
 
-/** EIO: it did not answer. */
+/** Throws EIO if the device does not answer. */
 export async function ask(link: DeviceLink, request: QuorumRequest): Promise<QuorumAnswer> {
   const stream = link.open('daemon')
   const timer = setTimeout(() => stream.destroy(), ANSWER_MS)
