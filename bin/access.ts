@@ -1,4 +1,4 @@
-/** The tokens and links of the store, for commands. */
+/** Opens the store's tokens and links for commands. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { AccessFile } from '../lib/gateway/access-file.js'
@@ -7,14 +7,14 @@ import { openKeyFile } from '../lib/keys/keyfile.js'
 import { storeMissing } from '../lib/service/launch.js'
 import type { Context } from './context.js'
 
-/** The daemon has the key. Without a daemon, a store that has a passphrase needs it. */
+/** Gets the key from the daemon. Without a daemon, a store that has a passphrase asks for it. */
 export async function openAccess(context: Context): Promise<AccessFile> {
   const { store } = context.config
   const keyFile = join(store, 'keys')
   if (!existsSync(keyFile)) throw storeMissing(store)
   process.umask(0o077)
   const daemon = await context.daemon()
-  // It would not find them in the sealed file, and so would miss that a token is revoked.
+  // An older daemon does not read the sealed file, so it would miss that a token has been revoked.
   if (daemon && !daemon.sealsAccess) return new AccessFile(store, undefined)
   const keys = daemon
     ? DriveKeys.fromCapability(await daemon.key((await daemon.status()).keyKind))

@@ -1,16 +1,16 @@
-/** Sizes and spans of time that options and settings take. USAGE for what is none, or may be two. */
+/** Parses the sizes and durations of options and settings. Throws USAGE for invalid or ambiguous input. */
 import { readBytes, readSpan, shortSize, shortSpan } from '../lib/util/amounts.js'
 import { parseBytes, parseDuration } from '../lib/util/units.js'
 import { usage } from './context.js'
 
-/** `isRate`: so many a second. */
+/** `isRate`: the size may be a rate, in bytes per second. */
 export function parseSize(name: string, text: string, otherwise = '', isRate = false): number {
   const bytes = readBytes(text, { isRate })
   if ('problem' in bytes) throw usage(`${name}: '${text}' ${bytes.problem.replace(/500M$/, `500M${otherwise}`)}`)
   return bytes.value
 }
 
-/** Milliseconds. */
+/** Returns milliseconds. */
 export function parseSpan(name: string, text: string): number {
   const span = readSpan(text)
   if ('problem' in span) throw usage(`${name}: '${text}' ${span.problem}`)
@@ -18,7 +18,7 @@ export function parseSpan(name: string, text: string): number {
   return span.value
 }
 
-/** What `--wait` and `--timeout` take: a number alone counts seconds. */
+/** Parses the value of `--wait` and `--timeout`. A plain number means seconds. */
 export function parseSeconds(name: string, text: string, least: number, most: number): number {
   const span = /^\s*\d+\s*$/.test(text) ? { value: Number(text) * 1000 } : readSpan(text)
   if ('problem' in span)
@@ -29,10 +29,10 @@ export function parseSeconds(name: string, text: string, least: number, most: nu
   return seconds
 }
 
-/** A setting of the drive as every version of dfs understands it: what people write, in the short form. */
+/** Converts a setting, as the user typed it, to the short form that every version of dfs understands. */
 export function settingText(name: string, given: string): string {
   const text = given.trim()
-  // Words that settings know, as "never".
+  // A keyword, such as "never".
   if (/^[a-z]+$/i.test(text)) return text.toLowerCase()
   const kind = { retention: 'span', 'lost-after': 'span', 'repair-rate': 'rate' }[name]
   if (kind === undefined) return text

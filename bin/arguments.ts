@@ -1,13 +1,13 @@
 /**
- * Arguments whose bytes are not UTF-8. Node puts U+FFFD in place of such bytes, and what they were is lost; the kernel has them
- * still. Here each such byte becomes a lone surrogate, U+DC80 to U+DCFF, as Python does it (PEP 383): text that goes through the
- * parser of options, and turns back into the same bytes.
+ * Support for arguments that are not valid UTF-8. Node replaces the invalid bytes with U+FFFD, but the kernel still has
+ * the originals. Each such byte becomes a lone surrogate, U+DC80 to U+DCFF, as in Python (PEP 383). The resulting
+ * string passes through the option parser and converts back to the same bytes.
  */
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import type { Path } from '../lib/api.js'
 
-/** Replaces what is in `argv` where that has lost something. Leaves all as it is where the system does not tell. */
+/** Restores the arguments in `argv` that have lost bytes. Does nothing if /proc/self/cmdline cannot be read. */
 export function restoreBytes(argv: string[]): void {
   if (!argv.some((argument) => argument.includes('\ufffd'))) return
   let all: Buffer
@@ -17,7 +17,7 @@ export function restoreBytes(argv: string[]): void {
     return
   }
   const given = splitAtNul(all)
-  // Before the first are node's own options.
+  // Match from the end, because the command line also has Node's own options at the start.
   for (let i = 1; i <= Math.min(argv.length, given.length); i++) {
     const bytes = given.at(-i)!
     if (bytes.toString() === argv.at(-i)) argv[argv.length - i] = escaped(bytes)
@@ -35,7 +35,7 @@ function splitAtNul(all: Buffer): Buffer[] {
   return parts
 }
 
-/** UTF-8 as text, each other byte as a lone surrogate. */
+/** Decodes UTF-8, and turns each invalid byte into a lone surrogate. */
 export function escaped(bytes: Buffer): string {
   let text = ''
   for (let at = 0; at < bytes.length;) {
@@ -53,9 +53,9 @@ export function escaped(bytes: Buffer): string {
   return text
 }
 
-/** A path as it was typed: bytes where it is not UTF-8. */
+/** Returns a path as it was typed: a string, or a Buffer if it is not valid UTF-8. */
 export function pathOf(argument: string): Path {
-  // With this flag only those that are alone match.
+  // With the `u` flag, only lone surrogates match.
   if (!/[\udc80-\udcff]/u.test(argument)) return argument
   return Buffer.concat(
     [...argument].map((c) => (/^[\udc80-\udcff]$/u.test(c) ? Buffer.from([c.charCodeAt(0) - 0xdc00]) : Buffer.from(c))),

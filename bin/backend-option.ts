@@ -1,4 +1,7 @@
-/** --backend: where a device keeps its segments. What opens it comes from the environment, so that it is in no list of processes. */
+/**
+ * --backend: where a device keeps its segments. Credentials come from the environment, so that they never appear in the
+ * process list.
+ */
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Option } from 'commander'
@@ -13,7 +16,7 @@ export function backendOption(): Option {
   )
 }
 
-/** A path, 'disk', or a URL. USAGE if it names nothing, or there are no access keys. */
+/** Accepts a path, 'disk', or a URL. Throws USAGE if the address is invalid or the access keys are missing. */
 export async function readBackend(
   context: Pick<Context, 'notice'>,
   text: string,
@@ -26,11 +29,11 @@ export async function readBackend(
   const address = parseAddress(/^\.{0,2}\//.test(text) ? pathToFileURL(resolve(text)).href : text)
   const module = await loadModule(address)
   const credentials = (await module.credentials?.(address, process.env)) ?? {}
-  // The address alone must say where content lies: `dfs backend status` shows it, and it tells two providers apart.
+  // The address alone must identify the location: `dfs backend status` shows it, and it distinguishes two providers.
   if (address.protocol === 's3:' && credentials.endpoint && !address.searchParams.has('endpoint')) {
     address.search += `${address.search && '&'}endpoint=${encodeURIComponent(credentials.endpoint).replace(/%3A|%2F/g, decodeURIComponent)}`
   }
-  // Before anything is made, or anybody has to type.
+  // Test the back end before anything is created or the user is prompted.
   const { notice } = await tryBackend(address.href, credentials)
   if (notice) context.notice(notice)
   return { address: address.href, credentials, ...cacheBytes }

@@ -1,13 +1,13 @@
-/** The chunks of a file as people and programs get them: page by page, for there may be millions. */
+/** Prints the chunks of a file as text or JSON. Works page by page, because there may be millions. */
 import type { ChunkHolder, FileChunks } from '../lib/api.js'
 import type { NameOf } from './device-names.js'
 import { visible, write, writeLine } from './output.js'
 
-/** Gives the page that begins at a byte of the file. */
+/** Returns the page that starts at the byte offset `from`. */
 export type NextPage = (from: number) => Promise<FileChunks>
 
 const UNKNOWN = 'not known: some of the content is on other devices only; --fetch gets it'
-/** Of an id: enough to tell chunks of a drive apart. --json has all of it. */
+/** Length of a shortened id, enough to tell the chunks of a drive apart. --json prints the full id. */
 const ID_CHARS = 16
 const COLUMNS = [14, 9, ID_CHARS] as const
 
@@ -29,7 +29,7 @@ export async function writeChunks(page: NextPage, nameOf: NameOf): Promise<void>
   }
 }
 
-/** One object: `fields`, the hash, and a line for each chunk. */
+/** Prints one JSON object with `fields`, the hash, and one line for each chunk. */
 export async function writeChunksJson(fields: object, page: NextPage): Promise<void> {
   const first = await page(0)
   await write(`${JSON.stringify({ ...fields, hash: first.hash }).slice(0, -1)},"chunks":[`)

@@ -1,4 +1,4 @@
-/** What `lib/service/launch.ts` starts. */
+/** The daemon's entry point, started by `lib/service/launch.ts`. */
 import { program } from './program.js'
 
 await import(program('daemon-process'))

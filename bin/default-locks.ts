@@ -1,4 +1,4 @@
-/** The setting `locks` of a drive that a command creates. A drive whose order a quorum decides does not have it. */
+/** The `locks` setting for a drive that a command creates. It does not apply to drives that a quorum orders. */
 export async function defaultLocks(order = 'causal'): Promise<{ locks?: string }> {
   const { isMerged } = await import('../lib/order/engines.js')
   return isMerged(order) ? { locks: 'connected' } : {}

@@ -1,12 +1,12 @@
-/** Devices as people know them: by name, and where two have the same one, also by the beginning of their ids. */
+/** Display names for devices: the name, followed by the start of the id if two devices share that name. */
 import type { DriveApi } from '../lib/api.js'
 
-/** Of an id: enough to tell devices apart, and for the commands that take one. */
+/** Length of a shortened id: enough to tell devices apart, and for commands that take an id. */
 const ID_CHARS = 8
 
 export type NameOf = (device: { device: string | null; name: string }) => string
 
-/** How to call the devices of a list, also by what they were called when they did something. */
+/** Returns a function that names the listed devices. It uses the current name, even if it is passed a former one. */
 export function distinctNames(devices: readonly { device: string; name: string }[]): NameOf {
   const names = new Map(devices.map(({ device, name }) => [device, name]))
   const isShared = (wanted: string): boolean => [...names.values()].filter((name) => name === wanted).length > 1
@@ -16,7 +16,7 @@ export function distinctNames(devices: readonly { device: string; name: string }
   }
 }
 
-/** How to call the devices of a drive; by their names alone where a token does not let us see them all. */
+/** Like `distinctNames`, for the devices of a drive. Falls back to plain names if the token may not list devices. */
 export async function namesIn(drive: Pick<DriveApi, 'devices'>): Promise<NameOf> {
   return distinctNames(await drive.devices().catch(() => []))
 }

@@ -1,16 +1,16 @@
-/** The device that somebody means. */
+/** Finds the device that the user has named. */
 import type { DeviceStatus, DriveApi } from '../lib/api.js'
 import { fail } from '../lib/errors.js'
 import { usage } from './context.js'
 import { formatAge } from './table.js'
 
-/** Of an id: as much as tells devices apart, and fits a line. */
+/** Length of a shortened id: enough to tell devices apart, and short enough to fit on a line. */
 export const SHOWN_CHARS = 12
 const MIN_PREFIX_CHARS = 4
 
 /**
- * By its id, the beginning of it, or, of an enrolled device, its name: a guest calls itself what it likes. A whole id may be of a
- * device that is not connected.
+ * Looks up a device by id, id prefix, or name. Names match only enrolled devices, because a guest can choose any name.
+ * A full id is accepted even if the device is not connected.
  */
 export async function findDevice(drive: DriveApi, given: string): Promise<{ id: string; name: string }> {
   const devices = await drive.devices()
@@ -32,12 +32,12 @@ export async function findDevice(drive: DriveApi, given: string): Promise<{ id: 
   throw fail('ENOENT', `no device is called ${given}, or begins with it; dfs devices lists them, or give its whole id`)
 }
 
-/** One of several that have the same name. */
+/** Describes a device so that it can be told from others with the same name. */
 function described(d: DeviceStatus): string {
   return `${d.device.slice(0, SHOWN_CHARS)} (${d.name}, ${seen(d)})`
 }
 
-/** When the others have last heard of it. */
+/** Describes when the device was last seen. */
 export function seen({ isThisDevice, isConnected, lastSeenMs }: DeviceStatus): string {
   return isThisDevice
     ? 'this device'

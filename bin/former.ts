@@ -1,10 +1,10 @@
-/** Why the store is larger than the files: for people. */
+/** Explains to the user why the store is larger than its files. */
 import type { DriveStatus } from '../lib/api.js'
 import { shortSpan } from '../lib/util/amounts.js'
 import { formatBytes, visible } from './output.js'
 import { formatAge } from './table.js'
 
-/** Undefined: there is nothing to explain. */
+/** Returns undefined if there is nothing to explain. */
 export function formerText({ former }: Pick<DriveStatus, 'former'>): string | undefined {
   if (!former) return undefined
   const { bytes, waitsFor, retentionMs } = former

@@ -1,4 +1,4 @@
-/** Commands that are about this machine: what they do cannot be asked of another one's node. */
+/** Commands that act on this machine, and cannot be sent to a remote node. */
 import type { Command } from 'commander'
 import type { Config } from '../lib/config.js'
 import { fail } from '../lib/errors.js'
@@ -23,10 +23,10 @@ const HERE = new Set([
   'cluster',
   'verify',
 ])
-/** They touch no drive, whatever the environment says. */
+/** Commands that use no drive, regardless of the environment. */
 const WITHOUT_DRIVE = new Set(['bootstrap', 'completion', 'cluster', 'verify'])
 
-/** USAGE */
+/** Throws USAGE if a local-only command is directed at a remote node. */
 export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): void {
   const name = nameOf(command)
   if (!node || !HERE.has(name) || (node.from === 'environment' && WITHOUT_DRIVE.has(name))) return
@@ -42,7 +42,7 @@ export function storeCommands(command: Command): string[] {
   return command.commands.map((one) => one.name()).filter((name) => !WITHOUT_DRIVE.has(name))
 }
 
-/** Of `dfs service install`: service. */
+/** The name of the top-level command: "service" for `dfs service install`. */
 function nameOf(command: Command): string {
   return command.parent?.parent ? nameOf(command.parent) : command.name()
 }

@@ -1,4 +1,4 @@
-/** The HTTP server of a store's daemon, as commands that lead to it need it. */
+/** Finds the HTTP server of a store's daemon, for commands that print its URLs. */
 import type { Client } from '../lib/client/client.js'
 import type { ServerSettings } from '../lib/client/http-request.js'
 import { fail } from '../lib/errors.js'
@@ -7,7 +7,7 @@ import { reachOf } from '../lib/gateway/reach.js'
 import type { Context } from './context.js'
 import { httpRequest } from './http-options.js'
 
-/** `local`: its address for this machine; `outer`: for others, null while it serves this one alone. */
+/** `local`: the address for this machine. `outer`: the address for other machines, or null if they are not served. */
 export interface HttpBase {
   local: string
   outer: string | null
@@ -27,5 +27,5 @@ export function baseOf(address: string, settings: ServerSettings = {}): HttpBase
   return { local, outer: outer[0] ?? null }
 }
 
-/** Why others cannot come, and what to do about it. */
+/** Explains why other machines cannot connect, and how to change that. */
 export const OPEN_NETWORK = 'only this machine is served; dfs http on 0.0.0.0:4000 --tls opens it to your network'

@@ -1,4 +1,4 @@
-/** Where HTTP is served, as commands and settings say it. */
+/** Turns options and settings into the configuration of an HTTP server. */
 import { resolve } from 'node:path'
 import { Option, type Command } from 'commander'
 import {
@@ -41,7 +41,7 @@ export function corsOption(): Option {
   ).argParser(collect)
 }
 
-/** Has only what the options say. USAGE. */
+/** Returns only the settings that the options specify. Throws USAGE for invalid options. */
 export function serverSettings({ allowHost, publicUrl, tls, tlsCert, tlsKey, cors }: ServerOptions): ServerSettings {
   if ((tlsCert === undefined) !== (tlsKey === undefined)) throw usage('--tls-cert and --tls-key go together')
   const files = tlsCert !== undefined && { cert: resolve(tlsCert), key: resolve(tlsKey!) }
@@ -53,7 +53,7 @@ export function serverSettings({ allowHost, publicUrl, tls, tlsCert, tlsKey, cor
   }
 }
 
-/** Without a slash at its end. USAGE. */
+/** Returns the URL without a trailing slash. Throws USAGE if it is invalid. */
 export function publicUrlIn(text: string, option: string): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   // The path ends up in cookies and in the page.
@@ -75,7 +75,10 @@ function originIn(text: string): string {
   return url
 }
 
-/** `given`: PORT or HOST:PORT; else HTTP_PORT says it, and a node has it on the port of the devices. USAGE if it is neither. */
+/**
+ * `given` is PORT or HOST:PORT; anything else throws USAGE. It defaults to HTTP_PORT. Without that, a node serves HTTP
+ * on the port that other devices connect to.
+ */
 export function httpRequest(
   given: string | undefined,
   config: Config,
@@ -86,7 +89,7 @@ export function httpRequest(
   return { ...settings, address: addressIn(text, given === undefined ? 'HTTP_PORT' : 'HTTP') }
 }
 
-/** The same for S3 and WebDAV, which have ports of their own. */
+/** Like `httpRequest`, for S3 and WebDAV, which have their own ports. */
 export function gatewayRequest(
   kind: Exclude<ServerKind, 'http'>,
   given = DEFAULT_PORTS[kind],

@@ -1,15 +1,18 @@
-/** A key from standard input: a file, another command, or a person who pastes it into the terminal. */
+/** Reads a key from standard input: from a file, from a pipe, or pasted into the terminal. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fail, isDfsError } from '../lib/errors.js'
 import { decodeText } from '../lib/util/text.js'
 import { usage, type Context } from './context.js'
 
-/** A mail with a key in it. */
+/** Enough for an email that contains a key. */
 const MAX_INPUT_BYTES = 64 * 1024
-/** A program that has written a key may leave its pipe open: what does not come in this time is not waited for. */
+/** How long to wait for more input. A program that has written a key may leave its pipe open. */
 const REST_MS = 1000
 
-/** The text that holds the key. USAGE if standard input holds the passphrase, KEY_INVALID if it is empty. */
+/**
+ * Returns the text that holds the key. Throws USAGE if standard input is used for the passphrase, and KEY_INVALID if it
+ * is empty.
+ */
 export async function keyFromInput(context: Context): Promise<string> {
   if (context.config.passphraseFile === '-')
     throw usage('standard input holds either the key or the passphrase; put the passphrase into a file')
@@ -26,7 +29,7 @@ export async function keyFromInput(context: Context): Promise<string> {
     bytes = Buffer.concat([bytes, Buffer.from(part.value)])
     if (bytes.length > MAX_INPUT_BYTES || !bytes.includes(0x0a)) continue
     if (isWhole(parseKey, bytes)) break
-    // A terminal gives line by line, and the last one when Enter is pressed.
+    // A terminal delivers input line by line, and the last line only when Enter is pressed.
     if (!stdin.isTTY) wait = sleep(REST_MS, undefined, { ref: false })
     else if (isEmptyLine) break
     else process.stderr.write('That is not all of a key. The rest, or an empty line: ')

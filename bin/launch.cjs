@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * The command `dfs` of the package. It needs nothing that is built or installed, so that it can say what is missing: plain
- * JavaScript that every Node reads.
+ * The package's `dfs` command. It is plain JavaScript that runs on every Node version, and depends on nothing that is
+ * built or installed, so that it can report what is missing.
  */
 'use strict'
 var fs = require('fs')
@@ -15,7 +15,7 @@ function quit(message) {
   process.exit(1)
 }
 
-/** npm, for the folder in which dfs was installed. */
+/** The npm command line for the folder in which dfs was installed. */
 function npm(what) {
   var modules = path.dirname(root)
   if (path.basename(modules) !== 'node_modules') return 'npm ci --prefix ' + root
@@ -34,7 +34,7 @@ if (!fs.existsSync(program)) {
           'npm install without --ignore-scripts, or install what npm pack makes of a clone',
   )
 }
-// As if it had been started itself: it looks at its arguments, and daemons are started from beside it.
+// Make the program appear to be started directly: it reads its arguments, and starts daemons from its own folder.
 process.argv[1] = program
 import(require('url').pathToFileURL(program).href).catch(function (error) {
   if (error && /MODULE_NOT_FOUND|DLOPEN/.test(String(error.code))) {

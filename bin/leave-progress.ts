@@ -1,12 +1,12 @@
-/** How far a daemon is that ends: a line that moves on a terminal, else a line now and then. */
+/** Shows the progress of a daemon's shutdown: one updating line on a terminal, otherwise an occasional new line. */
 import type { Progress } from '../lib/api.js'
 import { formatProgress, progressLine, visible, type ProgressLine } from './output.js'
 
-/** The first line comes so late, and each later one after twice the time, up to a minute: a log is not to be filled with them. */
+/** Delay before the first line. It doubles after each line, up to a minute, so that the lines do not flood a log. */
 const FIRST_MS = 2000
 const LONGEST_MS = 60_000
 
-/** `write`: to standard error, which is a terminal or not. */
+/** `write` writes to standard error, which may or may not be a terminal. */
 export function leaveProgress(
   isQuiet: boolean,
   write: (text: string) => unknown = (text) => process.stderr.write(text),
@@ -54,7 +54,7 @@ function lines(write: (text: string) => unknown): ProgressLine {
   }
 }
 
-/** For a daemon in the foreground: its log, and its progress when it ends, which do not run into each other. */
+/** Writes the log and the shutdown progress of a foreground daemon, so that they do not garble each other. */
 export function foreground(
   write: (text: string) => unknown,
   isTerminal: boolean,

@@ -1,4 +1,7 @@
-/** What dfs unmount and dfs stop have in common: others get what only this device has, and a person is told what they did not get. */
+/**
+ * Shared by `dfs unmount` and `dfs stop`: waits for other devices to fetch the data that only this one has, and reports
+ * what they did not get.
+ */
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
@@ -15,9 +18,9 @@ export interface LeaveFlags {
   wait?: string | false
 }
 
-/** A person waits this long for a film on a local network; whoever has more to give says so. */
+/** Enough to transfer a film on a local network. Users with more data can pass --wait. */
 const WAIT_S = 60
-/** A daemon that is older than this command does not know that it may stop waiting. */
+/** How long to wait for the daemon's answer after Ctrl-C. An older daemon does not support cancelling the wait. */
 const ANSWER_MS = 3000
 
 export function addLeaveOptions(command: Command): Command {
@@ -29,7 +32,7 @@ export function addLeaveOptions(command: Command): Command {
     .option('--no-wait', 'do not wait for that, only say what it is')
 }
 
-/** Ctrl-C ends the waiting; the work itself is seen through. */
+/** Ctrl-C cancels the wait for other devices. The work itself still completes. */
 export async function leaving<T>(
   context: Context,
   { wait }: LeaveFlags,
@@ -37,7 +40,7 @@ export async function leaving<T>(
 ): Promise<T> {
   const waitMs = wait === false ? 0 : 1000 * (wait === undefined ? WAIT_S : parseSeconds('--wait', wait, 0, 999_999))
   const progress = leaveProgress(context.quiet)
-  // One that has brought us here has done its work; another ends the process.
+  // Ignore a signal that has already fired: it is the reason for leaving. A second one ends the process.
   const signal = context.signal.aborted ? undefined : context.signal
   const late = new Promise<never>((_, reject) =>
     signal?.addEventListener('abort', () => {
@@ -60,15 +63,19 @@ export async function leaving<T>(
   }
 }
 
-/** From the moment on at which the store is free, a daemon has only to leave. */
+/** Longest wait for the process to end. Once the store is released, a daemon has nothing left to do but exit. */
 const END_MS = 5000
-/** Its number is free when its parent has taken note of its end: at once, but for the first process of some containers. */
+/**
+ * Longest wait for the parent to reap the daemon, which frees its pid. That is immediate, except under the init process
+ * of some containers.
+ */
 export const REAP_MS = 2500
 const POLL_MS = 5
 
 /**
- * Resolves when the daemon's process has ended: whoever stopped it may replace its program, or take its disk away. To be called while it
- * runs; the wait begins when its connection ends. `reapMs`: for so long also until its number is free.
+ * Resolves when the daemon's process has ended, so that the user can replace its program or remove its disk. Call it
+ * while the daemon is running; the wait begins when its connection closes. `reapMs`: how long to also wait for its pid
+ * to be freed.
  */
 export async function ended({ pid, closed }: Pick<Client, 'pid' | 'closed'>, reapMs = 0): Promise<void> {
   const started = processOf(pid)?.started
@@ -82,7 +89,10 @@ export async function ended({ pid, closed }: Pick<Client, 'pid' | 'closed'>, rea
   }
 }
 
-/** Ends a daemon that cannot be asked to, being of another version of dfs: as a service manager would. Ctrl-C ends the waiting alone. */
+/**
+ * Stops a daemon with SIGTERM, as a service manager would. This is for daemons of another dfs version, which cannot be
+ * asked to stop. Ctrl-C only cancels the wait.
+ */
 export async function endBySignal(pid: number, signal: AbortSignal): Promise<void> {
   const started = processOf(pid)?.started
   process.kill(pid, 'SIGTERM')
@@ -94,7 +104,7 @@ export async function endBySignal(pid: number, signal: AbortSignal): Promise<voi
   }
 }
 
-/** `started`: ticks since boot; `hasEnded`: only its parent has not looked yet. */
+/** `started`: start time in ticks since boot. `hasEnded`: the process is a zombie. */
 function processOf(pid: number): { started: string; hasEnded: boolean } | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
@@ -105,7 +115,7 @@ function processOf(pid: number): { started: string; hasEnded: boolean } | undefi
   }
 }
 
-/** One line; nothing if others have all. */
+/** Prints one line about the data that only this device has, if there is any. */
 export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): void {
   if (!onlyHere) return
   const { files, bytes, paths, changes, connected } = onlyHere
@@ -123,7 +133,7 @@ export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): 
   )
 }
 
-/** As JSON has it: names that are not UTF-8 as far as they are. */
+/** The fields for JSON output. Names that are not valid UTF-8 are decoded lossily. */
 export function onlyHereFields(onlyHere: OnlyHere | undefined): object {
   return onlyHere ? { onlyHere: { ...onlyHere, paths: onlyHere.paths.map((path) => path.toString()) } } : {}
 }

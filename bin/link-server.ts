@@ -38,7 +38,7 @@ export class LinkServer {
           records.http = http
         })
     } catch (error) {
-      // On a full disk the server is still of use.
+      // The server is still useful when the disk is full.
       this.#onFault('noting where HTTP is served', error)
     }
   }

@@ -1,6 +1,6 @@
 /**
- * `dfs mount` makes a drive where there is none. Who meant to join another first has an empty one in its place: it is
- * set aside, so that `dfs join` goes on. A drive with anything in it stays.
+ * `dfs mount` creates a drive if there is none, so a user who meant to join first ends up with an empty drive in the
+ * store. That drive is moved aside so that `dfs join` can proceed. A drive that is not empty is never moved.
  */
 import { existsSync } from 'node:fs'
 import { rename } from 'node:fs/promises'
@@ -13,22 +13,22 @@ import { ended, leaving } from './leave.js'
 import { shellWord } from './shell-word.js'
 
 export interface Room {
-  /** Where the drive was mounted that was set aside. */
+  /** The former mount points of the drive that was moved aside. */
   mountpoints: string[]
   /** Where its store is now. */
   aside: string
-  /** Joining has failed: the store is back in its place, and no daemon runs for it. */
+  /** Call it if joining fails. Moves the store back, without starting a daemon for it. */
   undo(): Promise<void>
 }
 
-/** STORE_EXISTS unless the drive in the store is empty, and no other device has it. Its daemon, if one runs. */
+/** Throws STORE_EXISTS unless the drive is empty and on no other device. Returns its daemon, if one is running. */
 export async function refuseUsed(context: Context): Promise<Client | undefined> {
   const { store } = context.config
   let drive: DriveApi
   try {
     drive = await context.drive()
   } catch (error) {
-    // It was joined, and has met no other device yet: there is nothing in it.
+    // The store has joined a drive but has not connected to another device yet, so it is empty.
     if (isDfsError(error, 'STORE_JOINING')) return undefined
     throw isDfsError(error, 'PASSPHRASE_NEEDED') ? exists(store, '') : error
   }
@@ -42,7 +42,7 @@ export async function refuseUsed(context: Context): Promise<Client | undefined> 
   return drive
 }
 
-/** Sets aside what `refuseUsed` lets go. MOUNTPOINT_BUSY if programs use it. */
+/** Moves the store aside if `refuseUsed` allows it. Throws MOUNTPOINT_BUSY if programs are using it. */
 export async function makeRoom(context: Context): Promise<Room> {
   const { store } = context.config
   const daemon = await refuseUsed(context)

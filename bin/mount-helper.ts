@@ -1,12 +1,12 @@
 /**
- * What mount(8) asks of the program that serves a file system: `SOURCE DIR [-snv] -o OPTIONS [-t TYPE]`. It comes by way of
- * mount.fuse3(8) for the type fuse.dfs, or straight, if /sbin/mount.dfs is a link to dfs, for the type dfs. Source: mount(8),
+ * The helper interface of mount(8): `SOURCE DIR [-snv] -o OPTIONS [-t TYPE]`. For the type fuse.dfs, the call comes
+ * through mount.fuse3(8). For the type dfs it comes directly, if /sbin/mount.dfs is a link to dfs. See mount(8),
  * "External helpers".
  */
 import { canRemount } from '../mount/kernel/remount.js'
 import { EXIT } from './exit-codes.js'
 
-/** Meant for mount(8) and systemd, which read them from /etc/fstab; or true of each mount of a drive. */
+/** Options that mount(8) and systemd read from /etc/fstab for themselves, or that apply to every dfs mount anyway. */
 const GENERIC = new Set([
   'auto',
   'noauto',
@@ -32,15 +32,15 @@ const GENERIC = new Set([
   'loud',
   'default_permissions',
 ])
-/** A remount names all that the kernel knows of a FUSE mount. */
+/** A remount passes all options that the kernel has for a FUSE mount, including these. */
 const OF_KERNEL = /^(fd|rootmode|user_id|group_id|max_read|blksize)=/
-/** A store is named by its folder; what else stands there is only a name for the table of mounts. */
+/** Sources that are only labels for the mount table. A source that selects a store is the path of its folder. */
 const NAMES = new Set(['dfs', 'none', 'fuse', 'fuse.dfs'])
 /** Exit codes of mount(8). */
 const MOUNT_USAGE = 1,
   MOUNT_FAILED = 32
 
-/** The arguments of `dfs` that do what mount(8) asks; undefined: `args` are not from there. */
+/** Translates a call from mount(8) into `dfs` arguments. Returns undefined if `args` are not such a call. */
 export function fromMount(args: readonly string[]): string[] | undefined {
   const [source = '', dir = '', ...rest] = args
   if (!dir.startsWith('/') || !(NAMES.has(source) || source.startsWith('/'))) return undefined
@@ -63,7 +63,7 @@ export function fromMount(args: readonly string[]): string[] | undefined {
         !OF_KERNEL.test(option) &&
         !/^(x-|X-|comment=)/.test(option),
     )
-    // It repeats those of /etc/fstab, which stay as they are.
+    // A remount repeats the options in /etc/fstab. Drop those that it cannot change.
     .filter((option) => !isRemount || option === 'remount' || canRemount(option))
   return [
     '--quiet',
@@ -76,14 +76,17 @@ export function fromMount(args: readonly string[]): string[] | undefined {
   ]
 }
 
-/** mount.fuse3 adds these two at the end where /etc/fstab does not forbid them. A drive has them only if they are named. */
+/**
+ * mount.fuse3 appends `dev` and `suid` unless /etc/fstab forbids them. A drive gets them only if they are given
+ * explicitly.
+ */
 function withoutAdded(options: readonly string[]): string[] {
   const left = [...options]
   for (const added of ['suid', 'dev']) if (left.at(-1) === added) left.pop()
   return left
 }
 
-/** mount(8) takes the bits of an exit code for what went wrong. */
+/** Translates the exit code, because mount(8) reads it as a bit mask of errors. */
 export function exitAsMount(): void {
   process.on('exit', (code) => {
     if (code !== EXIT.ok) process.exitCode = code === EXIT.usage ? MOUNT_USAGE : MOUNT_FAILED

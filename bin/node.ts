@@ -1,4 +1,4 @@
-/** A device whose settings make it a node: `dfs serve` makes or joins its drive, and says what to do with it. */
+/** For a device that is configured as a node: `dfs serve` creates or joins its drive, and prints how to use it. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client } from '../lib/client/client.js'
@@ -6,10 +6,10 @@ import { fail } from '../lib/errors.js'
 import { decodeText } from '../lib/util/text.js'
 import type { Context } from './context.js'
 
-/** A key has about 70 characters, and may stand in a longer note. */
+/** A key has about 70 characters, but may be part of a longer note. */
 const MAX_KEY_FILE_BYTES = 64 * 1024
 
-/** Prepares the store for the drive of DFS_KEY_FILE, if it has none yet. Its metadata comes with the first start. */
+/** Prepares the store for the drive of DFS_KEY_FILE, unless it has a drive. The first start fetches the metadata. */
 export async function joinByKeyFile(context: Context): Promise<void> {
   const { store, keyFile, deviceName, network } = context.config
   if (keyFile === undefined || existsSync(join(store, 'keys'))) return
@@ -44,7 +44,7 @@ function keyIn(path: string): string {
   return decodeText(bytes).trim()
 }
 
-/** After a start of `dfs serve`: where the node is, and which of its settings the drive does not follow. */
+/** After `dfs serve` has started, prints the node's address and any of its settings that differ from the drive's. */
 export async function tellNode(context: Context, created: boolean): Promise<void> {
   const { isNode, store, deviceName, replication, keyFile } = context.config
   if (!isNode) return
@@ -77,7 +77,7 @@ export async function tellNode(context: Context, created: boolean): Promise<void
         )
     }
   } catch (error) {
-    // The node runs all the same.
+    // The node is running despite this error.
     context.notice(error instanceof Error ? error.message : String(error))
   } finally {
     await client.close()

@@ -1,6 +1,6 @@
 /**
- * What a message tells to run next is about the store that this command was given: with `--store S`, `dfs key` becomes
- * `dfs --store S key`. Messages come from all parts of dfs, and most do not know how the command was called.
+ * Adds the current store to the commands that a message suggests: with `--store S`, `dfs key` becomes `dfs --store S
+ * key`. Messages come from all parts of dfs, and most parts do not know how the command was called.
  */
 import { shellWord } from './shell-word.js'
 
@@ -12,10 +12,10 @@ function beforeCommand(commands: readonly string[]): RegExp {
   )
 }
 
-/** What is to be run on another device. */
+/** Matches a clause that suggests a command for another device. */
 const ELSEWHERE = /\bthere\b(?! is\b| are\b)|\banother\b|\bon a device\b|\bon it\b|\bother machine\b/
 
-/** `commands`: those that work on a store. `isUsage`: only what follows the first semicolon says what to do. */
+/** `commands`: the commands that work on a store. `isUsage`: only the text after the first semicolon is advice. */
 export function aboutStore(text: string, store: string, commands: readonly string[], isUsage = false): string {
   const start = isUsage ? text.indexOf(';') : 0
   if (start < 0) return text

@@ -1,10 +1,10 @@
 /**
- * What a daemon needs later, loaded when it starts: by then its program may have been replaced, or be gone for the seconds that
- * `npm ci` takes. Threads: lib/util/threads.ts.
+ * Loads at startup the modules that a daemon needs later. By then its program may have been replaced, or be missing
+ * while `npm ci` runs. For threads, see lib/util/threads.ts.
  */
 import { keepThreads } from '../lib/util/threads.js'
 
-/** Before the store is opened. The driver that is not there, or not for this system, is missed when somebody mounts with it. */
+/** Call it before the store is opened. A missing or incompatible driver is reported only when a mount needs it. */
 export function preload(): void {
   keepThreads()
   if (process.platform === 'linux')

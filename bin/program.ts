@@ -1,10 +1,10 @@
 /**
- * The program lies in dist/ twice: as it was compiled, in hundreds of files, and packed into some that are large, from which it starts in three
- * quarters of the time (.ci/pack.mjs). After `tsc` alone the compiled one is newer, and runs.
+ * dist/ has two copies of the program: the compiler's output, in hundreds of files, and a few large bundles that start
+ * in three quarters of the time (.ci/pack.mjs). After `tsc` alone, the compiler's output is newer and is used.
  */
 import { statSync } from 'node:fs'
 
-/** Where the module `name` of this folder is to be loaded from. */
+/** Returns the URL from which to load the module `name` of this folder. */
 export function program(name: string): string {
   const packed = new URL(`../packed/${name}.js`, import.meta.url)
   return changedMs(packed) > changedMs(new URL('../tsconfig.tsbuildinfo', import.meta.url))

@@ -1,6 +1,7 @@
 /**
- * A name as one word of a command line that a person copies from the terminal. Names come from others too: what a terminal would obey or
- * hide (control and format characters), and bytes that are no text, are written as octal numbers in $'...', which bash, zsh and ksh know.
+ * Quotes a name as one shell word, for commands that the user copies from the terminal. Names may come from other
+ * people, so control characters, format characters and invalid UTF-8, which a terminal might interpret or hide, are
+ * written as octal escapes in $'...'. bash, zsh and ksh support that syntax.
  */
 export function shellWord(name: Buffer): string {
   const text = name.toString()

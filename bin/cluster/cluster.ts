@@ -1,4 +1,7 @@
-/** What `dfs cluster` does to all nodes of a folder, or to one. What fails, or is interrupted, takes back what it had begun. */
+/**
+ * The operations of `dfs cluster`, on one node or on all nodes of a folder. An operation that fails or is interrupted
+ * is rolled back.
+ */
 import { existsSync, mkdirSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveStatus } from '../../lib/api.js'
@@ -10,21 +13,23 @@ import { makeNode, nodesIn, refuseForeign, removeCluster, removeNode, writeKey, 
 import { killNode, startNode, stopNode, withNode, type StartOptions } from './nodes.js'
 
 export interface ClusterOptions extends StartOptions {
-  /** Of the nodes that are made. */ firstPort?: number
-  /** Of the drive that is made. */ replication?: string
+  /** The first port to try for new nodes. */
+  firstPort?: number
+  /** The replication of the new drive. */
+  replication?: string
   order?: string
 }
 
-/** For the others to get what only a node that leaves has. */
+/** How long a leaving node waits for the others to fetch the data that only it has. */
 const LEAVE_MS = 60_000
 const ASIDE_MS = 60_000
 const POLL_MS = 300
-/** Nodes tell each other every moment what they hold: it is over when nothing is owed for so many looks. */
+/** Nodes report their holdings continually. Replication is complete when this many polls in a row find nothing owed. */
 const CALM_LOOKS = 3
-/** Any node may die, and it shows that not all have everything. */
+/** Two copies survive the loss of any node, and demonstrate that not every node holds everything. */
 const DEFAULT_REPLICATION = '2'
 const MAX_NODES = 100
-/** More make changes slower, and nothing safer that a trial would show. */
+/** More voters slow down changes, and add no safety that a trial would show. */
 const MAX_VOTERS = 5
 
 export class Cluster {
@@ -40,7 +45,7 @@ export class Cluster {
     return nodesIn(this.#context, this.dir)
   }
 
-  /** ENOENT; USAGE for what is no number. */
+  /** Throws ENOENT if there is no such node, and USAGE if `number` is not a number. */
   node(number: string | undefined, action: string): Node {
     if (number === undefined || !/^(node)?\d+$/.test(number))
       throw usage(`dfs cluster ${action} wants the number of a node, as 2`)
@@ -50,7 +55,7 @@ export class Cluster {
     return found
   }
 
-  /** ENOENT without a cluster. */
+  /** Returns the nodes. Throws ENOENT if there is no cluster. */
   some(): Node[] {
     const { nodes } = this
     if (nodes.length === 0)
@@ -61,7 +66,7 @@ export class Cluster {
     return nodes
   }
 
-  /** Starts the nodes that there are, and makes more until there are `count`. */
+  /** Starts the existing nodes, and creates more until there are `count`. */
   async up(count: number | undefined, options: ClusterOptions): Promise<Node[]> {
     refuseForeign(this.dir)
     const before = this.nodes
@@ -101,7 +106,7 @@ export class Cluster {
     )
   }
 
-  /** One more, which takes part when this returns. */
+  /** Adds a node, which is running when this returns. */
   async add(options: ClusterOptions): Promise<Node> {
     const others = this.nodes
     const node = await makeNode(this.dir, others, options.firstPort)
@@ -134,20 +139,20 @@ export class Cluster {
     }
   }
 
-  /** An odd number of them: one more could not lose more. */
+  /** Chooses an odd number of voters, because one more would not tolerate more failures. */
   async #chooseVoters(nodes: readonly Node[]): Promise<void> {
     const count = Math.min(MAX_VOTERS, nodes.length - ((nodes.length + 1) % 2))
     const all = await Promise.all(nodes.slice(0, count).map((node) => this.statusOf(node)))
     await withNode(nodes[0], (client) => client.setVoters(all.map((status) => status!.device)))
   }
 
-  /** What has just been made, and holds nothing that anybody has written. */
+  /** Removes a node that was just created and holds no user data. */
   async #discard(node: Node): Promise<void> {
     if (existsSync(node.store)) await stopNode(node, { lazy: true, waitMs: 0 })
     await removeNode(node)
   }
 
-  /** Waits until all that it holds is on others. Ctrl-C before that: it stays. */
+  /** Waits until other nodes have all of the node's data, then removes it. After Ctrl-C during the wait, it stays. */
   async remove(node: Node): Promise<void> {
     const all = this.nodes
     const others = all.filter(({ number }) => number !== node.number)
@@ -169,12 +174,15 @@ export class Cluster {
       throw error
     }
     await stopNode(node, { lazy: false, waitMs: LEAVE_MS })
-    // Elsewhere a quorum decides, and nobody waits for a device.
+    // With the other orders a quorum decides, so no device waits for another.
     if (order === 'causal' || order === 'chain') await this.#setAside(device, others[0])
     await removeNode(node)
   }
 
-  /** The others wait for it no more. That is refused for some seconds after it was heard of. */
+  /**
+   * Stops the other devices from waiting for `device`. Retries, because this is refused for a few seconds after the
+   * device was last seen.
+   */
   async #setAside(device: string, other: Node): Promise<void> {
     for (const deadlineMs = performance.now() + ASIDE_MS; ;) {
       try {
@@ -213,7 +221,7 @@ export class Cluster {
     }
   }
 
-  /** Undefined: it does not run. */
+  /** Returns undefined if the node is not running. */
   statusOf(node: Node): Promise<DriveStatus | undefined> {
     return withNode(node, (client) => client.status())
   }
@@ -222,7 +230,7 @@ export class Cluster {
     if (!(await killNode(node))) throw fail('NOT_MOUNTED', `${node.name} does not run`)
   }
 
-  /** All of them, also if one cannot be ended: then throws why. */
+  /** Stops all nodes. If one cannot be stopped, still stops the others and then throws its error. */
   async down({ lazy, isDeleted }: { lazy: boolean; isDeleted: boolean }): Promise<void> {
     const nodes = this.some()
     const ends = await Promise.allSettled(nodes.map((node) => stopNode(node, { lazy, waitMs: 0 })))
@@ -251,7 +259,7 @@ export class Cluster {
     )
   }
 
-  /** Until every node that runs has its share of what was written. EINTR. */
+  /** Waits until every running node has its share of the written data. Throws EINTR if interrupted. */
   async settled(): Promise<void> {
     for (let calm = 0; calm < CALM_LOOKS;) {
       await sleep(POLL_MS, undefined, { signal: this.#context.signal }).catch(() => {
@@ -265,7 +273,7 @@ export class Cluster {
   }
 }
 
-/** It knows of no copy that is still to be made. */
+/** Whether the node knows of no copy that still has to be made. */
 function isSettled({ placement, chunks }: DriveStatus): boolean {
   return placement
     ? placement.copiesOwed === 0 && placement.lacking === 0 && placement.silent.length === 0

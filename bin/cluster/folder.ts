@@ -1,6 +1,7 @@
 /**
- * The folder of a cluster: `drive.key`, and for each node a folder with its `.env`, its store `.dfs`, and `drive`, where the drive is
- * mounted. Each is a node like any other: `dfs serve`, `dfs status` and so on work in its folder.
+ * The folder of a cluster. It contains `drive.key` and a folder for each node, with the node's `.env`, its store
+ * `.dfs`, and its mount point `drive`. These are ordinary nodes: `dfs serve`, `dfs status` and so on work in their
+ * folders.
  */
 import { existsSync, mkdirSync, readdirSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -19,7 +20,7 @@ export interface Node {
   port: number
 }
 
-/** Of all nodes: nobody else reaches them, and they look for nobody. */
+/** All nodes listen on loopback, so other machines cannot reach them. Discovery is off, too. */
 const HOST = '127.0.0.1'
 const KEY_FILE = 'drive.key'
 const DEFAULT_PORT = 4000
@@ -29,7 +30,7 @@ export function addressOf({ port }: Node): string {
   return `${HOST}:${port}`
 }
 
-/** In the order of their numbers. */
+/** Returns the nodes, sorted by number. */
 export function nodesIn(context: Context, dir: string): Node[] {
   if (!existsSync(join(dir, KEY_FILE))) return []
   const numbers = readdirSync(dir)
@@ -46,7 +47,7 @@ export function nodesIn(context: Context, dir: string): Node[] {
     })
 }
 
-/** USAGE for a folder that holds something else. */
+/** Throws USAGE if the folder has files but is not a cluster. */
 export function refuseForeign(dir: string): void {
   if (!existsSync(dir) || existsSync(join(dir, KEY_FILE)) || readdirSync(dir).length === 0) return
   throw usage(`${dir} holds other files, and no cluster; name another folder with --dir`)
@@ -56,7 +57,7 @@ export function writeKey(dir: string, key: string): void {
   writeFileSync(join(dir, KEY_FILE), `${key}\n`, { mode: 0o600 })
 }
 
-/** The folder and the `.env` of a node that is to be. */
+/** Creates the folder and the `.env` of a new node. */
 export async function makeNode(
   dir: string,
   others: readonly Node[],
@@ -83,7 +84,7 @@ export async function makeNode(
   return { number, name, folder, store: join(folder, '.dfs'), mountpoint: join(folder, 'drive'), port }
 }
 
-/** The first from there on that nobody has, nor is going to have. */
+/** Returns the first port, starting at `from`, that is neither in use nor assigned to another node. */
 async function freePort(from: number, others: readonly Node[]): Promise<number> {
   const taken = new Set(others.map(({ port }) => port))
   for (let port = from; port <= MAX_PORT; port++) if (!taken.has(port) && (await isFree(port))) return port
@@ -98,7 +99,7 @@ function isFree(port: number): Promise<boolean> {
   })
 }
 
-/** MOUNTPOINT_BUSY while something is mounted there: its files would go, too. */
+/** Throws MOUNTPOINT_BUSY if anything is mounted in the node's folder, because its files would be deleted too. */
 export async function removeNode({ folder }: Node): Promise<void> {
   const mounted = (await readMountTable())?.find(({ path }) => isWithin(path, Buffer.from(folder).toString('latin1')))
   if (mounted)
@@ -109,7 +110,7 @@ export async function removeNode({ folder }: Node): Promise<void> {
   rmSync(folder, { recursive: true, force: true })
 }
 
-/** Without nodes. What is in it besides stays, and so does the folder then. */
+/** Call it after the nodes are removed. Unrelated files are kept, and in that case so is the folder. */
 export function removeCluster(dir: string): void {
   rmSync(join(dir, KEY_FILE), { force: true })
   if (existsSync(dir) && readdirSync(dir).length === 0) rmdirSync(dir)

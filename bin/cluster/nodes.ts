@@ -1,4 +1,4 @@
-/** Starting, ending and killing the nodes of a cluster. */
+/** Starts, stops and kills the nodes of a cluster. */
 import { existsSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from '../../lib/client/client.js'
@@ -16,7 +16,7 @@ export interface StartOptions {
   isSeenThrough?: boolean
 }
 
-/** Runs when this returns, in the background. One that runs already is left as it is. */
+/** Starts the node in the background, and returns once it is running. Does nothing if it is already running. */
 export async function startNode(
   context: Context,
   node: Node,
@@ -33,7 +33,7 @@ export async function startNode(
   const request = mount
     ? { mount: { dir: await canonicalDir(node.mountpoint), driver: 'kernel' as const, options: [] } }
     : {}
-  // Ports may have changed since they met.
+  // Ports may have changed since the nodes last connected.
   own.config.network.peers = all.filter(({ number }) => number !== node.number).map(addressOf)
   const reached = await startDaemon(
     own,
@@ -51,7 +51,10 @@ export async function startNode(
   if (reached.state === 'running') await reached.client.close()
 }
 
-/** False: it did not run. Its mount is gone after that. `waitMs`: for others to get what only this one has. */
+/**
+ * Stops and unmounts the node. Returns false if it was not running. `waitMs`: how long other nodes may take to fetch
+ * the data that only this one has.
+ */
 export async function stopNode(node: Node, { lazy, waitMs }: { lazy: boolean; waitMs: number }): Promise<boolean> {
   const client = await Client.connect(node.store)
   try {
@@ -64,7 +67,7 @@ export async function stopNode(node: Node, { lazy, waitMs }: { lazy: boolean; wa
   return client !== undefined
 }
 
-/** As a crash, or a power cut: kill -9. False: it did not run. */
+/** Simulates a crash or a power cut with kill -9. Returns false if the node was not running. */
 export async function killNode(node: Node): Promise<boolean> {
   const client = await Client.connect(node.store)
   if (!client) return false
@@ -84,14 +87,14 @@ async function clearMount({ mountpoint }: Node): Promise<void> {
 function isAlive(pid: number): boolean {
   if (!existsSync(`/proc/${pid}`)) return false
   try {
-    // One that nobody has waited for yet is dead, too.
+    // A zombie counts as dead.
     return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, 'latin1'))
   } catch {
     return false
   }
 }
 
-/** What `work` gives for the daemon of a node; undefined if it does not run. */
+/** Runs `work` with a client of the node's daemon. Returns undefined if the node is not running. */
 export async function withNode<T>(node: Node, work: (client: Client) => Promise<T>): Promise<T | undefined> {
   const client = await Client.connect(node.store)
   if (!client) return undefined

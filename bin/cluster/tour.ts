@@ -1,4 +1,7 @@
-/** `dfs cluster tour`: a file is uploaded to one node, that node is killed, and another gives the file. Answers come from standard input. */
+/**
+ * `dfs cluster tour`: uploads a file to one node, kills that node, and downloads the file from another. Reads the
+ * user's answers from standard input.
+ */
 import { randomBytes } from 'node:crypto'
 import { createInterface } from 'node:readline/promises'
 import { fail } from '../../lib/errors.js'
@@ -10,7 +13,7 @@ import type { Cluster, ClusterOptions } from './cluster.js'
 import type { Node } from './folder.js'
 import { withNode } from './nodes.js'
 
-/** Some ten chunks. */
+/** About ten chunks. */
 const FILE_BYTES = 1 << 20
 const NAME = 'tour.bin'
 
@@ -22,7 +25,7 @@ export async function tour(context: Context, cluster: Cluster, options: ClusterO
     if (!first || !second) throw fail('USAGE', 'the tour needs two nodes; run dfs cluster add first')
     await show(context, cluster, options, first, second)
   } finally {
-    // Also when it was interrupted: they go on.
+    // The nodes keep running, even if the tour was interrupted.
     context.say('\ndfs cluster status shows the nodes; dfs cluster down --delete removes them.')
   }
 }
@@ -63,7 +66,7 @@ async function show(
   }
 }
 
-/** Gives its path in the drive. */
+/** Returns the path of the uploaded file in the drive. */
 async function upload(context: Context, { port }: Node, content: Buffer): Promise<string> {
   const form = new FormData()
   form.append('file', new Blob([content]), NAME)
@@ -81,7 +84,7 @@ async function request(context: Context, url: string, init: RequestInit = {}): P
 }
 
 async function showHolders(nodes: readonly Node[], path: string): Promise<void> {
-  // Each node knows best what it has itself.
+  // Ask every node, because each has the most accurate view of its own chunks.
   const known = await Promise.all(
     nodes.map(async (node) => {
       const chunks = await withNode(node, async (client) => {

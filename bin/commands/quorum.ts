@@ -59,7 +59,7 @@ Examples:
     )
 }
 
-/** A device may be called "move". */
+/** Whether the arguments mean the action `move`, and not a device that is named "move". */
 async function isMove(drive: DriveApi, names: readonly string[]): Promise<boolean> {
   return (
     names[0] === 'move' &&

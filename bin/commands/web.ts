@@ -32,7 +32,8 @@ Examples:
         const { secret } = createToken(access, { name: 'dfs web', mayWrite: true, kind: 'login', expiresMs })
         const url = `${local}/#login=${secret}`
         if (options.json) return writeJson({ url, expiresMs, ...(outer && { outerUrl: `${outer}/#login=${secret}` }) })
-        // Whoever cannot see a browser here needs the address; a program that reads it gets nothing else.
+        // Always print the address, because there may be no browser here. A script that reads the output gets nothing
+        // else.
         process.stdout.write(`${url}\n`)
         if (
           options.open &&
@@ -44,7 +45,7 @@ Examples:
     )
 }
 
-/** What goes wrong is of no matter: the address stands there. */
+/** Errors are ignored, because the address has been printed. */
 function openBrowser(url: string): void {
   const child = spawn(process.platform === 'darwin' ? 'open' : 'xdg-open', [url], { stdio: 'ignore', detached: true })
   child.on('error', () => {})

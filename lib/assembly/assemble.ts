@@ -20,7 +20,7 @@ export function assemble(disk: Disk, options: AssemblyOptions): Parts {
   return { ...ordered, ...openUpkeep(ordered, options) }
 }
 
-/** Recovers from a crash, and starts the work in the background. Call it in the same turn as `assemble`. */
+/** Recovers from a crash, and starts the background work. Call it in the same event loop turn as `assemble`. */
 export function start(parts: Parts): void {
   const { replaced, tree, journal, posix, order, tiering, placement, former, collector } = parts
   recover(parts)
@@ -29,7 +29,7 @@ export function start(parts: Parts): void {
   placement.start()
   former.start()
   order.start()
-  // Files without a name belonged to programs of the last session.
+  // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()
   parts.clearLeftovers().catch((error: Error) => {

@@ -34,7 +34,7 @@ export interface Content {
   readonly reader: ReadEngine
   readonly source: SourceSlot
   readonly arrivals: Arrivals
-  /** Knows what other devices have made durable. */
+  /** Tracks what other devices have made durable. */
   readonly receipts: Receipts
   readonly replicatedSync: ReplicatedSync
   readonly posix: Posix
@@ -52,7 +52,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   const files = life.own('flush', new Files({ clock, timers, space, tree, journal, engine }))
   const receipts = life.own('network', new Receipts(below))
   const replicatedSync = new ReplicatedSync({ ...below, receipts })
-  // The flusher comes later because it reads, and it submits its ops through Posix.
+  // The flusher is created later, because it needs the reader. It submits its ops through Posix.
   const arrivals: Arrivals = life.own(
     'upkeep',
     new Arrivals({ ...below, files, flusher: { guard: () => flusher.guard() } }),

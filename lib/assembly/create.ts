@@ -1,4 +1,4 @@
-/** Makes a new drive in an empty store. */
+/** Creates a new drive in an empty store. */
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fail } from '../errors.js'
@@ -22,7 +22,7 @@ import { systemPlatform } from './platform.js'
 
 export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'aside' | 'graceMs'> {
   name?: string
-  /** 'causal' (the default), 'raft', 'chain', or the address of an etcd cluster. It is fixed for the life of the drive. */
+  /** 'causal' (the default), 'raft', 'chain', or the address of an etcd cluster. Fixed for the life of the drive. */
   order?: string
   passphrase?: Buffer
   /** The owner of the root directory. The default is the current user. */

@@ -1,4 +1,4 @@
-/** How a drive leaves the other devices when it closes, and how it closes in order to start again as something else. */
+/** Hands over to the other devices when a drive closes, and closes it to reopen with new metadata or a new identity. */
 import { join } from 'node:path'
 import { Resync } from '../join/resync.js'
 import { becomeAnother } from '../keys/another-device.js'
@@ -12,7 +12,7 @@ import type { Restarts } from './swarm-host.js'
 const MAX_HELD_MS = 10_000
 
 export class Departure implements Restarts {
-  /** The drive must be closed and opened again, to go on with new metadata or as another device. */
+  /** The drive must be closed and reopened, to continue with new metadata or as another device. */
   readonly reopenNeeded = new Signal()
   /** The identity with which the store opens next. */
   device: Device
@@ -33,7 +33,7 @@ export class Departure implements Restarts {
       replica: { localLog },
     } = parts
     const isDirty = (): boolean => files.dirtyBytes > 0
-    // The next index reapplies what is written from here on. Peers that had it already would have it twice.
+    // The next index reapplies all changes written from now on. Peers that already had them would get them twice.
     const isReplaced = (): boolean => this.#isAnother || this.#resync?.isReady === true
     const hasPeers = (): boolean => connection.network !== null && !isReplaced() && !journal.stopped
     life.inTurn('handOver', [
@@ -54,7 +54,7 @@ export class Departure implements Restarts {
     ])
   }
 
-  /** Takes the metadata of a peer into a second index, while the drive goes on. */
+  /** Downloads a peer's metadata into a second index, while the drive stays in use. */
   beginResync(links: Linked, onNotice: (text: string) => void): void {
     const { life, dir, keys, device, clock, timers, log, journal, order } = this.#parts
     if (this.#resync || life.isClosing) return

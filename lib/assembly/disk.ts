@@ -19,9 +19,9 @@ export interface Disk extends OpenStore {
   readonly timers: Timers
   readonly space: Space
   readonly chunks: ChunkTable
-  /** As Platform.replacedIndex. */
+  /** See Platform.replacedIndex. */
   readonly replaced: (() => void) | undefined
-  /** Conditions that `status` shows for as long as they last. */
+  /** Conditions that `status` shows while they last. */
   readonly warnings: Warnings
   /** Events that the user should know of. */
   readonly notices: Signal<[text: string]>

@@ -1,4 +1,4 @@
-/** Everything through which a device reaches its machine, apart from the index and the segments. The simulator has its own. */
+/** A device's interface to its machine, apart from the index and the segments. The simulator has its own. */
 import { join } from 'node:path'
 import { SystemClock, systemTimers, type Clock, type Timers } from '../clock.js'
 import { formerIndexIn, type FormerIndex } from '../join/resync.js'

@@ -1,4 +1,4 @@
-/** Builds a storage peer: a device that keeps a drive's entries, chunks and snapshot without being able to read them. */
+/** Builds a storage peer: a device that keeps a drive's entries, chunks and snapshot but cannot read them. */
 import type { GcReport, OnProgress } from '../api.js'
 import { SourceSlot } from '../file/fetch.js'
 import { deviceNameIn } from '../keys/device-name.js'
@@ -36,7 +36,7 @@ export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'repo
   readonly members: Members
   readonly inbox: SealedInbox
   readonly replica: Pick<SealedReplica, 'forks'>
-  /** No program writes here. */
+  /** Constant, because no program writes to a storage peer. */
   readonly files: SwarmHost['files']
   readonly tiering: Tiering
   readonly repair: Repair
@@ -178,7 +178,7 @@ export function assembleStorage(
   return { ...below, ownShare, reports, factors, tiering, repair, garbageCollector, voter, swarmHost }
 }
 
-/** Marks the chunks that the disk has lost, by a truncated or missing segment, so that they are fetched again. */
+/** Marks the chunks that were lost with a truncated or missing segment, so that they are fetched again. */
 function forgetLostChunks({ db, store, journal }: Disk & { journal: Journal }): void {
   const sizes = store.usage()
   const ends = db.sql.prepare('SELECT seg, max(off + len) AS end FROM chunk WHERE seg > 0 GROUP BY seg').all() as {

@@ -1,4 +1,4 @@
-/** What the network layer gets from the layers below it. */
+/** Builds the network layer's host interface from the layers below it. */
 import { mayBeginResync } from '../join/resync.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
 import type { SwarmHost } from '../swarm/host.js'
@@ -6,7 +6,7 @@ import type { Parts } from './assemble.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
 
-/** How a device starts again with other metadata, or with another identity. */
+/** Restarts a device with new metadata or a new identity. */
 export type Restarts = Required<Pick<SwarmHost, 'beginResync' | 'becomeAnother'>>
 
 /** The parts of higher layers that the network needs, or can use. */

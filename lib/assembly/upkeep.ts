@@ -28,7 +28,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly cache: Cache
   readonly repair: Repair
   readonly soles: SoleCopies
-  /** Gives other devices the content that only this one has. */
+  /** Hands the content that only this device has over to other devices. */
   readonly leaving: HandOver
   readonly former: FormerContent
   readonly wishes: SyncWishes
@@ -118,7 +118,7 @@ export function openUpkeep(
     statesLater: () => cache.pins.open.isAwaiting,
     mayBeFinal: () => former.mayBeFinal(),
   })
-  // Where content is not merged, a name stands for the decided version alone.
+  // If the order does not merge content, a name refers only to the decided version.
   if (engine.rules.mergesContent) posix.standIns = former
   reader.chunkUsed.on((chunk) => cache.used(chunk))
   arrivals.diskFull.on(() => cache.full())

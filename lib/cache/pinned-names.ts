@@ -1,9 +1,9 @@
 /**
- * The paths that the user has pinned on this device, and the inodes that they stand for now.
+ * The paths that the user has pinned on this device, and the inodes that they currently resolve to.
  *
- * A pin belongs to its path, so it covers whatever is saved or created there, and it remains while nothing is there.
- * When a pinned file or directory is moved and nothing takes its place, the new path is pinned too. If the old path
- * is taken again within SAVE_MS, the move was the first step of a save (`mv file file~`), and the second pin goes.
+ * A pin belongs to its path, so it covers whatever is saved or created there, and it remains while the path is vacant.
+ * When a pinned file or directory is moved and nothing takes its place, the new path is pinned too. If the old path is
+ * reused within SAVE_MS, the move was the first step of a save (`mv file file~`), and the second pin is removed.
  *
  * Paths are stored encrypted, like all names.
  */
@@ -16,7 +16,7 @@ import type { Tree } from '../tree/tree.js'
 
 const SAVE_MS = 60_000
 const SEAL_CONTEXT = Buffer.from('pinned path')
-/** The table `pin` has the pins of releases that pinned inodes. They become paths when the store is opened. */
+/** The table `pin` holds the inode pins of older releases. They are converted to paths when the store is opened. */
 const TABLES = `
   CREATE TABLE IF NOT EXISTS pinned_name(id INTEGER PRIMARY KEY, path BLOB NOT NULL, ino INTEGER NOT NULL);
   CREATE TABLE IF NOT EXISTS pin(ino INTEGER PRIMARY KEY)`
@@ -39,9 +39,9 @@ interface Pin {
   readonly id: number
   /** From the root, without symlinks, as latin1 so that any bytes fit. The root is ''. */
   readonly path: string
-  /** What the path stood for at the last refresh; 0 for nothing. */
+  /** The inode that the path resolved to at the last refresh, or 0 if there was none. */
   ino: number
-  /** The pin that a move away from this path has made, and when. */
+  /** The pin that was created when the inode moved away from this path, and the time of that move. */
   moved?: { to: Pin; atMs: number } | undefined
 }
 
@@ -63,7 +63,7 @@ export class PinnedNames {
     }
     this.#migrate()
     this.#collectInodes()
-    // An inode that was moved and then replaced tells where it went, so it must not be reaped before `refresh`.
+    // An inode that was moved and then replaced records where it went, so it must not be reaped before `refresh`.
     host.posix.holders.add((ino) => this.#inodes.has(ino))
   }
 
@@ -71,7 +71,7 @@ export class PinnedNames {
     return this.#pins.size === 0
   }
 
-  /** The inodes that the paths stood for at the last refresh. */
+  /** The inodes that the paths resolved to at the last refresh. */
   get inodes(): ReadonlySet<number> {
     return this.#inodes
   }
@@ -83,13 +83,13 @@ export class PinnedNames {
     if (above === undefined) return
     const path = own ? `${above}/${own.name.toString('latin1')}` : above
     const known = this.#pins.get(path)
-    // The user wants it, wherever it came from.
+    // The pin is now explicit, so it must stay even if a move created it.
     if (known) for (const pin of this.#pins.values()) if (pin.moved?.to === known) pin.moved = undefined
     const { ino } = known ?? this.#insert(path)
     if (ino !== 0) this.#inodes.add(ino)
   }
 
-  /** Removes all pins on an inode, or the pin on a path that stands for nothing. Returns false if there was none. */
+  /** Removes all pins on an inode, or the pin on a vacant path. Returns false if there was none. */
   remove(target: Inode | Buffer[]): boolean {
     const found = Array.isArray(target)
       ? [this.#pins.get(target.map((name) => `/${name.toString('latin1')}`).join(''))].filter((pin) => pin?.ino === 0)
@@ -99,7 +99,7 @@ export class PinnedNames {
     return found.length > 0
   }
 
-  /** Looks up all paths again, and follows what has moved. */
+  /** Resolves all paths again, and follows inodes that have moved. */
   refresh(): void {
     const { db, journal, posix, timers } = this.#host
     const released: number[] = []
@@ -197,7 +197,7 @@ export class PinnedNames {
     return undefined
   }
 
-  /** The path of an inode or, if it has lost its last name, the path that it had last. */
+  /** The path of an inode or, if it has been unlinked, its last path. */
   #lastPathOf(ino: number): string | undefined {
     const { tree } = this.#host
     const grave = tree.rows.orphan(ino)

@@ -5,25 +5,25 @@ import type { Args, Field, Incoming, Outgoing } from './fields.js'
 import type { Result } from './results.js'
 
 /**
- * Who may make a call. The control socket serves every call except those of 'process'.
+ * The permission that a call requires. The control socket serves every call except those marked 'process'.
  *
- *   read-folder, write-folder   any token, or any that may write, as long as the paths lie in its folder
+ *   read-folder, write-folder   any token (with write permission, for writes), if the paths are in its folder
  *   read-drive, write-drive     the same, but only a token for the whole drive
- *   owner                       no token
+ *   owner                       never allowed with a token
  *   process                     only the process that has opened the store
  */
 export type Access = `${'read' | 'write'}-${'folder' | 'drive'}` | 'owner' | 'process'
 
 export interface Call {
   access: Access
-  /** Marks the uses of a reading call that need permission to write. */
+  /** For a read call: whether these arguments require write permission. */
   writesIf?(args: Args): boolean
-  /** One for each parameter of the method. As a tuple, it keeps the type of each. */
+  /** One for each parameter of the method. The tuple type preserves the type of each. */
   params: readonly [] | readonly [Param<unknown>, ...Param<unknown>[]]
   result?: Result<unknown>
   /** A device with the storage key serves the call too. It refuses all others with KEY_KIND. */
   isKeyless?: true
-  /** For an optional method: the message of KEY_KIND on a device that lacks it. */
+  /** For an optional method: the message of the KEY_KIND error on a device that lacks it. */
   ifAbsent?: string
   /** The caller may look at a mount next, so the answer waits until mounts show the change. */
   changesTree?: true
@@ -41,7 +41,7 @@ export interface Route {
   omits?: readonly string[]
   /** The route's own names for arguments. */
   renames?: Readonly<Record<string, string>>
-  /** The control protocol lacks the call. */
+  /** The call is available only through REST, not through the control protocol. */
   isOnlyWay?: true
 }
 
@@ -70,7 +70,7 @@ export function fieldsOf({ params }: Call): Param<unknown>['fields'] {
   return params.flatMap((param) => param.fields)
 }
 
-/** Visits each argument to which the parameters of a method give a value. */
+/** Visits each argument that has a value in the method's `params`. */
 export function forEachGiven(
   call: Call,
   params: readonly unknown[],
@@ -93,8 +93,8 @@ export function packParams(call: Call, params: readonly unknown[]): Outgoing {
 }
 
 /**
- * Checks the arguments and runs a call. It goes to the function of its name in `handlers`, which gets `context` before
- * the parameters, or else to the drive's method of that name.
+ * Validates the arguments and runs a call. If `handlers` has a function of that name, it is called with `context` and
+ * the parameters. Otherwise the drive's method of that name is called.
  */
 export async function dispatch(
   name: string,

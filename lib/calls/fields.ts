@@ -1,8 +1,8 @@
-/** The types of a call's arguments. Each one packs a value, checks what another program sent, and has a JSON Schema. */
+/** The types of a call's arguments. Each one packs a value, validates a received value, and has a JSON Schema. */
 import type { OnProgress, Path } from '../api.js'
 import { fail } from '../errors.js'
 
-/** The named arguments of a call, as they travel in JSON. */
+/** The named arguments of a call, as they are sent in JSON. */
 export type Args = Record<string, unknown>
 
 /** A call as the daemon receives it. */
@@ -10,16 +10,16 @@ export interface Incoming {
   args: Args
   payload: Buffer
   onProgress: OnProgress
-  /** Sends a line of text for the user, if the client has asked for those. */
+  /** Sends a line of text for the user, if the client has asked for notices. */
   onNotice(text: string): void
-  /** Aborted when the client cancels the call or goes away. */
+  /** Aborted when the client cancels the call or disconnects. */
   signal: AbortSignal
 }
 
 /** A call as the client sends it. */
 export type Outgoing = Partial<Incoming> & { args: Args }
 
-/** What a token for one folder may pass as a path. The path must never lead through a symlink. */
+/** Restricts the paths that a token for one folder may pass. The path must never lead through a symlink. */
 export interface PathRule {
   /**
    * Applies when the last name is a symlink. 'followed': the call would follow it, so it is refused. 'allowed': the
@@ -140,7 +140,7 @@ export function drivePath(symlink: PathRule['symlink'], reach?: PathRule['reach'
   return { ...linkTarget, schema: text.schema, path: { symlink, reach } }
 }
 
-/** A field that travels beside the JSON arguments. */
+/** A field that is passed outside the JSON arguments. */
 function beside<K extends 'payload' | 'signal' | 'onProgress' | 'onNotice'>(key: K): Field<Incoming[K]> {
   return {
     pack: (value, request) => void Object.assign(request, { [key]: value }),
@@ -153,7 +153,7 @@ export const signal = beside('signal')
 export const onProgress = beside('onProgress')
 export const onNotice = beside('onNotice')
 
-/** The progress of work that may stop anywhere. Once the call is cancelled, the callback throws EINTR. */
+/** A progress callback for work that can stop at any point. Once the call is cancelled, it throws EINTR. */
 export function cancellingProgress(message: string, mustFinish?: (args: Args) => boolean): Field<OnProgress> {
   return {
     ...onProgress,

@@ -2,7 +2,7 @@ import type { RecordRequest } from '../api.js'
 import { fail } from '../errors.js'
 import { MAX_RECORDS } from '../limits.js'
 
-/** EINVAL for what is none. */
+/** Validates a record request. Throws EINVAL if it is malformed. */
 export function recordRequest({ call, name, number, data }: Record<string, unknown>): RecordRequest {
   if (call === 'list') return { call }
   if (typeof name !== 'string') throw fail('EINVAL', 'a record file has a name')

@@ -1,4 +1,4 @@
-/** How results that contain bytes travel. Names and paths are sent as Latin-1, which holds every byte. */
+/** The encoding of results that contain bytes. Names and paths are sent as Latin-1, which holds every byte. */
 import type { Conflict, ConflictSide, Dirent, OnlyHere, Path, VersionLog } from '../api.js'
 import { packPath, unpackPath } from './fields.js'
 

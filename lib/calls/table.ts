@@ -104,7 +104,7 @@ export const DRIVE_CALLS = {
     params: [entry, options({ recursive: flag, force: flag, isEmptyDirectory: since(1, flag) })],
     rest: { name: 'remove', summary: 'Remove a file, or a folder', omits: ['force', 'isEmptyDirectory'] },
   },
-  // A symlink that is made, moved or linked could lead out of the token's folder.
+  // A symlink that is created, moved or linked could lead out of the token's folder.
   rename: {
     access: 'write-folder',
     changesTree: true,
@@ -416,7 +416,7 @@ export const OTHER_CALLS = {
   unmounted: { access: 'owner', survivesReopen: true, params: [arg('dir', text)] },
   stop: { access: 'owner', survivesReopen: true, params: [leaveOptions], result: results.departure },
   http: { access: 'owner', survivesReopen: true, params: [options(server)] },
-  // This has a name of its own so that an older daemon does not mistake it for `http`.
+  // A separate call, so that an older daemon does not mistake it for `http`.
   gateway: {
     access: 'owner',
     survivesReopen: true,

@@ -1,8 +1,8 @@
-/** Looks for the nonce of a block, in a thread of its own, for as much of a core as it is given. */
+/** Searches for the nonce of a block in a worker thread, using a given share of one core. */
 import { findNonce } from '../order/chain/block.js'
 import { serveThread } from '../util/thread.js'
 
-/** `share`: of a core, more than 0 and at most 1. */
+/** `share`: the fraction of a core to use, more than 0 and at most 1. */
 export interface MineJob {
   id: number
   seal: Uint8Array
@@ -14,7 +14,7 @@ export interface Found {
   nonce: number
 }
 
-/** It works for so long, and rests for as long as its share asks. */
+/** Length of one burst of hashing. The worker then sleeps long enough to stay within its share. */
 const TURN_MS = 4
 const FIRST_HASHES = 256
 const MAX_NONCE = 2 ** 48
@@ -41,7 +41,7 @@ serveThread<null, MineJob | null>((_setup, post) => {
   return {
     take(message) {
       clearTimeout(timer)
-      // Where it begins does not matter; that two devices do not search alike follows from their headers.
+      // Any starting point will do. Two devices never repeat each other's search, because their headers differ.
       job = message && { ...message, nonce: Math.floor(Math.random() * (MAX_NONCE / 2)) }
       if (job) timer = setTimeout(turn, 0)
     },

@@ -1,7 +1,7 @@
 /**
- * Makes blocks: has a thread look for the next one, and puts what it finds into this device's log. While others'
- * entries come, the thread gets a new block to look for; that loses nothing, for each hash is as likely to do as the
- * one before.
+ * Mines blocks: a thread searches for the next block, and the miner appends it to this device's log. As entries arrive
+ * from other devices, the thread gets a new block template. No work is lost by that, because every hash has the same
+ * chance of success.
  */
 import type { Worker } from 'node:worker_threads'
 import type { Timers } from '../clock.js'
@@ -15,12 +15,15 @@ import { endThread, startThread } from '../util/threads.js'
 import type { Found, MineJob } from './mine-worker.js'
 
 const SCRIPT = new URL('./mine-worker.js', import.meta.url)
-/** How often it is looked whether there is something new to place. */
+/** Interval between checks for new entries to include in a block. */
 const LOOK_MS = 1000
 const MIN_LOOK_MS = 50
-/** A block is not to say that it is much older than it is. */
+/** Longest use of one template, so that a block's timestamp is not much older than the block. */
 const STALE_MS = 10_000
-/** To prepare a block takes long where much waits. It is prepared anew, with what has come since, after so many times as long. */
+/**
+ * Building a template is slow when many entries are waiting. It is rebuilt to include new entries only after this
+ * multiple of the time that it took.
+ */
 const REST_TIMES = 200
 const TRY_AGAIN_MS = 10_000
 
@@ -42,15 +45,15 @@ export class Miner {
   readonly #share: () => number
   readonly #ticker: Alarm
   #worker: Worker | undefined
-  /** `taken`: entries that there were. */
+  /** `taken`: the value of `chain.taken` when the template was built. */
   #job: { id: number; template: Template; taken: number; sinceMs: number; tookMs: number; share: number } | undefined
   #jobs = 0
   #notBeforeMs = 0
   #isClosed = false
-  /** Blocks that this device has found. */
+  /** The number of blocks that this device has found. */
   found = 0
 
-  /** `share`: how much of a core it may take, from 0 to 1. */
+  /** `share`: returns the fraction of a core that the miner may use, from 0 to 1. */
   constructor(host: MinerHost, engine: ChainEngine, share: () => number) {
     this.#p = host
     this.#engine = engine
@@ -69,7 +72,7 @@ export class Miner {
 
   get #isAllowed(): boolean {
     const { journal, replica } = this.#p
-    // While a drive is being made, its order has no beginning yet.
+    // While a drive is being created, its order has not started yet.
     return (
       this.#engine.isShared &&
       !this.#isClosed &&
@@ -83,7 +86,7 @@ export class Miner {
   #look(): void {
     if (!this.#isAllowed) return
     const { chain } = this.#engine
-    // A block from later than now may count by now.
+    // A block with a timestamp in the future may have become valid by now.
     if (chain.best() !== chain.tip) this.#goByBest()
     if (this.#p.journal.stopped) return
     const share = this.#share()
@@ -101,7 +104,7 @@ export class Miner {
     this.#tell({ id: this.#job.id, seal: sealOf(template.header), work: template.work, share })
   }
 
-  /** Puts changes into the order of the best branch. The store must not go on with a part of that. */
+  /** Reorders changes to follow the best branch. On failure the store stops, so that it never runs half reordered. */
   #goByBest(): void {
     const { inbox, journal } = this.#p
     try {
@@ -153,7 +156,7 @@ export class Miner {
       template: { header, heads, previous },
     } = job
     const { journal, device } = this.#p
-    // Files that programs are making just now are not to be cut off from their content.
+    // End the entry between files, so that a file that is being created is not separated from its content.
     await journal.whole(() => {
       if (!this.#isAllowed || !this.#engine.chain.tip.hash.equals(previous)) return
       this.#engine.submitNow({ type: 'block', bytes: signBlock(header, nonce, heads, device.secretKey) })

@@ -1,8 +1,7 @@
 /**
- * What a drive with a chain offers beside its files: what the chain has, when a change is confirmed, who has how many
- * coins, record files.
+ * The services of a drive with a chain: chain status, confirmations, coin balances and record files.
  *
- * Owns this device's miner and what makes stamps. May be closed twice.
+ * Owns this device's miner and stamper. May be closed twice.
  */
 import type { ChainStatus, Place, RecordAnswer, RecordRequest, SettingStatus } from '../api.js'
 import { slicer, turn, type Timers } from '../clock.js'
@@ -29,7 +28,7 @@ import { MAX_BLOCKS, writeProof } from './proof.js'
 import { Stamper } from './stamper.js'
 
 const POLL_MS = 100
-/** Who waits for blocks gives up when none has come for so many times the time that one should take. */
+/** A wait for blocks fails when none has arrived for this many target block intervals. */
 const PATIENCE = 60
 const SHOWN_BLOCKS = 20
 const PAGE_BLOCKS = 100
@@ -68,7 +67,7 @@ export class Notary {
     }
   }
 
-  /** Percent of a core, as it was set; undefined: it was not. */
+  /** The configured percentage of a core, or undefined if it is not set. */
   get mining(): string | undefined {
     return this.#p.settings.ofDevice(this.#p.device.publicKey, 'mining')
   }
@@ -95,16 +94,17 @@ export class Notary {
     await this.#miner?.close()
   }
 
-  // --- where a change stands ----------------------------------------------------
+  // --- confirmations ------------------------------------------------------------
 
-  /** Of an op; null: in no block yet. */
+  /** The place of an op in the chain, or null if it is not in a block yet. */
   placeOf(op: number): Place | null {
     const height = this.engine.tables.heightOfOp(Math.floor(op / INO_HIGH), op % INO_HIGH)
     return height === undefined ? null : { height, confirms: this.engine.chain.tip.height - height }
   }
 
   /**
-   * Resolves when so many blocks follow the one that has an op. EIO if for long none comes; EINTR.
+   * Resolves when `confirms` blocks follow the block that contains `op`. Throws EIO if no block arrives for a long
+   * time, and EINTR if aborted.
    */
   async confirmed(op: number, confirms: number, signal?: AbortSignal): Promise<void> {
     const { timers } = this.#p
@@ -128,7 +128,7 @@ export class Notary {
 
   // --- proofs -------------------------------------------------------------------
 
-  /** A proof of what a file holds now (proof.ts), when a block has its stamp. Waits as `confirmed`. */
+  /** Returns a proof of the file's current content (proof.ts), once its stamp is in a block. Waits like `confirmed`. */
   async prove(inode: Inode, name: string, signal?: AbortSignal): Promise<string> {
     const {
       files,
@@ -143,7 +143,7 @@ export class Notary {
     const made = tables.stampOf(inode.ino, version) ? undefined : await this.stamper.make(inode)
     if (made) await this.confirmed(made.id, 0, signal)
     const content = made?.content ?? (await this.stamper.hash(inode))
-    // Where it stands may have changed while the file was read.
+    // The stamp's place in the chain may have changed while the file was read.
     const row = tables.stampOf(inode.ino, version)
     if (!row || content.version !== version || tree.get(inode.ino)?.version !== version) {
       throw fail('EBUSY', 'the file was changed meanwhile; try again')
@@ -241,7 +241,7 @@ export class Notary {
     }
   }
 
-  /** Gives what it has done, when it is confirmed; undefined: nothing. */
+  /** Submits an op and waits for its confirmation. Returns its result, or undefined if it had no effect. */
   async #submit(op: RecordOp, confirms: number, signal: AbortSignal | undefined): Promise<number | undefined> {
     const {
       keys,
@@ -270,7 +270,7 @@ export class Notary {
     }
   }
 
-  // --- for people -----------------------------------------------------------------
+  // --- status -------------------------------------------------------------------
 
   async status(shown = SHOWN_BLOCKS): Promise<ChainStatus> {
     const { chain, tables } = this.engine

@@ -1,10 +1,11 @@
 /**
- * A proof that a file's content stood in a drive at a time, for somebody who has neither drive nor key. It holds
- * - the salt of the file's stamp, and the way from the stamp to the root that a block has;
- * - the headers of that block and of those that follow it, each signed by its miner;
+ * A proof that a file's content existed in a drive at a given time. It can be verified without the drive or its key,
+ * and contains:
+ * - the salt of the file's stamp, and the Merkle path from the stamp to the root in a block;
+ * - the headers of that block and of the following ones, each signed by its miner;
  * - the certificates of these devices, signed by the drive;
  * - the signature of the device that made the proof, over the fields that no block covers.
- * It tells nothing of other files.
+ * It reveals nothing about other files.
  */
 import sodium from 'sodium-native'
 import { fail, isDfsError } from '../errors.js'
@@ -17,7 +18,7 @@ import { climb, stampOf, type Step } from '../order/chain/stamps.js'
 const PROOF_FORMAT = 'dfs-proof'
 const VERSION = 1
 export const MAX_BLOCKS = 100_000
-/** More files than there can be. */
+/** Longest Merkle path. It is enough for more files than can exist. */
 const MAX_WAY = 64
 const SALT_BYTES = 32
 const SIGNATURE_BYTES = 64
@@ -35,7 +36,7 @@ export interface Proof {
   way: { hash: string; isLeft: boolean }[]
   blocks: string[]
   certificates: string[]
-  /** Devices that could write the drive when the proof was made, as its maker says. */
+  /** The number of devices that could write to the drive when the proof was made, according to its maker. */
   writers: number
   /** Absent in the proofs of commit 2c43fe2, and in those of a read-only device. */
   maker?: { device: string; signature: string }
@@ -76,7 +77,7 @@ export function writeProof({ drive, writer, salt, way, blocks, certificates, mak
   return `${JSON.stringify(proof, null, 1)}\n`
 }
 
-/** What the maker signs. The salt and the first block tie it to one stamp. */
+/** The statement that the maker signs. The salt and the first block bind it to one stamp. */
 function statementOf({ drive, name, writer, writers, salt, blocks }: Proof): Buffer {
   return Buffer.from(STATEMENT_DOMAIN + JSON.stringify([drive, name, writer, writers, salt, blocks[0]]))
 }
@@ -88,22 +89,25 @@ interface Member {
 
 export interface Verified {
   drive: string
-  /** Every signer states that the content stood there by this time: the latest of their times. */
+  /** The latest of the signers' times. Every signer attests that the content existed by then. */
   timeMs: number
   height: number
-  /** The word of `maker`. Without one, no signature covers it: any member can put another's name into a stamp. */
+  /** Attested by `maker`. Without a maker no signature covers it: any member can put another's name into a stamp. */
   writer: Member
   /** The devices that signed the block or a later one, each with the time of the first block that it signed. */
   signers: (Member & { timeMs: number })[]
-  /** Blocks that follow. */
+  /** The number of blocks that follow the stamp's block. */
   confirms: number
-  /** The device that made and signed the proof, with the number of devices that could write by its account. */
+  /** The device that made and signed the proof, and the number of writers that it reports. */
   maker: (Member & { writers: number }) | null
   /** Whether the signers are more than half of `maker.writers`. */
   isMajority: boolean
 }
 
-/** `content`: size and BLAKE3 of the file. EINVAL, with what is wrong, for a proof of anything else. */
+/**
+ * Verifies a proof against `content`, the size and BLAKE3 hash of a file. Throws EINVAL with the reason if the proof is
+ * invalid or is for other content.
+ */
 export function verifyProof(text: string, content: { size: number; hash: Buffer }): Verified {
   const proof = parse(text)
   const drive = decode(proof.drive)
@@ -161,7 +165,7 @@ export function verifyProof(text: string, content: { size: number; hash: Buffer 
   }
 }
 
-/** The key of the device that has signed the proof. */
+/** Verifies the maker's signature, and returns its public key. */
 function makerOf(proof: Proof, maker: NonNullable<Proof['maker']>): Buffer {
   const key = decode(maker.device)
   const signature = Buffer.from(maker.signature, 'base64')
@@ -206,7 +210,7 @@ function decode(id: string): Buffer {
     const bytes = decodeZ32(id)
     if (bytes.length === 32) return bytes
   } catch {
-    /* told below */
+    /* reported below */
   }
   throw wrong('an id in it is none')
 }

@@ -1,7 +1,7 @@
 /**
- * Puts stamps of files into the log: salted hashes of what they hold, by which it can be proved later that this content
- * stood there (proof.ts). A file gets one when it has rested for a moment. Hashing takes at most a tenth of the time,
- * and a 25th while programs keep the main thread busy.
+ * Writes stamps of files to the log. A stamp is a salted hash of a file's content, which can later prove that the
+ * content existed (proof.ts). A file is stamped once it has been idle for a moment. Hashing takes at most 10% of the
+ * time, and 4% while programs keep the main thread busy.
  */
 import blake from '@napi-rs/blake-hash'
 import { turn, type Timers } from '../clock.js'
@@ -20,17 +20,17 @@ import { Alarm } from '../util/alarm.js'
 
 const REST_MS = 1000
 const LOOK_MS = 1000
-/** Programs that change something all the time do not hold it up for longer. */
+/** Longest delay of a stamp while programs keep changing the drive. */
 const MAX_WAIT_MS = 30_000
-/** After hashing it rests for so many times as long. */
+/** After hashing, the stamper pauses for this multiple of the time that it took. */
 const REST_TIMES = 9
 const BUSY_REST_TIMES = 24
-/** Part of the main thread's time. */
+/** The event loop utilization above which the main thread counts as busy. */
 const BUSY = 0.5
-/** Larger ones get a stamp when a proof is asked for. */
+/** Larger files are stamped only when a proof is requested. */
 const MAX_BYTES = 64 << 20
 const PIECE_BYTES = 1 << 20
-/** Files that wait; more are left out. */
+/** Limit on the files that wait for a stamp. Further files are skipped. */
 const MAX_WAITING = 100_000
 const PURPOSE = Buffer.from('dfs stamp')
 
@@ -52,12 +52,12 @@ export class Stamper {
   readonly #p: StamperHost
   readonly #engine: ChainEngine
   readonly #sealer: Pick<TreeSealer, 'xattrKey'>
-  /** By inode: when it was written last. */
+  /** The time of the last write, by inode. */
   readonly #waiting = new Map<number, number>()
   readonly #ticker: Alarm
   #working: Promise<void> | undefined
   #endRest: () => void = () => {}
-  /** When programs changed anything last. */
+  /** The time of the last change by any program. */
   #changedMs = 0
   #isClosed = false
 
@@ -69,7 +69,7 @@ export class Stamper {
       if (op.type === 'stamp' || op.type === 'block') return
       this.#changedMs = host.timers.nowMs()
       if (op.type !== 'content' || this.#waiting.size >= MAX_WAITING) return
-      // The last one written comes last.
+      // Keep the map ordered by the time of the last write.
       this.#waiting.delete(op.ino)
       this.#waiting.set(op.ino, this.#changedMs)
     })
@@ -116,7 +116,7 @@ export class Stamper {
     }
   }
 
-  /** `close` ends it. */
+  /** Sleeps for `ms`, or until `close` is called. */
   #rest(ms: number): Promise<void> {
     return new Promise((resolve) => {
       if (this.#isClosed) return resolve()
@@ -128,7 +128,7 @@ export class Stamper {
     })
   }
 
-  /** Gives the id of the op. */
+  /** Submits a stamp op, and returns its id. */
   #say(inode: Inode, { size, hash, version }: Content): number {
     const id = this.#p.replica.journal.newOpId()
     this.#engine.submitNow({
@@ -140,7 +140,10 @@ export class Stamper {
     return id
   }
 
-  /** A stamp for what a file holds now: of another device's, or of a large one. Gives the id of its op. */
+  /**
+   * Stamps a file's current content on demand, for example a large file or one that another device wrote. Returns the
+   * id of the op, and the content's hash.
+   */
   async make(inode: Inode): Promise<{ id: number; content: Content }> {
     if (!this.#p.keys.canWrite) {
       throw fail(
@@ -152,7 +155,7 @@ export class Stamper {
     return { id: this.#say(inode, content), content }
   }
 
-  /** EBUSY if the file changes meanwhile. */
+  /** Throws EBUSY if the file changes while it is read. */
   async hash(inode: Inode): Promise<Content> {
     const { version, size } = inode
     const hasher = new blake.Blake3Hasher()
@@ -169,7 +172,7 @@ export class Stamper {
     return { size, hash: hasher.digestBuffer(), version }
   }
 
-  /** All devices that can read the drive find the same salt. */
+  /** All devices that can read the drive derive the same salt. */
   salt(ino: number, version: number): Buffer {
     const context = Buffer.concat([this.#idOf(ino), this.#idOf(version)])
     return Buffer.concat(
@@ -181,7 +184,7 @@ export class Stamper {
     return stampOf({ salt: this.salt(ino, version), device: this.writerOf(version), size, hash })
   }
 
-  /** Who wrote a version. */
+  /** The device that wrote a version. */
   writerOf(version: number): Buffer {
     return this.#p.replica.log.deviceOf(Math.floor(version / INO_HIGH))
   }

@@ -1,4 +1,4 @@
-/** A drive by whichever way there is: the daemon of its store, or else the store itself. */
+/** Connects to a drive through the daemon of its store, or opens the store directly if no daemon is running. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveApi } from '../api.js'
 import { loadConfig } from '../config.js'
@@ -7,7 +7,7 @@ import { Client } from './client.js'
 import type { DriveFs } from '../node-fs/drive-fs.js'
 import { isNodeUrl } from './node.js'
 
-/** Another program that holds the store is over soon, and so is the one after it; a long one is reported. */
+/** How long to wait for each program that holds the store's lock. Most finish soon; one that does not is reported. */
 const LOCKED_TIMEOUT_MS = 3000
 const RETRY_INTERVAL_MS = 50
 
@@ -17,17 +17,18 @@ export interface ConnectedDrive extends DriveApi {
 }
 
 export interface ConnectOptions {
-  /** Asked for only if no daemon runs, and the store's key file needs one. */
+  /** Called only if no daemon is running and the store's key file needs a passphrase. */
   passphrase?: () => Promise<Buffer>
-  /** For the node of another machine: what `dfs token create` has printed there. */
+  /** For a remote node: the token that `dfs token create` printed there. */
   token?: string
   /** For a node with `--tls`: the fingerprint of its certificate, as `dfs status` shows it there. */
   fingerprint?: string
 }
 
 /**
- * A drive: that of the store in the directory `where`, or that of another machine's node, `http://HOST:PORT`. By default what the command
- * line takes. Close it: a store that was opened here is free for others only then. Throws as Drive.open; of a node EACCES, DAEMON_UNREACHABLE.
+ * Connects to the drive at `where`: a store directory, or a remote node as `http://HOST:PORT`. The default is the same
+ * as on the command line. Close the drive when you are done: a store that was opened here stays locked until then.
+ * Throws the errors of Drive.open, and for a node EACCES or DAEMON_UNREACHABLE.
  */
 export async function connect(
   where?: string,
@@ -51,13 +52,13 @@ async function connectStore(storeDir: string, passphrase: ConnectOptions['passph
   for (;;) {
     const client = await Client.connect(storeDir)
     if (client) return client
-    // Loaded when it is needed: it takes longer than to ask a daemon.
+    // Imported lazily, because loading it takes longer than a call to a daemon.
     const { openStore } = await import('../open-store.js')
     try {
       return await openStore(storeDir, passphrase ? { passphrase } : {})
     } catch (error) {
       if (!isDfsError(error, 'STORE_LOCKED')) throw error
-      // It names who holds it: the store has gone from one to the next.
+      // The message names the holder. Restart the timeout when the lock has passed to another program.
       if (error.message !== holder) deadlineMs = performance.now() + LOCKED_TIMEOUT_MS
       holder = error.message
       if (performance.now() > deadlineMs) throw error

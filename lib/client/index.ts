@@ -1,4 +1,7 @@
-/** What a program imports from the package; docs/api.md shows it. Its types name nothing of the rest of lib/, which may change. */
+/**
+ * The package's public entry point, documented in docs/api.md. Its types do not refer to the rest of lib/, which may
+ * change.
+ */
 import type { DriveApi } from '../api.js'
 import * as store from '../drive.js'
 import type { DriveFs } from '../node-fs/drive-fs.js'
@@ -13,9 +16,9 @@ export { readFile, writeFile } from './whole-file.js'
 export interface CreateOptions {
   /** Shown by `dfs status`. */
   name?: string
-  /** Who decides the order of changes: a name from ENGINES, fixed for the life of the drive. Default 'causal'. */
+  /** The engine that orders changes: a name from ENGINES, fixed for the life of the drive. Default 'causal'. */
   order?: string
-  /** Asked for whenever the store is opened. */
+  /** Required whenever the store is opened. */
   passphrase?: Buffer
   /** Owner of the root directory; default: the user of this process. */
   uid?: number
@@ -25,28 +28,31 @@ export interface CreateOptions {
 }
 
 export interface OpenOptions {
-  /** Asked for only if the key file needs one. */
+  /** Called only if the key file needs a passphrase. */
   passphrase?: () => Promise<Buffer>
   /** How long a read waits for content that other devices have; default 30,000. */
   readDeadlineMs?: number
 }
 
-/** A store that this program has opened itself, and that no other can open meanwhile. `connect` also works beside a daemon. */
+/** A store that this program has opened directly and exclusively. Use `connect` to work alongside a daemon. */
 export interface Drive extends DriveApi {
   /** The drive with the functions of node:fs/promises. */
   readonly fs: DriveFs
-  /** Called once if the store has to stop, as after a failed write: from then on every call fails with STORE_STOPPED. */
+  /** Called once if the store has to stop, as after a failed write. Every later call fails with STORE_STOPPED. */
   onStop: (error: Error) => void
-  /** What a person should know. */
+  /** Called with notices for the user. */
   onNotice: (text: string) => void
 }
 
 export const Drive: {
   /** Whether there is a drive in a directory. */
   exists(storeDir: string): boolean
-  /** Makes a new drive. STORE_EXISTS, STORE_LOCKED. */
+  /** Creates a new drive. Throws STORE_EXISTS or STORE_LOCKED. */
   create(storeDir: string, options?: CreateOptions): Promise<Drive>
-  /** STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG, KEY_KIND. */
+  /**
+   * Throws STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG
+   * or KEY_KIND.
+   */
   open(storeDir: string, options?: OpenOptions): Promise<Drive>
 } = store.Drive
 

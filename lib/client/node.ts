@@ -1,4 +1,6 @@
-/** Reaching the node of another machine: its HTTP server hands the connection over to the control protocol (lib/gateway/control.ts). */
+/**
+ * Connects to a remote node. Its HTTP server upgrades the connection to the control protocol (lib/gateway/control.ts).
+ */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { fail, type DfsError } from '../errors.js'
@@ -11,11 +13,14 @@ const MAX_REFUSAL_BYTES = 64 * 1024
 export interface NodeAddress {
   /** `http://HOST:PORT` or `https://HOST:PORT`, with a path if a proxy has one. */
   url: string
-  /** A secret of `dfs token create`; without one only programs of the daemon's own user are let in. */
+  /** A secret from `dfs token create`. Without one, only programs of the daemon's own user are accepted. */
   token?: string
-  /** The SHA-256 fingerprint of the node's certificate. With it, only that certificate is accepted, whoever has signed it. */
+  /**
+   * The SHA-256 fingerprint of the node's certificate. If set, only that certificate is accepted, regardless of its
+   * issuer.
+   */
   fingerprint?: string
-  /** Of this machine, from which it is reached; default: as the system chooses. */
+  /** The local address to connect from. By default the system chooses. */
   localAddress?: string
 }
 
@@ -23,7 +28,9 @@ export function isNodeUrl(text: string): boolean {
   return /^https?:\/\//i.test(text)
 }
 
-/** USAGE for what is no such address. A token in it would end in logs and histories. */
+/**
+ * Throws USAGE if `text` is not a node's URL. It must not contain a token, which would end up in logs and histories.
+ */
 export function parseNodeUrl(text: string): URL {
   let url: URL
   try {
@@ -40,12 +47,12 @@ export function parseNodeUrl(text: string): URL {
   return url
 }
 
-/** USAGE; EACCES if the node refuses; DAEMON_UNREACHABLE. */
+/** Throws USAGE, DAEMON_UNREACHABLE, or EACCES if the node refuses. */
 export async function connectNode({ url: text, token, fingerprint, localAddress }: NodeAddress): Promise<Connection> {
   const url = parseNodeUrl(text)
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
     throw fail('USAGE', 'the token is none: it is one word, as dfs token create has printed it')
-  // Loaded for this alone: every command goes through here at its start.
+  // Imported lazily, because every command loads this file at startup.
   const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'))
   const headers = {
     connection: 'Upgrade',
@@ -85,7 +92,7 @@ async function refusal(answer: IncomingMessage, { origin }: URL): Promise<DfsErr
   try {
     message = (JSON.parse(text) as { message?: unknown } | null)?.message
   } catch {
-    /* a page of something else */
+    /* not JSON, so another kind of server has answered */
   }
   if (typeof message !== 'string' || answer.statusCode === 404)
     return fail(

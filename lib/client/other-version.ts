@@ -1,27 +1,27 @@
 /**
- * A daemon lives on while dfs is updated, so a command may talk to an older or a newer one. The frames stay the same, and calls
- * gain arguments. A daemon ignores arguments that it does not know: a client must not send it those.
+ * A daemon keeps running while dfs is upgraded, so a command may talk to an older or a newer one. The frames stay the
+ * same, but calls gain arguments. A daemon silently ignores unknown arguments, so a client must not send them.
  */
 import type { Args } from '../calls/fields.js'
 import { CALLS, type CallName } from '../calls/table.js'
 import { DfsError, fail } from '../errors.js'
 
-/** Told in the greeting; released daemons that say nothing have 0. Raise it for a new field with `since`. */
+/** Sent in the greeting; released daemons that omit it have version 0. Raise it for a new field with `since`. */
 export const CALLS_VERSION = 2
 
-/** Whether a daemon with calls of `version` does what `args` say. */
+/** Whether a daemon with this calls `version` supports all of `args`. */
 export function isUnderstood(call: CallName, args: Args, version: number): boolean {
   return CALLS[call].params.every(({ fields }) =>
     fields.every(([name, { since = 0 }]) => version >= since || !args[name]),
   )
 }
 
-/** What a daemon answers to a call that it does not know. */
+/** Whether this is a daemon's answer to an unknown call. */
 export function isUnknownCall({ code, message }: DfsError): boolean {
   return code === 'EINVAL' && message.startsWith('the daemon knows no call')
 }
 
-/** `node`: the address of another machine's. */
+/** `node`: the address, if the daemon is a remote node. */
 export function tooOld(pid: number, node: string | undefined): DfsError {
   if (node !== undefined)
     return fail('EOPNOTSUPP', `the node at ${node} is older than this command and cannot do that; update dfs there`)
@@ -31,7 +31,7 @@ export function tooOld(pid: number, node: string | undefined): DfsError {
   )
 }
 
-/** A daemon whose frames this command does not understand. It can still be ended, by a signal. */
+/** The daemon uses frames that this command does not understand. It can still be stopped with a signal. */
 export class OtherProtocol extends DfsError {
   readonly pid: number
 

@@ -1,13 +1,13 @@
 /**
- * What a path means that a person gives to a command.
+ * Resolves the paths that a user passes to a command.
  *
- * A path that lies on a mount of the drive means the file that is there for every other program, too: relative or absolute, through
- * symlinks of the machine and of the drive, and through bind mounts. Any other path is one from the drive's root, which needs no
- * mount at all. What lies on a mount of another store, and what leads from a mount to somewhere else, is refused: it must not become
- * a path from the root of this drive, where another file may have it.
+ * A path on a mount of the drive means the same file as for any other program, whether it is relative or absolute, and
+ * whether it leads through local symlinks, symlinks in the drive, or bind mounts. Any other path is taken from the
+ * drive's root, which needs no mount. A path on a mount of another store, or one that leads out of a mount, is refused:
+ * taken from the root of this drive, it could name an unrelated file.
  *
- * The way is followed as the kernel follows it (path_resolution(7)), but what lies on a mount of this drive is looked up through the
- * API: that works for a mount that belongs to another user, and for one that does not answer.
+ * Resolution follows the kernel's rules (path_resolution(7)), but names on a mount of this drive are looked up through
+ * the API. That also works for a mount that belongs to another user or does not respond.
  */
 import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
@@ -17,22 +17,22 @@ import { fail } from '../errors.js'
 import { deviceNumber, mountOf, readMountTable, type Mount } from '../util/mount-table.js'
 import { isFromDeadMount } from '../util/system-errors.js'
 
-/** As Linux. */
+/** The same limit as on Linux. */
 const MAX_SYMLINKS = 40
 const DFS = 'fuse.dfs'
 
 /**
- * What is meant by a path whose last name is a symlink: the symlink itself, what it leads to, or what it leads to if that is
- * a directory, and else itself (as cp, mv and ls take their arguments).
+ * The meaning of a path whose last name is a symlink: the symlink itself, its target, or its target only if that is a
+ * directory (as cp, mv and ls treat their arguments).
  */
 export type Last = 'itself' | 'followed' | 'followed-to-directory'
 
 export interface PathArgumentOptions {
   drive: DriveApi
-  /** The daemon of the store, if one runs: without it nothing of the store is mounted. */
+  /** The store's daemon, if one is running. Without a daemon the store is not mounted. */
   daemon?: Pick<Client, 'pid' | 'status'>
   store: string
-  /** Something that its user may have meant otherwise. */
+  /** Warns the user about an ambiguous path. */
   onNotice: (text: string) => void
 }
 
@@ -44,10 +44,13 @@ export class PathArguments {
     this.#options = options
   }
 
-  /** The path from the drive's root; `argument` as it is where it lies on no mount. USAGE where it would be another file's. */
+  /**
+   * Returns the path from the drive's root, or `argument` unchanged if it is not on a mount. Throws USAGE if it could
+   * be mistaken for another file.
+   */
   async resolve(argument: Path, last: Last = 'itself'): Promise<Path> {
     const found = await this.#resolve(argument, last)
-    // Only a directory can be meant by it, and who copies to it looks whether there is one.
+    // Keep a trailing slash: it means a directory, and a copy checks that such a target exists.
     return found === argument || latin1(argument).at(-1) !== '/' || latin1(found).at(-1) === '/'
       ? found
       : fromLatin1(`${latin1(found)}/`)
@@ -57,7 +60,7 @@ export class PathArguments {
     const text = latin1(argument)
     const mounts = await this.#table()
     const isAbsolute = text.startsWith('/')
-    // Without a mount there is nothing to look for, but in a folder that was on one.
+    // Without a mount there is nothing to resolve, unless the current folder was on one that has disappeared.
     if (mounts.ofDfs.size === 0 && (isAbsolute || (await isCurrentThere()))) return argument
     const start = isAbsolute ? '/' : await this.#current(mounts, argument)
     const found = await this.#walk(mounts, start, argument, last !== 'itself')
@@ -82,10 +85,10 @@ export class PathArguments {
     }
   }
 
-  /** Undefined: it lies on no mount of dfs, nor does the way there. */
+  /** Returns undefined if the path is not on a dfs mount and does not pass through one. */
   async #walk(mounts: Mounts, start: string, argument: Path, followsLast: boolean): Promise<Path | undefined> {
     let at = start
-    // What is mounted in a folder of the drive lies on the way, too.
+    // A file system that is mounted inside the drive is also reached through the drive's mount.
     let wasOn = prefixesOf(start)
       .map((path) => mountOf(mounts.table, path))
       .find((mount) => mount?.type === DFS)
@@ -104,7 +107,7 @@ export class PathArguments {
         if (!mounts.ours.has(mount.device)) throw this.#ofAnother(argument, mount)
       }
       at = next
-      // A mount point is a directory, whether it can be looked at or not.
+      // A mount point is a directory, even if it is inaccessible.
       if (mount?.path === next) continue
       if (todo.length === 0 && !followsLast) break
       const there = await this.#look(mounts, at, mount)
@@ -112,7 +115,7 @@ export class PathArguments {
       if (there === 'none') {
         if (mount?.type === DFS && todo.includes('..'))
           throw fail('ENOENT', `${shown(argument)}: no such file or directory`)
-        // What is missing, or is no directory, has nothing below it: the drive says so.
+        // Nothing exists below a missing name or a non-directory. Let the drive report the error.
         at = [at, ...todo].join('/')
         break
       }
@@ -139,7 +142,9 @@ export class PathArguments {
     return undefined
   }
 
-  /** The kernel names the folder of a bind mount as it was when it was last looked up: another may have that name. */
+  /**
+   * The kernel reports the source of a bind mount by its name at the last lookup, which may now be another folder's.
+   */
   async #isBoundTo(mount: Mount): Promise<boolean> {
     const there = await fs.stat(Buffer.from(mount.path, 'latin1')).catch(() => undefined)
     const named = await this.#options.drive.lstat(Buffer.from(mount.root, 'latin1')).catch(() => undefined)
@@ -169,7 +174,7 @@ export class PathArguments {
           ? { target: (await fs.readlink(path, { encoding: 'buffer' })).toString('latin1') }
           : 'none'
     } catch (error) {
-      // Not there, or not for us to see: then nobody has told us of a mount there either.
+      // The path is missing or inaccessible, so we know of no mount there either.
       if (/^E[A-Z]+$/.test((error as { code?: string }).code ?? '')) return 'none'
       throw error
     }
@@ -182,7 +187,7 @@ export class PathArguments {
     )
   }
 
-  /** The current folder, by the kernel's word. USAGE if its name does not lead there. */
+  /** The current folder, as the kernel reports it. Throws USAGE if that path no longer leads to it. */
   async #current(mounts: Mounts, argument: Path): Promise<string> {
     const refused = (why: string) =>
       fail(
@@ -197,7 +202,7 @@ export class PathArguments {
       const mount = mountOf(mounts.table, at)
       const here = await fs.stat('.')
       if (mount?.type !== DFS && !mounts.ofDfs.has(here.dev)) return at
-      // Something may have been mounted over it since, or another device has moved it.
+      // Something may have been mounted over the folder since, or another device may have moved it.
       const named = await fs.stat(Buffer.from(at, 'latin1'))
       if (named.dev === here.dev && named.ino === here.ino) return at
     } catch (error) {
@@ -206,7 +211,7 @@ export class PathArguments {
     throw refused('which is not there any more')
   }
 
-  /** The drive may have the very path, too: folders named after the mount point. */
+  /** Warns if the literal path exists in the drive too, because it has folders named like the mount point. */
   async #tellTwin(argument: Path, found: Path): Promise<void> {
     if (
       latin1(argument) === latin1(found) ||
@@ -241,7 +246,7 @@ export class PathArguments {
     const { daemon } = this.#options
     const table = await readMountTable()
     if (!table) {
-      // No table: what the daemon says it has mounted.
+      // Without a mount table, use the mounts that the daemon reports.
       const dirs = daemon ? (await daemon.status()).mountpoints : []
       const told = dirs.map(({ dir }, i): Mount => ({
         id: i + 1,
@@ -265,16 +270,19 @@ export class PathArguments {
 
 interface Mounts {
   table: Mount[]
-  /** Devices of all mounts of dfs, and of those of this store. */
+  /** Device numbers of all dfs mounts. `ours` has those of this store. */
   ofDfs: ReadonlySet<number>
   ours: ReadonlySet<number>
 }
 
-/** Which file systems a daemon serves: the kernel tells of its connections (Linux 6.16); before that, what is at the places where it has mounted. */
+/**
+ * Returns the device numbers of the file systems that a daemon serves. Since Linux 6.16 the kernel reports its FUSE
+ * connections. On older kernels, this looks at what is mounted on the daemon's mount points.
+ */
 async function devicesOf(daemon: Pick<Client, 'pid' | 'status'>, store: string, table: Mount[]): Promise<Set<number>> {
   const served = new Set<number>()
   const index = await fs.stat(join(store, 'index.db')).catch(() => undefined)
-  // From within a container its number may be that of another process: this one has the store open.
+  // In a container, the pid may belong to another process. Check that this one has the store open.
   let isIt = false
   for (const fd of await fs.readdir(`/proc/${daemon.pid}/fd`).catch(() => [])) {
     const path = `/proc/${daemon.pid}/fd/${fd}`
@@ -307,7 +315,7 @@ async function isCurrentThere(): Promise<boolean> {
   }
 }
 
-/** In the file system that `mount` shows. */
+/** Converts `path` to a path within the file system that `mount` shows. */
 function inside(mount: Mount, path: string): string {
   const rest = path.slice(mount.path === '/' ? 0 : mount.path.length)
   return `${mount.root === '/' ? '' : mount.root}${rest}` || '/'
@@ -334,7 +342,7 @@ function latin1(path: Path): string {
   return (typeof path === 'string' ? Buffer.from(path) : path).toString('latin1')
 }
 
-/** Text where it is UTF-8. */
+/** Returns a string if the path is valid UTF-8, otherwise a Buffer. */
 function fromLatin1(text: string): Path {
   const bytes = Buffer.from(text, 'latin1')
   const path = bytes.toString()

@@ -4,7 +4,10 @@ import { connect, type TLSSocket } from 'node:tls'
 import { fail } from '../errors.js'
 import { unreachable } from './unreachable.js'
 
-/** Nothing is sent before the certificate has been compared. USAGE; EACCES for another certificate; DAEMON_UNREACHABLE. */
+/**
+ * Sends nothing before the certificate has been checked. Throws USAGE, DAEMON_UNREACHABLE, or EACCES if the certificate
+ * does not match.
+ */
 export async function connectPinned(
   url: URL,
   fingerprint: string,

@@ -1,8 +1,8 @@
 /**
- * The record file system of a drive with a chain, with the calls and errors of the consensus file system. Programs import it as
- * 'dfs/records'. They need no drive of their own; they are given the address of any node.
+ * The record file system of a drive with a chain, with the calls and errors of the consensus file system. Programs
+ * import it as 'dfs/records'. They need no drive of their own, only the address of any node.
  *
- * A call that changes something returns when enough blocks follow the one that has it.
+ * A call that makes a change returns once enough blocks follow the block that contains the change.
  */
 import type { DriveApi, RecordAnswer, RecordRequest } from '../api.js'
 import { isDfsError } from '../errors.js'
@@ -44,7 +44,7 @@ export class FileExistsError extends Error {
   }
 }
 
-/** It has 65,535 records. */
+/** The file already has 65,535 records. */
 export class FileMaxLenReachedError extends Error {
   override readonly name = 'FileMaxLenReachedError'
   constructor(readonly fname: string) {
@@ -52,15 +52,16 @@ export class FileMaxLenReachedError extends Error {
   }
 }
 
-/** `token`: as `dfs token create` gives it; a node on this machine needs none for its own user. */
+/** `token`: from `dfs token create`. A node on this machine needs none from its own user. */
 export interface InitializeOptions {
   token?: string
-  /** Of the certificate of a node with `--tls`. */ fingerprint?: string
+  /** The fingerprint of the certificate, for a node with `--tls`. */
+  fingerprint?: string
 }
 
 /**
- * Connects to a node. `localAddr`: the IP address of this machine to come from; '': any. `minerAddr`: the node's URL,
- * as http://localhost:4000. Throws DisconnectedError, and EACCES for a bad token.
+ * Connects to a node. `localAddr`: the local IP address to connect from, or '' for any. `minerAddr`: the node's URL,
+ * such as http://localhost:4000. Throws DisconnectedError, or EACCES for a bad token.
  */
 export async function Initialize(
   localAddr: string,
@@ -84,7 +85,7 @@ export async function Initialize(
 
 const OWN = new Set(['EEXIST', 'ENOENT', 'EFBIG', 'EINVAL', 'USAGE', 'EROFS', 'EACCES', 'KEY_KIND'])
 
-/** Whether an error says what was wrong with the request, as a bad token; else the connection, or the node, is the trouble. */
+/** Whether an error is about the request, such as a bad token, and not about the connection or the node. */
 function isOwn(e: unknown): boolean {
   return isDfsError(e) && OWN.has(e.code)
 }
@@ -98,38 +99,41 @@ export class RFS {
     this.#address = address
   }
 
-  /** DisconnectedError, FileExistsError, BadFilenameError. */
+  /** Throws DisconnectedError, FileExistsError or BadFilenameError. */
   async CreateFile(fname: string): Promise<void> {
     const bytes = Buffer.byteLength(fname)
     if (bytes === 0 || bytes > MAX_RECORD_NAME_BYTES) throw new BadFilenameError(fname)
     await this.#ask({ call: 'create', name: fname }, fname)
   }
 
-  /** DisconnectedError. */
+  /** Throws DisconnectedError. */
   async ListFiles(): Promise<string[]> {
     return (await this.#ask({ call: 'list' }, '')).names!
   }
 
-  /** DisconnectedError, FileDoesNotExistError. */
+  /** Throws DisconnectedError or FileDoesNotExistError. */
   async TotalRecs(fname: string): Promise<number> {
     return (await this.#ask({ call: 'count', name: fname }, fname)).number!
   }
 
-  /** A record, 512 bytes; waits until there is one with this number. DisconnectedError, FileDoesNotExistError. */
+  /**
+   * Returns a record of 512 bytes, and waits for it if it does not exist yet. Throws DisconnectedError or
+   * FileDoesNotExistError.
+   */
   async ReadRec(fname: string, recordNum: number): Promise<Buffer> {
     return Buffer.from((await this.#ask({ call: 'read', name: fname, number: recordNum }, fname)).data!, 'base64')
   }
 
   /**
-   * Gives the record's number. `record`: at most 512 bytes; zeros follow. DisconnectedError, FileDoesNotExistError,
-   * FileMaxLenReachedError.
+   * Returns the new record's number. `record` has at most 512 bytes, and is padded with zeros. Throws
+   * DisconnectedError, FileDoesNotExistError or FileMaxLenReachedError.
    */
   async AppendRec(fname: string, record: Uint8Array): Promise<number> {
     return (await this.#ask({ call: 'append', name: fname, data: Buffer.from(record).toString('base64') }, fname))
       .number!
   }
 
-  /** DisconnectedError, FileDoesNotExistError. */
+  /** Throws DisconnectedError or FileDoesNotExistError. */
   async DeleteFile(fname: string): Promise<void> {
     await this.#ask({ call: 'delete', name: fname }, fname)
   }

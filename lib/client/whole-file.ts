@@ -1,4 +1,4 @@
-/** Whole files in one call, as node:fs/promises has them. */
+/** Reads or writes a whole file in one call, like node:fs/promises. */
 import type { DriveApi, Path } from '../api.js'
 
 const PIECE_BYTES = 1 << 20
@@ -18,7 +18,10 @@ export async function readFile(drive: DriveApi, path: Path): Promise<Buffer> {
   }
 }
 
-/** Makes the file, or replaces what it holds. Other devices see it when it is whole; it survives a power cut after `drive.sync()`. */
+/**
+ * Creates the file, or replaces its content. Other devices see it once it is complete. It survives a power cut after
+ * `drive.sync()`.
+ */
 export async function writeFile(drive: DriveApi, path: Path, data: Uint8Array | string): Promise<void> {
   const bytes = Buffer.from(data)
   const file = await drive.open(path, 'w')

@@ -1,7 +1,7 @@
 /**
- * Wildcards in paths of the drive, which no shell can expand where it is not mounted: `*`, `?`, `[a-z]` and `**`, as
- * in bash. They do not match a first dot. A name that is there as it was typed always comes first. Accents may be
- * composed or decomposed: both look the same.
+ * Expands wildcards in drive paths, which a shell cannot do unless the drive is mounted: `*`, `?`, `[a-z]` and `**`, as
+ * in bash. They do not match a leading dot. A name that exists exactly as typed always takes precedence. Composed and
+ * decomposed accents match each other, because they look the same.
  */
 import type { DriveApi, Path } from '../api.js'
 import { isDfsError } from '../errors.js'
@@ -9,15 +9,15 @@ import { bytes as bytesOf } from '../vfs/paths.js'
 
 export interface Match {
   path: Path
-  /** What stands in the place of the pattern's last `names` names: from the first one with a wildcard on. */
+  /** The text that replaces the last `names` names of the pattern, starting at the first name with a wildcard. */
   tail: Buffer
   names: number
 }
 
 export interface MatchOptions {
-  /** For what is to be removed or moved: brackets count only beside a `*` or `?`, for many names have them. */
+  /** For removing and moving: brackets are wildcards only together with `*` or `?`, because many names have them. */
   isCareful?: boolean
-  /** Accents as they were typed. */
+  /** In a path without wildcards, match accents exactly as typed. */
   isExact?: boolean
 }
 
@@ -26,7 +26,7 @@ type Lookup = Pick<DriveApi, 'opendir' | 'lstat' | 'stat'>
 const SLASH = 47
 const WILD = /[*?]/
 const BRACKETS = /\[[^/]+\]/
-/** Symlinks to folders above could lead around for ever. */
+/** Symlinks to parent folders could cause endless recursion. */
 const MAX_DEPTH = 64
 
 export function hasWildcards(path: Path, { isCareful = false }: MatchOptions = {}): boolean {
@@ -35,8 +35,8 @@ export function hasWildcards(path: Path, { isCareful = false }: MatchOptions = {
 }
 
 /**
- * What `path`, from the drive's root, stands for, in the order of names; nothing if it is there itself, or if nothing
- * is like it.
+ * Returns the matches of `path`, a pattern from the drive's root, sorted by name. The result is empty if the path
+ * exists literally, or if nothing matches.
  */
 export async function matches(drive: Lookup, path: Path, options: MatchOptions = {}): Promise<Match[]> {
   const isWild = hasWildcards(path, options)
@@ -45,7 +45,7 @@ export async function matches(drive: Lookup, path: Path, options: MatchOptions =
   if (await isThere(drive, path)) return []
   const names = split(path)
   const first = isWild ? names.findIndex((name) => hasWildcards(name, options)) : 0
-  // Most names that hold brackets are no patterns: `/[2024] *.jpg`.
+  // Try brackets literally first, because they are usually part of a name: `/[2024] *.jpg`.
   for (const withBrackets of isWild && BRACKETS.test(path.toString()) ? [false, true] : [false]) {
     const found = await expand(drive, Buffer.from('/'), names, withBrackets, 0)
     const directories = bytesOf(path).at(-1) === SLASH
@@ -61,7 +61,7 @@ export async function matches(drive: Lookup, path: Path, options: MatchOptions =
   return []
 }
 
-/** The pattern as it was typed, with what it matched in the place of its wildcards. */
+/** The pattern as it was typed, with its wildcards replaced by the match. */
 export function inPlace(typed: Path, { tail, names }: Match): Path {
   const parts = bytesOf(typed).toString('latin1').replace(/\/+$/, '').split('/')
   const before = parts.slice(0, Math.max(0, parts.length - names))
@@ -86,13 +86,13 @@ async function expand(
   try {
     for await (const entry of drive.opendir(at)) {
       const text = entry.name.toString()
-      // A first dot has to be typed.
+      // A leading dot must be matched explicitly.
       if ((text.startsWith('.') && !name.toString().startsWith('.')) || !isLike.test(text.normalize('NFC'))) continue
       const isWay = entry.type === 'directory' || (entry.type === 'symlink' && !isDeep)
       if (rest.length === 0 || isWay) next.push(below(at, entry.name))
     }
   } catch (error) {
-    // A file on the way, or a folder that has gone.
+    // The path leads through a file, or the folder has been removed.
     if (isDfsError(error, 'ENOTDIR') || isDfsError(error, 'ENOENT')) return found
     throw error
   }
@@ -105,7 +105,7 @@ async function expand(
   return unique(found)
 }
 
-/** As a shell reads one name of a pattern. */
+/** Converts one name of a shell pattern to a regular expression. */
 function patternOf(name: string, withBrackets: boolean): RegExp {
   const source = name
     .normalize('NFC')
@@ -123,7 +123,7 @@ function patternOf(name: string, withBrackets: boolean): RegExp {
   try {
     return new RegExp(`^${source}$`, 'su')
   } catch {
-    // A range that runs backwards, as [z-a].
+    // An invalid range, such as [z-a].
     return new RegExp(`^${[...name].map(quoted).join('')}$`, 'su')
   }
 }
@@ -172,7 +172,7 @@ function below(directory: Buffer, name: Buffer): Buffer {
   return Buffer.concat(directory.length === 1 ? [directory, name] : [directory, Buffer.from('/'), name])
 }
 
-/** Text where it is UTF-8. */
+/** Returns a string if the path is valid UTF-8, otherwise a Buffer. */
 function textOf(path: Buffer): Path {
   const text = path.toString()
   return Buffer.from(text).equals(path) ? text : path

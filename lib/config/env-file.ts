@@ -1,22 +1,22 @@
 /**
- * A `.env` file as people write it, and as shells, Docker and other programs read it: with quotes of any kind,
- * `$NAME`, `export`, comments. dfs takes only settings of its own from it: the rest belongs to other programs, and a
- * file of which nothing is meant is never an error.
+ * Parses a `.env` file leniently, accepting the syntax of shells, Docker and other programs: any kind of quotes,
+ * `$NAME`, `export` and comments. dfs takes only its own settings. The rest belongs to other programs, so a file
+ * without dfs settings never causes an error.
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs'
 import { hostname, homedir, userInfo } from 'node:os'
 import { decodeText, INVISIBLE } from '../util/text.js'
 
-/** Settings take a few lines. What is longer than this is something else of that name. */
+/** Settings take a few lines. A larger file is something else with the same name. */
 const MAX_FILE_BYTES = 1024 * 1024
-/** A password manager may answer through a named pipe: so long it may take to begin. */
+/** How long to wait for data from a named pipe, which a password manager may use. */
 const PIPE_MS = 1000
 const PIPE_POLL_MS = 20
 
-/** What a line says of a setting. */
+/** The value that one line assigns to a setting. */
 export interface Entry {
   value: string
-  /** As commit c1b247c read the line: a store may lie in a folder of that name. */
+  /** The value as commit c1b247c parsed it. An existing store may be in a folder of that name. */
   literal: string
   /** Why the value cannot be used. */
   problem?: string
@@ -24,13 +24,13 @@ export interface Entry {
 
 export interface EnvLines {
   entries: Map<string, Entry>
-  /** For people: lines that dfs might be meant by. */
+  /** Warnings about lines that were not understood but may be meant for dfs. */
   notices: string[]
 }
 
 /**
- * The text of the file; undefined if it is a folder. Throws what opening it does, and an Error for what cannot be
- * read whole.
+ * Returns the text of the file, or undefined if it is a folder. Throws the errors of opening it, and an Error if it
+ * cannot be read completely.
  */
 export function readEnvText(path: string): string | undefined {
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
@@ -48,7 +48,7 @@ export function readEnvText(path: string): string | undefined {
         if (length > MAX_FILE_BYTES) throw new Error(`it is larger than ${MAX_FILE_BYTES / 1024} KiB`)
         continue
       }
-      // A pipe is also at its end while nobody has opened it for writing yet.
+      // A pipe also reports end of file before a writer has opened it.
       if (bytes === 0 && (!stat.isFIFO() || length > 0)) return decodeText(Buffer.concat(parts))
       if (performance.now() > untilMs) throw new Error('it is a named pipe, and nobody writes to it')
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PIPE_POLL_MS)
@@ -58,7 +58,7 @@ export function readEnvText(path: string): string | undefined {
   }
 }
 
-/** 0 at the end, undefined while whoever writes to the pipe has nothing for us. */
+/** Returns 0 at end of file, and undefined if a pipe has no data yet. */
 function readSome(fd: number, part: Buffer): number | undefined {
   try {
     return readSync(fd, part)
@@ -68,7 +68,7 @@ function readSome(fd: number, part: Buffer): number | undefined {
   }
 }
 
-/** How people begin a line that a shell or a program is to obey. */
+/** An assignment, with the prefixes that various shells and programs use. */
 const LINE =
   /^\s*(?:(?:export|set|setx|declare -x|env)\s+|\$env:)?(["']?)([A-Za-z_][A-Za-z0-9_-]*)\1\s*[=:]\s*(.*?)\s*$/i
 const COMMENT = /^\s*(?:#|;|\/\/|rem\b|$)/i
@@ -85,10 +85,10 @@ const CLOSING: Record<string, string> = {
   '\u00ab': '\u00bb',
   '\u00bb': '\u00ab',
 }
-/** In upper case, these begin the names of settings that are of dfs alone. */
+/** The prefix of settings that belong to dfs alone, in upper case. */
 const OWN = 'DFS_'
 
-/** What the lines say of `names`. `$NAME` stands for a variable of `env`, or for one that the file sets above. */
+/** Parses the settings in `names`. `$NAME` expands to a variable of `env`, or to one that an earlier line sets. */
 export function parseEnvLines(text: string, names: readonly string[], env: NodeJS.ProcessEnv): EnvLines {
   const entries = new Map<string, Entry>()
   const notices: string[] = []
@@ -114,7 +114,7 @@ export function parseEnvLines(text: string, names: readonly string[], env: NodeJ
   return { entries, notices }
 }
 
-/** The setting that a name means: that of others may differ in its case alone. */
+/** The setting that a name refers to. Only DFS_ names may be spelled loosely: others may belong to other programs. */
 function nameOf(given: string, names: readonly string[]): string | undefined {
   if (names.includes(given)) return given
   const upper = given.toUpperCase().replaceAll('-', '_')
@@ -128,7 +128,7 @@ export function likely(given: string, names: readonly string[]): string | undefi
   return upper.startsWith(OWN) ? names.find((name) => name.startsWith(OWN) && distance(upper, name) <= 2) : undefined
 }
 
-/** Characters to insert, remove, replace or swap with their neighbour. */
+/** Edit distance: the number of insertions, deletions, substitutions and swaps of adjacent characters. */
 function distance(a: string, b: string): number {
   const rows: number[][] = []
   for (let i = 0; i <= a.length; i++) {
@@ -148,7 +148,7 @@ function distance(a: string, b: string): number {
   return rows[a.length][b.length]
 }
 
-/** A value as a shell reads it, but for spaces, which need no quotes; and without the semicolon of other languages. */
+/** Parses a value like a shell, except that spaces need no quotes and a trailing semicolon is dropped. */
 function valueOf(raw: string, env: NodeJS.ProcessEnv): { value: string; problem?: string } {
   let value = ''
   let rest = raw
@@ -204,7 +204,7 @@ function expand(text: string, env: NodeJS.ProcessEnv): { value: string; problem?
   return { value, ...(problem !== undefined && { problem }) }
 }
 
-/** What shells know without being told. */
+/** Fallbacks for the variables that shells define by themselves. */
 function ofMachine(name: string): string | undefined {
   switch (name) {
     case 'HOME':
@@ -231,8 +231,8 @@ function literalOf(raw: string): string {
 }
 
 /**
- * A variable of the environment: a shell that reads a file of Windows leaves a carriage return at its end, and Docker
- * the quotes around it.
+ * Cleans the value of an environment variable. A shell that sources a Windows file leaves a trailing carriage return,
+ * and Docker leaves the quotes.
  */
 export function cleanVariable(value: string): string {
   const text = value.replace(INVISIBLE, '').trim()

@@ -1,11 +1,12 @@
 /**
- * Files whose content is at rest. The addon answers reads of them by itself: small ones at once (mount/native/small-reads.c), in half the
- * time, large ones in threads of its own (large-reads.c), with half the processor time. For that it is told where the content of a range
- * lies, once somebody reads much there, or often.
+ * Lets the addon answer reads of files whose content is at rest. It answers small reads immediately, in half the time
+ * (mount/native/small-reads.c), and large reads in its own threads, with half the CPU time (large-reads.c). The addon
+ * receives the extents of a range once that range is read often or in large pieces.
  *
- * Invariant: the reader knows nothing of a file that differs from what the tree has, or that is not flushed. Whoever changes content tells
- * Rows.contentChanges first, and all of this happens on one thread. A large read that is under way may still give what was there when it
- * began: the kernel holds its pages locked until then, and hears of the change after it.
+ * Invariant: the addon has no extents that differ from the tree's, and none of a file with unflushed writes. Code that
+ * changes content calls Rows.contentChanges first, and all of this happens on one thread. A large read in progress may
+ * still return the content from when it began: the kernel keeps its pages locked until the read ends, and is notified
+ * of the change afterwards.
  */
 import type { Timers } from '../clock.js'
 import type { ChunkSealer } from '../seal/chunk.js'
@@ -16,36 +17,45 @@ import { Alarm } from '../util/alarm.js'
 import { SYSTEM_PAGE_BYTES } from '../util/page-size.js'
 import { RecentMap } from '../util/recent-map.js'
 
-/** As RANGE_BITS in mount/native/small-reads.c. */
+/** Must match RANGE_BITS in mount/native/small-reads.c. */
 const RANGE_BYTES = 1 << 25
-/** Small reads of a range that come here before it is handed over: to look up its extents takes as long as some 20 of them. */
+/**
+ * Number of small reads of a range before it is handed to the addon. Looking up its extents costs as much as about 20
+ * reads.
+ */
 const AFTER_READS = 16
-/** The same since the file changed: it may change again soon. */
+/** The same threshold after the file has changed. It is higher because the file may change again soon. */
 const AFTER_CHANGE = 64
-/** Of a range; with more, the look-up would hold the loop, and the reader's memory grow. */
+/** Limit per range. With more extents, the lookup would block the event loop and the addon's memory would grow. */
 const MAX_EXTENTS = 2048
 const EXTENT_BYTES = 64
-/** As MOST in mount/native/small-reads.c. */
+/** Must match MOST in mount/native/small-reads.c. */
 const MOST_BYTES = 64 << 10
-/** A larger one counts as so many. */
+/** A read larger than MOST_BYTES counts as this many reads. */
 const LARGE_READ = 4
-/** Files whose reads are counted. */
+/** Limit on the files whose reads are counted. */
 const MAX_FILES = 1024
-/** So often all is taken back, and reads come here again: access times move once a day, and a cache may have been given a limit. */
+/**
+ * All ranges are withdrawn after this time, so that reads pass through here again: access times are updated once a day,
+ * and the cache may have been given a limit.
+ */
 const AGAIN_MS = 10 * 60_000
 
 export interface AddonReader {
-  /** Once, before the others: `key` and `ad` of ChunkSealer.entrust. False: it answers nothing. */
+  /**
+   * Called once, before the other methods, with `key` and `ad` of ChunkSealer.entrust. Returns false if the addon
+   * cannot answer reads.
+   */
   readsWith(key: Uint8Array, ad: Uint8Array): boolean
-  /** Where the content of a range of a file lies. `extents`: see `pack`. */
+  /** Passes the location of the content of one range of a file. `extents`: see `packExtents`. */
   range(ino: number, range: number, extents: Uint8Array): void
-  /** The file of a segment that extents name. */
+  /** Passes the path of a segment that extents refer to. */
   segment(segment: number, path: string): void
-  /** What it knows of the file, or of all, no longer holds. */
+  /** Invalidates the ranges of one file, or of all files. */
   changes(ino?: number): void
 }
 
-/** Read when it is used. */
+/** Each property is read at the time of use. */
 export interface AddonReadsHost {
   readonly tree: { readonly rows: Rows }
   readonly store: Pick<SegmentStore, 'pathOf' | 'isHere'>
@@ -58,14 +68,14 @@ export interface AddonReadsHost {
 export class AddonReads {
   readonly #host: AddonReadsHost
   readonly #reader: AddonReader
-  /** By file: reads of each range so far, and where they begin to count. */
+  /** By file: the read count of each range, and the value at which a count starts. */
   #reads = new RecentMap<number, { first: number; ofRange: Map<number, number> }>(MAX_FILES)
   readonly #given = new Set<number>()
   #hasSegments = false
   readonly #expiry: Alarm
   readonly #changes = (ino: number): void => this.changes(ino)
 
-  /** Undefined where `reader` can not answer anything. */
+  /** Returns undefined if `reader` cannot answer reads. */
   static for(host: AddonReadsHost, reader: AddonReader): AddonReads | undefined {
     return host.sealer.entrust((key, ad) => reader.readsWith(key, ad)) ? new AddonReads(host, reader) : undefined
   }
@@ -77,22 +87,24 @@ export class AddonReads {
     host.tree.rows.contentReaders.add(this.#changes)
   }
 
-  /** A read has come here. True: from now on the addon answers it, and others of its range. */
+  /** Counts a read. Returns true if the addon now answers this read and the others in its range. */
   takes(inode: Inode, off: number, size: number): boolean {
-    // Of its last byte: one that goes on into the next range finds the first one given.
+    // Use the range of the last byte: if a read crosses into the next range, the first was already handed over.
     const range = Math.floor((Math.min(off + size, inode.size) - 1) / RANGE_BYTES)
     const isLarge = size > MOST_BYTES
     let reads = this.#reads.get(inode.ino)
     if (!reads) this.#reads.set(inode.ino, (reads = { first: 0, ofRange: new Map() }))
-    // Who reads much at a time goes on: the range is handed over at once, unless the file changes while it is read.
+    // Large reads tend to continue, so the range is handed over at once, unless the file changes while it is read.
     const before = reads.ofRange.get(range) ?? (isLarge && reads.first === 0 ? AFTER_READS - 1 : reads.first)
     const count = before + (isLarge ? LARGE_READ : 1)
     reads.ofRange.set(range, count)
-    // What cannot be handed over is tried less and less often.
+    // If a range cannot be handed over, retry with exponential backoff.
     return times(count) > times(before) && this.#give(inode, range)
   }
 
-  /** 0: all files, and the segments that were named go: an open one that is deleted would keep its room. */
+  /**
+   * `ino` 0 means all files, and also closes the segments: a deleted segment that is still open would keep its space.
+   */
   changes(ino: number): void {
     if (ino !== 0) {
       const reads = this.#reads.get(ino)
@@ -118,7 +130,8 @@ export class AddonReads {
 
   #give(inode: Inode, range: number): boolean {
     const { tree, store, cache } = this.#host
-    // What is behind the last full page may become a part of the file while the kernel has it as zeros (mount/grown-files.ts).
+    // Leave out the last partial page. Bytes in it may become part of the file while the kernel has them cached as
+    // zeros (mount/grown-files.ts).
     const to = Math.min((range + 1) * RANGE_BYTES, Math.floor(inode.size / SYSTEM_PAGE_BYTES) * SYSTEM_PAGE_BYTES)
     const from = range * RANGE_BYTES
     if (inode.pending || !cache.keepsEverything || to <= from) return false
@@ -134,12 +147,12 @@ export class AddonReads {
   }
 }
 
-/** How often a range was tried after so many reads. */
+/** The number of attempts to hand over a range after `reads` reads. */
 function times(reads: number): number {
   return reads < AFTER_READS ? 0 : Math.floor(Math.log2(reads / AFTER_READS)) + 1
 }
 
-/** Bytes [from, to) of a file, as the struct `extent` of mount/native/extent.h. */
+/** Packs the extents for bytes [from, to) of a file as the struct `extent` of mount/native/extent.h. */
 export function packExtents(extents: readonly ReadExtent[], from: number, to: number): Buffer {
   const out = Buffer.alloc(extents.length * EXTENT_BYTES)
   extents.forEach((e, i) => {

@@ -1,21 +1,24 @@
-/** When files are flushed for which nobody waits: after a rest, and with other devices listening when they are closed. */
+/** Schedules background flushes: when a file is idle and, if other devices are connected, when it is closed. */
 import type { Timers } from '../clock.js'
 import { Pace } from '../util/adaptive-delay.js'
 import { Alarm } from '../util/alarm.js'
 import type { FileFlush, OpenFile } from './file.js'
 
-/** Fresh data is flushed when it has rested or aged this long. */
+/** Fresh data is flushed once it has been idle for REST_MS, or is AGE_MS old. */
 const REST_MS = 150
 const AGE_MS = 1000
 const TICK_MS = 100
-/** With others listening, closed files are gathered for so long; at the longest while more and more are closed. */
+/**
+ * While other devices are connected, closed files are batched for CLOSED_MS. The delay grows to CLOSED_LONGEST_MS while
+ * files keep being closed.
+ */
 const CLOSED_MS = 4
 const CLOSED_LONGEST_MS = 100
-/** So many of them, of so many bytes, go into the index with the commit; more are worth a segment. */
+/** Up to this many closed files, each up to this size, go into the index with the commit. More are worth a segment. */
 const FEW_CLOSED = 16
 export const SMALL_CLOSED_BYTES = 8 << 10
 
-/** As Files has them. */
+/** The part of Files that the schedule uses. */
 export interface ScheduledFiles {
   readonly flusher: { start(files: OpenFile[]): FileFlush[]; inline(file: OpenFile, limitBytes: number): boolean }
   readonly isLive: boolean
@@ -23,15 +26,15 @@ export interface ScheduledFiles {
 }
 
 export class FlushSchedule {
-  /** Files with something that no flush has taken. */
+  /** Files with data that no flush has taken yet. */
   readonly fresh = new Set<OpenFile>()
   readonly #files: ScheduledFiles
   readonly #timers: Timers
   readonly #ticker: Alarm
   readonly #closedPace = new Pace(CLOSED_MS, CLOSED_LONGEST_MS)
-  /** Closed files wait to be flushed... */
+  /** Set while closed files wait to be flushed. */
   readonly #closedTimer: Alarm
-  /** ...or are. */
+  /** True while closed files are being flushed. */
   #isFlushingClosed = false
   #isClosed = false
 
@@ -42,7 +45,7 @@ export class FlushSchedule {
     this.#closedTimer = new Alarm(timers)
   }
 
-  /** The file has something that no flush has taken. */
+  /** Call it when the file has data that no flush has taken yet. */
   changed(file: OpenFile): void {
     const now = this.#timers.nowMs()
     if (!this.fresh.has(file)) {
@@ -53,7 +56,7 @@ export class FlushSchedule {
     file.lastWrite = now
   }
 
-  /** The last handle went: its data is not likely to change soon. */
+  /** Call it when the last handle is closed. The file's data is unlikely to change soon. */
   closed(file: OpenFile): void {
     if (!file.isFresh) return
     file.lastWrite = 0
@@ -61,7 +64,10 @@ export class FlushSchedule {
     this.#closedTimer.after(this.#closedPace.next(this.#timers.nowMs()), () => this.#flushClosed())
   }
 
-  /** What was closed goes to others at once: a few small ones the short way, more in one flush, and that after the one under way. */
+  /**
+   * Flushes closed files so that other devices get them at once. A few small files are flushed inline. The rest go into
+   * one flush, and only one such flush runs at a time.
+   */
   #flushClosed(): void {
     this.#isFlushingClosed = false
     if (this.#isClosed) return
@@ -72,7 +78,7 @@ export class FlushSchedule {
       if (due.length <= FEW_CLOSED)
         for (const f of due.splice(0)) if (!this.#files.flusher.inline(f, SMALL_CLOSED_BYTES)) due.push(f)
     } catch {
-      /* told to whoever syncs the file; the ticker tries again */
+      /* The next sync of the file reports the error, and the ticker retries. */
     }
     const under = due.length === 0 ? [] : this.#files.flusher.start(due)
     if (under.length === 0) return
@@ -80,7 +86,7 @@ export class FlushSchedule {
     void Promise.all(under.map((f) => f.done)).then(() => this.#flushClosed())
   }
 
-  /** Nothing is flushed any more. */
+  /** Stops scheduling flushes. */
   close(): void {
     this.#isClosed = true
     this.#closedTimer.close()

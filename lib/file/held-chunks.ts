@@ -1,37 +1,37 @@
 /**
- * Chunks that flushes are about to name: gc leaves them alone. A flush may name what another has sealed, and that one may have ended,
- * and its file be gone.
+ * Protects chunks that flushes are about to reference from garbage collection. A flush may reference a chunk that
+ * another flush has sealed, even after that flush has ended and its file has been deleted.
  *
  * Invariant: a chunk with a number is pinned as long as any flush holds it.
  */
 import type { LocalChunk } from '../log/ops.js'
 
-/** The counts are the chunk's own: V8 would build a map anew again and again, as thousands come and go. */
+/** The counts are stored on the chunk, because V8 would keep rebuilding a Map as thousands of chunks come and go. */
 export interface HeldChunk extends LocalChunk {
-  /** Flushes that hold it. */
+  /** The number of flushes that hold the chunk. */
   holds?: number
-  /** The number that is pinned for it. */
+  /** The chunk number under which it is pinned. */
   pin?: number
 }
 
 export class HeldChunks {
-  /** By number: how many objects stand for the chunk. */
+  /** By chunk number: how many objects pin that chunk. */
   readonly pinned = new Map<number, number>()
 
-  /** One more flush is about to name it. */
+  /** Call it when another flush is about to reference the chunk. */
   hold(chunk: HeldChunk): void {
     chunk.holds = (chunk.holds ?? 0) + 1
     this.#pin(chunk)
   }
 
-  /** It may have got a number since it was held. */
+  /** The chunk may have been assigned a number since it was first held. */
   #pin(chunk: HeldChunk): void {
     if (chunk.pin || chunk.num === 0) return
     chunk.pin = chunk.num
     this.pinned.set(chunk.num, (this.pinned.get(chunk.num) ?? 0) + 1)
   }
 
-  /** One of them has named it, or will not. */
+  /** Call it when a flush has referenced the chunk, or no longer will. */
   letGo(chunk: HeldChunk): void {
     if (!chunk.holds) return
     if (--chunk.holds > 0) return this.#pin(chunk)

@@ -1,6 +1,6 @@
 /**
- * Tells lines of text from other appended data. Only lines can be interleaved with the appends of other devices:
- * anything else, such as the rest of a download, would give a file that nobody wrote.
+ * Distinguishes lines of text from other appended data. Only lines can be interleaved with the appends of other
+ * devices: anything else, such as the rest of a download, would produce a file that nobody wrote.
  */
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
@@ -28,14 +28,14 @@ function lengthOfLines(ranges: readonly DirtyRange<FileFlush>[]): number | undef
   return last === NEWLINE ? length : undefined
 }
 
-/** Whether everything that the tree lacks of the file is appended lines. */
+/** Whether all unflushed data of the file consists of appended lines. */
 export function hasOnlyLines(file: OpenFile): boolean {
   return file.isOnlyAppended && lengthOfLines(file.dirty.ranges) !== undefined
 }
 
 export class Lines {
   readonly #host: LinesHost
-  /** Of each open file, the size after its last append, if that ended a line. It saves reading the last byte. */
+  /** For each open file, the size after its last append, if that ended a line. It saves reading the last byte. */
   readonly #lineEnds = new WeakMap<OpenFile, number>()
 
   constructor(host: LinesHost) {
@@ -52,7 +52,7 @@ export class Lines {
     return isAtLineStart || this.#endsLine(file.inode, end)
   }
 
-  /** True, too, if the last byte is not at hand: an append never waits for another device. */
+  /** Also true if the last byte is not available locally, because an append never waits for another device. */
   #endsLine(inode: Inode, end: number): boolean {
     if (end === 0) return true
     const extents = this.#host.tree.rows.extents(inode.ino, end - 1, end)

@@ -1,10 +1,10 @@
-/** Makes ops of writes that an fsync had promised, and a crash has taken before they were in the tree. */
+/** Turns writes into ops after a crash, if fsync had acknowledged them but they had not reached the tree. */
 import type { JournaledWrite } from '../log/journaled-writes.js'
 import type { ContentOp } from '../log/ops.js'
 import type { Rows } from '../tree/rows.js'
 import type { FlushEngine } from './flush.js'
 
-/** Undefined: the file has no name any more. */
+/** Returns undefined if the file has been deleted. */
 export function opOfWrite(
   { tree, flusher }: { tree: { rows: Pick<Rows, 'get'> }; flusher: Pick<FlushEngine, 'sealInline'> },
   { ino, pieces, mtime, ctime }: JournaledWrite,

@@ -1,16 +1,17 @@
 /**
- * A new name is never there without the data that its file had. On a drive with one device only a crash could show the difference. So
- * link and rename do not wait for a small file: the workers flush it with others. Whatever is still missing when the name is
- * about to be committed, or written to the redo file, is sealed on the spot.
+ * A new name never appears without the data that its file had. On a drive with one device, only a crash could reveal a
+ * violation. So link and rename do not wait for a small file: the workers flush it together with others. Data that is
+ * still unflushed when the name is about to be committed, or written to the redo file, is sealed synchronously.
  *
- * Invariant: such a file does not change until the tree has all of it. So it is fresh as a whole, or one flush has taken all of it.
+ * Invariant: such a file does not change until the tree has all of its data. So either all of that data is fresh, or a
+ * single flush has taken all of it.
  */
 import type { Space } from '../store/space.js'
 import type { OpenFile } from './file.js'
 import type { NamedFiles } from './files.js'
 import type { FlushEngine } from './flush.js'
 
-/** What a commit may have to seal: some 20 ms. */
+/** Limits on the data that a commit may have to seal, which takes about 20 ms. */
 const MAX_FILES = 512
 const MAX_BYTES = 4 << 20
 
@@ -23,7 +24,7 @@ export interface NamedContentHost {
 
 export class NamedContent implements NamedFiles {
   readonly #p: NamedContentHost
-  /** With their unflushed bytes. */
+  /** The files, each with its number of unflushed bytes. */
   readonly #files = new Map<OpenFile, number>()
   #bytes = 0
 
@@ -41,7 +42,7 @@ export class NamedContent implements NamedFiles {
     const bytes = file.dirty.freshBytes
     if (file.flushes.length > 0 || file.error || bytes > limitBytes) return false
     if (this.#files.size >= MAX_FILES || this.#bytes + bytes > MAX_BYTES) return false
-    // Other devices, and a history, would see the order of the ops.
+    // Other devices and the history would expose the order of the ops.
     if (engine.isShared || replica.history.isOn() || space.isLow) return false
     this.#files.set(file, bytes)
     this.#bytes += bytes
@@ -61,7 +62,7 @@ export class NamedContent implements NamedFiles {
     this.#bytes -= bytes
   }
 
-  /** Brings all of them into the tree. */
+  /** Brings the data of all these files into the tree. */
   submit(): void {
     for (const file of this.#files.keys()) this.changes(file)
   }

@@ -1,4 +1,4 @@
-/** How the ranges of a flush lie in memory, and which of them are cut or packed together. No I/O. */
+/** Plans a flush: finds which of its ranges are contiguous in memory, and which are cut or packed together. No I/O. */
 import type { Piece } from '../log/ops.js'
 import { averageFor } from '../seal/chunker.js'
 import { pushed } from '../util/short-lists.js'
@@ -21,12 +21,12 @@ export interface Run {
   parts: { flush: FileFlush; off: number; pos: number; len: number }[]
 }
 
-/** Whether they are cut in one go. */
+/** Whether two runs can be cut in one pass. */
 export function isAlike(a: Run, b: Run): boolean {
   return a.slab === b.slab && a.cut === b.cut
 }
 
-/** Lays out what is cut and what is packed; holes are pieces at once. */
+/** Returns the runs to cut and to pack. Holes are added to the flush's pieces immediately. */
 export function plan(flushes: FileFlush[], piecesOf: (flush: FileFlush) => Piece[]): Run[] {
   const runs: Run[] = []
   for (const flush of flushes) {
@@ -78,7 +78,7 @@ function slabOrder(slab: Slab): number {
   return n
 }
 
-/** Ranges that follow each other in the file as one; `parts` null: a hole. */
+/** Joins ranges that are adjacent in the file. `parts` is null for a hole. */
 export function joined(
   ranges: DirtyRange<FileFlush>[],
 ): { off: number; len: number; parts: DirtyRange<FileFlush>[] | null }[] {
@@ -95,7 +95,7 @@ export function joined(
   return out
 }
 
-/** The bytes [at, at + len) of joined ranges; a view where they lie in one piece. */
+/** The bytes [at, at + len) of joined ranges. Returns a view instead of a copy if there is only one part. */
 export function gather(parts: DirtyRange<FileFlush>[], at: number, len: number): Buffer {
   if (parts.length === 1) return parts[0].slab!.bytes.subarray(parts[0].pos + at, parts[0].pos + at + len)
   const out = Buffer.allocUnsafe(len)

@@ -1,6 +1,6 @@
 /**
- * Answers the journal's questions about unflushed writes. With these answers it ends log entries between files, so other
- * devices get a new file together with its content.
+ * Answers the journal's questions about unflushed writes. The journal uses the answers to end log entries between
+ * files, so that other devices get a new file together with its content.
  */
 import type { Timers } from '../clock.js'
 import { IDLE_MS } from '../log/in-making.js'

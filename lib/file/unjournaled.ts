@@ -1,15 +1,15 @@
-/** What a file has that the redo file lacks (OpenFile.unjournaled): an fsync of a few bytes puts just these there. */
+/** Tracks the writes that the redo file lacks (OpenFile.unjournaled), so that a small fsync can write just those. */
 import type { JournaledWrite } from '../log/journaled-writes.js'
 import type { OpenFile } from './file.js'
 import { pushed } from '../util/short-lists.js'
 import { Views } from '../util/views.js'
 
-/** What an fsync puts into the redo file as it was written: so many bytes in so many places. More is as quick by way of the tree. */
+/** Limits on the bytes and pieces that an fsync copies to the redo file. Above them, a flush to the tree is as fast. */
 const JOURNALED_BYTES = 8 << 10
 const JOURNALED_PIECES = 8
 const scratch = new Views(Buffer.alloc(JOURNALED_BYTES))
 
-/** Only while `unjournaled` is not null. */
+/** Call it only while `unjournaled` is not null. */
 export function noteWritten(file: OpenFile, off: number, len: number): void {
   let pieces = file.unjournaled!
   const last = pieces.at(-1)
@@ -20,7 +20,7 @@ export function noteWritten(file: OpenFile, off: number, len: number): void {
   if (pieces.length > JOURNALED_PIECES || sum > JOURNALED_BYTES) file.unjournaled = null
 }
 
-/** The bytes are good until the next call. Undefined: it has to go into the tree. */
+/** The bytes are valid until the next call. Returns undefined if the file has to be flushed to the tree instead. */
 export function unjournaledOf({ inode, unjournaled, error, dirty }: OpenFile): JournaledWrite | undefined {
   if (!unjournaled || error) return undefined
   const pieces: JournaledWrite['pieces'] = []
@@ -39,7 +39,7 @@ export function unjournaledOf({ inode, unjournaled, error, dirty }: OpenFile): J
   }
 }
 
-/** Sorted, each byte once. */
+/** Sorts the pieces, and merges those that touch or overlap. */
 function joined(pieces: readonly { off: number; len: number }[]): { off: number; len: number }[] {
   const out: { off: number; len: number }[] = []
   for (const { off, len } of [...pieces].sort((a, b) => a.off - b.off)) {

@@ -1,5 +1,5 @@
 /**
- * The file `access` of a store: tokens, links and the key for TLS, sealed with a key of the drive. Commands change it with
+ * The file `access` of a store: tokens, links and the TLS key, sealed with a key of the drive. Commands change it with
  * or without a daemon, and a daemon sees each change at its next request.
  */
 import Sqlite from 'better-sqlite3'
@@ -13,7 +13,7 @@ import type { AccessRecords, Share, TokenRecord } from './access-records.js'
 const FILE = 'access'
 const VERSION = 1
 const LABEL = Buffer.from('dfs access file')
-/** Writers take turns by a lock on this file, which ends with its process (store/lock.ts). */
+/** A lock on this file serializes writers. It is released when its process ends (store/lock.ts). */
 const LOCK = 'access-lock.db'
 const LOCK_WAIT_MS = 5000
 /** Release 2c43fe2 kept the two lists in the clear. */
@@ -32,7 +32,7 @@ export class AccessFile {
     this.#key = key
   }
 
-  /** The caller must not change the result. STORE_DAMAGED, STORE_NEWER. */
+  /** The caller must not change the result. Throws STORE_DAMAGED or STORE_NEWER. */
   read(): AccessRecords {
     const stamp = this.#stampOf(FILE)
     if (stamp === this.#stamp) return this.#records
@@ -114,7 +114,7 @@ export class AccessFile {
     for (const name of Object.values(PLAIN)) {
       if (this.#stampOf(name) === '') continue
       for (const file of [name, `${name}.new`]) rmSync(join(this.store, file), { force: true })
-      // If it came back after a power cut, so would tokens that have been revoked since.
+      // If the plain file came back after a power cut, so would tokens that have been revoked since.
       fsyncPath(this.store)
     }
   }
@@ -127,14 +127,14 @@ export class AccessFile {
     fsyncPath(this.store)
   }
 
-  /** Differs after each replacement of the file; empty if there is none. */
+  /** A value that changes whenever the file is replaced. Empty if the file does not exist. */
   #stampOf(name: string): string {
     const stats = statSync(join(this.store, name), { throwIfNoEntry: false })
     return stats ? `${stats.ctimeMs} ${stats.ino} ${stats.size}` : ''
   }
 }
 
-/** Release 2c43fe2 noted only the token that a session was begun with. */
+/** Derives `makers` and `limitMs`. Release 2c43fe2 recorded only the token that a session was started with. */
 function withMakers(tokens: TokenRecord[]): TokenRecord[] {
   const originOf = ({ from, makers, limitMs }: TokenRecord): Pick<TokenRecord, 'makers' | 'limitMs'> => {
     const maker = tokens.find(({ id }) => id === from)

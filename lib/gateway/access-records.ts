@@ -1,44 +1,46 @@
 /** The contents of a store's access file (access-file.ts). docs/format.md, "Access file", describes them. */
 import type { ServerSettings } from '../client/http-request.js'
 
-/** What a token allows; `folder`: an absolute path in the drive, with all below it. */
+/** The permissions of a token. `folder` is an absolute path in the drive, and includes everything below it. */
 export interface Scope {
   mayWrite: boolean
   folder: string
 }
 
 export interface Token extends Scope {
-  /** Names it in lists. It is no secret. */
+  /** Identifies the token in lists. It is not secret. */
   id: string
   name: string
   createdMs: number
   /** null: never. */
   expiresMs: number | null
   /**
-   * 'login': opens nothing itself, and is exchanged for a session once. 'session': a browser has it in a cookie. 's3': a pair of keys
-   * that is good for the S3 gateway alone.
+   * 'login': grants no access itself, and can be exchanged once for a session. 'session': kept by a browser in a
+   * cookie. 's3': a key pair that is valid only for the S3 gateway.
    */
   kind?: 'login' | 'session' | 's3'
-  /** Of an S3 key: its public half. */
+  /** For an S3 key: its public half. */
   accessKeyId?: string
-  /** Of a session that this user of this machine began: good for no other one. */
+  /** Marks a session that the daemon's user started on this machine. It is valid for that user only. */
   isLocal?: true
-  /** Of a session or a login: the token that it was made with. */
+  /** For a session or a login: the token that it was created with. */
   from?: string
 }
 
-/** Where a login, a session or a link comes from. */
+/** The tokens from which a login, a session or a link derives. */
 export interface Origin {
-  /** The ids of the token that made it and of that token's makers, the oldest first. It ends when any of them is revoked. */
+  /**
+   * The ids of the token that created it and of that token's makers, oldest first. Revoking any of them revokes it too.
+   */
   makers?: string[]
-  /** When the token of `dfs token create` expires that it goes back to; null: never. Absent if it goes back to none. */
+  /** The expiry of the original token from `dfs token create`; null: never. Absent if there is no such token. */
   limitMs?: number | null
 }
 
 export interface TokenRecord extends Token, Origin {
   /** SHA-256 of the secret, hex. */
   hash: string
-  /** Of an S3 key: the secret itself, which is needed to verify signatures. */
+  /** For an S3 key: the secret itself, which is needed to verify signatures. */
   secretAccessKey?: string
 }
 
@@ -46,7 +48,7 @@ export interface Share extends Pick<Origin, 'makers'> {
   /** 128 bits that give access to the link. */
   secret: string
   path: string
-  /** If that is not UTF-8. */
+  /** Set if the path is not valid UTF-8. */
   pathBase64?: string
   createdMs: number
   /** null: never. */
@@ -54,7 +56,7 @@ export interface Share extends Pick<Origin, 'makers'> {
   password?: { salt: string; hash: string }
   /** What the path led to when it was last checked (link-watch.ts). */
   target?: LinkTarget
-  /** When its path was found to be empty, or to lead to something else. */
+  /** When the path was found to be vacant, or to lead to something else. */
   endedMs?: number
 }
 

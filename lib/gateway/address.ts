@@ -1,4 +1,4 @@
-/** Paths of the drive in addresses of the server: names are bytes there, and percent-encoded here. */
+/** Converts between drive paths, whose names are bytes, and the server's percent-encoded URLs. */
 import type { DriveApi, Path } from '../api.js'
 import { fail, ifThere } from '../errors.js'
 import { percentDecode, percentEncode } from '../util/percent.js'
@@ -7,7 +7,7 @@ import type { Scope } from './tokens.js'
 const MAX_PATH_BYTES = 4095
 const SLASH = 0x2f
 
-/** `/files/a%20b` without its beginning, to `/a b`. EINVAL for what no path is. */
+/** Decodes the part of a URL after its route prefix: `/a%20b` becomes `/a b`. Throws EINVAL for an invalid path. */
 export function pathIn(encoded: string): Buffer {
   const bytes = percentDecode(encoded.split(/[?#]/, 1)[0])
   if (!bytes) throw fail('EINVAL', 'a % in the address is not followed by two hexadecimal digits')
@@ -19,10 +19,10 @@ function checked(bytes: Buffer): Buffer {
   return absolute(bytes)
 }
 
-/** From the root, without empty names and what begins with a dot: most are. */
+/** The common case: an absolute path without empty names, and without names that begin with a dot. */
 const PLAIN = /^(?:\/[^/.][^/]*)+$/
 
-/** A path that a program gave, from the root and without empty names. EINVAL for '.' and '..'. */
+/** Makes a client's path absolute, and removes empty names. Throws EINVAL for '.' and '..'. */
 export function absolute(path: Path): Buffer {
   const bytes = Buffer.from(path)
   const text = bytes.toString('latin1')
@@ -32,12 +32,12 @@ export function absolute(path: Path): Buffer {
   return Buffer.from(`/${names.join('/')}`, 'latin1')
 }
 
-/** `pathIn` the other way round. */
+/** The inverse of `pathIn`. */
 export function encodePath(path: Buffer): string {
   return percentEncode(path, true)
 }
 
-/** The paths that a parameter of a URL's query names, byte by byte: the usual parsers accept only UTF-8. */
+/** Decodes the paths in a query parameter byte by byte, because the usual parsers accept only UTF-8. */
 export function pathsInQuery(url: string, name: string): Buffer[] {
   const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
   return query
@@ -51,9 +51,9 @@ export function pathsInQuery(url: string, name: string): Buffer[] {
     })
 }
 
-/** As `pathIn`, for the target in a header such as Destination. Some clients send UTF-8 there without encoding it. */
+/** Like `pathIn`, for the target in a header such as Destination. Some clients send unencoded UTF-8 there. */
 export function pathInHeader(target: string): Buffer {
-  // To cut the fragment off would name another file, which the request might then replace.
+  // Dropping the fragment would name another file, which the request might then replace.
   if (target.includes('#')) throw fail('EINVAL', 'an address with a fragment names no file; write # as %23')
   return pathIn(target.replace(/[\x80-\xff]/g, (char) => percentEncode(Buffer.from(char, 'latin1'))))
 }
@@ -78,21 +78,21 @@ export interface Confinement extends Partial<Omit<Scope, 'folder'>> {
   folder: Path
 }
 
-/** Whether a path is one of the folders above that of a token. */
+/** Whether `path` is an ancestor of the token's folder. */
 export function isAbove({ folder }: Confinement, path: Buffer): boolean {
   if (folder === '/') return false
   const top = absolute(folder)
   return path.length < top.length && contains(path, top)
 }
 
-/** EACCES for a token that is for one folder. */
+/** Throws EACCES if the token is limited to one folder. */
 export function checkWhole({ folder }: Scope): void {
   if (folder !== '/') throw fail('EACCES', 'the token is for one folder, and this is about the whole drive')
 }
 
 /**
- * EACCES unless the path lies in the folder of a token. Symlinks on the way could lead out of it, and are refused.
- * `isItself`: the last name may be a symlink, because the request does not follow it.
+ * Throws EACCES unless the path is in the token's folder. Symlinks along the path are refused, because they could lead
+ * out of it. `isItself`: the last name may be a symlink, because the request does not follow it.
  */
 export async function checkScope(
   drive: DriveApi,

@@ -1,4 +1,4 @@
-/** Errors as HTTP has them, and names as JSON has them. */
+/** Maps errors to HTTP responses, and converts names and paths to and from JSON. */
 import type { Dirent, Path, Stats } from '../api.js'
 import { fail, type DfsErrorCode, understood } from '../errors.js'
 import { join } from '../transfer/host.js'
@@ -39,19 +39,19 @@ export interface Failure {
   message: string
 }
 
-/** Of this program: nobody outside is told more. */
+/** The response to an internal error. Clients get no details. */
 export const FAULT: Failure = {
   code: 'DAEMON_FAILED',
   message: 'the daemon failed at this request; its log daemon.log in the store says where',
 }
 
-/** Undefined: a fault. */
+/** Returns undefined for an internal error. */
 export function failureOf(error: unknown): { status: number; body: Failure } | undefined {
   const known = understood(error)
   return known && { status: STATUS[known.code] ?? 500, body: { code: known.code, message: known.message } }
 }
 
-/** The other way round of pathFields: of `path` or `pathBase64` in what a client sent. */
+/** The inverse of `pathFields`: reads a path from the client's `path` or `pathBase64`. */
 export function pathFrom(args: Record<string, unknown>, name: string): Path {
   const encoded = args[`${name}Base64`]
   const path = typeof encoded === 'string' ? Buffer.from(encoded, 'base64') : args[name]

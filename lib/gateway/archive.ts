@@ -1,4 +1,4 @@
-/** Several files, or a folder, as one download: a zip archive that is made while it is sent. */
+/** Downloads several files, or a folder, as a zip archive that is generated while it is sent. */
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { isUtf8 } from 'node:buffer'
 import { constants } from 'node:fs'
@@ -45,12 +45,12 @@ export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
   )
 }
 
-/** For the visitor of a link. Leaves out symlinks that lead out of the folder: their targets name what is not shared. */
+/** For the visitor of a link. Omits symlinks that lead out of the folder, because they reveal unshared paths. */
 export function sendSharedArchive(drive: DriveApi, path: Buffer, reply: FastifyReply): Promise<FastifyReply> {
   const leadsOut = ({ name, mode, content }: ZipEntry): boolean => {
     if ((mode & constants.S_IFMT) !== constants.S_IFLNK) return false
     const target = (content as Buffer).toString('latin1')
-    // All names begin with that of the folder, unless it is the root.
+    // Every name begins with the name of the shared folder, unless that is the root.
     const folders = name.split('/').slice(path.length === 1 ? 0 : 1, -1)
     return posix.isAbsolute(target) || posix.join(...folders, target).split('/')[0] === '..'
   }
@@ -70,7 +70,7 @@ function sendArchive(
   return sendStreamed(reply, headers, () => zip(entries()))
 }
 
-/** A folder of the archive: its path with a closing slash (empty at the top), and the names that it has so far. */
+/** A folder of the archive: its path with a trailing slash (empty at the top), and the names that it has so far. */
 interface Folder {
   prefix: string
   names: Set<string>
@@ -145,7 +145,7 @@ async function freeName(drive: DriveApi, path: Buffer, { prefix, names }: Folder
   }
 }
 
-/** Names in an archive are UTF-8. Windows takes a backslash for a separator, and a leading `A:` for a drive. */
+/** Names in an archive are UTF-8. Windows treats a backslash as a separator, and a leading `A:` as a drive. */
 function portable(name: Buffer, isAtTop: boolean): string {
   const escaped = (char: string): string => percentEncode(Buffer.from(char, 'latin1'))
   const text = isUtf8(name) ? name.toString() : name.toString('latin1').replace(/[\x80-\xff]/g, escaped)

@@ -1,6 +1,6 @@
 /**
- * The body of an upload. Node makes a buffer for each read of a socket, and V8 collects them late: it goes through the whole heap for every
- * 10 MB that come. So their memory is freed as soon as it is copied, into blocks that are used again.
+ * Reads the body of an upload. Node allocates a buffer for each socket read, and V8 collects these late, with a full
+ * heap scan for every 10 MB received. So the data is copied into reusable blocks, and each buffer is freed at once.
  */
 import { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
@@ -8,12 +8,12 @@ import { fail } from '../errors.js'
 import { freeNow } from '../util/free-now.js'
 import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
 
-/** Of a small body. */
+/** The largest body that counts as small. */
 export const SMALL_BYTES = 64 << 10
-/** Of the first block that is used again; each is twice as large as the one before, up to MAX_BLOCK_BYTES. */
+/** Size of the first reusable block. Each further block is twice as large, up to MAX_BLOCK_BYTES. */
 export const FIRST_BLOCK_BYTES = 2 * SMALL_BYTES
 
-/** All of one that is known to be small. */
+/** Reads all of a body that is known to be small. */
 export function wholeBody(stream: Readable): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     if (stream.destroyed) return reject(fail('EINTR', 'the connection ended before the body'))
@@ -29,9 +29,9 @@ export function wholeBody(stream: Readable): Promise<Buffer> {
   })
 }
 
-/** As they come. Each is good until the next is asked for. */
+/** Yields the parts as they arrive. Each is valid until the next is requested. */
 export async function* bodyParts(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  // Nobody else has what comes from a socket.
+  // Buffers from a socket have no other owner, so they can be freed.
   const isOwn = stream instanceof IncomingMessage
   for await (const part of stream) {
     yield part
@@ -40,8 +40,9 @@ export async function* bodyParts(stream: AsyncIterable<Buffer>): AsyncGenerator<
 }
 
 /**
- * Larger ones, of parts that are good until the next is asked for. So are these, but for a body of up to SMALL_BYTES, which is one block and stays.
- * Who takes the memory of a block, as a thread does, gives it to `giveBlock` afterwards.
+ * Collects parts into larger blocks. Like a part, a block is valid only until the next is requested, except that a body
+ * of up to SMALL_BYTES is a single block that stays valid. A consumer that takes over a block's memory, as a thread
+ * does, must pass it to `giveBlock` afterwards.
  */
 export async function* bodyBlocks(parts: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let size = FIRST_BLOCK_BYTES

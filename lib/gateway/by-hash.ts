@@ -1,4 +1,4 @@
-/** /hash/SHA256: a file by what it holds, whatever its name is by now. */
+/** /hash/SHA256: serves a file by the hash of its content, regardless of its current name. */
 import type { FastifyInstance } from 'fastify'
 import type { DriveApi, FileHandle, HashedFile } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
@@ -30,7 +30,7 @@ export function addByHash(app: FastifyInstance, drive: () => DriveApi): void {
   })
 }
 
-/** Undefined: it is not for this token, and nothing is said of it; or it has changed just now. */
+/** Returns undefined if the file has just changed, or if this token may not see it. The client is not told which. */
 async function openIfAllowed(
   drive: DriveApi,
   scope: Scope,

@@ -2,8 +2,8 @@
  * /api/CALL: a route for each row of the call table that has one. A call that only reads is a GET, and all others are
  * POSTs with a JSON body.
  *
- * Long work answers when it is done. A client that accepts text/event-stream gets `progress` events, and then `done`
- * or `failed`.
+ * A long-running call responds when it is done. A client that accepts text/event-stream gets `progress` events, and
+ * then `done` or `failed`.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { ConflictSide, DriveApi, OnProgress } from '../api.js'
@@ -96,7 +96,7 @@ function schemaOf(inputs: Input[]): object {
   return { type: 'object', additionalProperties: false, properties, ...(required.length > 0 && { required }) }
 }
 
-/** The arguments of a request as the control protocol has them. Throws USAGE if a required path is missing. */
+/** Converts a request's arguments to the form of the control protocol. Throws USAGE if a required path is missing. */
 function argsOf(inputs: Input[], given: Args): Args {
   const args: Args = {}
   for (const { key, name, field } of inputs) {

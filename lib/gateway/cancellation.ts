@@ -1,4 +1,4 @@
-/** Tells a handler that its client has gone, so that it stops working and releases what it holds. */
+/** Notifies a handler that its client has disconnected, so that it can stop working and release its resources. */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 
@@ -8,7 +8,7 @@ export function onClosed(response: ServerResponse, closed: () => void): void {
   const connection = response.req.socket as Socket | null
   if (response.destroyed || connection?.destroyed) return closed()
   if (response.socket || !connection) return void response.once('close', closed)
-  // A pipelined response that waits for its turn gets no event of its own when the connection ends.
+  // A queued pipelined response gets no event of its own when the connection ends.
   const once = (): void => {
     connection.off('close', once)
     response.off('close', once)
@@ -25,7 +25,7 @@ export function signalOf(response: ServerResponse): AbortSignal {
   return controller.signal
 }
 
-/** Runs work that may send nothing for longer than the idle timeout. Its signal is aborted if the client goes. */
+/** Runs work that may send nothing for longer than the idle timeout. Its signal aborts if the client disconnects. */
 export async function whileConnected<T>(
   response: ServerResponse,
   work: (signal: AbortSignal) => Promise<T>,

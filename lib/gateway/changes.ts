@@ -1,4 +1,4 @@
-/** GET /changes: tells a page that the folder which it shows has changed, on whichever device. */
+/** GET /changes: notifies a page when the folder that it shows changes on any device. */
 import type { FastifyInstance } from 'fastify'
 import type { DriveApi } from '../api.js'
 import { fail } from '../errors.js'
@@ -9,7 +9,7 @@ import { Events } from './events.js'
 import type { Guard } from './guard.js'
 import { scopedTo } from './scoped-drive.js'
 
-/** Many files that come one after the other are one change. */
+/** Changes within this time are combined into one event. */
 const GATHER_MS = 250
 
 export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: Guard): void {
@@ -36,7 +36,7 @@ export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: G
       const stop = served.onChange(path, () => {
         timer ??= setTimeout(() => {
           timer = undefined
-          // The token may have ended since.
+          // The token may have expired or been revoked since.
           guard.judge(request.raw).then(
             (verdict) => ('scope' in verdict ? events.send('changed', {}) : reply.raw.end()),
             () => reply.raw.end(),

@@ -1,12 +1,12 @@
 /**
- * How the content of a file goes to a browser: it may be anything, and must run nothing here. HTML, SVG and their like are downloads, and
- * everything is sandboxed, so that it is of no site.
+ * Headers for serving file content to a browser. The content is untrusted, and must not run scripts on this origin.
+ * HTML, SVG and similar types are served as downloads, and everything is sandboxed into an opaque origin.
  */
 import { extname } from 'node:path'
 import type { Stats } from '../api.js'
 import { fail } from '../errors.js'
 
-/** What browsers show without running it. */
+/** Types that browsers handle without running code. */
 const TYPES: Record<string, string> = {
   '.txt': 'text/plain; charset=utf-8',
   '.md': 'text/plain; charset=utf-8',
@@ -38,7 +38,7 @@ const TYPES: Record<string, string> = {
 }
 const SHOWN = /^(text\/|image\/|video\/|audio\/|application\/(json|pdf))/
 
-/** Names that stand for themselves in a header and in an address. */
+/** Names that need no escaping in a header or a URL. */
 const PLAIN = /^[\w.-]+$/
 
 export function contentHeaders(name: Buffer): Record<string, string> {
@@ -61,7 +61,7 @@ export function contentHeaders(name: Buffer): Record<string, string> {
   }
 }
 
-/** Another one for another content: a change moves ctime. */
+/** The ETag changes with the content, because every change updates ctime. */
 export function etagOf({ ino, size, ctimeMs }: Stats): string {
   return `"${ino.toString(36)}-${size.toString(36)}-${Math.round(ctimeMs * 1e3).toString(36)}"`
 }
@@ -76,7 +76,10 @@ export function dateOf(timeMs: number): Date {
 
 export type Range = { from: number; to: number }
 
-/** Of one range (RFC 9110, 14.2); undefined: all of it, also for several or what is none. 'none': there is nothing of that. */
+/**
+ * Parses a single range (RFC 9110, 14.2). Returns 'none' if it is unsatisfiable. Returns undefined, which means the
+ * whole file, if the header is missing, is invalid, or has several ranges.
+ */
 export function rangeIn(header: string | undefined, size: number): Range | 'none' | undefined {
   const match = /^bytes=(\d*)-(\d*)$/.exec(header?.trim() ?? '')
   if (!match || (match[1] === '' && match[2] === '')) return undefined
@@ -86,7 +89,7 @@ export function rangeIn(header: string | undefined, size: number): Range | 'none
   return first >= size ? 'none' : { from: first, to: Math.min(size, (last ?? Infinity) + 1) }
 }
 
-/** Whether a condition of RFC 9110, 13 keeps the request from being done: what is answered then. */
+/** Evaluates the preconditions of RFC 9110, 13. Returns the status to respond with, or undefined to proceed. */
 export function conditionOf(
   headers: Record<string, string | string[] | undefined>,
   etag: string | undefined,
@@ -114,7 +117,7 @@ export function conditionOf(
   return isReading && etag !== undefined && Math.floor(mtimeMs / 1000) * 1000 <= since ? 304 : undefined
 }
 
-/** The header Overwrite of COPY and MOVE (RFC 4918, 10.6). EINVAL for other values than T and F. */
+/** Parses the Overwrite header of COPY and MOVE (RFC 4918, 10.6). Throws EINVAL unless it is T or F. */
 export function mayOverwriteIn({ overwrite = 'T' }: Record<string, string | string[] | undefined>): boolean {
   const value = String(overwrite).toUpperCase()
   if (value !== 'T' && value !== 'F') throw fail('EINVAL', 'the header Overwrite must be T or F')

@@ -1,6 +1,7 @@
 /**
- * `Upgrade: dfs` at /control: the connection then speaks the frames of the control socket (lib/client/protocol.ts), so that a program on
- * another machine has the whole drive as one here has. Every call is asked of the guard anew: a token that was revoked ends there.
+ * `Upgrade: dfs` at /control switches the connection to the protocol of the control socket (lib/client/protocol.ts), so
+ * that a remote program can use the drive like a local one. The guard checks every call again, so a revoked token stops
+ * working at its next call.
  */
 import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
@@ -15,9 +16,9 @@ import { scopedTo } from './scoped-drive.js'
 import type { Site } from './site.js'
 import type { Scope } from './tokens.js'
 
-/** Programs and command lines of others, at one time. */
+/** Limit on concurrent remote clients. */
 const MAX_CONNECTIONS = 256
-/** A quiet connection is in order; one whose other end has gone is found by the kernel. */
+/** Idle connections are allowed. TCP keep-alive detects those whose client has disappeared. */
 const KEEP_ALIVE_MS = 60_000
 
 export interface ControlGateOptions {
@@ -42,7 +43,7 @@ export class ControlGate {
     )
   }
 
-  /** Who has something open is cut off. */
+  /** Disconnects the clients that have anything open. */
   reset(): void {
     this.#connections.reset()
   }
@@ -62,19 +63,19 @@ export class ControlGate {
       return refuse(socket, 503, `${MAX_CONNECTIONS} programs are connected already`)
     socket.setTimeout(0)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
-    // Sockets of an HTTP server stay half open.
+    // Sockets of an HTTP server allow half-open connections by default.
     socket.allowHalfOpen = false
     socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: dfs\r\n\r\n')
     if (head.length > 0) socket.unshift(head)
     this.#connections.accept(socket, this.#serviceFor(request, verdict.scope))
   }
 
-  /** As one that changes something: a browser needs a token for that. */
+  /** Judges the request as a write, for which a browser needs a token. */
   #judge({ headers, socket }: IncomingMessage): Promise<Verdict> {
     return this.#options.guard.judge({ method: 'POST', headers, socket })
   }
 
-  /** What belongs to the machine of the daemon is refused by `permit`, and here once more. */
+  /** Calls that concern the daemon's machine are refused by `permit`, and again here as a safeguard. */
   #serviceFor(request: IncomingMessage, { folder }: Scope): ServiceApi {
     const { host } = this.#options
     const refused = (): Promise<never> =>
@@ -99,7 +100,10 @@ export class ControlGate {
     }
   }
 
-  /** Clients offer other protocols, such as h2c, and are content if nobody takes them up: the request is read again without its offer. */
+  /**
+   * Clients may offer other protocols, such as h2c, and accept that the offer is ignored. The request is parsed again
+   * without its Upgrade header.
+   */
   #asUsual({ method, url, httpVersion, rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
     const lines = [`${method} ${url} HTTP/${httpVersion}`]
     for (let i = 0; i < rawHeaders.length; i += 2)
@@ -120,6 +124,6 @@ function refuse(socket: Socket, status: number, message: string): void {
   socket.end(
     Buffer.concat([Buffer.from(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers.join('\r\n')}\r\n\r\n`), body]),
   )
-  // Nobody listens to what else may come.
+  // Discard any further input.
   socket.resume()
 }

@@ -1,6 +1,6 @@
 /**
- * Large downloads of quick clients: threads of the drive write to the socket, and the event loop only says what. That saves it two copies of
- * each byte, more than half of what a download costs.
+ * Large downloads for fast clients: the drive's threads write to the socket, and the event loop only directs them. That
+ * saves the loop two copies of each byte, which is more than half the cost of a download.
  */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -8,11 +8,11 @@ import { TLSSocket } from 'node:tls'
 import type { FileHandle } from '../api.js'
 import { addon } from '../util/addon.js'
 
-/** Then it is looked whether the client is still there. */
+/** After each step of this size, the server checks that the client is still connected. */
 const STEP_BYTES = 64 << 20
-/** At once: each has three threads, and 12 MiB. More go the event loop's way. */
+/** Limit on concurrent direct downloads. Each uses three threads and 12 MiB. Further ones go through the event loop. */
 const MAX_DIRECT = 2
-/** Below this it is not worth it. */
+/** Smaller downloads are not worth the overhead. */
 export const MIN_DIRECT_BYTES = 4 << 20
 
 interface Descriptors {
@@ -22,7 +22,10 @@ interface Descriptors {
 
 let active = 0
 
-/** Sends from `from` on, and gives how far it came: the rest goes the usual way. All that was written before is out. */
+/**
+ * Sends bytes starting at `from`, and returns the offset reached. The caller sends the rest the usual way. All earlier
+ * writes must have been flushed.
+ */
 export async function sendDirectly(file: FileHandle, out: ServerResponse, from: number, to: number): Promise<number> {
   const { socket } = out
   // The descriptor of a TLS socket lies below the encryption.
@@ -33,7 +36,7 @@ export async function sendDirectly(file: FileHandle, out: ServerResponse, from: 
   if (!descriptors) return from
   const { duplicate, close } = descriptors
   active++
-  // Whatever becomes of the socket, this one stays its own until it is closed.
+  // The duplicate keeps referring to this connection, even if Node closes the socket and its number is reused.
   const own = duplicate(found)
   let at = from
   try {
@@ -42,7 +45,7 @@ export async function sendDirectly(file: FileHandle, out: ServerResponse, from: 
       const step = Math.min(STEP_BYTES, to - at)
       const sent = await file.sendTo(own, at, step)
       at += sent
-      // It moves, though the event loop writes nothing.
+      // Reset the idle timeout: data is flowing, although the event loop writes nothing.
       socket.setTimeout(socket.timeout ?? 0)
       if (sent < step) return at
     }
@@ -53,7 +56,7 @@ export async function sendDirectly(file: FileHandle, out: ServerResponse, from: 
   }
 }
 
-/** Undefined where there is no addon. */
+/** Returns undefined if the addon is not available. */
 function descriptorCalls(): Descriptors | undefined {
   try {
     return addon() as Descriptors
@@ -62,7 +65,7 @@ function descriptorCalls(): Descriptors | undefined {
   }
 }
 
-/** Node has no public name for it. */
+/** Node has no public API for a socket's descriptor. */
 function descriptorOf(socket: Socket): number | undefined {
   const fd = (socket as Socket & { _handle?: { fd?: number } })._handle?.fd
   return fd !== undefined && fd >= 0 ? fd : undefined

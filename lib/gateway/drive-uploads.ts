@@ -1,9 +1,9 @@
 /**
- * Uploads that go on where they broke off: the store that @tus/server writes to.
+ * Resumable uploads: the store that @tus/server writes to.
  *
- * What has come lies in FOLDER of the drive, in a file named by the upload's id, until it is whole and gets its own
- * name. Beside it, ID.json says what the client wants. How much has come is the length of the file, so an upload goes
- * on after the daemon has ended, or was killed: at what has survived.
+ * Received data is kept in FOLDER of the drive, in a file named after the upload's id, until it is complete and gets
+ * its final name. Next to it, ID.json records the client's request. The offset is the length of the file, so after the
+ * daemon has stopped or was killed, an upload resumes from the data that survived.
  *
  *   receiving  `offset` bytes are in the file
  *   stored     the file has its name; remembered so that a client that missed the last answer can ask again
@@ -23,11 +23,11 @@ import { settle } from './settle.js'
 import { placeFreely } from './upload.js'
 
 export interface Wish {
-  /** Where it is to be. */
+  /** The destination. */
   path: Buffer
   /** The folder to which its client is confined. */
   scope: string
-  /** Take the place of what has the name. */
+  /** Whether to replace an existing file. */
   replace: boolean
   /** SHA-256 of the content, hex; undefined: not checked. */
   expected: string | undefined
@@ -37,7 +37,7 @@ export interface Stored extends Received {
   path: Buffer
 }
 
-/** As it is in ID.json. */
+/** The contents of ID.json. */
 interface Note {
   pathBase64: string
   scope: string
@@ -52,11 +52,11 @@ interface Entry {
   metadata: Upload['metadata']
   size: number | undefined
   offset: number
-  /** Of what has come; undefined: to be found out by reading it. */
+  /** The running hash of the received data. If undefined, it has to be recomputed from the file. */
   hash: Hash | undefined
-  /** When something last came. */
+  /** When data last arrived. */
   touchedMs: number
-  /** Something comes just now: `offset` may be behind. */
+  /** A write is in progress, so `offset` may lag behind the file. */
   isWriting?: boolean
   storing?: Promise<Stored>
   stored?: Stored
@@ -71,17 +71,17 @@ export class DriveUploads extends DataStore {
   readonly #drive: () => DriveApi
   readonly #expiryMs: number
   readonly #wishes = new Map<string, Wish>()
-  /** Those that were asked for since the server started. */
+  /** The uploads that have been accessed since the server started. */
   readonly #entries = new Map<string, Entry>()
 
-  /** `expiryMs`: how long one may be silent. */
+  /** `expiryMs`: how long an upload may be idle. */
   constructor(drive: () => DriveApi, expiryMs: number) {
     super()
     this.#drive = drive
     this.#expiryMs = expiryMs
   }
 
-  /** Of an upload that is about to be created. EBUSY if there are too many. */
+  /** Registers an upload that is about to be created. Throws EBUSY if there are too many. */
   async expect(id: string, wish: Wish): Promise<void> {
     if ((await this.#kept()).size + this.#wishes.size >= MAX_UPLOADS) {
       throw fail('EBUSY', `${MAX_UPLOADS} uploads have begun and not ended; end some, or try again later`)
@@ -89,12 +89,12 @@ export class DriveUploads extends DataStore {
     this.#wishes.set(id, wish)
   }
 
-  /** What was expected did not come. */
+  /** Cancels `expect`. */
   forget(id: string): void {
     this.#wishes.delete(id)
   }
 
-  /** Where an upload goes. ENOENT if there is none. */
+  /** The destination of an upload. Throws ENOENT if there is no such upload. */
   async pathOf(id: string): Promise<Buffer> {
     return (await this.#entry(id)).wish.path
   }
@@ -109,7 +109,7 @@ export class DriveUploads extends DataStore {
     return upload
   }
 
-  /** Gives the offset behind what came. What arrived before the connection broke stays. */
+  /** Returns the new offset. Data that arrived before a connection broke is kept. */
   override async write(stream: Readable, id: string, offset: number): Promise<number> {
     const entry = await this.#entry(id)
     if (entry.stored || offset !== entry.offset) return entry.offset
@@ -125,11 +125,11 @@ export class DriveUploads extends DataStore {
           entry.touchedMs = Date.now()
         }
       } finally {
-        // The client may forget what it is told has come.
+        // Sync first, because the client may discard data once it is acknowledged.
         await file.sync().finally(() => file.close())
       }
     } catch (error) {
-      // Its file is gone, or takes up room that is missing.
+      // The upload's file is gone, or it occupies space on a full disk.
       if (isDfsError(error, 'ENOENT') || isDfsError(error, 'ENOSPC')) await this.remove(id)
       throw error
     } finally {
@@ -138,7 +138,7 @@ export class DriveUploads extends DataStore {
     return entry.offset
   }
 
-  /** Gives the file its name, durably. EINVAL if the content is not what was expected; the upload is gone then. */
+  /** Gives the file its name, durably. If the hash is not the expected one, removes the upload and throws EINVAL. */
   async finish(id: string): Promise<Stored> {
     const entry = await this.#entry(id)
     return (
@@ -151,10 +151,10 @@ export class DriveUploads extends DataStore {
 
   override async getUpload(id: string): Promise<Upload> {
     const entry = await this.#entry(id)
-    // The daemon ended between the last byte and the name; to the client this upload is done.
+    // The daemon stopped after the last byte but before naming the file. The client considers this upload done.
     if (!entry.stored && entry.offset > 0 && entry.offset === entry.size) await this.finish(id)
     const { size, offset, metadata, touchedMs } = entry
-    // From this date on the package counts the time until it expires.
+    // @tus/server computes the expiry from this date.
     const creation_date = new Date(touchedMs).toISOString()
     return new Upload({ id, offset, creation_date, ...(size !== undefined && { size }), ...(metadata && { metadata }) })
   }
@@ -174,7 +174,7 @@ export class DriveUploads extends DataStore {
     return this.#expiryMs
   }
 
-  /** Also of other nodes, and of servers that are no more. */
+  /** Also removes the expired uploads of other nodes, and of servers that no longer run. */
   override async deleteExpired(): Promise<number> {
     const isOver = (touchedMs: number): boolean => Date.now() - touchedMs > this.#expiryMs
     for (const [id, { stored, touchedMs }] of this.#entries) if (stored && isOver(touchedMs)) this.#entries.delete(id)
@@ -183,13 +183,13 @@ export class DriveUploads extends DataStore {
     try {
       for (const [id] of over) await this.remove(id)
     } catch (error) {
-      // Other nodes remove them.
+      // On a read-only device, leave them for other nodes to remove.
       if (!isDfsError(error, 'EROFS')) throw error
     }
     return over.length
   }
 
-  /** Ids of what is in FOLDER, and when each was last written to. */
+  /** The ids of the uploads in FOLDER, each with the time of its last write. */
   async #kept(): Promise<Map<string, number>> {
     const found = new Map<string, number>()
     try {
@@ -203,7 +203,7 @@ export class DriveUploads extends DataStore {
     return found
   }
 
-  /** ENOENT: there is none. */
+  /** Throws ENOENT if there is no such upload. */
   async #entry(id: string): Promise<Entry> {
     const known = this.#entries.get(id)
     if (known?.stored || known?.storing || known?.isWriting) return known
@@ -256,7 +256,7 @@ export class DriveUploads extends DataStore {
         await (await drive.open(contentAt(id), 'wx', 0o644)).close()
         break
       } catch (error) {
-        // The last upload has just ended, and the folder with it.
+        // Another upload has just ended and removed the folder.
         if (isAgain || !isDfsError(error, 'ENOENT')) throw error
       }
     }
@@ -264,7 +264,7 @@ export class DriveUploads extends DataStore {
   }
 
   async #writeNote(id: string, { wish: { path, scope, replace, expected }, metadata, size }: Entry): Promise<void> {
-    // JSON leaves out what is undefined.
+    // JSON.stringify omits undefined fields.
     const note = { pathBase64: path.toString('base64'), scope, replace, expected, metadata, size }
     const drive = this.#drive()
     const temporary = await drive.temporary(noteAt(id))

@@ -4,12 +4,12 @@ import { Alarm } from '../util/alarm.js'
 import { systemTimers } from '../clock.js'
 import { onClosed } from './cancellation.js'
 
-/** Progress is for eyes. */
+/** Progress is for display, so it is throttled. */
 const PROGRESS_INTERVAL_MS = 100
-/** So that nothing on the way takes a quiet connection for a dead one. */
+/** Interval between keep-alive comments, so that proxies do not drop an idle connection. */
 const ALIVE_MS = 15_000
 
-/** Headers of a response whose parts are to arrive as they are written, also through nginx. */
+/** Headers that turn off buffering of a response, also in nginx. */
 export const UNBUFFERED = { 'cache-control': 'no-store', 'x-accel-buffering': 'no' }
 
 export class Events {

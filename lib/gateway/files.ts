@@ -1,4 +1,4 @@
-/** /files/PATH: what a file holds, and what a folder lists; to be read, written, moved, copied and removed. */
+/** /files/PATH: reads, writes, moves, copies and removes files, and lists folders. */
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { Readable } from 'node:stream'
 import type { Dirent, DriveApi, Path, Placing } from '../api.js'
@@ -18,13 +18,13 @@ import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
 
 const PREFIX = '/files'
-/** Of a folder, in one answer. */
+/** Limit on the folder entries in one response. */
 export const MAX_ENTRIES = 10_000
 export const DEFAULT_ENTRIES = 1000
-/** Between two turns for others on the loop. */
+/** A listing yields to the event loop after this many entries. */
 const ENTRIES_A_TURN = 1000
 
-/** The router sees no names: it would take what is not UTF-8 for a mistake. */
+/** Hides file names from the router, which would reject those that are not valid UTF-8. */
 export function routeOf(url: string): string {
   const end = url.search(/[?#]/)
   const path = end < 0 ? url : url.slice(0, end)
@@ -47,7 +47,7 @@ interface Target {
 
 export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   const { base } = app.site
-  /** What a request is about, and the drive as it may use it. `isItself`: the request does not follow a symlink. */
+  /** The request's path, and the drive confined to its scope. `isItself`: the request does not follow a symlink. */
   const target = async (request: FastifyRequest, isItself = false): Promise<Target> => {
     const path = pathIn(request.originalUrl.slice(PREFIX.length))
     await checkScope(whole(), request.scope, path, { isItself })
@@ -135,7 +135,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
       const real = await writtenAt(drive(), path)
       const body = request.body ?? Readable.from([])
       const { size, hash } = await receive(drive(), real, body, digestIn(request.headers), async (temporary) => {
-        // What the client meant may be gone by now.
+        // Check the conditions again, because the file may have changed during the upload.
         const now = await ifThere(drive().stat(real))
         if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
         await place(drive(), temporary, real, placing)
@@ -177,7 +177,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
 
   for (const method of ['MOVE', 'COPY'] as const) {
     app.addHttpMethod(method)
-    // OpenAPI 3.0 has no place for them; /api/rename and /api/copy are the same.
+    // OpenAPI 3.0 cannot describe these methods. /api/rename and /api/copy are equivalent.
     app.route({
       method,
       url: `${PREFIX}/:path`,
@@ -203,13 +203,13 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
   }
 }
 
-/** Throws `Changed` unless If-Match and its like hold for what a GET of the path shows. */
+/** Throws `Changed` unless If-Match and the other preconditions hold for the file that a GET of the path returns. */
 async function checkConditions(drive: DriveApi, path: Buffer, { headers }: FastifyRequest): Promise<void> {
   const stats = await shownStats(drive, path)
   if (conditionOf(headers, etagOf(stats), stats.mtimeMs, false)) throw new Changed(path)
 }
 
-/** The path in the header Destination, which may be a whole address of this server (RFC 4918, 10.3). */
+/** The path in the Destination header, which may be a full URL of this server (RFC 4918, 10.3). */
 function destination(request: FastifyRequest): Buffer {
   const text = request.headers['destination']
   if (typeof text !== 'string')
@@ -222,8 +222,10 @@ function destination(request: FastifyRequest): Buffer {
 export interface Listing {
   after: number
   limit: number
-  /** What is told of an entry. */ fieldsOf(entry: Dirent): object | Promise<object>
-  /** The path that is told, if it is another. */ shown?: Buffer
+  /** The fields to report for an entry. */
+  fieldsOf(entry: Dirent): object | Promise<object>
+  /** The path to report, if it differs from the real one. */
+  shown?: Buffer
 }
 
 export async function list(

@@ -1,4 +1,7 @@
-/** GET /find: files by words of their names, told as they are found. Names are sealed in the index, so that a search goes through all. */
+/**
+ * GET /find: searches for files by words in their names, and streams the results. Names are sealed in the index, so a
+ * search has to visit all of them.
+ */
 import type { FastifyInstance } from 'fastify'
 import type { DriveApi } from '../api.js'
 import { turn } from '../clock.js'
@@ -61,7 +64,7 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
   const { words, limit, base } = search
   let searched = 0
   let found = 0
-  // The nearest first.
+  // Breadth-first, so that the nearest matches come first.
   const folders = [top]
   for (let folder = folders.shift(); folder; folder = folders.shift()) {
     for await (const entry of entriesOf(drive, folder)) {
@@ -81,7 +84,7 @@ async function* find(drive: DriveApi, top: Buffer, search: Search, signal: Abort
   yield `${JSON.stringify({ searched, isAll: true })}\n`
 }
 
-/** Without what people leave out when they type. */
+/** Removes accents and case, which people omit when they search. */
 function plain(text: string): string {
   return text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase()
 }

@@ -1,15 +1,18 @@
 /**
- * Who is served. Any web page that a browser shows can send requests to a server on its machine, and so can any user of the machine:
+ * Authenticates requests. Any web page in a browser can send requests to a server on the same machine, and so can any
+ * user of that machine. The rules:
  *
- * - `Host` must be a name of this server, on every request: after DNS rebinding a page's own address leads here.
- * - A request with a foreign `Origin` or `Sec-Fetch-Site` comes from another page, and is refused. That the Origin equals the Host proves nothing.
- * - A token says what its owner may. It comes in `Authorization`, never in the address, which ends in logs and histories. Programs that
- *   know names and passwords alone send it as the password.
- * - A browser that logged in has one in a cookie, which scripts and requests of other sites do not get. Cookies know no ports: another
- *   server on this machine sees it, too. So one that was given to this user of this machine is good for that user's programs alone.
- * - The page itself, and what is shared by a link, is for everybody who may come here: a link on another site leads there, too.
- * - Without a token only programs of the daemon's own user are served, over loopback, and changes only where no browser is involved.
- *   A proxy may run as that user, so this does not hold for a request that may have come through one (site.ts).
+ * - `Host` must be a name of this server on every request, because DNS rebinding can point a page's own name here.
+ * - A request with a foreign `Origin` or `Sec-Fetch-Site` comes from another page, and is refused. An Origin that
+ *   equals the Host proves nothing.
+ * - A token defines its owner's permissions. It is sent in `Authorization`, never in the URL, which ends up in logs
+ *   and histories. Programs that support only user names and passwords send it as the password.
+ * - A browser that has logged in keeps a token in a cookie, which scripts and cross-site requests do not get. Cookies
+ *   ignore ports, so another server on this machine sees it too. A session that was issued to the daemon's user on
+ *   this machine is therefore valid only for that user's programs.
+ * - The page itself and shared links are open to everyone who can reach the server, even by a link on another site.
+ * - Without a token, only programs of the daemon's own user are served, over loopback, and browsers may only read.
+ *   A proxy may run as that user, so a request that may have come through one always needs a token (site.ts).
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP, type Socket } from 'node:net'
@@ -20,7 +23,7 @@ import type { Grant, Scope, TokenBook } from './tokens.js'
 export interface GuardOptions {
   site: Site
   tokens: Pick<TokenBook, 'find'>
-  /** Of the daemon. */
+  /** The daemon's user id. */
   uid: number
 }
 
@@ -35,23 +38,23 @@ type Asking = Pick<IncomingMessage, 'method' | 'headers' | 'socket'>
 const ALL: Scope = { mayWrite: true, folder: '/' }
 const READING: Scope = { mayWrite: false, folder: '/' }
 
-/** Whether a request with this method leaves everything as it is. */
+/** Whether this method is read-only. */
 export function isReading(method: string): boolean {
   return ['GET', 'HEAD', 'OPTIONS'].includes(method)
 }
 
 export class Guard {
   readonly #options: GuardOptions
-  /** Who is at the other end does not change. */
+  /** Cached by socket, because the user at the other end does not change. */
   readonly #isOwn = new WeakMap<Socket, boolean>()
-  /** One that requests named, with its port. */
+  /** The last accepted Host header, with its port. */
   #knownHost: string | undefined
 
   constructor(options: GuardOptions) {
     this.#options = options
   }
 
-  /** What a request may; or why it may not. */
+  /** Returns the permissions of a request, or the reason for refusing it. */
   async judge(request: Asking): Promise<Verdict> {
     const { method = 'GET', headers } = request
     const refusal = this.#refuse(request, false)
@@ -68,7 +71,7 @@ export class Guard {
     const cookie = cookieIn(headers)
     const session = cookie === undefined ? undefined : await this.#grantOf(cookie, request)
     if (session?.token?.kind === 'session') {
-      // What sends no Sec-Fetch-Site is old, and tells the origin of all that changes something.
+      // A browser without Sec-Fetch-Site is old, but sends Origin with every request that changes something.
       const isOwnOrigin =
         origin !== undefined && (hostOf(origin) === headers.host || origin === this.#options.site.publicUrl?.origin)
       const isOwnPage = isReading(method) || site === 'same-origin' || (site === undefined && isOwnOrigin)
@@ -92,7 +95,7 @@ export class Guard {
       : undefined
   }
 
-  /** Of what is for everybody: why not even that. */
+  /** For public routes: returns the reason for refusing the request, if there is one. */
   refusePublic(request: Asking): Refusal | undefined {
     return this.#refuse(request, true)
   }
@@ -105,7 +108,7 @@ export class Guard {
         message: `this server does not go by the name ${JSON.stringify(host ?? '')}; start it with --allow-host NAME if it should`,
       }
     }
-    // Somebody has followed a link.
+    // The user has followed a link.
     if (
       isPublic &&
       method === 'GET' &&
@@ -120,7 +123,7 @@ export class Guard {
     return isForeign ? { status: 403, message: 'requests from pages of other sites are refused' } : undefined
   }
 
-  /** With whatever port: the server may be reached through another. */
+  /** Ignores the port, because the server may be reached through a forwarded one. */
   #isOurs(host: string): boolean {
     if (host === this.#knownHost) return true
     const isOurs = this.#options.site.names.has(host.toLowerCase().replace(/:\d*$/, ''))
@@ -150,12 +153,12 @@ function secretIn(authorization: string): string | undefined {
     .replace(/^[^:]*:/, '')
 }
 
-/** Two servers on one machine have a cookie each. */
+/** The name includes the port, so that two servers on one machine have separate cookies. */
 export function cookieName(host: string | undefined): string {
   return `dfs_${/:(\d+)$/.exec(host ?? '')?.[1] ?? '80'}`
 }
 
-/** `name`: by default that of a session. */
+/** `name` defaults to the session cookie. */
 export function cookieIn({ cookie, host }: IncomingHttpHeaders, name?: string): string | undefined {
   if (cookie === undefined) return undefined
   const wanted = name ?? cookieName(host)
@@ -178,7 +181,7 @@ function nameOf(host: string): string {
   return host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '')
 }
 
-/** A number is nobody's own name, so no rebinding leads here by it. */
+/** Whether `host` is the socket's own IP address. DNS rebinding needs a name, so it cannot produce such a request. */
 function isAddressOf(socket: Pick<Socket, 'localAddress'>, host: string): boolean {
   const name = nameOf(host)
   return isIP(name) !== 0 && name === socket.localAddress?.replace(/^::ffff:/, '')

@@ -1,4 +1,4 @@
-/** A drive as the target of a copy: files that are made get their hash on the way, so that by-hash.ts finds them. */
+/** Wraps the target drive of a copy, and hashes new files as they are written, so that by-hash.ts finds them. */
 import { createHash } from 'node:crypto'
 import type { DriveApi, FileHandle } from '../api.js'
 import { turn } from '../clock.js'
@@ -20,7 +20,7 @@ export function hashing(drive: DriveApi, signal: AbortSignal): DriveApi {
   })
 }
 
-/** A new file that is written from its start to its end, with holes. */
+/** Wraps a new file that is written sequentially, possibly with holes. */
 function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => Promise<void> | undefined): FileHandle {
   const hash = createHash('sha256')
   let at = 0
@@ -56,7 +56,7 @@ function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => P
       try {
         await keep(hash.digest('hex'))
       } catch (error) {
-        // It was removed, or somebody writes to it: then it has no hash.
+        // The file was removed or is being written to, so it gets no hash.
         if (!isDfsError(error, 'ENOENT') && !isDfsError(error, 'EBUSY')) throw error
       }
     },

@@ -1,12 +1,12 @@
 import type { DriveApi, DriveStatus } from '../api.js'
 
-/** What is served. */
+/** The drive that a server serves. */
 export interface Host {
   readonly drive: DriveApi
-  /** While that is being replaced: resolves when it has been. */
+  /** While the drive is being replaced, returns a promise that resolves when the new one is ready. */
   ready?(): Promise<void> | undefined
   status(): Promise<DriveStatus>
 }
 
-/** Hears of faults of this program. */
+/** Receives internal errors. */
 export type OnFault = (what: string, error: unknown) => void

@@ -1,5 +1,6 @@
 /**
- * What comes to a file: it is built beside its place, checked, and gets its name when it is whole. Whatever breaks off leaves nothing.
+ * Receives the content of a file. The file is built next to its destination, verified, and gets its name once it is
+ * complete. An interrupted upload leaves nothing behind.
  */
 import { createHash } from 'node:crypto'
 import type { DriveApi, Path, Placing, Stats, UnnamedFile } from '../api.js'
@@ -9,10 +10,11 @@ import { bodyBlocks, bodyParts, SMALL_BYTES } from './body.js'
 
 export interface Received {
   size: number
-  /** SHA-256 of the content, hex. */ hash: string
+  /** SHA-256 of the content, hex. */
+  hash: string
 }
 
-/** `choose` is asked when the content is here. EINVAL if it is not what `expected` (SHA-256, hex) says. */
+/** Calls `choose` once all content has arrived. Throws EINVAL if it does not match `expected` (SHA-256, hex). */
 export async function receive(
   drive: DriveApi,
   beside: Path,
@@ -45,10 +47,13 @@ export async function receive(
   }
 }
 
-/** What is complete, and gets its name now. */
+/** A complete file that is about to get its name. */
 export type Composed = Pick<UnnamedFile, 'setXattr' | 'place'> & { stat(): Promise<Pick<Stats, 'size' | 'mtimeMs'>> }
 
-/** `parts`: as of body.ts, or all there is. `onBlock` gets each block when it is written, and may take its memory (body.ts); `finish` gives the file its name. Whatever throws, nothing stays. */
+/**
+ * Builds a file from `parts`: a stream as in body.ts, or the whole content. `onBlock` gets each block after it is
+ * written, and may take its memory (body.ts). `finish` gives the file its name. If anything throws, nothing remains.
+ */
 export async function compose<T>(
   drive: DriveApi,
   path: Path,
@@ -65,7 +70,7 @@ export async function compose<T>(
   let size = 0
   try {
     for await (const block of bodyBlocks(parts)) {
-      // It is all there is.
+      // A small first block is the whole body.
       if (size === 0 && block.length <= SMALL_BYTES) small = block
       else {
         file ??= await drive.createUnnamed!(path)
@@ -80,7 +85,7 @@ export async function compose<T>(
   }
 }
 
-/** It is made when it gets its name. */
+/** A small file is not created until it gets its name. */
 function smallFile(drive: DriveApi, path: Path, data: Buffer): Composed {
   const xattrs: [Buffer, Buffer][] = []
   const mtimeMs = Date.now()
@@ -109,14 +114,14 @@ export async function place(drive: DriveApi, temporary: Path, path: Path, placin
   await drive.rename(temporary, path)
 }
 
-/** What the new file does not have itself: it is the same one, with other content. */
+/** Copies the attributes that the new file lacks, because it is the same file with new content. */
 async function keepXattrs(drive: DriveApi, from: Path, to: Path): Promise<void> {
   const own = new Set((await drive.listXattrs(to)).map((name) => name.toString('latin1')))
   for (const name of await drive.listXattrs(from))
     if (!own.has(name.toString('latin1'))) await drive.setXattr(to, name, await drive.getXattr(from, name))
 }
 
-/** The SHA-256 that a request names, by RFC 9530, hex; undefined: none. */
+/** The SHA-256 in a request's digest headers (RFC 9530), as hex. Undefined if there is none. */
 export function digestIn(headers: Record<string, string | string[] | undefined>): string | undefined {
   for (const name of ['repr-digest', 'content-digest']) {
     const found = /(?:^|,)\s*sha-256=:([A-Za-z0-9+/]{43}=):/.exec(String(headers[name] ?? ''))
@@ -126,7 +131,7 @@ export function digestIn(headers: Record<string, string | string[] | undefined>)
   return undefined
 }
 
-/** The other way round: the value of Repr-Digest. */
+/** The inverse of `digestIn`: formats the value of Repr-Digest. */
 export function digestField(hash: string): string {
   return `sha-256=:${Buffer.from(hash, 'hex').toString('base64')}:`
 }
@@ -142,7 +147,7 @@ export async function hashOf(drive: DriveApi, path: Path): Promise<string> {
   return hash.digest('hex')
 }
 
-/** EINVAL unless the content has the hash that the client named, if it did. */
+/** Throws EINVAL if the client has sent a hash and the content does not match it. */
 export function checkDigest(hash: string, expected: string | undefined): void {
   if (expected !== undefined && expected !== hash)
     throw fail(

@@ -1,9 +1,9 @@
 /**
- * Ends links whose file or folder has gone, so that a link never opens something else that gets the name later.
+ * Ends links whose file or folder is gone, so that a link never opens something else that later gets the same name.
  *
- * A link is bound to its path, because editors save by replacing the file. It also notes the inodes that the path led
- * through, and how long the logs were then. If the inodes are others now, the ops since then tell for how long the path
- * was empty. That also holds for changes that were made while the server was off, or arrive from another device in one go.
+ * A link is bound to its path, because editors save by replacing the file. It also records the inodes along the path,
+ * and the log heads at that time. If the inodes have changed, the ops since then show how long the path was vacant.
+ * This also works for changes that were made while the server was off, or that arrive from another device in a batch.
  */
 import { systemTimers, toMs } from '../clock.js'
 import { Drive } from '../drive.js'
@@ -17,11 +17,11 @@ import { pathFrom } from './answers.js'
 import type { Host, OnFault } from './host.js'
 import { isWorking } from './shares.js'
 
-/** The longest that a path may be empty. An editor needs milliseconds. */
+/** The longest time that a path may be vacant. An editor needs milliseconds. */
 export const MAX_EMPTY_MS = 2000
 const CHECK_MS = 1000
 
-/** A name was taken away, or given. A rename over a file does both at once. */
+/** A name was removed or assigned. A rename over a file does both at once. */
 interface Event {
   timeMs: number
   isGiven: boolean
@@ -33,7 +33,7 @@ export class LinkWatch {
   readonly #alarm = new Alarm(systemTimers)
   /** By secret: later log heads than the stored ones, at which the link's target was still the same. */
   readonly #heads = new Map<string, LinkTarget['heads']>()
-  /** By secret: since when the path has been seen to be empty. */
+  /** By secret: when the path was first seen to be vacant. */
   readonly #emptySinceMs = new Map<string, number>()
   /** The state of the drive and the links at the last periodic check. */
   #checked: { state: string; shares: Share[] } | undefined
@@ -53,7 +53,7 @@ export class LinkWatch {
     })
   }
 
-  /** Brings these links up to date in the access file; by default all that work. */
+  /** Updates these links in the access file. The default is all working links. */
   check(shares: readonly Share[] = this.#access.read().shares): void {
     const { drive } = this.#host
     if (!(drive instanceof Drive) || drive.isClosing) return
@@ -133,8 +133,8 @@ export class LinkWatch {
 }
 
 /**
- * Whether a path was replaced without being empty for long. `events` has those of the first name that leads to another
- * inode now, then those of the names below it. Without evidence it was not.
+ * Whether a path was replaced without being vacant for long. The argument has the events of the first name that now
+ * leads to another inode, followed by those of the names below it. Returns false if there is no evidence.
  */
 function isSave([top, ...below]: Event[][]): boolean {
   let emptiedMs: number | undefined
@@ -182,7 +182,7 @@ class OpsByName {
   #readSince(since: LinkTarget['heads']): Map<string, Event[]> {
     const { log, journal, tree } = this.#drive
     const events = new Map<string, Event[]>()
-    // The latest ops of this device are in no entry yet.
+    // End the open entry, so that the log has this device's latest ops.
     journal.end()
     for (const [inc, last] of log.heads()) {
       const first = Math.max(log.head(inc).first, (since[log.incarnationId(inc).toString('hex')] ?? 0) + 1)

@@ -1,4 +1,4 @@
-/** What the HTTP servers of a node share: the limits of their connections, where they listen, and who hears of a fault. */
+/** Shared by the HTTP servers of a node: connection limits, listening, and the reporting of internal errors. */
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { IncomingMessage } from 'node:http'
 import type { Server as HttpsServer } from 'node:https'
@@ -24,24 +24,24 @@ declare module 'fastify' {
 export interface ListenOptions extends ServerSettings {
   host: Host
   access: AccessFile
-  /** HOST:PORT; port 0 takes any that is free. */
+  /** HOST:PORT. Port 0 picks a free port. */
   address: string
-  /** A connection over which nothing moves for so long is closed (2 minutes). */
+  /** A connection that is idle for this long is closed. The default is 2 minutes. */
   idleMs?: number
   onFault: OnFault
 }
 
-/** Programs ask again, and what is dead takes up no place. */
+/** Closing idle connections frees the slots of dead ones. Live clients simply reconnect. */
 const IDLE_MS = 120_000
 const MAX_CONNECTIONS = 8192
 const MAX_BODY_BYTES = 1 << 20
-/** An archive may be asked for with many names. */
+/** A request for an archive may list many names. */
 const MAX_HEADER_BYTES = 64 << 10
 
 const sentUrls = new WeakMap<IncomingMessage, string>()
 
 /**
- * `request.originalUrl` is the target without the path of the public URL, and `routeOf` gives the route for that.
+ * `request.originalUrl` is the target without the path of the public URL, and `routeOf` maps it to a route. Throws
  * USAGE if the certificate cannot be used.
  */
 export async function makeApp(options: ListenOptions, routeOf: (url: string) => string): Promise<FastifyInstance> {
@@ -53,7 +53,7 @@ export async function makeApp(options: ListenOptions, routeOf: (url: string) => 
     ...((certificate
       ? { https: { ...limits, ...certificate.pem, handshakeTimeout: idleMs } }
       : { http: limits }) as object),
-    // Node ends requests whose body takes longer than its limit: a stalled one is found by its silence instead.
+    // Node's request timeout would cut off long uploads. The idle timeout detects stalled ones instead.
     requestTimeout: 0,
     connectionTimeout: idleMs,
     forceCloseConnections: true,
@@ -79,7 +79,7 @@ export function sentUrlOf(request: FastifyRequest): string {
 
 function keepTls(app: FastifyInstance, certificate: Certificate, onFault: OnFault): void {
   const server = app.server as unknown as HttpsServer
-  // The HTTP server does not know a connection until its handshake is over, and would wait for it when it closes.
+  // The HTTP server does not track a connection until its handshake is done, so closing would wait for it.
   const sockets = new Set<Socket>()
   app.addHook('preClose', async () => {
     for (const socket of sockets) socket.destroy()
@@ -89,15 +89,16 @@ function keepTls(app: FastifyInstance, certificate: Certificate, onFault: OnFaul
     try {
       if (certificate.reload()) server.setSecureContext(certificate.pem)
     } catch (error) {
-      // The former certificate stays: a renewal replaces the two files one after the other.
+      // Keep the previous certificate: a renewal replaces the two files one after the other.
       onFault('reading the certificate again', error)
     }
   })
 }
 
 /**
- * For another protocol than the node's own: all requests are for the route `/`, and get their bodies as streams. Clients that wait with
- * theirs (Expect: 100-continue) are told to send it by `goOn`, or get an answer without having sent it.
+ * Creates the server for a protocol other than the node's own. All requests go to the route `/`, with their bodies as
+ * streams. A client that sends Expect: 100-continue is either told to continue by `goOn`, or gets a response without
+ * having sent its body.
  */
 export async function makeGateway(options: ListenOptions): Promise<FastifyInstance> {
   const app = await makeApp(options, () => '/')
@@ -107,7 +108,7 @@ export async function makeGateway(options: ListenOptions): Promise<FastifyInstan
   return app
 }
 
-/** Of a gateway; empty if there is none. */
+/** The body of a gateway request, or an empty stream if it has none. */
 export function streamOf({ body }: FastifyRequest): Readable {
   return (body as Readable | null | undefined) ?? Readable.from([])
 }
@@ -116,14 +117,14 @@ export function goOn({ headers }: FastifyRequest, { raw }: FastifyReply): void {
   if (headers.expect !== undefined) raw.writeContinue()
 }
 
-/** Before an answer to a request whose body nobody wants: a long one is cut off with the connection. */
+/** Call it before responding without reading the request's body. A long body is cut off by closing the connection. */
 export function leaveBody({ raw, headers }: FastifyRequest, reply: FastifyReply): void {
   const isShort =
     Number(headers['content-length'] ?? (headers['transfer-encoding'] === undefined ? 0 : Infinity)) <= MAX_BODY_BYTES
   if (!raw.complete && (!isShort || headers.expect !== undefined)) reply.header('connection', 'close')
 }
 
-/** USAGE if others can reach the address and nothing would let them in. */
+/** Throws USAGE if other machines can reach the address but no token exists that would let them in. */
 export function checkTokens({ address, access }: ListenOptions): void {
   const { host } = parseAddress(address, 0)
   if (!isLoopback(host) && host !== 'localhost' && listTokens(access).length === 0) {
@@ -134,16 +135,16 @@ export function checkTokens({ address, access }: ListenOptions): void {
   }
 }
 
-/** A server that can be reached; `address`: HOST:PORT. What is under way when it is closed is cut off: uploads leave nothing. */
+/** A listening server. `address` is HOST:PORT. Closing it aborts requests in progress; their uploads leave nothing. */
 export interface Listening {
   readonly address: string
   readonly publicUrl: string | undefined
-  /** Of its certificate, if it uses TLS. */
+  /** The fingerprint of its certificate, if it uses TLS. */
   readonly fingerprint: string | undefined
   close(): Promise<void>
 }
 
-/** USAGE if the address cannot be had; the app is closed then. */
+/** If the address cannot be bound, closes the app and throws USAGE. */
 export async function listen(app: FastifyInstance, address: string, what: string): Promise<Listening> {
   const { host, port } = parseAddress(address, 0)
   try {

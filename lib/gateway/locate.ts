@@ -18,7 +18,7 @@ export interface Location {
 /** As on Linux. */
 const MAX_SYMLINKS = 40
 
-/** `path` is absolute and has no empty names. ELOOP if its folder cannot be resolved. */
+/** `path` is absolute and has no empty names. Throws ELOOP if its folder cannot be resolved. */
 export async function locate(drive: DriveApi, path: Buffer): Promise<Location> {
   const names = namesOf(path)
   const last = names.splice(-1)
@@ -52,7 +52,7 @@ export async function shownStats(drive: DriveApi, path: Buffer): Promise<Stats> 
   return own.type === 'symlink' ? drive.stat(path).catch(() => own) : own
 }
 
-/** Undefined if there is nothing at the path, also because a file is in the place of one of its folders. */
+/** Returns undefined if nothing is at the path, including when one of its parents is a file. */
 export async function lstatIfAny(drive: DriveApi, path: Buffer): Promise<Stats | undefined> {
   try {
     return await drive.lstat(path)
@@ -62,7 +62,7 @@ export async function lstatIfAny(drive: DriveApi, path: Buffer): Promise<Stats |
   }
 }
 
-/** Follows `names` from the folder `start`. Names after one that is missing, or is no folder, stay as they are. */
+/** Resolves `names` from the folder `start`. Names after a missing name or a non-folder are left unresolved. */
 async function resolve(
   drive: DriveApi,
   start: readonly string[],

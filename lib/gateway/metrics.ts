@@ -1,11 +1,14 @@
-/** /metrics for Prometheus: taken from the drive's status at the scrape, so that nothing is counted twice or grows without end. */
+/**
+ * /metrics for Prometheus. Values are read from the drive's status at each scrape, so that nothing is counted twice or
+ * grows without bound.
+ */
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import type { DriveStatus } from '../api.js'
 
 type Labels = Record<string, string>
 type Sample = [value: number | null | undefined, labels?: Labels]
 
-/** Name, help, and what it is now. Sizes in bytes, times in seconds, as Prometheus wants them. */
+/** Name, help text and current samples. Sizes are in bytes and times in seconds, by Prometheus convention. */
 const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ['dfs_files', 'Files in the drive', (s) => [[s.files]]],
   ['dfs_content_bytes', 'Sum of the sizes of all files', (s) => [[s.logicalBytes]]],
@@ -86,7 +89,7 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ],
 ]
 
-/** Of the process, once: what watches it does not end. */
+/** Process metrics are registered only once, because their collectors cannot be stopped. */
 const OF_PROCESS = new Registry()
 collectDefaultMetrics({ register: OF_PROCESS })
 
@@ -99,7 +102,7 @@ export class Metrics {
     const registers = [this.#registry]
     for (const [name, help, samplesOf] of GAUGES) {
       const read = (): Sample[] => (this.#status ? samplesOf(this.#status) : [])
-      // prom-client wants to know all names of labels before the first value.
+      // prom-client needs all label names before the first value.
       const labelNames = ['place', 'part', 'device', 'name', 'to', 'direction']
       new Gauge({
         name,
@@ -125,7 +128,7 @@ export class Metrics {
     return this.#registry.contentType
   }
 
-  /** `route`: as the server has it, so that there are few. */
+  /** `route` is the route's pattern and not the URL, to keep the number of label values small. */
   count(method: string, route: string, status: number, seconds: number): void {
     this.#requests.observe({ method, route, status }, seconds)
   }

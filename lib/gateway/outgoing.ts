@@ -1,7 +1,7 @@
 /**
- * What goes out of a file. Downloads take turns: one piece is read in each turn of the event loop, so that thousands of them hold up
- * nobody else. Few of them read a piece while another is sent; many have one piece each, so that all together take a bounded part of
- * memory.
+ * Sends the content of files. Downloads take turns: one piece is read per turn of the event loop, so that thousands of
+ * downloads do not delay other work. With few downloads, each reads its next piece while the previous one is sent. With
+ * many, each holds a single piece, so that their total memory is bounded.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ServerResponse } from 'node:http'
@@ -14,7 +14,7 @@ import { digestField, wantsDigest } from './incoming.js'
 import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
 
 const MIN_BLOCK_BYTES = 16 << 10
-/** Blocks of all downloads. */
+/** Memory for the blocks of all downloads together. */
 const BUDGET_BYTES = 32 << 20
 /** Up to this size an answer goes out in one piece. */
 const WHOLE_BYTES = 64 << 10
@@ -27,8 +27,8 @@ function isRoomy(): boolean {
 }
 
 /**
- * For a download that has sent so much: blocks grow as it goes on, for of many that begin at once the first do not know yet of the
- * others.
+ * Takes a block for a download that has sent `sentBytes`. Blocks start small and grow, because when many downloads
+ * start at once, the first cannot know how many will follow.
  */
 function blockFor(sentBytes: number): Buffer {
   let size = MIN_BLOCK_BYTES
@@ -36,7 +36,7 @@ function blockFor(sentBytes: number): Buffer {
   return takeBlock(size)
 }
 
-/** Of a file, in the block that holds it. */
+/** Bytes of a file, and the block that holds them. */
 interface Piece {
   block: Buffer
   bytes: Buffer
@@ -57,7 +57,7 @@ function shorter(): DfsError {
 /** Downloads that want to read a piece. */
 const waiting: (() => void)[] = []
 
-/** Small pieces are read at once: without this, a client that is quick enough would keep the event loop from turning. */
+/** Small reads complete immediately. Without this wait, a fast client would starve the event loop. */
 function turnToRead(): Promise<void> {
   return new Promise((resolve) => {
     if (waiting.push(resolve) === 1) setImmediate(nextReads)
@@ -69,7 +69,7 @@ function nextReads(): void {
   if (waiting.length > 0) setImmediate(nextReads)
 }
 
-/** Closes the file, whatever happens. The connection ends early where the rest cannot be read: the client was told the length. */
+/** Always closes the file. If a read fails, the connection is cut, because the length has already been sent. */
 async function pump(file: FileHandle, out: ServerResponse, from: number, to: number, first: Piece): Promise<void> {
   active++
   let isGone = false
@@ -83,7 +83,7 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
       if (isGone) return resolve(false)
       settle = resolve
       out.write(bytes, (error) => {
-        // Until then the kernel may read it.
+        // The kernel may read the block until the write has completed.
         if (!error) giveBlock(block)
         resolve(!error)
       })
@@ -93,7 +93,7 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
     await turnToRead()
     return isGone ? undefined : readPiece(file, at, to, at - from)
   }
-  /** By the event loop, up to `until`. Gives how far it came; undefined: the client is gone. */
+  /** Sends through the event loop, up to `until`. Returns the offset reached, or undefined if the client is gone. */
   const sendPieces = async (begun: Piece | undefined, start: number, until: number): Promise<number | undefined> => {
     let at = start
     let piece = begun ?? (await read(at))
@@ -110,7 +110,8 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
     return isGone ? undefined : at
   }
   try {
-    // The event loop waits for slow clients. So each time that one was too slow for a thread, the loop sends more before the next try.
+    // Slow clients are served by the event loop. Each time the client was too slow for a thread, the loop sends twice
+    // as much before the next attempt.
     let byLoopBytes = first.bytes.length
     let at = await sendPieces(first, from, to - from >= MIN_DIRECT_BYTES ? from + byLoopBytes : to)
     while (at !== undefined && at < to) {
@@ -128,15 +129,15 @@ async function pump(file: FileHandle, out: ServerResponse, from: number, to: num
 }
 
 export interface SendOptions {
-  /** An ETag that says more than that of the file. */
+  /** An ETag that is more specific than the file's own. */
   tag?: string
-  /** The SHA-256 of the whole content, hex: for a client that asks for it. Null: unknown. */
+  /** Returns the SHA-256 of the whole content as hex, or null if unknown. Called if the client asks for it. */
   hash(): Promise<string | null>
-  /** In place of those that a browser needs, which tell the type and the name. Others are added to them. */
+  /** Replaces the headers that tell a browser the type and the name. Further headers are added to this object. */
   headers?: Record<string, string>
 }
 
-/** Answers with the content, or the part that is asked for. Closes the file. */
+/** Responds with the content, or with the requested range. Closes the file. */
 export async function send(
   file: FileHandle,
   path: Buffer,
@@ -149,9 +150,9 @@ export async function send(
     const stats = await file.stat()
     const etag = tag ?? etagOf(stats)
     const digest = wantsDigest(request.headers) ? await hash() : null
-    // The hash is that of this content only if nobody wrote meanwhile.
+    // The hash matches this content only if the file has not changed in the meantime.
     const isSame = digest !== null && etagOf(await file.stat()) === etagOf(stats)
-    // Set one by one: to spread objects into others takes as long as reading a small file.
+    // Set one by one, because spreading objects takes as long as reading a small file.
     const headers: Record<string, string | number> = own ?? contentHeaders(path.subarray(path.lastIndexOf('/') + 1))
     headers.etag = etag
     headers['last-modified'] = dateOf(stats.mtimeMs).toUTCString()
@@ -174,7 +175,7 @@ export async function send(
       return reply.code(range ? 206 : 200).headers(headers)
     }
     if (request.method === 'HEAD') return await begin().send()
-    // Headers go out when there is content: what cannot be read is answered with why.
+    // Read before sending the headers, so that a failed read gets a proper error response.
     if (to - from <= WHOLE_BYTES) {
       const content = await file.read(from, to - from)
       if (content.length < to - from) throw shorter()

@@ -1,4 +1,7 @@
-/** The page (lib/gateway/page/): a few files that `npm run build` makes. They hold nothing of the drive, so everybody may have them. */
+/**
+ * Serves the web page (lib/gateway/page/): a few files that `npm run build` generates. They contain no data of the
+ * drive, so they need no authentication.
+ */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
@@ -12,7 +15,7 @@ const TYPES: Record<string, string> = {
   '.svg': 'image/svg+xml',
 }
 const HEADERS = {
-  // Scripts and styles from here alone; a PDF is shown by the browser, from memory.
+  // Scripts and styles come only from this server. The browser shows PDFs from a blob in memory.
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; media-src 'self'; connect-src 'self'; frame-src blob:; manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
   'referrer-policy': 'no-referrer',
@@ -38,7 +41,7 @@ export class Page {
     this.#base = base
   }
 
-  /** Whether somebody looks, and no program. */
+  /** Whether the request comes from a browser that wants HTML, and not from an API client. */
   isWanted({ headers }: FastifyRequest): boolean {
     return headers.accept?.includes('text/html') ?? false
   }
@@ -58,7 +61,7 @@ export class Page {
       async (request, reply) => {
         const { type, plain, zipped } = this.#find(request.params.name)
         const isZipped = /\bgzip\b/.test(String(request.headers['accept-encoding']))
-        // Their names change with what they hold.
+        // Asset names contain a content hash, so they can be cached forever.
         reply.headers({
           ...HEADERS,
           'cache-control': 'public, max-age=31536000, immutable',

@@ -1,4 +1,4 @@
-/** What is done to files here, each with the way back. */
+/** The page's file actions, with undo. */
 import { addressOf, ask, below, call, homePlace, nameOf, parentOf, pathArg, urlOf } from './api.js'
 import { plural } from './format.js'
 import type { Item } from './listing.js'
@@ -15,7 +15,7 @@ export async function remove(items: readonly Item[]): Promise<void> {
   )
 }
 
-/** As they were at that time. */
+/** Restores the items to their state at `atMs`. */
 export async function bringBack(items: readonly { place: string }[], atMs: number): Promise<void> {
   for (const { place } of items) await call('restore', { ...pathArg(place), atMs })
 }
@@ -53,7 +53,7 @@ export async function makeFolder(folder: string, name: string): Promise<void> {
   await call('mkdir', pathArg(below(folder, name)))
 }
 
-/** What a browser downloads: a file, or an archive of several. */
+/** The download URL: a single file, or an archive of the items. */
 export function downloadUrl(items: readonly Item[]): string {
   const [first] = items
   if (items.length === 1 && first.type === 'file') return first.url

@@ -1,4 +1,4 @@
-/** Requests to the server that the page came from: the published API, and nothing else. */
+/** Requests to the server that served the page. They use only the public API. */
 
 /** The path below which the server is reached; empty at the root. The scripts lie in its folder `page`. */
 const BASE = new URL('..', import.meta.url).pathname.replace(/\/$/, '')
@@ -8,14 +8,14 @@ export function addressOf(route: string): string {
   return BASE + route
 }
 
-/** The other way round. */
+/** The inverse of `addressOf`. */
 export function routeOf(url: string): string {
   return url.startsWith(`${BASE}/`) ? url.slice(BASE.length) : url
 }
 
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
-/** `url` names a file whatever bytes its name has. */
+/** `url` identifies the file even if its name is not valid UTF-8. */
 export interface Entry {
   name: string
   type: FileType
@@ -37,7 +37,8 @@ export interface Session {
   drive: string
   device: string
   deviceName: string
-  /** Nothing of the drive's content is elsewhere. */ isAllHere: boolean
+  /** All of the drive's content is on this device. */
+  isAllHere: boolean
 }
 export interface Peer {
   device: string
@@ -210,7 +211,7 @@ export async function call<T>(name: string, args: object = {}): Promise<T> {
   return (await ask('POST', addressOf(`/api/${name}`), args)).json() as Promise<T>
 }
 
-/** Long work, with its progress. */
+/** Runs a long call, and reports its progress. */
 export async function work(
   name: string,
   args: object,
@@ -254,7 +255,7 @@ export async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<s
   if (rest) yield rest
 }
 
-// --- paths: percent-encoded, byte by byte, as in the addresses of the server; names need not be UTF-8 -------------
+// --- paths: percent-encoded byte by byte, as in the server's URLs, because names need not be UTF-8 ---
 
 /** '/files/a%20b' to 'a%20b'; '' is the root. */
 export function placeOf(url: string): string {
@@ -286,7 +287,7 @@ export function parentOf(place: string): string {
   return place.includes('/') ? place.slice(0, place.lastIndexOf('/')) : ''
 }
 
-/** For people. */
+/** Decodes a place for display. */
 export function textOf(place: string): string {
   return new TextDecoder().decode(bytesOf(place))
 }
@@ -295,7 +296,7 @@ export function nameOf(place: string): string {
   return textOf(place.slice(place.lastIndexOf('/') + 1))
 }
 
-/** For calls that take a path. */
+/** Encodes a place as the path argument of a call. */
 export function pathArg(place: string, name = 'path'): Record<string, string> {
   return { [`${name}Base64`]: btoa(`/${String.fromCharCode(...bytesOf(place))}`) }
 }

@@ -1,4 +1,7 @@
-/** Bundles the page into dist/lib/gateway/page. Names of scripts and styles change with what they hold, so that browsers may keep them. */
+/**
+ * Bundles the page into dist/lib/gateway/page. The names of scripts and styles contain a content hash, so that browsers
+ * can cache them.
+ */
 import { build } from 'esbuild'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'

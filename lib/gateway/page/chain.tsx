@@ -1,4 +1,4 @@
-/** The last blocks of a drive with a chain, and who has how many coins. */
+/** Shows the latest blocks of a drive with a chain, and the coins of each device. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { addressOf, get, type ChainView, type Member } from './api.js'
@@ -9,10 +9,10 @@ const LOOK_MS = 5000
 export function Chain(): JSX.Element {
   const [chain, setChain] = useState<ChainView>()
   useEffect(() => {
-    // Who may see one folder alone is not told of it.
+    // A token for one folder may not read the chain, so nothing is shown for it.
     const look = (): void => {
       get<ChainView>(addressOf('/api/chain?blocks=10')).then(setChain, () => {
-        /* asked again */
+        /* retried at the next poll */
       })
     }
     look()

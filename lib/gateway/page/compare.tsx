@@ -1,4 +1,4 @@
-/** Two versions side by side; of texts, what differs. */
+/** Shows two versions side by side or, for text, their differences. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { placeOfPath, urlOf, type Version } from './api.js'
@@ -101,7 +101,7 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
   )
 }
 
-/** What is the same matters near what is not. */
+/** Shortens unchanged text to the lines of context around the changes. */
 function shortened(text: string): string {
   const lines = text.split('\n')
   return lines.length > 12

@@ -1,4 +1,4 @@
-/** What was changed on two devices at once: both sides, and a choice that can be taken back. */
+/** Shows files that were changed on two devices at once: both sides, and a choice that can be undone. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import {
@@ -72,7 +72,7 @@ function Choice({
         onChanged()
       })
     })
-  // Which of the two "mine" is: what this device wrote, else what has the plain name.
+  // "Mine" is the side that this device wrote, or else the side with the plain name.
   const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : (plain ?? aside)
   const keepOnly = (side: Side): void =>
     settle(side === mine ? 'mine' : 'theirs', `“${name}” is what ${by(side)} wrote.`)

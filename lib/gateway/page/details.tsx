@@ -1,4 +1,4 @@
-/** What is known of one file: where its content is, how it was before, and what can be done about both. */
+/** The details of one file: where its content is, its earlier versions, and the actions for both. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { addressOf, call, get, pathArg, placeOfPath, work, type Session, type Version, type VersionLog } from './api.js'
@@ -10,7 +10,7 @@ import { attempt, notify } from './notices.js'
 import { Compare } from './compare.js'
 import { Preview } from './preview.js'
 
-/** How often it is looked what of a pinned file has come. */
+/** Interval between progress checks while a pinned file is being fetched. */
 const COMING_MS = 1000
 
 interface Locality {
@@ -184,7 +184,7 @@ async function free(item: Item): Promise<void> {
   )
 }
 
-/** What arrives whole is made under another name first, and then gets its own: one step for a person. */
+/** An atomic save creates a temporary file and renames it. Within this time, the two are shown as one event. */
 const AT_ONCE_MS = 3000
 
 function told(events: readonly Version[]): Version[] {
@@ -202,7 +202,7 @@ function told(events: readonly Version[]): Version[] {
   return out
 }
 
-/** `what` as a person would say it. */
+/** Labels for the values of `what`. */
 const SAID: Record<string, string> = {
   created: 'Created',
   saved: 'Saved',
@@ -242,7 +242,7 @@ function Versions({
   }, [item.place, item.mtimeMs, item.size, item.deletedMs])
   if (!log) return null
   const isFile = item.type === 'file'
-  // Of a folder, what happened to itself: the rest is told in its own files.
+  // For a folder, show only its own events. Those of its files appear in their own details.
   const events = told(log.events.filter((event) => isFile || placeOfPath(event) === item.place))
   const last = events.find(({ what }) => what !== 'deleted')
   const restore = (event: Version): void =>
