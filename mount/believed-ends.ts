@@ -1,9 +1,10 @@
 /**
- * Tells an append from a positioned write on a handle that was opened with O_APPEND.
+ * Distinguishes an append from a positioned write on a handle that was opened with O_APPEND.
  *
- * A WRITE request carries the flags of the open file, not those of the call, so pwritev2(2) with RWF_NOAPPEND looks like
- * any other write (fs/fuse/file.c, fuse_write_args_fill). Only the offset differs: for an append, it is the size that
- * the kernel believes the file to have. That is the true size unless something other than this mount has changed it.
+ * A WRITE request carries the flags of the open file, not those of the call, so pwritev2(2) with RWF_NOAPPEND looks
+ * like any other write (fs/fuse/file.c, fuse_write_args_fill). Only the offset differs: for an append, it is the size
+ * that the kernel believes the file to have. That is the true size unless something other than this mount has changed
+ * it.
  */
 
 /** The kernel ignores attributes that a notification overtakes, and notifications are repeated for up to 2 s. */
@@ -19,7 +20,9 @@ export class BelievedEnds {
     this.#resized.set(ino, { leastBytes, atMs: performance.now() })
   }
 
-  /** Whether a write at `offset` to a file of `size` bytes is an append. In doubt it is, which overwrites nothing. */
+  /**
+   * Whether a write at `offset` to a file of `size` bytes is an append. True if in doubt, so nothing is overwritten.
+   */
   isAppend(ino: number, offset: number, size: number): boolean {
     if (offset !== size) return offset >= (this.#resized.get(ino)?.leastBytes ?? Infinity)
     this.forget(ino)

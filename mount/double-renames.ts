@@ -3,11 +3,11 @@
  *
  * The kernel finds the old name in its cache and looks up the new one. If both are one inode it reports success without
  * asking (vfs_rename in fs/namei.c). So while the old name may be cached, a lookup that finds the inode gets ESTALE, on
- * which the kernel repeats the system call once without its cache. A rename then misses the old name, and any other call
- * finds the new one.
+ * which the kernel repeats the system call once without its cache. A rename then misses the old name, and any other
+ * call finds the new one.
  *
- * A second ESTALE in one system call would reach the program. Requests do not say which call they belong to, so a thread
- * that got one is spared until its call has surely ended.
+ * A second ESTALE in one system call would reach the program. Requests do not say which call they belong to, so a
+ * thread that got one is spared until its call has surely ended.
  *
  * The kernel does not repeat a call that would create the name (do_mkdirat and its siblings), which then fails with
  * ESTALE instead of EEXIST. Programs that lock by mkdir rely on that errno, so this is for files alone.
@@ -28,21 +28,21 @@ interface Spared {
 export class DoubleRenames {
   readonly #drained: () => Promise<void>
   readonly #isKnown: (ino: number) => boolean
-  /** Inodes that the kernel may have under a name which they have lost. */
+  /** Inodes that the kernel may still have cached under a former name. */
   readonly #moving = new Set<number>()
-  /** For an inode that has taken a name, the one that had it. */
+  /** Maps an inode that has taken a name to the inode that had it before. */
   readonly #replaced = new Map<number, number>()
   /** The threads whose latest lookup revalidated such a name. */
   readonly #revalidating = new Set<number>()
   readonly #spared = new RecentMap<number, Spared>(MAX_THREADS)
 
-  /** `drained` as in Notifier. `isKnown`: whether the kernel holds an inode. */
+  /** For `drained`, see Notifier. `isKnown` returns whether the kernel holds an inode. */
   constructor(drained: () => Promise<void>, isKnown: (ino: number) => boolean) {
     this.#drained = drained
     this.#isKnown = isKnown
   }
 
-  /** As Watcher.rebound. */
+  /** See Watcher.rebound. */
   rebound(was: number, is: number): void {
     if (!this.#isKnown(was)) return
     if (this.#moving.size === 0) void this.#drained().then(() => this.#settled())
@@ -56,8 +56,9 @@ export class DoubleRenames {
   }
 
   /**
-   * Whether a lookup that finds `ino` seems to revalidate a cached name. The kernel ignores ESTALE for those, and then does
-   * the real lookup. It seems so as long as the kernel holds the inode that had the name, whose FORGET may be on its way.
+   * Whether a lookup that finds `ino` seems to revalidate a cached name. The kernel ignores ESTALE for those, and then
+   * does the real lookup. This is assumed while the kernel holds the inode that had the name, although its FORGET may
+   * be in flight.
    */
   seemsRevalidation(pid: number, ino: number): boolean {
     const replaced = this.#replaced.get(ino)
@@ -78,7 +79,7 @@ export class DoubleRenames {
     return true
   }
 
-  /** A thread gets ESTALE. */
+  /** Records that a thread gets ESTALE and will retry its system call. */
   retries(pid: number): void {
     this.#spared.set(pid, { untilMs: performance.now() + SPARED_MS })
   }
@@ -89,7 +90,9 @@ export class DoubleRenames {
     this.#moving.delete(ino)
   }
 
-  /** No system call looks up another name after one that it has not found. */
+  /**
+   * A system call never looks up another name after a failed lookup, so such a lookup shows that the call has ended.
+   */
   #isSpared(pid: number, parent: number, name: Buffer, ino: number): boolean {
     const spared = this.#spared.get(pid)
     if (!spared) return false

@@ -1,4 +1,4 @@
-/** What a mount hides: the folder's own files, which are in no drive and on no other device. */
+/** Finds the files that a mount hides: the folder's own files, which are not in any drive or on any other device. */
 import { promises as fs, type Dir } from 'node:fs'
 
 import { fail } from '../lib/errors.js'
@@ -7,14 +7,17 @@ import type { Hidden } from '../lib/client/mounting.js'
 import { isWithin } from '../lib/util/mount-table.js'
 
 const MAX_NAMES = 5
-/** A folder with more is not read to its end. */
+/** Counting stops at this number of files. */
 const MAX_COUNT = 10_000
 
-/** Left behind in folders by desktops and file managers; nobody misses them. */
+/** Files that desktops and file managers leave in folders, and that are not worth a warning. */
 const OF_DESKTOPS =
   /^(\.DS_Store|\.localized|\._.*|\.directory|\.hidden|\.Trash(-\d+)?|\.fseventsd|\.Spotlight-V100|\.TemporaryItems|desktop\.ini|Thumbs\.db|lost\+found)$/i
 
-/** What lies in a folder that was opened before it was mounted on, but for what desktops put there. Closes it. Nothing where it cannot be read. */
+/**
+ * Lists a folder that was opened before it was mounted on, ignoring desktop files, and closes it. Read errors are
+ * ignored.
+ */
 export async function filesIn(folder: Dir | undefined): Promise<Hidden> {
   const names: string[] = []
   let count = 0
@@ -27,14 +30,15 @@ export async function filesIn(folder: Dir | undefined): Promise<Hidden> {
       if (count === MAX_COUNT) break
     }
   } catch {
-    // It is only a warning that is lost.
+    // A failure only loses a warning.
   }
   return { names, count }
 }
 
 /**
- * Throws USAGE if a mount on `dir` (absolute, without symlinks) would hide the store in `path`, or lie in it: the daemon would then wait for itself. Both are
- * compared by inode, so that symbolic links and bind mounts lead nobody astray. Either need not exist yet.
+ * Throws USAGE if a mount on `dir` (absolute, without symlinks) would hide the store at `path` or be inside it, because
+ * the daemon would then deadlock. The paths are compared by inode, to see through symbolic links and bind mounts.
+ * Neither has to exist yet.
  */
 export async function refuseStore(dir: string, path: string): Promise<void> {
   const store = await canonicalDir(path)
@@ -50,7 +54,7 @@ export async function refuseStore(dir: string, path: string): Promise<void> {
   }
 }
 
-/** The identity of `path` and of each folder above it, the nearest first; undefined for what is not there. */
+/** Returns the device and inode of `path` and each of its ancestors, nearest first. Missing ones are undefined. */
 function wayTo(path: string): Promise<(string | undefined)[]> {
   const way = [path]
   for (let at = path; at !== '/';) way.push((at = at.slice(0, at.lastIndexOf('/')) || '/'))

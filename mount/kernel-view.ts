@@ -1,6 +1,7 @@
 /**
- * What the kernel of one mount knows about a drive: the inodes that it holds, their numbers, and its cached names,
- * attributes and pages. Invalidates those caches when the drive changes, and reports this mount's changes to others.
+ * Tracks the kernel's knowledge of a drive for one mount: the inodes that it holds, their numbers, and its cached
+ * names, attributes and pages. Invalidates those caches when the drive changes, and reports this mount's changes to
+ * others.
  *
  * A `node` is the number under which the kernel knows an inode; an `ino` is its number in the tree.
  */
@@ -123,25 +124,25 @@ export class KernelView {
     this.#drive.order.views?.forgotten(ino)
   }
 
-  /** Whether other watchers must hear of this mount's changes before the program continues. */
+  /** Whether other watchers must be notified of this mount's changes before the program continues. */
   get isWatched(): boolean {
     return this.#drive.posix.watchers.isAny(this.#watcher)
   }
 
-  /** Tells the other watchers that this mount has changed a name. */
+  /** Notifies the other watchers that this mount has changed a name. */
   named(parent: number, name: Buffer, moved = 0): void {
     if (!this.isWatched) return
     const copy = Buffer.from(name)
     this.#drive.posix.watchers.tell(this.#watcher, (w) => w.entryChanged(parent, copy, moved))
   }
 
-  /** Tells the other watchers that this mount has changed an inode. Does nothing for `ino` 0. */
+  /** Notifies the other watchers that this mount has changed an inode. Does nothing for `ino` 0. */
   changed(ino: number, from = -1, length = 0, isShorter = false): void {
     if (ino === 0 || !this.isWatched) return
     this.#drive.posix.watchers.tell(this.#watcher, (w) => w.inodeChanged(ino, from, length, isShorter))
   }
 
-  /** The inode behind a name that is about to change, for `changed`. Returns 0 if there is none, or nobody to tell. */
+  /** Returns the inode of a name that is about to change, for `changed`, or 0 if there is none or no other watcher. */
   behind(parent: number, name: Buffer): number {
     if (!this.isWatched) return 0
     const found = this.#names.lookup(parent, name)

@@ -1,21 +1,22 @@
 /**
- * Directories that were made on two devices, and are one since. The tree has one number for it; the kernel may have the
- * other, and programs stand in it. As long as the kernel knows that one, the mount shows the directory under it: else the
- * inode number of an open directory would change, and a program's current folder would no longer be the one of that name.
+ * Tracks directories that were created on two devices and then merged. The tree has one number for such a directory,
+ * but the kernel may have the other, and programs may be using it. The mount shows the directory under the old number
+ * for as long as the kernel knows that number. Otherwise the inode number of an open directory would change, and a
+ * program's working directory would no longer be the directory with that name.
  */
 export class MergedDirs {
-  /** By the number in the tree: those under which the kernel has the directory. The first is the one that names show. */
+  /** Maps a directory's number in the tree to its numbers in the kernel. Lookups return the first of them. */
   readonly #nodes = new Map<number, number[]>()
   readonly #resolve: (ino: number) => number
   readonly #isHeld: (ino: number) => boolean
 
-  /** `resolve` gives the number in the tree; `isHeld`: whether the kernel knows a number. */
+  /** `resolve` returns the number in the tree. `isHeld` returns whether the kernel knows a number. */
   constructor(resolve: (ino: number) => number, isHeld: (ino: number) => boolean) {
     this.#resolve = resolve
     this.#isHeld = isHeld
   }
 
-  /** What had the number `from` is part of the directory `to` from now on. */
+  /** Records that the directory `from` was merged into `to`. */
   merged(from: number, to: number): void {
     const own = this.#nodes.get(from) ?? []
     this.#nodes.delete(from)
@@ -33,16 +34,16 @@ export class MergedDirs {
     else if (left) this.#nodes.set(real, left)
   }
 
-  /** All numbers under which the kernel may have what the tree has as `ino`. */
+  /** Returns all numbers under which the kernel may know the tree's inode `ino`. */
   nodes(ino: number): readonly number[] {
     if (this.#nodes.size === 0) return [ino]
     const real = this.#resolve(ino)
-    // Merging may have been taken back.
+    // The merge may have been undone.
     const nodes = this.#nodes.get(real)?.filter((node) => this.#resolve(node) === real)
     return nodes?.length ? nodes : [real]
   }
 
-  /** The number under which names show the inode. */
+  /** Returns the number that lookups report for the inode. */
   shown(ino: number): number {
     return this.#nodes.size === 0 ? ino : (this.nodes(ino)[0] ?? ino)
   }

@@ -1,17 +1,17 @@
-/** The open files of a mount, by the numbers that the kernel has for them, and which of them bypass its cache. */
+/** The open files of a mount, by the kernel's handle numbers, and whether each bypasses the page cache. */
 import type { OpenFile } from '../lib/file/file.js'
 
 export interface Handle {
   file: OpenFile
   mayWrite: boolean
-  /** It was opened with O_APPEND. */
+  /** The file was opened with O_APPEND. */
   appends: boolean
-  /** Its bytes do not go through the kernel's cache. */
+  /** Reads and writes bypass the kernel's page cache. */
   isDirect: boolean
 }
 
 export class OpenHandles {
-  /** By number. A map would be built anew again and again, as files are opened and closed. */
+  /** Indexed by handle number. A Map would be rehashed repeatedly as files are opened and closed. */
   readonly #handles: (Handle | undefined)[] = [undefined]
   readonly #free: number[] = []
 

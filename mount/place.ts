@@ -1,4 +1,4 @@
-/** Where the kernel has a file system that a driver has mounted, and who else has it mounted. */
+/** Finds out where a driver's file system is currently mounted, including in other mount namespaces. */
 import { promises as fs } from 'node:fs'
 
 import { fail } from '../lib/errors.js'
@@ -7,7 +7,7 @@ import type { Copy } from '../lib/client/mounting.js'
 import { mountOf } from '../lib/util/mount-table.js'
 import { mounts, type Mounted } from './table.js'
 
-/** `dir` as it was mounted, absolute and without symlinks. */
+/** `dir` is the original mount point, absolute and without symlinks. */
 export async function placeOf(dir: string, device: string): Promise<Place> {
   const table = await mounts()
   const seen = mountOf(table, dir)
@@ -17,8 +17,8 @@ export async function placeOf(dir: string, device: string): Promise<Place> {
 }
 
 /**
- * Whether umount(2) of `dir` takes this file system away. False: it is not mounted there. Throws MOUNTPOINT_BUSY where it would take
- * another, which lies above.
+ * Whether umount(2) of `dir` would unmount this file system. Returns false if it is not mounted there. Throws
+ * MOUNTPOINT_BUSY if another mount covers it, and would be unmounted instead.
  */
 export async function canUnmount(dir: string, device: string): Promise<boolean> {
   const place = await placeOf(dir, device)
@@ -27,15 +27,18 @@ export async function canUnmount(dir: string, device: string): Promise<boolean> 
   return place.state === 'here'
 }
 
-/** Whether who opens `dir` here comes into a drive, that of `device` if it is given: a daemon may run in other mounts than we do. */
+/**
+ * Whether `dir` is the mount point of a drive for this process, and of `device` if that is given. The daemon may run in
+ * another mount namespace.
+ */
 export async function isSeen(dir: string, device?: string): Promise<boolean> {
   const seen = mountOf(await mounts(), dir)
   return seen?.path === dir && seen.type === 'fuse.dfs' && (device === undefined || seen.device === device)
 }
 
 /**
- * Where else the file system is mounted: bind mounts, and the copies that other mount namespaces (containers, services) have.
- * One for each path and namespace. Those of other users are left out where /proc hides them.
+ * Lists the mounts of the file system, including bind mounts and the copies in other mount namespaces (containers,
+ * services). There is one for each path and namespace. Those of other users are omitted if /proc hides them.
  */
 export async function copiesOf(device: string): Promise<Copy[]> {
   const own = await namespaceOf('self')
@@ -50,7 +53,7 @@ export async function copiesOf(device: string): Promise<Copy[]> {
     const namespace = await namespaceOf(pid)
     if (namespace === undefined || seen.has(namespace)) continue
     const table = await mounts(pid).catch(() => undefined)
-    // A process that is ending has none; another of its namespace may.
+    // An exiting process has no mount table, but another process in its namespace may have one.
     if (table === undefined) continue
     seen.add(namespace)
     const command = (await fs.readFile(`/proc/${pid}/comm`, 'utf8').catch(() => '?')).trim()

@@ -1,6 +1,6 @@
 /**
- * Names and inode numbers as programs see them. They are those of the tree, except for files whose views are frozen or
- * redirected (lib/vfs/views/), so each method is that of Posix with a check in front.
+ * Names and inode numbers as programs see them. They match the tree, except for files whose views are frozen or
+ * redirected (lib/vfs/views/), so each method checks for a view and then calls the same method of Posix.
  */
 import type { Drive } from '../lib/drive.js'
 import { S_IFMT, S_IFREG, type Inode } from '../lib/tree/inode.js'
@@ -15,7 +15,7 @@ export class ShownNames {
     this.#drive = drive
   }
 
-  /** Undefined while all names mean what they mean in the tree. */
+  /** Undefined while programs see all names as they are in the tree. */
   get #views(): FileViews | undefined {
     return this.#drive.order.views?.isPlain === false ? this.#drive.order.views : undefined
   }
@@ -33,7 +33,9 @@ export class ShownNames {
     return this.#drive.posix.standIns?.isShown(ino) === true || this.#views?.isClone(ino) === true
   }
 
-  /** Whether the kernel has reached the inode by a name that means another one now, so that writes to it would be lost. */
+  /**
+   * Whether the kernel reached the inode by a name that now refers to another one, so that writes to it would be lost.
+   */
   isStale(inode: Inode): boolean {
     return this.#drive.tree.isPutAway(inode) || this.#drive.order.views?.isAbandoned(inode) === true
   }
@@ -46,7 +48,7 @@ export class ShownNames {
     return views && typeof found !== 'string' ? views.shownFor(found) : found
   }
 
-  /** What a listing shows for a name that stands for `inode` in the tree. */
+  /** Returns the inode that a listing shows for a name that refers to `inode` in the tree. */
   listed(parent: number, name: Buffer, inode: Inode): Inode | undefined {
     const views = this.#views
     const found = views?.shownAt(parent, name) ? this.lookup(parent, name) : (views?.shownFor(inode) ?? inode)

@@ -1,27 +1,27 @@
 /**
- * The kernel's table of mounts, which alone decides where a file system is: anybody may take a mount away, or mount something
- * over it, without asking its daemon. Source: proc(5), /proc/PID/mountinfo. Reading it touches no mount.
+ * The kernel's mount table, the only authority on where a file system is mounted: it can be unmounted or mounted over
+ * without its daemon being asked. Reading the table accesses no mount. Source: proc(5), /proc/PID/mountinfo.
  */
 import { promises as fs } from 'node:fs'
 import { mountOf, unescape } from '../lib/util/mount-table.js'
 
 export interface Mounted {
   id: number
-  /** The id of the mount below; of one that the process cannot see for what is mounted on its root. */
+  /** The id of the parent mount. For the mount at the process's root, this is a mount that the process cannot see. */
   parent: number
-  /** major:minor: one file system, however many mounts it has. */
+  /** major:minor, which is the same for all mounts of one file system. */
   device: string
-  /** The folder of the file system that is seen here: '/' unless it is a bind mount of a part. */
+  /** The folder of the file system that is mounted: '/', unless this is a bind mount of a subfolder. */
   root: string
   path: string
-  /** Of this mount, as "rw,nosuid". */
+  /** The options of this mount, such as "rw" and "nosuid". */
   options: string[]
-  /** As "fuse.dfs". */
+  /** For example, "fuse.dfs". */
   type: string
   isReadOnly: boolean
 }
 
-/** All mounts that a process sees. Rejects where it has ended, or is another user's. */
+/** Returns all mounts that a process sees. Rejects if the process has exited or belongs to another user. */
 export async function mounts(pid: number | 'self' = 'self'): Promise<Mounted[]> {
   return parseMountinfo(await fs.readFile(`/proc/${pid}/mountinfo`, 'utf8'))
 }
@@ -32,7 +32,7 @@ export function parseMountinfo(text: string): Mounted[] {
     .filter(Boolean)
     .map((line) => {
       const fields = line.split(' ')
-      // Any number of optional fields stands before the hyphen.
+      // Any number of optional fields may precede the hyphen.
       const rest = fields.indexOf('-', 6)
       const options = fields[5].split(',')
       return {
@@ -48,7 +48,7 @@ export function parseMountinfo(text: string): Mounted[] {
     })
 }
 
-/** The uppermost mount on exactly `path`, if it can be reached. */
+/** Returns the topmost mount at exactly `path`, if it is reachable. */
 export async function mountAt(path: string): Promise<Mounted | undefined> {
   const found = mountOf(await mounts(), path)
   return found?.path === path ? found : undefined

@@ -1,19 +1,20 @@
 /**
- * How much room files were said to take while they had unflushed bytes: an estimate, which the kernel keeps. Once the
- * file is flushed and takes another amount, it has to be told; else `cp` takes a sparse file for a full one.
+ * Remembers the block counts that were reported for files with unflushed bytes. They are estimates, and the kernel
+ * caches them. If the count differs after the flush, the cache must be invalidated, or `cp` mistakes a sparse file for
+ * a dense one.
  */
 import type { Inode } from '../lib/tree/inode.js'
 
 export class ToldBlocks {
-  /** 512-byte units, by inode. Only of files with unflushed bytes. */
+  /** Block counts in units of 512 bytes, by inode. Only for files with unflushed bytes. */
   readonly #told = new Map<number, number>()
 
-  /** The attributes of a file are in an answer. */
+  /** Records that the attributes of a file were sent in a reply. */
   answered(inode: Inode): void {
     if (inode.pending) this.#told.set(inode.ino, inode.blocks)
   }
 
-  /** All of the file is in the tree: whether the kernel believes something else of it. */
+  /** Call this once the file is fully flushed. Returns whether the kernel has cached a different block count. */
   isOutdated(inode: Inode): boolean {
     if (this.#told.size === 0) return false
     const told = this.#told.get(inode.ino)

@@ -1,6 +1,6 @@
 /**
- * Inodes that are gone for good, and whose rows are still in the index: three statements delete a whole batch of them. Their
- * chunks keep these references until then.
+ * Inodes that are permanently deleted but whose rows are still in the index. Three statements delete a whole batch of
+ * them. Until then, their extents still count as references to their chunks.
  */
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database, Statement } from '../store/index/database.js'

@@ -29,7 +29,7 @@ export function sizeOf(inode: Inode): number {
   return (inode.pending ?? inode).size
 }
 
-/** The version that holds everything before the appends that are not final. */
+/** The version that holds the file's content up to the first append that is not final. */
 export function rootOf(rows: Rows, inode: Inode): number {
   return rows.appended.root(inode.ino) ?? inode.version
 }
@@ -47,8 +47,8 @@ export function slice(extents: readonly Extent[], from: number, to: number, at =
 }
 
 /**
- * The file as it is now, for an op that keeps its first `keptBytes`. A tail that is too long for one op is left out, and
- * further ops have to write it (BasisNotes.followers).
+ * The file as it is now, for an op that keeps its first `keptBytes`. A tail that is too long for one op is left out,
+ * and further ops have to write it (BasisNotes.followers).
  */
 export function describe(rows: Rows, inode: Inode, keptBytes: number): SeenFile {
   const size = sizeOf(inode)

@@ -1,23 +1,23 @@
 /**
- * Gives ops the times under which the history lists them, so that it is in order although a device's clock is wrong.
+ * Assigns the times under which the history lists ops, so that it stays in order even if a device's clock is wrong.
  *
- * An op keeps the time that its device stated, unless that is impossible: later than its arrival here, or earlier than
- * the ops before it. Such an op gets an estimate from this device's clock instead. An estimate gives way to later ops
- * with credible times, because an entry may arrive long after it was written.
+ * An op keeps the time that its device stated, unless that time is impossible: later than the op's arrival here, or
+ * earlier than the ops before it. Such an op gets an estimate from this device's clock instead. Estimates are moved
+ * back to make room for later ops with credible times, because an entry may arrive long after it was written.
  */
 import type { Op } from '../log/ops.js'
 import { CLOCK_TOLERANCE_MS, type Arrival } from './arrivals.js'
 
-/** An op is not older than this when its log entry is made, whatever it says. */
+/** The maximum age of an op when its log entry is created, regardless of the time that the op states. */
 const MAX_LAG_MS = 60_000
-/** Estimates that can still be corrected. Older ones stay as they are. */
+/** The number of estimates that can still be corrected. Older ones stay as they are. */
 const MAX_ESTIMATES = 16_384
 
-/** What is known about the time of an op. */
+/** The available evidence for the time of an op. */
 export interface Evidence {
-  /** The key of its log entry, which is the device's clock unless that is behind what the device had seen. */
+  /** The key of the op's log entry: the device's clock, unless that is behind the entries that the device had seen. */
   keyMs: number
-  /** Undefined if it was made here, or arrived at the time that it states. */
+  /** Undefined if the op was made here, or arrived at the time that it states. */
   arrival: Arrival | undefined
   /** The order is the one in which things really happened, as on a drive with a quorum. */
   isRealOrder: boolean
@@ -36,10 +36,10 @@ export interface Recorded {
 }
 
 export class StepClock {
-  /** The latest time that was believed. */
+  /** The latest stated time that was accepted as credible. */
   #believedMs: number
   #latestMs: number
-  /** The ops since the last believed one, in order. */
+  /** The ops since the last one with a credible time, in order. */
   #estimates: Recorded[] = []
 
   /** `latestMs` is the time of the last step so far. */
@@ -47,7 +47,7 @@ export class StepClock {
     this.#believedMs = this.#latestMs = latestMs
   }
 
-  /** No step is later. It is ahead of this device's clock after that was set back. */
+  /** An upper bound on the times of all steps. It is ahead of this device's clock if the clock was set back. */
   get latestMs(): number {
     return this.#latestMs
   }
@@ -59,7 +59,7 @@ export class StepClock {
     return fork
   }
 
-  /** Finds the time of the next op in the order, and has it recorded. */
+  /** Determines the time of the next op in the order, and passes it to `record`. */
   place(op: Op, evidence: Evidence, record: Recorder): void {
     const { arrival, nowMs } = evidence
     const statedMs = Math.max(statedTime(op) ?? evidence.keyMs, (arrival?.clockMs ?? -Infinity) - MAX_LAG_MS)

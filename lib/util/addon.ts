@@ -1,4 +1,6 @@
-/** Loads the addon of mount/native: a build made here (mount/native/build) before the committed one (prebuilds). */
+/**
+ * Loads the addon of mount/native. A local build (mount/native/build) is preferred to the committed one (prebuilds).
+ */
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -7,7 +9,7 @@ import { packageRoot } from './installation.js'
 
 let loaded: object | undefined
 
-/** What it exports; loaded once in each thread. Linux only: MOUNT_FAILED where there is none. */
+/** Returns the addon's exports, loading it once per thread. Linux only: throws MOUNT_FAILED if there is no addon. */
 export function addon(): object {
   return (loaded ??= load())
 }

@@ -1,9 +1,9 @@
 /**
- * Sizes and spans of time as people write them: with units in words, separators of thousands, a decimal comma.
- * Settings keep them in the short forms of units.ts, which every version of dfs understands.
+ * Parses sizes and durations as people write them: with spelled-out units, thousands separators or a decimal comma.
+ * Settings store them in the short forms of units.ts, which every version of dfs understands.
  */
 
-/** What a text means; or what is wrong with it, to go on behind the text itself. */
+/** The parsed value, or a problem, phrased so that it can follow the input text in a message. */
 export type Amount = { value: number } | { problem: string }
 
 const MINUTE_MS = 60_000
@@ -29,7 +29,7 @@ const SIZES: readonly [RegExp, number][] = [
     return [new RegExp(`^(?:${words})$`, 'i'), 2 ** (10 * (i + 1))]
   }),
 ]
-/** Of Russian and Ukrainian. */
+/** Unit letters in Russian and Ukrainian. */
 const CYRILLIC: Record<string, string> = { б: 'b', к: 'k', м: 'm', г: 'g', т: 't', п: 'p' }
 
 const SHORT_SIZES: readonly [string, number][] = [
@@ -47,7 +47,7 @@ const SHORT_SPANS: readonly [string, number][] = [
   ['ms', 1],
 ]
 
-/** Bytes, in powers of 1024. `isRate`: so many a second. */
+/** Parses a size in bytes. Units are powers of 1024. With `isRate`, the size is per second. */
 export function readBytes(given: string, { isRate = false } = {}): Amount {
   const text = plainText(given)
   const number = numberAt(text)
@@ -69,8 +69,8 @@ export function readBytes(given: string, { isRate = false } = {}): Amount {
 }
 
 /**
- * Milliseconds of '30 days', '1d12h', 'an hour and 5 minutes'. A month has 30 days, a year 365. A number alone needs
- * a unit, but for 0.
+ * Parses a duration such as '30 days', '1d12h' or 'an hour and 5 minutes' into milliseconds. A month has 30 days and a
+ * year 365. Every number except 0 needs a unit.
  */
 export function readSpan(given: string): Amount {
   const text = plainText(given)
@@ -95,12 +95,12 @@ export function readSpan(given: string): Amount {
   return text === '' ? { problem: 'is no span of time; write it as 90s, 2h or 30d' } : whole(ms)
 }
 
-/** As units.ts reads it. */
+/** Formats a size in the short form that units.ts parses. */
 export function shortSize(bytes: number): string {
   return short(bytes, SHORT_SIZES)
 }
 
-/** As units.ts reads it. */
+/** Formats a duration in the short form that units.ts parses. */
 export function shortSpan(ms: number): string {
   return ms === 0 ? '0' : short(ms, SHORT_SPANS)
 }
@@ -110,7 +110,7 @@ function short(value: number, units: readonly [string, number][]): string {
   return `${value / factor}${unit}`
 }
 
-/** Compatible forms, as full-width digits and non-breaking spaces, as the plain ones. */
+/** Replaces Unicode compatibility characters, such as full-width digits and non-breaking spaces, with plain ones. */
 function plainText(text: string): string {
   return text.normalize('NFKC').replace(/\s+/g, ' ').trim()
 }
@@ -120,12 +120,9 @@ function whole(value: number): Amount {
   return Number.isSafeInteger(rounded) ? { value: rounded } : { problem: 'is too much' }
 }
 
-/**
- * The number that `text` begins with: English, German and French writers separate thousands and decimals each in
- * their way.
- */
+/** Parses the number at the start of `text`. Accepts English, German and French thousands and decimal separators. */
 function numberAt(text: string): { value: number; length: number } | { problem: string } | undefined {
-  // Spaces and apostrophes separate thousands alone.
+  // Spaces and apostrophes can only be thousands separators.
   const found = /^\d{1,3}(?:[ '\u2019_]\d{3})+(?![\d'\u2019_])(?:[.,]\d+)?|^\d+(?:[.,]\d+)*/.exec(text)?.[0]
   if (found === undefined) return undefined
   const parts = found.replace(/[ '\u2019_]/g, '').split(/[.,]/)
@@ -139,7 +136,7 @@ function numberAt(text: string): { value: number; length: number } | { problem: 
   const isGrouped = (groups: string[]): boolean =>
     /^[1-9]\d{0,2}$/.test(head) && groups.every((group) => group.length === 3)
   if (tail.length === 1) {
-    // What has separators of another kind has these for decimals.
+    // If the number also has another kind of separator, the point or comma marks the decimals.
     if (!isGrouped(tail) || /[ '\u2019_]/.test(found)) return number(`${head}.${tail[0]}`)
     const mark = marks === '.' ? 'point' : 'comma'
     return { problem: `may be ${Number(`${head}.${tail[0]}`)} or ${head}${tail[0]}; write it without that ${mark}` }

@@ -1,4 +1,4 @@
-/** A set of whole numbers from 0 to `last`, a bit each: for many of a table's row numbers. */
+/** A bit set of the integers from 0 to `last`, for large sets of row numbers. */
 export class Bits {
   readonly #bytes: Uint8Array
   #size = 0
@@ -15,7 +15,7 @@ export class Bits {
     return ((this.#bytes[Math.floor(n / 8)] ?? 0) & (1 << (n & 7))) !== 0
   }
 
-  /** False: it was there. */
+  /** Returns false if `n` was already in the set. */
   add(n: number): boolean {
     if (this.has(n)) return false
     this.#bytes[Math.floor(n / 8)] |= 1 << (n & 7)
@@ -23,7 +23,7 @@ export class Bits {
     return true
   }
 
-  /** False: it was not there. */
+  /** Returns false if `n` was not in the set. */
   delete(n: number): boolean {
     if (!this.has(n)) return false
     this.#bytes[Math.floor(n / 8)] &= ~(1 << (n & 7))
@@ -31,7 +31,7 @@ export class Bits {
     return true
   }
 
-  /** The least that is not below `from`; -1: there is none. */
+  /** Returns the smallest member that is at least `from`, or -1 if there is none. */
   next(from: number): number {
     for (let n = from, { length } = this.#bytes; n < length * 8;) {
       const rest = this.#bytes[Math.floor(n / 8)] >> (n & 7)

@@ -1,22 +1,22 @@
 /**
- * BLAKE3 of small messages. The package gives its hashes in memory outside of V8's heap, and to make and give back 32 bytes there takes
- * longer than to hash a page. So they come as text.
+ * BLAKE3 for small messages. The package returns binary hashes in memory outside V8's heap, where allocating and
+ * freeing 32 bytes takes longer than hashing a page. So these functions request the hash as a string.
  */
 import blake from '@napi-rs/blake-hash'
 
 export const HASH_BYTES = 32
 
-/** 32 bytes. */
+/** Returns the 32-byte hash. */
 export function blake3(message: Buffer): Buffer {
   return Buffer.from(blake.blake3UrlSafeBase64(message), 'base64url')
 }
 
-/** Into `out`, which has room for 32 bytes. */
+/** Writes the hash into `out`, which must have room for 32 bytes. */
 export function blake3Into(message: Buffer, out: Buffer): void {
   out.write(blake.blake3UrlSafeBase64(message), 0, 'base64url')
 }
 
-/** What `hasher` has taken in. 32 bytes. */
+/** Returns the 32-byte hash of the data passed to `hasher`. */
 export function digestOf(hasher: { digest(format: string): string }): Buffer {
   return Buffer.from(hasher.digest('hex'), 'hex')
 }

@@ -1,5 +1,5 @@
 /**
- * Listens for one signal of the system's message bus: as much of D-Bus as that takes.
+ * A minimal D-Bus client that listens for one signal on the system bus.
  * Source: D-Bus Specification, "Authentication Protocol" and "Message Protocol".
  */
 import { createConnection } from 'node:net'
@@ -20,12 +20,12 @@ const PATH = 1,
   MEMBER = 3,
   DESTINATION = 6,
   SIGNATURE = 8
-/** Signals of the kind that is listened for are small; more is none. */
+/** The expected signals are small, so a larger message closes the connection. */
 const MAX_MESSAGE_BYTES = 64 * 1024
 
 /**
- * Calls `onSignal` with the body of each such signal until the function returned is called; `onEnd` when there is no bus, or it has
- * gone. Does not keep the process alive.
+ * Calls `onSignal` with the body of each matching signal until the returned function is called. Calls `onEnd` if there
+ * is no bus or the connection is lost. Does not keep the process alive.
  */
 export function watchBus(
   signal: BusSignal,
@@ -64,7 +64,7 @@ export function watchBus(
       const end = body + word(4)
       if (end > MAX_MESSAGE_BYTES) return void socket.destroy()
       if (pending.length < end) return
-      // The bus itself tells our name, and answers nothing else.
+      // The bus also sends a signal with this connection's name, but no replies.
       if (pending[1] === SIGNAL && pending.subarray(16, body).includes(`\0${signal.member}\0`))
         onSignal(pending.subarray(body, end), isLittle)
       pending = pending.subarray(end)
@@ -76,7 +76,7 @@ export function watchBus(
   }
 }
 
-/** A call of the bus itself, with one text or nothing. */
+/** Encodes a method call to the bus itself, with an optional string argument. */
 function call(serial: number, member: string, argument?: string): Buffer {
   const fields = [
     text(PATH, 'o', '/org/freedesktop/DBus'),
@@ -85,7 +85,7 @@ function call(serial: number, member: string, argument?: string): Buffer {
     text(MEMBER, 's', member),
     ...(argument === undefined ? [] : [Buffer.from([SIGNATURE, 1, 0x67, 0, 1, 0x73, 0])]),
   ]
-  // Each begins at a multiple of 8.
+  // Each field is aligned to 8 bytes.
   const all = Buffer.concat(fields.map((field, i) => (i === fields.length - 1 ? field : pad(field))))
   const body = argument === undefined ? Buffer.alloc(0) : string(argument)
   const head = Buffer.alloc(16)
@@ -96,7 +96,7 @@ function call(serial: number, member: string, argument?: string): Buffer {
   return Buffer.concat([head, pad(all), body])
 }
 
-/** A header field: its code, and a variant that holds text. */
+/** Encodes a header field: its code, and a variant that holds a string. */
 function text(code: number, type: 'o' | 's', value: string): Buffer {
   return Buffer.concat([Buffer.from([code, 1, type.charCodeAt(0), 0]), string(value)])
 }

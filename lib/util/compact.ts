@@ -1,8 +1,8 @@
 /**
- * The same number, in the form that takes no memory of its own if it has 32 bits.
+ * Returns the same number, as an unboxed small integer if it fits in 32 bits.
  *
- * V8 gives that form up for what comes from a calculation with larger numbers, or from a list with some. And once an object has
- * such a number in a field, all objects of its kind have theirs there in memory of their own, made anew at many a read.
+ * V8 boxes numbers that come from a calculation with larger numbers, or from an array that contains some. Once one
+ * object has a boxed number in a field, all objects of the same shape box that field, and many reads of it allocate.
  */
 export function compact(n: number): number {
   const small = n | 0

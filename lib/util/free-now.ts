@@ -1,4 +1,4 @@
-/** Memory that goes back at once, not when the garbage collector comes. */
+/** Frees memory immediately, without waiting for the garbage collector. */
 import { addon } from './addon.js'
 
 /** Below this a call costs more than it saves. */
@@ -6,7 +6,10 @@ const MIN_BYTES = 16 << 10
 
 let detach: ((data: Uint8Array) => void) | undefined
 
-/** `data` is empty from now on, and so is whatever else shows its memory. Memory that it shares with more than itself stays, as does all of it where there is no addon. */
+/**
+ * Empties `data` and every other view of its memory. Does nothing if `data` covers only part of its buffer, or if there
+ * is no addon.
+ */
 export function freeNow(data: Uint8Array): void {
   if (data.length < MIN_BYTES || data.length !== data.buffer.byteLength) return
   detach ??= load()

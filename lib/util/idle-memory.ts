@@ -1,26 +1,26 @@
 /**
- * Memory that is kept to be used again goes back to the system once nothing has needed it for a while. Its pages come anew, as
- * zeros, when it is used next: a page fault each, which is what keeping it saves while there is work.
+ * Returns the memory of pooled buffers to the system once they have been unused for a while. On its next use, such a
+ * buffer reads as zeros and costs one page fault per page, which is the cost that pooling avoids under load.
  */
 import { addon } from './addon.js'
 
-/** A buffer goes between this time and twice as long after its last use. */
+/** A buffer's memory is released between one and two of these intervals after its last use. */
 const IDLE_MS = 1000
 
 export class IdleMemory {
   readonly #free: () => readonly Uint8Array[]
   readonly #idleMs: number
-  /** So many at the bottom of the stack were not taken since the last look. */
+  /** The number of buffers at the bottom of the stack that were not taken since the last check. */
   #untouched = Infinity
   #timer: NodeJS.Timeout | undefined
 
-  /** `free`: the buffers that nobody uses when it is called, as a stack whose last one is taken next. */
+  /** `free` returns the buffers that are currently unused, as a stack whose last element is taken next. */
   constructor(free: () => readonly Uint8Array[], idleMs = IDLE_MS) {
     this.#free = free
     this.#idleMs = idleMs
   }
 
-  /** A buffer was taken or put back, and `below` others lie under its place in the stack. */
+  /** Records that a buffer was taken or put back, with `below` other buffers under it in the stack. */
   used(below = 0): void {
     this.#untouched = Math.min(this.#untouched, below)
     this.#timer ??= setTimeout(() => this.#look(), this.#idleMs).unref()
@@ -34,16 +34,16 @@ export class IdleMemory {
       const { discard } = addon() as { discard(bytes: Uint8Array): number }
       for (const bytes of idle) discard(bytes)
     } catch {
-      // Without an addon they stay.
+      // Without the addon, the memory stays allocated.
     }
   }
 }
 
-/** Gives back the free pages between malloc's blocks. Takes some milliseconds. */
+/** Returns the free pages between malloc's blocks to the system. Takes a few milliseconds. */
 export function trimHeap(): void {
   try {
     ;(addon() as { trimHeap(): void }).trimHeap()
   } catch {
-    // Without an addon they stay.
+    // Without the addon, the pages stay allocated.
   }
 }

@@ -1,14 +1,14 @@
-/** An installation that lacks something: its scripts did not run, it was cut short, or Node is another since. */
+/** Diagnoses a broken installation: its scripts did not run, it was interrupted, or Node has changed since. */
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const NOT_BUILT = /Could not locate the bindings file|NODE_MODULE_VERSION|ERR_DLOPEN_FAILED|invalid ELF header/
 const MISSING = /ERR_MODULE_NOT_FOUND|MODULE_NOT_FOUND|Cannot find (?:module|package|native binding)/
-/** Causes of causes. */
+/** How far the chain of an error's causes is followed. */
 const MAX_DEPTH = 5
 
-/** What is missing, and the command that repairs it; undefined for every other error. */
+/** Returns a message that names the missing parts and the command to fix them, or undefined for any other error. */
 export function installationProblem(error: unknown, root = packageRoot()): string | undefined {
   let text = ''
   for (let e = error, i = 0; e instanceof Error && i < MAX_DEPTH; e = e.cause, i++) {
@@ -25,17 +25,18 @@ export function problemIn(text: string, root = packageRoot()): string | undefine
   return undefined
 }
 
-/** npm, for the folder in which dfs was installed. */
+/** Returns the npm command for the folder in which dfs was installed. */
 function command(what: 'rebuild' | 'install', root: string): string {
   const modules = dirname(root)
-  // A clone of the repository.
+  // Outside node_modules, dfs is a clone of the repository and `base` is unused.
   const base = dirname(modules)
   const prefix = dirname(dirname(process.execPath))
-  // What is compiled needs the headers of Node. They often lie beside it, and npm would fetch them. npm 12 refuses --nodedir.
+  // Compiling needs Node's headers. They are often installed with Node, but npm would download them. npm 12 rejects
+  // --nodedir.
   const npm = existsSync(join(prefix, 'include/node/node_api.h')) ? `npm_config_nodedir=${prefix} npm` : 'npm'
   if (basename(modules) !== 'node_modules') return `${npm} ${what === 'install' ? 'ci' : what} --prefix ${root}`
   const isGlobal = basename(base) === 'lib' && !existsSync(join(base, 'package.json'))
-  // Scripts are what was left out. From npm 12 on, those of dependencies run only where that is allowed.
+  // A rebuild must run the skipped install scripts. Since npm 12, those of dependencies need explicit permission.
   const scripts = what === 'rebuild' ? ' --ignore-scripts=false --dangerously-allow-all-scripts' : ''
   return isGlobal
     ? `${npm} ${what === 'install' ? 'install -g PACKAGE, as before' : `rebuild -g${scripts}`}`

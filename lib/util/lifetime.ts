@@ -7,7 +7,7 @@ export const PHASES = [
   /** The last changes go to other devices. */
   'handOver',
   'network',
-  /** Work in the background stops. */
+  /** Background work stops. */
   'upkeep',
   /** Unflushed writes become durable. */
   'flush',
@@ -23,8 +23,8 @@ export type Phase = (typeof PHASES)[number]
 type Step = (isSound: boolean) => unknown
 
 /**
- * Owns the parts of a device and closes them. Within a phase, the part that was added last closes first. Every step runs
- * even if another one throws, so the store is always released.
+ * Owns the parts of a device and closes them. Within a phase, the part that was added last closes first. Every step
+ * runs even if another one throws, so the store is always released.
  */
 export class Lifetime {
   /** Emitted before the first step. The error is the reason if the device could not be opened. */
@@ -46,7 +46,7 @@ export class Lifetime {
     this.#steps.get(phase)!.unshift(step)
   }
 
-  /** As `defer`, for steps that run in the order given. */
+  /** Like `defer`, for steps that run in the given order. */
   inTurn(phase: Phase, steps: Step[]): void {
     this.#steps.get(phase)!.unshift(...steps)
   }

@@ -1,22 +1,22 @@
 /**
- * The kernel's table of mounts, and which of them a path lies on.
+ * Reads the kernel's mount table, and finds the mount that contains a path.
  *
- * Paths are bytes, held as Latin-1 text: so they compare and split as text does, and names that are not UTF-8 stay whole.
- * Source: proc(5), /proc/PID/mountinfo.
+ * Paths are bytes, held as Latin-1 strings. They can be compared and split like text, and names that are not UTF-8 stay
+ * intact. Source: proc(5), /proc/PID/mountinfo.
  */
 import { promises as fs } from 'node:fs'
 
 export interface Mount {
   id: number
-  /** The mount that this one lies on. */
+  /** The id of the parent mount. */
   parent: number
-  /** As stat(2) gives it for the files there. */
+  /** The device number that stat(2) reports for files on this mount. */
   device: number
-  /** What of the file system is shown: '/', or the folder that a bind mount is of. */
+  /** The folder of the file system that is mounted: '/', or the source of a bind mount. */
   root: string
   /** The mount point. */
   path: string
-  /** As "fuse.dfs". */
+  /** For example, "fuse.dfs". */
   type: string
 }
 
@@ -47,19 +47,22 @@ export function parseMountTable(text: string): Mount[] {
     })
 }
 
-/** Which mount the kernel reaches at `path`, which is absolute and without symlinks. Undefined in a table without '/'. */
+/**
+ * Returns the mount that the kernel reaches at `path`, which must be absolute and without symlinks. Undefined if the
+ * table has no mount at '/'.
+ */
 export function mountOf<M extends Pick<Mount, 'id' | 'parent' | 'path'>>(
   table: readonly M[],
   path: string,
 ): M | undefined {
-  // What lies on no mount of the table is what a process sees first.
+  // The walk starts at the mounts that have no parent in the table.
   const known = new Set(table.map((mount) => mount.id))
   let at: M | undefined
-  // A table that changed while it was read may repeat an id, which would otherwise lead in a circle.
+  // A table that changed while it was read may repeat an id, which would otherwise cause an endless loop.
   const passed = new Set<M>()
   let candidates = table.filter((mount) => mount.parent === mount.id || !known.has(mount.parent))
   for (;;) {
-    // On its way the kernel meets the shortest mount point first: what lies below another mount is hidden.
+    // A path walk reaches the shortest mount point first, and that mount hides the ones beneath it.
     let next: M | undefined
     for (const mount of candidates)
       if (isWithin(path, mount.path) && (!next || mount.path.length < next.path.length)) next = mount
@@ -75,12 +78,12 @@ export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`)
 }
 
-/** As makedev(3) puts it together. */
+/** Combines the numbers as makedev(3) does. */
 export function deviceNumber(major: number, minor: number): number {
   return (minor & 0xff) + (major & 0xfff) * 0x100 + (minor - (minor & 0xff)) * 0x1000
 }
 
-/** Blanks and the like are written as octal. */
+/** Decodes the octal escapes that the table uses for spaces and similar characters. */
 export function unescape(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)))
 }

@@ -1,10 +1,10 @@
-/** The size of the system's memory pages: 4 KiB, or 16 or 64 on some arm64 machines. Source: getauxval(3), AT_PAGESZ. */
+/** The system's page size: 4 KiB, or 16 or 64 KiB on some arm64 machines. Source: getauxval(3), AT_PAGESZ. */
 import { readFileSync } from 'node:fs'
 
 const AT_PAGESZ = 6n
 const USUAL_BYTES = 4096
 
-/** Reads the vector of pairs that the kernel gives each program. */
+/** Finds the page size in the auxiliary vector, the key-value pairs that the kernel passes to each program. */
 export function pageSizeIn(auxv: Buffer): number {
   for (let at = 0; at + 16 <= auxv.length; at += 16)
     if (auxv.readBigUInt64LE(at) === AT_PAGESZ) return Number(auxv.readBigUInt64LE(at + 8))

@@ -1,9 +1,9 @@
-/** Percent-encoding (RFC 3986) byte by byte: names of a drive are bytes, and need not be UTF-8. */
+/** Percent-encoding (RFC 3986) of raw bytes, because names on a drive need not be UTF-8. */
 
 const PLAIN = /^[\w.~-]*$/
 const PLAIN_PATH = /^[\w.~/-]*$/
 
-/** All but the unreserved characters; `keepsSlash`: of a path. */
+/** Encodes everything except the unreserved characters. Use `keepsSlash` for paths. */
 export function percentEncode(bytes: Buffer, keepsSlash = false): string {
   const text = bytes.toString('latin1')
   const plain = keepsSlash ? PLAIN_PATH : PLAIN

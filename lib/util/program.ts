@@ -1,6 +1,7 @@
 /**
- * Which program runs: told by its code, so that it is the same wherever and whenever it was installed. A daemon lives on while
- * its program on the disk is replaced (`npm ci` takes it away for seconds), and a command of the new one talks to it.
+ * Identifies the running program by a hash of its code, which does not depend on where or when it was installed. A
+ * daemon keeps running while its program is replaced on disk (`npm ci` removes it for seconds), and commands of the new
+ * version then talk to the old daemon.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -8,18 +9,18 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** dist/lib: what a daemon, its threads and the command line share. */
+/** dist/lib, the code shared by a daemon, its threads and the command line. */
 const CODE = fileURLToPath(new URL('..', import.meta.url))
-/** Of a packed program, which .ci/pack.mjs puts in its code and beside it. */
+/** The id of a packed program. .ci/pack.mjs embeds it in the code and writes it to a file next to the code. */
 declare const PACKED_PROGRAM: string | undefined
 const PACKED = typeof PACKED_PROGRAM === 'string' ? PACKED_PROGRAM : undefined
 const PACKED_NOW = new URL('../../packed/id', import.meta.url)
 
 let started: Promise<string> | undefined
-/** As `started`, when it is known. */
+/** The result of `started`, once it has resolved. */
 let startedAs: string | undefined
 
-/** Of what is on the disk at this moment; undefined if it is not all there. */
+/** Returns the id of the program that is on disk now, or undefined if it cannot be read completely. */
 function programNow(): string | undefined {
   try {
     if (PACKED !== undefined) return readFileSync(PACKED_NOW, 'latin1')
@@ -29,7 +30,7 @@ function programNow(): string | undefined {
   }
 }
 
-/** What this process runs, as it was on the disk at the first call: a daemon asks when it starts. */
+/** Returns the id of the running program, as it was on disk at the first call. A daemon calls this at startup. */
 export function runningProgram(): Promise<string> {
   return (started ??= (PACKED !== undefined ? Promise.resolve(PACKED) : read()).then((id) => (startedAs = id)))
 }
@@ -39,17 +40,20 @@ async function read(): Promise<string> {
   try {
     for (const name of names()) files.push([name, await readFile(join(CODE, name))])
   } catch {
-    /* being replaced already: equal to none */
+    /* The program is already being replaced, so this id will match no version. */
   }
   return idOf(files)
 }
 
-/** Whether the program on the disk is another than the one that runs, or gone. False in a process that never asked what it runs. */
+/**
+ * Whether the program on disk differs from the running one, or is missing. Always false until `runningProgram` has
+ * resolved.
+ */
 export function isProgramReplaced(): boolean {
   return startedAs !== undefined && programNow() !== startedAs
 }
 
-/** Says in the status of a daemon, which has told what it runs, if this process runs something else. */
+/** Adds a warning to a daemon's status if the program that it reports differs from the one that this process runs. */
 export async function compareProgram<S extends { warnings?: string[] }>(status: S & { program?: string }): Promise<S> {
   const { program, ...rest } = status
   if (program === (await runningProgram())) return rest as unknown as S

@@ -1,8 +1,9 @@
 /**
- * A map that forgets old entries: it has at least the last half of `capacity` that were set, and never more than all of it.
+ * A map that forgets old entries. It holds at least the `capacity / 2` most recently set, and at most `capacity`.
  *
- * A Map whose first key is deleted for each new one would have exactly the last ones. But V8 looks for the first key behind all that were
- * deleted: with 65,536 entries that takes 20 µs each time. Empty maps are not asked: to hash an inode number calls into C++.
+ * A Map that deletes its first key for each new one would hold exactly the latest entries. But V8 skips over all
+ * deleted keys to find the first one, which takes 20 µs with 65,536 entries. Empty maps are not searched, because
+ * hashing an inode number calls into C++.
  */
 export class RecentMap<K, V> {
   readonly #half: number
@@ -35,7 +36,7 @@ export class RecentMap<K, V> {
     return (this.#old.size > 0 && this.#old.delete(key)) || isYoung
   }
 
-  /** An entry that was set again may come twice, its present value first. */
+  /** A key that was set again may appear twice, with its current value first. */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
     yield* this.#young
     yield* this.#old

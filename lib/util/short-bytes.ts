@@ -1,4 +1,7 @@
-/** For names and keys on the path of each request: at these lengths a loop is faster than Buffer's methods, which call into C++. */
+/**
+ * Helpers for the names and keys in every request. At these lengths a loop is faster than Buffer's methods, which call
+ * into C++.
+ */
 
 export function copyOf(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafe(bytes.length)

@@ -1,5 +1,5 @@
 /**
- * Signature Version 4 of AWS, by which S3 requests are signed and checked:
+ * AWS Signature Version 4, for signing and verifying S3 requests:
  * https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
  */
 import { createHash, createHmac } from 'node:crypto'
@@ -7,7 +7,7 @@ import { percentDecode, percentEncode } from './percent.js'
 
 export const ALGORITHM = 'AWS4-HMAC-SHA256'
 
-/** What a key is for: `date` is YYYYMMDD. */
+/** The scope of a signing key. `date` is YYYYMMDD. */
 export interface SigningScope {
   date: string
   region: string
@@ -18,11 +18,11 @@ export interface Signable {
   method: string
   /** Percent-encoded. */
   path: string
-  /** As in an address, without the question mark; without X-Amz-Signature. */
+  /** The URL's query string, without the question mark and without X-Amz-Signature. */
   query: string
-  /** Those that are signed, in lower case. */
+  /** The signed headers, with lowercase names. */
   headers: readonly (readonly [name: string, value: string])[]
-  /** SHA-256 of the body in hex, or a word that stands for it, as UNSIGNED-PAYLOAD. */
+  /** SHA-256 of the body in hex, or a placeholder such as UNSIGNED-PAYLOAD. */
   payload: string
 }
 
@@ -42,7 +42,7 @@ export function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/[-:]|\.\d+/g, '')
 }
 
-/** Hex. `time`: as timeText. */
+/** Returns the signature in hex. `time` is in the format of `timeText`. */
 export function signatureOf(key: Buffer, time: string, scope: SigningScope, request: Signable): string {
   return sign(key, [ALGORITHM, time, scopeText(scope), sha256(canonicalRequest(request))])
 }
@@ -85,7 +85,7 @@ function canonicalQuery(query: string): string {
     .join('&')
 }
 
-/** Clients encode more or fewer characters than they sign. */
+/** Normalizes percent-encoding, because clients may encode other characters in the URL than in the signature. */
 function recoded(text: string, keepsSlash = false): string {
   return percentEncode(percentDecode(text) ?? Buffer.from(text), keepsSlash)
 }

@@ -1,8 +1,8 @@
-/** Threads that read sealed content, open it and write it to a socket (mount/native/send.c). Linux only. */
+/** Reads sealed content, decrypts it and writes it to a socket on native threads (mount/native/send.c). Linux only. */
 import { fail } from '../errors.js'
 import { addon } from './addon.js'
 
-/** How long the other end may keep them waiting with a MiB. A slow one is the event loop's business. */
+/** How long the threads wait for the receiver to accept a MiB. Slower receivers are served by the event loop. */
 const WAIT_MS = 20
 
 interface Addon {
@@ -17,8 +17,9 @@ interface Addon {
 }
 
 /**
- * Gives how many bytes went: fewer than there are when the other end is slow, or something is not as it was sealed. `extents`: packed, of
- * segments by their places in `paths`. Nobody else may write to the socket meanwhile. EIO: the connection has ended.
+ * Returns the number of bytes sent, which falls short if the receiver is slow or content fails authentication.
+ * `extents` are packed, and refer to segments by their index in `paths`. Nothing else may write to the socket
+ * meanwhile. Throws EIO if the connection has ended.
  */
 export async function sendExtents(
   socket: number,

@@ -1,8 +1,8 @@
-/** A result that takes long to compute in a large drive, for callers such as `dfs status` that ask often. */
+/** Caches a result that is slow to compute on a large drive, for frequent callers such as `dfs status`. */
 import type { Timers } from '../clock.js'
 import { within } from './wait.js'
 
-/** After a run it rests this many times as long as the run took. */
+/** The pause after a run, as a multiple of the run's duration. */
 const REST_TIMES = 20
 
 export class Survey<T> {
@@ -18,8 +18,9 @@ export class Survey<T> {
   }
 
   /**
-   * The latest result, after waiting up to `waitMs` for a new one; undefined if there is none. If `isOutdated` says so
-   * of the last one, the rest is cut short; it is still given if no other comes in time.
+   * Returns the latest result after waiting up to `waitMs` for a new one, or undefined if there is none. If
+   * `isOutdated` is true for the cached result, a run starts despite the pause. The outdated result is still returned
+   * if that run does not finish in time.
    */
   async get(waitMs: number, isOutdated: (result: T) => boolean = () => false): Promise<T | undefined> {
     const isDue = this.#latest === undefined || isOutdated(this.#latest) || this.#timers.nowMs() >= this.#restUntilMs
@@ -30,7 +31,7 @@ export class Survey<T> {
 
   async #run(): Promise<void> {
     const startMs = this.#timers.nowMs()
-    // It fails when the drive is closed meanwhile.
+    // The computation fails if the drive is closed meanwhile.
     this.#latest = await this.#compute().catch(() => undefined)
     this.#restUntilMs = this.#timers.nowMs() + (this.#timers.nowMs() - startMs) * REST_TIMES
     this.#running = undefined

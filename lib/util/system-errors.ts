@@ -1,4 +1,6 @@
-/** What the system refuses, in words that say what to do: of a disk, a limit, a right. These are no faults of dfs. */
+/**
+ * Turns system errors about disks, limits and permissions into messages that say what to do. They are not bugs in dfs.
+ */
 import { installationProblem, problemIn } from './installation.js'
 import { fail, understood, type DfsError, type DfsErrorCode } from '../errors.js'
 
@@ -17,13 +19,16 @@ const REFUSALS: Record<string, [DfsErrorCode, string]> = {
 }
 const SQLITE: Record<string, string> = { READONLY: 'EROFS', CANTOPEN: 'EACCES', FULL: 'ENOSPC', NOMEM: 'ENOMEM' }
 
-/** The daemon of the mount has ended. What it was asked at that moment is answered with ECONNABORTED, all later calls with ENOTCONN. */
+/**
+ * Whether an error means that a mount's daemon has exited. Calls in flight at that moment fail with ECONNABORTED, and
+ * all later calls with ENOTCONN.
+ */
 export function isFromDeadMount(error: unknown): boolean {
   const code = (error as { code?: unknown } | null)?.code
   return code === 'ENOTCONN' || code === 'ECONNABORTED'
 }
 
-/** As `understood`, and what the system has refused. */
+/** Like `understood`, but also explains system errors and a broken installation. */
 export function explained(error: unknown): DfsError | undefined {
   const problem = installationProblem(error)
   if (problem !== undefined) return fail('DAEMON_FAILED', problem, error)
@@ -38,7 +43,7 @@ export function explained(error: unknown): DfsError | undefined {
   return fail(errorCode, `${file ?? 'the store'}: ${why}`, error)
 }
 
-/** The same of the last lines that a process wrote before it ended. */
+/** Like `explained`, for the last lines that a process wrote before it exited. */
 export function explainedText(text: string): string | undefined {
   const code = /\b(EMFILE|ENFILE|EROFS|ENOSPC|ENOMEM)\b/.exec(text)?.[1]
   if (code !== undefined) return REFUSALS[code][1]

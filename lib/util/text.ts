@@ -1,16 +1,15 @@
 /**
- * The text of a file as people save it: Windows and PowerShell write UTF-16 and byte-order marks, older editors
- * Windows-1252.
+ * Decodes text files in the encodings that people save them in. Windows and PowerShell write UTF-16 and byte-order
+ * marks, and older editors write Windows-1252.
  */
 import { isUtf8 } from 'node:buffer'
 
 /**
- * Characters that leave no trace on a screen, and come along when text is copied: zero-width ones, directions, soft
- * hyphens.
+ * Invisible characters that come along when text is copied: zero-width characters, direction marks and soft hyphens.
  */
 export const INVISIBLE = /[\u00ad\u061c\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufeff]/g
 
-/** Without its byte-order mark. UTF-16 is known by that mark, or by the zero in every other byte. */
+/** Returns the text without its byte-order mark. UTF-16 is detected by that mark, or by a zero in every other byte. */
 export function decodeText(bytes: Uint8Array): string {
   const [first, second] = bytes
   if (first === 0xff && second === 0xfe) return decode('utf-16le', bytes)
@@ -24,7 +23,7 @@ export function decodeText(bytes: Uint8Array): string {
 }
 
 function decode(encoding: string, bytes: Uint8Array): string {
-  // A line that was cut off at its line feed lacks the other half of that character.
+  // A UTF-16 line that was cut at its line feed has only one byte of that character.
   const whole = encoding.startsWith('utf-16') ? bytes.subarray(0, bytes.length & ~1) : bytes
   return new TextDecoder(encoding).decode(whole)
 }

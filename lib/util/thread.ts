@@ -1,19 +1,19 @@
-/** The thread's side of threads.ts: works for one user after another. */
+/** The worker's side of threads.ts. A thread serves one user after another. */
 import { parentPort } from 'node:worker_threads'
 import { fail } from '../errors.js'
 
 export type Control = { thread: 'begin'; setup: unknown } | { thread: 'end' }
-/** Said once when all is let go of. */
+/** Posted once the thread has released all resources of its user. */
 export const ENDED = 'ended'
 
-/** What a thread does for one user. */
+/** A thread's work for one user. */
 export interface ThreadWork<M> {
   take(message: M): void
-  /** Lets go of files, sockets and keys. */
+  /** Releases files, sockets and keys. */
   end(): void | Promise<void>
 }
 
-/** `begin` is called for each user. What it throws ends the thread, and its user hears of it. */
+/** Calls `begin` for each user. An error that `begin` throws ends the thread and is reported to its user. */
 export function serveThread<S, M>(
   begin: (
     setup: S,
@@ -24,7 +24,7 @@ export function serveThread<S, M>(
   const port = parentPort
   const post = (message: unknown, transfer?: ArrayBuffer[]) => port.postMessage(message, transfer)
   let work: ThreadWork<M> | undefined
-  /** Of a `begin` that takes a while: what comes meanwhile waits. */
+  /** Set while a control message is being handled. Messages that arrive meanwhile wait for it. */
   let beginning: Promise<void> | undefined
   const obey = async (message: Control) => {
     if (message.thread === 'begin') {

@@ -1,23 +1,23 @@
 /**
- * Worker threads for a process that lives on while its program on the disk is replaced or gone (`npm ci` takes it away for
- * seconds). A thread loads its code once. It works for one user at a time, between `begin` and `end` (thread.ts); in a process
- * that keeps its threads, the next user gets the one that the last has left. None is started from files of another version:
- * the two ends would not understand each other.
+ * Worker threads for a process that keeps running while its program on disk is replaced or missing (`npm ci` removes it
+ * for seconds). A thread loads its code once, and serves one user at a time, between `begin` and `end` (thread.ts). In
+ * a process that keeps its threads, the next user reuses the thread of the previous one. No thread is started from
+ * files of another version, because the two sides would not understand each other's messages.
  *
- * Owns: threads that nobody uses.
+ * This module owns the idle threads.
  */
 import { Worker } from 'node:worker_threads'
 import { fail } from '../errors.js'
 import { ENDED, type Control } from './thread.js'
 import { isProgramReplaced, runningProgram } from './program.js'
 
-/** A user that is through has jobs of some milliseconds left. */
+/** When a user ends a thread, its remaining jobs take only milliseconds. */
 const END_TIMEOUT_MS = 5000
 
 const idle = new Map<string, Worker[]>()
 let isKeeping = false
 
-/** For a daemon, when it starts. */
+/** Keeps threads for reuse from now on. A daemon calls this at startup. */
 export function keepThreads(): void {
   isKeeping = true
   void runningProgram()
@@ -28,8 +28,8 @@ export function areThreadsKept(): boolean {
 }
 
 /**
- * A thread that runs `script` (which calls `serveThread`) with `setup`; it does not keep the process alive. Throws, or gives a thread
- * that ends with an error, if the program is not there.
+ * Returns a thread that runs `script` (which calls `serveThread`) with `setup`. The thread does not keep the process
+ * alive. If the program is missing, this throws or returns a thread that exits with an error.
  */
 export function startThread(script: URL, name: string, setup: unknown): Worker {
   let worker = idle.get(script.href)?.pop()
@@ -43,10 +43,10 @@ export function startThread(script: URL, name: string, setup: unknown): Worker {
   return worker
 }
 
-/** Its user is through with it: it lets go of what it has, and ends or waits for the next. */
+/** Call this when a user is done with a thread. The thread releases its resources, and exits or waits for reuse. */
 export async function endThread(script: URL, worker: Worker): Promise<void> {
   worker.removeAllListeners()
-  // Whatever it still says, or dies of, is nobody's business.
+  // Further messages and errors from the thread are ignored.
   worker.on('error', () => {})
   if (!isKeeping || !(await hasLetGo(worker))) {
     await worker.terminate()

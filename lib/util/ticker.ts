@@ -1,6 +1,6 @@
 /**
- * Does something again and again: often while things happen, and seldom while nothing does, for each time wakes the
- * processor. Whoever makes something happen says so by `touch`.
+ * Runs a task periodically: often while there is activity, and rarely while there is none, because each run wakes the
+ * CPU. Callers report activity with `touch`.
  */
 import type { Timers } from '../clock.js'
 import { Alarm } from './alarm.js'
@@ -9,7 +9,7 @@ export interface Pace {
   busyMs: number
   /** Well above `busyMs`. */
   idleMs: number
-  /** Nothing has happened for so long: it is seldom done from now on. */
+  /** After this long without activity, the ticker switches to `idleMs`. */
   restMs: number
 }
 
@@ -18,10 +18,10 @@ export class Ticker {
   readonly #pace: Pace
   readonly #run: () => boolean
   #isIdle = false
-  /** Runs since something happened. */
+  /** The number of runs since the last activity. */
   #quiet = 0
 
-  /** `run` gives whether there is more to be done soon. */
+  /** `run` returns whether there is more work to do soon. */
   constructor(timers: Timers, pace: Pace, run: () => boolean) {
     this.#pace = pace
     this.#run = run

@@ -1,4 +1,4 @@
-/** Views of one buffer, kept for their next use: to make a Buffer takes longer than to answer a small request. */
+/** Caches views of one buffer, because creating a Buffer takes longer than answering a small request. */
 
 /** A power of two. */
 const SLOTS = 1024
@@ -12,7 +12,7 @@ export class Views {
     this.#bytes = bytes
   }
 
-  /** As `subarray(start, start + length)`. */
+  /** Like `subarray(start, start + length)`. */
   of(start: number, length: number): Buffer {
     const slot = (start * 37 + length) & (SLOTS - 1)
     const view = this.#views[slot]

@@ -1,12 +1,13 @@
 /**
- * SHA-256 of files whose content was hashed, when it came or later, so that a file can be found by its hash on every device.
+ * Stores the SHA-256 of files that were hashed, on upload or later, so that any device can find a file by its hash.
  *
- * The hash is an extended attribute of the file: sealed in the index, and synced like all others; programs do not see it. Beside it
- * stands a digest of the file's extents with the keyed hashes of their chunks. The hash counts only while the file still has these
- * extents, so it is never taken for that of other content, whatever was written, merged or restored.
+ * The hash is an extended attribute of the file. It is sealed in the index and replicated like any other, but hidden
+ * from programs. The attribute also holds a digest of the file's extents and the keyed hashes of their chunks. The hash
+ * is valid only while the file still has these extents, so it is never attributed to other content after a write, a
+ * merge or a restore.
  *
- * An index from hashes to files is built in memory when a hash is first looked for, in slices, and follows the attributes from then on.
- * It takes about 20 bytes a file, and only says where to look.
+ * An in-memory index from hashes to files is built, in slices, at the first search, and then tracks changes to the
+ * attributes. It takes about 20 bytes per file, and only provides candidates.
  */
 import blake from '@napi-rs/blake-hash'
 import Sqlite from 'better-sqlite3'
@@ -29,16 +30,16 @@ const NAME = Buffer.from('dfs.sha256')
 const HASH_BYTES = 32
 const VALUE_BYTES = 2 * HASH_BYTES
 const KEY_BYTES = 6
-/** Rows in one go of the loop. */
+/** Rows read per query. */
 const SLICE_ROWS = 1024
-/** Files whose attributes changed since the last search. With more than these, the next search builds the index again. */
+/** Limit on files whose attributes changed since the last search. Beyond it, the next search rebuilds the index. */
 const MAX_CHANGED = 65_536
-/** Names and digests that are remembered. */
+/** Capacity of the caches of names and digests. */
 const MAX_REMEMBERED = 16_384
-/** For a file that is written to meanwhile. */
+/** Attempts to hash a file that is being written to. */
 const MAX_TRIES = 5
 const PIECE_BYTES = 1 << 20
-/** As much is flushed at once: what a rename would flush anyway. */
+/** Up to this many bytes are flushed inline, as a rename would do anyway. */
 const FLUSH_INLINE_BYTES = 128 << 10
 
 export interface ContentHashesHost {
@@ -50,7 +51,7 @@ export interface ContentHashesHost {
   readonly keys: Pick<DriveKeys, 'canWrite'>
 }
 
-/** Whether what a file holds is still what it held when this began. */
+/** Tracks whether a file's content has changed since the watch began. */
 interface Watch {
   readonly ino: number
   isTouched: boolean
@@ -63,7 +64,7 @@ export class ContentHashes {
   #building: Promise<void> | undefined
   readonly #changed = new Set<number>()
   readonly #watches = new Set<Watch>()
-  /** Of files that have not changed since. */
+  /** Cached digests. An entry is removed when the file's extents change. */
   readonly #digests = new RecentMap<number, { size: number; digest: Buffer }>(MAX_REMEMBERED)
   readonly #names = new RecentMap<number, { dir: number; name: Buffer }>(MAX_REMEMBERED)
 
@@ -79,12 +80,15 @@ export class ContentHashes {
     ]
   }
 
-  /** Keeps the hash of what the file holds now. EBUSY if it changes all the time. */
+  /** Stores `hash` for the file's current content. Throws EBUSY if the file keeps changing. */
   async keep(inode: Inode, hash: Buffer): Promise<void> {
     await this.#keepFor(inode, hash, await this.#digestOf(inode))
   }
 
-  /** Of what the file holds now; undefined: none was kept. EBUSY if it changes all the time. */
+  /**
+   * Returns the stored hash of the current content, or undefined if there is none. Throws EBUSY if the file keeps
+   * changing.
+   */
   async of(inode: Inode): Promise<Buffer | undefined> {
     const value = this.#p.tree.getXattr(inode, NAME)
     if (value?.length !== VALUE_BYTES) return undefined
@@ -92,8 +96,8 @@ export class ContentHashes {
   }
 
   /**
-   * Of what the file holds now, by reading it; kept, unless this device may not write. Throws as reading does, what `onProgress`
-   * throws, and EBUSY if the file changes all the time.
+   * Hashes the file's current content, and stores the hash if this device may write. Throws read errors, errors from
+   * `onProgress`, and EBUSY if the file keeps changing.
    */
   async compute(inode: Inode, onProgress?: OnProgress): Promise<Buffer> {
     const { hash, digest } = await this.#steady(inode, async (isSame) => {
@@ -113,14 +117,17 @@ export class ContentHashes {
     return hash
   }
 
-  /** `rewrite` puts the same content into other chunks: the hash stays, unless a program writes all the time. */
+  /**
+   * Runs `rewrite`, which moves the same content to other chunks, and preserves the hash unless a program keeps
+   * writing.
+   */
   async across(inode: Inode, rewrite: () => Promise<void>): Promise<void> {
     const hash = await this.#settled(inode)
     await rewrite()
     if (hash && !(await this.#settled(inode))) await this.compute(inode).catch(unlessBusy)
   }
 
-  /** Files that have a name and this content now. */
+  /** Yields the files that have a name and whose current content has this hash. */
   async *find(hash: Buffer): AsyncGenerator<{ inode: Inode; path: Buffer }> {
     await this.#upToDate()
     const found = this.#index!.prepare('SELECT ino FROM hash WHERE key = ?')
@@ -134,7 +141,10 @@ export class ContentHashes {
     }
   }
 
-  /** `file`, open on `inode`, of which only this content can be read: EBUSY once it is another. ENOENT if it is that already. */
+  /**
+   * Wraps `file`, a handle on `inode`, so that it only returns content with this hash. Reads throw EBUSY once the
+   * content changes. Throws ENOENT if it has changed already.
+   */
   async guard(file: FileHandle, inode: Inode, hash: Buffer): Promise<FileHandle> {
     const watch = this.#watch(inode)
     const check = (): void => {
@@ -172,18 +182,18 @@ export class ContentHashes {
     this.#index = undefined
   }
 
-  // --- what a file holds ------------------------------------------------------
+  // --- file content -----------------------------------------------------------
 
-  /** `digest`: of the extents that hold the content with this hash. */
+  /** `digest` is the digest of the extents that hold the content with this hash. */
   async #keepFor(inode: Inode, hash: Buffer, digest: Buffer): Promise<void> {
     const value = Buffer.concat([hash, digest])
     if (this.#p.tree.getXattr(inode, NAME)?.equals(value)) return
-    // For programs nothing has changed.
+    // Keep the ctime, because programs cannot see this attribute.
     const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
     await this.#p.engine.submit({ type: 'xattr', ino: inode.ino, name: NAME, value, ctime })
   }
 
-  /** As `of`, and undefined while the file changes. */
+  /** Like `of`, but returns undefined if the file keeps changing. */
   #settled(inode: Inode): Promise<Buffer | undefined> {
     return this.of(inode).catch(unlessBusy)
   }
@@ -192,7 +202,7 @@ export class ContentHashes {
     return (await this.#settled(inode))?.equals(hash) ?? false
   }
 
-  /** From now on, until `end`. */
+  /** Watches the file for changes until `end` is called. */
   #watch(inode: Inode): { isSame(): boolean; end(): void } {
     const watch: Watch = { ino: inode.ino, isTouched: false }
     const { size } = inode
@@ -205,7 +215,7 @@ export class ContentHashes {
     }
   }
 
-  /** What `work` finds out about a file that does not change meanwhile. */
+  /** Runs `work` until the file stays unchanged for a whole run, and returns that result. */
   async #steady<T>(inode: Inode, work: (isSame: () => boolean) => Promise<T>): Promise<T> {
     for (let n = 0; n < MAX_TRIES; n++) {
       const file = this.#p.files.find(inode.ino)
@@ -229,7 +239,7 @@ export class ContentHashes {
     return digest
   }
 
-  /** Of size and extents. Where an extent was split, without other content, its parts count as one. */
+  /** Digests the file's size and extents. Adjacent parts of an extent that was split count as one extent. */
   async #digestExtents(inode: Inode): Promise<Buffer> {
     const hasher = new blake.Blake3Hasher()
     const pause = slicer()
@@ -256,7 +266,7 @@ export class ContentHashes {
   #xattrChanged(ino: number): void {
     if (!this.#index || ino === ROOT_INO) return
     this.#changed.add(ino)
-    // The index is given up, for nobody looks for anything.
+    // After too many changes without a search, drop the index.
     if (this.#changed.size <= MAX_CHANGED || this.#building) return
     this.#changed.clear()
     this.#index.close()
@@ -299,7 +309,7 @@ export class ContentHashes {
   #note(ino: number): void {
     const inode = this.#p.tree.get(ino)
     const value = inode?.isFile ? this.#p.tree.getXattr(inode, NAME) : undefined
-    // What it said before stays: whoever finds it there sees that it is no more so.
+    // Outdated rows stay in the index, because `find` verifies each candidate.
     if (value?.length === VALUE_BYTES)
       this.#index?.prepare('INSERT OR IGNORE INTO hash VALUES (?, ?)').run(value.readUIntBE(0, KEY_BYTES), ino)
   }
@@ -317,7 +327,7 @@ export class ContentHashes {
     return Buffer.concat(names)
   }
 
-  /** The folder in which an inode has a name, and that name. */
+  /** Returns a name of the inode, and the folder that contains it. */
   async #placeOf(inode: Inode): Promise<{ dir: number; name: Buffer } | undefined> {
     const { tree } = this.#p
     const known = this.#names.get(inode.ino)
@@ -339,7 +349,7 @@ export class ContentHashes {
     }
   }
 
-  /** Of a file with several names, of which the last one given is gone. */
+  /** The fallback for a file with several names whose most recent name was removed. */
   #anyName(inode: Inode): { dir: number; name: Buffer } | undefined {
     const place = this.#p.tree.rows.findName(inode.parent, inode.ino)
     return place && { dir: place.parent, name: this.#p.tree.openName(place.key, place.name) }
@@ -350,7 +360,7 @@ function unlessBusy(error: unknown): undefined {
   if (!isDfsError(error, 'EBUSY')) throw error
 }
 
-/** Each in 8 bytes. */
+/** Encodes each value in 8 bytes. */
 function numbers(...values: number[]): Buffer {
   const bytes = Buffer.alloc(values.length * 8)
   values.forEach((value, i) => bytes.writeBigUInt64LE(BigInt(value), i * 8))

@@ -1,6 +1,7 @@
 /**
- * A program that is answered takes some microseconds to wake up and ask again. So it is answered as soon as its op is sure, and the rest
- * is done meanwhile. Nothing can see the difference: this thread does nothing else until the op is applied and logged.
+ * After a reply, a program takes a few microseconds to wake up and send its next request. So the reply is sent as soon
+ * as the op is certain to succeed, and the remaining work overlaps with the wake-up. The difference is not observable,
+ * because this thread does nothing else until the op is applied and logged.
  */
 import type { Journal } from '../log/journal.js'
 import type { Op } from '../log/ops.js'
@@ -15,7 +16,7 @@ export interface EarlyAnswersHost {
 
 export class EarlyAnswers {
   readonly #p: EarlyAnswersHost
-  /** The op that is being submitted, until it is sure. */
+  /** The op that is being submitted, until the tree accepts it. */
   #op: Op | undefined
   #answer: (() => void) | undefined
 
@@ -28,7 +29,10 @@ export class EarlyAnswers {
     })
   }
 
-  /** As the engine's. `answer` is called before this returns, or not at all. An op that fails half-way stops the store. */
+  /**
+   * Like the engine's `submit`. `answer` is called before this returns, or not at all. An op that fails after it was
+   * accepted stops the store.
+   */
   submit(op: Op, answer: (() => void) | undefined): Outcome | Promise<Outcome> {
     this.#op = op
     this.#answer = answer

@@ -1,4 +1,6 @@
-/** The calls that work on a file's extents instead of its bytes: copy_file_range(2), and lseek(2) for data and holes. */
+/**
+ * The calls that work on a file's extents instead of its bytes: copy_file_range(2), and lseek(2) for data and holes.
+ */
 import { fail } from '../errors.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { type ContentOp, type Piece } from '../log/ops.js'
@@ -12,7 +14,7 @@ import type { Clock } from '../clock.js'
 import type { Files } from '../file/files.js'
 import type { Tree } from '../tree/tree.js'
 
-/** Extents that one copy_file_range moves. */
+/** The maximum number of extents that one copy_file_range copies. */
 const COPY_EXTENTS = 2048
 
 export interface ExtentsHost {
@@ -34,8 +36,8 @@ export interface CopyRange {
 }
 
 /**
- * Copies extents, not bytes. At most what one op should hold; gives the bytes copied. EXDEV for content that is out of
- * reach: the kernel then copies by reading.
+ * Copies extents instead of bytes, at most as many as one op should hold. Returns the number of bytes copied. Throws
+ * EXDEV if the content is unreachable, and the kernel then falls back to reading and writing.
  */
 export async function copyExtents(
   host: ExtentsHost,
@@ -53,7 +55,7 @@ export async function copyExtents(
     const file = files.find(i.ino)
     if (file?.isDirty) await files.flush(file)
   }
-  // Between the flush and here nothing has run: the tree has all of both files.
+  // Nothing has run since the flush, so the tree has the full content of both files.
   const extents = tree.rows.extents(from.ino, offIn, offIn + n, COPY_EXTENTS)
   if (extents.length === COPY_EXTENTS) {
     const last = extents[extents.length - 1]!
@@ -72,7 +74,7 @@ export async function copyExtents(
     if (index === undefined) {
       const known = chunks.identity(e.chunk)
       if (!known) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
-      // Should this device be set aside before others hear of the copy, they may drop the content with the original.
+      // If this device is set aside before others learn of the copy, they may delete the content with the original.
       if (e.seg === ELSEWHERE && host.engine.ownLog && !host.receipts.isKept(known.id)) {
         throw fail('EXDEV', 'the content is not on this device, and no device that keeps it is connected')
       }
@@ -99,7 +101,7 @@ export async function copyExtents(
   return n
 }
 
-/** Offset of the next data (or hole) at or behind `offset`; ENXIO for what is no place in the file (lseek(2)). */
+/** Returns the offset of the next data (or hole) at or after `offset`. Throws ENXIO as lseek(2) specifies. */
 export async function seekExtents(host: ExtentsHost, inode: Inode, offset: number, data: boolean): Promise<number> {
   if (offset < 0 || offset >= inode.size) throw fail('ENXIO', 'no place in the file')
   if (!inode.isFile) return data ? offset : inode.size

@@ -1,4 +1,4 @@
-/** Open files of a drive, for whoever calls it: the API's reads and writes, on the parts that do them. */
+/** The API's file handles, which forward reads and writes to the parts that perform them. */
 import type { FileHandle, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import type { OpenFile } from '../file/file.js'
@@ -18,7 +18,7 @@ export interface HandleHost {
   readonly wishes: SyncWishes
 }
 
-/** Of a file that has a name. */
+/** A handle on a file that has a name. */
 export class Handle implements FileHandle {
   readonly #api: HandleHost
   protected readonly file: OpenFile
@@ -66,7 +66,7 @@ export class Handle implements FileHandle {
     return this.#api.reader.send(this.#content(), offset, length, socket)
   }
 
-  /** Good until the event loop turns. */
+  /** The returned buffers are only valid during the current turn of the event loop. */
   async #parts(offset: number, length: number): Promise<Buffer[]> {
     try {
       return await this.#api.reader.read(this.#content(), offset, length)
@@ -110,7 +110,7 @@ export class Handle implements FileHandle {
   }
 }
 
-/** As node:fs has them. */
+/** The open flags, with the same meaning as in node:fs. */
 export const FLAGS: Record<
   string,
   { write: boolean; create: boolean; truncate: boolean; exclusive: boolean; appends?: boolean }
@@ -122,9 +122,9 @@ export const FLAGS: Record<
   a: { write: true, create: true, truncate: false, exclusive: false, appends: true },
 }
 
-/** What a file without a name needs of the drive besides. */
+/** The additional drive operations that an unnamed file needs. */
 export interface Naming {
-  /** Gives it the name that it is for. */
+  /** Gives the file its intended name. */
   place(how: Placing, check?: PlaceCheck): Promise<Stats>
   /** The file at a path. */
   find(path: Path): Inode

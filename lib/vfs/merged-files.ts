@@ -34,7 +34,8 @@ export class MergedFiles implements OpenFiles {
     const { engine, files } = this.#host
     const waits: Promise<void>[] = []
     for (const file of this.#dirty(inos)) {
-      // No flush ends while the log is held, which may be waiting for these entries. Lines can follow them.
+      // No flush finishes while the log is held, and the hold may be waiting for these entries. Appended lines can be
+      // flushed after them.
       if (!engine.isHeld || !hasOnlyLines(file)) waits.push(files.flush(file).catch(() => {}))
     }
     return waits.length > 0 ? Promise.all(waits) : undefined

@@ -22,7 +22,7 @@ export interface NewInodesHost {
   readonly journal: Journal
 }
 
-/** `umask` counts unless the parent has a default ACL. */
+/** `umask` applies unless the parent has a default ACL. */
 export function freshAttributes(
   host: NewInodesHost,
   parent: Inode,
@@ -78,7 +78,7 @@ export function* opsIntroducing(host: NewInodesHost, inode: Inode, parent: numbe
     yield { type: 'xattr', ino, name, value, ctime }
   }
   const size = inode.pending?.size ?? inode.size
-  // What was written so far gets the id of the op that tells of it.
+  // The content written so far takes the id of the op that announces it as its version.
   tree.rows.touch(inode)
   inode.version = 0
   if (size === 0) {

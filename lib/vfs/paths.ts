@@ -1,4 +1,4 @@
-/** Paths as the API takes them, and the errors that name them. */
+/** Helpers for API paths, and errors that include a path. */
 import type { Path } from '../api.js'
 import { fail, NO_MAJORITY, type DfsError, type DfsErrorCode } from '../errors.js'
 
@@ -13,7 +13,7 @@ export function text(path: Path): string {
   return typeof path === 'string' ? path : path.toString()
 }
 
-/** `name` in place of the last one of `path`. */
+/** Returns `path` with its last component replaced by `name`. */
 export function beside(path: Path, name: Buffer): Buffer {
   const all = bytes(path)
   let end = all.length
@@ -21,7 +21,7 @@ export function beside(path: Path, name: Buffer): Buffer {
   return Buffer.concat([all.subarray(0, all.subarray(0, end).lastIndexOf(47) + 1), name])
 }
 
-/** Names of a path, without empty ones and '.'. */
+/** Splits a path into its components, omitting empty ones and '.'. */
 export function split(path: Path): Buffer[] {
   const b = bytes(path)
   if (b.includes(0)) throw fail('EINVAL', 'a path cannot contain a NUL byte')
@@ -49,10 +49,10 @@ const WORDS: Partial<Record<DfsErrorCode, string>> = {
   EROFS: NO_MAJORITY,
 }
 
-/** As the drive's calls throw it: it names the path. */
+/** Creates the error that a drive call throws, with the path in its message. */
 export function error(code: DfsErrorCode, path: Path): DfsError {
   const { stackTraceLimit } = Error
-  // Programs look for what is not there all the time, and to find out where in the code they did takes several times as long as the look.
+  // Programs often look up missing files, and capturing a stack trace takes several times as long as the lookup.
   if (code === 'ENOENT') Error.stackTraceLimit = 0
   try {
     return fail(code, `${text(path)}: ${WORDS[code] ?? code}`)

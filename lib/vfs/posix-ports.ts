@@ -5,27 +5,29 @@ import { Inode } from '../tree/inode.js'
 import type { ChangeSet } from '../tree/changes.js'
 import type { Outcome } from '../tree/tree.js'
 
-/** Files whose new content is not here yet, and what stands for them meanwhile (history/former-content.ts). */
+/** Stand-ins, which are shown for files whose new content has not arrived yet (history/former-content.ts). */
 export interface StandIns {
-  /** The inode that is seen in place of `ino`. */
+  /** Returns the inode that is shown in place of `ino`. */
   shownFor(ino: number): number
-  /** Whether it is seen in place of another. */
+  /** Whether `ino` is shown in place of another inode. */
   isShown(ino: number): boolean
   /** The inode whose size and content an open handle of `file` gets: a former version, or `file` itself. */
   contentFor(file: Inode): Inode
   /** The same, for a handle that is about to read. */
   reading(file: Inode): Inode
-  /** Before `adopt`, when `ino` is opened to append. True: its name stands for another inode now. */
+  /** Call this before `adopt` when `ino` is opened for appending. True if its name now refers to another inode. */
   yieldToAppend(ino: number): boolean
-  /** It is about to be changed here. Throws. */
+  /**
+   * Call this before `ino` is changed locally: a stand-in then becomes the real file. Throws if that is not possible.
+   */
   adopt(ino: number): void
-  /** What to await before `adopt`; undefined: nothing. */
+  /** Returns a promise to await before `adopt`, or undefined if there is no need to wait. */
   ready(ino: number): Promise<void> | undefined
-  /** Ops of others were applied. */
+  /** Call this when ops of other devices were applied. */
   received(changes: ChangeSet): void
 }
 
-/** Keeps open files steady while others change them (views/file-views.ts). */
+/** Keeps open files stable while other devices change them (views/file-views.ts). */
 export interface OpenViews {
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined
   mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean

@@ -36,7 +36,7 @@ export interface RedundantCopiesHost {
 
 export class RedundantCopies {
   readonly #host: RedundantCopiesHost
-  /** Of each joined log that is still open, the number of bytes that the other file has taken over. */
+  /** For each joined log that is still open, the number of bytes that the other file has taken over. */
   readonly #joined = new Map<number, number>()
   readonly #due = new Set<number>()
   #isWorking = false
@@ -81,7 +81,7 @@ export class RedundantCopies {
       try {
         if (!this.#isOver) await this.#tidy(ino)
       } catch (error) {
-        // Content that is missing, or a full disk: the copy stays, and `dfs conflicts` lists it.
+        // If content is missing or the disk is full, the copy stays, and `dfs conflicts` lists it.
         if (!isDfsError(error) && !this.#isOver) process.emitWarning(`comparing a conflict copy: ${String(error)}`)
       }
     }
@@ -114,7 +114,7 @@ export class RedundantCopies {
     if (isRedundant && isSteady()) this.#remove(copy)
   }
 
-  /** Returns a test of whether the inode still has one name and the content that it has now, and no writer. */
+  /** Returns a function that tests whether the inode still has one name, its current content, and no writer. */
   #watch(inode: Inode): () => boolean {
     const {
       files,
@@ -147,7 +147,7 @@ export class RedundantCopies {
     return isSteady()
   }
 
-  /** Appends to `file` what `log` has from `from` on. Returns whether `file` then has all of `log`. */
+  /** Appends the bytes of `log` after offset `from` to `file`. Returns whether `file` then contains all of `log`. */
   async #moveLines(log: Inode, from: number, file: Inode, isSteady: () => boolean): Promise<boolean> {
     const {
       files,
@@ -186,7 +186,7 @@ export class RedundantCopies {
     if (!tree.rows.conflicts.has(copy.ino)) return
     const place = tree.rows.findName(copy.parent, copy.ino)!
     const name = tree.openName(place.key, place.name)
-    // A database and its journals are one version only together.
+    // A database and its journals form one version, so they cannot be compared separately.
     if (hasJournal(tree, place.parent, name) || splitSuffix(name).suffix !== '') return
     engine.ownLog!.submitNow({
       type: 'unlink',

@@ -1,4 +1,4 @@
-/** What is told of an inode. */
+/** Converts an inode to the API's `Stats`. */
 import type { FileType, Stats } from '../api.js'
 import { toMs } from '../clock.js'
 import { HAS_XATTRS, S_IFMT, type Inode } from '../tree/inode.js'

@@ -1,4 +1,4 @@
-/** What fsync(2) and sync(2) wait for: the redo file, a commit, the quorum, or other devices. */
+/** Implements the waiting in fsync(2) and sync(2): for the redo file, a commit, the quorum, or other devices. */
 import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { OpenFile } from '../file/file.js'
@@ -9,7 +9,7 @@ import { UNKNOWN_AFTER_MS } from '../order/quorum/proposer.js'
 import type { Inode } from '../tree/inode.js'
 import type { AckOptions, ReplicatedSync } from './replicated-sync.js'
 
-/** What an fsync takes the short way. */
+/** An fsync of up to this many bytes takes the fast path. */
 const FSYNC_INLINE_BYTES = 8 << 10
 /** With more than this waiting for the disk, a sync is not expected to be quick. */
 const ALONE_BYTES = 4 << 20
@@ -32,7 +32,7 @@ export class Syncs {
     this.#p = host
   }
 
-  /** Everything written to `inode` so far survives power loss when it resolves; with `wish`, on other devices too. */
+  /** Resolves once all writes to `inode` so far survive a power loss. With `wish`, also waits for other devices. */
   file(inode: Inode, wish?: AckOptions): Promise<void> {
     return this.#inTime(this.#file(inode, wish))
   }
@@ -55,7 +55,10 @@ export class Syncs {
     return done.then(() => throwOnce(file))
   }
 
-  /** Small writes are durable in the redo file, and flushed with others. Undefined: not these, or not now. */
+  /**
+   * Makes small writes durable in the redo file, to be flushed later in a batch. Returns undefined if these writes
+   * cannot take that path now.
+   */
   #journal(file: OpenFile, isAlone: boolean): Promise<void> | undefined {
     const { files, journal } = this.#p
     const write = file.isDirty ? files.toJournal(file) : undefined
@@ -66,7 +69,10 @@ export class Syncs {
     return record?.done
   }
 
-  /** All so far has its place, with a majority, and what it needs is here for good: the index can be had from that again. */
+  /**
+   * Waits until a majority has ordered all ops so far and their content is durable here. The index can be rebuilt from
+   * those.
+   */
   async #decided(file: OpenFile | undefined): Promise<void> {
     const { files, engine, journal } = this.#p
     journal.check()
@@ -75,23 +81,26 @@ export class Syncs {
     throwOnce(file)
   }
 
-  /** Whether the last few fsyncs were all of this file and nothing bulky is under way: several who sync share a round instead. */
+  /**
+   * Whether the last few fsyncs were all for this file and no bulk write is in progress. Otherwise, concurrent syncs
+   * share a commit.
+   */
   #isAlone(ino: number): boolean {
     this.#last[this.#count++ % this.#last.length] = ino
     return this.#p.files.dirtyBytes < ALONE_BYTES && this.#last.every((i) => i === ino)
   }
 
-  /** All ops so far, without the content that files have beyond them. */
+  /** Syncs all ops so far, but not the unflushed content of files. */
   names(): Promise<void> {
     return this.#inTime(this.#durable())
   }
 
-  /** The whole drive. */
+  /** Syncs the whole drive. */
   drive(wish?: AckOptions): Promise<void> {
     return this.#inTime(this.#drive(wish))
   }
 
-  /** Content waits for the quorum for as long as it takes, who syncs it does not. */
+  /** Adds a timeout: content waits for the quorum indefinitely, but the caller of a sync must not. */
   #inTime(sync: Promise<void>): Promise<void> {
     const { engine, timers } = this.#p
     if (engine.ownLog) return sync
@@ -110,7 +119,7 @@ export class Syncs {
     await this.#durable()
   }
 
-  /** All ops so far are decided, and here for good. `alone`: as Journal.durable. */
+  /** Waits until all ops so far are decided and durable here. For `alone`, see Journal.durable. */
   #durable(alone = false): Promise<void> {
     const { engine, journal } = this.#p
     const settled = engine.settled()
@@ -118,7 +127,7 @@ export class Syncs {
   }
 }
 
-/** What a flush failed with is told to whoever syncs the file next. */
+/** Reports the error of a failed flush to the next caller that syncs the file. */
 function throwOnce(file: OpenFile | undefined): void {
   if (file?.isFenced) throw lockLost()
   if (!file?.error) return

@@ -1,30 +1,35 @@
-/** Tells mounts what has changed behind their back: their kernels cache names, attributes and pages. */
+/** Notifies mounts of changes made elsewhere, because their kernels cache names, attributes and pages. */
 import { isSame, seen, type ChangeSet } from '../tree/changes.js'
 import { S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { within } from '../util/wait.js'
 
-/** Who changed something and looks at it through a mount waits no longer for that to be told. */
+/** Longest wait for kernel cache invalidation after an API call. */
 const TOLD_MS = 500
 
-/** Somebody who keeps copies of what it was told. */
+/** A consumer that caches the drive's state, such as a mount. */
 export interface Watcher {
-  /** The name means something else now, or nothing. `moved`: the number of a directory that had it, and has another name now. */
+  /**
+   * The name now refers to another inode, or to none. `moved` is the directory that had the name, if it was renamed.
+   */
   entryChanged(parent: number, name: Buffer, moved?: number): void
-  /** Attributes, and content in [from, from + length); length 0: to the end; from < 0: attributes alone. `sizeBefore`: if it is known. */
+  /**
+   * The attributes and the content in [from, from + length) have changed. A length of 0 means up to the end of the
+   * file, and a negative `from` means only the attributes. `sizeBefore` is passed if it is known.
+   */
   inodeChanged(ino: number, from: number, length: number, isShorter?: boolean, sizeBefore?: number): void
-  /** Another device has made a name of the inode `was` mean `is`; either may be 0. After `entryChanged`. */
+  /** Another device moved a name from the inode `was` to `is`. Either may be 0. Called after `entryChanged`. */
   rebound?(was: number, is: number): void
-  /** The directory with the number `from` is one with `to` from now on, before anything else is told of it. */
+  /** The directory `from` was merged into `to`. Called before any other notification about it. */
   merged?(from: number, to: number): void
-  /** All that programs wrote to the file is in the tree: from now on the room that it takes is exact. */
+  /** All writes to the file are in the tree, so its block count is exact from now on. */
   flushed?(inode: Inode): void
-  /** It goes by all that it was told so far. */
+  /** Resolves once the watcher has processed all notifications so far. */
   told?(): Promise<void>
 }
 
 export class Watchers {
-  /** Rises whenever a watcher is told of a change. */
+  /** Incremented whenever watchers are notified of a change. */
   count = 0
   readonly #all = new Set<Watcher>()
   readonly #host: { readonly tree: Tree }
@@ -33,7 +38,7 @@ export class Watchers {
     this.#host = host
   }
 
-  /** Until the function that it gives is called. */
+  /** Returns a function that removes the watcher. */
   add(watcher: Watcher): () => void {
     this.#all.add(watcher)
     return () => {
@@ -41,12 +46,14 @@ export class Watchers {
     }
   }
 
-  /** Whether there is one besides `by`. */
+  /** Whether there is a watcher other than `by`. */
   isAny(by: Watcher | null): boolean {
     return this.#all.size > (by && this.#all.has(by) ? 1 : 0)
   }
 
-  /** Tells all but `by`, through whom the change came: its kernel knows. After the change is made. */
+  /**
+   * Notifies all watchers except `by`, which made the change and whose kernel knows of it. Call this after the change.
+   */
   tell(by: Watcher | null, what: (w: Watcher) => void): void {
     if (this.isAny(by)) this.count++
     for (const w of this.#all) if (w !== by) what(w)
@@ -56,14 +63,17 @@ export class Watchers {
     for (const w of this.#all) w.flushed?.(inode)
   }
 
-  /** All go by what they were told so far; or `limitMs` later, for there may be more all the time. */
+  /**
+   * Resolves once all watchers have processed the notifications so far, or after `limitMs`, as new ones may keep
+   * coming.
+   */
   async told(limitMs = TOLD_MS): Promise<void> {
     if (this.#all.size === 0) return
     const all = Promise.all([...this.#all].map(async (w) => w.told?.()))
     await within(limitMs, all)
   }
 
-  /** Tells all what ops of other devices have changed. */
+  /** Notifies all watchers of the changes made by ops of other devices. */
   changed(changes: ChangeSet): void {
     if (this.#all.size === 0) return
     const { tree } = this.#host

@@ -2,9 +2,10 @@
  * The kernel's end of a mount: /sys/fs/fuse/connections/N, where N is the minor number of its device. Source: Linux,
  * Documentation/filesystems/fuse.rst.
  *
- * A daemon that is killed may leave a thread behind that waits in the kernel for a page or a directory (mount/native/notify.c),
- * which is held by a program that waits for the dead daemon's answer. The thread keeps /dev/fuse open, so the kernel does not end
- * the connection by itself: its programs hang, and cannot be killed either. Aborting the connection frees all of them.
+ * A killed daemon may leave behind a thread that waits in the kernel for the lock of a page or a directory
+ * (mount/native/notify.c), while the program that holds the lock waits for the dead daemon's reply. The thread keeps
+ * /dev/fuse open, so the kernel does not end the connection, and programs on the mount hang and cannot be killed.
+ * Aborting the connection releases all of them.
  */
 import { spawn } from 'node:child_process'
 import { closeSync, constants, openSync, promises as fs, writeSync } from 'node:fs'
@@ -15,20 +16,22 @@ import { native } from '../native/index.js'
 
 const CONTROL = '/sys/fs/fuse/connections'
 const MNT_DETACH = 2
-/** How long the threads of a dead daemon may take to end once their connection has. */
+/** How long the threads of a dead daemon may take to exit after their connection is aborted. */
 const END_MS = 5000
 const LOOK_MS = 20
 
-/** Of a device, as "0:42". */
+/** Returns the connection number of a device such as "0:42". */
 export function connectionOf(device: string): number {
   return Number(device.split(':')[1] ?? 0)
 }
 
 /**
- * Sees to it that the connection ends with this process, also when that is killed: a shell waits for the end of a pipe. It has
- * the file open already, which stays that of this connection, whatever gets its number later. Does nothing where that cannot be
- * had. Call what it gives when the session has ended. That aborts the connection, too: after a session that was cut short, the same
- * kind of thread can keep it open in a daemon that lives on.
+ * Ensures that the connection is aborted when this process exits, even if it is killed. A shell waits for a pipe to
+ * close. It already has the abort file open, so it cannot abort a later connection that reuses the number. Does nothing
+ * if that file cannot be opened.
+ *
+ * Call the returned function when the session has ended. That also aborts the connection, because after an interrupted
+ * session a blocked thread can keep it open even though the daemon is still running.
  */
 export async function guard(connection: number): Promise<() => void> {
   // Nothing inside the daemon could do this, and polling for its death would wake the machine. The shell costs 0.2 MB
@@ -41,7 +44,7 @@ export async function guard(connection: number): Promise<() => void> {
     stdio: ['pipe', 'ignore', 'ignore', fd],
   })
   closeSync(fd)
-  child.on('error', () => {}) // no shell: as without
+  child.on('error', () => {}) // without a shell there is no guard
   child.stdin!.on('error', () => {})
   child.unref()
   ;(child.stdin as unknown as { unref?: () => void }).unref?.()
@@ -49,8 +52,9 @@ export async function guard(connection: number): Promise<() => void> {
 }
 
 /**
- * Aborts `connection` if it is that of a daemon of ours which was killed. Of nobody else's: who lives may only be slow, and what
- * belongs to another user is theirs to end. True when the threads that held it are gone.
+ * Aborts `connection` if it belongs to a killed daemon of this user. Other connections are left alone: a live daemon
+ * may only be slow, and other users must abort their own. Returns true once the threads that held the connection have
+ * released it.
  */
 export async function abortDead(connection: number): Promise<boolean> {
   const pids = (await fs.readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number)
@@ -60,7 +64,10 @@ export async function abortDead(connection: number): Promise<boolean> {
   return false
 }
 
-/** Ends what is left of the process `pid`, if it was killed and is ours: it may still hold the store. True if there was something. */
+/**
+ * Aborts the connections of the process `pid` if it was killed and belongs to this user, because its leftover threads
+ * may still hold the store. Returns true if there were connections and they have ended.
+ */
 export async function endRests(pid: number): Promise<boolean> {
   return (await isKilled(pid)) && abort(pid, [...(await heldBy(pid))])
 }
@@ -83,7 +90,7 @@ async function abort(pid: number, connections: readonly number[]): Promise<boole
   return false
 }
 
-/** Its first thread has ended, and others have not. */
+/** Whether the process belongs to this user, and its main thread has exited while other threads remain. */
 async function isKilled(pid: number): Promise<boolean> {
   if (!/^\d+ \(.*\) Z/s.test(await fs.readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ''))) return false
   const [owner, threads] = await Promise.all([
@@ -93,7 +100,10 @@ async function isKilled(pid: number): Promise<boolean> {
   return owner?.uid === process.geteuid!() && threads.length > 1
 }
 
-/** The connections that threads of a dead process hold: as they are named by mount/native/notify.c, and as newer kernels say of their files. */
+/**
+ * Returns the connections that the threads of a dead process hold. They are found from the thread names that
+ * mount/native/notify.c sets, or from fdinfo on newer kernels.
+ */
 async function heldBy(pid: number): Promise<Set<number>> {
   const threads = await fs.readdir(`/proc/${pid}/task`).catch(() => [])
   const found = await Promise.all(
@@ -109,7 +119,10 @@ async function heldBy(pid: number): Promise<Set<number>> {
   return new Set(found.flat())
 }
 
-/** The file that ends the connection when it is written to. It belongs to whoever mounted; root can have it also where nobody has mounted the control file system. */
+/**
+ * Opens the file that aborts the connection when written to. It belongs to the user who mounted. Root can open it even
+ * if the control file system is not mounted.
+ */
 async function openAbort(connection: number): Promise<number | undefined> {
   const open = (dir: string) => {
     try {

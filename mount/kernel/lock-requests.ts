@@ -1,9 +1,9 @@
 /**
- * GETLK, SETLK and SETLKW, and the two ways in which a file loses its locks by being closed: FLUSH ends the range locks of
- * a process, RELEASE the flock of an open file (fs/fuse/file.c, fuse_setlk and fuse_prepare_release).
+ * Handles GETLK, SETLK and SETLKW, and the two ways in which closing a file releases locks: FLUSH releases the range
+ * locks of a process, and RELEASE the flock of an open file (fs/fuse/file.c, fuse_setlk and fuse_prepare_release).
  *
- * There is no FLUSH for a file that was opened for reading while nobody had locked it (Opened.endsQuietly): RELEASE ends all
- * that was locked through it.
+ * There is no FLUSH for a file that was opened read-only while it had no locks (Opened.endsQuietly). RELEASE then
+ * releases all locks that were taken through it.
  */
 import type { FoundLock, LockRequest, LockResult, MountLocks } from '../../lib/vfs/locks/mount-locks.js'
 import { EINVAL, errnoOfCode } from '../errno.js'
@@ -16,7 +16,7 @@ const READ = 0,
   UNLOCK = 2
 const IS_FLOCK = 1,
   RELEASE_FLOCK = 2
-/** The greatest offset, high word: to the end of the file, whatever that is. */
+/** The high word of the largest offset, which means "to the end of the file". */
 const HIGHEST = 0x7fff_ffff
 
 /** struct fuse_lk_in: fh, owner, { start, end, type, pid }, flags. The end is inclusive. */
@@ -40,7 +40,7 @@ function ownerAt(w: Uint32Array, i: number): string {
   return [w[i + 1], w[i]].map((word) => word.toString(16).padStart(8, '0')).join('')
 }
 
-/** Of open files, who has locked ranges through them. */
+/** For each file handle, the owners that have locked ranges through it. */
 export type Lockers = Map<number, Set<string>>
 
 interface Found {
@@ -59,7 +59,7 @@ export function getLock(locks: MountLocks, ino: number, w: Uint32Array, body: nu
 
 function described(found: FoundLock | undefined): Found {
   if (!found) return { type: UNLOCK, start: 0, end: 0, pid: 0 }
-  // The number of a process of another machine means nothing here.
+  // The pid of a process on another machine is meaningless here.
   return { type: found.isWrite ? WRITE : READ, start: found.start, end: found.end, pid: found.isHere ? found.pid : 0 }
 }
 
@@ -91,14 +91,14 @@ function replyOf(result: LockResult | Promise<LockResult>): Reply<0> {
   return result === '' ? 0 : errnoOfCode(result)
 }
 
-/** FLUSH: fh, two words, the owner. */
+/** Handles FLUSH, whose body is fh, two words, and the lock owner. */
 export function flushed(locks: MountLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number): Reply<0> {
   const owner = ownerAt(w, body + 4)
   lockers.get(getU64(w, body))?.delete(owner)
   return replyOf(locks.closed(ino, owner, false) ?? '')
 }
 
-/** RELEASE: fh, flags, release flags, the owner. Before the file is closed. */
+/** Handles RELEASE, whose body is fh, flags, release flags, and the lock owner. Call this before closing the file. */
 export function released(locks: MountLocks, lockers: Lockers, ino: number, w: Uint32Array, body: number): void {
   const fh = getU64(w, body)
   for (const owner of lockers.get(fh) ?? []) void locks.closed(ino, owner, false)

@@ -1,4 +1,4 @@
-/** mount(2) with MS_REMOUNT: whether a mount that is there can be written to, and what its files may do. */
+/** Changes the flags of an existing mount (read-only, nosuid, nodev, noexec) by mount(2) with MS_REMOUNT. */
 import { fail } from '../../lib/errors.js'
 import { canonicalDir } from '../../lib/service/mountpoint.js'
 import { EBUSY, EPERM } from '../errno.js'
@@ -8,7 +8,7 @@ import { mountAt } from '../table.js'
 const MS_REMOUNT = 32,
   MS_NOATIME = 1024,
   MS_RELATIME = 1 << 21
-/** The options that can be changed: the flag that each sets or clears. */
+/** The options that can be changed, with the flag that each sets or clears. */
 const CHANGES: Readonly<Record<string, { flag: number; isOn: boolean }>> = {
   ro: { flag: 1, isOn: true },
   rw: { flag: 1, isOn: false },
@@ -25,8 +25,9 @@ export function canRemount(option: string): boolean {
 }
 
 /**
- * Changes the mount on `dir` to `options`; what they do not name stays. No daemon is asked: the kernel obeys them.
- * Throws USAGE for an option that is settled when the drive is mounted, NOT_MOUNTED, MOUNTPOINT_BUSY, MOUNT_DENIED or MOUNT_FAILED.
+ * Applies `options` to the mount on `dir` and leaves its other options unchanged. The kernel enforces them, so the
+ * daemon is not involved. Throws USAGE for an option that is fixed at mount time, and NOT_MOUNTED, MOUNTPOINT_BUSY,
+ * MOUNT_DENIED or MOUNT_FAILED.
  */
 export async function remount(dir: string, options: readonly string[]): Promise<void> {
   const path = await canonicalDir(dir)

@@ -1,17 +1,18 @@
 /**
- * Lets the machine go to sleep while programs wait for other devices.
+ * Lets the machine suspend while programs wait for other devices.
  *
- * Before it suspends, the kernel freezes all processes, in no order that helps: a program in read(2) of a mount cannot be frozen until its
- * request is answered (request_wait_answer in fs/fuse/dev.c, and the wait for a page), and who should answer is frozen already. After
- * 20 s (/sys/power/pm_freeze_timeout) it gives up, and the laptop stays awake in its bag. So whoever waits is answered before: systemd-logind
- * says when the machine is about to sleep, and waits a few seconds for those that asked it to (an inhibitor of the kind "delay").
+ * Before it suspends, the kernel freezes all processes in arbitrary order. A program in read(2) on a mount cannot be
+ * frozen until its request is answered (request_wait_answer in fs/fuse/dev.c, and the wait for a page), but the daemon
+ * may be frozen already. After 20 s (/sys/power/pm_freeze_timeout) the kernel gives up, and the laptop stays awake in
+ * its bag. So waiting requests are answered beforehand: systemd-logind announces the suspend, and waits a few seconds
+ * for processes that hold a "delay" inhibitor.
  *
- * What waits ends with EIO, as when nobody has answered in time. Not with EINTR: programs that try again at once would be in the next
- * request when the kernel comes to them.
+ * Waiting requests fail with EIO, as on a timeout. EINTR would not work: programs that retry immediately would be in
+ * their next request by the time the kernel freezes them.
  *
- *   calm       nothing has waited for long
- *   watching   logind is listened to, and asked to wait for us
- *   sleeping   it has said so: waits end, also those that begin now, until it says that the machine is awake
+ *   calm       no request has waited for long
+ *   watching   subscribed to logind, and holding an inhibitor
+ *   sleeping   logind has announced a suspend: current and new waits fail until it reports that the machine is awake
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
@@ -22,15 +23,15 @@ const SIGNAL = {
   interface: 'org.freedesktop.login1.Manager',
   member: 'PrepareForSleep',
 }
-/** Content of this device comes sooner, but from a disk that is very busy. */
+/** Reads of local content finish within this time, unless the disk is very busy. */
 const LOCAL_MS = 300
 
 export interface SleepOptions {
-  /** A wait is worth two small processes after so long. */
+  /** Watching starts once a request has waited this long. It costs two small processes. */
   patienceMs: number
-  /** Nothing has waited for so long: they end. */
+  /** Watching stops after this much time without a long wait. */
   calmMs: number
-  /** If nobody says that the machine is awake again. */
+  /** The 'sleeping' state ends after this time if logind does not report a wake-up. */
   longestMs: number
 }
 
@@ -55,7 +56,10 @@ export class SleepWatch {
     this.#options = { patienceMs: 1000, calmMs: 60_000, longestMs: 60_000, ...options }
   }
 
-  /** A call waits that may wait for others. `end` answers it; not after the function returned was called. */
+  /**
+   * Registers a waiting call that may depend on other devices. `end` must answer the call. It is never called after the
+   * returned function has been called.
+   */
   begin(end: () => void): () => void {
     const wait: Wait = { sinceMs: performance.now(), end }
     this.#waits.add(wait)
@@ -76,7 +80,7 @@ export class SleepWatch {
     this.#state = 'calm'
   }
 
-  /** Once in a while, as long as there is anything to see. */
+  /** Checks the waits periodically, as long as there are any or the state is 'watching'. */
   #look(): void {
     if (this.#looks) return
     this.#looks = true
@@ -96,7 +100,7 @@ export class SleepWatch {
 
   #watch(): void {
     this.#state = 'watching'
-    // Without a bus, or a logind, nobody tells: asked again when something waits after the next calm.
+    // Without a bus or logind no signal arrives. The next long wait after a calm period tries again.
     this.#unwatch = watchBus(
       SIGNAL,
       (body, isLittle) => this.#told((isLittle ? body[0] : body[3]) === 1),
@@ -105,7 +109,10 @@ export class SleepWatch {
     this.#inhibit()
   }
 
-  /** As long as it runs, logind waits with going to sleep: 5 s, unless told otherwise (InhibitDelayMaxSec=). It ends with its input, and so with us. */
+  /**
+   * While the inhibitor runs, logind delays a suspend, by default for 5 s (InhibitDelayMaxSec=). The inhibitor exits
+   * when its stdin closes, so it cannot outlive this process.
+   */
   #inhibit(): void {
     const inhibitor = spawn(
       'systemd-inhibit',
@@ -138,7 +145,10 @@ export class SleepWatch {
     wait.timer = setTimeout(wait.end, Math.max(0, wait.sinceMs + LOCAL_MS - performance.now()))
   }
 
-  /** Nobody waits any more: it may sleep. Not at once, for after a failed read ahead the kernel asks again for the page. */
+  /**
+   * Allows the suspend if no request is waiting after a short delay. The delay is needed because the kernel requests a
+   * page again after a failed readahead.
+   */
   #letGo(): void {
     clearTimeout(this.#quiet)
     this.#quiet = setTimeout(() => {
@@ -152,5 +162,5 @@ export class SleepWatch {
   }
 }
 
-/** Of all mounts of this process. */
+/** Shared by all mounts of this process. */
 export const sleepWatch = new SleepWatch()

@@ -1,4 +1,4 @@
-/* Where the content of a file lies in the segment files. */
+/* The location of a file's content in the segment files. */
 #pragma once
 
 #include "seal.h"

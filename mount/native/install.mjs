@@ -1,9 +1,9 @@
 /**
- * Brings the addon: the committed build for this system where it loads, else one
- * compiled here. Run by npm after an install.
+ * Installs the addon: uses the committed build for this system if it loads, and compiles one otherwise. npm runs this
+ * script after an install.
  *
  *   (no option)     use prebuilds/linux-<arch>/dfs.node, or compile
- *   --from-source   compile always; the loader prefers that build
+ *   --from-source   always compile; the loader prefers that build
  *   --sanitize      the same with AddressSanitizer, for .ci/asan
  *   --prebuilds     compile both committed builds (arm64 with the cross compiler
  *                   of Debian's crossbuild-essential-arm64)
@@ -101,7 +101,7 @@ function prebuild() {
   }
 }
 
-/** The loader prefers a build made here: after an update, that one may lack functions. */
+/** Removes a local build that is older than the sources. The loader would prefer it, and it may lack functions. */
 function removeOutdated() {
   const builtMs = statSync(output, { throwIfNoEntry: false })?.mtimeMs ?? Infinity
   if (files.some((file) => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)

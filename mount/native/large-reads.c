@@ -1,6 +1,7 @@
 /*
- * Large reads of files at rest, answered by threads of their own: while one copies into the kernel, others read and open what comes next.
- * small-reads.c says where the content lies. What is not as it was sealed goes back to the session, and to JavaScript.
+ * Answers large reads of unchanging files on dedicated threads. While one copies into the kernel, the others read and
+ * decrypt the next requests. small-reads.c supplies the extents. A request whose content fails authentication goes back
+ * to the session, and from there to JavaScript.
  */
 #include "large-reads.h"
 #include "runs.h"
@@ -21,7 +22,7 @@ typedef struct job {
   struct job *next;
   uint8_t request[REQUEST];
   uint32_t count;
-  /* `segment` is a descriptor, which extents that follow each other may share. */
+  /* `segment` is a descriptor, which consecutive extents may share. */
   extent extents[];
 } job;
 
@@ -34,7 +35,7 @@ struct large_reads {
   uv_cond_t wake;
   uv_async_t left_over;
   job *first, **end;
-  job *left; /* not answered */
+  job *left; /* jobs that could not be answered */
   bool over;
   unanswered tell;
   void *owner;

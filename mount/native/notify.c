@@ -1,18 +1,15 @@
 /*
- * Notifications to the kernel's caches, written by threads of their own.
+ * Writes invalidations for the kernel's caches on dedicated threads.
  *
- * The kernel takes the inode's lock, or waits for locks of its pages, while it
- * handles one; a request that waits for our answer may hold them. From the loop's
- * thread this deadlocks. Several threads, because one such write may wait for a
- * READ that waits for a peer. Messages of one key (an inode) keep their order:
- * what comes for a key that a thread is busy with is left to that thread.
+ * While it handles a notification, the kernel takes the inode's lock or waits for the locks of its pages. A request
+ * that waits for our reply may hold those, so writing from the event loop would deadlock. There are several threads
+ * because one write may wait for a READ that waits for a peer. Messages with the same key (an inode) keep their order:
+ * if a thread is busy with a key, later messages for that key go to the same thread.
  *
- * A thread that waits in such a write outlives its process when that is killed, for
- * nothing interrupts the wait. It would keep open whatever the process had open, the
- * lock of the store and the control socket too: so each thread has a table of open
- * files of its own, in which there is /dev/fuse alone. What is left is the mount itself,
- * until somebody aborts its connection (mount/kernel/connection.ts), which the name of
- * the thread tells.
+ * A thread that is blocked in such a write outlives its process if that is killed, because the wait is uninterruptible.
+ * It would keep all of the process's files open, including the store's lock and the control socket. So each thread has
+ * its own descriptor table, which contains only /dev/fuse. Only the mount itself then remains, until its connection is
+ * aborted (mount/kernel/connection.ts). The thread's name identifies the connection.
  */
 #include "notify.h"
 
@@ -53,7 +50,7 @@ typedef struct worker {
   list own;     /* later messages of that key */
 } worker;
 
-/* Invariant: a message of key k is in `shared` only if it came after all of k in any `own` list. */
+/* Invariant: a message with key k in `shared` is newer than all messages with key k in any `own` list. */
 struct notifier {
   uv_mutex_t lock;
   uv_cond_t wake;
@@ -64,7 +61,7 @@ struct notifier {
   int users; /* the session and each thread */
   bool stopping;
   int fd;
-  int sharing; /* who uses `fd` in the process's table of files; the last one closes it */
+  int sharing; /* users of `fd` in the process's descriptor table; the last one closes it */
   uint32_t connection;
 };
 
@@ -89,7 +86,7 @@ static worker *busy_with(notifier *n, uint32_t key) {
   return NULL;
 }
 
-/* The next message this worker may write; NULL = none now. With the lock held. */
+/* Returns the next message that this worker may write, or NULL if there is none now. The lock must be held. */
 static message *next(worker *w) {
   notifier *n = w->owner;
   message *m = take(&w->own);
@@ -107,7 +104,7 @@ static message *next(worker *w) {
   return NULL;
 }
 
-/* Closes all files of this thread's own table but `fd`. */
+/* Closes all descriptors in this thread's own table except `fd`. */
 static void close_others(int fd) {
   bool done = syscall(SYS_close_range, (unsigned)fd + 1, ~0U, 0U) == 0;
   if (done && fd > 0) done = syscall(SYS_close_range, 0U, (unsigned)fd - 1, 0U) == 0;
@@ -122,12 +119,12 @@ static void close_others(int fd) {
   closedir(dir);
 }
 
-/* With the lock held, by one that uses the process's table of files. */
+/* The lock must be held, and the caller must be using the process's descriptor table. */
 static void release_fd(notifier *n) {
   if (--n->sharing == 0) close(n->fd);
 }
 
-/* With the lock held; gives it up. */
+/* Drops a reference to the notifier. The lock must be held, and is released. */
 static void leave(notifier *n) {
   bool last = --n->users == 0;
   uv_mutex_unlock(&n->lock);
@@ -144,7 +141,10 @@ static void run(void *data) {
   snprintf(name, sizeof name, "fuse-%u", n->connection);
   prctl(PR_SET_NAME, name);
   uv_mutex_lock(&n->lock);
-  /* While the session has `fd` open: under the lock, so that it cannot be closed, and its number be another file's, before it is copied. */
+  /*
+   * Copy the descriptor table under the lock, so that the session cannot close `fd` and let another file reuse its
+   * number first.
+   */
   bool has_own = !n->stopping && unshare(CLONE_FILES) == 0;
   if (has_own) {
     n->sharing--;
@@ -164,7 +164,7 @@ static void run(void *data) {
     bool send = !n->stopping;
     uv_mutex_unlock(&n->lock);
     if (send) {
-      /* Failures say that the kernel does not know the inode or name, or that the mount is gone: nothing to do. */
+      /* Errors mean that the kernel does not know the inode or name, or that the mount is gone, so they are ignored. */
       ssize_t ignored = write(n->fd, m->bytes, m->length);
       (void)ignored;
     }
@@ -179,7 +179,7 @@ static void run(void *data) {
 notifier *notifier_open(int fd, uint32_t connection) {
   notifier *n = calloc(1, sizeof *n);
   if (n == NULL) return NULL;
-  n->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0); /* ours: the session may close before a write returns */
+  n->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0); /* a copy: the session may close before a write returns */
   if (n->fd < 0 || uv_mutex_init(&n->lock) != 0) {
     if (n->fd >= 0) close(n->fd);
     free(n);
@@ -197,7 +197,7 @@ notifier *notifier_open(int fd, uint32_t connection) {
   return n;
 }
 
-/* A thread for each message that finds no idle one, up to the limit. With the lock held. */
+/* Called for each message that finds no idle thread, up to the limit. The lock must be held. */
 static void start_worker(notifier *n) {
   uv_thread_t thread;
   uv_thread_options_t options = { .flags = UV_THREAD_HAS_STACK_SIZE, .stack_size = 64 << 10 };
@@ -225,7 +225,8 @@ int64_t notifier_push(notifier *n, uint32_t key, const void *bytes, size_t lengt
     free(m);
     return -1;
   }
-  append(&n->shared, m); /* who takes it gives it to the busy one: an earlier one of this key may be in `shared` too */
+  /* Always use `shared`, which may hold an earlier message with this key. `next` passes it on to the busy worker. */
+  append(&n->shared, m);
   n->queued_bytes += (int64_t)length;
   int64_t queued = n->queued_bytes;
   uv_cond_signal(&n->wake);

@@ -1,6 +1,6 @@
 /*
- * A small read from a fast disk, without sleeping. On a virtual machine, to halt the processor and wake it again takes about
- * as long as the disk does. So the read is submitted with io_submit(2) and polled for a moment, where that proves faster.
+ * Small reads from a fast disk, without sleeping. On a virtual machine, halting the CPU and waking it again takes about
+ * as long as the read itself. So the read is submitted with io_submit(2) and polled briefly, if that proves faster.
  */
 #include "polled-read.h"
 
@@ -10,12 +10,12 @@
 #include <unistd.h>
 #include <uv.h>
 
-/* A disk that takes longer is waited for asleep. */
+/* If the disk takes longer, the thread sleeps until the read completes. */
 #define POLL_NS 200000ull
-/* Of a slower read only so much counts in a trial. */
+/* A trial counts a slower read as taking this long. */
 #define COUNTED_NS 1000000ull
 
-/* False: the read was not made. */
+/* Returns false if the read was not performed. */
 static bool poll_read(poller *p, struct iocb *request, uint64_t start_ns, ssize_t *result) {
   if (p->context == 0 && syscall(SYS_io_setup, 1, &p->context) != 0) {
     p->is_refused = true;

@@ -1,6 +1,6 @@
 /*
- * Runs of extents that lie beside each other in a segment: read with one call, past the page cache, and opened. For threads other than the
- * loop's.
+ * Reads runs of extents that are adjacent in a segment with one call, bypassing the page cache, and decrypts them. Not
+ * for the event loop's thread.
  */
 #include "runs.h"
 
@@ -11,7 +11,8 @@
 
 enum {
   PAGE = 4096,
-  ROOM = 2 << 20,     /* a huge page for the sealed bytes, and one for the plain ones: direct I/O into those is much faster on a virtual disk */
+  /* One huge page for ciphertext and one for plaintext. Direct I/O into huge pages is much faster on a virtual disk. */
+  ROOM = 2 << 20,
   MOST_GAP = 2 * PAGE /* a record's header between two chunks, and the rest of a page */
 };
 

@@ -1,9 +1,10 @@
 /*
- * The pieces of a sealed chunk (docs/format.md, "Sealed chunk") by the ChaCha20-Poly1305 of the OpenSSL that node brings along, which
- * is more than twice as fast as libsodium's. XChaCha20 is HChaCha20, which makes a key for the chunk, and ChaCha20 with that key.
+ * Encrypts and decrypts the pieces of a sealed chunk (docs/format.md, "Sealed chunk") with ChaCha20-Poly1305 from
+ * node's bundled OpenSSL, which is more than twice as fast as libsodium's. XChaCha20 consists of HChaCha20, which
+ * derives a key for the chunk, and ChaCha20 with that key.
  *
- * OpenSSL's functions are looked up while running: a node that does not export them has no `sealPieces`, and lib/seal/pieces.ts then uses
- * libsodium.
+ * OpenSSL's functions are looked up at run time. If node does not export them, the addon has no `sealPieces`, and
+ * lib/seal/pieces.ts uses libsodium.
  */
 #include "seal.h"
 
@@ -26,7 +27,7 @@ static struct {
   int (*final)(cipher *, uint8_t *out, int *length);
 } evp;
 
-/* Each thread of JavaScript has its own. */
+/* Each JavaScript thread has its own. */
 typedef struct ciphers { cipher *sealing, *opening; } ciphers;
 
 static uint32_t turned(uint32_t x, int n) { return x << n | x >> (32 - n); }
@@ -51,7 +52,7 @@ static void hchacha20(uint8_t out[KEY], const uint8_t key[KEY], const uint8_t in
   memcpy(out + 16, x + 12, 16);
 }
 
-/* The key of the chunk whose content hash is `h`. */
+/* Initializes `c` with the key of the chunk whose content hash is `h`. */
 static bool begin(cipher *c, const uint8_t *key, const uint8_t *h, int encrypt) {
   uint8_t chunk_key[KEY];
   hchacha20(chunk_key, key, h);
@@ -67,7 +68,7 @@ static void nonce_of(uint8_t nonce[NONCE], const uint8_t *h, uint32_t piece) {
   memcpy(nonce + 8, &piece, 4);
 }
 
-/* Key, associated data and hash, which both calls begin with. */
+/* Reads the key, associated data and hash, which are the first arguments of both calls. */
 static bool secrets(napi_env env, const napi_value *arguments, const uint8_t **key, uint8_t ad[AD], const uint8_t **h) {
   size_t key_length, ad_length, h_length;
   *key = bytes(env, arguments[0], &key_length);
@@ -78,7 +79,7 @@ static bool secrets(napi_env env, const napi_value *arguments, const uint8_t **k
   return true;
 }
 
-/* sealPieces(key, ad, h, plain, out): the bytes written; a whole chunk. */
+/* sealPieces(key, ad, h, plain, out): seals a whole chunk, and returns the number of bytes written. */
 static napi_value seal_pieces(napi_env env, napi_callback_info info) {
   napi_value arguments[5];
   size_t count = 5, left, room;
@@ -105,7 +106,7 @@ static napi_value seal_pieces(napi_env env, napi_callback_info info) {
   return good ? number(env, (double)(out - start)) : fail(env, "sealPieces: OpenSSL failed");
 }
 
-/* Opens consecutive pieces, `length` bytes with their tags, into `out`. `ad` is changed. */
+/* Decrypts consecutive pieces, `length` bytes including their tags, into `out`. Modifies `ad`. */
 static bool open_run(cipher *c, const uint8_t *key, uint8_t ad[AD], const uint8_t *h, uint32_t plain_length, uint32_t piece, const uint8_t *sealed,
   size_t length, uint8_t *out) {
   uint8_t nonce[NONCE], tag[TAG];
@@ -127,8 +128,8 @@ static bool open_run(cipher *c, const uint8_t *key, uint8_t ad[AD], const uint8_
 }
 
 /*
- * openPieces(key, ad, h, plainLength, firstPiece, sealed, out): whether all pieces are what was sealed; `out` holds exactly
- * their plaintext.
+ * openPieces(key, ad, h, plainLength, firstPiece, sealed, out): returns whether all pieces are authentic. `out` must
+ * have exactly the length of their plaintext.
  */
 static napi_value open_pieces(napi_env env, napi_callback_info info) {
   napi_value arguments[7], result;

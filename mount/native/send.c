@@ -1,6 +1,6 @@
 /*
- * Content of files on its way to a socket. Threads take turns: while one copies into the kernel, the others read and open what comes next.
- * JavaScript only says where it lies (ReadEngine.send in lib/file/read.ts).
+ * Sends file content to a socket. Threads take turns: while one copies into the kernel, the others read and decrypt the
+ * next runs. JavaScript only supplies the extents (ReadEngine.send in lib/file/read.ts).
  */
 #include "send.h"
 #include "runs.h"
@@ -16,9 +16,9 @@
 
 enum {
   KEY = 32, AD = 40,
-  THREADS = 3,         /* one reads, one opens, one copies: with two, the processors waited for the disk */
+  THREADS = 3,         /* one reads, one decrypts, one copies; with two, the CPUs wait for the disk */
   RUN_BYTES = 1 << 20,
-  MOST_EXTENTS = 64    /* of a run */
+  MOST_EXTENTS = 64    /* per run */
 };
 
 typedef struct sending {
@@ -30,7 +30,7 @@ typedef struct sending {
   int *segments;
   uv_mutex_t lock;
   uv_cond_t turned;
-  /* Extents that threads have taken, and those that are sent. */
+  /* The number of extents that threads have taken, and the number that have been sent. */
   uint32_t taken, done;
   bool over;
   int error;
@@ -38,14 +38,14 @@ typedef struct sending {
   extent extents[];
 } sending;
 
-/* A thread's: extents [first, end), and the bytes of them that are to be sent. */
+/* One thread's current run: extents [first, end), and their plaintext to send. */
 typedef struct run {
   run_reader *reader;
   uint32_t first, end;
   struct iovec parts[MOST_EXTENTS];
 } run;
 
-/* Takes the next run. False: there are no more. */
+/* Takes the next run. Returns false if there are no more. */
 static bool take(sending *s, run *r) {
   uv_mutex_lock(&s->lock);
   r->first = r->end = s->taken;
@@ -56,7 +56,7 @@ static bool take(sending *s, run *r) {
   return r->end > r->first;
 }
 
-/* Whether the run is here, and as it was sealed. */
+/* Reads and decrypts the run. Returns false if it is missing or not authentic. */
 static bool load(const sending *s, run *r) {
   const extent *e = &s->extents[r->first];
   if (r->reader == NULL || e->segment >= s->segment_count) return false;
@@ -64,7 +64,7 @@ static bool load(const sending *s, run *r) {
   return run_read(r->reader, s->segments[e->segment], e, r->end - r->first, r->parts);
 }
 
-/* Copies the run into the kernel. False: the connection has ended, or the other end is slow. */
+/* Copies the run into the kernel. Returns false if the connection has ended or the receiver is too slow. */
 static bool push(sending *s, run *r) {
   struct iovec *next = r->parts;
   size_t left = r->end - r->first;
@@ -99,7 +99,7 @@ static void take_turns(void *data) {
     while (s->done != r.first && !s->over) uv_cond_wait(&s->turned, &s->lock);
     good = good && !s->over;
     uv_mutex_unlock(&s->lock);
-    /* Only the thread whose turn it is comes here with `good`. */
+    /* `good` is only true here for the thread whose turn it is. */
     good = good && push(s, &r);
     uv_mutex_lock(&s->lock);
     if (good) s->done = r.end;
@@ -110,7 +110,7 @@ static void take_turns(void *data) {
   run_reader_free(r.reader);
 }
 
-/* Takes one thread of libuv's pool, which syncs need, too. The others are its own. */
+/* Occupies only one thread of libuv's pool, which syncs also need, and creates the other threads itself. */
 static void execute(napi_env env, void *data) {
   uv_thread_t threads[THREADS - 1];
   int count = 0;
@@ -138,9 +138,9 @@ static void complete(napi_env env, napi_status status, void *data) {
 }
 
 /*
- * sendExtents(socket, key, ad, extents, paths, waitMs): a promise of how many bytes went out, or of a negated errno. `extents` are packed, and
- * name segments by their places in `paths`. Fewer than there are: something is not as it was sealed, or the other end kept a run waiting for
- * so long.
+ * sendExtents(socket, key, ad, extents, paths, waitMs): returns a promise of the number of bytes sent, or of a negated
+ * errno. `extents` are packed, and refer to segments by their index in `paths`. The count falls short if content fails
+ * authentication, or if the receiver does not accept a run within `waitMs`.
  */
 static napi_value send_extents(napi_env env, napi_callback_info info) {
   napi_value argv[6], promise, name;

@@ -1,20 +1,19 @@
 /*
- * A FUSE session on the event loop: reads requests from /dev/fuse, hands each
- * to JavaScript, writes the answers.
+ * A FUSE session on the event loop. It reads requests from /dev/fuse, passes each to JavaScript, and writes the
+ * replies.
  *
- * Why it is built so (measured, see docs): the cost of a small operation is the
- * wake-up of a sleeping thread, not JavaScript. So after a request the session
- * stays *hot* for a few tens of microseconds: an idle handle keeps the loop from
- * sleeping, and a check handle tries the fd again on every turn of the loop.
- * Timers, completions of the thread pool and sockets get their turn in between,
- * so an operation that went asynchronous is answered promptly also under load.
- * spin.c says for how long; an idle mount sleeps.
+ * Measurements (see docs) show that the main cost of a small operation is waking a sleeping thread, not JavaScript. So
+ * after a request the session stays *hot* for a few tens of microseconds: an idle handle keeps the loop from sleeping,
+ * and a check handle polls the fd on every turn of the loop. Timers, thread pool completions and sockets run in
+ * between, so an asynchronous operation is answered promptly even under load. spin.c decides how long the session stays
+ * hot. An idle mount sleeps.
  *
  * A call into JavaScript costs several times as much as a call out of it. So JavaScript is called once for a run of
- * requests, and takes each further one with `next`. The run ends with a request that has to wait: promises settle then.
+ * requests, and fetches each further one with `next`. The run ends at a request that has to wait, so that promises can
+ * settle.
  *
- * Memory: one request area and one reply area, ArrayBuffers made by JavaScript.
- * A request is decoded, and its operation called, before the next one is read.
+ * Memory: there is one request area and one reply area, both ArrayBuffers created by JavaScript. A request is decoded,
+ * and its operation called, before the next one is read.
  */
 #include "session.h"
 #include "large-reads.h"
@@ -34,9 +33,9 @@
 
 /* How long the loop may be kept from its other work while requests keep coming. */
 #define BUSY_NS 500000ull
-/* The same while the fd is empty: then a turn of the loop costs us nothing. */
+/* The same limit while the fd is empty, when a turn of the loop delays no request. */
 #define EMPTY_NS 4000ull
-/* The same after an answer: a program that has more to do sends its next request within this. */
+/* The same limit after a reply. A program with more to do sends its next request within this time. */
 #define NEXT_NS 25000ull
 /* Offset of a WRITE's data: fuse_in_header (40) + fuse_write_in (40). */
 #define WRITE_HEADER 80
@@ -64,19 +63,19 @@ typedef struct session {
   bool hot, ended;
   bool answered;                    /* something was sent since the last request was taken */
   bool waits[KINDS];                /* by opcode: the last such request was answered later */
-  /* The request in hand. JavaScript may write to the area, so its header is noted first. */
+  /* The current request. Its header is copied first, because JavaScript may overwrite the area. */
   struct { int length; uint32_t opcode, thread; size_t bytes; uint64_t pause_ns; } current;
-  uint64_t turn_end_ns, look_end_ns; /* when the loop gets its turn: in any case; if the fd is empty */
-  int read_error;                   /* why the fd gives no more; 0: it does */
+  uint64_t turn_end_ns, look_end_ns; /* when to yield to the loop: at the latest, and if the fd is empty */
+  int read_error;                   /* the errno that ended reading from the fd, or 0 */
   uint8_t *request, *reply;
   size_t request_size, reply_size;
-  uint64_t finished_ns;             /* when the last request was answered, or left to somebody else */
-  uint64_t last_ns;                 /* the same, or when the session woke after that */
-  uint64_t spin_ns;                 /* how long it stays hot from then on */
+  uint64_t finished_ns;             /* when the last request was answered or deferred */
+  uint64_t last_ns;                 /* the same, or the session's last wake-up if that is later */
+  uint64_t spin_ns;                 /* how long the session stays hot after last_ns */
   spin spin;
   notifier *notifier;
   uint32_t connection;              /* see notifier_open */
-  warmer *warmer;                   /* NULL: not wanted, or of no use */
+  warmer *warmer;                   /* NULL if disabled or of no use */
   small_reads *small_reads;         /* NULL: JavaScript answers all reads */
   large_reads *large_reads;
 } session;
@@ -116,14 +115,14 @@ static uint32_t word(const session *s, size_t offset) {
   return value;
 }
 
-/* Whether the request needs no JavaScript. */
+/* Tries to handle the request without JavaScript. Returns whether it did. */
 static bool answers(session *s) {
   if (word(s, 4) != READ || s->small_reads == NULL) return false;
   if (small_reads_read(s->small_reads, s->fd, s->request)) return s->answered = true;
   return s->large_reads != NULL && small_reads_hand_over(s->small_reads, s->large_reads, s->request);
 }
 
-/* A request of `length` bytes is in the area. */
+/* Starts handling the request of `length` bytes that is in the request area. */
 static void begin(session *s, int length) {
   const uint32_t opcode = word(s, 4);
   s->current.length = length;
@@ -132,11 +131,11 @@ static void begin(session *s, int length) {
   s->current.pause_ns = uv_hrtime() - s->finished_ns;
   s->current.bytes = opcode == READ ? word(s, 56) : (size_t)length;
   s->answered = opcode == FORGET || opcode == BATCH_FORGET || opcode == INTERRUPT;
-  /* Whoever is to answer wakes up during the call, and needs a processor then. */
+  /* The thread that will produce the reply wakes up during the call, and needs a CPU then. */
   if (s->warmer != NULL && opcode < KINDS && s->waits[opcode]) warmer_yield(s->warmer);
 }
 
-/* The request in hand is answered, or left to somebody else. */
+/* Call this when the current request has been answered or deferred. */
 static void finish(session *s) {
   const uint64_t now = uv_hrtime();
   const bool waits = !s->answered;
@@ -146,11 +145,11 @@ static void finish(session *s) {
   s->current.length = 0;
   s->finished_ns = s->last_ns = now;
   s->look_end_ns = waits ? now : now + NEXT_NS;
-  /* Whoever works on the answer needs the processor. */
+  /* A deferred request gets only the usual spin, because the thread that works on it needs the CPU. */
   s->spin_ns = waits ? s->spin.usual_ns : spin_after(&s->spin, s->current.thread, s->current.pause_ns);
 }
 
-/* The fd is empty: whether to try it again in this turn. */
+/* Called when the fd is empty. Returns whether to poll it again in this turn. */
 static bool looks_again(session *s) {
   if (s->warmer != NULL && warmer_is_beside(s->warmer)) {
     cool(s);
@@ -169,7 +168,7 @@ static bool looks_again(session *s) {
   return now < s->look_end_ns;
 }
 
-/* The length of the next request that needs JavaScript. 0: the turn is over. */
+/* Returns the length of the next request that needs JavaScript, or 0 if the turn is over. */
 static int take(session *s) {
   while (!s->ended && s->last_ns < s->turn_end_ns) {
     ssize_t n = read(s->fd, s->request, s->request_size);
@@ -192,7 +191,7 @@ static int reply_and_take(session *s, int length) {
   if (length == READ_IN_ADDON && !answers(s)) return s->current.length;
   if (length > 0 && (size_t)length <= s->reply_size) {
     s->answered = true;
-    /* ENOENT: the request was aborted. JavaScript takes back what the reply gave. */
+    /* ENOENT: the request was aborted. JavaScript then undoes the effects of the reply. */
     if (write(s->fd, s->reply, (size_t)length) < 0) return -errno;
   }
   if (!s->answered) return 0;
@@ -200,10 +199,10 @@ static int reply_and_take(session *s, int length) {
   return take(s);
 }
 
-/* JavaScript gets the request in hand, and those that follow it. */
+/* Passes the current request to JavaScript, which also fetches the ones that follow. */
 static void ask(session *s) {
   call(s, s->on_request, s->current.length);
-  /* Only now: a promise may have answered the last one when the call ended. */
+  /* Finish only now, because a promise may have answered the last request at the end of the call. */
   if (!s->ended && s->current.length > 0) finish(s);
 }
 
@@ -216,7 +215,7 @@ static void ask_again(void *owner, const uint8_t *request, size_t length) {
   ask(s);
 }
 
-/* One turn: takes requests until there are none, or others need the loop. */
+/* Runs one turn: handles requests until there are none, or other work needs the loop. */
 static void turn(session *s) {
   const uint64_t now = uv_hrtime();
   s->turn_end_ns = now + BUSY_NS;
@@ -236,12 +235,12 @@ static void on_poll(uv_poll_t *poll, int status, int events) {
   s->hot = true;
   s->last_ns = uv_hrtime();
   uv_idle_start(&s->idle, on_idle);
-  uv_check_start(&s->check, on_check); /* runs later in this very turn of the loop */
+  uv_check_start(&s->check, on_check); /* runs later in this same turn of the loop */
 }
 
 static void cleanup(void *data);
 
-/* What remains is the struct itself: JavaScript may still hold the functions, which find fd < 0. */
+/* The struct itself is not freed, because JavaScript may still call the session's functions. They see fd < 0. */
 static void on_closed(uv_handle_t *handle) {
   session *s = handle->data;
   if (--s->open_handles > 0) return;
@@ -259,7 +258,7 @@ static void shut(session *s) {
   uv_close((uv_handle_t *)&s->poll, on_closed);
   uv_close((uv_handle_t *)&s->idle, on_closed);
   uv_close((uv_handle_t *)&s->check, on_closed);
-  close(s->fd); /* the last one: the kernel aborts what waits */
+  close(s->fd); /* on the last close, the kernel aborts pending requests */
   s->fd = -1;
 }
 
@@ -288,7 +287,7 @@ static napi_value next_request(napi_env env, napi_callback_info info) {
   return result;
 }
 
-/* send(length): the first `length` bytes of the reply area. Gives 0 or an errno. */
+/* send(length): writes the first `length` bytes of the reply area. Returns 0 or an errno. */
 static napi_value send_reply(napi_env env, napi_callback_info info) {
   size_t argc = 1;
   napi_value argv[1];
@@ -310,7 +309,10 @@ static bool view(napi_env env, napi_value value, struct iovec *io) {
   return true;
 }
 
-/* sendData(length, data): the reply area, then `data`, a Uint8Array or an array of at most 1,000. Gives 0 or an errno. */
+/*
+ * sendData(length, data): writes the first `length` bytes of the reply area and then `data`, a Uint8Array or an array
+ * of at most 1,000 of them. Returns 0 or an errno.
+ */
 static napi_value send_data(napi_env env, napi_callback_info info) {
   size_t argc = 2;
   napi_value argv[2];
@@ -342,7 +344,7 @@ static napi_value send_data(napi_env env, napi_callback_info info) {
   return number(env, writev(s->fd, io, used) < 0 ? errno : 0);
 }
 
-/* notify(key, message): see notify.c. Gives the bytes now queued, or -1 when the queue is full. */
+/* notify(key, message): see notify.c. Returns the number of bytes now queued, or -1 if the queue is full. */
 static napi_value notify(napi_env env, napi_callback_info info) {
   size_t argc = 2;
   napi_value argv[2];
@@ -356,7 +358,7 @@ static napi_value notify(napi_env env, napi_callback_info info) {
   return number(env, (double)notifier_push(s->notifier, key, io.iov_base, io.iov_len));
 }
 
-/* name(connection): of the mount's connection; before the first notification. */
+/* name(connection): sets the number of the mount's connection. Call it before the first notification. */
 static napi_value name_connection(napi_env env, napi_callback_info info) {
   size_t argc = 1;
   napi_value argv[1];
@@ -371,7 +373,7 @@ static napi_value notify_pending(napi_env env, napi_callback_info info) {
   return number(env, s->notifier == NULL ? 0 : (double)notifier_pending(s->notifier));
 }
 
-/* readsWith(key, ad): small reads may be answered here; both as for openPieces. False: they cannot. */
+/* readsWith(key, ad): lets the addon answer reads. The arguments are as for openPieces. Returns false if it cannot. */
 static napi_value reads_with(napi_env env, napi_callback_info info) {
   size_t argc = 2;
   napi_value argv[2], result;
@@ -401,7 +403,7 @@ static napi_value give_range(napi_env env, napi_callback_info info) {
   return NULL;
 }
 
-/* segment(number, path): where the bytes of extents are. */
+/* segment(number, path): registers the segment file to which extents refer by `number`. */
 static napi_value give_segment(napi_env env, napi_callback_info info) {
   size_t argc = 2, length = 0;
   napi_value argv[2];
@@ -413,7 +415,7 @@ static napi_value give_segment(napi_env env, napi_callback_info info) {
   return NULL;
 }
 
-/* changes(node): JavaScript answers its reads from here on; without an argument, those of all files. */
+/* changes(node): leaves reads of this file to JavaScript from now on. Without an argument, applies to all files. */
 static napi_value take_back(napi_env env, napi_callback_info info) {
   size_t argc = 1;
   napi_value argv[1];
@@ -425,7 +427,7 @@ static napi_value take_back(napi_env env, napi_callback_info info) {
   return NULL;
 }
 
-/* What the session has beside the fd and JavaScript's own. */
+/* Releases the session's resources, except for the fd and the JavaScript references. */
 static void let_go(session *s) {
   if (s->notifier != NULL) notifier_stop(s->notifier);
   s->notifier = NULL;
@@ -445,7 +447,10 @@ static napi_value stop(napi_env env, napi_callback_info info) {
   return NULL;
 }
 
-/* The environment goes while the session runs: only the kernel must be told, nothing of JavaScript may be touched. */
+/*
+ * Called if the environment is torn down while the session runs. Only notifies the kernel, and must not touch
+ * JavaScript.
+ */
 static void cleanup(void *data) {
   session *s = data;
   let_go(s);
@@ -462,9 +467,8 @@ static bool area(napi_env env, napi_value value, size_t least, napi_ref *ref, ui
 }
 
 /*
- * start(fd, request, reply, spinUs, onRequest, onEnd): takes the fd over.
- * Gives { offset, next, send, sendData, notify, pending, name, stop }; `offset` is where
- * requests begin in the request area (so that the data of a WRITE is page aligned).
+ * start(fd, request, reply, spinUs, onRequest, onEnd): takes ownership of the fd. Returns a NativeSession (index.ts),
+ * whose `offset` is where requests begin in the request area, so that the data of a WRITE is page aligned.
  */
 static napi_value session_start(napi_env env, napi_callback_info info) {
   size_t argc = 6;

@@ -1,8 +1,9 @@
 /*
- * Reads of files at rest, answered without JavaScript: small ones here, large ones by large-reads.c.
+ * Answers reads of unchanging files without JavaScript: small ones here, large ones in large-reads.c.
  *
- * lib/file/addon-reads.ts says where the content of a range of a file lies once programs read there, and takes that back before it changes.
- * Whatever is not known here, or is not as it was sealed, is left to JavaScript, which has other copies and the errors.
+ * lib/file/addon-reads.ts supplies the extents of a range of a file once programs read from it, and withdraws them
+ * before they change. A read of content that is unknown here or fails authentication is left to JavaScript, which can
+ * try other copies and report errors.
  */
 #include "small-reads.h"
 #include "extent.h"
@@ -20,7 +21,7 @@ enum {
   RANGE_BITS = 25,     /* as RANGE_BYTES in lib/file/addon-reads.ts */
   RANGES = 256,        /* 8 GiB, in at most 32 MiB of memory */
   SEGMENTS = 256,      /* descriptors */
-  MOST = 64 << 10,     /* a larger READ is for other threads */
+  MOST = 64 << 10,     /* a larger READ goes to large-reads.c */
   PARTS = 16
 };
 
@@ -72,7 +73,7 @@ void small_reads_give(small_reads *r, uint64_t node, uint32_t number, const uint
 void small_reads_segment(small_reads *r, uint32_t number, const char *path) {
   uint32_t i = number % SEGMENTS;
   if (r->segments[i].number == number) return;
-  /* The kernel keeps what it is given in the mount's own page cache. */
+  /* Direct I/O, because the kernel already caches the plaintext in the mount's page cache. */
   int fd = segment_open(path);
   if (fd < 0) return;
   if (r->segments[i].number != 0) close(r->segments[i].fd);
@@ -108,7 +109,7 @@ void small_reads_close(small_reads *r) {
   free(r);
 }
 
-/* The last extent that begins at `at` or before it; NULL: there is none. */
+/* Returns the last extent that begins at or before `at`, or NULL if there is none. */
 static const extent *find(const range *g, uint64_t at) {
   uint32_t low = 0, high = g->count;
   while (low < high) {
@@ -119,7 +120,10 @@ static const extent *find(const range *g, uint64_t at) {
   return low == 0 ? NULL : &g->extents[low - 1];
 }
 
-/* Plaintext of `e`, into `out`; gives where it begins there, or NULL. `*used`: bytes written to `out`. */
+/*
+ * Decrypts the pieces that hold `e` into `out`, and sets `*used` to the number of bytes written. Returns a pointer to
+ * the extent's first byte, or NULL.
+ */
 static uint8_t *content(small_reads *r, const extent *e, uint8_t *out, size_t *used) {
   pieces p = pieces_with(e, e->within, e->within + e->length);
   uint64_t page = p.place / PAGE * PAGE;
@@ -132,8 +136,8 @@ static uint8_t *content(small_reads *r, const extent *e, uint8_t *out, size_t *u
 }
 
 /*
- * The content that the READ in `request` asks for: extents cut to it, without gaps, at most `most`. Their `segment` is a descriptor. Gives how
- * many there are, 0 where something is not known.
+ * Fills `parts` with at most `most` extents that exactly cover the READ in `request`. Their `segment` is a descriptor.
+ * Returns their number, or 0 if part of the range is unknown.
  */
 static uint32_t asked(const small_reads *r, const uint8_t *request, extent *parts, uint32_t most) {
   /* fuse_in_header: node at 16; fuse_read_in: offset at 48, size at 56 */

@@ -1,18 +1,18 @@
 /*
- * How long a session looks for the next request before it sleeps. Programs such as git and tar compute for 100 or 200 us between
- * their requests, and to wake the session after each pause adds a tenth to their time. So it spins longer while one program
- * makes such pauses and nothing else wants the processor.
+ * Decides how long a session polls for the next request before it sleeps. Programs such as git and tar compute for 100
+ * or 200 us between requests, and waking the session after each pause adds a tenth to their run time. So the session
+ * spins longer while a single program makes such pauses and nothing else needs the CPU.
  */
 #include "spin.h"
 
 #include <sys/resource.h>
 
 enum {
-  LONG_SPINS = 8,  /* the longer spin, in usual ones */
-  RUN = 8,         /* requests of one thread in a row that it needs */
-  PAUSES = 8,      /* that are remembered */
-  WINDOW = 64,     /* requests between two looks at the scheduler's count */
-  PREEMPTIONS = 8  /* more in a window: the processor is wanted */
+  LONG_SPINS = 8,  /* the longer spin, as a multiple of the usual one */
+  RUN = 8,         /* consecutive requests of one thread that the longer spin requires */
+  PAUSES = 8,      /* pauses that are remembered */
+  WINDOW = 64,     /* requests between two checks of the preemption count */
+  PREEMPTIONS = 8  /* with more in a window, the CPU is contended */
 };
 
 static void note_preemptions(spin *s) {
@@ -24,7 +24,7 @@ static void note_preemptions(spin *s) {
 
 uint64_t spin_after(spin *s, uint32_t thread, uint64_t pause_ns) {
   const uint64_t long_ns = s->usual_ns * LONG_SPINS;
-  /* Thread 0 is the kernel, in the background. */
+  /* Thread 0 marks the kernel's background requests. */
   if (thread != 0 && thread != s->thread) {
     s->thread = thread;
     s->run = 0;

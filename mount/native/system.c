@@ -1,7 +1,6 @@
 /*
- * System calls that node has no binding for. Each function gives its result
- * (0 or a count or a descriptor) or the negated errno; none throws but for
- * wrong arguments.
+ * System calls for which node has no binding. Each function returns its result (0, a count or a descriptor) or the
+ * negated errno, and only throws for invalid arguments.
  */
 #include "system.h"
 
@@ -25,7 +24,7 @@
 
 static napi_value outcome(napi_env env, long result) { return number(env, result < 0 ? -errno : (double)result); }
 
-/* Reads `count` numbers; false (and an exception) when there are fewer. */
+/* Reads `count` numeric arguments. Throws and returns false if there are fewer. */
 static bool numbers(napi_env env, napi_callback_info info, size_t count, double *out) {
   napi_value argv[4];
   size_t argc = 4;
@@ -63,7 +62,7 @@ static napi_value will_need(napi_env env, napi_callback_info info) {
 
 #define HUGE_PAGE_BYTES ((uintptr_t)2 << 20)
 
-/* Where the only argument lies, a typed array. */
+/* Gets the address range of the only argument, a typed array. */
 static bool bytes_of(napi_env env, napi_callback_info info, uintptr_t *from, uintptr_t *to) {
   napi_value argv[1];
   size_t argc = 1, length = 0;
@@ -76,8 +75,8 @@ static bool bytes_of(napi_env env, napi_callback_info info, uintptr_t *from, uin
 }
 
 /*
- * useHugePages(bytes): asks for them, and gives where in `bytes` the first one begins. Direct I/O needs a descriptor for each page, which a
- * virtual disk takes its time for: 1 MiB in huge pages was read 4 times as fast.
+ * useHugePages(bytes): requests huge pages, and returns the offset of the first one in `bytes`, or -1. Direct I/O needs
+ * a descriptor for each page, which is slow on a virtual disk: reading 1 MiB into huge pages was 4 times as fast.
  */
 static napi_value use_huge_pages(napi_env env, napi_callback_info info) {
   uintptr_t data, end;
@@ -86,7 +85,7 @@ static napi_value use_huge_pages(napi_env env, napi_callback_info info) {
   return to > from && madvise((void *)from, to - from, MADV_HUGEPAGE) == 0 ? number(env, (double)(from - data)) : number(env, -1);
 }
 
-/* discard(bytes): the system gets back the whole pages of private memory, which are zeros from now on. */
+/* discard(bytes): returns the whole pages in `bytes` (private memory) to the system. They then read as zeros. */
 static napi_value discard(napi_env env, napi_callback_info info) {
   uintptr_t data, end, page = (uintptr_t)sysconf(_SC_PAGESIZE);
   if (!bytes_of(env, info, &data, &end)) return fail(env, "discard: wrong arguments");
@@ -94,7 +93,7 @@ static napi_value discard(napi_env env, napi_callback_info info) {
   return outcome(env, to > from ? madvise((void *)from, to - from, MADV_DONTNEED) : 0);
 }
 
-/* detach(bytes): frees the memory of a typed array at once. Whatever shows it is empty from now on. */
+/* detach(bytes): frees the memory of a typed array immediately. All views of it become empty. */
 static napi_value detach(napi_env env, napi_callback_info info) {
   napi_value argv[1], buffer;
   size_t argc = 1;
@@ -104,7 +103,7 @@ static napi_value detach(napi_env env, napi_callback_info info) {
   return NULL;
 }
 
-/* Exclusive, without waiting; goes with the last descriptor, so a killed process leaves none. */
+/* Takes an exclusive lock without waiting. It ends with the last descriptor, so a killed process leaves no lock. */
 static napi_value lock_fd(napi_env env, napi_callback_info info) {
   double a[1];
   return numbers(env, info, 1, a) ? outcome(env, flock((int)a[0], LOCK_EX | LOCK_NB)) : NULL;
@@ -122,7 +121,7 @@ static napi_value pread_no_wait(napi_env env, napi_callback_info info) {
       napi_get_typedarray_info(env, argv[1], NULL, &length, &data, NULL, NULL) != napi_ok ||
       napi_get_value_int64(env, argv[2], &offset) != napi_ok) return fail(env, "preadNoWait(fd, buffer, offset)");
   struct iovec io = { data, length };
-  /* by number: the C library's wrapper is younger than the oldest systems we run on */
+  /* A raw system call, because the C library of the oldest supported systems has no wrapper for it. */
   return outcome(env, syscall(SYS_preadv2, (long)fd, &io, 1L, (unsigned long)offset, 0UL, (long)RWF_NOWAIT));
 }
 
@@ -155,7 +154,7 @@ static napi_value receive_fd(napi_env env, napi_callback_info info) {
   return number(env, fd);
 }
 
-/* mount and umount run in the thread pool: the kernel may ask one of our own mounts for the path. */
+/* mount and umount run in the thread pool, because resolving the path may send requests to one of our own mounts. */
 typedef struct work {
   napi_async_work handle;
   napi_deferred deferred;
@@ -239,10 +238,10 @@ static napi_value unmount_call(napi_env env, napi_callback_info info) {
   return queue(env, w);
 }
 
-/* Neither a list of names nor a value is longer: XATTR_LIST_MAX and XATTR_SIZE_MAX of limits.h. */
+/* The maximum length of a list of names or a value: XATTR_LIST_MAX and XATTR_SIZE_MAX of limits.h. */
 #define XATTR_BYTES 65536
 
-/* `count` Uint8Arrays; the first `texts` of them as C strings, NULL where one holds a NUL. */
+/* Reads `count` Uint8Array arguments. The first `texts` become C strings, or NULL if they contain a NUL. */
 static bool byte_arguments(napi_env env, napi_callback_info info, size_t count, size_t texts, char **text, struct iovec *rest) {
   napi_value argv[3];
   size_t argc = 3;
@@ -272,7 +271,7 @@ static napi_value duplicate_fd(napi_env env, napi_callback_info info) {
   return numbers(env, info, 1, a) ? outcome(env, fcntl((int)a[0], F_DUPFD_CLOEXEC, 3)) : NULL;
 }
 
-/* What a call that fills `bytes` gave: a Buffer of them, or the negated errno. Frees `bytes`. */
+/* Converts the result of a call that filled `bytes` to a Buffer or the negated errno. Frees `bytes`. */
 static napi_value filled(napi_env env, char *bytes, ssize_t length) {
   napi_value result;
   int error = errno;
@@ -309,7 +308,7 @@ static napi_value get_xattr(napi_env env, napi_callback_info info) {
   return filled(env, bytes, n);
 }
 
-/* setXattr(path, name, value): 0 or the negated errno; of a symlink itself. */
+/* setXattr(path, name, value): 0 or the negated errno; symlinks are not followed. */
 static napi_value set_xattr(napi_env env, napi_callback_info info) {
   char *text[2];
   struct iovec value = { NULL, 0 };
@@ -323,7 +322,7 @@ static napi_value set_xattr(napi_env env, napi_callback_info info) {
   return outcome(env, result);
 }
 
-/* trimHeap(): the free pages between malloc's blocks go back to the system. */
+/* trimHeap(): returns the free pages between malloc's blocks to the system. */
 static napi_value trim_heap(napi_env env, napi_callback_info info) {
 #ifdef __GLIBC__
   malloc_trim(0);

@@ -1,13 +1,14 @@
 /*
- * Whether a measure pays, by trying. Steps are timed in windows. Now and then one window takes the other way, and is compared
- * with the window before it, which most likely had the same kind of work. The clearer the result, the rarer the trials.
+ * Finds out by experiment whether an optimisation pays. Steps are timed in windows. Occasionally one window uses the
+ * opposite setting, and is compared with the window before it, which most likely had the same kind of work. The clearer
+ * the result, the rarer the trials.
  */
 #include "trial.h"
 
 enum {
   WINDOW = 192,
-  SETTLING = 16, /* the first steps of a window pay for the change of ways, and do not count */
-  MARGIN = 8,    /* a measure keeps a processor busy, so it has to save an eighth */
+  SETTLING = 16, /* the first steps of a window bear the cost of switching, and do not count */
+  MARGIN = 8,    /* the optimisation keeps a CPU busy, so it has to save an eighth */
   SURE = 4       /* with such a lead, one window in 17 is a trial */
 };
 

@@ -6,7 +6,7 @@
 
 typedef struct trial {
   int against;               /* trials lost, minus trials won */
-  bool is_trying;            /* this window uses the way that seems slower */
+  bool is_trying;            /* this window uses the setting that seems slower */
   uint32_t samples, windows;
   uint64_t sum_ns, usual_ns; /* total time of this window, and of the last one that was not a trial */
 } trial;

@@ -1,27 +1,23 @@
 /*
- * Short trips between a program and this process, on virtual machines.
+ * Shortens round trips between a program and this process on virtual machines.
  *
- * A program that waits for a reply sleeps, its processor halts, and on a virtual
- * machine the way out of the halt goes through the hypervisor: tens of
- * microseconds for each reply, more than most operations cost. (Kernels have
- * cpuidle-haltpoll for guests, where it is enabled.)
+ * A program that waits for a reply sleeps, and its CPU halts. On a virtual machine, leaving the halt goes through the
+ * hypervisor and takes tens of microseconds per reply, more than most operations cost. (Guest kernels avoid this with
+ * cpuidle-haltpoll, if it is enabled.)
  *
- * Warm: a thread of the class SCHED_IDLE that spins meanwhile is preempted at once by
- * whatever wakes up, and gets nothing while anything else wants to run. It
- * sleeps when requests cease. What is left of the trip is the interrupt from one
- * processor to the other, 15 to 20 us.
+ * Warm: a SCHED_IDLE thread spins to keep the CPU from halting. Any thread that wakes up preempts it immediately, and
+ * it gets no CPU time while anything else is runnable. It sleeps when requests stop. The remaining cost is the
+ * interrupt from one CPU to the other, 15 to 20 us.
  *
- * Beside: even that goes away where program and session share a processor and
- * take turns on it: 4 us. With two processors, when one thread's small requests
- * follow each other, the session moves to the processor of that thread. Linux
- * would wake the thread on the other one, if that was idle; so a spinning thread
- * stays there that counts as busy, but has the least weight (nice 19, 15 of 1024) and
- * the longest slice, so that what wakes preempts it. The session's affinity is
- * left open: threads that it starts inherit it, and the kernel may still move it
- * away when both have work to do.
+ * Beside: that cost also disappears if the program and the session take turns on one CPU, where a round trip takes 4
+ * us. On a machine with two CPUs, when one thread sends a series of small requests, the session moves to that thread's
+ * CPU. Linux would wake the thread on the other CPU if that were idle, so a spinning thread stays there. It counts as
+ * busy, but has the lowest weight (nice 19, 15 of 1024) and the longest slice, so that waking threads preempt it. The
+ * session is not pinned, because threads that it starts inherit its affinity, and so that the kernel can still move it
+ * when both have work to do.
  *
- * Neither pays on every host: on some, programs get a third more done without. A guest cannot ask which kind it has, so
- * both ways are timed in turn (trial.c).
+ * Neither technique pays on every host: on some, programs get a third more done without them. A guest cannot ask which
+ * kind of host it has, so both settings are timed in turn (trial.c).
  */
 #include "warm.h"
 #include "trial.h"
@@ -40,27 +36,27 @@
 #include <cpuid.h>
 #endif
 
-/* How long after a request the next is expected: by a thread that gets nothing, and by one that gets a little. */
+/* How long to spin after a request: for the SCHED_IDLE thread, and for the nice 19 thread. */
 #define WARM_NS 150000ull
 #define BESIDE_NS 300000ull
-/* Requests that come within this of each other are a run of them. */
+/* Requests that arrive within this time of each other form a run. */
 #define CLOSE_NS 300000ull
-/* Of a longer gap only so much counts in a trial: a tick, for which a program may wait behind a spinning thread. */
+/* A trial counts a longer gap as this long: one tick, which a program may spend waiting behind a spinning thread. */
 #define COUNTED_NS 4000000ull
-/* Requests of one thread in a row, after which the session comes beside it, and looks again whether it still is. */
+/* Consecutive requests of one thread before the session moves to its CPU, and between later checks of that CPU. */
 #define RUN 8
 #define LOOK_AGAIN 64
-/* Requests that move more are better served while the program goes on. */
+/* Larger requests are better served in parallel with the program. */
 #define SMALL_BYTES 65536
 
-/* A thread that spins while it is wanted. */
+/* A thread that spins on demand. */
 typedef struct spinner {
   uv_thread_t thread;
   uv_sem_t wake;
   _Atomic uint64_t until_ns;
   atomic_bool asleep, stopping;
-  bool light;        /* nice 19, else SCHED_IDLE */
-  _Atomic int cpu;   /* where it belongs; -1: anywhere */
+  bool light;        /* nice 19 if true, otherwise SCHED_IDLE */
+  _Atomic int cpu;   /* the CPU to run on, or -1 for any */
 } spinner;
 
 struct warmer {
@@ -68,9 +64,9 @@ struct warmer {
   trial trial;
   bool can_be_beside, beside;
   cpu_set_t allowed; /* two processors, if can_be_beside */
-  uint32_t thread;   /* whose requests follow each other */
-  uint32_t run;      /* how many of them */
-  int stat_fd;       /* of that thread, -1: not opened yet */
+  uint32_t thread;   /* the thread that sent the latest requests */
+  uint32_t run;      /* the number of its consecutive requests */
+  int stat_fd;       /* its stat file, or -1 if not opened yet */
 };
 
 static bool is_virtual(void) {
@@ -85,7 +81,7 @@ static bool is_virtual(void) {
 static bool become(const spinner *s) {
   if (!s->light) {
     struct sched_param param = { 0 };
-    /* Of the calling thread. */
+    /* Applies to the calling thread. */
     return sched_setscheduler(0, SCHED_IDLE, &param) == 0;
   }
   /* struct sched_attr of linux/sched/types.h; its runtime is the slice, from Linux 6.12 on */
@@ -97,7 +93,7 @@ static bool become(const spinner *s) {
 static void keep_busy(void *data) {
   spinner *s = data;
   int cpu = -1;
-  /* As it was made it would take time from others: better none. */
+  /* At its default priority the thread would take CPU time from others, so it exits instead. */
   if (!become(s)) atomic_store(&s->stopping, true);
   while (!atomic_load(&s->stopping)) {
     int wanted = atomic_load_explicit(&s->cpu, memory_order_relaxed);
@@ -140,7 +136,7 @@ static void spinner_stop(spinner *s) {
   uv_sem_destroy(&s->wake);
 }
 
-/* NULL where it is of no use: a real machine, or a single processor. */
+/* Returns NULL where spinning is of no use: on a physical machine, or with a single CPU. */
 warmer *warmer_open(void) {
   if (!is_virtual() || sysconf(_SC_NPROCESSORS_ONLN) < 2) return NULL;
   warmer *w = calloc(1, sizeof *w);
@@ -150,13 +146,13 @@ warmer *warmer_open(void) {
     free(w);
     return NULL;
   }
-  /* With more of them there is always an idle one, on which the kernel would wake the program. */
+  /* With more CPUs there is always an idle one, on which the kernel would wake the program. */
   w->can_be_beside = sysconf(_SC_NPROCESSORS_ONLN) == 2 && sched_getaffinity(0, sizeof w->allowed, &w->allowed) == 0 &&
     CPU_COUNT(&w->allowed) == 2 && spinner_start(&w->busy, true);
   return w;
 }
 
-/* The processor on which the followed thread last ran: field 39 of its stat (proc(5)). -1: not known. */
+/* Returns the CPU on which the followed thread last ran (field 39 of its stat, see proc(5)), or -1 if unknown. */
 static int processor_of(warmer *w) {
   char text[1024];
   if (w->stat_fd < 0) {
@@ -179,7 +175,7 @@ static void part(warmer *w) {
   w->stat_fd = -1;
 }
 
-/* Moves the calling thread to where the followed one is. */
+/* Moves the calling thread to the CPU of the followed thread. */
 static void come(warmer *w) {
   int cpu = processor_of(w), other = -1;
   if (cpu < 0 || cpu >= CPU_SETSIZE || !CPU_ISSET(cpu, &w->allowed)) {
@@ -191,7 +187,7 @@ static void come(warmer *w) {
   w->beside = true;
   if (sched_getcpu() == cpu) return;
   cpu_set_t set;
-  /* Somebody has bound us meanwhile (taskset): so it stays. */
+  /* If the affinity was changed from outside (taskset), leave it as it is. */
   if (sched_getaffinity(0, sizeof set, &set) != 0 || !CPU_EQUAL(&set, &w->allowed)) {
     part(w);
     return;
@@ -219,7 +215,7 @@ void warmer_request(warmer *w, uint32_t thread, size_t bytes, uint64_t gap_ns, u
   else if (close) spinner_touch(&w->warm, now_ns + WARM_NS);
 }
 
-/* Linux lets a woken thread wait behind `busy` for up to a tick, if it ran much before. */
+/* Stops `busy`, because Linux makes a woken thread wait behind it for up to a tick if that thread ran a lot before. */
 void warmer_yield(warmer *w) {
   atomic_store_explicit(&w->busy.until_ns, 0, memory_order_relaxed);
 }

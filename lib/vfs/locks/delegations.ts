@@ -1,8 +1,8 @@
 /**
- * The right to lock a file without asking, which connected devices hand to each other (docs/locks.md).
+ * Delegations, which connected devices pass to each other: the right to lock a file without asking (docs/locks.md).
  *
- * This is the mutual exclusion of Ricart and Agrawala with the refinement of Carvalho and Roucairol: a device needs a
- * permit from every connected writer, and keeps it until that writer asks for one in turn or the link ends.
+ * This is the mutual exclusion algorithm of Ricart and Agrawala with the refinement of Carvalho and Roucairol: a device
+ * needs a permit from every connected writer, and keeps it until that writer asks for one in turn or the link ends.
  *
  * Invariant: two linked devices never hold permits from each other for one file unless both are for reading. A device
  * gives up its own permit before it grants one, and ignores a grant if it has granted a conflicting one since it asked.
@@ -21,7 +21,9 @@ export interface LockAsk {
   isWrite: boolean
   waits: boolean
 }
-/** 'pending' comes first if the answer takes a while. With 'granted', `logs` is all that the sender has applied. */
+/**
+ * 'pending' is sent first if the answer takes a while. With 'granted', `logs` lists all that the sender has applied.
+ */
 export interface LockAnswer {
   type: 'lockAnswer'
   request: number
@@ -31,7 +33,7 @@ export interface LockAnswer {
 export type LockMessage = LockAsk | LockAnswer
 export const LOCK_ANSWERS = ['pending', 'busy', 'granted'] as const
 
-/** A file by both of its identities, as latin1. Two devices that create a lock file at once agree only on the name. */
+/** A file's two identities, as latin1. Two devices that create a lock file concurrently agree only on the name. */
 export interface FileKey {
   name: string
   inode: string
@@ -43,21 +45,23 @@ export interface DelegationsHost {
   readonly device: string
   /** The strongest lock that programs here hold or wait for on the file. */
   use(file: FileKey): LockMode | undefined
-  /** Makes all that programs have written available to other devices, and returns what this device has applied. */
+  /** Makes all local writes available to other devices, and returns the log positions that this device has applied. */
   handOver(file: FileKey): Promise<AppliedLog[]>
   hasApplied(logs: AppliedLog[]): boolean
 }
 
-/** A device that has not answered by then is passed over. */
+/** A device that does not answer within this time is skipped. */
 const ANSWER_MS = 2000
 /** A device that has answered gets this long to hand its changes over. */
 const HAND_OVER_MS = 10_000
 const PENDING_MS = 200
-/** How long a holder waits for its programs to unlock before it answers 'busy', if the asker does not wait and if it does. */
+/**
+ * How long a holder waits for its programs to unlock before it answers 'busy', for non-blocking and blocking requests.
+ */
 const GRACE_MS = { tries: 100, waits: 500 }
-/** Files for which permits are remembered. A forgotten permit is asked for again. */
+/** The number of files for which permits are remembered. A forgotten permit is requested again. */
 const MAX_FILES = 16_384
-/** Requests of one device that are worked on at a time. */
+/** The maximum number of concurrent requests from one device. */
 const MAX_REQUESTS = 1024
 
 interface Permit {
@@ -66,7 +70,7 @@ interface Permit {
 }
 
 class Partner {
-  /** It has missed a deadline, and is not waited for until it answers again. Permits are assumed in the meantime. */
+  /** The partner missed a deadline. Until it answers again, it is not waited for and its permits are assumed. */
   isSilent = false
   requests = 0
   readonly #byName = new RecentMap<string, Permit>(MAX_FILES)
@@ -88,7 +92,7 @@ class Partner {
     this.#byInode.set(file.inode, permit)
   }
 
-  /** Keeps what is compatible with a lock of the partner; with undefined, keeps nothing. */
+  /** Keeps only the permits that are compatible with the partner's lock mode `to`. Without `to`, keeps none. */
   yield(file: FileKey, to?: LockMode): void {
     for (const [map, key] of [
       [this.#byName, file.name],
@@ -127,7 +131,7 @@ export class Delegations {
     this.#host = host
   }
 
-  /** A writer that knows these messages is linked. Does nothing if that is known. */
+  /** Registers a linked writer that supports these messages. Does nothing if it is already registered. */
   up(device: string, send: (m: LockMessage) => void): void {
     if (!this.#partners.has(device)) this.#partners.set(device, new Partner(device, send))
   }
@@ -157,7 +161,7 @@ export class Delegations {
     this.wake()
   }
 
-  /** Locks have ended, or entries were applied. */
+  /** Call this when locks were released or entries were applied. */
   wake(): void {
     if (this.#sleepers.length > 0) for (const wake of this.#sleepers.splice(0)) wake()
   }
@@ -173,7 +177,7 @@ export class Delegations {
     for (const partner of this.#partners.values()) partner.yield(file)
   }
 
-  /** Resolves when the requests for the file that have come so far are answered. Undefined if there are none. */
+  /** Resolves when all requests received so far for the file are answered. Undefined if there are none. */
   turn(file: FileKey): Promise<void> | undefined {
     const before = this.#requests.size === 0 ? [] : [...this.#requests].filter((other) => isSame(file, other))
     return before.length === 0
@@ -182,8 +186,9 @@ export class Delegations {
   }
 
   /**
-   * Asks for the permits that are missing, and waits for the changes of the devices that grant them. After '' the caller
-   * checks `has` again. EAGAIN: a program elsewhere has a lock. ENOLCK: a device answered, and its changes did not arrive.
+   * Requests the missing permits, and waits for the changes of the devices that grant them. After '', the caller must
+   * check `has` again. EAGAIN: a program on another device holds a lock. ENOLCK: a device answered, but its changes did
+   * not arrive.
    */
   async acquire(file: FileKey, mode: LockMode, waits: boolean): Promise<'' | 'EAGAIN' | 'ENOLCK'> {
     const other = [...this.#attempts].find((attempt) => isSame(attempt.file, file))
@@ -218,7 +223,7 @@ export class Delegations {
       return await this.#await(attempt)
     } finally {
       for (const request of requests) this.#questions.delete(request)
-      // The program takes its lock before deferred requests are looked at again.
+      // Let the program take its lock before deferred requests are checked again.
       this.#host.timers.soon(() => {
         this.#attempts.delete(attempt)
         this.wake()
@@ -274,7 +279,7 @@ export class Delegations {
       this.wake()
       say('granted', await this.#host.handOver(file))
     } catch {
-      // What was written here cannot be stored, so nobody else may go on from what the drive has.
+      // Local writes could not be stored, so no other device may continue from the drive's outdated content.
       say('busy')
     } finally {
       cancel()

@@ -1,6 +1,7 @@
 /**
- * The locks of programs on a drive whose changes are merged (docs/locks.md). This device grants them itself, as the kernel
- * would. A lock freezes the file's view, and with the setting `locks connected` it needs a delegation of the whole file.
+ * The locks of programs on a drive whose changes are merged (docs/locks.md). This device grants them itself, as the
+ * kernel would. A lock freezes the file's view, and with the setting `locks connected` it needs a delegation of the
+ * whole file.
  */
 import type { Timers } from '../../clock.js'
 import type { Files } from '../../file/files.js'
@@ -21,11 +22,11 @@ import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from '.
 
 /** Locks that are held or waited for on this device. */
 const MAX_LOCKS = 262_144
-/** A kernel takes in what has changed in some milliseconds; one that does not is not waited for. */
+/** Timeout for kernel cache invalidation, which normally takes a few milliseconds. */
 const TOLD_MS = 10_000
-/** The first lock on a file waits so long at most for a device that is catching up, as its changes do. */
+/** How long the first lock on a file waits for this device to catch up. Local changes wait equally long. */
 const CATCH_UP_MS = 10_000
-/** Between attempts for a program that waits. The holder's grace period sets the pace. */
+/** The delay between attempts for a blocking lock. The holder's grace period sets the actual pace. */
 const RETRY_MS = 10
 
 export interface DeviceLocksHost {
@@ -60,7 +61,7 @@ export class DeviceLocks {
   readonly #headers = new WeakMap<FileView, { version: number; isWal: boolean }>()
   #ask = 0
   #session = 0
-  /** `Watchers.count` when the kernels were last known to have taken in everything. */
+  /** The value of `Watchers.count` when the kernels were last known to have processed all invalidations. */
   #told = 0
 
   constructor(host: DeviceLocksHost, views: FileViews) {
@@ -122,7 +123,7 @@ export class DeviceLocks {
     const { session, request } = call
     const turn = this.#table.isLocked(request.ino) ? undefined : (this.#caughtUp() ?? this.#turn(request.ino))
     if (!turn && this.#mayLock(call)) return this.#take(call, onInterrupt)
-    // As flock(2) has it: a conversion first gives up the lock that it converts.
+    // As in flock(2), a conversion first releases the existing lock.
     if (request.isFlock) this.#unlock(session, request)
     return new Promise((resolve, reject) => {
       let stop = () => {
@@ -155,7 +156,7 @@ export class DeviceLocks {
       const file = this.#keyOf(view)!
       const result = await this.delegations.acquire(file, mode, call.waits)
       if (result === '') continue
-      // A permit for reading must not outlast the discovery that the database cannot be shared.
+      // Once the database turns out not to be shareable, its read permit must be dropped.
       if (mode !== call.mode) this.delegations.forget(file)
       if (!call.waits) return result
       await delay(this.#host.timers, RETRY_MS * (1 + Math.random()))
@@ -172,7 +173,10 @@ export class DeviceLocks {
     return this.#neededMode(view, call) === 'read' && this.delegations.has(file, 'read')
   }
 
-  /** A database in WAL mode shares memory among its users, so all of them must be on one device. Undefined: not known yet. */
+  /**
+   * The mode of the delegation that a call needs, or undefined if that is not known yet. The users of a database in WAL
+   * mode share memory, so they must all be on one device.
+   */
   #neededMode(view: FileView, { request, mode }: Call): LockMode | undefined {
     if (mode === 'write' || !isSqliteLock(request)) return mode
     const header = this.#headers.get(view)
@@ -192,7 +196,10 @@ export class DeviceLocks {
     this.#headers.set(view, { version, isWal })
   }
 
-  /** While the log is held, a lock would freeze a version that is known to be out of date, and a write would cause a conflict. */
+  /**
+   * While the log is held, a lock would freeze a version that is known to be out of date, and a write would cause a
+   * conflict.
+   */
   #caughtUp(): Promise<void> | undefined {
     const {
       timers,
@@ -249,7 +256,7 @@ export class DeviceLocks {
     })
   }
 
-  /** A program must not find in the kernel's cache what was replaced before it got its lock. */
+  /** Waits for cache invalidation, so that a program with a lock cannot read stale data from the kernel's cache. */
   #whenTold(): '' | Promise<''> {
     const { watchers } = this.#host.posix
     const { count } = watchers
@@ -286,7 +293,7 @@ export class DeviceLocks {
     if (!main || main.flags & NEVER_LINKED) return undefined
     let place = view.names?.shown
     if (main.size === 0 && tree.rows.conflicts.has(main.ino)) {
-      // Of lock files that were created at once, those that lost the name still stand for it.
+      // Lock files that were created concurrently are still identified by their original name, even if they lost it.
       const grave = tree.rows.orphan(main.ino)
       if (grave && grave.name.length > 0) place ??= { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
       place &&= { dir: place.dir, name: plainName(place.name) }
@@ -309,7 +316,7 @@ export class DeviceLocks {
     return modes.includes('write') ? 'write' : modes[0]
   }
 
-  /** A lock often guards other files than the locked one, so everything is flushed. */
+  /** Flushes all files, because a lock often guards files other than the locked one. */
   async #handOver(file: FileKey): Promise<AppliedLog[]> {
     const {
       files,

@@ -7,16 +7,17 @@ import type { Lock } from '../../order/quorum/lock-table.js'
 export type LockRequest = Pick<LockOp, 'ino' | 'owner' | 'isFlock' | 'start' | 'end' | 'pid'>
 export type LockMode = 'read' | 'write'
 export type LockResult = '' | DfsErrorCode
-/** `isHere`: a program on this device has it. */
+/** `isHere`: a program on this device holds the lock. */
 export type FoundLock = Pick<Lock, 'isWrite' | 'start' | 'end' | 'pid'> & { isHere: boolean }
 
 export interface MountLocks {
   isLocked(ino: number): boolean
-  /** A lock that stands against the request; undefined if there is none. */
+  /** Returns a lock that conflicts with the request, or undefined if there is none. */
   test(request: LockRequest, isWrite: boolean): FoundLock | undefined | Promise<FoundLock | undefined>
   /**
-   * Succeeds when the program has the lock. EAGAIN: another has it. With `waits` that is waited for, until `onInterrupt`
-   * calls back: then EINTR. ENOLCK: other devices do not answer as they must.
+   * Succeeds once the program holds the lock. Fails with EAGAIN if there is a conflicting lock. With `waits`, it blocks
+   * instead, and fails with EINTR if `onInterrupt` calls back. Fails with ENOLCK if other devices do not respond
+   * properly.
    */
   lock(
     request: LockRequest,
@@ -25,7 +26,10 @@ export interface MountLocks {
     onInterrupt: (stop: () => void) => void,
   ): LockResult | Promise<LockResult>
   unlock(request: LockRequest): LockResult | Promise<LockResult>
-  /** A process closes a file and loses its range locks, or an open file ends and loses its flock. Undefined: it had none. */
+  /**
+   * Releases a process's range locks when it closes a file, or an open file's flock on its last close. Returns
+   * undefined if there were none.
+   */
   closed(ino: number, owner: string, isFlock: boolean): LockResult | Promise<LockResult> | undefined
   /** The mount has ended. */
   end?(): void

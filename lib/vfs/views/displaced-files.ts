@@ -1,7 +1,7 @@
 /**
  * Remembers the names under which programs opened files that a merge has since moved to a conflict name. SQLite takes
- * its first lock at the first statement, which may be long after it opened the file, and it looks for its journals under
- * the name that it opened.
+ * its first lock at the first statement, which may be long after it opened the file, and it looks for its journals
+ * under the name that it opened.
  */
 import type { Files } from '../../file/files.js'
 import type { ChangeSet } from '../../tree/changes.js'

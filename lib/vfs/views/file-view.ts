@@ -2,11 +2,12 @@
  * One open file and its companions, as the programs of this device see them (docs/locks.md).
  *
  *   shared   the programs work on inodes of the tree
- *   frozen   other devices have changed those inodes, and the programs go on with clones of what they had
+ *   frozen   other devices have changed those inodes, and the programs continue on clones of their version
  *
- * A frozen view thaws when nothing depends on it any more. If a program writes first, the view is published instead: the
- * clones become files of the drive and take the names, and the other device's version becomes a conflict copy. A view
- * whose file loses its name that way follows the file, and never takes the name back, so two devices cannot fight over it.
+ * A frozen view thaws when nothing depends on it any more. If a program writes first, the view is published instead:
+ * the clones become files of the drive and take the names, and the other device's version becomes a conflict copy. A
+ * view whose file loses its name that way follows the file, and never takes the name back, so two devices cannot fight
+ * over it.
  *
  * Invariant: a companion of this device is beside the version of the main file that it was written for.
  */
@@ -20,7 +21,7 @@ import { NEVER_LINKED, ROOT_INO, type Inode } from '../../tree/inode.js'
 import type { Posix } from '../posix.js'
 import type { Place, Snapshot, ViewTree } from './view-tree.js'
 
-/** A private inode. `of` is what it was cloned from; a companion that was created while frozen has none. */
+/** A private inode. `of` is its original. A companion that was created while the view was frozen has none. */
 export interface Clone {
   inode: Inode
   of?: Pick<Snapshot, 'inode' | 'version' | 'isOwn'>
@@ -97,7 +98,7 @@ export class FileView {
     return members
   }
 
-  /** Returns a test for ops that write to a member, or change what the name of one stands for. */
+  /** Returns a predicate for ops that write to a member, or change which inode a member's name refers to. */
   touchedBy(): (op: Op) => boolean {
     const { rows } = this.#host.replica.tree
     const inos = new Set([...this.members().values()].map(({ ino }) => ino))
@@ -131,7 +132,7 @@ export class FileView {
     else this.#clones.delete(suffix)
   }
 
-  /** Programs go on with clones of these snapshots. With the main file among them, the view is frozen. */
+  /** Moves programs to clones of these snapshots. If the main file is among them, the view is frozen. */
   freeze(snapshots: Members<Snapshot>): void {
     for (const [suffix, snapshot] of snapshots) {
       const { inode, version, isOwn } = snapshot
@@ -156,7 +157,10 @@ export class FileView {
     this.tellNames()
   }
 
-  /** A merge may have moved the main file. Moves this device's companions beside it; `before` are the members as they were. */
+  /**
+   * A merge may have moved the main file. Moves this device's companions beside it; `before` are the members as they
+   * were.
+   */
   follow(before: Members<Snapshot>): void {
     const { main } = this
     if (!main || !this.#names || this.#tree.fileAt(this.#names.home) === main) return
@@ -214,7 +218,7 @@ export class FileView {
       const isNeeded =
         theirs && theirJournals.some((suffix) => this.#belongsTo(this.#tree.fileAt(home, suffix)!, theirs))
       this.#removeSuperseded(main, isNeeded ? theirs : undefined)
-      // Displaced by an equal file it would be dropped, although its journal makes it another database.
+      // If an equal file displaced it, their file would be dropped, although its journal makes it a different database.
       if (isNeeded) this.#tree.vacate(home)
       for (const suffix of theirJournals) this.#tree.vacate(beside(home, suffix))
       for (const [suffix, { inode }] of clones) {
@@ -234,21 +238,21 @@ export class FileView {
     return journal.size > 0 && !this.#tree.areConcurrent(journal.version, main.version)
   }
 
-  /** Removes what this device had written of a member, which lives on in its clone. */
+  /** Removes this device's version of a member from the tree, because the clone has the same content. */
   #removeSuperseded({ of }: Clone, except?: Inode): void {
     if (!of?.isOwn) return
     for (const copy of this.#tree.copiesOf(of)) this.#tree.remove(copy)
     if (of.inode !== except && of.inode.version === of.version) this.#tree.remove(of.inode)
   }
 
-  /** Programs go on with a clone of the shared memory, and no conflict copy of it stays. */
+  /** Moves programs to a clone of the shared memory, and removes any conflict copy of it. */
   keepSharedMemory(snapshot: Snapshot): void {
     this.freeze(new Map([[SHARED_MEMORY, snapshot]]))
     const clone = this.clones.get(SHARED_MEMORY)!
     this.#host.replica.localLog.whenReady(() => this.#removeSuperseded(clone))
   }
 
-  /** Programs go back to the inodes of the tree, if that is possible now. The main file must not be locked. */
+  /** Moves programs back to the inodes of the tree, if that is possible now. The main file must not be locked. */
   thaw(): void {
     const { files } = this.#host
     const main = this.clones.get('')
@@ -270,7 +274,7 @@ export class FileView {
     if (this.#names) this.#names = { shown: this.#names.home, home: this.#names.home }
   }
 
-  /** Forgets the clones, which go once nobody knows them. */
+  /** Drops the clones. Each is deleted once nothing refers to it. */
   #drop(): void {
     const clones = [...this.clones.values()]
     if (clones.length > 0 || this.isRedirected) this.tellNames()
@@ -279,7 +283,7 @@ export class FileView {
     for (const { inode } of clones) if (inode.flags & NEVER_LINKED) this.#host.posix.forget(inode.ino)
   }
 
-  /** Makes the kernels look the names of all members up again. */
+  /** Invalidates the names of all members in the kernels' caches. */
   tellNames(formerly?: Place): void {
     const places = new Set([formerly, this.#names?.shown, this.#names?.home].flatMap((place) => place ?? []))
     for (const place of places) {

@@ -1,8 +1,8 @@
 /**
- * Keeps files steady under the programs that have them open, on a drive whose changes are merged (docs/locks.md).
+ * Keeps files stable for the programs that have them open, on a drive whose changes are merged (docs/locks.md).
  *
  * A file has a view from its first lock, or from the first conflict while it is open for writing, until it is closed. A
- * database that was closed with a journal of this device beside it, as after a crash, keeps its view, also across a
+ * database that was closed with a journal of this device beside it, as after a crash, keeps its view, even across a
  * restart: the table `guarded` lists the candidates.
  *
  * Views change the tree by ordinary ops only, so the merge still depends on log entries alone.
@@ -32,7 +32,7 @@ export interface FileViewsHost extends ViewTreeHost, PairingHost {
   readonly posix: Pick<Posix, 'watchers' | 'forget' | 'introduce' | 'holders' | 'content'>
 }
 
-/** What a name means to a program if not what it means in the tree: another name, or a private member of a view. */
+/** The target of a name that programs see differently from the tree: another name, or a private member of a view. */
 export type Shown =
   | { kind: 'redirected'; view: FileView; place: Place }
   | { kind: 'private'; view: FileView; suffix: Suffix; inode: Inode | undefined }
@@ -49,7 +49,7 @@ export class FileViews {
   readonly #databases = new Set<FileView>()
   /** The inode under which each view is in the table `guarded`. */
   readonly #stored = new Map<FileView, number>()
-  /** Where files were that another device has removed or replaced while they were open for writing here. */
+  /** The former names of files that another device removed or replaced while they were open for writing here. */
   readonly #removedFrom = new Map<number, Place>()
   readonly #displaced: DisplacedFiles
   readonly #guarded: GuardedTable
@@ -87,7 +87,10 @@ export class FileViews {
 
   // --- locks ----------------------------------------------------------------
 
-  /** The view of a file that a program wants to lock. Undefined for the shared memory of a database, which belongs to its view. */
+  /**
+   * The view of a file that a program wants to lock. Undefined for the shared memory of a database, which belongs to
+   * its view.
+   */
   forLock(node: number): FileView | undefined {
     const known = this.#byNode.get(node)
     if (known?.hasCompanions) return known
@@ -112,12 +115,15 @@ export class FileViews {
     this.#databases.add(view)
   }
 
-  /** If the file has lost its name since SQLite opened it, its journals must not land beside the file that has the name now. */
+  /**
+   * If the file has lost its name since SQLite opened it, its journals must not land beside the file that has the name
+   * now.
+   */
   #showWhereOpened(view: FileView): void {
     const main = view.main!
     const displacedFrom = this.#displaced.take(main.ino)
     const place = main.nlink === 0 ? this.#removedFrom.get(main.ino) : displacedFrom
-    // The name cannot mean two databases, and one that is in use under it goes first.
+    // One name cannot refer to two databases, and a database that is already in use under it has priority.
     if (
       !place ||
       [...this.#databases].some((other) => other.isOpen && this.#suffixOf(other, place.dir, place.name) === '')
@@ -176,8 +182,8 @@ export class FileViews {
   // --- merging --------------------------------------------------------------
 
   /**
-   * Whether a slice has to wait until the log is no longer held. A waiting op goes to the tree, even if its view has frozen
-   * meanwhile. A journal would then end up beside another device's version of its database.
+   * Whether a slice has to wait until the log is no longer held. A waiting op goes to the tree, even if its view has
+   * frozen meanwhile. A journal would then end up beside another device's version of its database.
    */
   mustFollow(slice: readonly Arrived[], waiting: readonly Op[]): boolean {
     return [...this.#byNode.values()].some((view) => {
@@ -187,7 +193,7 @@ export class FileViews {
     })
   }
 
-  /** Call it before entries of other devices are applied, and what it returns right after. */
+  /** Call this before entries of other devices are applied, and call the returned function right afterwards. */
   beforeMerge(slice: readonly Arrived[]): (() => void) | undefined {
     const { files } = this.#host
     const views = new Set(this.#byNode.values())
@@ -211,7 +217,7 @@ export class FileViews {
       const after = guard(view, effects, this.#tree, this.#host)
       return after ? [{ view, after }] : []
     })
-    // A merge may take back and redo the op that made an inode. A pinned one keeps its object.
+    // A merge may undo and reapply the op that created an inode. A pinned inode keeps its object.
     const pinned = guards.flatMap(({ view }) => [...view.members().values()])
     for (const inode of pinned) inode.pins++
     return () => {
@@ -227,7 +233,7 @@ export class FileViews {
     }
   }
 
-  /** The databases whose journals this device wrote in entries that it had lost, and is taking back. */
+  /** The databases whose journals this device wrote in entries that it had lost and is now recovering. */
   #ownJournalsIn(slice: readonly Arrived[]): Place[] {
     const {
       device,
@@ -268,7 +274,7 @@ export class FileViews {
     if (suffix === SHARED_MEMORY || (suffix === '' ? this.#replaysClone(view) : op.size === 0)) return undefined
     const original = clone.of?.inode
     if (op.appends && original && original.nlink > 0 && !view.isDiverged && view.clones.size === 1) {
-      // Lines are merged with whatever others have written.
+      // Appended lines are merged with the writes of other devices.
       return replica.applyLocal(op) || posix.content({ ...op, ino: original.ino, base: original.version })
     }
     const submit = () => {
@@ -298,11 +304,14 @@ export class FileViews {
     return this.written(clone, { ...op, ino: clone.ino })
   }
 
-  /** The main file is written to, which may replay another device's journal. Returns whether that has frozen the view. */
+  /**
+   * Call this on a write to the main file, which may replay another device's journal. Returns whether it froze the
+   * view.
+   */
   #guardReplay(view: FileView): boolean {
     const journals = view.isDatabase ? this.#foreignJournals(view) : []
     if (!journals.some((journal) => this.#mayBeUsing(this.#tree.authorOf(journal)))) {
-      // Half a replay needs its journal, even if the journal's writer has finished with it meanwhile.
+      // A partial replay needs its journal, even if the journal's writer has finished with it meanwhile.
       for (const journal of journals) this.#tree.takeOver(journal)
       return false
     }
@@ -320,9 +329,11 @@ export class FileViews {
     )
   }
 
-  /** Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log. */
+  /**
+   * Whether a write to the main file only rolls back another device's journal, or copies pages from a write-ahead log.
+   */
   #replaysClone(view: FileView): boolean {
-    // The replay may have begun in the tree, where half of it must not remain.
+    // The replay may have begun in the tree, which must not be left with a partial replay.
     if (view.isDiverged && view.clones.get('')?.of?.isOwn) return false
     return (
       view.isDatabase &&
@@ -340,7 +351,7 @@ export class FileViews {
 
   // --- names ----------------------------------------------------------------
 
-  /** Whether all names and inodes mean what they mean in the tree. */
+  /** Whether programs see all names and inodes exactly as they are in the tree. */
   get isPlain(): boolean {
     return this.#special.size === 0
   }
@@ -361,7 +372,7 @@ export class FileViews {
     return inode
   }
 
-  /** Undefined: the name means what it means in the tree. */
+  /** Returns undefined if programs see the name as it is in the tree. */
   shownAt(dir: number, name: Buffer): Shown | undefined {
     for (const view of this.#special) {
       const suffix = this.#suffixOf(view, dir, name)
@@ -399,7 +410,7 @@ export class FileViews {
     return true
   }
 
-  /** As `shownAt`, for a name that a program is about to create. New shared memory never enters a shared tree. */
+  /** Like `shownAt`, for a name that a program is about to create. New shared memory never enters a shared tree. */
   shownForNew(dir: number, name: Buffer): Shown | undefined {
     const isWatched = this.#databases.size > 0 && this.#engine.isShared && splitSuffix(name).suffix === SHARED_MEMORY
     for (const view of isWatched ? this.#databases : []) {
@@ -428,7 +439,7 @@ export class FileViews {
     return true
   }
 
-  // --- inside ---------------------------------------------------------------
+  // --- internals ------------------------------------------------------------
 
   #viewOf(node: number): FileView {
     let view = this.#byNode.get(node)
@@ -436,7 +447,7 @@ export class FileViews {
     return view
   }
 
-  /** Which member of a view programs mean by a name; undefined if none. */
+  /** Returns the suffix of the view's member that programs see under this name, or undefined if there is none. */
   #suffixOf(view: FileView, dir: number, name: Buffer): Suffix | undefined {
     const { rows } = this.#host.replica.tree
     const shown = view.names?.shown
@@ -463,14 +474,14 @@ export class FileViews {
     try {
       view.publish()
     } catch (error) {
-      // Half of a database must not be committed. The store opens again with what is durable.
+      // A partly published database must not be committed. The store reopens from its durable state.
       journal.stop(error as Error)
       throw error
     }
     this.#update(view)
   }
 
-  /** Brings the books up to date with a view, and ends it if it is not needed any more. */
+  /** Updates the bookkeeping for a view, and ends the view if it is no longer needed. */
   #update(view: FileView): void {
     const {
       files,
@@ -482,7 +493,7 @@ export class FileViews {
       .flatMap(([suffix, { inode }]) => (suffix === SHARED_MEMORY ? [] : (files.find(inode.ino) ?? [])))
       .find((file) => file.isDirty)
     if (!isInUse && dirty) {
-      // Its flush may publish the view. One that fails is tried again by the schedule.
+      // The flush may publish the view. If it fails, the flush schedule retries it.
       files.flush(dirty).then(
         () => this.#update(view),
         () => this.#host.timers.after(1000, () => this.#update(view)),

@@ -18,9 +18,9 @@ export interface PairingHost {
 const MAGIC_BYTES = 8
 
 /**
- * A merge treats a database and its journal as two files, and may take them from different devices. The journal's writer
- * puts that right when it learns of the conflict. Until then, this returns the members that a program here must see in
- * place of those in the tree. Undefined: the tree has the right ones.
+ * A merge treats a database and its journal as two files, and may take them from different devices. The journal's
+ * writer fixes that when it learns of the conflict. Until then, this returns the members that a program here must see
+ * in place of those in the tree, or undefined if the tree has the right ones.
  */
 export function repaired(view: FileView, tree: ViewTree, { replica }: PairingHost): Members<Inode> | undefined {
   const members = view.members()
@@ -56,7 +56,7 @@ export function isReplayable(journal: Inode, { files, reader }: PairingHost): bo
     const read = reader.start(journal, 0, MAGIC_BYTES)
     if (!(read instanceof Reading)) return isLiveJournal(Buffer.concat(read))
     read.done.catch(() => {
-      /* nobody waits for it */
+      /* the result is not needed */
     })
     read.cancel()
   } catch {

@@ -1,4 +1,4 @@
-/** Keeps one view whole across the merge of a slice of other devices' entries. */
+/** Keeps one view consistent while a slice of other devices' entries is merged. */
 import { JOURNALS, SHARED_MEMORY, type Suffix } from '../../tree/companions.js'
 import { WAS_APPENDED_TO, type Inode } from '../../tree/inode.js'
 import type { FileView, Members } from './file-view.js'
@@ -6,7 +6,9 @@ import { repaired, type PairingHost } from './journal-pairing.js'
 import type { Effect, SliceEffects } from './slice-effects.js'
 import type { Snapshot, ViewTree } from './view-tree.js'
 
-/** Call it after the merge. Returns whether the view must be published, because the tree no longer has its work whole. */
+/**
+ * Call this after the merge. Returns whether the view must be published because the tree has lost part of its writes.
+ */
 export type AfterMerge = () => boolean
 
 /**
@@ -34,7 +36,7 @@ export function guard(
   const isRaced = onMain.some((e) => e.op.type === 'content' && !e.by.sees(main.version))
   const isLog = (main.flags & WAS_APPENDED_TO) !== 0 || !onMain.some(isRewrite)
   const hasOwnJournal = view.hasOwnJournal
-  // To copy the extents of a log at every merge would cost time in proportion to its length.
+  // Copying the extents of a log at every merge would take time proportional to its length.
   const mayFreeze = view.isLocked || hasOwnJournal || (mayWrite && isRaced && !isLog)
   const snapshots = (inodes: Members<Inode>): Members<Snapshot> =>
     new Map(

@@ -23,7 +23,7 @@ export class NodeNumbers {
     this.#set(nodeOfB, a)
   }
 
-  /** Gives an inode its own number back if `isKnown` says that nobody would notice. */
+  /** Restores an inode's own number, unless `isKnown` reports that either of the two inodes is still in use. */
   restore(ino: number, isKnown: (ino: number) => boolean): void {
     const other = this.inodeOf(ino)
     if (other !== ino && !isKnown(ino) && !isKnown(other)) this.swap(ino, other)

@@ -1,4 +1,4 @@
-/** Which inodes a slice of other devices' entries names, and what its writers had seen. */
+/** The inodes that a slice of other devices' entries writes to, and the ops that its writers had seen. */
 import type { Op } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
@@ -11,7 +11,7 @@ export interface Effect {
 
 export class SliceEffects {
   readonly #byInode = new Map<number, Effect[]>()
-  /** For each log, what its first entry with ops had seen. Later entries have seen no less. */
+  /** For each log, the view of its first entry with ops. Later entries have seen at least as much. */
   readonly #least = new Map<number, View>()
 
   /** Call it before the slice is applied. */

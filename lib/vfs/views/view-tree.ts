@@ -1,4 +1,4 @@
-/** The steps that views take on the tree: finding names and authors, cloning versions, and giving clones a name. */
+/** The tree operations that views use: finding names and authors, cloning versions, and naming clones. */
 import type { Clock, Time } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { Files } from '../../file/files.js'
@@ -22,8 +22,8 @@ export interface Place {
 }
 
 /**
- * An inode at one moment, to be used before its next entries become final: only undo records keep its chunks. Without
- * `extents` they are looked up when they are needed.
+ * The state of an inode at one moment. Use it before later entries become final, because only undo records keep its
+ * chunks. If `extents` is missing, they are looked up on demand.
  */
 export interface Snapshot {
   inode: Inode
@@ -54,7 +54,7 @@ export class ViewTree {
     this.#engine = engine
   }
 
-  /** The regular file that has a name in the tree. */
+  /** Returns the regular file with this name in the tree, if there is one. */
   fileAt({ dir, name }: Place, suffix: Suffix = ''): Inode | undefined {
     const { tree } = this.#host.replica
     const parent = tree.get(dir)
@@ -63,7 +63,7 @@ export class ViewTree {
     return inode?.isFile ? inode : undefined
   }
 
-  /** One of the names of an inode. Takes time in proportion to its directory. */
+  /** Returns one of the names of an inode. Takes time proportional to the size of its directory. */
   placeOf(inode: Inode): Place | undefined {
     const { tree } = this.#host.replica
     const found = inode.nlink > 0 ? tree.rows.findName(inode.parent, inode.ino) : undefined
@@ -145,7 +145,7 @@ export class ViewTree {
     return clone
   }
 
-  /** The handles, unflushed writes and node number of one inode go over to another. */
+  /** Transfers the handles, unflushed writes and node number of one inode to another. */
   move(from: Inode, to: Inode): void {
     const {
       files,
@@ -161,7 +161,7 @@ export class ViewTree {
     const { size, mtime } = this.snapshot(inode, false)
     const { ino, version: base } = inode
     const ctime = { sec: inode.ctime, nsec: inode.ctimeNs }
-    // While the log is held, it waits in front of the caller's own op.
+    // While the log is held, this op is queued ahead of the caller's own op.
     void this.#engine.submit({ type: 'content', ino, base, cut: Infinity, size, chunks: [], pieces: [], mtime, ctime })
   }
 
@@ -197,8 +197,8 @@ export class ViewTree {
   }
 
   /**
-   * Frees a name by turning its file into a conflict copy. A rename would not do: it wins against the concurrent removal
-   * of a journal by its writer, and the finished journal would stay.
+   * Frees a name by turning its file into a conflict copy. A rename would not do: it wins against the concurrent
+   * removal of a journal by its writer, and the finished journal would stay.
    */
   vacate(place: Place): void {
     const {
@@ -221,7 +221,7 @@ export class ViewTree {
     this.#changed(place)
   }
 
-  /** Gives its name back to a conflict copy that lost it because it equals its original. */
+  /** Restores the name of a conflict copy that lost it because it equals its original. */
   nameAgain(inode: Inode): void {
     const {
       clock,
@@ -255,20 +255,20 @@ export class ViewTree {
       time: clock.now(),
     }
     if (replica.applier.notes.isOn()) op.basis = {}
-    // A block may yet put another version into the file.
+    // A block may still reorder entries and put another version into the file.
     this.#merge(replica.applier.merge.order.to.isReordered ? { ...op, version: inode.version } : op)
     this.#changed(place)
   }
 
-  /** Tells the mounts that a name stands for something else. */
+  /** Notifies the mounts that a name has changed. */
   #changed(place: Place): Place {
     this.#host.posix.watchers.tell(null, (w) => w.entryChanged(place.dir, place.name))
     return place
   }
 
   /**
-   * Applies an op here by the rules by which other devices will apply it. Its basis keeps nothing: it is neither a save nor
-   * the resolution of a conflict, and must not bring back what others remove at the same time.
+   * Applies an op here by the rules that other devices will use for it. Its basis keeps nothing: the op is neither a
+   * save nor the resolution of a conflict, and must not bring back files that other devices remove concurrently.
    */
   #merge(op: Op): void {
     const { replica } = this.#host
