@@ -97,7 +97,8 @@ export class Drive extends PathApi implements DriveApi {
 
   private constructor(parts: Parts, options: OpenOptions) {
     super(parts)
-    Object.assign(this, parts)
+    // With Object.assign, V8 would keep so many fields in a hash table, and a mount reads them for every request.
+    Object.defineProperties(this, Object.getOwnPropertyDescriptors(parts))
     this.#options = options
     this.#departure = new Departure(parts)
     this.swarmHost = swarmHostOf(parts, this.#departure)
