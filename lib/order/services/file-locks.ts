@@ -97,9 +97,11 @@ export class FileLocks implements MountLocks {
     const granted = new Promise<'' | DfsErrorCode>((resolve) => {
       this.#asks.set(ask, resolve)
     })
+    let isSubmitted = false
     // Registered first, because an interrupt can also arrive during the first heartbeat.
     onInterrupt(() => {
       if (!this.#asks.has(ask)) return
+      if (!isSubmitted) return this.#answer(ask, 'EINTR')
       void engine.submitLock({ ...op, mode: 'withdraw' }).then((o) => {
         if (o === '') this.#answer(ask, 'EINTR')
       })
@@ -110,6 +112,7 @@ export class FileLocks implements MountLocks {
       this.#answer(ask, 'ENOLCK')
     }
     if (this.#asks.has(ask)) {
+      isSubmitted = true
       this.#owners.add(keyOf(request))
       void engine.submitLock(op).then((outcome) => {
         if (outcome !== '') this.#answer(ask, outcome === 'EROFS' || outcome === 'EIO' ? 'ENOLCK' : outcome)
