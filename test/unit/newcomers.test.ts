@@ -30,13 +30,17 @@ test('a newcomer must have seen what was stated when it became known, what is fi
   t.alike(rule.refused(), [])
   state.final = new Map([[2, 6]])
   t.absent(takes([[1, 10], [2, 5]]), 'what is final must be')
-  state.welcomes = [{ by: 1, bySeq: 12 }]
-  t.absent(takes([[1, 11], [2, 5]]), 'it came before its welcome')
-  t.ok(takes([[1, 12], [2, 5]]))
+  state.welcomes = [{ by: 1, bySeq: 9 }]
+  t.absent(takes([[1, 8], [2, 6]]), 'it came before its welcome')
+  t.ok(takes([[1, 9], [2, 6]]))
+  t.absent(takes([[1, 9], [2, 5]]), 'a welcome does not make up for what is final')
   state.welcomes = []
-  t.absent(takes([]))
+  t.absent(takes([[2, 6]]))
   rule.name(INC)
-  t.ok(takes([]), 'a log that is here names it')
+  t.ok(takes([[2, 6]]), 'a log that is here names it')
+  t.absent(takes([]), 'nor does that')
+  state.nowMs = 120_000
+  t.alike([rule.refused(), rule.unmergeable], [[], [INC]], 'others have built on it, so this device resyncs instead of ending it')
   const again = rules(db)
   t.absent(again.takes([[1, 10], [2, 4]]), 'it is remembered')
   t.ok(again.takes([[1, 10], [2, 5]]))
