@@ -19,6 +19,7 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   // over appended lines (153); two copies of a device did the same again (114, 121); only a third device
   // had a line, in a log that was merged with another (49).
   // In 220 a restored device also appends to a log that its lost entries join with another.
+  // In 1, two devices are restored at once, and one vouches for an entry that comes too late for the third.
   for (const seed of [1, 2, 3, 11, 49, 114, 121, 148, 153, 220]) await runLines(seed)
   t.pass()
 })

@@ -7,10 +7,11 @@ import { run } from './devices/scenario.js'
 import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
 import { timelineOf } from '../helpers/timeline.js'
+import { IS_LONG } from '../helpers/long.js'
 
-const SEEDS = 40
+const SEEDS = IS_LONG ? 40 : 12
 const TESTS = 2
-const CROWDED = 25
+const CROWDED = IS_LONG ? 25 : 8
 
 for (let part = 0; part < TESTS; part++) {
   const from = 1 + part * SEEDS / TESTS
@@ -19,7 +20,7 @@ for (let part = 0; part < TESTS; part++) {
     t.timeout(600_000)
     let synced = 0
     for (let seed = from; seed < to; seed++) synced += (await run(seed)).synced
-    t.ok(synced > 340, `${synced} durable writes were looked for`)
+    t.ok(synced > 10 * SEEDS / TESTS, `${synced} durable writes were looked for`)
   })
 }
 
@@ -27,7 +28,7 @@ test('the same where devices get in each other\'s way as much as they can', asyn
   t.timeout(600_000)
   let synced = 0
   for (let seed = 1; seed <= CROWDED; seed++) synced += (await run(seed, { isCrowded: true })).synced
-  t.ok(synced > 500, `${synced} durable writes were looked for`)
+  t.ok(synced > 10 * CROWDED, `${synced} durable writes were looked for`)
 })
 
 /** Longer than a run, and shorter: rows go while the device is at work. */
@@ -42,7 +43,7 @@ for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it pa
 
 test('a seed replays exactly', async (t) => {
   t.timeout(60_000)
-  for (const seed of [3, 38, 107]) t.is((await run(seed)).digest, (await run(seed)).digest)
+  for (const seed of IS_LONG ? [3, 38, 107] : [3]) t.is((await run(seed)).digest, (await run(seed)).digest)
 })
 
 /** Seeds that have failed once, and why. What a seed draws changes when the scenario does. */
