@@ -141,9 +141,11 @@ function escapeAttribute(text: string): string {
 export function escapeXml(text: string): string {
   if (!/[^\x20\x21\x23-\x25\x27-\x3b\x3d\x3f-\x7e]/.test(text)) return text
   // eslint-disable-next-line no-control-regex
-  return text
-    .replace(/[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g, '\ufffd')
-    .replace(/[&<>"\r]/g, (char) => ({ '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' })[char] ?? '&#13;')
+  const valid = text.replace(/[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g, '\ufffd')
+  return valid.replace(
+    /[&<>"\r]/g,
+    (char) => ({ '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' })[char] ?? '&#13;',
+  )
 }
 
 /** `<name>text</name>`. */

@@ -4,7 +4,15 @@
  * machine hits both; the daemons' processor time tells more where other programs run.
  */
 import {
-  closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, unlinkSync, writeSync,
+  closeSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  unlinkSync,
+  writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -28,7 +36,9 @@ const PHASES: Record<string, (dir: string) => void> = {
       closeSync(fd)
     }
   },
-  'read them': (dir) => { for (let i = 0; i < FILES; i++) readFileSync(join(dir, `f${i}`)) },
+  'read them': (dir) => {
+    for (let i = 0; i < FILES; i++) readFileSync(join(dir, `f${i}`))
+  },
   'rename and remove them': (dir) => {
     for (let i = 0; i < FILES; i++) renameSync(join(dir, `f${i}`), join(dir, `g${i}`))
     for (let i = 0; i < FILES; i++) unlinkSync(join(dir, `g${i}`))
@@ -53,20 +63,25 @@ const PHASES: Record<string, (dir: string) => void> = {
 }
 
 const ends: (() => unknown)[] = []
-const t = { teardown: (end: () => unknown) => { ends.push(end) } }
+const t = {
+  teardown: (end: () => unknown) => {
+    ends.push(end)
+  },
+}
 try {
   // A store's place on the disk makes a difference, too.
   const [one, other] = values.swap ? ['chain', 'causal'] : ['causal', 'chain']
   const devices = {
-    [one]: new TestDevice(t, one), [other]: new TestDevice(t, other),
+    [one]: new TestDevice(t, one),
+    [other]: new TestDevice(t, other),
   } as Record<Order, TestDevice>
   for (const [order, device] of Object.entries(devices)) {
     await device.ok('create', '--order', order)
     await device.mount()
     // As a drive of several devices, which keeps what it takes to merge.
-    await device.ok(
-      'devices', 'add', 'y'.repeat(52), '--name', 'reader', '--role', 'read-only'
-    ).catch((e: Error) => console.log(e.message))
+    await device
+      .ok('devices', 'add', 'y'.repeat(52), '--name', 'reader', '--role', 'read-only')
+      .catch((e: Error) => console.log(e.message))
   }
   const pids = { causal: (await devices.causal.status()).pid, chain: (await devices.chain.status()).pid }
   const took: Record<string, Record<Order, { ms: number[]; cpuS: number[] }>> = {}
@@ -74,7 +89,7 @@ try {
     for (const [phase, run] of Object.entries(PHASES)) {
       const { [phase]: of = { causal: { ms: [], cpuS: [] }, chain: { ms: [], cpuS: [] } } } = took
       took[phase] = of
-      for (const order of round % 2 ? ['causal', 'chain'] as const : ['chain', 'causal'] as const) {
+      for (const order of round % 2 ? (['causal', 'chain'] as const) : (['chain', 'causal'] as const)) {
         const dir = join(devices[order].dir, `round ${round}`)
         mkdirSync(dir, { recursive: true })
         const cpu = new CpuMeter(pids[order])
@@ -91,7 +106,7 @@ try {
     const sum = (list: number[]) => list.reduce((a, b) => a + b, 0)
     console.log(
       `${phase.padEnd(36)} causal ${median(causal.ms).toFixed(0).padStart(5)} ms, chain ${median(chain.ms).toFixed(0).padStart(5)} ms: ` +
-      `${speed.toFixed(2)} of its speed, ${(sum(chain.cpuS) / sum(causal.cpuS)).toFixed(2)} of its processor time`
+        `${speed.toFixed(2)} of its speed, ${(sum(chain.cpuS) / sum(causal.cpuS)).toFixed(2)} of its processor time`,
     )
   }
   const { height, mining } = await devices.chain.json<ChainStatus>('chain')

@@ -3,7 +3,17 @@ import { must } from '../helpers/run.js'
 
 /** Seconds of a transfer; throws unless it succeeds. */
 export async function curl(...args: string[]): Promise<number> {
-  const said = await must('curl', ['-sS', '--fail', '--noproxy', '*', '-H', 'Expect:', '-w', '\n%{time_total}', ...args])
+  const said = await must('curl', [
+    '-sS',
+    '--fail',
+    '--noproxy',
+    '*',
+    '-H',
+    'Expect:',
+    '-w',
+    '\n%{time_total}',
+    ...args,
+  ])
   return Number(said.trim().split('\n').pop())
 }
 

@@ -30,22 +30,44 @@ const SMALL_BYTES = 4096
 const CONNECTIONS = 16
 
 type Name = 'dfs' | 'nginx' | 'rclone'
-interface Phase { title: string; unit: string; goal: number; against: Name; isCold?: boolean; measure(server: WebServer): Promise<number> }
+interface Phase {
+  title: string
+  unit: string
+  goal: number
+  against: Name
+  isCold?: boolean
+  measure(server: WebServer): Promise<number>
+}
 
 async function main(): Promise<void> {
-  const { values: v } = parseArgs({ options: {
-    size: { type: 'string', default: '1024' }, files: { type: 'string', default: '2000' }, seconds: { type: 'string', default: '5' }, rounds: { type: 'string', default: '5' },
-    dir: { type: 'string', default: tmpdir() }, profile: { type: 'string' },
-  } })
-  const [mib, files, seconds, rounds] = [v.size, v.files, v.seconds, v.rounds].map(Number) as [number, number, number, number]
-  if (![mib, files, seconds, rounds].every((n) => Number.isSafeInteger(n) && n > 0)) throw new Error('--size, --files, --seconds and --rounds take whole numbers above 0')
-  if (process.getuid!() !== 0) throw new Error('to mount, and to drop the kernel\'s caches, it has to run as root')
+  const { values: v } = parseArgs({
+    options: {
+      size: { type: 'string', default: '1024' },
+      files: { type: 'string', default: '2000' },
+      seconds: { type: 'string', default: '5' },
+      rounds: { type: 'string', default: '5' },
+      dir: { type: 'string', default: tmpdir() },
+      profile: { type: 'string' },
+    },
+  })
+  const [mib, files, seconds, rounds] = [v.size, v.files, v.seconds, v.rounds].map(Number) as [
+    number,
+    number,
+    number,
+    number,
+  ]
+  if (![mib, files, seconds, rounds].every((n) => Number.isSafeInteger(n) && n > 0))
+    throw new Error('--size, --files, --seconds and --rounds take whole numbers above 0')
+  if (process.getuid!() !== 0) throw new Error("to mount, and to drop the kernel's caches, it has to run as root")
   need('curl', 'nginx', 'rclone', 'wrk')
 
   const scratch = mkdtempSync(join(v.dir, 'dfs-bench-http-'))
   const closers: (() => Promise<unknown>)[] = [async () => rmSync(scratch, { recursive: true, force: true })]
-  const close = async () => { for (const one of closers.splice(0).reverse()) await one() }
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void close().finally(() => process.exit(1)))
+  const close = async () => {
+    for (const one of closers.splice(0).reverse()) await one()
+  }
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    process.once(signal, () => void close().finally(() => process.exit(1)))
   try {
     const large = join(scratch, 'large')
     randomFile(large, mib * MIB)
@@ -54,38 +76,60 @@ async function main(): Promise<void> {
 
     if (v.profile) mkdirSync(v.profile, { recursive: true })
     const profiler = pathToFileURL(join(REPOSITORY, 'dist/test/bench/profiler.js')).href
-    const mount = await makeMount({ parent: scratch, ...(v.profile && { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: v.profile } }) })
+    const mount = await makeMount({
+      parent: scratch,
+      ...(v.profile && { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: v.profile } }),
+    })
     closers.push(() => mount.close())
     const pid = await mount.pid()
     const address = `127.0.0.1:${await freePort()}`
     const on = await mount.dfs('http', 'on', address)
     if (on.code !== 0) throw new Error(on.stderr)
-    const servers: Record<Name, WebServer> = { dfs: { url: `http://${address}/files`, dir: mount.dir, close: async () => {} }, nginx: await nginx(scratch), rclone: await rclone(mount.dir) }
-    closers.push(() => servers.nginx.close(), () => servers.rclone.close())
+    const servers: Record<Name, WebServer> = {
+      dfs: { url: `http://${address}/files`, dir: mount.dir, close: async () => {} },
+      nginx: await nginx(scratch),
+      rclone: await rclone(mount.dir),
+    }
+    closers.push(
+      () => servers.nginx.close(),
+      () => servers.rclone.close(),
+    )
 
     for (const { dir } of [servers.dfs, servers.nginx]) {
       await must('cp', [large, join(dir, 'large')])
       mkdirSync(join(dir, 'small'))
       for (let i = 0; i < files; i++) randomFile(join(dir, 'small', String(i)), SMALL_BYTES)
     }
-    const get = async ({ url }: WebServer) => mib / await curl('-o', '/dev/null', `${url}/large`)
-    const put = async ({ url }: WebServer) => mib / await curl('-T', large, `${url}/put`)
+    const get = async ({ url }: WebServer) => mib / (await curl('-o', '/dev/null', `${url}/large`))
+    const put = async ({ url }: WebServer) => mib / (await curl('-T', large, `${url}/put`))
     const phases: Phase[] = [
       { title: `GET ${mib} MiB, cold`, unit: 'MiB/s', goal: 0.5, against: 'nginx', isCold: true, measure: get },
       { title: `GET ${mib} MiB, warm`, unit: 'MiB/s', goal: 0.5, against: 'nginx', measure: get },
       { title: `PUT ${mib} MiB`, unit: 'MiB/s', goal: 0.5, against: 'nginx', measure: put },
-      { title: `PUT ${mib} MiB, durable`, unit: 'MiB/s', goal: 0.5, against: 'nginx', measure: async (server) => {
-        const begun = performance.now()
-        await put(server)
-        // The daemon has done so when it answers.
-        if (server !== servers.dfs) await must('sync', [join(server.dir, 'put')])
-        return mib / ((performance.now() - begun) / 1000)
-      } },
-      { title: `GET 4 KiB, ${CONNECTIONS} connections`, unit: 'files/s', goal: 1, against: 'rclone', measure: async ({ url }) => {
-        // Both find them in the kernel's caches: cold, it would be the disk that is measured.
-        await must('sh', ['-c', 'cat "$0"/small/* > /dev/null', mount.dir])
-        return wrk(url, script, seconds, CONNECTIONS)
-      } },
+      {
+        title: `PUT ${mib} MiB, durable`,
+        unit: 'MiB/s',
+        goal: 0.5,
+        against: 'nginx',
+        measure: async (server) => {
+          const begun = performance.now()
+          await put(server)
+          // The daemon has done so when it answers.
+          if (server !== servers.dfs) await must('sync', [join(server.dir, 'put')])
+          return mib / ((performance.now() - begun) / 1000)
+        },
+      },
+      {
+        title: `GET 4 KiB, ${CONNECTIONS} connections`,
+        unit: 'files/s',
+        goal: 1,
+        against: 'rclone',
+        measure: async ({ url }) => {
+          // Both find them in the kernel's caches: cold, it would be the disk that is measured.
+          await must('sh', ['-c', 'cat "$0"/small/* > /dev/null', mount.dir])
+          return wrk(url, script, seconds, CONNECTIONS)
+        },
+      },
     ]
     const found = phases.map(() => ({ mine: [] as number[], theirs: [] as number[], cpu: [] as string[] }))
     for (let round = 0; round < rounds; round++) {
@@ -96,9 +140,14 @@ async function main(): Promise<void> {
           if (phase.isCold) writeFileSync('/proc/sys/vm/drop_caches', '3')
           const cpu = new CpuMeter(pid)
           const measure = () => phase.measure(servers[name])
-          const value = v.profile && name === 'dfs' ? await recordWhile(pid, v.profile, `http-${p}-${round}`, measure) : await measure()
+          const value =
+            v.profile && name === 'dfs'
+              ? await recordWhile(pid, v.profile, `http-${p}-${round}`, measure)
+              : await measure()
           found[p][name === 'dfs' ? 'mine' : 'theirs'].push(value)
-          process.stderr.write(`round ${round + 1}/${rounds}  ${phase.title.padEnd(28)} ${name.padEnd(6)} ${value.toFixed(0).padStart(6)} ${phase.unit}${name === 'dfs' ? `  ${cpu.toString()}` : ''}\n`)
+          process.stderr.write(
+            `round ${round + 1}/${rounds}  ${phase.title.padEnd(28)} ${name.padEnd(6)} ${value.toFixed(0).padStart(6)} ${phase.unit}${name === 'dfs' ? `  ${cpu.toString()}` : ''}\n`,
+          )
         }
       }
     }
@@ -106,7 +155,9 @@ async function main(): Promise<void> {
     for (const [p, { title, unit, goal, against }] of phases.entries()) {
       const { mine, theirs } = found[p]
       const ratio = median(mine.map((value, i) => value / theirs[i]))
-      console.log(`${title.padEnd(28)} dfs ${median(mine).toFixed(0).padStart(6)}  ${against.padEnd(6)} ${median(theirs).toFixed(0).padStart(6)} ${unit.padEnd(7)}  ratio ${ratio.toFixed(2)}  goal ${goal}`)
+      console.log(
+        `${title.padEnd(28)} dfs ${median(mine).toFixed(0).padStart(6)}  ${against.padEnd(6)} ${median(theirs).toFixed(0).padStart(6)} ${unit.padEnd(7)}  ratio ${ratio.toFixed(2)}  goal ${goal}`,
+      )
     }
     console.log(`most memory of the daemon: ${(memoryOf(pid).peak / MIB).toFixed(0)} MiB`)
   } finally {

@@ -22,8 +22,11 @@ const HELP = `npm run bench:idle -- [OPTION...]
 
 const { values } = parseArgs({
   options: {
-    seconds: { type: 'string', default: '60' }, rest: { type: 'string', default: '120' },
-    dht: { type: 'boolean', default: false }, threads: { type: 'boolean', default: false }, help: { type: 'boolean', default: false },
+    seconds: { type: 'string', default: '60' },
+    rest: { type: 'string', default: '120' },
+    dht: { type: 'boolean', default: false },
+    threads: { type: 'boolean', default: false },
+    help: { type: 'boolean', default: false },
   },
 })
 if (values.help) {
@@ -34,27 +37,39 @@ const [seconds, restS] = [values.seconds, values.rest].map(Number) as [number, n
 
 /** By thread. */
 function wakeUps(pid: number): Map<string, number> {
-  return new Map(readdirSync(`/proc/${pid}/task`).map((thread) => {
-    const status = readFileSync(`/proc/${pid}/task/${thread}/status`, 'utf8')
-    return [thread, Number(/^voluntary_ctxt_switches:\s*(\d+)$/m.exec(status)![1])]
-  }))
+  return new Map(
+    readdirSync(`/proc/${pid}/task`).map((thread) => {
+      const status = readFileSync(`/proc/${pid}/task/${thread}/status`, 'utf8')
+      return [thread, Number(/^voluntary_ctxt_switches:\s*(\d+)$/m.exec(status)![1])]
+    }),
+  )
 }
 
 runAlone(join(tmpdir(), 'dfs-idle-'), async (parent) => {
   const testnet = values.dht ? await createTestnet(10, { host: HOST }) : undefined
-  const env = testnet ? { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: testnet.bootstrap.map(({ host, port }) => `${host}:${port}`).join(',') } : {}
+  const env = testnet
+    ? { DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: testnet.bootstrap.map(({ host, port }) => `${host}:${port}`).join(',') }
+    : {}
   const a = new Member('a', parent, { port: await freePort() }, { env })
   const b = new Member('b', parent, { port: await freePort() }, { env })
   await a.mount()
   await b.join(await a.key(), '--peer', a.address)
   await b.mount()
-  await until('they are connected', async () => (await a.status()).peers.length === 1 && (await b.status()).peers.length === 1)
+  await until(
+    'they are connected',
+    async () => (await a.status()).peers.length === 1 && (await b.status()).peers.length === 1,
+  )
   await sleep(restS * 1000)
   const before = [a, b].map((m) => wakeUps(m.pid))
   await sleep(seconds * 1000)
   for (const [i, m] of [a, b].entries()) {
-    const woken = [...wakeUps(m.pid)].map(([thread, n]) => [thread, (n - (before[i].get(thread) ?? 0)) / seconds] as const)
+    const woken = [...wakeUps(m.pid)].map(
+      ([thread, n]) => [thread, (n - (before[i].get(thread) ?? 0)) / seconds] as const,
+    )
     console.log(`${m.name}: ${woken.reduce((n, [, rate]) => n + rate, 0).toFixed(1)} wake-ups a second`)
-    if (values.threads) for (const [thread, rate] of woken) if (rate > 0) console.log(`  thread ${thread}${thread === String(m.pid) ? ', the main one' : ''}: ${rate.toFixed(2)}`)
+    if (values.threads)
+      for (const [thread, rate] of woken)
+        if (rate > 0)
+          console.log(`  thread ${thread}${thread === String(m.pid) ? ', the main one' : ''}: ${rate.toFixed(2)}`)
   }
 })

@@ -33,7 +33,10 @@ export async function makeLargeDrive(store: string, files: number): Promise<void
     folder = dir
     const file = await drive.open(path, 'w')
     const text = Buffer.from(`${path}\n`)
-    await file.write(0, Buffer.concat([text, filling.subarray(0, (i * 2654435761 % 2 ** 32) % (i % 50 === 0 ? 16_384 : 1500))]))
+    await file.write(
+      0,
+      Buffer.concat([text, filling.subarray(0, ((i * 2654435761) % 2 ** 32) % (i % 50 === 0 ? 16_384 : 1500))]),
+    )
     await file.close()
   }
   await drive.sync()

@@ -9,7 +9,12 @@ import { join } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
 /** What a watch gives: milliseconds. `stallMs`: the longest turn without what it waited for a processor; `waitedMs`: the longest such wait. */
-export interface Watched { stallMs: number; waitedMs: number; /** How many turns were longer than 50 ms. */ long: number; stacks: string[] }
+export interface Watched {
+  stallMs: number
+  waitedMs: number
+  /** How many turns were longer than 50 ms. */ long: number
+  stacks: string[]
+}
 
 const TICK_MS = 2
 const LONG_MS = 50
@@ -36,12 +41,18 @@ function stacksBetween(profile: Profiler.Profile, fromUs: number, toUs: number):
     const frames: string[] = []
     for (let n: number | undefined = id; n !== undefined && frames.length < STACK_DEPTH; n = parents.get(n)) {
       const { functionName, url, lineNumber } = nodes.get(n)!.callFrame
-      if (functionName !== '(root)') frames.push(`${functionName || '(anonymous)'} ${url.replace(/^.*\/(dist|node_modules)\//, '')}:${lineNumber + 1}`)
+      if (functionName !== '(root)')
+        frames.push(
+          `${functionName || '(anonymous)'} ${url.replace(/^.*\/(dist|node_modules)\//, '')}:${lineNumber + 1}`,
+        )
     }
     const stack = frames.join(' < ')
     times.set(stack, (times.get(stack) ?? 0) + took)
   })
-  return [...times].sort((a, b) => b[1] - a[1]).slice(0, STACKS_SHOWN).map(([stack, us]) => `${Math.round(us / 1000)} ms  ${stack}`)
+  return [...times]
+    .sort((a, b) => b[1] - a[1])
+    .slice(0, STACKS_SHOWN)
+    .map(([stack, us]) => `${Math.round(us / 1000)} ms  ${stack}`)
 }
 
 const dir = process.env.BENCH_WATCH_DIR

@@ -4,7 +4,19 @@
  * measured daemon asks, too. What counts are the ratios: some bare puts and as many calls of a program come in turn, so
  * that a slow moment of the machine hits both.
  */
-import { closeSync, fdatasyncSync, mkdirSync, mkdtempSync, openSync, renameSync, rmdirSync, rmSync, unlinkSync, writeFileSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  fdatasyncSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  unlinkSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -33,7 +45,9 @@ const CREATE_ROUNDS = 5
 const IN_A_ROW = 10
 
 type Put = (key: string, value: Buffer) => Promise<void>
-type Asked = Client & { Put(request: object, metadata: Metadata, options: object, done: (e: ServiceError | null) => void): void }
+type Asked = Client & {
+  Put(request: object, metadata: Metadata, options: object, done: (e: ServiceError | null) => void): void
+}
 
 /** Puts to the cluster, without dfs. */
 function client(endpoint: string): { put: Put; close: () => void } {
@@ -46,17 +60,21 @@ function client(endpoint: string): { put: Put; close: () => void } {
   }
   const kv = new etcdserverpb.KV(endpoint, credentials.createInsecure())
   return {
-    put: (key, value) => new Promise((resolve, reject) => {
-      kv.Put({ key: Buffer.from(key), value }, new Metadata(), {}, (e) => (e ? reject(e) : resolve()))
-    }),
+    put: (key, value) =>
+      new Promise((resolve, reject) => {
+        kv.Put({ key: Buffer.from(key), value }, new Metadata(), {}, (e) => (e ? reject(e) : resolve()))
+      }),
     close: () => kv.close(),
   }
 }
 
 const { values } = parseArgs({
   options: {
-    calls: { type: 'string', default: '300' }, files: { type: 'string', default: '200' },
-    devices: { type: 'string', default: '3' }, only: { type: 'string' }, profile: { type: 'string' },
+    calls: { type: 'string', default: '300' },
+    files: { type: 'string', default: '200' },
+    devices: { type: 'string', default: '3' },
+    only: { type: 'string' },
+    profile: { type: 'string' },
     help: { type: 'boolean', default: false },
   },
 })
@@ -77,7 +95,9 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
   const value = Buffer.alloc(200, 'x')
   const took: Record<string, number[]> = {}
   let isWarm = false
-  const add = (name: string, ms: number) => { if (isWarm) (took[name] ??= []).push(ms) }
+  const add = (name: string, ms: number) => {
+    if (isWarm) (took[name] ??= []).push(ms)
+  }
   const synced = openSync(join(dir, 'synced'), 'w')
   const steps: [string, (path: string) => unknown][] = [
     ['mkdir', (path) => mkdirSync(path)],
@@ -85,10 +105,13 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
     ['rmdir', (path) => rmdirSync(`${path}.new`)],
     ['create', (path) => closeSync(openSync(path, 'wx'))],
     ['unlink', (path) => unlinkSync(path)],
-    ['write 100 bytes, fsync', () => {
-      writeSync(synced, value, 0, 100)
-      fdatasyncSync(synced)
-    }],
+    [
+      'write 100 bytes, fsync',
+      () => {
+        writeSync(synced, value, 0, 100)
+        fdatasyncSync(synced)
+      },
+    ],
   ]
   // Programs are quicker once they have run for a while, and both are here: the first half does not count.
   for (let i = -calls; i < calls; i += IN_A_ROW) {
@@ -108,7 +131,9 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
   }
   const bare = median(took['bare put'])
   for (const [name, ms] of Object.entries(took)) {
-    console.log(`${name.padEnd(24)} median ${median(ms).toFixed(2).padStart(6)} ms  ${(median(ms) / bare).toFixed(2).padStart(5)} x`)
+    console.log(
+      `${name.padEnd(24)} median ${median(ms).toFixed(2).padStart(6)} ms  ${(median(ms) / bare).toFixed(2).padStart(5)} x`,
+    )
   }
 }
 
@@ -116,7 +141,7 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
 async function create(device: TestDevice, put: Put): Promise<void> {
   const rate = async (program: (n: number) => Promise<unknown>) => {
     const ms = await timed(() => Promise.all(Array.from({ length: PROGRAMS }, (_, n) => program(n))))
-    return Math.round(PROGRAMS * files / ms * 1000)
+    return Math.round(((PROGRAMS * files) / ms) * 1000)
   }
   const script = 'i=0; while [ $i -lt $1 ]; do : > $0.$i; i=$((i+1)); done'
   const creates = (folderOf: (n: number) => string) => {
@@ -126,9 +151,11 @@ async function create(device: TestDevice, put: Put): Promise<void> {
   console.log(`${PROGRAMS} programs create, in one directory: ${await creates(() => 'together')} files/s`)
   const [puts, apart]: number[][] = [[], []]
   for (let round = 0; round < CREATE_ROUNDS; round++) {
-    puts.push(await rate(async (n) => {
-      for (let i = 0; i < files; i++) await put(`bench/${n}-${i}`, Buffer.alloc(200, 'x'))
-    }))
+    puts.push(
+      await rate(async (n) => {
+        for (let i = 0; i < files; i++) await put(`bench/${n}-${i}`, Buffer.alloc(200, 'x'))
+      }),
+    )
     apart.push(await creates((n) => `apart/${round}/${n}`))
   }
   console.log(`${PROGRAMS} programs create, each in its own: ${median(apart)} files/s (${apart.join(', ')})`)
@@ -140,14 +167,18 @@ async function tar(device: TestDevice, put: Put, scratch: string): Promise<void>
   writeSourceTar(archive, 7)
   const count = Number((await must('sh', ['-c', `tar tf ${archive} | wc -l`])).trim())
   let puts = 0
-  const putsMs = await timed(async () => { for (; puts < 500; puts++) await put(`bench/${puts}`, Buffer.alloc(200, 'x')) })
+  const putsMs = await timed(async () => {
+    for (; puts < 500; puts++) await put(`bench/${puts}`, Buffer.alloc(200, 'x'))
+  })
   const dir = device.path('tar')
   mkdirSync(dir)
   const ms = await timed(() => must('tar', ['xf', archive, '-C', dir]))
-  console.log(`tar x of ${count} names: ${(ms / 1000).toFixed(1)} s, ${Math.round(count / ms * 1000)}/s, ${(ms / count / (putsMs / puts)).toFixed(2)} bare puts each`)
+  console.log(
+    `tar x of ${count} names: ${(ms / 1000).toFixed(1)} s, ${Math.round((count / ms) * 1000)}/s, ${(ms / count / (putsMs / puts)).toFixed(2)} bare puts each`,
+  )
   await must('tar', ['xf', archive, '-C', scratch])
   const putMs = await timed(() => device.ok('put', '-r', join(scratch, 'tree'), '/put'))
-  console.log(`dfs put -r of them: ${(putMs / 1000).toFixed(1)} s, ${Math.round(count / putMs * 1000)}/s`)
+  console.log(`dfs put -r of them: ${(putMs / 1000).toFixed(1)} s, ${Math.round((count / putMs) * 1000)}/s`)
   console.log(`rm -r of it: ${((await timed(() => must('rm', ['-r', join(dir)]))) / 1000).toFixed(1)} s`)
 }
 
@@ -160,7 +191,11 @@ async function read(device: TestDevice, causal: TestDevice): Promise<void> {
     writeFileSync(d.path('big'), Buffer.alloc(64 << 20, 'abcdefgh'))
     await d.ok('sync')
   }
-  const kinds = { 'open and read 1,000 small files': 'cat read/* > /dev/null', 'read 64 MiB': 'cat big > /dev/null', 'ls -lR of them': 'ls -lR read > /dev/null' }
+  const kinds = {
+    'open and read 1,000 small files': 'cat read/* > /dev/null',
+    'read 64 MiB': 'cat big > /dev/null',
+    'ls -lR of them': 'ls -lR read > /dev/null',
+  }
   for (const [kind, script] of Object.entries(kinds)) {
     const results: number[][] = [[], []]
     for (let round = 0; round < 9; round++) {
@@ -172,7 +207,9 @@ async function read(device: TestDevice, causal: TestDevice): Promise<void> {
       }
     }
     const [mine, theirs] = results.map((r) => median(r))
-    console.log(`${kind}: ${mine.toFixed(0)} ms, on a causal drive ${theirs.toFixed(0)} ms: ${(theirs / mine).toFixed(2)} of its speed`)
+    console.log(
+      `${kind}: ${mine.toFixed(0)} ms, on a causal drive ${theirs.toFixed(0)} ms: ${(theirs / mine).toFixed(2)} of its speed`,
+    )
   }
 }
 
@@ -192,18 +229,28 @@ async function mounted(t: Pick<Assert, 'teardown'>, name: string, order: string,
 async function main(): Promise<void> {
   if (values.help) return console.log(HELP)
   const ends: (() => unknown)[] = []
-  const t = { teardown: (end: () => unknown) => { ends.unshift(end) } }
+  const t = {
+    teardown: (end: () => unknown) => {
+      ends.unshift(end)
+    },
+  }
   const scratch = mkdtempSync(join(tmpdir(), 'dfs-bench-'))
   const endAll = async () => {
     for (const end of ends.splice(0)) await end()
     rmSync(scratch, { recursive: true, force: true })
   }
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => { void endAll().finally(() => process.exit(130)) })
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    process.once(signal, () => {
+      void endAll().finally(() => process.exit(130))
+    })
   const only = values.only?.split(',') ?? ['latency', 'create', 'tar', 'read']
   if (values.profile) mkdirSync(values.profile, { recursive: true })
   try {
     const env = values.profile
-      ? { NODE_OPTIONS: `--import ${join(REPOSITORY, 'dist/test/bench/profiler.js')}`, BENCH_PROFILE_DIR: values.profile }
+      ? {
+          NODE_OPTIONS: `--import ${join(REPOSITORY, 'dist/test/bench/profiler.js')}`,
+          BENCH_PROFILE_DIR: values.profile,
+        }
       : {}
     const all = await mounted(t, 'bench', 'raft', env)
     const [device] = all

@@ -35,27 +35,51 @@ const CONNECTIONS = 16
 /** More than any server writes in a second: each object is new. */
 const SMALL_OBJECTS_A_SECOND = 8000
 
-interface Side { title: string; server: WebServer; isOurs: boolean; /** For its objects. */ folder: string; /** Where a request goes. */ urlOf(method: string, path: string): string }
+interface Side {
+  title: string
+  server: WebServer
+  isOurs: boolean
+  /** For its objects. */ folder: string
+  /** Where a request goes. */ urlOf(method: string, path: string): string
+}
 /** `isDurable`: servers that answer before that have to wait for the disk, too. */
-interface Phase { title: string; unit: string; isDurable?: boolean; measure(side: Side, round: number): Promise<number> }
+interface Phase {
+  title: string
+  unit: string
+  isDurable?: boolean
+  measure(side: Side, round: number): Promise<number>
+}
 
 async function main(): Promise<void> {
-  const { values: v } = parseArgs({ options: {
-    size: { type: 'string', default: '1024' }, seconds: { type: 'string', default: '5' }, rounds: { type: 'string', default: '3' }, dir: { type: 'string', default: tmpdir() }, profile: { type: 'string' },
-  } })
+  const { values: v } = parseArgs({
+    options: {
+      size: { type: 'string', default: '1024' },
+      seconds: { type: 'string', default: '5' },
+      rounds: { type: 'string', default: '3' },
+      dir: { type: 'string', default: tmpdir() },
+      profile: { type: 'string' },
+    },
+  })
   const [mib, seconds, rounds] = [v.size, v.seconds, v.rounds].map(Number) as [number, number, number]
-  if (![mib, seconds, rounds].every((n) => Number.isSafeInteger(n) && n > 0)) throw new Error('--size, --seconds and --rounds take whole numbers above 0')
+  if (![mib, seconds, rounds].every((n) => Number.isSafeInteger(n) && n > 0))
+    throw new Error('--size, --seconds and --rounds take whole numbers above 0')
   need('curl', 'rclone', 'wrk')
   const scratch = mkdtempSync(join(v.dir, 'dfs-bench-s3-'))
   const closers: (() => Promise<unknown>)[] = [async () => rmSync(scratch, { recursive: true, force: true })]
-  const close = async (): Promise<void> => { for (const one of closers.splice(0).reverse()) await one() }
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void close().finally(() => process.exit(1)))
+  const close = async (): Promise<void> => {
+    for (const one of closers.splice(0).reverse()) await one()
+  }
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    process.once(signal, () => void close().finally(() => process.exit(1)))
   try {
     const large = join(scratch, 'large')
     randomFile(large, mib * MIB)
     if (v.profile) mkdirSync(v.profile, { recursive: true })
     const profiler = pathToFileURL(join(REPOSITORY, 'dist/test/bench/profiler.js')).href
-    const mount = await makeMount({ parent: scratch, ...(v.profile && { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: v.profile } }) })
+    const mount = await makeMount({
+      parent: scratch,
+      ...(v.profile && { env: { NODE_OPTIONS: `--import ${profiler}`, BENCH_PROFILE_DIR: v.profile } }),
+    })
     closers.push(() => mount.close())
     const pid = await mount.pid()
     const { token, secret } = createToken(await accessOf(mount.store!), { kind: 's3', mayWrite: true })
@@ -65,9 +89,23 @@ async function main(): Promise<void> {
       if (code !== 0) throw new Error(stderr)
       return { url: `http://${address}`, dir: mount.dir, close: async () => {} }
     }
-    const s3Side = (title: string, server: WebServer, isOurs: boolean, keys: Keys): Side => ({ title, server, isOurs, folder: '/bucket', urlOf: (method, path) => presigned(method, server.url, path, keys) })
-    const davSide = (title: string, server: WebServer, isOurs: boolean): Side => ({ title, server, isOurs, folder: '/files', urlOf: (_, path) => server.url + path })
-    const s3 = [s3Side('S3 dfs', await turnOn('s3'), true, { accessKeyId: token.accessKeyId!, secretAccessKey: secret })]
+    const s3Side = (title: string, server: WebServer, isOurs: boolean, keys: Keys): Side => ({
+      title,
+      server,
+      isOurs,
+      folder: '/bucket',
+      urlOf: (method, path) => presigned(method, server.url, path, keys),
+    })
+    const davSide = (title: string, server: WebServer, isOurs: boolean): Side => ({
+      title,
+      server,
+      isOurs,
+      folder: '/files',
+      urlOf: (_, path) => server.url + path,
+    })
+    const s3 = [
+      s3Side('S3 dfs', await turnOn('s3'), true, { accessKeyId: token.accessKeyId!, secretAccessKey: secret }),
+    ]
     if (hasProgram('radosgw')) {
       const server = await ceph(scratch)
       closers.push(() => server.close())
@@ -82,26 +120,64 @@ async function main(): Promise<void> {
     await curl('-X', 'MKCOL', dav[0].urlOf('MKCOL', '/durable'))
 
     /** Requests for objects of a folder with these numbers. */
-    const small = async ({ urlOf, server }: Side, method: string, folder: string, round: number, from: number, to: number): Promise<number> => {
+    const small = async (
+      { urlOf, server }: Side,
+      method: string,
+      folder: string,
+      round: number,
+      from: number,
+      to: number,
+    ): Promise<number> => {
       const file = join(scratch, 'requests.lua')
-      writeFileSync(file, requests(method, Array.from({ length: to - from }, (_, i) => urlOf(method, `${folder}/${round}-${from + i}`).slice(server.url.length))))
+      writeFileSync(
+        file,
+        requests(
+          method,
+          Array.from({ length: to - from }, (_, i) =>
+            urlOf(method, `${folder}/${round}-${from + i}`).slice(server.url.length),
+          ),
+        ),
+      )
       return wrk(server.url, file, seconds, CONNECTIONS)
     }
     const put = ({ urlOf, folder }: Side): Promise<number> => curl('-T', large, urlOf('PUT', `${folder}/large`))
-    const putSmall = (side: Side, folder: string, round: number): Promise<number> => small(side, 'PUT', folder, round, 0, seconds * SMALL_OBJECTS_A_SECOND)
+    const putSmall = (side: Side, folder: string, round: number): Promise<number> =>
+      small(side, 'PUT', folder, round, 0, seconds * SMALL_OBJECTS_A_SECOND)
     const phases: Phase[] = [
-      { title: `PUT ${mib} MiB`, unit: 'MiB/s', measure: async (side) => mib / await put(side) },
-      { title: `PUT ${mib} MiB, durable`, unit: 'MiB/s', isDurable: true, measure: async (side) => {
-        const begun = performance.now()
-        await put(side)
-        if (!side.isOurs) await must('sync', [join(side.server.dir, side.folder, 'large')])
-        return mib / ((performance.now() - begun) / 1000)
-      } },
-      { title: `GET ${mib} MiB`, unit: 'MiB/s', measure: async ({ urlOf, folder }) => mib / await curl('-o', '/dev/null', urlOf('GET', `${folder}/large`)) },
-      { title: `PUT 4 KiB, ${CONNECTIONS} connections`, unit: 'objects/s', measure: (side, round) => putSmall(side, side.folder, round) },
-      { title: 'PUT 4 KiB, durable', unit: 'objects/s', isDurable: true, measure: (side, round) => putSmall(side, '/durable', round) },
+      { title: `PUT ${mib} MiB`, unit: 'MiB/s', measure: async (side) => mib / (await put(side)) },
+      {
+        title: `PUT ${mib} MiB, durable`,
+        unit: 'MiB/s',
+        isDurable: true,
+        measure: async (side) => {
+          const begun = performance.now()
+          await put(side)
+          if (!side.isOurs) await must('sync', [join(side.server.dir, side.folder, 'large')])
+          return mib / ((performance.now() - begun) / 1000)
+        },
+      },
+      {
+        title: `GET ${mib} MiB`,
+        unit: 'MiB/s',
+        measure: async ({ urlOf, folder }) => mib / (await curl('-o', '/dev/null', urlOf('GET', `${folder}/large`))),
+      },
+      {
+        title: `PUT 4 KiB, ${CONNECTIONS} connections`,
+        unit: 'objects/s',
+        measure: (side, round) => putSmall(side, side.folder, round),
+      },
+      {
+        title: 'PUT 4 KiB, durable',
+        unit: 'objects/s',
+        isDurable: true,
+        measure: (side, round) => putSmall(side, '/durable', round),
+      },
       // All servers have written so many. The first few may have been asked for twice.
-      { title: `GET 4 KiB, ${CONNECTIONS} connections`, unit: 'objects/s', measure: (side, round) => small(side, 'GET', side.folder, round, 10, 110) },
+      {
+        title: `GET 4 KiB, ${CONNECTIONS} connections`,
+        unit: 'objects/s',
+        measure: (side, round) => small(side, 'GET', side.folder, round, 10, 110),
+      },
     ]
     const found = new Map<string, number[]>()
     for (let round = 0; round < rounds; round++) {
@@ -113,9 +189,14 @@ async function main(): Promise<void> {
             const cpu = new CpuMeter(pid)
             const measured = (): Promise<number> => measure(side, round)
             const key = `${title}  ${side.title}`
-            const value = v.profile && side.isOurs ? await recordWhile(pid, v.profile, key.replace(/\W+/g, '-'), measured) : await measured()
-            found.set(key, [...found.get(key) ?? [], value])
-            process.stderr.write(`round ${round + 1}/${rounds}  ${title.padEnd(28)} ${side.title.padEnd(14)} ${value.toFixed(0).padStart(6)} ${unit}${side.isOurs ? `  ${cpu.toString()}` : ''}\n`)
+            const value =
+              v.profile && side.isOurs
+                ? await recordWhile(pid, v.profile, key.replace(/\W+/g, '-'), measured)
+                : await measured()
+            found.set(key, [...(found.get(key) ?? []), value])
+            process.stderr.write(
+              `round ${round + 1}/${rounds}  ${title.padEnd(28)} ${side.title.padEnd(14)} ${value.toFixed(0).padStart(6)} ${unit}${side.isOurs ? `  ${cpu.toString()}` : ''}\n`,
+            )
           }
         }
       }
@@ -125,8 +206,12 @@ async function main(): Promise<void> {
       for (const sides of groups) {
         const [mine, theirs] = sides.map((side) => found.get(`${title}  ${side.title}`))
         if (!mine) continue
-        const other = theirs && `  ${sides[1].title.padEnd(14)} ${median(theirs).toFixed(0).padStart(6)}  ratio ${median(mine.map((value, i) => value / theirs[i])).toFixed(2)}`
-        console.log(`${title.padEnd(28)} ${sides[0].title.padEnd(10)} ${median(mine).toFixed(0).padStart(6)} ${unit.padEnd(9)}${other ?? ''}`)
+        const other =
+          theirs &&
+          `  ${sides[1].title.padEnd(14)} ${median(theirs).toFixed(0).padStart(6)}  ratio ${median(mine.map((value, i) => value / theirs[i])).toFixed(2)}`
+        console.log(
+          `${title.padEnd(28)} ${sides[0].title.padEnd(10)} ${median(mine).toFixed(0).padStart(6)} ${unit.padEnd(9)}${other ?? ''}`,
+        )
       }
     }
   } finally {

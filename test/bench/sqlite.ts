@@ -11,7 +11,9 @@ import { releasedDfs } from '../helpers/released.js'
 import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
-const { values } = parseArgs({ options: { rounds: { type: 'string', default: '7' }, seconds: { type: 'string', default: '2' } } })
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '7' }, seconds: { type: 'string', default: '2' } },
+})
 const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)]
 /** For the other device to catch up, so that one measurement does not slow the next. */
 const REST_MS = 1000
@@ -24,7 +26,9 @@ async function pair(program: string): Promise<TestDevice> {
   await a.mount()
   await joinDrive(a, b)
   await b.mount()
-  await until('the features have begun', async () => (await a.status()).features?.includes(program === DFS ? 'locks' : 'append'))
+  await until('the features have begun', async () =>
+    (await a.status()).features?.includes(program === DFS ? 'locks' : 'append'),
+  )
   return a
 }
 

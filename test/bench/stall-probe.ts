@@ -41,8 +41,12 @@ async function repeat(step: (i: number) => Promise<void>): Promise<void> {
 mkdirSync(own, { recursive: true })
 const log = await open(join(own, 'log'), 'a')
 const names = await readdir(some)
-void repeat(async (i) => { await timed('stat', () => stat(join(own, `no-such-${i}`)).catch(() => undefined)) })
-void repeat(async (i) => { await timed('write', () => log.write(`line ${i}\n`)) })
+void repeat(async (i) => {
+  await timed('stat', () => stat(join(own, `no-such-${i}`)).catch(() => undefined))
+})
+void repeat(async (i) => {
+  await timed('write', () => log.write(`line ${i}\n`))
+})
 void repeat(async (i) => {
   const path = join(own, `new-${i % 100}`)
   await timed('create', () => writeFile(`${path}.part`, `new ${i}\n`))
@@ -53,7 +57,9 @@ void repeat(async () => {
   await log.write('kept\n')
   await timed('fsync', () => log.sync())
 })
-void repeat(async (i) => { await timed('read', () => readFile(join(some, names[(i * 7919) % names.length])).catch(() => undefined)) })
+void repeat(async (i) => {
+  await timed('read', () => readFile(join(some, names[(i * 7919) % names.length])).catch(() => undefined))
+})
 
 process.on('message', () => {
   for (const [call, since] of waiting) took(call, since)

@@ -35,7 +35,15 @@ const AFTER_MS = 3000
 /** A device that has kept everything lets go of nothing for two minutes. */
 const GRACE_MS = 130_000
 
-interface Row { id: string; title: string; tookMs: number; call: string; callMs: number; loop: Watched; note: string }
+interface Row {
+  id: string
+  title: string
+  tookMs: number
+  call: string
+  callMs: number
+  loop: Watched
+  note: string
+}
 interface Step {
   id: string
   title: string
@@ -62,11 +70,23 @@ class Bench {
     this.watchDir = join(scratch, 'watch')
     mkdirSync(this.watchDir)
     const watcher = pathToFileURL(fileURLToPath(new URL('./loop-watch.js', import.meta.url))).href
-    this.a = this.device('anna', { NODE_OPTIONS: `--import ${watcher}`, BENCH_WATCH_DIR: this.watchDir, ...(stacks && { BENCH_WATCH_STACKS: '1' }) })
+    this.a = this.device('anna', {
+      NODE_OPTIONS: `--import ${watcher}`,
+      BENCH_WATCH_DIR: this.watchDir,
+      ...(stacks && { BENCH_WATCH_STACKS: '1' }),
+    })
   }
 
   device(name: string, env: NodeJS.ProcessEnv = {}): TestDevice {
-    return new TestDevice({ teardown: (f: () => unknown) => { this.#teardowns.push(f) } }, name, env)
+    return new TestDevice(
+      {
+        teardown: (f: () => unknown) => {
+          this.#teardowns.push(f)
+        },
+      },
+      name,
+      env,
+    )
   }
 
   /** Another device of the drive, mounted and connected. */
@@ -88,7 +108,11 @@ class Bench {
 
   async startProbe(): Promise<void> {
     this.#pid = (await this.a.status()).pid
-    this.probe = fork(fileURLToPath(new URL('./stall-probe.js', import.meta.url)), [this.a.dir, this.a.path('photos/2000')], { env: { ...process.env, UV_THREADPOOL_SIZE: '8' } })
+    this.probe = fork(
+      fileURLToPath(new URL('./stall-probe.js', import.meta.url)),
+      [this.a.dir, this.a.path('photos/2000')],
+      { env: { ...process.env, UV_THREADPOOL_SIZE: '8' } },
+    )
     await once(this.probe, 'message')
   }
 
@@ -115,7 +139,7 @@ class Bench {
     await sleep(500)
     await this.longest()
     const start = performance.now()
-    let note = await step.work(this) ?? ''
+    let note = (await step.work(this)) ?? ''
     const tookMs = performance.now() - start
     if (!isAlive(this.#pid)) throw new Error(`${step.id}: the daemon has ended`)
     await sleep(AFTER_MS)
@@ -151,11 +175,23 @@ const work = async () => { for (let i = next++; i < count; i = next++) await wri
 mkdir(dir, { recursive: true }).then(() => Promise.all(Array.from({ length: 32 }, work)))`
 
 async function makeFiles(dir: string, count: number): Promise<void> {
-  await must(process.execPath, ['-e', WRITER, dir, String(count)], { env: { ...process.env, UV_THREADPOOL_SIZE: '32' } })
+  await must(process.execPath, ['-e', WRITER, dir, String(count)], {
+    env: { ...process.env, UV_THREADPOOL_SIZE: '32' },
+  })
 }
 
-const command = (id: string, ...args: string[]): Step => ({ id, title: `dfs ${args.join(' ')}`, work: (b) => b.dfs(...args) })
-const onMount = (id: string, title: string, script: string): Step => ({ id, title, work: async (b) => { await run('sh', ['-c', script], { cwd: b.a.dir }) } })
+const command = (id: string, ...args: string[]): Step => ({
+  id,
+  title: `dfs ${args.join(' ')}`,
+  work: (b) => b.dfs(...args),
+})
+const onMount = (id: string, title: string, script: string): Step => ({
+  id,
+  title,
+  work: async (b) => {
+    await run('sh', ['-c', script], { cwd: b.a.dir })
+  },
+})
 
 const STEPS: Step[] = [
   { id: 'idle', title: 'nothing else', work: () => sleep(IDLE_MS) },
@@ -171,14 +207,22 @@ const STEPS: Step[] = [
   onMount('du', 'du -s on the mount', 'du -s .'),
   onMount('grep', 'grep -r of 50,000 small files', 'grep -rc nothing mail photos/2000 photos/2001 >/dev/null'),
   command('retention', 'config', 'set', 'retention', '30d'),
-  { id: 'rename-often', title: '5,000 renames of one file', work: async (b) => {
-    await writeFile(b.a.path('a-0'), 'x')
-    for (let i = 0; i < 5000; i++) await rename(b.a.path(`a-${i % 2}`), b.a.path(`a-${(i + 1) % 2}`))
-  } },
-  { id: 'rewrite', title: '10,000 files rewritten', work: async (b) => {
-    await makeFiles(b.a.path('mail/new'), 10_000)
-    await makeFiles(b.a.path('mail/new'), 10_000)
-  } },
+  {
+    id: 'rename-often',
+    title: '5,000 renames of one file',
+    work: async (b) => {
+      await writeFile(b.a.path('a-0'), 'x')
+      for (let i = 0; i < 5000; i++) await rename(b.a.path(`a-${i % 2}`), b.a.path(`a-${(i + 1) % 2}`))
+    },
+  },
+  {
+    id: 'rewrite',
+    title: '10,000 files rewritten',
+    work: async (b) => {
+      await makeFiles(b.a.path('mail/new'), 10_000)
+      await makeFiles(b.a.path('mail/new'), 10_000)
+    },
+  },
   command('log', 'log', '/a-0'),
   command('log-folder', 'log', '/mail/inbox'),
   command('fsck', 'fsck'),
@@ -186,9 +230,20 @@ const STEPS: Step[] = [
   command('scrub', 'scrub', '--restart'),
   command('repair', 'repair'),
   command('sync', 'sync'),
-  { id: 'put', title: 'dfs put of 2,000 files', before: (b) => makeFiles(join(b.scratch, 'src'), 2000), work: (b) => b.dfs('put', '-r', join(b.scratch, 'src'), '/put') },
+  {
+    id: 'put',
+    title: 'dfs put of 2,000 files',
+    before: (b) => makeFiles(join(b.scratch, 'src'), 2000),
+    work: (b) => b.dfs('put', '-r', join(b.scratch, 'src'), '/put'),
+  },
   { id: 'get', title: 'dfs get of 2,000 files', work: (b) => b.dfs('get', '-r', '/put', join(b.scratch, 'got')) },
-  { id: 'big', title: 'writing 1 GiB', work: async (b) => { await must('dd', ['if=/dev/urandom', `of=${b.a.path('big')}`, 'bs=1M', 'count=1024', 'conv=fsync']) } },
+  {
+    id: 'big',
+    title: 'writing 1 GiB',
+    work: async (b) => {
+      await must('dd', ['if=/dev/urandom', `of=${b.a.path('big')}`, 'bs=1M', 'count=1024', 'conv=fsync'])
+    },
+  },
   onMount('big-read', 'reading 1 GiB', 'cat big >/dev/null'),
   onMount('big-rm', 'removing 1 GiB', 'rm big'),
   command('mv', 'mv', '/projects', '/work'),
@@ -197,17 +252,38 @@ const STEPS: Step[] = [
   { id: 'cp', title: '20,000 files made on the mount', work: (b) => makeFiles(b.a.path('copy'), 20_000) },
   onMount('rm-mount', 'rm -r of 20,000 files on the mount', 'rm -r copy'),
   command('gc', 'gc'),
-  { id: 'restore', title: 'dfs restore of a folder', before: (b) => sleep(b.files > 0 ? 1000 : 0), work: (b) => b.dfs('restore', '/mail', '--at', '20s', '--to', '/mail-before') },
-  { id: 'join', title: 'a device joins', work: async (b) => { await b.other('bert') } },
-  { id: 'join-content', title: '...and fetches the content', work: async (b) => {
-    const other = await b.other('bert')
-    for (let n = 0; n < 600 && (await other.status()).chunks.owed > 0; n++) await sleep(1000)
-  } },
-  { id: 'arrive', title: '20,000 files come from another device', work: async (b) => {
-    const other = await b.other('bert')
-    await makeFiles(other.path('made'), 20_000)
-  } },
-  { id: 'back', title: 'a device comes back after 20,000 changes',
+  {
+    id: 'restore',
+    title: 'dfs restore of a folder',
+    before: (b) => sleep(b.files > 0 ? 1000 : 0),
+    work: (b) => b.dfs('restore', '/mail', '--at', '20s', '--to', '/mail-before'),
+  },
+  {
+    id: 'join',
+    title: 'a device joins',
+    work: async (b) => {
+      await b.other('bert')
+    },
+  },
+  {
+    id: 'join-content',
+    title: '...and fetches the content',
+    work: async (b) => {
+      const other = await b.other('bert')
+      for (let n = 0; n < 600 && (await other.status()).chunks.owed > 0; n++) await sleep(1000)
+    },
+  },
+  {
+    id: 'arrive',
+    title: '20,000 files come from another device',
+    work: async (b) => {
+      const other = await b.other('bert')
+      await makeFiles(other.path('made'), 20_000)
+    },
+  },
+  {
+    id: 'back',
+    title: 'a device comes back after 20,000 changes',
     before: async (b) => {
       await (await b.other('bert')).unmount()
       await makeFiles(b.a.path('here'), 20_000)
@@ -217,65 +293,119 @@ const STEPS: Step[] = [
       await other.mount()
       await until('it has all names', () => existsSync(other.path('here/19999')))
       await sleep(10_000)
-    } },
-  { id: 'storage', title: 'a device that only stores joins: a sealed snapshot', work: async (b) => {
-    const s = b.device('sven')
-    await joinDrive(b.a, s, 'storage')
-    const serving = s.start('serve')
-    await until('it has the snapshot', async () => /snapshot/i.test((await s.dfs(['status'])).stdout))
-    await sleep(10_000)
-    serving.child.kill('SIGTERM')
-    await serving.ended
-  } },
+    },
+  },
+  {
+    id: 'storage',
+    title: 'a device that only stores joins: a sealed snapshot',
+    work: async (b) => {
+      const s = b.device('sven')
+      await joinDrive(b.a, s, 'storage')
+      const serving = s.start('serve')
+      await until('it has the snapshot', async () => /snapshot/i.test((await s.dfs(['status'])).stdout))
+      await sleep(10_000)
+      serving.child.kill('SIGTERM')
+      await serving.ended
+    },
+  },
   command('replication', 'config', 'set', 'replication', '2'),
   command('replication-dir', 'config', 'set', 'replication', '1', '--dir', '/projects'),
-  { id: 'devices-set', title: 'dfs devices set', work: async (b) => b.dfs('devices', 'set', (await b.a.status()).device, '--capacity', '500G', '--zone', 'attic') },
+  {
+    id: 'devices-set',
+    title: 'dfs devices set',
+    work: async (b) => b.dfs('devices', 'set', (await b.a.status()).device, '--capacity', '500G', '--zone', 'attic'),
+  },
   command('replication-off', 'config', 'set', 'replication', 'all'),
-  { id: 'cache', title: 'dfs mount --cache 1G: a cache in place of everything', work: (b) => b.dfs('mount', '--cache', '1G', b.a.dir) },
+  {
+    id: 'cache',
+    title: 'dfs mount --cache 1G: a cache in place of everything',
+    work: (b) => b.dfs('mount', '--cache', '1G', b.a.dir),
+  },
   command('pin', 'pin', '/mail'),
   command('unpin', 'unpin', '/mail'),
   { id: 'evict', title: 'dfs evict /photos', before: () => sleep(GRACE_MS), work: (b) => b.dfs('evict', '/photos') },
   { id: 'cache-off', title: 'dfs mount --cache all', work: (b) => b.dfs('mount', '--cache', 'all', b.a.dir) },
   command('retention-off', 'config', 'set', 'retention', '0'),
-  { id: 'kill', title: 'after kill -9 and mounting again', before: async (b) => {
-    const { pid } = await b.a.status()
-    await b.restarted()
-    kill(pid)
-    await until('it is dead', () => !isAlive(pid))
-    await b.a.mount()
-  }, work: () => sleep(IDLE_MS) },
+  {
+    id: 'kill',
+    title: 'after kill -9 and mounting again',
+    before: async (b) => {
+      const { pid } = await b.a.status()
+      await b.restarted()
+      kill(pid)
+      await until('it is dead', () => !isAlive(pid))
+      await b.a.mount()
+    },
+    work: () => sleep(IDLE_MS),
+  },
 ]
 
 /** Rows that `--only` needs besides. */
-const NEEDS: Record<string, string[]> = { log: ['retention', 'rename-often'], 'log-folder': ['retention'], get: ['put'], rm: ['put'], restore: ['retention'], 'big-read': ['big'], 'big-rm': ['big'], 'mv-mount': ['mv'], 'rm-mount': ['cp'], 'join-content': ['join'], pin: ['cache'], evict: ['join', 'cache'] }
+const NEEDS: Record<string, string[]> = {
+  log: ['retention', 'rename-often'],
+  'log-folder': ['retention'],
+  get: ['put'],
+  rm: ['put'],
+  restore: ['retention'],
+  'big-read': ['big'],
+  'big-rm': ['big'],
+  'mv-mount': ['mv'],
+  'rm-mount': ['cp'],
+  'join-content': ['join'],
+  pin: ['cache'],
+  evict: ['join', 'cache'],
+}
 
-function figure(ms: number): string { return ms < 10 ? ms.toFixed(1) : String(Math.round(ms)) }
+function figure(ms: number): string {
+  return ms < 10 ? ms.toFixed(1) : String(Math.round(ms))
+}
 
 function markdown(rows: readonly Row[]): string {
-  return ['| what runs | s | longest turn of the loop, ms | turns over 50 ms | longest wait of the loop for a processor, ms | longest call on the mount, ms |', '|---|---|---|---|---|---|',
-    ...rows.map((r) => `| ${r.title}${r.note} | ${(r.tookMs / 1000).toFixed(1)} | ${figure(r.loop.stallMs)} | ${r.loop.long} | ${figure(r.loop.waitedMs)} | ${figure(r.callMs)} (${r.call}) |`)].join('\n')
+  return [
+    '| what runs | s | longest turn of the loop, ms | turns over 50 ms | longest wait of the loop for a processor, ms | longest call on the mount, ms |',
+    '|---|---|---|---|---|---|',
+    ...rows.map(
+      (r) =>
+        `| ${r.title}${r.note} | ${(r.tookMs / 1000).toFixed(1)} | ${figure(r.loop.stallMs)} | ${r.loop.long} | ${figure(r.loop.waitedMs)} | ${figure(r.callMs)} (${r.call}) |`,
+    ),
+  ].join('\n')
 }
 
 async function main(): Promise<void> {
-  const { values: v } = parseArgs({ options: {
-    files: { type: 'string', default: '200000' }, only: { type: 'string' }, list: { type: 'boolean' }, dir: { type: 'string', default: tmpdir() }, drive: { type: 'string' },
-    stacks: { type: 'boolean', default: false }, json: { type: 'boolean' }, help: { type: 'boolean' },
-  } })
+  const { values: v } = parseArgs({
+    options: {
+      files: { type: 'string', default: '200000' },
+      only: { type: 'string' },
+      list: { type: 'boolean' },
+      dir: { type: 'string', default: tmpdir() },
+      drive: { type: 'string' },
+      stacks: { type: 'boolean', default: false },
+      json: { type: 'boolean' },
+      help: { type: 'boolean' },
+    },
+  })
   if (v.help) return console.log(HELP)
   if (v.list) return console.log(STEPS.map((s) => `${s.id.padEnd(16)} ${s.title}`).join('\n'))
   const files = Number(v.files)
   const only = v.only?.split(',')
-  const wanted = new Set(only?.flatMap((id) => [...NEEDS[id] ?? [], id]))
+  const wanted = new Set(only?.flatMap((id) => [...(NEEDS[id] ?? []), id]))
   const unknown = only?.find((id) => !STEPS.some((s) => s.id === id))
-  if (!Number.isSafeInteger(files) || files < 100 || unknown) throw new Error(unknown ? `there is no row '${unknown}'; --list names them` : '--files takes a whole number from 100 on')
+  if (!Number.isSafeInteger(files) || files < 100 || unknown)
+    throw new Error(
+      unknown ? `there is no row '${unknown}'; --list names them` : '--files takes a whole number from 100 on',
+    )
   const scratch = mkdtempSync(join(resolve(v.dir), 'dfs-stalls-'))
   const bench = new Bench(scratch, files, v.stacks)
   const rows: Row[] = []
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.once(signal, () => void bench.close().finally(() => {
-      rmSync(scratch, { recursive: true, force: true })
-      process.exit(1)
-    }))
+    process.once(
+      signal,
+      () =>
+        void bench.close().finally(() => {
+          rmSync(scratch, { recursive: true, force: true })
+          process.exit(1)
+        }),
+    )
   }
   try {
     const made = v.drive ? resolve(v.drive) : bench.a.store

@@ -22,7 +22,9 @@ export async function nginx(scratch: string): Promise<WebServer> {
   mkdirSync(dir, { recursive: true })
   const port = await freePort()
   const config = join(home, 'nginx.conf')
-  writeFileSync(config, `daemon off;
+  writeFileSync(
+    config,
+    `daemon off;
 user root;
 worker_processes auto;
 pid ${home}/pid;
@@ -46,7 +48,8 @@ http {
     }
   }
 }
-`)
+`,
+  )
   return started(['nginx', '-p', home, '-c', config, '-e', join(home, 'error.log')], port, dir)
 }
 
@@ -64,7 +67,22 @@ export async function rcloneDav(scratch: string): Promise<WebServer> {
   await must('chattr', ['+SD', join(dir, 'durable')])
   const port = await freePort()
   // What it does to a file beside writing would have to wait for the disk, too.
-  return started(['rclone', 'serve', 'webdav', '--config', '/dev/null', '--local-no-preallocate', '--local-no-set-modtime', '--addr', `127.0.0.1:${port}`, dir], port, dir)
+  return started(
+    [
+      'rclone',
+      'serve',
+      'webdav',
+      '--config',
+      '/dev/null',
+      '--local-no-preallocate',
+      '--local-no-set-modtime',
+      '--addr',
+      `127.0.0.1:${port}`,
+      dir,
+    ],
+    port,
+    dir,
+  )
 }
 
 /** The keys of Ceph's only user. */
@@ -79,7 +97,9 @@ export async function ceph(scratch: string): Promise<WebServer> {
   const id = randomUUID()
   const monitor = `[v2:127.0.0.1:${monitorPort},v1:127.0.0.1:${oldMonitorPort}]`
   const config = join(dir, 'ceph.conf')
-  writeFileSync(config, `[global]
+  writeFileSync(
+    config,
+    `[global]
 fsid = ${id}
 mon host = ${monitor}
 public addr = 127.0.0.1
@@ -103,10 +123,13 @@ osd crush chooseleaf type = 0
 [client.admin]
 rgw frontends = beast endpoint=127.0.0.1:${port}
 rgw data = ${dir}
-`)
+`,
+  )
   const tool = (program: string, ...args: string[]): Promise<string> => must(program, ['-c', config, ...args])
   const servers: Pick<WebServer, 'close'>[] = []
-  const close = async (): Promise<void> => { for (const server of servers.splice(0).reverse()) await server.close() }
+  const close = async (): Promise<void> => {
+    for (const server of servers.splice(0).reverse()) await server.close()
+  }
   try {
     await tool('monmaptool', '--create', '--addv', 'a', monitor, '--fsid', id, join(dir, 'monmap'))
     await tool('ceph-mon', '--mkfs', '-i', 'a', '--monmap', join(dir, 'monmap'))
@@ -116,7 +139,15 @@ rgw data = ${dir}
     servers.push(await started(['ceph-osd', '-c', config, '-i', '0', '-f'], undefined, dir))
     const gateway = await started(['radosgw', '-c', config, '-n', 'client.admin', '-f'], port, dir)
     servers.push(gateway)
-    await tool('radosgw-admin', 'user', 'create', '--uid=dfs', '--display-name=dfs', `--access-key=${CEPH_KEYS.accessKeyId}`, `--secret-key=${CEPH_KEYS.secretAccessKey}`)
+    await tool(
+      'radosgw-admin',
+      'user',
+      'create',
+      '--uid=dfs',
+      '--display-name=dfs',
+      `--access-key=${CEPH_KEYS.accessKeyId}`,
+      `--secret-key=${CEPH_KEYS.secretAccessKey}`,
+    )
     return { ...gateway, close }
   } catch (error) {
     await close()
@@ -125,7 +156,11 @@ rgw data = ${dir}
 }
 
 /** `port`: where it listens when it is ready; undefined: nobody waits for that. */
-async function started([program, ...args]: [string, ...string[]], port: number | undefined, dir: string): Promise<WebServer> {
+async function started(
+  [program, ...args]: [string, ...string[]],
+  port: number | undefined,
+  dir: string,
+): Promise<WebServer> {
   const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   let said = ''
   child.stderr.on('data', (part: Buffer) => (said = (said + part.toString()).slice(-2000)))
@@ -135,10 +170,14 @@ async function started([program, ...args]: [string, ...string[]], port: number |
     await ended
   }
   try {
-    await secondsUntil(() => {
-      if (child.exitCode !== null) throw new Error(`${program} ended: ${said}`)
-      return port === undefined || answers(port)
-    }, 60_000, 20)
+    await secondsUntil(
+      () => {
+        if (child.exitCode !== null) throw new Error(`${program} ended: ${said}`)
+        return port === undefined || answers(port)
+      },
+      60_000,
+      20,
+    )
   } catch (error) {
     await close()
     throw error

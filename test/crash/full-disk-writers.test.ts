@@ -45,11 +45,13 @@ const saving: Writer = async (drive, n, accepted) => {
   accepted.set(`/saved${n}`, digest(data))
 }
 
-const writing = (bytes: number): Writer => async (drive, n, accepted) => {
-  const data = randomBytes(bytes)
-  await put(drive, `/file${n}`, data)
-  accepted.set(`/file${n}`, digest(data))
-}
+const writing =
+  (bytes: number): Writer =>
+  async (drive, n, accepted) => {
+    const data = randomBytes(bytes)
+    await put(drive, `/file${n}`, data)
+    accepted.set(`/file${n}`, digest(data))
+  }
 
 const naming: Writer = async (drive, n, accepted) => {
   await drive.mkdir(longName(n))
@@ -86,7 +88,7 @@ async function wrongPaths(drive: Drive, accepted: Accepted): Promise<string[]> {
   const wrong: string[] = []
   for (const [path, sum] of accepted) {
     const found = sum === null ? drive.stat(path).then(() => null) : read(drive, path).then(digest)
-    if (await found.catch(() => 'unreadable') !== sum) wrong.push(path)
+    if ((await found.catch(() => 'unreadable')) !== sum) wrong.push(path)
   }
   return wrong
 }
@@ -118,13 +120,16 @@ async function smallDevice(t: Assert, kind: Disk, mib: number, other?: Device): 
 
 type Row = [keyof typeof WRITERS, Disk, number]
 const USUAL: Row[] = [
-  ['files saved by rename', 'ext4', 24], ['large files', 'tmpfs', 16],
-  ['tiny files', 'tmpfs', 3], ['names only', 'tmpfs', 4], ['large attributes', 'tmpfs', 32],
+  ['files saved by rename', 'ext4', 24],
+  ['large files', 'tmpfs', 16],
+  ['tiny files', 'tmpfs', 3],
+  ['names only', 'tmpfs', 4],
+  ['large attributes', 'tmpfs', 32],
 ]
-const sizesFor = (name: Row[0]): number[] =>
-  (['tiny files', 'names only'].includes(name) ? [8, 24] : [8, 24, 64, 160])
+const sizesFor = (name: Row[0]): number[] => (['tiny files', 'names only'].includes(name) ? [8, 24] : [8, 24, 64, 160])
 const ALL = (Object.keys(WRITERS) as Row[0][]).flatMap((name) =>
-  (['tmpfs', 'ext4'] as const).flatMap((kind) => sizesFor(name).map((mib): Row => [name, kind, mib])))
+  (['tmpfs', 'ext4'] as const).flatMap((kind) => sizesFor(name).map((mib): Row => [name, kind, mib])),
+)
 
 for (const [name, kind, mib] of IS_LONG ? ALL : USUAL) {
   test(`${name} fill ${mib} MiB of ${kind}: nothing accepted is lost, and deleting makes room`, SLOW, async (t) => {
@@ -208,5 +213,8 @@ test('a program saves files on a mount until 64 MiB are full: all are whole afte
   t.is(await m.pid(), pid, 'the same daemon')
   await m.remount()
   t.ok(accepted.size > 1000, `${accepted.size} files were saved`)
-  t.alike([...accepted].filter(([name, sum]) => digest(readFileSync(join(m.dir, name))) !== sum), [])
+  t.alike(
+    [...accepted].filter(([name, sum]) => digest(readFileSync(join(m.dir, name))) !== sum),
+    [],
+  )
 })

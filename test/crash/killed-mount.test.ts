@@ -16,20 +16,31 @@ const LONG = { timeout: 60_000 }
 const NOBODY = 65534
 
 /** A mount whose daemon has a thread that waits for a page, and the program that holds the page. */
-async function stuck(t: Assert, prefix: string[] = []): Promise<{ dir: string; daemon: number; guard: number; connection: number; reader: ChildProcess }> {
+async function stuck(
+  t: Assert,
+  prefix: string[] = [],
+): Promise<{ dir: string; daemon: number; guard: number; connection: number; reader: ChildProcess }> {
   const dir = await mountpoint(t)
   chmodSync(dir, 0o777)
-  const [command, ...args] = [...prefix, process.execPath, fileURLToPath(new URL('../helpers/stuck-child.js', import.meta.url)), dir]
+  const [command, ...args] = [
+    ...prefix,
+    process.execPath,
+    fileURLToPath(new URL('../helpers/stuck-child.js', import.meta.url)),
+    dir,
+  ]
   const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'], cwd: '/' })
   let said = ''
   child.stdout.setEncoding('utf8').on('data', (text: string) => (said += text))
   await until('it is mounted', () => said.includes('mounted'))
   const connection = connectionOf(mountOf(await mounts(child.pid), dir)!.device)
   // Whatever the test finds, nothing may hang on.
-  t.teardown(async () => {
-    child.kill('SIGKILL')
-    while (isAlive(child.pid!)) await abortDead(connection)
-  }, { force: true, order: 1 })
+  t.teardown(
+    async () => {
+      child.kill('SIGKILL')
+      while (isAlive(child.pid!)) await abortDead(connection)
+    },
+    { force: true, order: 1 },
+  )
   const [reads, ...never] = [...prefix, 'cat', join(dir, 'never')]
   const reader = spawn(reads, never, { stdio: 'ignore', cwd: '/' })
   await until('it is stuck', () => said.includes('stuck'))
@@ -41,7 +52,15 @@ for (const who of ['root', 'an ordinary user']) {
   test(`the mount of ${who} ends with its daemon, and so do the programs that wait there`, LONG, async (t) => {
     const userland = who === 'root' ? undefined : await inUserland(t)
     // As systemd mounts it.
-    if (userland) await must(userland.root[0], [...userland.root.slice(1), 'mount', '-t', 'fusectl', 'none', '/sys/fs/fuse/connections'])
+    if (userland)
+      await must(userland.root[0], [
+        ...userland.root.slice(1),
+        'mount',
+        '-t',
+        'fusectl',
+        'none',
+        '/sys/fs/fuse/connections',
+      ])
     const { daemon, reader } = await stuck(t, userland?.as(NOBODY))
     kill(daemon)
     while (isAlive(daemon)) await sleep(10)
@@ -58,18 +77,22 @@ test('a daemon that aborts its session can mount again, and the programs that wa
   await ended(reader, 'SIGTERM')
 })
 
-test('where nobody saw to that, it holds nothing but its mount, which the next one on the folder ends', LONG, async (t) => {
-  const { dir, daemon, guard, connection, reader } = await stuck(t)
-  t.is(await abortDead(connection), false, 'who lives is left alone')
-  kill(guard)
-  while (isAlive(guard)) await sleep(10)
-  kill(daemon)
-  const threads = () => readdirSync(`/proc/${daemon}/task`).filter((id) => id !== String(daemon))
-  while (threads().length > 1) await sleep(10)
-  await sleep(300)
-  t.is(threads().length, 1, 'it is still there')
-  t.is(readdirSync(`/proc/${daemon}/task/${threads()[0]}/fd`).length, 1, 'with /dev/fuse alone')
-  t.is((await mountInChild(t, dir)).said, 'mounted')
-  t.absent(isAlive(daemon))
-  await ended(reader, 'SIGTERM')
-})
+test(
+  'where nobody saw to that, it holds nothing but its mount, which the next one on the folder ends',
+  LONG,
+  async (t) => {
+    const { dir, daemon, guard, connection, reader } = await stuck(t)
+    t.is(await abortDead(connection), false, 'who lives is left alone')
+    kill(guard)
+    while (isAlive(guard)) await sleep(10)
+    kill(daemon)
+    const threads = () => readdirSync(`/proc/${daemon}/task`).filter((id) => id !== String(daemon))
+    while (threads().length > 1) await sleep(10)
+    await sleep(300)
+    t.is(threads().length, 1, 'it is still there')
+    t.is(readdirSync(`/proc/${daemon}/task/${threads()[0]}/fd`).length, 1, 'with /dev/fuse alone')
+    t.is((await mountInChild(t, dir)).said, 'mounted')
+    t.absent(isAlive(daemon))
+    await ended(reader, 'SIGTERM')
+  },
+)

@@ -20,10 +20,16 @@ import { until } from '../helpers/until.js'
 const PUBLIC = { publicUrl: 'https://nas.example/drive' }
 const HOUR_MS = 3_600_000
 type Headers = Record<string, string>
-interface Link { id: string; address?: string; url?: string; expiresMs: number | null }
+interface Link {
+  id: string
+  address?: string
+  url?: string
+  expiresMs: number | null
+}
 
 const bearer = (secret: string): Headers => ({ authorization: `Bearer ${secret}` })
-const statusOf = async (node: Pick<Node, 'ask'>, path: string, headers: Headers = {}) => (await node.ask('GET', path, { headers })).status
+const statusOf = async (node: Pick<Node, 'ask'>, path: string, headers: Headers = {}) =>
+  (await node.ask('GET', path, { headers })).status
 
 async function logIn(node: Node, secret: string, headers: Headers = {}): Promise<Headers> {
   const answer = await node.ask('POST', '/session', { body: { secret }, headers })
@@ -42,13 +48,31 @@ async function share(node: Node, headers: Headers): Promise<Link> {
 test('a request that may have come through a proxy needs a token', async (t) => {
   const http = await httpNode(t, ['nas.example'])
   const dav = await served(t, (options) => serveWebDav({ ...options, allowHosts: ['nas.example'] }))
-  const marks = ['x-forwarded-for', 'x-forwarded-proto', 'x-forwarded-host', 'forwarded', 'via', 'x-real-ip', 'cf-connecting-ip']
-  for (const [node, path] of [[http, '/files/f'], [dav, '/f']] as const) {
+  const marks = [
+    'x-forwarded-for',
+    'x-forwarded-proto',
+    'x-forwarded-host',
+    'forwarded',
+    'via',
+    'x-real-ip',
+    'cf-connecting-ip',
+  ]
+  for (const [node, path] of [
+    [http, '/files/f'],
+    [dav, '/f'],
+  ] as const) {
     await writeFile(node.drive, '/f', 'private')
     const token = bearer(createToken(node.access, {}).secret)
     t.is(await statusOf(node, path), 200)
-    for (const headers of [{ host: 'NAS.example:8443' }, ...marks.map((name) => ({ [name]: '192.0.2.7' }))] as Headers[]) {
-      t.alike([await statusOf(node, path, headers), await statusOf(node, path, { ...headers, ...token })], [401, 200], Object.keys(headers)[0])
+    for (const headers of [
+      { host: 'NAS.example:8443' },
+      ...marks.map((name) => ({ [name]: '192.0.2.7' })),
+    ] as Headers[]) {
+      t.alike(
+        [await statusOf(node, path, headers), await statusOf(node, path, { ...headers, ...token })],
+        [401, 200],
+        Object.keys(headers)[0],
+      )
     }
   }
   const upgrade = { connection: 'upgrade', upgrade: 'dfs', 'x-forwarded-for': '192.0.2.7' }
@@ -61,11 +85,14 @@ test('with a public URL nobody is trusted, and addresses begin with it', async (
   await writeFile(node.drive, '/f', 'private')
   t.is(await statusOf(node, '/files/f'), 401)
   t.is(await codeOf(() => connect(`http://${node.server.address}/drive`)), 'EACCES')
-  for (const path of ['/files/f', '/drive/files/f']) t.is(await statusOf(node, path, { host: 'nas.example', ...bearer(secret) }), 200, path)
+  for (const path of ['/files/f', '/drive/files/f'])
+    t.is(await statusOf(node, path, { host: 'nas.example', ...bearer(secret) }), 200, path)
   const link = await share(node, bearer(secret))
   t.is(link.url, `https://nas.example${link.address}`)
   t.ok(link.address!.startsWith('/drive/s/'))
-  const { entries } = (await node.ask('GET', '/files/', { headers: bearer(secret) })).json<{ entries: { url: string }[] }>()
+  const { entries } = (await node.ask('GET', '/files/', { headers: bearer(secret) })).json<{
+    entries: { url: string }[]
+  }>()
   t.is(entries[0].url, '/drive/files/f')
   const cookie = (await node.ask('POST', '/session', { body: { secret } })).headers['set-cookie']![0]
   t.ok(/; Path=\/drive;.*; Secure$/.test(cookie), cookie.slice(cookie.indexOf(';')))
@@ -80,15 +107,37 @@ test('links and logins end with the token that made them, however many steps lie
   const phone = await invite(node, browser)
   const tablet = await invite(node, phone)
   const links = await Promise.all([bearer(guest.secret), browser, tablet].map((headers) => share(node, headers)))
-  const unused = (await node.ask('POST', '/session/invitation', { headers: tablet })).json<{ urls: string[] }>().urls[0].split('=')[1]
+  const unused = (await node.ask('POST', '/session/invitation', { headers: tablet }))
+    .json<{ urls: string[] }>()
+    .urls[0].split('=')[1]
   const kept = await share(node, other)
-  t.alike(links.map((link) => link.expiresMs), [expiresMs, expiresMs, expiresMs], 'none expires later')
-  t.ok(listTokens(node.access).filter(({ kind }) => kind).every((token) => token.expiresMs! <= expiresMs))
+  t.alike(
+    links.map((link) => link.expiresMs),
+    [expiresMs, expiresMs, expiresMs],
+    'none expires later',
+  )
+  t.ok(
+    listTokens(node.access)
+      .filter(({ kind }) => kind)
+      .every((token) => token.expiresMs! <= expiresMs),
+  )
   const listed = (await node.ask('GET', '/shares', { headers: tablet })).json<Link[]>()
-  t.alike(listed.filter(({ address }) => !address).map(({ id }) => id), [kept.id], 'the address of another token\'s link is not shown')
+  t.alike(
+    listed.filter(({ address }) => !address).map(({ id }) => id),
+    [kept.id],
+    "the address of another token's link is not shown",
+  )
 
   await node.ask('DELETE', '/session', { headers: browser })
-  t.alike([await statusOf(node, '/session', browser), await statusOf(node, '/session', phone), await statusOf(node, links[1].address!)], [401, 200, 200], 'logging out ends one session')
+  t.alike(
+    [
+      await statusOf(node, '/session', browser),
+      await statusOf(node, '/session', phone),
+      await statusOf(node, links[1].address!),
+    ],
+    [401, 200, 200],
+    'logging out ends one session',
+  )
   revokeToken(node.access, 'guest')
   for (const headers of [phone, tablet, await logIn(node, unused)]) t.is(await statusOf(node, '/session', headers), 401)
   for (const { address } of links) t.is(await statusOf(node, address!), 404)
@@ -108,8 +157,14 @@ test('an access file of version 1 opens', (t) => {
   const store = scratchDir(t)
   copyFileSync(fixtureOf('access-1', 'access'), join(store, 'access'))
   const access = new AccessFile(store, Buffer.alloc(32, 1))
-  t.alike(listTokens(access).map(({ name, folder, mayWrite }) => [name, folder, mayWrite]), [['phone', '/photos', true]])
-  t.alike(access.read().shares.map(({ path }) => path), ['/photos/summer'])
+  t.alike(
+    listTokens(access).map(({ name, folder, mayWrite }) => [name, folder, mayWrite]),
+    [['phone', '/photos', true]],
+  )
+  t.alike(
+    access.read().shares.map(({ path }) => path),
+    ['/photos/summer'],
+  )
 })
 
 test('commands revoke a token of a daemon of 2c43fe2 that still runs', { timeout: 120_000 }, async (t) => {
@@ -120,11 +175,21 @@ test('commands revoke a token of a daemon of 2c43fe2 that still runs', { timeout
   await must(process.execPath, [program, 'create'], { env })
   const daemon = spawn(process.execPath, [program, 'serve'], { env, stdio: 'ignore' })
   const ended = once(daemon, 'exit')
-  t.teardown(() => { daemon.kill(); return ended }, { force: true, order: -1 })
-  await until('the daemon runs', async () => Boolean(await Client.connect(store).then((client) => client?.close().then(() => true))))
+  t.teardown(
+    () => {
+      daemon.kill()
+      return ended
+    },
+    { force: true, order: -1 },
+  )
+  await until('the daemon runs', async () =>
+    Boolean(await Client.connect(store).then((client) => client?.close().then(() => true))),
+  )
   const address = /http:\/\/([^\s/]+)/.exec(await cli.ok('--store', store, 'http', 'on', '127.0.0.1:0'))![1]
   const secret = (await cli.ok('--store', store, 'token', 'create', 'phone')).trim()
-  const node = { ask: (method: string, path: string, question?: { headers?: Headers }) => ask(address, method, path, question) }
+  const node = {
+    ask: (method: string, path: string, question?: { headers?: Headers }) => ask(address, method, path, question),
+  }
   t.is(await statusOf(node, '/files/', bearer(secret)), 200)
   await cli.ok('--store', store, 'token', 'revoke', 'phone')
   t.is(await statusOf(node, '/files/', bearer(secret)), 401)
@@ -136,17 +201,34 @@ test('no secret and no name is readable in a store with a passphrase', { timeout
   const unlocked = ['--passphrase-file', 'passphrase']
   await cli.ok(...unlocked, 'create')
   t.is((await cli.dfs(['token', 'list'])).stdout, '', 'without the passphrase')
-  const keys = JSON.parse(await cli.ok(...unlocked, 'token', 'create', 'nightly-backup', '--s3', '--folder', '/tax-returns', '--json')) as Record<string, string>
+  const keys = JSON.parse(
+    await cli.ok(...unlocked, 'token', 'create', 'nightly-backup', '--s3', '--folder', '/tax-returns', '--json'),
+  ) as Record<string, string>
   await cli.serve(...unlocked)
   const address = /https:\/\/(\S+)/.exec(await cli.ok('s3', 'on', '0', '--tls'))![1]
   await cli.ok('http', 'on', '0')
   await cli.ok('mkdir', '/tax-returns')
   const { url } = JSON.parse(await cli.ok('share', '/tax-returns', '--json')) as { url: string }
   t.ok((await cli.ok('token', 'list')).includes('nightly-backup'), 'a daemon has the key')
-  t.is((await ask(new URL(url).host.replace('localhost', '127.0.0.1'), 'GET', new URL(url).pathname)).status, 200, address)
-  const secrets = [keys.secretAccessKey, keys.accessKeyId, url.split('/s/')[1], 'tax-returns', 'nightly-backup', 'PRIVATE KEY']
+  t.is(
+    (await ask(new URL(url).host.replace('localhost', '127.0.0.1'), 'GET', new URL(url).pathname)).status,
+    200,
+    address,
+  )
+  const secrets = [
+    keys.secretAccessKey,
+    keys.accessKeyId,
+    url.split('/s/')[1],
+    'tax-returns',
+    'nightly-backup',
+    'PRIVATE KEY',
+  ]
   for (const name of readdirSync(cli.store).filter((one) => statSync(join(cli.store, one)).isFile())) {
     const bytes = readFileSync(join(cli.store, name))
-    t.alike(secrets.filter((secret) => bytes.includes(secret)), [], name)
+    t.alike(
+      secrets.filter((secret) => bytes.includes(secret)),
+      [],
+      name,
+    )
   }
 })

@@ -5,9 +5,16 @@ import { form, httpNode } from '../helpers/http.js'
 import { contents, davNode, fill, LOCK, setting, type AnyNode } from '../helpers/webdav.js'
 
 const FILES = {
-  '/2026/trip/photo': 'photo', '/current': '-> 2026', '/trip': '-> 2026/trip', '/real': 'old', '/shortcut': '-> real',
+  '/2026/trip/photo': 'photo',
+  '/current': '-> 2026',
+  '/trip': '-> 2026/trip',
+  '/real': 'old',
+  '/shortcut': '-> real',
 }
-const SERVERS = [['WebDAV', davNode, ''], ['HTTP', httpNode, '/files']] as const
+const SERVERS = [
+  ['WebDAV', davNode, ''],
+  ['HTTP', httpNode, '/files'],
+] as const
 
 function relocator(node: AnyNode, prefix: string): (method: string, from: string, to: string) => Promise<number> {
   return async (method, from, to) =>
@@ -19,9 +26,16 @@ for (const [name, start, prefix] of SERVERS) {
     const node = await start(t)
     await fill(node.drive, FILES)
     const pairs = [
-      ['/2026/trip', '/current/trip'], ['/current/trip', '/2026/trip'], ['/2026/trip/photo', '/trip/photo'],
-      ['/trip/photo', '/2026'], ['/2026', '/current/trip/inner'], ['/shortcut', '/real'], ['/trip', '/2026'],
-      ['/trip', '/current/trip'], ['/2026/trip', '/2026//trip/'], ['/current/trip', '/'],
+      ['/2026/trip', '/current/trip'],
+      ['/current/trip', '/2026/trip'],
+      ['/2026/trip/photo', '/trip/photo'],
+      ['/trip/photo', '/2026'],
+      ['/2026', '/current/trip/inner'],
+      ['/shortcut', '/real'],
+      ['/trip', '/2026'],
+      ['/trip', '/current/trip'],
+      ['/2026/trip', '/2026//trip/'],
+      ['/current/trip', '/'],
     ]
     for (const method of ['MOVE', 'COPY']) {
       for (const [from, to] of pairs) {
@@ -48,7 +62,11 @@ for (const [name, start, prefix] of SERVERS) {
     t.is((await node.ask('DELETE', `${prefix}/dangling`, { headers: { 'if-match': etag } })).status, 204)
     for (const path of ['/current/', '/trip']) await node.ask('DELETE', `${prefix}${path}?recursive=true`)
     t.alike(await contents(node.drive), {
-      '/2026/trip/photo': 'photo', '/real': 'other', '/renamed': '-> real', '/d/chain': 'other', '/d/new': 'new',
+      '/2026/trip/photo': 'photo',
+      '/real': 'other',
+      '/renamed': '-> real',
+      '/d/chain': 'other',
+      '/d/new': 'new',
     })
   })
 
@@ -75,7 +93,9 @@ for (const [name, start, prefix] of SERVERS) {
     const node = await start(t)
     await fill(node.drive, { '/a': 'a', '/b': 'b' })
     const cases = [
-      [412, { 'if-match': '"other"' }], [412, { overwrite: 'f' }], [400, { overwrite: 'no' }],
+      [412, { 'if-match': '"other"' }],
+      [412, { overwrite: 'f' }],
+      [400, { overwrite: 'no' }],
       [400, { destination: `${prefix}/b#2` }],
     ] as const
     for (const method of ['MOVE', 'COPY']) {
@@ -94,7 +114,9 @@ test('HTTP: uploads replace the target of a symlink, and a copy never goes into 
   await node.ask('POST', '/upload?replace=true', form([{ name: 'shortcut', data: 'form' }]))
   t.is((await contents(node.drive))['/real'], 'form')
   const headers = {
-    'tus-resumable': '1.0.0', 'upload-length': '3', 'content-type': 'application/offset+octet-stream',
+    'tus-resumable': '1.0.0',
+    'upload-length': '3',
+    'content-type': 'application/offset+octet-stream',
     'upload-metadata': `filename ${btoa('shortcut')}`,
   }
   await node.ask('POST', '/uploads?replace=true', { headers, body: 'tus' })
@@ -110,7 +132,11 @@ test('WebDAV: a MOVE or COPY that fails keeps the destination', async (t) => {
   await fill(drive, files)
   const rename = drive.rename.bind(drive)
   for (const method of ['MOVE', 'COPY']) {
-    for (const [source, destination] of [['/from', '/to'], ['/file', '/to'], ['/from', '/file']]) {
+    for (const [source, destination] of [
+      ['/from', '/to'],
+      ['/file', '/to'],
+      ['/from', '/file'],
+    ]) {
       drive.rename = (from, to) => {
         if (to.toString() !== destination) return rename(from, to)
         drive.rename = rename

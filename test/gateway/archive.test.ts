@@ -32,7 +32,10 @@ test('a file of any date goes into an archive, with the nearest date that zip ha
     await node.drive.utimes(`/d/${i}`, timeMs, timeMs)
   }
   const files = (await unpack(t, (await node.ask('GET', '/archive?path=/d')).body)).slice(1).sort()
-  t.alike(files.map(([, , year]) => year), [1980, 1980, 1980, 1980, 2020, 2050, 2107])
+  t.alike(
+    files.map(([, , year]) => year),
+    [1980, 1980, 1980, 1980, 2020, 2050, 2107],
+  )
   t.alike(node.faults, [])
 })
 
@@ -46,8 +49,16 @@ test('different files get different names, and a name that zip can hold stays', 
   const query = ['/A:+b', '/x/n.txt', '/y/n.txt', '/y/n.txt', '/%E4', '/link'].map((path) => `path=${path}`).join('&')
   const files = await unpack(t, (await node.ask('GET', `/archive?${query}`)).body)
   t.alike(files.map(([name, start]) => `${name}=${start}`).sort(), [
-    '%E4/=', '%E4/M%F6ller=6', '%E4/M%FCller=6', 'A_ b/=', 'A_ b/a_b (1)=1', 'A_ b/a_b=2', 'A_ b/c:d=3', 'link=x',
-    'n (1).txt=5', 'n.txt=4',
+    '%E4/=',
+    '%E4/M%F6ller=6',
+    '%E4/M%FCller=6',
+    'A_ b/=',
+    'A_ b/a_b (1)=1',
+    'A_ b/a_b=2',
+    'A_ b/c:d=3',
+    'link=x',
+    'n (1).txt=5',
+    'n.txt=4',
   ])
 })
 
@@ -61,12 +72,20 @@ test('a file that is deleted while the archive is made is left out', async (t) =
     return open(...args)
   }
   const files = await unpack(t, (await node.ask('GET', '/archive?path=/d')).body)
-  t.alike(files.filter(([name]) => !name.endsWith('/')).map(([name]) => name).sort(), ['d/first', 'd/last'])
+  t.alike(
+    files
+      .filter(([name]) => !name.endsWith('/'))
+      .map(([name]) => name)
+      .sort(),
+    ['d/first', 'd/last'],
+  )
 })
 
 test('Zip64 records describe many entries, and files that may exceed 4 GiB', async (t) => {
   const block = randomBytes(1000)
-  async function* blocks(): AsyncGenerator<Buffer> { yield* [block, block] }
+  async function* blocks(): AsyncGenerator<Buffer> {
+    yield* [block, block]
+  }
   async function* entries(): AsyncGenerator<ZipEntry> {
     const about = { mode: 0o100644, mtimeMs: 0 }
     yield { ...about, name: 'large', content: { maxBytes: 2 ** 33, blocks: blocks() } }

@@ -10,7 +10,12 @@ import { form, httpNode, type Node } from '../helpers/http.js'
 
 const sha256 = (data: Buffer | string): string => createHash('sha256').update(data).digest('hex')
 
-async function upload(node: Node, name: string, data: Buffer | string, query = ''): Promise<{ hash: string; hashUrl: string; path: string }> {
+async function upload(
+  node: Node,
+  name: string,
+  data: Buffer | string,
+  query = '',
+): Promise<{ hash: string; hashUrl: string; path: string }> {
   return (await node.ask('POST', `/upload${query}`, form([{ name, data }]))).json()
 }
 
@@ -109,7 +114,9 @@ test('a file is found once its hash was asked for, and so is a copy', async (t) 
   const digest = `sha-256=:${Buffer.from(hash, 'hex').toString('base64')}:`
   for (const path of ['/files/e/a', `/hash/${hash}`]) {
     t.absent((await node.ask('HEAD', path)).headers['repr-digest'])
-    const wanted = await node.ask('GET', path, { headers: { 'want-repr-digest': 'sha-512=3, sha-256=10', range: 'bytes=0-9' } })
+    const wanted = await node.ask('GET', path, {
+      headers: { 'want-repr-digest': 'sha-512=3, sha-256=10', range: 'bytes=0-9' },
+    })
     t.alike([wanted.headers['repr-digest'], wanted.body.length], [digest, 10])
   }
   await writeFile(drive, '/new', 'x')
@@ -164,9 +171,20 @@ test('the store holds neither names nor hashes in the clear', async (t) => {
   t.is((await node.ask('GET', `/hash/${hash}`)).status, 200)
   t.alike(await node.drive.listXattrs('/a-telling-name.txt'), [], 'nor do programs see it')
   await node.drive.sync()
-  const bytes = readdirSync(node.store, { recursive: true, withFileTypes: true }).filter((e) => e.isFile()).map((e) => readFileSync(join(e.parentPath, e.name)))
+  const bytes = readdirSync(node.store, { recursive: true, withFileTypes: true })
+    .filter((e) => e.isFile())
+    .map((e) => readFileSync(join(e.parentPath, e.name)))
   t.ok(bytes.some((b) => b.length > 10_000))
-  for (const what of [Buffer.from(hash), Buffer.from(hash, 'hex'), Buffer.from(hash, 'hex').subarray(0, 6), Buffer.from('a-telling-name')]) t.absent(bytes.some((b) => b.includes(what)), what.toString('hex'))
+  for (const what of [
+    Buffer.from(hash),
+    Buffer.from(hash, 'hex'),
+    Buffer.from(hash, 'hex').subarray(0, 6),
+    Buffer.from('a-telling-name'),
+  ])
+    t.absent(
+      bytes.some((b) => b.includes(what)),
+      what.toString('hex'),
+    )
 })
 
 test('the chunks of a file come in pages, without gaps or repetition', async (t) => {
@@ -185,7 +203,10 @@ test('the chunks of a file come in pages, without gaps or repetition', async (t)
     next = page.next
   }
   t.is(pages, 5)
-  t.alike(offsets, Array.from({ length: pieces }, (_, i) => i * 8192))
+  t.alike(
+    offsets,
+    Array.from({ length: pieces }, (_, i) => i * 8192),
+  )
   t.is((await node.ask('GET', '/api/chunks?path=/')).status, 409)
   t.is((await node.ask('GET', '/api/chunks?path=/none')).status, 404)
   t.is((await node.ask('GET', '/api/chunks?path=/a&limit=0')).status, 400)

@@ -82,7 +82,10 @@ test('each call has its frames, and reaches the drive with its arguments', async
     accepted = socket.on('data', logFrames('>'))
     const [write, logAnswer] = [socket.write.bind(socket), logFrames('<')]
     socket.write = (bytes: Buffer) => (logAnswer(bytes), write(bytes))
-    connections.accept(socket, answering((name, params) => log.push([name, ...params])))
+    connections.accept(
+      socket,
+      answering((name, params) => log.push([name, ...params])),
+    )
   })
   const dir = scratchDir(t)
   await once(server.listen(socketPath(dir)), 'listening')
@@ -128,8 +131,10 @@ test('each kind of token is allowed the same calls, over /control and over REST'
   const node = await stubbedNode(t)
   const paths = ['/in/file', '/in/link', '/in/link/below', '/in', '/', '/out']
   const tokens = {
-    read: {}, write: { mayWrite: true },
-    'read /in': { folder: '/in' }, 'write /in': { folder: '/in', mayWrite: true },
+    read: {},
+    write: { mayWrite: true },
+    'read /in': { folder: '/in' },
+    'write /in': { folder: '/in', mayWrite: true },
   }
   const found: Record<string, Record<string, string>> = {}
   async function judge(call: string, kind: string, hasPath: boolean, isRefused: (path: string) => Promise<boolean>) {

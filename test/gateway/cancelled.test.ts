@@ -65,7 +65,8 @@ test('cancelled uploads close their files and leave nothing', async (t) => {
   const { headers, body } = form([{ name: 'f', data: LARGE }])
   const tus = ['Tus-Resumable: 1.0.0', `Upload-Length: ${LARGE.length}`, 'Upload-Metadata: filename Zg==']
   const uploads = [
-    [dav, `PUT /f\n${length}`], [http, `PUT /files/f\n${length}`],
+    [dav, `PUT /f\n${length}`],
+    [http, `PUT /files/f\n${length}`],
     [http, `POST /upload\n${length}\nContent-Type: ${headers!['content-type']}`],
     [http, ['POST /uploads', length, ...tus, 'Content-Type: application/offset+octet-stream'].join('\n')],
   ] as const
@@ -76,7 +77,10 @@ test('cancelled uploads close their files and leave nothing', async (t) => {
     await sleep(50)
     socket.destroy()
     // A resumable upload stays, to be continued.
-    await until('the upload is gone', async () => files.size === 0 && (await namesIn(node)).every((name) => name === '.dfs-uploads'))
+    await until(
+      'the upload is gone',
+      async () => files.size === 0 && (await namesIn(node)).every((name) => name === '.dfs-uploads'),
+    )
     t.alike(node.faults, [], request.split('\n')[0])
   }
 })
@@ -84,7 +88,8 @@ test('cancelled uploads close their files and leave nothing', async (t) => {
 test('a cancelled copy stops and keeps the destination', async (t) => {
   const json = JSON.stringify({ from: '/large', to: '/to' })
   const copies = [
-    [davNode, 'COPY /large\nDestination: /to', ''], [httpNode, 'COPY /files/large\nDestination: /files/to', ''],
+    [davNode, 'COPY /large\nDestination: /to', ''],
+    [httpNode, 'COPY /files/large\nDestination: /files/to', ''],
     [httpNode, `POST /api/copy\nContent-Type: application/json\nContent-Length: ${json.length}`, json],
   ] as const
   for (const [start, request, body] of copies) {
@@ -105,7 +110,9 @@ test('a file that cannot be read fails its archive: by an error if nothing was s
   const node = await httpNode(t)
   await writeFile(node.drive, '/large', LARGE.subarray(0, 1 << 20))
   let readsLeft = 0
-  const files = watchFiles(node, async () => { if (readsLeft-- <= 0) throw fail('EIO', 'damaged') })
+  const files = watchFiles(node, async () => {
+    if (readsLeft-- <= 0) throw fail('EIO', 'damaged')
+  })
   const { headers, json } = await node.ask('GET', '/archive?path=/')
   t.alike([json<{ code: string }>().code, headers['content-disposition']], ['EIO', undefined])
   readsLeft = 2
@@ -115,7 +122,10 @@ test('a file that cannot be read fails its archive: by an error if nothing was s
 
 test('a form that is cut short or malformed is refused, and stores no part of a file', async (t) => {
   const node = await httpNode(t)
-  const { headers, body } = form([{ name: 'a', data: 'first file' }, { name: 'b', data: 'second file' }])
+  const { headers, body } = form([
+    { name: 'a', data: 'first file' },
+    { name: 'b', data: 'second file' },
+  ])
   const whole = body as Buffer
   for (let length = 0; length < whole.length - 4; length += 7) {
     const { status } = await node.ask('POST', '/upload', { headers: headers!, body: whole.subarray(0, length) })
@@ -126,6 +136,9 @@ test('a form that is cut short or malformed is refused, and stores no part of a 
     const { status } = await node.ask('POST', '/upload', { headers: { 'content-type': type }, body: whole })
     t.ok(status >= 400 && status < 500, `${type.slice(0, 40)}: ${status}`)
   }
-  t.alike(Object.values(await contents(node.drive)).filter((content) => !content.endsWith(' file')), [])
+  t.alike(
+    Object.values(await contents(node.drive)).filter((content) => !content.endsWith(' file')),
+    [],
+  )
   t.alike(node.faults, [])
 })

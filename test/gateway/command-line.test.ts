@@ -39,13 +39,59 @@ test('the commands on files work on the drive of a node, with a token', LONG, as
 
 test('commands about this machine refuse a node, and all others take one', LONG, async (t) => {
   const cli = makeCli(t)
-  const args: Record<string, string[]> = { join: ['dfs1-x'], mount: ['x'], unmount: ['x'], http: ['on'], s3: ['on'], webdav: ['on'], verify: ['x', 'y'], token: ['list'], service: ['status'], completion: ['bash'] }
-  const refusing = ['create', 'join', 'mount', 'unmount', 'key', 'serve', 'http', 's3', 'webdav', 'verify', 'token', 'web', 'share', 'service', 'stop', 'bootstrap', 'completion', 'cluster']
+  const args: Record<string, string[]> = {
+    join: ['dfs1-x'],
+    mount: ['x'],
+    unmount: ['x'],
+    http: ['on'],
+    s3: ['on'],
+    webdav: ['on'],
+    verify: ['x', 'y'],
+    token: ['list'],
+    service: ['status'],
+    completion: ['bash'],
+  }
+  const refusing = [
+    'create',
+    'join',
+    'mount',
+    'unmount',
+    'key',
+    'serve',
+    'http',
+    's3',
+    'webdav',
+    'verify',
+    'token',
+    'web',
+    'share',
+    'service',
+    'stop',
+    'bootstrap',
+    'completion',
+    'cluster',
+  ]
   for (const name of refusing) {
     const [code, message] = await cli.fails('--node', 'http://127.0.0.1:1', name, ...(args[name] ?? []))
     t.alike([code, message], [2, `dfs ${name} is about this machine, and not for a node elsewhere; leave out --node`])
   }
-  const reading: Record<string, string[]> = { cat: ['/a'], put: ['x', '/'], get: ['/a', 'x'], rm: ['/a'], mv: ['/a', '/b'], mkdir: ['/a'], log: ['/a'], restore: ['/a', '--at', '1d'], pin: ['/a'], unpin: ['/a'], evict: ['/a'], upload: ['x', '/'], download: ['/a', 'x'], delete: ['/a'], records: ['list'] }
+  const reading: Record<string, string[]> = {
+    cat: ['/a'],
+    put: ['x', '/'],
+    get: ['/a', 'x'],
+    rm: ['/a'],
+    mv: ['/a', '/b'],
+    mkdir: ['/a'],
+    log: ['/a'],
+    restore: ['/a', '--at', '1d'],
+    pin: ['/a'],
+    unpin: ['/a'],
+    evict: ['/a'],
+    upload: ['x', '/'],
+    download: ['/a', 'x'],
+    delete: ['/a'],
+    records: ['list'],
+  }
   for (const { name } of COMMANDS) {
     if (refusing.includes(name)) continue
     const [code, message] = await cli.fails('--node', 'http://127.0.0.1:1', name, ...(reading[name] ?? []))
@@ -57,11 +103,18 @@ test('commands about this machine refuse a node, and all others take one', LONG,
 test('a token that may not, an address that is none', LONG, async (t) => {
   const node = await httpNode(t)
   const cli = makeCli(t)
-  const env = { DFS_NODE: `http://${node.server.address}`, DFS_TOKEN: createToken(node.access, { folder: '/in' }).secret, DFS_STORE: '' }
+  const env = {
+    DFS_NODE: `http://${node.server.address}`,
+    DFS_TOKEN: createToken(node.access, { folder: '/in' }).secret,
+    DFS_STORE: '',
+  }
   const refused = await cli.dfs(['ls', '/'], { env })
   t.is(refused.code, 1)
   t.is(refused.stderr, 'dfs: the token is for another folder\n')
-  t.alike(await cli.fails('--node', 'nas:4000', 'ls'), [2, "the address of a node looks like http://nas.local:4000, not 'nas:4000'"])
+  t.alike(await cli.fails('--node', 'nas:4000', 'ls'), [
+    2,
+    "the address of a node looks like http://nas.local:4000, not 'nas:4000'",
+  ])
   t.is((await cli.fails('--node', 'http://127.0.0.1:1', '--store', 'x', 'ls'))[0], 2)
   const { stderr } = await cli.dfs(['stop'], { env })
   t.ok(stderr.includes('unset DFS_NODE'))

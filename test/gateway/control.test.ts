@@ -13,7 +13,11 @@ import { ask, httpNode, type Node } from '../helpers/http.js'
 import { codeOf } from '../helpers/scratch.js'
 
 /** By a token, or as a program of the same user. */
-async function reach(t: { teardown(close: () => Promise<void>): void }, { server, access }: Node, options?: TokenOptions): Promise<Client> {
+async function reach(
+  t: { teardown(close: () => Promise<void>): void },
+  { server, access }: Node,
+  options?: TokenOptions,
+): Promise<Client> {
   const drive = await connect(`http://${server.address}`, options && { token: createToken(access, options).secret })
   t.teardown(() => drive.close())
   return drive as Client
@@ -53,7 +57,8 @@ test('what a client had open goes with its connection, and the connection with t
   await writeFile(drive, temporary, 'half')
   t.is((await names(node.drive, '/')).length, 1)
   await drive.close()
-  for (let i = 0; i < 200 && (await names(node.drive, '/')).length > 0; i++) await new Promise((resolve) => setTimeout(resolve, 10))
+  for (let i = 0; i < 200 && (await names(node.drive, '/')).length > 0; i++)
+    await new Promise((resolve) => setTimeout(resolve, 10))
   t.alike(await names(node.drive, '/'), [], 'what it was building is gone')
   const other = await reach(t, node)
   await node.server.close()
@@ -66,8 +71,13 @@ test('the daemon itself and the key of the drive are not for others, whatever th
   const node = await httpNode(t)
   for (const drive of [await reach(t, node, { mayWrite: true }), await reach(t, node)]) {
     const calls: Record<string, () => Promise<unknown>> = {
-      key: () => drive.key('full'), storageKey: () => drive.key('storage'), mount: () => drive.mount({ dir: '/nowhere', driver: 'kernel', options: [] }),
-      unmount: () => drive.unmount('/nowhere'), unmounted: () => drive.unmounted('/nowhere'), http: () => drive.http({ address: null }), stop: () => drive.stop(),
+      key: () => drive.key('full'),
+      storageKey: () => drive.key('storage'),
+      mount: () => drive.mount({ dir: '/nowhere', driver: 'kernel', options: [] }),
+      unmount: () => drive.unmount('/nowhere'),
+      unmounted: () => drive.unmounted('/nowhere'),
+      http: () => drive.http({ address: null }),
+      stop: () => drive.stop(),
     }
     for (const [name, call] of Object.entries(calls)) t.is(await codeOf(call), 'EACCES', name)
   }
@@ -75,16 +85,39 @@ test('the daemon itself and the key of the drive are not for others, whatever th
 
 /** Each call that changes something. */
 const CHANGES: Record<string, (drive: DriveApi, dir: string) => Promise<unknown>> = {
-  'open w': (d, dir) => d.open(`${dir}/a`, 'w'), 'open r+': (d, dir) => d.open(`${dir}/a`, 'r+'), 'open a': (d, dir) => d.open(`${dir}/a`, 'a'), 'open wx': (d, dir) => d.open(`${dir}/n`, 'wx'),
-  mkdir: (d, dir) => d.mkdir(`${dir}/n`), rm: (d, dir) => d.rm(`${dir}/a`), rename: (d, dir) => d.rename(`${dir}/a`, `${dir}/n`), link: (d, dir) => d.link(`${dir}/a`, `${dir}/n`),
-  symlink: (d, dir) => d.symlink('a', `${dir}/n`), chmod: (d, dir) => d.chmod(`${dir}/a`, 0o600), chown: (d, dir) => d.chown(`${dir}/a`, 1, 1), utimes: (d, dir) => d.utimes(`${dir}/a`, 1, 1),
-  setXattr: (d, dir) => d.setXattr(`${dir}/a`, Buffer.from('user.x'), Buffer.from('1')), temporary: (d, dir) => d.temporary(`${dir}/n`), restore: (d, dir) => d.restore(`${dir}/a`, { atMs: 1 }),
-  resolveConflict: (d, dir) => d.resolveConflict(`${dir}/a`, 'mine'), pin: (d, dir) => d.pin(`${dir}/a`), unpin: (d, dir) => d.unpin(`${dir}/a`), evict: (d, dir) => d.evict(`${dir}/a`),
+  'open w': (d, dir) => d.open(`${dir}/a`, 'w'),
+  'open r+': (d, dir) => d.open(`${dir}/a`, 'r+'),
+  'open a': (d, dir) => d.open(`${dir}/a`, 'a'),
+  'open wx': (d, dir) => d.open(`${dir}/n`, 'wx'),
+  mkdir: (d, dir) => d.mkdir(`${dir}/n`),
+  rm: (d, dir) => d.rm(`${dir}/a`),
+  rename: (d, dir) => d.rename(`${dir}/a`, `${dir}/n`),
+  link: (d, dir) => d.link(`${dir}/a`, `${dir}/n`),
+  symlink: (d, dir) => d.symlink('a', `${dir}/n`),
+  chmod: (d, dir) => d.chmod(`${dir}/a`, 0o600),
+  chown: (d, dir) => d.chown(`${dir}/a`, 1, 1),
+  utimes: (d, dir) => d.utimes(`${dir}/a`, 1, 1),
+  setXattr: (d, dir) => d.setXattr(`${dir}/a`, Buffer.from('user.x'), Buffer.from('1')),
+  temporary: (d, dir) => d.temporary(`${dir}/n`),
+  restore: (d, dir) => d.restore(`${dir}/a`, { atMs: 1 }),
+  resolveConflict: (d, dir) => d.resolveConflict(`${dir}/a`, 'mine'),
+  pin: (d, dir) => d.pin(`${dir}/a`),
+  unpin: (d, dir) => d.unpin(`${dir}/a`),
+  evict: (d, dir) => d.evict(`${dir}/a`),
 }
 /** Those about the whole drive. */
 const CARE: Record<string, (drive: DriveApi) => Promise<unknown>> = {
-  setConfig: (d) => d.setConfig('retention', '30d'), setCache: (d) => d.setCache(null), addPeers: (d) => d.addPeers(['127.0.0.1:1']), forgetPeer: (d) => d.forgetPeer('127.0.0.1:1'), gc: (d) => d.gc(),
-  fsck: (d) => d.fsck({ repair: true }), scrub: (d) => d.scrub({}), setScrubRate: (d) => d.setScrubRate(0), mend: (d) => d.mend(), setDevice: (d) => d.setDevice('x', { zone: 'y' }), addDevice: (d) => d.addDevice('x', 'storage', 'y'),
+  setConfig: (d) => d.setConfig('retention', '30d'),
+  setCache: (d) => d.setCache(null),
+  addPeers: (d) => d.addPeers(['127.0.0.1:1']),
+  forgetPeer: (d) => d.forgetPeer('127.0.0.1:1'),
+  gc: (d) => d.gc(),
+  fsck: (d) => d.fsck({ repair: true }),
+  scrub: (d) => d.scrub({}),
+  setScrubRate: (d) => d.setScrubRate(0),
+  mend: (d) => d.mend(),
+  setDevice: (d) => d.setDevice('x', { zone: 'y' }),
+  addDevice: (d) => d.addDevice('x', 'storage', 'y'),
 }
 
 test('a token for reading changes nothing', async (t) => {
@@ -94,7 +127,8 @@ test('a token for reading changes nothing', async (t) => {
   await writeFile(node.drive, '/in/a', 'content')
   const before = JSON.stringify([await node.drive.stat('/a'), await names(node.drive, '/'), await node.drive.config()])
   const drive = await reach(t, node, {})
-  for (const [name, call] of Object.entries({ ...CHANGES, ...CARE })) t.is(await codeOf(() => call(drive, '')), 'EACCES', name)
+  for (const [name, call] of Object.entries({ ...CHANGES, ...CARE }))
+    t.is(await codeOf(() => call(drive, '')), 'EACCES', name)
   const file = await drive.open('/a')
   t.is((await file.read(0, 100)).toString(), 'content')
   t.is(await codeOf(() => file.write(0, Buffer.from('x'))), 'EACCES', 'not through a file that is open, either')
@@ -115,13 +149,16 @@ test('a token for a folder sees only what is in it, and follows no symlinks', as
   t.alike(await names(writer, 'in/'), ['a', 'deep', 'up'])
   t.is((await writer.lstat('/in/up')).type, 'symlink', 'it is seen')
   for (const dir of ['', '/inside', '/in/up', '/in/..', '/in/../inside', '/in/deep/../..']) {
-    for (const [name, call] of Object.entries(CHANGES)) t.ok(['EACCES', 'EINVAL'].includes(await codeOf(() => call(writer, dir))), `${name} in ${dir || '/'}`)
-    for (const call of ['stat', 'lstat', 'readlink', 'listXattrs', 'locality', 'versions'] as const) t.ok(['EACCES', 'EINVAL'].includes(await codeOf(() => writer[call](`${dir}/a`))), `${call} in ${dir || '/'}`)
+    for (const [name, call] of Object.entries(CHANGES))
+      t.ok(['EACCES', 'EINVAL'].includes(await codeOf(() => call(writer, dir))), `${name} in ${dir || '/'}`)
+    for (const call of ['stat', 'lstat', 'readlink', 'listXattrs', 'locality', 'versions'] as const)
+      t.ok(['EACCES', 'EINVAL'].includes(await codeOf(() => writer[call](`${dir}/a`))), `${call} in ${dir || '/'}`)
     t.ok(['EACCES', 'EINVAL'].includes(await codeOf(() => names(writer, dir || '/'))), `listing ${dir || '/'}`)
     t.ok(['EACCES', 'EINVAL'].includes(await codeOf(() => readFile(writer, `${dir}/a`))), `reading in ${dir || '/'}`)
   }
   for (const [name, call] of Object.entries(CARE)) t.is(await codeOf(() => call(writer)), 'EACCES', name)
-  for (const call of ['status', 'peers', 'devices', 'config', 'conflicts'] as const) t.is(await codeOf(() => writer[call]()), 'EACCES', call)
+  for (const call of ['status', 'peers', 'devices', 'config', 'conflicts'] as const)
+    t.is(await codeOf(() => writer[call]()), 'EACCES', call)
   t.is(await codeOf(() => writer.rename('/in/a', '/b')), 'EACCES', 'nothing is moved out')
   t.is(await codeOf(() => writer.link('/a', '/in/b')), 'EACCES', 'nor linked in')
   t.is(await codeOf(() => writer.rename('/in/up', '/in/other')), 'EACCES', 'nor is a symlink put elsewhere')
@@ -151,24 +188,39 @@ test('who is not let in hears why', async (t) => {
   const node = await httpNode(t)
   const url = `http://${node.server.address}`
   t.is(await codeOf(() => connect(url, { token: 'dfst_wrong' })), 'EACCES')
-  for (const wrong of [`${url}/?token=x`, `http://user:secret@${node.server.address}`, `${url}/#x`]) t.is(await codeOf(() => connect(wrong)), 'USAGE', wrong)
+  for (const wrong of [`${url}/?token=x`, `http://user:secret@${node.server.address}`, `${url}/#x`])
+    t.is(await codeOf(() => connect(wrong)), 'USAGE', wrong)
   t.is(await codeOf(() => connect(url, { token: 'two words' })), 'USAGE')
   t.is(await codeOf(() => connect(node.store, { token: 'x' })), 'USAGE', 'a store takes no token')
   const upgrade = { connection: 'Upgrade', upgrade: 'dfs' }
-  t.is((await ask(node.server.address, 'GET', '/control', { headers: { ...upgrade, host: 'evil.example' } })).status, 421)
-  t.is((await ask(node.server.address, 'GET', '/control', { headers: { ...upgrade, origin: 'http://localhost:4000' } })).status, 403, 'a page has no business there without a token')
+  t.is(
+    (await ask(node.server.address, 'GET', '/control', { headers: { ...upgrade, host: 'evil.example' } })).status,
+    421,
+  )
+  t.is(
+    (await ask(node.server.address, 'GET', '/control', { headers: { ...upgrade, origin: 'http://localhost:4000' } }))
+      .status,
+    403,
+    'a page has no business there without a token',
+  )
   t.is((await ask(node.server.address, 'GET', '/control')).status, 426)
 
   const other = createServer((_, answer) => answer.end('hello'))
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
   t.teardown(() => new Promise((resolve) => other.close(resolve)))
-  const error: unknown = await connect(`http://127.0.0.1:${(other.address() as AddressInfo).port}`).catch((e: unknown) => e)
+  const error: unknown = await connect(`http://127.0.0.1:${(other.address() as AddressInfo).port}`).catch(
+    (e: unknown) => e,
+  )
   t.ok(isDfsError(error, 'DAEMON_UNREACHABLE') && error.message.includes('no node of dfs'), 'another program')
 })
 
 test('programs that offer HTTP/2 are answered as ever, with and without a body', async (t) => {
   const { server, drive } = await httpNode(t)
-  const headers = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABkAAQCAAAAAAIAAAAA' }
+  const headers = {
+    connection: 'Upgrade, HTTP2-Settings',
+    upgrade: 'h2c',
+    'http2-settings': 'AAMAAABkAAQCAAAAAAIAAAAA',
+  }
   t.is((await ask(server.address, 'PUT', '/files/a', { headers, body: randomBytes(1 << 20) })).status, 201)
   t.is((await drive.stat('/a')).size, 1 << 20)
   t.is((await ask(server.address, 'GET', '/files/a', { headers })).body.length, 1 << 20)

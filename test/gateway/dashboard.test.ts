@@ -7,7 +7,10 @@ import { Metrics } from '../../lib/gateway/metrics.js'
 import { httpNode } from '../helpers/http.js'
 import { REPOSITORY } from '../helpers/run.js'
 
-interface Dashboard { panels: { title: string; targets: { expr: string; legendFormat: string }[] }[]; templating: { list: { query: string | { query: string } }[] } }
+interface Dashboard {
+  panels: { title: string; targets: { expr: string; legendFormat: string }[] }[]
+  templating: { list: { query: string | { query: string } }[] }
+}
 
 const FUNCTIONS = new Set(['rate', 'sum', 'by', 'histogram_quantile', 'label_values'])
 /** Prometheus gives these to whatever it collects. */
@@ -19,7 +22,8 @@ function namesIn(query: string): Map<string, string[]> {
   const grouped = [...query.matchAll(/\bby \(([^)]*)\)/g)].flatMap(([, labels]) => labels.split(/,\s*/))
   const rest = query.replace(/\bby \([^)]*\)/g, '').replace(/\[[^\]]*\]/g, '')
   for (const [, name, matchers = ''] of rest.matchAll(/([a-z_]\w*)(?:\{([^}]*)\})?(?![\w(])/g)) {
-    if (!FUNCTIONS.has(name) && !ADDED.includes(name)) found.set(name, [...grouped, ...[...matchers.matchAll(/(\w+)\s*(?:=~|!~|!=|=)\s*"/g)].map(([, label]) => label)])
+    if (!FUNCTIONS.has(name) && !ADDED.includes(name))
+      found.set(name, [...grouped, ...[...matchers.matchAll(/(\w+)\s*(?:=~|!~|!=|=)\s*"/g)].map(([, label]) => label)])
   }
   return found
 }
@@ -35,9 +39,18 @@ function labelsIn(metrics: string): Map<string, Set<string>> {
   return found
 }
 
-test('a query\'s metrics and labels are found', (t) => {
-  t.alike([...namesIn('histogram_quantile(0.95, sum by (le, route) (rate(a_bucket{x=~"$x", y="1"}[5m])))')], [['a_bucket', ['le', 'route', 'x', 'y']]])
-  t.alike([...namesIn('a / b{c!="d"}')], [['a', []], ['b', ['c']]])
+test("a query's metrics and labels are found", (t) => {
+  t.alike(
+    [...namesIn('histogram_quantile(0.95, sum by (le, route) (rate(a_bucket{x=~"$x", y="1"}[5m])))')],
+    [['a_bucket', ['le', 'route', 'x', 'y']]],
+  )
+  t.alike(
+    [...namesIn('a / b{c!="d"}')],
+    [
+      ['a', []],
+      ['b', ['c']],
+    ],
+  )
 })
 
 test('every query of the dashboard asks for metrics and labels that there are', async (t) => {
@@ -46,9 +59,17 @@ test('every query of the dashboard asks for metrics and labels that there are', 
   const status = await node.drive.status()
   // As on a device with another one, of which a test without a network has none.
   const peer = { device: 'd', name: 'nas', rttMs: 1, owedToPeer: 0, owedFromPeer: 0, bytesIn: 1, bytesOut: 1 }
-  const full = { ...status, mountpoints: [], peers: [peer], onlyHere: { bytes: 0, changes: 0 }, placement: { copiesOwed: 0, bytesOwed: 0 } } as unknown as DriveStatus
+  const full = {
+    ...status,
+    mountpoints: [],
+    peers: [peer],
+    onlyHere: { bytes: 0, changes: 0 },
+    placement: { copiesOwed: 0, bytesOwed: 0 },
+  } as unknown as DriveStatus
   const there = labelsIn(`${await new Metrics().text(full)}\n${(await node.ask('GET', '/metrics')).body.toString()}`)
-  const { panels, templating } = JSON.parse(readFileSync(join(REPOSITORY, 'docs/examples/grafana-dashboard.json'), 'utf8')) as Dashboard
+  const { panels, templating } = JSON.parse(
+    readFileSync(join(REPOSITORY, 'docs/examples/grafana-dashboard.json'), 'utf8'),
+  ) as Dashboard
   for (const { title, targets } of panels) {
     for (const { expr, legendFormat } of targets) {
       const names = namesIn(expr)
@@ -60,5 +81,6 @@ test('every query of the dashboard asks for metrics and labels that there are', 
       }
     }
   }
-  for (const { query } of templating.list) if (typeof query !== 'string') for (const name of namesIn(query.query).keys()) t.ok(there.has(name), name)
+  for (const { query } of templating.list)
+    if (typeof query !== 'string') for (const name of namesIn(query.query).keys()) t.ok(there.has(name), name)
 })

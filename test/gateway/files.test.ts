@@ -15,7 +15,13 @@ test('a file comes back as it was sent, whole and in ranges, and only if it has 
   const data = randomBytes(3_000_001)
   const put = await node.ask('PUT', '/files/a/b.bin?parents=true', { body: data })
   t.is(put.status, 201)
-  t.alike(put.json(), { path: '/a/b.bin', size: data.length, hash: sha256(data), url: '/files/a/b.bin', hashUrl: `/hash/${sha256(data)}` })
+  t.alike(put.json(), {
+    path: '/a/b.bin',
+    size: data.length,
+    hash: sha256(data),
+    url: '/files/a/b.bin',
+    hashUrl: `/hash/${sha256(data)}`,
+  })
   const whole = await node.ask('GET', '/files/a/b.bin')
   t.ok(whole.body.equals(data))
   const { etag } = whole.headers
@@ -28,7 +34,11 @@ test('a file comes back as it was sent, whole and in ranges, and only if it has 
     return [answer.status, answer.headers['content-range'], answer.body]
   }
   t.alike(await range('bytes=5-9'), [206, `bytes 5-9/${data.length}`, data.subarray(5, 10)])
-  t.alike(await range('bytes=-4'), [206, `bytes ${data.length - 4}-${data.length - 1}/${data.length}`, data.subarray(-4)])
+  t.alike(await range('bytes=-4'), [
+    206,
+    `bytes ${data.length - 4}-${data.length - 1}/${data.length}`,
+    data.subarray(-4),
+  ])
   t.alike((await range(`bytes=${data.length - 2}-`))[2], data.subarray(-2))
   t.is((await range(`bytes=${data.length}-`))[0], 416)
   t.is((await range('bytes=1-2,4-5'))[0], 200, 'of several ranges, all')
@@ -56,13 +66,19 @@ test('content that is not what its digest says, or breaks off, leaves what was t
   await writeFile(node.drive, '/a', 'before')
   const digest = (text: string): string => `sha-256=:${createHash('sha256').update(text).digest('base64')}:`
   t.is((await node.ask('PUT', '/files/a', { headers: { 'repr-digest': digest('other') }, body: 'after' })).status, 400)
-  t.is((await node.ask('PUT', '/files/a', { headers: { 'content-digest': 'md5=:AAAA:' }, body: 'after' })).status, 400, 'one that is not understood is not ignored')
+  t.is(
+    (await node.ask('PUT', '/files/a', { headers: { 'content-digest': 'md5=:AAAA:' }, body: 'after' })).status,
+    400,
+    'one that is not understood is not ignored',
+  )
   t.is((await node.ask('PUT', '/files/a', { headers: { 'content-range': 'bytes 0-1/6' }, body: 'af' })).status, 400)
 
   const [host, port] = node.server.address.split(':')
   for (const head of ['PUT /files/a', 'PUT /files/new', 'POST /upload']) {
     const socket = connect(Number(port), host)
-    socket.write(`${head} HTTP/1.1\r\nHost: localhost\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: 1000000\r\n\r\n--b\r\nContent-Disposition: form-data; name="f"; filename="new"\r\n\r\n${'x'.repeat(300_000)}`)
+    socket.write(
+      `${head} HTTP/1.1\r\nHost: localhost\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: 1000000\r\n\r\n--b\r\nContent-Disposition: form-data; name="f"; filename="new"\r\n\r\n${'x'.repeat(300_000)}`,
+    )
     await sleep(100)
     socket.destroy()
   }
@@ -81,7 +97,9 @@ test('a folder is listed in pages, and names that are not UTF-8 are told in full
   await writeFile(node.drive, odd, 'odd')
   const found: { name: string; nameBase64?: string; url: string }[] = []
   for (let next: number | null = 0; next !== null;) {
-    const page: { entries: typeof found; next: number | null } = (await node.ask('GET', `/files/d?limit=10&after=${next}`)).json()
+    const page: { entries: typeof found; next: number | null } = (
+      await node.ask('GET', `/files/d?limit=10&after=${next}`)
+    ).json()
     t.ok(page.entries.length <= 10)
     found.push(...page.entries)
     next = page.next
@@ -99,7 +117,10 @@ test('files and folders are made, moved, copied and removed', async (t) => {
   t.is((await node.ask('PUT', '/files/no/a', { body: 'x' })).status, 404, 'its folder is not there')
   t.is((await node.ask('PUT', '/files/d/a', { body: 'x' })).status, 201)
   t.is((await node.ask('PUT', '/files/d', { body: 'x' })).status, 409)
-  t.is((await node.ask('COPY', '/files/d', { headers: { destination: `http://${node.server.address}/files/e` } })).status, 201)
+  t.is(
+    (await node.ask('COPY', '/files/d', { headers: { destination: `http://${node.server.address}/files/e` } })).status,
+    201,
+  )
   t.is((await node.ask('COPY', '/files/d', { headers: { destination: '/files/d/in' } })).status, 400)
   t.is((await node.ask('MOVE', '/files/d/a', { headers: { destination: '/files/e/b' } })).status, 201)
   t.is((await node.ask('MOVE', '/files/e/a', { headers: { destination: '/files/e/b', overwrite: 'F' } })).status, 412)
@@ -113,7 +134,8 @@ test('files and folders are made, moved, copied and removed', async (t) => {
 
 test('an upload gets a free name where other content has its own, unless it is to replace that', async (t) => {
   const node = await httpNode(t)
-  const upload = async (data: string, query = '', name = 'photo.jpg'): Promise<string> => (await node.ask('POST', `/upload${query}`, form([{ name, data }]))).json<{ path: string }>().path
+  const upload = async (data: string, query = '', name = 'photo.jpg'): Promise<string> =>
+    (await node.ask('POST', `/upload${query}`, form([{ name, data }]))).json<{ path: string }>().path
   t.is(await upload('one'), '/photo.jpg')
   t.is(await upload('one'), '/photo.jpg', 'the same is there already')
   t.is(await upload('two'), '/photo (1).jpg')
@@ -123,7 +145,14 @@ test('an upload gets a free name where other content has its own, unless it is t
   t.is(await upload('x', '', '../../etc/passwd'), '/passwd', 'folders in a name are not followed')
   await node.drive.mkdir('/a b')
   t.is(await upload('x', '?to=/a%20b'), '/a b/photo.jpg')
-  const several = await node.ask('POST', '/upload', form([{ name: 'x', data: '1' }, { name: 'y', data: '2' }]))
+  const several = await node.ask(
+    'POST',
+    '/upload',
+    form([
+      { name: 'x', data: '1' },
+      { name: 'y', data: '2' },
+    ]),
+  )
   t.is(several.json<unknown[]>().length, 2)
   t.is((await node.ask('POST', '/upload', { body: 'x', headers: { 'content-type': 'text/plain' } })).status, 400)
   t.is((await node.ask('POST', '/upload', form([]))).status, 400)
@@ -151,5 +180,8 @@ test('a file that cannot be read is answered with why', async (t) => {
 test('a body of unknown length is stored as it comes', async (t) => {
   const node = await httpNode(t)
   const parts = Array.from({ length: 40 }, () => randomBytes(100_000))
-  t.is((await node.ask('PUT', '/files/s', { body: Readable.from(parts) })).json<{ hash: string }>().hash, sha256(Buffer.concat(parts)))
+  t.is(
+    (await node.ask('PUT', '/files/s', { body: Readable.from(parts) })).json<{ hash: string }>().hash,
+    sha256(Buffer.concat(parts)),
+  )
 })

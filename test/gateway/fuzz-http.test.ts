@@ -11,31 +11,70 @@ import { random } from '../helpers/tree.js'
 import { davNode, fill, LOCK, setting } from '../helpers/webdav.js'
 
 const PIECES = [
-  ...'<>/="\'&;:()[],-*%#?\\ \t.0é', '%00', '%ff', '%2F', '..', '9'.repeat(30), '-1', 'Not', 'W/', 'xmlns', 'xml:',
-  'constructor:', '__proto__', '&#0;', '&#x10ffff;', '&#10;', '<![CDATA[', ']]>', '<!--', '<?', '<a>', '</a>', '<a/>',
+  ...'<>/="\'&;:()[],-*%#?\\ \t.0é',
+  '%00',
+  '%ff',
+  '%2F',
+  '..',
+  '9'.repeat(30),
+  '-1',
+  'Not',
+  'W/',
+  'xmlns',
+  'xml:',
+  'constructor:',
+  '__proto__',
+  '&#0;',
+  '&#x10ffff;',
+  '&#10;',
+  '<![CDATA[',
+  ']]>',
+  '<!--',
+  '<?',
+  '<a>',
+  '</a>',
+  '<a/>',
 ]
 const DOCUMENTS = [
-  LOCK, '<?xml version="1.0"?><D:propfind xmlns:D="DAV:"><D:prop><D:getetag/><x xmlns="urn:x"/></D:prop></D:propfind>',
+  LOCK,
+  '<?xml version="1.0"?><D:propfind xmlns:D="DAV:"><D:prop><D:getetag/><x xmlns="urn:x"/></D:prop></D:propfind>',
   setting('<W:a A:b="c" xml:lang="en">text &amp; <b>more</b></W:a><lastmodified>1</lastmodified>'),
 ]
 const HEADERS: Record<string, string[]> = {
   if: ['(<urn:uuid:1> ["a"]) (Not <DAV:no-lock>)', '<http://localhost/d/a> (Not [W/"a"])'],
-  depth: ['0', '1', 'infinity'], timeout: ['Second-600, Infinite'], overwrite: ['T', 'F'],
-  range: ['bytes=0-4', 'bytes=-3', 'bytes=2-'], 'if-range': ['"a"'], 'if-match': ['*'], 'if-none-match': ['W/"a", "b"'],
-  'if-modified-since': ['Sat, 01 Jan 2022 10:00:00 GMT'], 'x-oc-mtime': ['1000'], 'content-type': ['text/xml; a="b"'],
-  'repr-digest': ['sha-256=:a:'], 'lock-token': ['<urn:uuid:1>'],
+  depth: ['0', '1', 'infinity'],
+  timeout: ['Second-600, Infinite'],
+  overwrite: ['T', 'F'],
+  range: ['bytes=0-4', 'bytes=-3', 'bytes=2-'],
+  'if-range': ['"a"'],
+  'if-match': ['*'],
+  'if-none-match': ['W/"a", "b"'],
+  'if-modified-since': ['Sat, 01 Jan 2022 10:00:00 GMT'],
+  'x-oc-mtime': ['1000'],
+  'content-type': ['text/xml; a="b"'],
+  'repr-digest': ['sha-256=:a:'],
+  'lock-token': ['<urn:uuid:1>'],
 }
 const TUS: Record<string, string[]> = {
-  'upload-length': ['4'], 'upload-offset': ['0'], 'upload-metadata': ['filename Zg==,a'], 'upload-defer-length': ['1'],
-  'upload-concat': ['partial'], 'x-http-method-override': ['PATCH'], forwarded: ['host=a;proto=https'],
+  'upload-length': ['4'],
+  'upload-offset': ['0'],
+  'upload-metadata': ['filename Zg==,a'],
+  'upload-defer-length': ['1'],
+  'upload-concat': ['partial'],
+  'x-http-method-override': ['PATCH'],
+  forwarded: ['host=a;proto=https'],
 }
 
 class Fuzzer {
   readonly next: () => number
 
-  constructor(seed: number) { this.next = random(seed) }
+  constructor(seed: number) {
+    this.next = random(seed)
+  }
 
-  pick<T>(choices: readonly T[]): T { return choices[Math.floor(this.next() * choices.length)] }
+  pick<T>(choices: readonly T[]): T {
+    return choices[Math.floor(this.next() * choices.length)]
+  }
 
   /** One of the samples, with up to three pieces inserted or put in the place of others. */
   mutate(samples: readonly string[]): string {
@@ -69,10 +108,13 @@ function parsed(text: string): Element | undefined {
 test('XML is refused, or is kept in a form that reads back the same', (t) => {
   const fuzzer = new Fuzzer(1)
   const inputs = Array.from({ length: 5000 }, () => fuzzer.mutate(DOCUMENTS))
-  t.alike(inputs.filter((text) => {
-    const outer = parsed(text)?.outer
-    return outer !== undefined && parsed(outer)?.outer !== outer
-  }), [])
+  t.alike(
+    inputs.filter((text) => {
+      const outer = parsed(text)?.outer
+      return outer !== undefined && parsed(outer)?.outer !== outer
+    }),
+    [],
+  )
   for (const text of ['<a/><b/>', '<constructor:a/>', '<a:1 xmlns:a="a"/>', '<xml:a/>']) t.absent(parsed(text), text)
 })
 
@@ -82,7 +124,8 @@ test('a WebDAV response is bounded by the size of its request', async (t) => {
   const long = `xmlns="urn:${'n'.repeat(20_000)}"`
   const requests = [
     ['PROPFIND', `<D:propfind xmlns:D="DAV:" ${long}><D:prop>${names}</D:prop></D:propfind>`],
-    ['PROPPATCH', setting(`<a ${long}>${names}</a>`)], ['PROPPATCH', setting(`<a>${'x'.repeat(50_000)}</a>`)],
+    ['PROPPATCH', setting(`<a ${long}>${names}</a>`)],
+    ['PROPPATCH', setting(`<a>${'x'.repeat(50_000)}</a>`)],
     ['PROPFIND', `<propfind xmlns="DAV:"><prop>${'<a/>'.repeat(20_000)}</prop></propfind>`],
     ['LOCK', LOCK.replace('</lockinfo>', `<owner ${long}>${'<a/>'.repeat(999)}</owner></lockinfo>`)],
   ]
@@ -136,8 +179,12 @@ test('no HTTP request is answered with a fault', async (t) => {
   const files = ['files/d/a', 'files/link/b?parents=true']
   const requests: [string, string[]][] = [
     ['GET', [...files, 'archive?path=/d&path=/link', 'find?words=a&path=/d', 'api/stat?path=/d', 'files/d/a?atMs=1']],
-    ['PUT', files], ['COPY', files], ['MOVE', files],
-    ['POST', ['uploads?to=/d']], ['PATCH', [upload]], ['HEAD', [upload]],
+    ['PUT', files],
+    ['COPY', files],
+    ['MOVE', files],
+    ['POST', ['uploads?to=/d']],
+    ['PATCH', [upload]],
+    ['HEAD', [upload]],
   ]
   const failed: string[] = []
   for (let i = 0; i < 250; i++) {

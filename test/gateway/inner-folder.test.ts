@@ -33,29 +33,44 @@ async function failing(node: AnyNode, secret: string, steps: Step[]): Promise<st
 test('over HTTP', async (t) => {
   const node = await httpNode(t)
   const to = (name: string): Question => ({ headers: { destination: `/files${AT}/${name}` } })
-  const pair = (from: string, name: string): Question =>
-    ({ body: { from: `${FOLDER}/${from}`, to: `${FOLDER}/${name}` } })
+  const pair = (from: string, name: string): Question => ({
+    body: { from: `${FOLDER}/${from}`, to: `${FOLDER}/${name}` },
+  })
   const tus = {
-    'tus-resumable': '1.0.0', 'upload-length': '1', 'upload-metadata': `filename ${btoa('tus')}`,
+    'tus-resumable': '1.0.0',
+    'upload-length': '1',
+    'upload-metadata': `filename ${btoa('tus')}`,
     'content-type': 'application/offset+octet-stream',
   }
-  t.alike(await failing(node, await prepare(node), [
-    [200, 'GET', `/files${AT}`], [200, 'GET', `/archive?path=${AT}`], [200, 'GET', `/find?words=a&path=${AT}`],
-    [200, 'GET', `/archive?path=${AT}/d/a&path=${AT}/link`],
-    [201, 'PUT', `/files${AT}/x/y?parents=true`, { body: 'y' }],
-    [201, 'COPY', `/files${AT}/d`, to('copy')], [201, 'MOVE', `/files${AT}/copy`, to('x/moved')],
-    [201, 'POST', `/upload?to=${AT}/x`, form([{ name: 'form', data: 'f' }])],
-    [201, 'POST', `/uploads?to=${AT}/x`, { headers: tus, body: 't' }],
-    [200, 'POST', '/api/copy', pair('x', 'z')], [200, 'POST', '/api/rename', pair('z', 'w')],
-    [200, 'POST', '/api/sync'],
-    [200, 'GET', `/api/stat?path=${AT}/link`], [403, 'MOVE', `/files${AT}/link`, to('l')],
-    [403, 'GET', `/files${AT}/link`], [403, 'PUT', `/files${AT}/link`, { body: 'x' }],
-    [403, 'COPY', `/files${AT}/d/a`, to('link')],
-    [403, 'POST', `/upload?to=${AT}&replace=true`, form([{ name: 'link', data: 'x' }])],
-    [403, 'GET', '/files/people'], [403, 'GET', '/archive?path=/people'], [403, 'GET', '/api/stat?path=/people/other'],
-    [204, 'DELETE', `/files${AT}/link`], [204, 'DELETE', `/files${AT}?recursive=true`],
-    [201, 'PUT', `/files${AT}/again?parents=true`, { body: 'again' }],
-  ]), [])
+  t.alike(
+    await failing(node, await prepare(node), [
+      [200, 'GET', `/files${AT}`],
+      [200, 'GET', `/archive?path=${AT}`],
+      [200, 'GET', `/find?words=a&path=${AT}`],
+      [200, 'GET', `/archive?path=${AT}/d/a&path=${AT}/link`],
+      [201, 'PUT', `/files${AT}/x/y?parents=true`, { body: 'y' }],
+      [201, 'COPY', `/files${AT}/d`, to('copy')],
+      [201, 'MOVE', `/files${AT}/copy`, to('x/moved')],
+      [201, 'POST', `/upload?to=${AT}/x`, form([{ name: 'form', data: 'f' }])],
+      [201, 'POST', `/uploads?to=${AT}/x`, { headers: tus, body: 't' }],
+      [200, 'POST', '/api/copy', pair('x', 'z')],
+      [200, 'POST', '/api/rename', pair('z', 'w')],
+      [200, 'POST', '/api/sync'],
+      [200, 'GET', `/api/stat?path=${AT}/link`],
+      [403, 'MOVE', `/files${AT}/link`, to('l')],
+      [403, 'GET', `/files${AT}/link`],
+      [403, 'PUT', `/files${AT}/link`, { body: 'x' }],
+      [403, 'COPY', `/files${AT}/d/a`, to('link')],
+      [403, 'POST', `/upload?to=${AT}&replace=true`, form([{ name: 'link', data: 'x' }])],
+      [403, 'GET', '/files/people'],
+      [403, 'GET', '/archive?path=/people'],
+      [403, 'GET', '/api/stat?path=/people/other'],
+      [204, 'DELETE', `/files${AT}/link`],
+      [204, 'DELETE', `/files${AT}?recursive=true`],
+      [201, 'PUT', `/files${AT}/again?parents=true`, { body: 'again' }],
+    ]),
+    [],
+  )
   t.alike(await contents(node.drive), { ...OUTSIDE, [`${FOLDER}/again`]: 'again' })
 })
 
@@ -65,15 +80,27 @@ test('over WebDAV', async (t) => {
   const secret = await prepare(node)
   const listing = await node.ask('PROPFIND', '/', { headers: { authorization: `Bearer ${secret}` } })
   t.alike(hrefsIn(listing), ['/', '/people/', '/people/a%20b%2B%C3%BC/', `${AT}/`, `${AT}/d/`, `${AT}/d/a`])
-  t.alike(await failing(node, secret, [
-    [405, 'MKCOL', '/people'], [405, 'MKCOL', AT], [403, 'MKCOL', '/people/new'], [201, 'MKCOL', `${AT}/x`],
-    [201, 'PUT', `${AT}/x/y`, { body: 'y' }], [201, 'COPY', `${AT}/d`, to('copy')],
-    [204, 'COPY', `${AT}/x`, to('copy')],
-    [204, 'MOVE', `${AT}/copy`, to('d')], [207, 'PROPPATCH', AT, { body: setting('<lastmodified>1</lastmodified>') }],
-    [403, 'COPY', `${AT}/link`, to('stolen')], [403, 'PUT', `${AT}/link`, { body: 'x' }],
-    [403, 'MOVE', `${AT}/d`, { headers: { destination: '/people' } }], [204, 'DELETE', `${AT}/link`],
-    [204, 'DELETE', AT], [201, 'MKCOL', AT], [201, 'LOCK', `${AT}/new`, { body: LOCK }],
-  ]), [])
+  t.alike(
+    await failing(node, secret, [
+      [405, 'MKCOL', '/people'],
+      [405, 'MKCOL', AT],
+      [403, 'MKCOL', '/people/new'],
+      [201, 'MKCOL', `${AT}/x`],
+      [201, 'PUT', `${AT}/x/y`, { body: 'y' }],
+      [201, 'COPY', `${AT}/d`, to('copy')],
+      [204, 'COPY', `${AT}/x`, to('copy')],
+      [204, 'MOVE', `${AT}/copy`, to('d')],
+      [207, 'PROPPATCH', AT, { body: setting('<lastmodified>1</lastmodified>') }],
+      [403, 'COPY', `${AT}/link`, to('stolen')],
+      [403, 'PUT', `${AT}/link`, { body: 'x' }],
+      [403, 'MOVE', `${AT}/d`, { headers: { destination: '/people' } }],
+      [204, 'DELETE', `${AT}/link`],
+      [204, 'DELETE', AT],
+      [201, 'MKCOL', AT],
+      [201, 'LOCK', `${AT}/new`, { body: LOCK }],
+    ]),
+    [],
+  )
   t.alike(await contents(node.drive), { ...OUTSIDE, [`${FOLDER}/new`]: '' })
 })
 

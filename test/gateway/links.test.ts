@@ -23,13 +23,23 @@ const saver = (drive: Drive, dir: string) => new Saver(drive, dir, 'new')
 const SAVES: Record<string, Change> = {
   'in place': (drive, dir) => saver(drive, dir).write('f'),
   'by rename, twice': async (drive, dir, wait) => {
-    for (let i = 0; i < 2; i++, wait()) await saver(drive, dir).write('tmp').then(() => saver(drive, dir).rename('tmp', 'f'))
+    for (let i = 0; i < 2; i++, wait())
+      await saver(drive, dir)
+        .write('tmp')
+        .then(() => saver(drive, dir).rename('tmp', 'f'))
   },
   'as vim does, twice': async (drive, dir, wait) => {
     const s = saver(drive, dir)
-    for (let i = 0; i < 2; i++, wait()) await s.rename('f', 'f~').then(() => s.write('f')).then(() => s.rm('f~'))
+    for (let i = 0; i < 2; i++, wait())
+      await s
+        .rename('f', 'f~')
+        .then(() => s.write('f'))
+        .then(() => s.rm('f~'))
   },
-  'by exchange': (drive, dir) => saver(drive, dir).write('tmp').then(() => saver(drive, dir).exchange('tmp', 'f')),
+  'by exchange': (drive, dir) =>
+    saver(drive, dir)
+      .write('tmp')
+      .then(() => saver(drive, dir).exchange('tmp', 'f')),
   'with its folder': async (drive, dir, wait) => {
     await drive.mkdir(`${dir}.new`)
     await put(drive, `${dir}.new/f`, 'new')
@@ -40,8 +50,16 @@ const SAVES: Record<string, Change> = {
 }
 
 const SUCCESSORS: Record<string, Change> = {
-  'removed': (drive, dir, wait) => drive.rm(`${dir}/f`).then(wait).then(() => put(drive, `${dir}/f`, 'new')),
-  'renamed': (drive, dir, wait) => drive.rename(`${dir}/f`, `${dir}/g`).then(wait).then(() => put(drive, `${dir}/f`, 'new')),
+  removed: (drive, dir, wait) =>
+    drive
+      .rm(`${dir}/f`)
+      .then(wait)
+      .then(() => put(drive, `${dir}/f`, 'new')),
+  renamed: (drive, dir, wait) =>
+    drive
+      .rename(`${dir}/f`, `${dir}/g`)
+      .then(wait)
+      .then(() => put(drive, `${dir}/f`, 'new')),
   'a folder at once': (drive, dir) => drive.rm(`${dir}/f`).then(() => drive.mkdir(`${dir}/f`)),
   'in a new folder': async (drive, dir, wait) => {
     await drive.rename(dir, `${dir}.old`)
@@ -52,43 +70,60 @@ const SUCCESSORS: Record<string, Change> = {
 }
 
 for (const where of ['here', 'on another device']) {
-  test(`a link follows saves and no successor, also while the server is off: ${where}`, { timeout: 120_000 }, async (t) => {
-    let nowMs = Date.now()
-    const clock = { nowMs: () => nowMs, now: () => fromMs(nowMs++) }
-    const desk = await first(t)
-    const writer = await joined(t, desk, undefined, { clock })
-    const { drive } = where === 'here' ? writer : desk
-    const options = {
-      host: { drive, status: () => drive.status() }, access: new AccessFile(drive.dir, drive.keys.accessKey),
-      address: '127.0.0.1:0', onFault: (_: string, error: unknown) => t.fail(String(error)),
-    }
-    const cases = Object.entries({ ...SAVES, ...SUCCESSORS })
-    const links: string[] = []
-    const arrived = async (mark: string) => {
-      await writer.drive.mkdir(mark)
-      await until('the changes have arrived', () => drive.stat(mark).catch(() => false))
-    }
-    for (const i of cases.keys()) await writer.drive.mkdir(`/${i}`).then(() => put(writer.drive, `/${i}/f`, 'old'))
-    await arrived('/made')
-    let server = await serveHttp(options)
-    t.teardown(() => server.close(), { order: -1, force: true })
-    for (const i of cases.keys()) links.push((await ask(server.address, 'POST', '/shares', { body: { path: `/${i}/f` } })).json<{ address: string }>().address)
-    await server.close()
-    for (const [i, [, change]] of cases.entries()) await change(writer.drive, `/${i}`, () => { nowMs += 2 * MAX_EMPTY_MS })
-    await writer.drive.sync()
-    await arrived('/changed')
-    server = await serveHttp(options)
-    for (const [i, [title]] of cases.entries()) {
-      // The former content may show until the new one has arrived.
-      const { status, body } = await until('the content has arrived', async () => {
-        const answer = await ask(server.address, 'GET', links[i])
-        return answer.body.toString() !== 'old' && answer
-      })
-      t.is(title in SAVES ? body.toString() : status, title in SAVES ? 'new' : 404, title)
-    }
-    const listed = (await ask(server.address, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
-    t.alike(listed.map(({ endedMs }) => endedMs === null), cases.map(([title]) => title in SAVES), 'the list says which have ended')
-  })
+  test(
+    `a link follows saves and no successor, also while the server is off: ${where}`,
+    { timeout: 120_000 },
+    async (t) => {
+      let nowMs = Date.now()
+      const clock = { nowMs: () => nowMs, now: () => fromMs(nowMs++) }
+      const desk = await first(t)
+      const writer = await joined(t, desk, undefined, { clock })
+      const { drive } = where === 'here' ? writer : desk
+      const options = {
+        host: { drive, status: () => drive.status() },
+        access: new AccessFile(drive.dir, drive.keys.accessKey),
+        address: '127.0.0.1:0',
+        onFault: (_: string, error: unknown) => t.fail(String(error)),
+      }
+      const cases = Object.entries({ ...SAVES, ...SUCCESSORS })
+      const links: string[] = []
+      const arrived = async (mark: string) => {
+        await writer.drive.mkdir(mark)
+        await until('the changes have arrived', () => drive.stat(mark).catch(() => false))
+      }
+      for (const i of cases.keys()) await writer.drive.mkdir(`/${i}`).then(() => put(writer.drive, `/${i}/f`, 'old'))
+      await arrived('/made')
+      let server = await serveHttp(options)
+      t.teardown(() => server.close(), { order: -1, force: true })
+      for (const i of cases.keys())
+        links.push(
+          (await ask(server.address, 'POST', '/shares', { body: { path: `/${i}/f` } })).json<{ address: string }>()
+            .address,
+        )
+      await server.close()
+      for (const [i, [, change]] of cases.entries())
+        await change(writer.drive, `/${i}`, () => {
+          nowMs += 2 * MAX_EMPTY_MS
+        })
+      await writer.drive.sync()
+      await arrived('/changed')
+      server = await serveHttp(options)
+      for (const [i, [title]] of cases.entries()) {
+        // The former content may show until the new one has arrived.
+        const { status, body } = await until('the content has arrived', async () => {
+          const answer = await ask(server.address, 'GET', links[i])
+          return answer.body.toString() !== 'old' && answer
+        })
+        t.is(title in SAVES ? body.toString() : status, title in SAVES ? 'new' : 404, title)
+      }
+      const listed = (await ask(server.address, 'GET', '/shares')).json<{ endedMs: number | null }[]>()
+      t.alike(
+        listed.map(({ endedMs }) => endedMs === null),
+        cases.map(([title]) => title in SAVES),
+        'the list says which have ended',
+      )
+    },
+  )
 }
 
 test('a link whose path stays empty ends by itself, and does not come back with its file', async (t) => {
@@ -106,8 +141,20 @@ test('errors behind a link name nothing above it', async (t) => {
   await node.drive.mkdir('/layoffs/party', { recursive: true })
   await writeFile(node.drive, '/layoffs/party/f', 'x')
   await node.drive.symlink('/layoffs', '/layoffs/party/up')
-  const { address } = (await node.ask('POST', '/shares', { body: { path: '/layoffs/party' } })).json<{ address: string }>()
-  for (const path of ['', '/about', '/files/none', '/files/f/below', '/files/up', '/files/up/x', `/files/${'n'.repeat(300)}`, '/archive?path=/none', '/archive']) {
+  const { address } = (await node.ask('POST', '/shares', { body: { path: '/layoffs/party' } })).json<{
+    address: string
+  }>()
+  for (const path of [
+    '',
+    '/about',
+    '/files/none',
+    '/files/f/below',
+    '/files/up',
+    '/files/up/x',
+    `/files/${'n'.repeat(300)}`,
+    '/archive?path=/none',
+    '/archive',
+  ]) {
     const { body, headers } = await node.ask('GET', address + path)
     t.absent(`${body.toString('latin1')}${JSON.stringify(headers)}`.includes('layoffs'), path.slice(0, 20))
   }
@@ -135,10 +182,18 @@ test('links work after a restart, until HTTP is turned off', { timeout: 120_000 
 
   await cli.ok('stop')
   const other = createServer()
-  await until('the port is free', () => new Promise<boolean>((resolve) => other.once('error', () => resolve(false)).listen(port, '127.0.0.1', () => resolve(true))))
+  await until(
+    'the port is free',
+    () =>
+      new Promise<boolean>((resolve) =>
+        other.once('error', () => resolve(false)).listen(port, '127.0.0.1', () => resolve(true)),
+      ),
+  )
   t.teardown(() => void other.close(), { force: true })
   await cli.serve()
-  await until('the status warns that the port is taken', async () => (await status()).warnings.some((text) => text.startsWith('links do not work')))
+  await until('the status warns that the port is taken', async () =>
+    (await status()).warnings.some((text) => text.startsWith('links do not work')),
+  )
   other.close()
 
   await cli.ok('http', 'off')

@@ -22,7 +22,10 @@ function begun(address: string, text: string): Promise<{ socket: Socket; ended: 
   return new Promise((resolve, reject) => {
     const socket = connect(Number(port), host)
     const ended = new Promise((done) => socket.once('close', done))
-    socket.on('error', reject).resume().on('connect', () => socket.write(text, () => resolve({ socket, ended })))
+    socket
+      .on('error', reject)
+      .resume()
+      .on('connect', () => socket.write(text, () => resolve({ socket, ended })))
   })
 }
 
@@ -30,74 +33,105 @@ test('a thousand connections that stall keep nobody waiting, and end after their
   const idleMs = 10_000
   const node = await httpNode(t, [], { idleMs })
   await writeFile(node.drive, '/a', 'content')
-  const starts = ['', 'GET /files/a HT', `PUT /files/b HTTP/1.1\r\n${UPLOAD}half`, `POST /upload HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b\r\n${UPLOAD}--b\r\n`]
-  const stalled = await Promise.all(Array.from({ length: 1000 }, (_, i) => begun(node.server.address, starts[i % starts.length])))
+  const starts = [
+    '',
+    'GET /files/a HT',
+    `PUT /files/b HTTP/1.1\r\n${UPLOAD}half`,
+    `POST /upload HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b\r\n${UPLOAD}--b\r\n`,
+  ]
+  const stalled = await Promise.all(
+    Array.from({ length: 1000 }, (_, i) => begun(node.server.address, starts[i % starts.length])),
+  )
   t.teardown(() => stalled.forEach(({ socket }) => socket.destroy()), { force: true })
   t.is(stalled.filter(({ socket }) => !socket.destroyed).length, 1000)
   t.is((await node.ask('GET', '/files/a')).body.toString(), 'content')
   t.is((await node.ask('PUT', '/files/c', { body: 'x' })).status, 201)
-  t.ok(stalled.some(({ socket }) => !socket.destroyed), 'others are served meanwhile')
+  t.ok(
+    stalled.some(({ socket }) => !socket.destroyed),
+    'others are served meanwhile',
+  )
   await Promise.all(stalled.map(({ ended }) => ended))
   await until('the stalled uploads are gone', async () => (await namesIn(node)).length === 2)
   t.alike(await namesIn(node), ['a', 'c'])
   t.alike(node.faults, [])
 })
 
-test('a full disk is told, leaves no half file, and the daemon goes on', { ...LONG, skip: process.getuid!() !== 0 }, async (t) => {
-  const m = await onSmallDisk(t, 'tmpfs', 96)
-  const address = `127.0.0.1:${await freePort()}`
-  t.is((await m.dfs('http', 'on', address)).code, 0)
-  const names = async (): Promise<string[]> => (await ask(address, 'GET', '/files/')).json<{ entries: { name: string }[] }>().entries.map(({ name }) => name)
-  const large = await ask(address, 'PUT', '/files/large', { body: randomBytes(120 << 20) })
-  t.is(large.status, 507)
-  t.is(large.json<{ code: string }>().code, 'ENOSPC')
-  t.alike(await names(), [])
-  const small = randomBytes(1 << 20)
-  t.is((await ask(address, 'PUT', '/files/small', { body: small })).status, 201, 'what fits is stored')
-  t.ok((await ask(address, 'GET', '/files/small')).body.equals(small))
-})
+test(
+  'a full disk is told, leaves no half file, and the daemon goes on',
+  { ...LONG, skip: process.getuid!() !== 0 },
+  async (t) => {
+    const m = await onSmallDisk(t, 'tmpfs', 96)
+    const address = `127.0.0.1:${await freePort()}`
+    t.is((await m.dfs('http', 'on', address)).code, 0)
+    const names = async (): Promise<string[]> =>
+      (await ask(address, 'GET', '/files/')).json<{ entries: { name: string }[] }>().entries.map(({ name }) => name)
+    const large = await ask(address, 'PUT', '/files/large', { body: randomBytes(120 << 20) })
+    t.is(large.status, 507)
+    t.is(large.json<{ code: string }>().code, 'ENOSPC')
+    t.alike(await names(), [])
+    const small = randomBytes(1 << 20)
+    t.is((await ask(address, 'PUT', '/files/small', { body: small })).status, 201, 'what fits is stored')
+    t.ok((await ask(address, 'GET', '/files/small')).body.equals(small))
+  },
+)
 
-test('a daemon that is killed during uploads has no half file when it starts again, and resumable ones go on', LONG, async (t) => {
-  const cli = makeCli(t)
-  await cli.ok('create')
-  await cli.serve()
-  const address = `127.0.0.1:${await freePort()}`
-  await cli.ok('http', 'on', address)
-  t.is((await ask(address, 'PUT', '/files/whole', { body: 'x' })).status, 201)
-  const data = randomBytes(9_000_000)
-  const tus = { 'tus-resumable': '1.0.0', 'content-type': 'application/offset+octet-stream' }
-  const wish = { 'upload-length': String(data.length), 'upload-metadata': `filename ${Buffer.from('later').toString('base64')}` }
-  const { headers: { location = '' } } = await ask(address, 'POST', '/uploads', { headers: { 'tus-resumable': '1.0.0', ...wish } })
-  const patch = (from: number, to: number) => ask(address, 'PATCH', location, { headers: { ...tus, 'upload-offset': String(from) }, body: data.subarray(from, to) })
-  t.is((await patch(0, 3_000_000)).status, 204)
-  const resumable = patch(3_000_000, 8_000_000).catch(() => {})
-  const upload = await begun(address, `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n${'x'.repeat(5_000_000)}`)
-  const client = (await Client.connect(cli.store))!
-  const names = async (drive: Client): Promise<string[]> => {
-    const found: string[] = []
-    for await (const { name } of drive.opendir('/')) found.push(name.toString())
-    return found.sort()
-  }
-  await until('the uploads have begun', async () => (await names(client)).length === 3)
-  t.is((await names(client)).length, 3, 'they are under way')
-  await client.sync()
-  const { pid } = await client.status()
-  process.kill(pid, 'SIGKILL')
-  await Promise.all([upload.ended, resumable])
-  await client.close().catch(() => {})
-  while (isAlive(pid)) await sleep(20)
+test(
+  'a daemon that is killed during uploads has no half file when it starts again, and resumable ones go on',
+  LONG,
+  async (t) => {
+    const cli = makeCli(t)
+    await cli.ok('create')
+    await cli.serve()
+    const address = `127.0.0.1:${await freePort()}`
+    await cli.ok('http', 'on', address)
+    t.is((await ask(address, 'PUT', '/files/whole', { body: 'x' })).status, 201)
+    const data = randomBytes(9_000_000)
+    const tus = { 'tus-resumable': '1.0.0', 'content-type': 'application/offset+octet-stream' }
+    const wish = {
+      'upload-length': String(data.length),
+      'upload-metadata': `filename ${Buffer.from('later').toString('base64')}`,
+    }
+    const {
+      headers: { location = '' },
+    } = await ask(address, 'POST', '/uploads', { headers: { 'tus-resumable': '1.0.0', ...wish } })
+    const patch = (from: number, to: number) =>
+      ask(address, 'PATCH', location, {
+        headers: { ...tus, 'upload-offset': String(from) },
+        body: data.subarray(from, to),
+      })
+    t.is((await patch(0, 3_000_000)).status, 204)
+    const resumable = patch(3_000_000, 8_000_000).catch(() => {})
+    const upload = await begun(
+      address,
+      `PUT /files/half HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9000000\r\n\r\n${'x'.repeat(5_000_000)}`,
+    )
+    const client = (await Client.connect(cli.store))!
+    const names = async (drive: Client): Promise<string[]> => {
+      const found: string[] = []
+      for await (const { name } of drive.opendir('/')) found.push(name.toString())
+      return found.sort()
+    }
+    await until('the uploads have begun', async () => (await names(client)).length === 3)
+    t.is((await names(client)).length, 3, 'they are under way')
+    await client.sync()
+    const { pid } = await client.status()
+    process.kill(pid, 'SIGKILL')
+    await Promise.all([upload.ended, resumable])
+    await client.close().catch(() => {})
+    while (isAlive(pid)) await sleep(20)
 
-  await cli.serve()
-  await cli.ok('http', 'on', address)
-  const again = (await Client.connect(cli.store))!
-  await until('the half files are gone', async () => (await names(again)).length === 2)
-  const offset = Number((await ask(address, 'HEAD', location, { headers: tus })).headers['upload-offset'])
-  t.ok(offset >= 3_000_000, `what the client was told has come is there; ${offset} bytes`)
-  t.is((await patch(offset, data.length)).status, 204)
-  t.ok((await ask(address, 'GET', '/files/later')).body.equals(data))
-  t.alike(await names(again), ['later', 'whole'])
-  await again.close()
-})
+    await cli.serve()
+    await cli.ok('http', 'on', address)
+    const again = (await Client.connect(cli.store))!
+    await until('the half files are gone', async () => (await names(again)).length === 2)
+    const offset = Number((await ask(address, 'HEAD', location, { headers: tus })).headers['upload-offset'])
+    t.ok(offset >= 3_000_000, `what the client was told has come is there; ${offset} bytes`)
+    t.is((await patch(offset, data.length)).status, 204)
+    t.ok((await ask(address, 'GET', '/files/later')).body.equals(data))
+    t.alike(await names(again), ['later', 'whole'])
+    await again.close()
+  },
+)
 
 test('downloads take turns: however fast their clients are, others are served between two pieces', LONG, async (t) => {
   const node = await httpNode(t)

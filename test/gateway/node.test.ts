@@ -8,16 +8,25 @@ import { serveHttp } from '../../lib/gateway/server.js'
 import { makeCli } from '../helpers/cli.js'
 import { ask, httpNode } from '../helpers/http.js'
 
-interface Document { openapi: string; paths: Record<string, Record<string, { summary?: string; responses: object }>> }
+interface Document {
+  openapi: string
+  paths: Record<string, Record<string, { summary?: string; responses: object }>>
+}
 
 test('every call is in the OpenAPI document, which says what it takes', async (t) => {
   const node = await httpNode(t)
   const { openapi, paths } = (await node.ask('GET', '/openapi.json')).json<Document>()
   t.is(openapi, '3.0.3')
-  const all = Object.entries(paths).flatMap(([path, methods]) => Object.entries(methods).map(([method, { summary }]) => ({ path, method, summary })))
+  const all = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, { summary }]) => ({ path, method, summary })),
+  )
   t.ok(all.length > 30)
-  t.alike(all.filter(({ summary }) => !summary), [])
-  for (const path of ['/files/{path}', '/upload', '/metrics', '/api/status', '/api/fsck', '/api/restore']) t.ok(paths[path], path)
+  t.alike(
+    all.filter(({ summary }) => !summary),
+    [],
+  )
+  for (const path of ['/files/{path}', '/upload', '/metrics', '/api/status', '/api/fsck', '/api/restore'])
+    t.ok(paths[path], path)
 })
 
 test('calls read and change the drive, and refuse what they do not know', async (t) => {
@@ -33,9 +42,15 @@ test('calls read and change the drive, and refuse what they do not know', async 
   t.is((await node.ask('POST', '/api/remove', { body: { path: '/a', recursive: true } })).status, 200)
   t.is((await node.ask('GET', '/api/stat?path=/a')).status, 404)
   t.is((await node.ask('POST', '/api/setConfig', { body: { name: 'replication', value: '3' } })).status, 200)
-  t.is((await node.ask('GET', '/api/config')).json<{ name: string; value: string }[]>().find(({ name }) => name === 'replication')?.value, '3')
+  t.is(
+    (await node.ask('GET', '/api/config'))
+      .json<{ name: string; value: string }[]>()
+      .find(({ name }) => name === 'replication')?.value,
+    '3',
+  )
   t.is((await node.ask('POST', '/api/setConfig', { body: { name: 'replication', value: null } })).status, 200)
-  for (const call of ['status', 'peers', 'devices', 'conflicts', 'versions?path=/b', 'locality?path=/b']) t.is((await node.ask('GET', `/api/${call}`)).status, 200, call)
+  for (const call of ['status', 'peers', 'devices', 'conflicts', 'versions?path=/b', 'locality?path=/b'])
+    t.is((await node.ask('GET', `/api/${call}`)).status, 200, call)
   t.is((await node.ask('GET', '/api/nothing')).status, 404)
   t.alike(node.faults, [])
 })
@@ -45,12 +60,19 @@ test('long work tells how it goes', async (t) => {
   await writeFile(node.drive, '/a', 'x')
   const { headers, body } = await node.ask('POST', '/api/fsck', { headers: { accept: 'text/event-stream' } })
   t.is(headers['content-type'], 'text/event-stream')
-  const events = body.toString().trim().split('\n\n').map((event) => /^event: (\w+)\ndata: (.*)$/.exec(event)!)
+  const events = body
+    .toString()
+    .trim()
+    .split('\n\n')
+    .map((event) => /^event: (\w+)\ndata: (.*)$/.exec(event)!)
   t.is(events[0][1], 'progress')
   const last = events.at(-1)!
   t.is(last[1], 'done')
   t.alike((JSON.parse(last[2]) as { problems: unknown[] }).problems, [])
-  const failed = await node.ask('POST', '/api/evict', { headers: { accept: 'text/event-stream' }, body: { path: '/none' } })
+  const failed = await node.ask('POST', '/api/evict', {
+    headers: { accept: 'text/event-stream' },
+    body: { path: '/none' },
+  })
   t.ok(failed.body.toString().startsWith('event: failed\ndata: {"code":'))
 })
 
@@ -58,7 +80,12 @@ test('a fault in long work is noted, and ends the events', async (t) => {
   const { drive, access } = await httpNode(t)
   const faults: unknown[] = []
   const fault = new Error('of the test')
-  const server = await serveHttp({ host: { drive, status: () => Promise.reject(fault) }, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
+  const server = await serveHttp({
+    host: { drive, status: () => Promise.reject(fault) },
+    access,
+    address: '127.0.0.1:0',
+    onFault: (_, error) => faults.push(error),
+  })
   t.teardown(() => server.close(), { order: 1 })
   const { body } = await ask(server.address, 'GET', '/api/status', { headers: { accept: 'text/event-stream' } })
   t.ok(body.toString().startsWith('event: failed\ndata: {"code":"DAEMON_FAILED"'))
@@ -72,11 +99,22 @@ test('metrics are as Prometheus reads them', async (t) => {
   await node.ask('GET', '/files/a')
   const { headers, body } = await node.ask('GET', '/metrics')
   t.ok(String(headers['content-type']).startsWith('text/plain; version=0.0.4'))
-  const lines = body.toString().trim().split('\n').filter((line) => line !== '' && !line.startsWith('#'))
-  t.alike(lines.filter((line) => !/^[a-z_][a-z\d_]*(\{([a-z]+="[^"]*",?)+\})? [\d.e+-]+$/i.test(line)), [])
+  const lines = body
+    .toString()
+    .trim()
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('#'))
+  t.alike(
+    lines.filter((line) => !/^[a-z_][a-z\d_]*(\{([a-z]+="[^"]*",?)+\})? [\d.e+-]+$/i.test(line)),
+    [],
+  )
   t.ok(lines.includes('dfs_files 1'))
   t.ok(lines.includes('dfs_content_bytes 5'))
-  t.ok(lines.some((line) => line.startsWith('dfs_http_request_duration_seconds_count{method="GET",route="/files/:path",status="200"} 1')))
+  t.ok(
+    lines.some((line) =>
+      line.startsWith('dfs_http_request_duration_seconds_count{method="GET",route="/files/:path",status="200"} 1'),
+    ),
+  )
 })
 
 test('commands turn it on and off, and make tokens', { timeout: 120_000 }, async (t) => {

@@ -17,8 +17,16 @@ import { until } from '../helpers/until.js'
 const LONG = { timeout: 240_000 }
 const GATE_NONCE_BYTES = 32
 
-interface Folder { dir: string; port: number; dfs(...args: string[]): Promise<Ran>; serve(): Promise<Served> }
-interface Served { said(): string; end(): Promise<number | null> }
+interface Folder {
+  dir: string
+  port: number
+  dfs(...args: string[]): Promise<Ran>
+  serve(): Promise<Served>
+}
+interface Served {
+  said(): string
+  end(): Promise<number | null>
+}
 
 /** A folder with this .env, and the port that it has. `home`: of its user. */
 async function folder(t: Assert, home: string, name: string, lines: string[] = []): Promise<Folder> {
@@ -26,9 +34,16 @@ async function folder(t: Assert, home: string, name: string, lines: string[] = [
   const port = await freePort()
   mkdirSync(dir)
   writeFileSync(join(dir, '.env'), [`NODE_PORT=${port}`, `NODE_ID=${name}`, ...lines, ''].join('\n'))
-  const env = { PATH: process.env.PATH, HOME: home, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', TEST_RUN: process.env.TEST_RUN }
+  const env = {
+    PATH: process.env.PATH,
+    HOME: home,
+    DFS_DISCOVERY: 'none',
+    NODE_HOST: '127.0.0.1',
+    TEST_RUN: process.env.TEST_RUN,
+  }
   return {
-    dir, port,
+    dir,
+    port,
     dfs: (...args) => run(process.execPath, [DFS, ...args], { cwd: dir, env }),
     async serve() {
       const child = spawn(process.execPath, [DFS, 'serve'], { cwd: dir, env, stdio: ['ignore', 'pipe', 'pipe'] })
@@ -39,7 +54,10 @@ async function folder(t: Assert, home: string, name: string, lines: string[] = [
       }
       t.teardown(end, { force: true, order: 1 })
       let output = ''
-      for (const stream of [child.stdout, child.stderr]) stream.on('data', (b: Buffer) => { output += b.toString() })
+      for (const stream of [child.stdout, child.stderr])
+        stream.on('data', (b: Buffer) => {
+          output += b.toString()
+        })
       await until('it serves HTTP', () => {
         if (child.exitCode !== null) throw new Error(output)
         return output.includes('HTTP: http://')
@@ -49,33 +67,50 @@ async function folder(t: Assert, home: string, name: string, lines: string[] = [
   }
 }
 
-test('a folder with a .env is a node, and curl uploads to it; the next one joins with the key file', LONG, async (t) => {
-  const home = scratchDir(t)
-  const first = await folder(t, home, 'node1', ['REPLICATION_FACTOR=3'])
-  const served = await first.serve()
-  t.ok(existsSync(join(first.dir, '.dfs/keys')), 'with a store of its own')
-  const photo = randomBytes(3_000_000)
-  writeFileSync(join(first.dir, 'photo.jpg'), photo)
-  const answer = JSON.parse(await shell(`curl -sS -X POST -F 'file=@photo.jpg' http://localhost:${first.port}/upload`, { cwd: first.dir })) as { path: string; size: number }
-  t.alike([answer.path, answer.size], ['/photo.jpg', photo.length])
-  t.ok((await ask(`127.0.0.1:${first.port}`, 'GET', '/files/photo.jpg')).body.equals(photo))
-  t.is((await first.dfs('config', 'get', 'replication')).stdout, '3\n')
+test(
+  'a folder with a .env is a node, and curl uploads to it; the next one joins with the key file',
+  LONG,
+  async (t) => {
+    const home = scratchDir(t)
+    const first = await folder(t, home, 'node1', ['REPLICATION_FACTOR=3'])
+    const served = await first.serve()
+    t.ok(existsSync(join(first.dir, '.dfs/keys')), 'with a store of its own')
+    const photo = randomBytes(3_000_000)
+    writeFileSync(join(first.dir, 'photo.jpg'), photo)
+    const answer = JSON.parse(
+      await shell(`curl -sS -X POST -F 'file=@photo.jpg' http://localhost:${first.port}/upload`, { cwd: first.dir }),
+    ) as { path: string; size: number }
+    t.alike([answer.path, answer.size], ['/photo.jpg', photo.length])
+    t.ok((await ask(`127.0.0.1:${first.port}`, 'GET', '/files/photo.jpg')).body.equals(photo))
+    t.is((await first.dfs('config', 'get', 'replication')).stdout, '3\n')
 
-  writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
-  const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
-  await second.serve()
-  t.ok((await ask(`127.0.0.1:${second.port}`, 'GET', '/files/photo.jpg')).body.equals(photo), 'it has the drive')
-  const names = (await ask(`127.0.0.1:${second.port}`, 'GET', '/api/devices')).json<{ name: string }[]>().map(({ name }) => name)
-  t.alike(names.sort(), ['node1', 'node2'])
+    writeFileSync(join(home, 'drive.key'), (await first.dfs('key')).stdout)
+    const second = await folder(t, home, 'node2', ['DFS_KEY_FILE=../drive.key', `DFS_PEERS=127.0.0.1:${first.port}`])
+    await second.serve()
+    t.ok((await ask(`127.0.0.1:${second.port}`, 'GET', '/files/photo.jpg')).body.equals(photo), 'it has the drive')
+    const names = (await ask(`127.0.0.1:${second.port}`, 'GET', '/api/devices'))
+      .json<{ name: string }[]>()
+      .map(({ name }) => name)
+    t.alike(names.sort(), ['node1', 'node2'])
 
-  t.is(await served.end(), 143)
-  const env = readFileSync(join(first.dir, '.env'), 'utf8')
-  const port = await freePort()
-  writeFileSync(join(first.dir, '.env'), env.replace(/NODE_PORT=\d+/, `NODE_PORT=${port}`).replace('FACTOR=3', 'FACTOR=2'))
-  const again = await first.serve()
-  t.is((await ask(`127.0.0.1:${port}`, 'GET', '/files/photo.jpg')).status, 200, 'another port counts from the next start')
-  await until('what the drive has otherwise is said', () => again.said().includes('change it with dfs config set replication 2'))
-})
+    t.is(await served.end(), 143)
+    const env = readFileSync(join(first.dir, '.env'), 'utf8')
+    const port = await freePort()
+    writeFileSync(
+      join(first.dir, '.env'),
+      env.replace(/NODE_PORT=\d+/, `NODE_PORT=${port}`).replace('FACTOR=3', 'FACTOR=2'),
+    )
+    const again = await first.serve()
+    t.is(
+      (await ask(`127.0.0.1:${port}`, 'GET', '/files/photo.jpg')).status,
+      200,
+      'another port counts from the next start',
+    )
+    await until('what the drive has otherwise is said', () =>
+      again.said().includes('change it with dfs config set replication 2'),
+    )
+  },
+)
 
 test('who has a drive in the default store keeps it, and is told how to get another', LONG, async (t) => {
   const home = scratchDir(t)
@@ -93,7 +128,10 @@ test('devices of a released dfs reach a node on the port that HTTP shares', LONG
   await before.ok('join', (await node.dfs('key')).stdout.trim(), '--peer', `127.0.0.1:${node.port}`)
   await before.mount()
   writeFileSync(before.path('a'), 'of before')
-  await until('the node has its file', async () => (await ask(`127.0.0.1:${node.port}`, 'GET', '/files/a')).body.toString() === 'of before')
+  await until(
+    'the node has its file',
+    async () => (await ask(`127.0.0.1:${node.port}`, 'GET', '/files/a')).body.toString() === 'of before',
+  )
 })
 
 test('who says nothing gets to the gate; what is no request gets no answer', LONG, async (t) => {
@@ -112,15 +150,27 @@ test('who says nothing gets to the gate; what is no request gets no answer', LON
   }
   t.is((await talk('')).length, GATE_NONCE_BYTES)
   t.is((await talk('\x00\x01')).length, GATE_NONCE_BYTES)
-  t.ok((await talk('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n', 1000)).toString().startsWith('HTTP/1.1 200'), 'who types slowly')
+  t.ok(
+    (await talk('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n', 1000)).toString().startsWith('HTTP/1.1 200'),
+    'who types slowly',
+  )
   t.ok((await talk('HELLO\r\n\r\n')).toString().startsWith('HTTP/1.1 400'))
   const long = `GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Long: ${'x'.repeat(12_000)}\r\n\r\n`
   t.ok((await talk(long)).toString().startsWith('HTTP/1.1 200'), 'longer than what is read at the gate')
   // As port scanners and health checks do.
-  await Promise.all(Array.from({ length: 100 }, () => new Promise((resolve) => {
-    const socket = connect(node.port, '127.0.0.1', () => socket.end())
-    socket.on('error', () => {}).on('close', resolve).resume()
-  })))
+  await Promise.all(
+    Array.from(
+      { length: 100 },
+      () =>
+        new Promise((resolve) => {
+          const socket = connect(node.port, '127.0.0.1', () => socket.end())
+          socket
+            .on('error', () => {})
+            .on('close', resolve)
+            .resume()
+        }),
+    ),
+  )
   await sleep(2500)
   t.is((await talk('\x00\x01')).length, GATE_NONCE_BYTES, 'who leaves at once counts no more')
   const foreign = await ask(`127.0.0.1:${node.port}`, 'GET', '/', { headers: { host: 'example.org' } })

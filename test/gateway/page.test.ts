@@ -17,16 +17,24 @@ async function complaints(page: Page): Promise<string[]> {
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
     const found = await page.evaluate<axe.AxeResults>(`(() => { ${axe.source}; return axe.run() })()`)
-    out.push(...found.violations.map(({ id, nodes }) => `${colorScheme} ${id}: ${nodes.map((node) => `${node.html} ${node.failureSummary}`).join('; ')}`))
+    out.push(
+      ...found.violations.map(
+        ({ id, nodes }) =>
+          `${colorScheme} ${id}: ${nodes.map((node) => `${node.html} ${node.failureSummary}`).join('; ')}`,
+      ),
+    )
   }
   return out
 }
 
-const rowOf = (page: Page, name: string): Locator => page.getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
+const rowOf = (page: Page, name: string): Locator =>
+  page.getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
 const pick = (page: Page, name: string): Promise<void> => rowOf(page, name).locator('.pick').click()
 const button = (page: Page, name: string): Locator => page.getByRole('button', { name, exact: true })
 
-async function go(page: Page, view: string): Promise<void> { await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click() }
+async function go(page: Page, view: string): Promise<void> {
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click()
+}
 
 async function twoWithPage(t: Assert): Promise<{ anna: TestDevice; bert: TestDevice; page: Page; problems: string[] }> {
   const [anna, bert] = [new TestDevice(t, 'anna', { DFS_EVICT_AFTER_MS: '1' }), new TestDevice(t, 'bert')]
@@ -103,7 +111,10 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await anna.ok('sync')
   await go(page, 'Safety')
   await page.getByLabel(/Gigabytes of content/).fill('5')
-  await page.locator('form', { has: page.getByLabel(/Gigabytes of content/) }).getByRole('button', { name: 'Save' }).click()
+  await page
+    .locator('form', { has: page.getByLabel(/Gigabytes of content/) })
+    .getByRole('button', { name: 'Save' })
+    .click()
   await page.getByText('This device keeps at most').waitFor()
   await page.getByText('Traffic').waitFor({ timeout: 30_000 })
   t.alike(await complaints(page), [], 'safety')
@@ -111,7 +122,9 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await pick(page, 'film.bin')
   await button(page, 'Details').click()
   await until('its content is on the other device alone', async () => {
-    await button(page, 'Free up space').click({ timeout: 2000 }).catch(() => {})
+    await button(page, 'Free up space')
+      .click({ timeout: 2000 })
+      .catch(() => {})
     return page.getByText('On other devices; it is fetched when it is opened.').isVisible()
   })
   await rowOf(page, 'film.bin').getByText('on other devices').waitFor()
@@ -122,7 +135,9 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   // Conflicts.
   await bert.unmount()
   writeFileSync(join(bert.scratch, 'plan'), 'berts plan\n')
-  await bert.ok('put', '--force', join(bert.scratch, 'plan'), '/to ada.txt').catch(() => bert.ok('put', join(bert.scratch, 'plan'), '/to ada.txt'))
+  await bert
+    .ok('put', '--force', join(bert.scratch, 'plan'), '/to ada.txt')
+    .catch(() => bert.ok('put', join(bert.scratch, 'plan'), '/to ada.txt'))
   writeFileSync(anna.path('to ada.txt'), 'annas plan\n')
   await anna.ok('sync')
   await bert.mount()
@@ -163,7 +178,13 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await go(page, 'Safety')
   await bert.crash()
   writeFileSync(anna.path('new.txt'), 'on anna alone')
-  await page.locator('.verdict.danger').getByText(/No other device is connected/).waitFor({ timeout: 60_000 })
+  await page
+    .locator('.verdict.danger')
+    .getByText(/No other device is connected/)
+    .waitFor({ timeout: 60_000 })
   t.alike(await complaints(page), [], 'in trouble')
-  t.alike(problems.filter((text) => !/40[34]|409|ERR_/.test(text)), [])
+  t.alike(
+    problems.filter((text) => !/40[34]|409|ERR_/.test(text)),
+    [],
+  )
 })

@@ -10,14 +10,27 @@ import { createToken } from '../../lib/gateway/tokens.js'
 import { ask, httpNode, namesIn, type Node } from '../helpers/http.js'
 
 const TUS = { 'tus-resumable': '1.0.0' }
-const named = (name: string): Record<string, string> => ({ ...TUS, 'upload-metadata': `filename ${Buffer.from(name).toString('base64')}` })
+const named = (name: string): Record<string, string> => ({
+  ...TUS,
+  'upload-metadata': `filename ${Buffer.from(name).toString('base64')}`,
+})
 
 /** Gives the last answer's Content-Location. */
-function upload({ server }: Node, data: Buffer, options: Partial<UploadOptions> = {}, query = ''): Promise<string | undefined> {
+function upload(
+  { server }: Node,
+  data: Buffer,
+  options: Partial<UploadOptions> = {},
+  query = '',
+): Promise<string | undefined> {
   return new Promise((resolve, reject) => {
     new Upload(data, {
-      endpoint: `http://${server.address}/uploads${query}`, metadata: { filename: 'photo.jpg' }, chunkSize: 1_000_000, retryDelays: null, ...options,
-      onError: reject, onSuccess: ({ lastResponse }) => resolve(lastResponse.getHeader('content-location')),
+      endpoint: `http://${server.address}/uploads${query}`,
+      metadata: { filename: 'photo.jpg' },
+      chunkSize: 1_000_000,
+      retryDelays: null,
+      ...options,
+      onError: reject,
+      onSuccess: ({ lastResponse }) => resolve(lastResponse.getHeader('content-location')),
     }).start()
   })
 }
@@ -26,14 +39,28 @@ function upload({ server }: Node, data: Buffer, options: Partial<UploadOptions> 
 function breakOff({ server }: Node, path: string, announced: number, part: Buffer): Promise<void> {
   const [host, port] = server.address.split(':')
   return new Promise((resolve) => {
-    const sent = request({ host, port, method: 'PATCH', path, agent: false, headers: { ...TUS, 'upload-offset': '0', 'content-type': 'application/offset+octet-stream', 'content-length': String(announced) } })
+    const sent = request({
+      host,
+      port,
+      method: 'PATCH',
+      path,
+      agent: false,
+      headers: {
+        ...TUS,
+        'upload-offset': '0',
+        'content-type': 'application/offset+octet-stream',
+        'content-length': String(announced),
+      },
+    })
     sent.on('error', () => {}).on('close', resolve)
     sent.write(part, () => setTimeout(() => sent.destroy(), 200))
   })
 }
 
 async function begin(node: Node, size: number, headers: Record<string, string> = {}): Promise<string> {
-  const answer = await node.ask('POST', '/uploads', { headers: { ...named('a'), 'upload-length': String(size), ...headers } })
+  const answer = await node.ask('POST', '/uploads', {
+    headers: { ...named('a'), 'upload-length': String(size), ...headers },
+  })
   if (answer.status !== 201) throw new Error(`${answer.status} ${answer.body.toString()}`)
   return answer.headers.location!
 }
@@ -62,7 +89,11 @@ test('an upload that broke off goes on with what is missing', async (t) => {
   t.absent((await namesIn(node)).includes('a'), 'the file does not appear before it is whole')
   await upload(node, data, { uploadUrl: `http://${node.server.address}${path}` })
   t.ok((await readFile(node.drive, '/a')).equals(data))
-  t.is((await node.ask('HEAD', path, { headers: TUS })).headers['upload-offset'], String(data.length), 'who missed the last answer can ask')
+  t.is(
+    (await node.ask('HEAD', path, { headers: TUS })).headers['upload-offset'],
+    String(data.length),
+    'who missed the last answer can ask',
+  )
   t.alike(await namesIn(node), ['a'])
   t.alike(node.faults, [])
 })
@@ -72,7 +103,10 @@ test('content that is not what its digest says gets no name', async (t) => {
   const digest = (text: string): string => `sha-256=:${createHash('sha256').update(text).digest('base64')}:`
   const send = async (text: string) => {
     const path = await begin(node, 5, { 'repr-digest': digest('right') })
-    return node.ask('PATCH', path, { headers: { ...TUS, 'upload-offset': '0', 'content-type': 'application/offset+octet-stream' }, body: text })
+    return node.ask('PATCH', path, {
+      headers: { ...TUS, 'upload-offset': '0', 'content-type': 'application/offset+octet-stream' },
+      body: text,
+    })
   }
   const wrong = await send('wrong')
   t.is(wrong.status, 400)
@@ -80,7 +114,15 @@ test('content that is not what its digest says gets no name', async (t) => {
   t.alike(await namesIn(node), [])
   t.is((await send('right')).status, 204)
   t.alike(await namesIn(node), ['a'])
-  t.is((await node.ask('POST', '/uploads', { headers: { ...named('a'), 'upload-length': '5', 'upload-checksum': 'sha1 x' } })).status, 400, 'a checksum that is not checked is not accepted')
+  t.is(
+    (
+      await node.ask('POST', '/uploads', {
+        headers: { ...named('a'), 'upload-length': '5', 'upload-checksum': 'sha1 x' },
+      })
+    ).status,
+    400,
+    'a checksum that is not checked is not accepted',
+  )
 })
 
 test('what is given up, or silent for too long, leaves nothing', async (t) => {
@@ -108,7 +150,12 @@ test('uploads go on at the next server of the drive', async (t) => {
   // As if the daemon had ended between the last byte and the name.
   await writeFile(drive, `/.dfs-uploads/${arrived.split('/').at(-1)!}`, 'whole')
 
-  const options = { host: { drive, status: () => drive.status() }, access: node.access, address: '127.0.0.1:0', onFault: (_: string, error: unknown) => node.faults.push(error) }
+  const options = {
+    host: { drive, status: () => drive.status() },
+    access: node.access,
+    address: '127.0.0.1:0',
+    onFault: (_: string, error: unknown) => node.faults.push(error),
+  }
   const server = await serveHttp(options)
   t.teardown(() => server.close(), { order: 1 })
   const next: Node = { ...node, server, ask: (method, path, question) => ask(server.address, method, path, question) }
@@ -128,14 +175,38 @@ test('a token for a folder uploads there alone', async (t) => {
   const node = await httpNode(t)
   await node.drive.mkdir('/in')
   await writeFile(node.drive, '/x', '')
-  const headers = (mayWrite: boolean): Record<string, string> => ({ authorization: `Bearer ${createToken(node.access, { folder: '/in', mayWrite }).secret}` })
+  const headers = (mayWrite: boolean): Record<string, string> => ({
+    authorization: `Bearer ${createToken(node.access, { folder: '/in', mayWrite }).secret}`,
+  })
   const writer = headers(true)
   t.is(await upload(node, Buffer.from('x'), { headers: writer }, '?to=/in'), '/files/in/photo.jpg')
-  t.is((await node.ask('POST', '/uploads', { headers: { ...named('a'), 'upload-length': '1', ...writer } })).status, 403)
-  t.is((await node.ask('POST', '/uploads?to=/in', { headers: { ...named('a'), 'upload-length': '1', ...headers(false) } })).status, 403)
+  t.is(
+    (await node.ask('POST', '/uploads', { headers: { ...named('a'), 'upload-length': '1', ...writer } })).status,
+    403,
+  )
+  t.is(
+    (await node.ask('POST', '/uploads?to=/in', { headers: { ...named('a'), 'upload-length': '1', ...headers(false) } }))
+      .status,
+    403,
+  )
   const others = await begin(node, 1)
-  t.is((await node.ask('HEAD', others, { headers: { ...TUS, ...writer } })).status, 403, 'nor does it see uploads to elsewhere')
+  t.is(
+    (await node.ask('HEAD', others, { headers: { ...TUS, ...writer } })).status,
+    403,
+    'nor does it see uploads to elsewhere',
+  )
   t.is((await node.ask('POST', '/uploads?to=/none', { headers: { ...named('a'), 'upload-length': '1' } })).status, 404)
-  t.is((await node.ask('POST', '/uploads', { headers: { ...TUS, 'upload-length': '1' } })).status, 400, 'without a name')
-  t.is((await node.ask('POST', '/uploads', { headers: { ...named('a'), 'upload-length': '1', origin: 'http://evil.example' } })).status, 403)
+  t.is(
+    (await node.ask('POST', '/uploads', { headers: { ...TUS, 'upload-length': '1' } })).status,
+    400,
+    'without a name',
+  )
+  t.is(
+    (
+      await node.ask('POST', '/uploads', {
+        headers: { ...named('a'), 'upload-length': '1', origin: 'http://evil.example' },
+      })
+    ).status,
+    403,
+  )
 })

@@ -13,16 +13,35 @@ import { scratchDir } from '../helpers/scratch.js'
 const LONG = 120_000
 
 /** A folder with files to send, and the environment that clients read. */
-async function prepare(t: Parameters<typeof s3Node>[0]): Promise<{ node: S3Node; dir: string; env: NodeJS.ProcessEnv; url: string }> {
+async function prepare(
+  t: Parameters<typeof s3Node>[0],
+): Promise<{ node: S3Node; dir: string; env: NodeJS.ProcessEnv; url: string }> {
   const node = await s3Node(t)
   const dir = scratchDir(t)
   mkdirSync(join(dir, 'src/d'), { recursive: true })
-  for (const [name, size] of [['big', 11_000_000], ['empty', 0], ['d/a +ü&.txt', 5000], ['d/b', 1]] as const) writeFileSync(join(dir, 'src', name), randomBytes(size))
+  for (const [name, size] of [
+    ['big', 11_000_000],
+    ['empty', 0],
+    ['d/a +ü&.txt', 5000],
+    ['d/b', 1],
+  ] as const)
+    writeFileSync(join(dir, 'src', name), randomBytes(size))
   const url = `http://${node.server.address}`
   const { PATH } = process.env
   const env = {
-    PATH, HOME: dir, LANG: 'C.UTF-8', AWS_ACCESS_KEY_ID: node.keys.accessKeyId, AWS_SECRET_ACCESS_KEY: node.keys.secretAccessKey, AWS_DEFAULT_REGION: 'us-east-1', AWS_EC2_METADATA_DISABLED: 'true',
-    RCLONE_CONFIG: '/dev/null', RCLONE_CONFIG_S3_TYPE: 's3', RCLONE_CONFIG_S3_PROVIDER: 'Other', RCLONE_CONFIG_S3_ENDPOINT: url, RCLONE_CONFIG_S3_ENV_AUTH: 'true', RESTIC_PASSWORD: 'x',
+    PATH,
+    HOME: dir,
+    LANG: 'C.UTF-8',
+    AWS_ACCESS_KEY_ID: node.keys.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: node.keys.secretAccessKey,
+    AWS_DEFAULT_REGION: 'us-east-1',
+    AWS_EC2_METADATA_DISABLED: 'true',
+    RCLONE_CONFIG: '/dev/null',
+    RCLONE_CONFIG_S3_TYPE: 's3',
+    RCLONE_CONFIG_S3_PROVIDER: 'Other',
+    RCLONE_CONFIG_S3_ENDPOINT: url,
+    RCLONE_CONFIG_S3_ENV_AUTH: 'true',
+    RESTIC_PASSWORD: 'x',
   }
   return { node, dir, env, url }
 }
@@ -54,7 +73,8 @@ test('rclone', { skip: lacks('rclone'), timeout: LONG }, async (t) => {
 
 test('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
-  const restic = (...args: string[]): Promise<string> => must('restic', ['--no-cache', '-r', `s3:${url}/backup/of/it`, ...args], { cwd: dir, env })
+  const restic = (...args: string[]): Promise<string> =>
+    must('restic', ['--no-cache', '-r', `s3:${url}/backup/of/it`, ...args], { cwd: dir, env })
   await restic('init')
   await restic('backup', 'src')
   await restic('check', '--read-data')
@@ -66,8 +86,12 @@ test('restic', { skip: lacks('restic'), timeout: LONG }, async (t) => {
 test('s3cmd', { skip: lacks('s3cmd'), timeout: LONG }, async (t) => {
   const { node, dir, env } = await prepare(t)
   const { address } = node.server
-  writeFileSync(join(dir, 'config'), `[default]\naccess_key = ${node.keys.accessKeyId}\nsecret_key = ${node.keys.secretAccessKey}\nhost_base = ${address}\nhost_bucket = ${address}\nuse_https = False\nmultipart_chunk_size_mb = 5\n`)
-  const s3cmd = (...args: string[]): Promise<string> => must('s3cmd', ['-c', 'config', '--no-progress', ...args], { cwd: dir, env })
+  writeFileSync(
+    join(dir, 'config'),
+    `[default]\naccess_key = ${node.keys.accessKeyId}\nsecret_key = ${node.keys.secretAccessKey}\nhost_base = ${address}\nhost_bucket = ${address}\nuse_https = False\nmultipart_chunk_size_mb = 5\n`,
+  )
+  const s3cmd = (...args: string[]): Promise<string> =>
+    must('s3cmd', ['-c', 'config', '--no-progress', ...args], { cwd: dir, env })
   await s3cmd('mb', 's3://bucket')
   await s3cmd('sync', 'src/', 's3://bucket/')
   t.absent((await s3cmd('sync', 'src/', 's3://bucket/')).includes('upload'), 'nothing differs')
@@ -97,7 +121,8 @@ boto3.resource('s3', endpoint_url=sys.argv[1]).Bucket('bucket').objects.all().de
 s3.delete_bucket(Bucket='bucket')
 `
 
-const hasBoto = hasProgram('aws') && (await run('/usr/bin/python3', ['-c', 'import boto3']).catch(() => ({ code: 1 }))).code === 0
+const hasBoto =
+  hasProgram('aws') && (await run('/usr/bin/python3', ['-c', 'import boto3']).catch(() => ({ code: 1 }))).code === 0
 if (!hasBoto) console.log('# skipped: boto3 is missing; apt-get install --no-install-recommends python3-boto3')
 test('boto3', { skip: !hasBoto, timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)
@@ -114,9 +139,20 @@ test('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0, timeout: LONG }, 
   mkdirSync(mountpoint)
   writeFileSync(join(dir, 'passwd'), `${node.keys.accessKeyId}:${node.keys.secretAccessKey}`, { mode: 0o600 })
   t.teardown(() => run('umount', ['-l', mountpoint]), { order: 0, force: true })
-  await must('s3fs', ['bucket', mountpoint, '-o', `url=${url},use_path_request_style,passwd_file=${join(dir, 'passwd')}`], { env })
+  await must(
+    's3fs',
+    ['bucket', mountpoint, '-o', `url=${url},use_path_request_style,passwd_file=${join(dir, 'passwd')}`],
+    { env },
+  )
   // Other calls would wait for this process, which serves the mount.
-  await must('sh', ['-euc', 'mkdir mnt/x; cp -r src/. mnt/x; diff -r src mnt/x; mv mnt/x/big mnt/x/d/moved; ln -s big mnt/x/link; [ "$(readlink mnt/x/link)" = big ]; chmod 600 mnt/x/empty; ls -lR mnt; umount mnt'], { cwd: dir })
+  await must(
+    'sh',
+    [
+      '-euc',
+      'mkdir mnt/x; cp -r src/. mnt/x; diff -r src mnt/x; mv mnt/x/big mnt/x/d/moved; ln -s big mnt/x/link; [ "$(readlink mnt/x/link)" = big ]; chmod 600 mnt/x/empty; ls -lR mnt; umount mnt',
+    ],
+    { cwd: dir },
+  )
   t.is((await readFile(node.drive, '/bucket/x/d/moved')).length, 11_000_000)
   t.alike(await namesIn(node, '/bucket/x'), ['d', 'empty', 'link'])
   t.alike(node.faults, [])

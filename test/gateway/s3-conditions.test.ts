@@ -36,13 +36,17 @@ async function race(t: Assert, nodes: readonly S3Node[]): Promise<void> {
       headers = { 'if-match': stored.headers.etag! }
     }
     const [deleted, put] = await Promise.all([
-      nodes[0].s3('DELETE', path, { headers }), nodes.at(-1)!.s3('PUT', path, { headers, body: 'last' })])
+      nodes[0].s3('DELETE', path, { headers }),
+      nodes.at(-1)!.s3('PUT', path, { headers, body: 'last' }),
+    ])
     t.is([deleted, put].filter(({ status }) => status < 300).length, 1, 'a delete against a put')
   }
   for (const node of nodes) t.alike(node.faults, [])
 }
 
-test('a conditional write has one winner on one gateway', async (t) => { await race(t, [await s3Node(t)]) })
+test('a conditional write has one winner on one gateway', async (t) => {
+  await race(t, [await s3Node(t)])
+})
 
 test('a conditional write has one winner on all gateways of a quorum drive', { timeout: 120_000 }, async (t) => {
   const drives = await orderedDrives(t, 2, new TestQuorum({ delayMs: 4 }))

@@ -15,10 +15,32 @@ import { namesIn } from '../helpers/http.js'
 import { presigned, s3Node, signed, textsOf } from '../helpers/s3-gateway.js'
 import { random } from '../helpers/tree.js'
 
-const ODD = ['', '%', '%00', '%ff', '\r\n', ';', ',', '=', '&', '/', ' ', '-1', '0', 'f'.repeat(13), '\xff',
-  '__proto__', '9'.repeat(30), 'a'.repeat(3000)]
+const ODD = [
+  '',
+  '%',
+  '%00',
+  '%ff',
+  '\r\n',
+  ';',
+  ',',
+  '=',
+  '&',
+  '/',
+  ' ',
+  '-1',
+  '0',
+  'f'.repeat(13),
+  '\xff',
+  '__proto__',
+  '9'.repeat(30),
+  'a'.repeat(3000),
+]
 
-interface Dice { below(limit: number): number; pick<T>(all: readonly T[]): T; damage(text: string): string }
+interface Dice {
+  below(limit: number): number
+  pick<T>(all: readonly T[]): T
+  damage(text: string): string
+}
 
 function dice(seed: number): Dice {
   const next = random(seed)
@@ -69,10 +91,12 @@ test('a chunked body gives its content however it is cut, and a damaged one an S
     const content = chunks.join('')
     const isSigned = n % 2 === 0
     let last = 'seed'
-    const framed = [...chunks, ''].map((chunk) => {
-      last = sign(key, ['AWS4-HMAC-SHA256-PAYLOAD', 'time', 'scope', last, sha256(''), sha256(chunk)])
-      return `${chunk.length.toString(16)}${isSigned ? `;chunk-signature=${last}` : ''}\r\n${chunk && `${chunk}\r\n`}`
-    }).join('')
+    const framed = [...chunks, '']
+      .map((chunk) => {
+        last = sign(key, ['AWS4-HMAC-SHA256-PAYLOAD', 'time', 'scope', last, sha256(''), sha256(chunk)])
+        return `${chunk.length.toString(16)}${isSigned ? `;chunk-signature=${last}` : ''}\r\n${chunk && `${chunk}\r\n`}`
+      })
+      .join('')
     const trailer = `x-amz-checksum-sha256:${Buffer.from(sha256(content), 'hex').toString('base64')}\r\n`
     const whole = `${framed}${isSigned ? '' : trailer}\r\n`
     const isDamaged = n % 5 !== 0
@@ -116,11 +140,20 @@ test('signed requests with odd parameters, headers and bodies cause no fault', {
     ['PUT', '/bucket/a/b?x-amz-meta-a=b', { 'content-type': 'a/b', 'x-amz-sdk-checksum-algorithm': 'CRC32' }, 'x'],
     ['PUT', '/bucket/copy', { ...source, 'x-amz-checksum-algorithm': 'SHA1' }],
     ['PUT', part, { ...source, 'x-amz-copy-source-range': 'bytes=0-1' }],
-    ['PUT', '/bucket?cors', {}, '<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin>'
-      + '<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>'],
+    [
+      'PUT',
+      '/bucket?cors',
+      {},
+      '<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin>' +
+        '<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>',
+    ],
     ['POST', '/bucket?delete', {}, '<Delete><Object><Key>a/b</Key><Size>1</Size></Object></Delete>'],
-    ['POST', `/bucket/key?uploadId=${id}`, { 'x-amz-checksum-crc32': 'AAAAAA==' },
-      '<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>a</ETag></Part></CompleteMultipartUpload>'],
+    [
+      'POST',
+      `/bucket/key?uploadId=${id}`,
+      { 'x-amz-checksum-crc32': 'AAAAAA==' },
+      '<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>a</ETag></Part></CompleteMultipartUpload>',
+    ],
   ]
   const failed: string[] = []
   for (let n = 0; n < 360; n++) {

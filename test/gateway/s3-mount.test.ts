@@ -7,7 +7,10 @@ import { namesIn } from '../helpers/http.js'
 import { outcomeOf, s3Node, textsOf, uploadParts, type S3Node } from '../helpers/s3-gateway.js'
 
 const UPLOADED = {
-  'content-type': 'text/own', 'content-encoding': 'gzip', 'x-amz-meta-mtime': '1', 'x-amz-checksum-algorithm': 'CRC32',
+  'content-type': 'text/own',
+  'content-encoding': 'gzip',
+  'x-amz-meta-mtime': '1',
+  'x-amz-checksum-algorithm': 'CRC32',
 }
 const OF_CONTENT = ['content-encoding', 'x-amz-meta-mtime', 'x-amz-checksum-crc32']
 
@@ -15,7 +18,8 @@ async function factsOf(node: S3Node, path: string): Promise<Record<string, unkno
   const { headers } = await node.s3('HEAD', path, { headers: { 'x-amz-checksum-mode': 'ENABLED' } })
   const listing = await node.ok('GET', `/bucket?prefix=${path.slice('/bucket/'.length)}`)
   return {
-    etag: headers.etag, isListedSo: textsOf(listing, 'ETag')[0].replaceAll('&quot;', '"') === headers.etag,
+    etag: headers.etag,
+    isListedSo: textsOf(listing, 'ETag')[0].replaceAll('&quot;', '"') === headers.etag,
     type: headers['content-type'],
     ofContent: OF_CONTENT.filter((name) => name in headers).length,
   }
@@ -114,8 +118,15 @@ test('no date, name or attribute of a file breaks a request', async (t) => {
   const node = await s3Node(t)
   const { drive } = node
   await node.ok('PUT', '/bucket')
-  const notes = ['null', '{', '[]', '{"headers":null}', '{"headers":{"content-type":"a\\nb","x-amz-meta-\\n":"1"}}',
-    '{"etag":{},"checksum":null,"stamp":null,"hasParts":true}', '{"checksum":{"algorithm":1}}']
+  const notes = [
+    'null',
+    '{',
+    '[]',
+    '{"headers":null}',
+    '{"headers":{"content-type":"a\\nb","x-amz-meta-\\n":"1"}}',
+    '{"etag":{},"checksum":null,"stamp":null,"hasParts":true}',
+    '{"checksum":{"algorithm":1}}',
+  ]
   const times = [-1e15, -1, 0, 3e14, 9e15]
   for (const [i, note] of notes.entries()) {
     const path = Buffer.from(`/bucket/${i}\xff\x01`, 'latin1')

@@ -5,7 +5,14 @@ import { Hashers, type Checksum } from '../../lib/gateway/s3/hashers.js'
 import { sha256 } from '../../lib/util/sigv4.js'
 import { namesIn, type Answer } from '../helpers/http.js'
 import {
-  keysFor, outcomeOf, presigned, s3Node, signed, textsOf, uploadParts, type S3Node,
+  keysFor,
+  outcomeOf,
+  presigned,
+  s3Node,
+  signed,
+  textsOf,
+  uploadParts,
+  type S3Node,
 } from '../helpers/s3-gateway.js'
 
 const WITH_CHECKSUM = { 'x-amz-checksum-mode': 'ENABLED' }
@@ -42,10 +49,17 @@ test('an unknown subresource or header is refused with every method, and changes
     for (const method of ['PUT', 'DELETE']) t.is((await node.s3(method, `/bucket/key?${query}`)).status, 501, query)
   }
   const refused = {
-    'x-amz-future': '1', 'x-amz-acl': 'public-read', 'x-amz-grant-read': 'id=a', 'x-amz-tagging': 'a=b',
-    'x-amz-object-lock-retain-until-date': '2100-01-01', 'x-amz-server-side-encryption': 'aws:kms',
-    'x-amz-checksum-xxhash3': 'AAAAAAAAAAA=', 'x-amz-copy-source-range': 'bytes=0-1', 'x-amz-if-match-size': '1',
-    'x-amz-bucket-object-lock-enabled': 'true', 'content-range': 'bytes 0-0/8',
+    'x-amz-future': '1',
+    'x-amz-acl': 'public-read',
+    'x-amz-grant-read': 'id=a',
+    'x-amz-tagging': 'a=b',
+    'x-amz-object-lock-retain-until-date': '2100-01-01',
+    'x-amz-server-side-encryption': 'aws:kms',
+    'x-amz-checksum-xxhash3': 'AAAAAAAAAAA=',
+    'x-amz-copy-source-range': 'bytes=0-1',
+    'x-amz-if-match-size': '1',
+    'x-amz-bucket-object-lock-enabled': 'true',
+    'content-range': 'bytes 0-0/8',
   }
   for (const [name, value] of Object.entries(refused)) {
     t.is((await node.s3('PUT', '/bucket/key', { headers: { [name]: value }, body: 'x' })).status, 501, name)
@@ -60,7 +74,10 @@ test('an unknown subresource or header is refused with every method, and changes
   t.alike(await namesIn(node), ['bucket', 'empty'])
 
   const harmless = {
-    'x-amz-acl': 'private', 'x-amz-storage-class': 'GLACIER', 'x-amz-server-side-encryption': 'AES256', expect: '',
+    'x-amz-acl': 'private',
+    'x-amz-storage-class': 'GLACIER',
+    'x-amz-server-side-encryption': 'AES256',
+    expect: '',
   }
   t.is((await node.s3('PUT', '/bucket/key?x-id=PutObject', { headers: harmless, body: 'x' })).status, 200)
   t.is((await node.s3('HEAD', '/bucket/key')).headers['x-amz-server-side-encryption'], 'AES256')
@@ -87,13 +104,19 @@ test('the parameters of a presigned URL count as headers', async (t) => {
 test('checksums are stored, and those of parts are combined and verified', async (t) => {
   const node = await withBucket(t)
   const parts = [randomBytes(70_001), randomBytes(70_001), randomBytes(3)]
-  const plans = [['crc32', 'FULL_OBJECT'], ['crc32c', 'FULL_OBJECT'], ['crc64nvme', 'FULL_OBJECT'],
-    ['crc32', 'COMPOSITE'], ['sha256', 'COMPOSITE']] as const
+  const plans = [
+    ['crc32', 'FULL_OBJECT'],
+    ['crc32c', 'FULL_OBJECT'],
+    ['crc64nvme', 'FULL_OBJECT'],
+    ['crc32', 'COMPOSITE'],
+    ['sha256', 'COMPOSITE'],
+  ] as const
   for (const [algorithm, type] of plans) {
     const name = `x-amz-checksum-${algorithm}`
-    const value = type === 'FULL_OBJECT'
-      ? sumOf(algorithm, ...parts).toString('base64')
-      : `${sumOf(algorithm, ...parts.map((part) => sumOf(algorithm, part))).toString('base64')}-3`
+    const value =
+      type === 'FULL_OBJECT'
+        ? sumOf(algorithm, ...parts).toString('base64')
+        : `${sumOf(algorithm, ...parts.map((part) => sumOf(algorithm, part))).toString('base64')}-3`
     const headers = { 'x-amz-checksum-algorithm': algorithm.toUpperCase(), 'x-amz-checksum-type': type }
     const complete = await uploadParts(node, '/bucket/big', parts, { headers })
     t.is(outcomeOf(await complete({ [name]: 'AAAAAA==' })), 'BadDigest')
@@ -120,8 +143,9 @@ test('checksums are stored, and those of parts are combined and verified', async
   const attributes = await node.ok('GET', '/bucket/copy?attributes', { headers: wanted })
   t.alike([textsOf(attributes, 'Size'), textsOf(attributes, 'ObjectSize')], [['70001', '3'], ['140005']])
   const summing = { 'x-amz-copy-source': '/bucket/key', 'x-amz-checksum-algorithm': 'SHA1' }
-  t.alike(textsOf(await node.ok('PUT', '/bucket/key', { headers: summing }), 'ChecksumSHA1'),
-    [createHash('sha1').update('precious').digest('base64')])
+  t.alike(textsOf(await node.ok('PUT', '/bucket/key', { headers: summing }), 'ChecksumSHA1'), [
+    createHash('sha1').update('precious').digest('base64'),
+  ])
   t.alike(node.faults, [])
 })
 
@@ -137,7 +161,10 @@ test('versions, buckets and uploads are listed in pages', async (t) => {
   const node = await withBucket(t)
   await node.ok('PUT', '/bucket/other', { body: 'x' })
   const first = await node.ok('GET', '/bucket?versions&max-keys=1')
-  t.alike(['Key', 'VersionId', 'NextKeyMarker'].map((name) => textsOf(first, name)), [['key'], ['null'], ['key']])
+  t.alike(
+    ['Key', 'VersionId', 'NextKeyMarker'].map((name) => textsOf(first, name)),
+    [['key'], ['null'], ['key']],
+  )
   t.alike(textsOf(await node.ok('GET', '/bucket?versions&key-marker=key&version-id-marker=null'), 'Key'), ['other'])
   await node.ok('PUT', '/second')
   const [token] = textsOf(await node.ok('GET', '/?max-buckets=1'), 'ContinuationToken')
@@ -155,7 +182,11 @@ test('any Content-Type is stored, and a plus in the source of a copy is a space'
     for (const method of ['GET', 'HEAD']) t.is((await node.s3(method, '/bucket/a')).headers['content-type'], type)
   }
   for (const key of ['a%20b', 'a%2Bb', 'c%2Bd']) await node.ok('PUT', `/bucket/${key}`, { body: key })
-  for (const [source, content] of [['a+b', 'a%20b'], ['a%2Bb', 'a%2Bb'], ['c+d', 'c%2Bd']]) {
+  for (const [source, content] of [
+    ['a+b', 'a%20b'],
+    ['a%2Bb', 'a%2Bb'],
+    ['c+d', 'c%2Bd'],
+  ]) {
     await node.ok('PUT', '/bucket/copy', { headers: { 'x-amz-copy-source': `bucket/${source}` } })
     t.is(await node.ok('GET', '/bucket/copy'), content)
   }
@@ -174,8 +205,9 @@ test('pages of any origin can use presigned URLs, until the bucket has CORS rule
   t.is(headers['cross-origin-resource-policy'], 'cross-origin')
   t.is((await node.ask('GET', '/bucket/key', { headers: { origin: 'https://a.example' } })).status, 403)
 
-  const rule = '<AllowedOrigin>https://*.example</AllowedOrigin><AllowedMethod>PUT</AllowedMethod>'
-    + '<AllowedHeader>*</AllowedHeader>'
+  const rule =
+    '<AllowedOrigin>https://*.example</AllowedOrigin><AllowedMethod>PUT</AllowedMethod>' +
+    '<AllowedHeader>*</AllowedHeader>'
   const body = `<CORSConfiguration><CORSRule>${rule}</CORSRule></CORSConfiguration>`
   const inner = keysFor(node.access, { mayWrite: true, folder: '/bucket/in' })
   t.is((await node.s3('PUT', '/bucket?cors', { body, keys: inner })).status, 403)
@@ -204,13 +236,19 @@ test('a key for a folder inside a bucket can do everything in that folder', asyn
   await node.ok('PUT', `${own}/c?uploadId=${id}&partNumber=1`, copying)
   t.alike(textsOf(await node.ok('GET', '/bucket?uploads', { keys }), 'UploadId'), [id])
   const listed = textsOf(await node.ok('GET', '/bucket?versions', { keys }), 'Key')
-  t.alike(listed, ['a', 'deep/er/b', 'folder/', 'new/big'].map((key) => `people/one/${key}`))
+  t.alike(
+    listed,
+    ['a', 'deep/er/b', 'folder/', 'new/big'].map((key) => `people/one/${key}`),
+  )
   const objects = [...listed, 'key'].map((key) => `<Object><Key>${key}</Key></Object>`).join('')
   const deleted = await node.ok('POST', '/bucket?delete', { keys, body: `<Delete>${objects}</Delete>` })
   t.alike(textsOf(deleted, 'Code'), ['AccessDenied'])
   t.alike(await namesIn(node, '/bucket'), ['key'])
   for (const query of ['acl', 'tagging']) t.is((await node.s3('GET', `/bucket/key?${query}`, { keys })).status, 403)
-  for (const [method, path] of [['DELETE', '/bucket'], ['PUT', '/other']]) {
+  for (const [method, path] of [
+    ['DELETE', '/bucket'],
+    ['PUT', '/other'],
+  ]) {
     t.is((await node.s3(method, path, { keys })).status, 403)
   }
 })

@@ -13,7 +13,9 @@ import { freePort } from '../helpers/ports.js'
 /** As a browser sends it from the page. */
 const own = { 'sec-fetch-site': 'same-origin' }
 
-async function shared(node: Node, body: object): Promise<{ id: string; address: string }> { return (await node.ask('POST', '/shares', { body })).json() }
+async function shared(node: Node, body: object): Promise<{ id: string; address: string }> {
+  return (await node.ask('POST', '/shares', { body })).json()
+}
 
 test('a link leads to one folder, until it is ended', async (t) => {
   const node = await httpNode(t)
@@ -25,14 +27,30 @@ test('a link leads to one folder, until it is ended', async (t) => {
   const { id, address } = await shared(node, { path: '/in' })
   const listing = (await node.ask('GET', address)).json<{ path: string; entries: { name: string; url: string }[] }>()
   t.is(listing.path, '/', 'nothing is told of where it lies')
-  t.alike(listing.entries.map(({ name, url }) => [name, url]).sort(), [['deep', `${address}/files/deep`], ['up', `${address}/files/up`]])
+  t.alike(listing.entries.map(({ name, url }) => [name, url]).sort(), [
+    ['deep', `${address}/files/deep`],
+    ['up', `${address}/files/up`],
+  ])
   t.is((await node.ask('GET', `${address}/files/deep/a%20b.txt`)).body.toString(), 'for you')
-  t.is((await node.ask('GET', `${address}/files/deep/a%20b.txt`, { headers: { range: 'bytes=4-6' } })).body.toString(), 'you')
-  for (const path of ['/up/secret', '/up', '/../secret', '/%2e%2e/secret', '/..%2fsecret']) t.ok([400, 403, 404].includes((await node.ask('GET', `${address}/files${path}`)).status), path)
+  t.is(
+    (await node.ask('GET', `${address}/files/deep/a%20b.txt`, { headers: { range: 'bytes=4-6' } })).body.toString(),
+    'you',
+  )
+  for (const path of ['/up/secret', '/up', '/../secret', '/%2e%2e/secret', '/..%2fsecret'])
+    t.ok([400, 403, 404].includes((await node.ask('GET', `${address}/files${path}`)).status), path)
   t.is((await node.ask('PUT', `${address}/files/deep/b`, { body: 'x' })).status, 404, 'it is for reading')
-  t.is((await node.ask('GET', address, { headers: { origin: 'http://evil.example' } })).status, 403, 'no page of others reads it')
+  t.is(
+    (await node.ask('GET', address, { headers: { origin: 'http://evil.example' } })).status,
+    403,
+    'no page of others reads it',
+  )
   t.is((await node.ask('GET', address, { headers: { host: 'evil.example' } })).status, 421)
-  const followed = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document', accept: 'text/html' }
+  const followed = {
+    'sec-fetch-site': 'cross-site',
+    'sec-fetch-mode': 'navigate',
+    'sec-fetch-dest': 'document',
+    accept: 'text/html',
+  }
   t.is((await node.ask('GET', address, { headers: followed })).status, 200, 'a link on another site works')
   t.is((await node.ask('DELETE', `/shares/${id}`)).status, 204)
   t.is((await node.ask('GET', address)).status, 404)
@@ -62,14 +80,19 @@ test('a password, an end, and no guessing', async (t) => {
 test('a browser logs in with what works once, and writes from the page alone', async (t) => {
   const node = await httpNode(t)
   const { secret, token } = createToken(node.access, { mayWrite: true, kind: 'login', expiresMs: Date.now() + 60_000 })
-  t.is((await node.ask('GET', '/files/', { headers: { authorization: `Bearer ${secret}` } })).status, 401, 'it opens nothing itself')
+  t.is(
+    (await node.ask('GET', '/files/', { headers: { authorization: `Bearer ${secret}` } })).status,
+    401,
+    'it opens nothing itself',
+  )
   const entered = await node.ask('POST', '/session', { headers: own, body: { secret } })
   t.is(entered.status, 200)
   t.absent(listTokens(node.access).some(({ id }) => id === token.id))
   t.is((await node.ask('POST', '/session', { headers: own, body: { secret } })).status, 403, 'not again')
   const [cookie, ...attributes] = entered.headers['set-cookie']![0].split('; ')
   t.ok(['HttpOnly', 'SameSite=Strict', 'Path=/'].every((one) => attributes.includes(one)))
-  const put = (headers: Record<string, string>): Promise<number> => node.ask('PUT', '/files/a', { headers, body: 'x' }).then(({ status }) => status)
+  const put = (headers: Record<string, string>): Promise<number> =>
+    node.ask('PUT', '/files/a', { headers, body: 'x' }).then(({ status }) => status)
   t.is(await put({ cookie, ...own }), 201)
   t.is(await put({ cookie, 'sec-fetch-site': 'same-site' }), 403, 'another port of this machine')
   t.is(await put({ cookie, 'sec-fetch-site': 'cross-site', origin: 'http://evil.example' }), 403)
@@ -86,8 +109,11 @@ test('a session ends with the token that it was begun with', async (t) => {
   const node = await httpNode(t)
   await node.drive.mkdir('/in')
   const { secret, token } = createToken(node.access, { mayWrite: true, folder: '/in' })
-  const cookie = (await node.ask('POST', '/session', { headers: own, body: { secret } })).headers['set-cookie']![0].split(';')[0]
-  const put = (path: string): Promise<number> => node.ask('PUT', `/files${path}`, { headers: { cookie, ...own }, body: 'x' }).then(({ status }) => status)
+  const cookie = (await node.ask('POST', '/session', { headers: own, body: { secret } })).headers[
+    'set-cookie'
+  ]![0].split(';')[0]
+  const put = (path: string): Promise<number> =>
+    node.ask('PUT', `/files${path}`, { headers: { cookie, ...own }, body: 'x' }).then(({ status }) => status)
   t.alike([await put('/in/a'), await put('/a')], [201, 403])
   revokeToken(node.access, token.id)
   t.is(await put('/in/b'), 403)
@@ -106,7 +132,12 @@ test('an archive has all that is in a folder, under any name', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'dfs-zip-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }), { force: true })
   writeFileSync(join(dir, 'd.zip'), body)
-  execFileSync('python3', ['-c', 'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); assert z.testzip() is None; z.extractall(sys.argv[2])', join(dir, 'd.zip'), dir])
+  execFileSync('python3', [
+    '-c',
+    'import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); assert z.testzip() is None; z.extractall(sys.argv[2])',
+    join(dir, 'd.zip'),
+    dir,
+  ])
   t.ok(readFileSync(join(dir, 'd/big')).equals(big))
   for (const name of ['a"b\'c&d #?%.txt', 'größe', '..x']) t.is(readFileSync(join(dir, 'd', name), 'utf8'), name)
   t.is((await node.ask('GET', '/archive?path=/none')).status, 404)
@@ -119,8 +150,15 @@ test('names are found whatever their case and accents; what was is read as it wa
   await drive.mkdir('/Fotos/Sommer', { recursive: true })
   await writeFile(drive, '/Fotos/Sommer/Größe am Strand.jpg', 'one')
   await drive.sync()
-  const lines = (await node.ask('GET', `/find?words=${encodeURIComponent('STRAND gro')}`)).body.toString().trim().split('\n').map((line) => JSON.parse(line) as { path?: string; searched?: number })
-  t.alike(lines.map(({ path }) => path), ['/Fotos/Sommer/Größe am Strand.jpg', undefined])
+  const lines = (await node.ask('GET', `/find?words=${encodeURIComponent('STRAND gro')}`)).body
+    .toString()
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as { path?: string; searched?: number })
+  t.alike(
+    lines.map(({ path }) => path),
+    ['/Fotos/Sommer/Größe am Strand.jpg', undefined],
+  )
   const url = '/files/Fotos/Sommer/Gr%C3%B6%C3%9Fe%20am%20Strand.jpg'
   // What is written to a new file within a moment counts as its beginning.
   await new Promise((resolve) => setTimeout(resolve, 500))
@@ -144,7 +182,11 @@ test('dfs share makes, lists and ends links', async (t) => {
   t.ok(made.stderr.includes('only this machine is served'))
   const url = made.stdout.trim()
   t.is((await fetch(url)).status, 200)
-  const [{ id, path, expiresMs }] = JSON.parse(await cli.ok('share', '--list', '--json')) as { id: string; path: string; expiresMs: number }[]
+  const [{ id, path, expiresMs }] = JSON.parse(await cli.ok('share', '--list', '--json')) as {
+    id: string
+    path: string
+    expiresMs: number
+  }[]
   t.is(path, '/photos')
   t.ok(Math.abs(expiresMs - Date.now() - 2 * 86_400_000) < 60_000)
   t.is((await cli.fails('share', '/nothing'))[0], 3)

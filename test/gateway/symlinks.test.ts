@@ -33,13 +33,17 @@ test('what is swapped after the check leads nowhere', async (t) => {
   const tus = { ...headers, ...named, 'tus-resumable': '1.0.0', 'upload-length': '0' }
   const part = form([{ name: 'new', data: 'x' }])
   const cases: [string, string, object?][] = [
-    ['GET', '/files/in/d/a'], ['GET', '/files/in/d/'], ['DELETE', '/files/in/d/a'],
-    ['PUT', '/files/in/d/new', { body: 'x' }], ['PUT', '/files/in/d/e/f/new?parents=true', { body: 'x' }],
+    ['GET', '/files/in/d/a'],
+    ['GET', '/files/in/d/'],
+    ['DELETE', '/files/in/d/a'],
+    ['PUT', '/files/in/d/new', { body: 'x' }],
+    ['PUT', '/files/in/d/e/f/new?parents=true', { body: 'x' }],
     ['COPY', '/files/in/d/a', { headers: { ...headers, destination: '/files/in/copy' } }],
     ['MOVE', '/files/in/d/a', { headers: { ...headers, destination: '/files/in/moved' } }],
     ['POST', '/upload?to=/in/d', { ...part, headers: { ...headers, ...part.headers } }],
     ['POST', '/uploads?to=/in/d', { headers: tus }],
-    ['GET', '/api/stat?path=/in/d/a'], ['GET', '/api/chunks?path=/in/d/a'],
+    ['GET', '/api/stat?path=/in/d/a'],
+    ['GET', '/api/chunks?path=/in/d/a'],
     ['POST', '/api/remove', { body: { path: '/in/d/a' } }],
     ['POST', '/api/mkdir', { body: { path: '/in/d/e/f', parents: true } }],
     ['POST', '/api/copy', { body: { from: '/in/d/a', to: '/in/copy' } }],
@@ -55,8 +59,11 @@ test('what is swapped after the check leads nowhere', async (t) => {
   const remote = await connect(`http://${node.server.address}`, { token: secret })
   t.teardown(() => remote.close())
   const calls = [
-    () => readFile(remote, '/in/d/a'), () => writeFile(remote, '/in/d/new', 'x'), () => remote.rm('/in/d/a'),
-    () => remote.mkdir('/in/d/e/f', { recursive: true }), () => remote.opendir('/in/d')[Symbol.asyncIterator]().next(),
+    () => readFile(remote, '/in/d/a'),
+    () => writeFile(remote, '/in/d/new', 'x'),
+    () => remote.rm('/in/d/a'),
+    () => remote.mkdir('/in/d/e/f', { recursive: true }),
+    () => remote.opendir('/in/d')[Symbol.asyncIterator]().next(),
   ]
   for (const call of calls) {
     await swap(node)

@@ -24,7 +24,12 @@ const LONG = { timeout: 120_000 }
 const MARKER = 'plaintext marker'
 const portOf = (address: string): number => Number(address.split(':')[1])
 const optionsOf = ({ drive, access, faults }: Node) => {
-  return { host: { drive, status: () => drive.status() }, access, address: '127.0.0.1:0', onFault: (_: string, error: unknown) => faults.push(error) }
+  return {
+    host: { drive, status: () => drive.status() },
+    access,
+    address: '127.0.0.1:0',
+    onFault: (_: string, error: unknown) => faults.push(error),
+  }
 }
 
 /** Passes connections on to a port, and keeps what goes both ways. */
@@ -32,7 +37,14 @@ async function relay(t: Assert, port: number): Promise<{ url: string; seen: () =
   const parts: Buffer[] = []
   const server = createServer((near) => {
     const far = connectTcp(port, '127.0.0.1')
-    for (const [from, to] of [[near, far], [far, near]]) from.on('data', (part: Buffer) => parts.push(part)).on('error', () => to.destroy()).pipe(to)
+    for (const [from, to] of [
+      [near, far],
+      [far, near],
+    ])
+      from
+        .on('data', (part: Buffer) => parts.push(part))
+        .on('error', () => to.destroy())
+        .pipe(to)
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   t.teardown(() => void server.close(), { force: true })
@@ -45,7 +57,9 @@ function get(address: string, path: string, headers = {}): Promise<{ status: num
     request(`https://${address}${path}`, { agent: false, rejectUnauthorized: false, headers }, (answer) => {
       const { fingerprint256 } = (answer.socket as import('node:tls').TLSSocket).getPeerCertificate()
       resolve({ status: answer.resume().statusCode!, fingerprint: fingerprint256 })
-    }).on('error', reject).end()
+    })
+      .on('error', reject)
+      .end()
   })
 }
 
@@ -68,7 +82,11 @@ test('a relay sees no plaintext of a download of 40 MiB', LONG, async (t) => {
   }
   const copy = join(scratchDir(t), 'copy')
   const digest = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
-  for (const [name, server] of [['http', node.server], ['s3', s3], ['dav', dav]] as const) {
+  for (const [name, server] of [
+    ['http', node.server],
+    ['s3', s3],
+    ['dav', dav],
+  ] as const) {
     const { url, seen } = await relay(t, portOf(server.address))
     await must('curl', ['-sSf', '--cacert', join(node.store, CERTIFICATE_FILE), '-o', copy, ...argsOf[name](url)])
     t.is(digest(readFileSync(copy)), digest(content), name)
@@ -94,13 +112,20 @@ test('a client accepts only the certificate that it was given', LONG, async (t) 
   const cli = makeCli(t)
   t.ok((await cli.fails('--node', url, 'ls'))[1].includes('DFS_FINGERPRINT'))
   t.is((await cli.dfs(['--node', url, 'ls'], { env: { DFS_FINGERPRINT: fingerprint } })).stdout, 'there\n')
-  t.is((await get(address, '/files/', { connection: 'upgrade', upgrade: 'h2c' })).status, 200, 'another upgrade is declined')
+  t.is(
+    (await get(address, '/files/', { connection: 'upgrade', upgrade: 'h2c' })).status,
+    200,
+    'another upgrade is declined',
+  )
 
   const silent = connectTcp(portOf(address), '127.0.0.1').on('error', () => {})
   await get(address, '/')
   await node.server.close()
   silent.destroy()
-  for (const [allowHosts, isSame] of [[[], true], [['nas.example'], false]] as const) {
+  for (const [allowHosts, isSame] of [
+    [[], true],
+    [['nas.example'], false],
+  ] as const) {
     const again = await serveHttp({ ...optionsOf(node), tls: 'own', allowHosts: [...allowHosts] })
     await again.close()
     t.is(again.fingerprint === fingerprint, isSame, isSame ? 'the certificate is kept' : 'unless it lacks a name')

@@ -18,7 +18,11 @@ async function find(node: AnyNode, content: string): Promise<string> {
 test('properties set the times and the mode of a file', async (t) => {
   const node = await davNode(t)
   await fill(node.drive, { '/f': 'x' })
-  const times = [['lastmodified', TIME_MS / 1000], ['lastmodified', DATE], ['W:Win32LastModifiedTime', DATE]]
+  const times = [
+    ['lastmodified', TIME_MS / 1000],
+    ['lastmodified', DATE],
+    ['W:Win32LastModifiedTime', DATE],
+  ]
   for (const [name, value] of times) {
     await node.drive.utimes('/f', 5000, 5000)
     t.alike(await patch(node, `<${name}>${value}</${name}>`), [200])
@@ -37,9 +41,12 @@ test('a property that cannot take effect is refused, and the others of the reque
   const node = await davNode(t)
   await fill(node.drive, { '/f': 'x' })
   const cases = [
-    [403, '<displayname>other</displayname>'], [403, `<getlastmodified>${DATE}</getlastmodified>`],
-    [409, '<lastmodified>soon 1</lastmodified>'], [409, `<lastmodified>${'9'.repeat(400)}</lastmodified>`],
-    [409, '<A:executable>yes</A:executable>'], [507, `<W:long>${'x'.repeat(70_000)}</W:long>`],
+    [403, '<displayname>other</displayname>'],
+    [403, `<getlastmodified>${DATE}</getlastmodified>`],
+    [409, '<lastmodified>soon 1</lastmodified>'],
+    [409, `<lastmodified>${'9'.repeat(400)}</lastmodified>`],
+    [409, '<A:executable>yes</A:executable>'],
+    [507, `<W:long>${'x'.repeat(70_000)}</W:long>`],
   ] as const
   for (const [status, property] of cases) {
     t.alike(await patch(node, `${property}<W:Win32LastModifiedTime>${DATE}</W:Win32LastModifiedTime>`), [status, 424])
@@ -60,7 +67,8 @@ test('X-OC-Mtime is honoured or refused', async (t) => {
 
 test('a PUT that does not match its checksum changes nothing', async (t) => {
   const node = await davNode(t)
-  const sum = (algorithm: string, body: string, encoding: 'hex' | 'base64') => createHash(algorithm).update(body).digest(encoding)
+  const sum = (algorithm: string, body: string, encoding: 'hex' | 'base64') =>
+    createHash(algorithm).update(body).digest(encoding)
   for (const body of ['small', 'large'.repeat(400_000)]) {
     const forms = [
       (of: string) => ({ 'content-md5': sum('md5', of, 'base64') }),

@@ -52,7 +52,12 @@ test('a target that may or may not include the base needs X-Forwarded-Prefix', a
   const ask = withToken(node)
   const refused = await ask('DELETE', '/dav/a')
   t.ok(refused.status === 400 && refused.body.includes('X-Forwarded-Prefix'))
-  for (const [prefix, content] of [['/dav', 'inner'], ['/dav/', 'inner'], ['/', 'outer'], ['', 'outer']]) {
+  for (const [prefix, content] of [
+    ['/dav', 'inner'],
+    ['/dav/', 'inner'],
+    ['/', 'outer'],
+    ['', 'outer'],
+  ]) {
     t.is((await ask('GET', '/dav/a', { 'x-forwarded-prefix': prefix })).body.toString(), content)
   }
   t.is((await ask('GET', '/a')).body.toString(), 'outer')
@@ -71,10 +76,16 @@ test('a page of an allowed origin uses WebDAV with a token, and only with a toke
 
   const ask = withToken(node, page)
   const answers = [
-    await ask('PUT', '/f', {}, 'x'.repeat(200_000)), await ask('GET', '/f'), await ask('PROPFIND', '/'),
-    await ask('GET', '/none'), await ask('GET', '/f', { authorization: 'Bearer wrong' }),
+    await ask('PUT', '/f', {}, 'x'.repeat(200_000)),
+    await ask('GET', '/f'),
+    await ask('PROPFIND', '/'),
+    await ask('GET', '/none'),
+    await ask('GET', '/f', { authorization: 'Bearer wrong' }),
   ]
-  t.alike(answers.map((answer) => answer.status), [201, 200, 207, 404, 401])
+  t.alike(
+    answers.map((answer) => answer.status),
+    [201, 200, 207, 404, 401],
+  )
   t.ok(answers.every((answer) => answer.headers['access-control-allow-origin'] === origin))
 
   const { secret } = createToken(node.access, { kind: 'session' })

@@ -10,7 +10,12 @@ import { compareAll, exchangeAll } from './merging.js'
 import { TestTree } from './tree.js'
 
 /** 'appends': to one file, and nothing else. 'writes': that file is written to, cut and emptied too. 'all': whatever programs do. */
-export interface AppendCourse { devices: number; steps: number; settles: boolean; what: 'appends' | 'writes' | 'all' }
+export interface AppendCourse {
+  devices: number
+  steps: number
+  settles: boolean
+  what: 'appends' | 'writes' | 'all'
+}
 
 /** Content by which a line is known again. */
 export function line(d: TestDevice, ino: number, n: number, length: number, cut?: number): ContentOp {
@@ -18,16 +23,29 @@ export function line(d: TestDevice, ino: number, n: number, length: number, cut?
   const h = Buffer.alloc(32, 9)
   h.writeUInt32LE(n, 1)
   const time = { sec: Math.floor(d.clockMs / 1000), nsec: 0 }
-  const base = { type: 'content', ino, base: inode.version, cut: Infinity, chunks: [{ id: Buffer.from(h).reverse(), h, len: 4096 }], mtime: time, ctime: time } as const
+  const base = {
+    type: 'content',
+    ino,
+    base: inode.version,
+    cut: Infinity,
+    chunks: [{ id: Buffer.from(h).reverse(), h, len: 4096 }],
+    mtime: time,
+    ctime: time,
+  } as const
   const pieces = [{ off: 0, len: length, chunk: 0, coff: 0 }]
-  return cut === undefined ? { ...base, chunks: [...base.chunks], size: length, pieces, appends: true }
+  return cut === undefined
+    ? { ...base, chunks: [...base.chunks], size: length, pieces, appends: true }
     : { ...base, chunks: [...base.chunks], cut, size: Math.max(length, Math.min(cut, inode.size)), pieces }
 }
 
 /** Numbers of the lines in files that have names, each as often as it is there. */
 function linesOf(d: TestDevice): number[] {
   d.t.rows.flush()
-  const rows = d.t.db.sql.prepare('SELECT c.h AS h, e.len AS len FROM extent e JOIN chunk c ON c.num = e.chunk JOIN inode i ON i.ino = e.ino WHERE i.nlink > 0 ORDER BY e.ino, e.off').all() as { h: Buffer }[]
+  const rows = d.t.db.sql
+    .prepare(
+      'SELECT c.h AS h, e.len AS len FROM extent e JOIN chunk c ON c.num = e.chunk JOIN inode i ON i.ino = e.ino WHERE i.nlink > 0 ORDER BY e.ino, e.off',
+    )
+    .all() as { h: Buffer }[]
   return rows.filter((r) => r.h[0] === 9).map((r) => r.h.readUInt32LE(1))
 }
 
@@ -60,12 +78,16 @@ export function runAppends(seed: number, c: AppendCourse): void {
     for (let i = 0; i < c.steps; i++) {
       const d = p.pick(devices)
       const kind = p.below(10)
-      const files = (d.t.rows.flush(), d.t.db.sql.prepare('SELECT ino FROM inode WHERE nlink > 0 AND mode & 0xf000 = ? ORDER BY ino').all(S_IFREG) as { ino: number }[]).map((r) => r.ino)
+      const files = (d.t.rows.flush(),
+      d.t.db.sql.prepare('SELECT ino FROM inode WHERE nlink > 0 AND mode & 0xf000 = ? ORDER BY ino').all(S_IFREG) as {
+        ino: number
+      }[]).map((r) => r.ino)
       const ino = c.what === 'all' ? files[p.below(files.length)] : log
       const before = linesOf(d)
       const placesBefore = placesOf(d)
       if (c.what === 'all' && (kind < 4 || ino === undefined)) p.step(d)
-      else if (c.what === 'writes' && kind < 2) d.submit(line(d, ino, ++lines, 1 + p.below(60), p.below(2) === 0 ? 0 : 1 + p.below(300)))
+      else if (c.what === 'writes' && kind < 2)
+        d.submit(line(d, ino, ++lines, 1 + p.below(60), p.below(2) === 0 ? 0 : 1 + p.below(300)))
       else {
         appended.push(++lines)
         if (d.submit(line(d, ino, lines, 1 + p.below(60))) !== '') throw new Error('an append was refused')
@@ -74,7 +96,7 @@ export function runAppends(seed: number, c: AppendCourse): void {
       for (const n of before) if (!after.has(n)) taken.add(n)
       const places = placesOf(d)
       for (const [n, files] of placesBefore) {
-        const left = [...places.get(n) ?? []]
+        const left = [...(places.get(n) ?? [])]
         const others = takenFrom.get(n) ?? new Map<number, TestDevice>()
         for (const file of files) if (!left.includes(file)) takenFrom.set(n, others.set(file, d))
         if (left.length < files.size && left.every((file) => (others.get(file) ?? d) !== d)) taken.add(n)
@@ -98,15 +120,23 @@ export function runAppends(seed: number, c: AppendCourse): void {
     const there = linesOf(devices[0])
     const lost = Array.from({ length: lines }, (_, i) => i + 1).filter((n) => !there.includes(n) && !taken.has(n))
     if (lost.length > 0) throw new Error(`nobody who saw them has taken away ${lost.join(' ')}`)
-    const twice = devices[0].t.db.sql.prepare('SELECT e.ino, hex(c.h) FROM extent e JOIN chunk c ON c.num = e.chunk GROUP BY e.ino, e.chunk, e.coff HAVING count(*) > 1').all()
+    const twice = devices[0].t.db.sql
+      .prepare(
+        'SELECT e.ino, hex(c.h) FROM extent e JOIN chunk c ON c.num = e.chunk GROUP BY e.ino, e.chunk, e.coff HAVING count(*) > 1',
+      )
+      .all()
     if (c.what !== 'all' && twice.length > 0) throw new Error(`something is in a file twice: ${JSON.stringify(twice)}`)
     if (c.what === 'appends') {
       if (devices[0].names().length !== 1) throw new Error(`there are copies: ${devices[0].names().join(', ')}`)
-      if (JSON.stringify([...there].sort(byNumber)) !== JSON.stringify(appended)) throw new Error(`appended ${appended.join(' ')}, there are ${there.join(' ')}`)
+      if (JSON.stringify([...there].sort(byNumber)) !== JSON.stringify(appended))
+        throw new Error(`appended ${appended.join(' ')}, there are ${there.join(' ')}`)
     }
     if (!c.settles) for (const d of devices) takeAllBack(d)
   } catch (e) {
-    throw new Error(`seed ${seed}, ${JSON.stringify(c)}: ${e instanceof Error ? e.message : String(e)}\n${devices.map(toldBy).join('\n')}`, { cause: e })
+    throw new Error(
+      `seed ${seed}, ${JSON.stringify(c)}: ${e instanceof Error ? e.message : String(e)}\n${devices.map(toldBy).join('\n')}`,
+      { cause: e },
+    )
   } finally {
     for (const d of devices) d.close()
   }
@@ -114,11 +144,19 @@ export function runAppends(seed: number, c: AppendCourse): void {
 
 /** What a device has written, and what it had seen. */
 export function toldBy(d: TestDevice): string {
-  return d.logs.get(d.inc)!.map((e) => `${d.inc}.${e.seq} at ${e.clockMs} after ${e.context.map((c) => c.join('.')).join(' ') || 'nothing new'}: ${e.ops.map((op, i) => {
-    if (op.type !== 'content') return JSON.stringify(op, readable)
-    const n = op.chunks[0].h.readUInt32LE(1)
-    return `${op.appends ? 'append' : `write cut ${op.cut}`} ${n}, ${op.size} bytes, id ${d.inc}/${e.first + i} base ${Math.floor(op.base / INO_HIGH)}/${op.base % INO_HIGH} ino ${idOf(op.ino)}`
-  }).join('; ')}`).join('\n')
+  return d.logs
+    .get(d.inc)!
+    .map(
+      (e) =>
+        `${d.inc}.${e.seq} at ${e.clockMs} after ${e.context.map((c) => c.join('.')).join(' ') || 'nothing new'}: ${e.ops
+          .map((op, i) => {
+            if (op.type !== 'content') return JSON.stringify(op, readable)
+            const n = op.chunks[0].h.readUInt32LE(1)
+            return `${op.appends ? 'append' : `write cut ${op.cut}`} ${n}, ${op.size} bytes, id ${d.inc}/${e.first + i} base ${Math.floor(op.base / INO_HIGH)}/${op.base % INO_HIGH} ino ${idOf(op.ino)}`
+          })
+          .join('; ')}`,
+    )
+    .join('\n')
 }
 
 function idOf(n: number): string {
@@ -132,16 +170,20 @@ function readable(key: string, value: unknown): unknown {
   return bytes?.type === 'Buffer' ? Buffer.from(bytes.data).toString() : value
 }
 
-function byNumber(a: number, b: number): number { return a - b }
+function byNumber(a: number, b: number): number {
+  return a - b
+}
 
 /** All records, the last first, give back the tree as it began, and nothing counts as appended. */
 function takeAllBack(d: TestDevice): void {
   const placed = new UnstableEntries(d.t.db)
-  for (const e of [...d.engine.timeline.tail].reverse()) for (const record of decodeUndo(placed.undo(e)).reverse()) undo(d.t.rows, record)
+  for (const e of [...d.engine.timeline.tail].reverse())
+    for (const record of decodeUndo(placed.undo(e)).reverse()) undo(d.t.rows, record)
   const began = new TestTree()
   try {
     if (d.t.dump(true) !== began.dump(true)) throw new Error(`device ${d.inc}: taken back, the tree is not as it began`)
-    if (d.t.db.sql.prepare('SELECT 1 FROM appended').get()) throw new Error(`device ${d.inc}: taken back, there are runs left`)
+    if (d.t.db.sql.prepare('SELECT 1 FROM appended').get())
+      throw new Error(`device ${d.inc}: taken back, there are runs left`)
   } finally {
     began.close()
   }

@@ -5,10 +5,23 @@ import { chromium, type Browser, type BrowserContextOptions, type Page } from 'p
 import { MissingProgram } from './programs.js'
 
 /** A closed network would refuse these connections, many at a time. */
-const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
+const FLAGS = [
+  '--disable-gpu',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+]
 
 function chromiumPath(): string | undefined {
-  return process.env.CHROMIUM ?? (spawnSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], { encoding: 'utf8' }).stdout.trim() || undefined)
+  return (
+    process.env.CHROMIUM ??
+    (spawnSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], {
+      encoding: 'utf8',
+    }).stdout.trim() ||
+      undefined)
+  )
 }
 
 export async function browser(t: Pick<Assert, 'teardown'>): Promise<Browser> {
@@ -20,12 +33,18 @@ export async function browser(t: Pick<Assert, 'teardown'>): Promise<Browser> {
 }
 
 /** `problems`: what the page complained of in its console, and what it broke on. */
-export async function openPage(opened: Browser, url: string, options: BrowserContextOptions = {}): Promise<{ page: Page; problems: string[] }> {
+export async function openPage(
+  opened: Browser,
+  url: string,
+  options: BrowserContextOptions = {},
+): Promise<{ page: Page; problems: string[] }> {
   const context = await opened.newContext({ viewport: { width: 1440, height: 900 }, locale: 'en-GB', ...options })
   const page = await context.newPage()
   const problems: string[] = []
   page.on('pageerror', (error) => problems.push(error.message))
-  page.on('console', (message) => { if (message.type() === 'error') problems.push(`${message.text()} ${message.location().url}`) })
+  page.on('console', (message) => {
+    if (message.type() === 'error') problems.push(`${message.text()} ${message.location().url}`)
+  })
   await page.goto(url)
   return { page, problems }
 }

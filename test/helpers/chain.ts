@@ -27,22 +27,38 @@ export class ChainDevice extends TestDevice {
   declare readonly engine: ChainEngine
 
   constructor(inc: number, clockMs = 1000, order = ORDER) {
-    super(inc, clockMs, true, (host, device) => new ChainEngine({
-      ...host,
-      chain: {
-        driveId: DRIVE, find: (id) => id[0], deviceOf: (i) => KEYS[i].publicKey,
-        hashAt: (i, seq) => hashAt(device, i, seq),
-        sealer: {
-          xattrKey: (context, name) => blake.blake3(Buffer.concat([context, name])).subarray(0, 16),
-          sealValue: (_purpose, _context, plain) => plain, openValue: (_purpose, _context, sealed) => sealed,
-        },
-      },
-    }, order))
+    super(
+      inc,
+      clockMs,
+      true,
+      (host, device) =>
+        new ChainEngine(
+          {
+            ...host,
+            chain: {
+              driveId: DRIVE,
+              find: (id) => id[0],
+              deviceOf: (i) => KEYS[i].publicKey,
+              hashAt: (i, seq) => hashAt(device, i, seq),
+              sealer: {
+                xattrKey: (context, name) => blake.blake3(Buffer.concat([context, name])).subarray(0, 16),
+                sealValue: (_purpose, _context, plain) => plain,
+                openValue: (_purpose, _context, sealed) => sealed,
+              },
+            },
+          },
+          order,
+        ),
+    )
   }
 
-  hashAt(inc: number, seq: number): Buffer | undefined { return hashAt(this, inc, seq) }
+  hashAt(inc: number, seq: number): Buffer | undefined {
+    return hashAt(this, inc, seq)
+  }
 
-  get keys(): { publicKey: Buffer; secretKey: Buffer } { return KEYS[this.inc] }
+  get keys(): { publicKey: Buffer; secretKey: Buffer } {
+    return KEYS[this.inc]
+  }
 
   /** Finds the next block, and tells nobody. */
   find(change: (header: Buffer) => Buffer = (header) => header): Buffer {
@@ -60,7 +76,9 @@ export class ChainDevice extends TestDevice {
     this.engine.receive([])
   }
 
-  mine(): void { this.say(this.find()) }
+  mine(): void {
+    this.say(this.find())
+  }
 
   /** What all devices agree on: the chain, and who has how much. */
   ledger(): string {

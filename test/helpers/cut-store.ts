@@ -20,7 +20,12 @@ export async function drive(t: Assert): Promise<{
   const dir = scratchDir(t)
   const store = join(dir, 'store')
   const opened: Drive[] = []
-  t.teardown(async () => { for (const d of opened) await d.close() }, { order: 1, force: true })
+  t.teardown(
+    async () => {
+      for (const d of opened) await d.close()
+    },
+    { order: 1, force: true },
+  )
   const open = async (path = store) => {
     const d = existsSync(join(path, 'keys')) ? await Drive.open(path) : await Drive.create(path)
     opened.push(d)
@@ -29,8 +34,11 @@ export async function drive(t: Assert): Promise<{
   const kept = join(dir, 'kept')
   mkdirSync(kept)
   return {
-    store, open,
-    keep: (of = store) => { for (const f of ['index.db', 'index.db-wal']) copyFileSync(join(of, f), join(kept, f)) },
+    store,
+    open,
+    keep: (of = store) => {
+      for (const f of ['index.db', 'index.db-wal']) copyFileSync(join(of, f), join(kept, f))
+    },
     cut: async (name: string, of = store) => {
       const path = join(dir, name)
       cpSync(of, path, { recursive: true, filter: (f) => !/index\.db|lock/.test(f) })
@@ -48,7 +56,11 @@ export function make(d: Drive, name: string): Inode {
 
 export async function contentOf(d: Drive, path: string): Promise<Buffer> {
   const handle = await d.open(path)
-  try { return await handle.read(0, (await handle.stat()).size) } finally { await handle.close() }
+  try {
+    return await handle.read(0, (await handle.stat()).size)
+  } finally {
+    await handle.close()
+  }
 }
 
 /** Writes at the end of the file and fsyncs. */

@@ -48,8 +48,13 @@ class Editor {
     const [source, target] = [from, to].map((name) => tree.get(this.#device.child(name)))
     if (!source || !target || source.size === 0) return
     const ops = wholeContent({
-      ino: target.ino, base: () => target.version, size: source.size, extents: rows.allExtents(source.ino),
-      chunk: (num) => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 }), mtime: TIME, ctime: TIME,
+      ino: target.ino,
+      base: () => target.version,
+      size: source.size,
+      extents: rows.allExtents(source.ino),
+      chunk: (num) => ({ ...chunks.identity(num)!, num, seg: 0, off: 0 }),
+      mtime: TIME,
+      ctime: TIME,
     })
     for (const op of ops) this.#device.submit(op)
   }
@@ -59,7 +64,9 @@ class Editor {
     if (ino && ino !== this.#device.child(to)) this.#device.rename(from, to)
   }
 
-  rm(name: string): void { if (this.#device.child(name)) this.#device.unlink(name) }
+  rm(name: string): void {
+    if (this.#device.child(name)) this.#device.unlink(name)
+  }
 
   link(from: string, to: string): void {
     this.#submit({ type: 'link', ino: this.#device.child(from), parent: ROOT_INO, name: Buffer.from(to), time: TIME })
@@ -72,7 +79,9 @@ class Editor {
     this.#submit({ type: 'rename', ...names, ino, over, exchange: true, time: TIME })
   }
 
-  #submit(op: Op & { ino: number }): void { if (op.ino) this.#device.submit(op) }
+  #submit(op: Op & { ino: number }): void {
+    if (op.ino) this.#device.submit(op)
+  }
 }
 
 const TIME = { sec: 1, nsec: 0 }
@@ -81,18 +90,37 @@ type Call = (editor: Editor) => void
 
 /** What a program does next. `copy` is a conflict copy, and `f` its file then. */
 function draw(p: Programs, f: string, copy: string | undefined): Call[] {
-  const write = (name: string, how: Parameters<Editor['write']>[1] = 'whole'): Call => (e) => e.write(name, how)
-  const rename = (from: string, to: string): Call => (e) => e.rename(from, to)
-  const rm = (name: string): Call => (e) => e.rm(name)
+  const write =
+    (name: string, how: Parameters<Editor['write']>[1] = 'whole'): Call =>
+    (e) =>
+      e.write(name, how)
+  const rename =
+    (from: string, to: string): Call =>
+    (e) =>
+      e.rename(from, to)
+  const rm =
+    (name: string): Call =>
+    (e) =>
+      e.rm(name)
   const [backup, tmp] = [`${f}~`, `${f}.tmp`]
   if (copy) {
     return p.pick<Call[]>([
-      [rm(copy)], [rm(f)], [rename(copy, f)], [rename(copy, `${f}2`)], [write(f), rm(copy)], [write(copy, 'line')],
+      [rm(copy)],
+      [rm(f)],
+      [rename(copy, f)],
+      [rename(copy, `${f}2`)],
+      [write(f), rm(copy)],
+      [write(copy, 'line')],
       [(e) => e.copy(copy, f), rm(copy)],
     ])
   }
   return p.pick<Call[]>([
-    [write(f)], [write(f, 'start')], [write(f, 'line')], [write(f, 'line')], [write(f, 'line')], [write(f, 'raw')],
+    [write(f)],
+    [write(f, 'start')],
+    [write(f, 'line')],
+    [write(f, 'line')],
+    [write(f, 'line')],
+    [write(f, 'raw')],
     [rm(f), write(f, 'line')],
     [rename(f, `${f}.1`), write(f, 'line')],
     [write(tmp), rename(tmp, f)],

@@ -16,7 +16,12 @@ export const HAS_ETCD = !lacks('etcd')
 
 const ANSWER_MS = 2000
 
-interface Member { name: string; client: number; peer: number; child: ChildProcess | null }
+interface Member {
+  name: string
+  client: number
+  peer: number
+  child: ChildProcess | null
+}
 
 export class EtcdCluster {
   readonly dir: string
@@ -34,31 +39,52 @@ export class EtcdCluster {
     const cluster = new EtcdCluster(t, args)
     if (args.includes('--cert-file')) cluster.#scheme = 'https'
     const ports = await freePorts(count * 2)
-    for (let i = 0; i < count; i++) cluster.members.push(
-      { name: `m${i}`, client: ports[i * 2], peer: ports[i * 2 + 1], child: null }
-    )
+    for (let i = 0; i < count; i++)
+      cluster.members.push({ name: `m${i}`, client: ports[i * 2], peer: ports[i * 2 + 1], child: null })
     for (let i = 0; i < count; i++) cluster.run(i)
     await until('etcd answers', () => cluster.api('/v3/kv/range', { key: 'AA==' }))
     return cluster
   }
 
   /** 'HOST:PORT,...' of all members. */
-  get endpoints(): string { return this.members.map((m) => `127.0.0.1:${m.client}`).join(',') }
+  get endpoints(): string {
+    return this.members.map((m) => `127.0.0.1:${m.client}`).join(',')
+  }
 
   /** What an option of the members names. */
-  #file(option: string): Buffer { return readFileSync(this.#args[this.#args.indexOf(option) + 1]) }
+  #file(option: string): Buffer {
+    return readFileSync(this.#args[this.#args.indexOf(option) + 1])
+  }
 
   /** The member begins, or goes on with what it has. */
   run(i: number): void {
     const m = this.members[i]
     const urls = (port: number, scheme = 'http') => `${scheme}://127.0.0.1:${port}`
-    m.child = spawn('etcd', [
-      '--name', m.name, '--data-dir', join(this.dir, m.name), '--listen-peer-urls', urls(m.peer),
-      '--initial-advertise-peer-urls', urls(m.peer),
-      '--listen-client-urls', urls(m.client, this.#scheme), '--advertise-client-urls', urls(m.client, this.#scheme),
-      '--initial-cluster', this.members.map((o) => `${o.name}=${urls(o.peer)}`).join(','),
-      '--logger', 'zap', '--log-level', 'error', ...this.#args,
-    ], { stdio: 'ignore' })
+    m.child = spawn(
+      'etcd',
+      [
+        '--name',
+        m.name,
+        '--data-dir',
+        join(this.dir, m.name),
+        '--listen-peer-urls',
+        urls(m.peer),
+        '--initial-advertise-peer-urls',
+        urls(m.peer),
+        '--listen-client-urls',
+        urls(m.client, this.#scheme),
+        '--advertise-client-urls',
+        urls(m.client, this.#scheme),
+        '--initial-cluster',
+        this.members.map((o) => `${o.name}=${urls(o.peer)}`).join(','),
+        '--logger',
+        'zap',
+        '--log-level',
+        'error',
+        ...this.#args,
+      ],
+      { stdio: 'ignore' },
+    )
   }
 
   /** The power of a member goes. */
@@ -81,10 +107,11 @@ export class EtcdCluster {
       await until('etcd answers', () => this.api('/v3/kv/range', { key: 'AA==' }))
     }
     await whileDown(() => cpSync(data, backup, { recursive: true }))
-    return () => whileDown(() => {
-      rmSync(data, { recursive: true })
-      cpSync(backup, data, { recursive: true })
-    })
+    return () =>
+      whileDown(() => {
+        rmSync(data, { recursive: true })
+        cpSync(backup, data, { recursive: true })
+      })
   }
 
   /** Other programs use the cluster so often. */
@@ -94,31 +121,35 @@ export class EtcdCluster {
 
   /** A call of its JSON gateway, as /v3/kv/compaction. */
   api<T = unknown>(
-    path: string, body: object = {},
-    { token, to = this.members.find((m) => m.child !== null) }: { token?: string; to?: Member } = {}
+    path: string,
+    body: object = {},
+    { token, to = this.members.find((m) => m.child !== null) }: { token?: string; to?: Member } = {},
   ): Promise<T> {
     if (!to) return Promise.reject(new Error('no member runs'))
     const secure = this.#scheme === 'https'
     const options = {
-      host: '127.0.0.1', port: to.client, path, method: 'POST',
-      headers: token === undefined ? {} : { authorization: token }, timeout: ANSWER_MS,
-      ...(
-        secure && {
-          ca: this.#file('--trusted-ca-file'), cert: this.#file('--cert-file'), key: this.#file('--key-file')
-        }
-      ),
+      host: '127.0.0.1',
+      port: to.client,
+      path,
+      method: 'POST',
+      headers: token === undefined ? {} : { authorization: token },
+      timeout: ANSWER_MS,
+      ...(secure && {
+        ca: this.#file('--trusted-ca-file'),
+        cert: this.#file('--cert-file'),
+        key: this.#file('--key-file'),
+      }),
     }
     return new Promise<T>((resolve, reject) => {
       const sent = (secure ? https : http).request(options, (response) => {
         let text = ''
-        response.on('data', (part: Buffer) => { text += part.toString() })
-        response.on(
-          'end',
-          () => {
-            if (response.statusCode === 200) resolve(JSON.parse(text) as T)
-            else reject(new Error(`etcd: ${path}: ${text}`))
-          }
-        )
+        response.on('data', (part: Buffer) => {
+          text += part.toString()
+        })
+        response.on('end', () => {
+          if (response.statusCode === 200) resolve(JSON.parse(text) as T)
+          else reject(new Error(`etcd: ${path}: ${text}`))
+        })
       })
       sent.on('error', reject)
       sent.on('timeout', () => sent.destroy(new Error(`etcd: ${path}: no answer`)))
@@ -137,13 +168,36 @@ export async function makeCertificates(dir: string): Promise<void> {
   const openssl = (...args: string[]) => must('openssl', args, { cwd: dir })
   const curve = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
   await openssl(
-    'req', '-x509', ...curve, '-keyout', 'ca.key', '-out', 'ca.pem', '-subj', '/CN=test authority', '-days', '2'
+    'req',
+    '-x509',
+    ...curve,
+    '-keyout',
+    'ca.key',
+    '-out',
+    'ca.pem',
+    '-subj',
+    '/CN=test authority',
+    '-days',
+    '2',
   )
   await openssl('req', ...curve, '-keyout', 'key.pem', '-out', 'request.pem', '-subj', '/CN=127.0.0.1')
   writeFileSync(join(dir, 'names'), 'subjectAltName=IP:127.0.0.1')
   await openssl(
-    'x509', '-req', '-in', 'request.pem', '-CA', 'ca.pem', '-CAkey', 'ca.key', '-CAcreateserial', '-out', 'cert.pem',
-    '-days', '2', '-extfile', 'names'
+    'x509',
+    '-req',
+    '-in',
+    'request.pem',
+    '-CA',
+    'ca.pem',
+    '-CAkey',
+    'ca.key',
+    '-CAcreateserial',
+    '-out',
+    'cert.pem',
+    '-days',
+    '2',
+    '-extfile',
+    'names',
   )
 }
 
@@ -160,11 +214,14 @@ export async function orderedPair(t: Assert): Promise<{ cluster: EtcdCluster; a:
 
 /** Processes that work in the folder of a store's member. */
 export function membersOf(store: string): number[] {
-  return readdirSync('/proc').filter((name) => /^\d+$/.test(name)).filter((pid) => {
-    try {
-      return readlinkSync(`/proc/${pid}/cwd`) === join(store, 'quorum')
-    } catch {
-      return false
-    }
-  }).map(Number)
+  return readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .filter((pid) => {
+      try {
+        return readlinkSync(`/proc/${pid}/cwd`) === join(store, 'quorum')
+      } catch {
+        return false
+      }
+    })
+    .map(Number)
 }

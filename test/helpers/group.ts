@@ -19,7 +19,10 @@ export class Group {
     for (const name of names) {
       const store = join(dir, name)
       if (group.drives.length > 0) {
-        await prepareJoin(store, await group.drives[0].key('full'), { deviceName: name, peers: [`127.0.0.1:${group.#port}`] })
+        await prepareJoin(store, await group.drives[0].key('full'), {
+          deviceName: name,
+          peers: [`127.0.0.1:${group.#port}`],
+        })
         await finishJoin(store, { network: { dht: false, mdns: false } })
       }
       process.env.NODE_ID = name
@@ -73,11 +76,23 @@ export class Group {
   /** All are connected to the first, which passes on what they write, and show the same. */
   async settled(): Promise<void> {
     await until('all are alike', async () => {
-      const shown = await Promise.all(this.drives.map(async (drive) => JSON.stringify([await names(drive), (await drive.conflicts()).map((c) => c.aside.path)])))
-      const connected = await Promise.all(this.drives.map(async (drive) => (await drive.peers()).filter((p) => p.owedToPeer + p.owedFromPeer === 0).length))
+      const shown = await Promise.all(
+        this.drives.map(async (drive) =>
+          JSON.stringify([await names(drive), (await drive.conflicts()).map((c) => c.aside.path)]),
+        ),
+      )
+      const connected = await Promise.all(
+        this.drives.map(
+          async (drive) => (await drive.peers()).filter((p) => p.owedToPeer + p.owedFromPeer === 0).length,
+        ),
+      )
       // An entry that has arrived may not be applied yet.
       const applied = this.drives.map((drive) => [...drive.engine.has().values()].reduce((sum, seq) => sum + seq, 0))
-      return new Set(applied).size === 1 && shown.every((s) => s === shown[0]) && connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
+      return (
+        new Set(applied).size === 1 &&
+        shown.every((s) => s === shown[0]) &&
+        connected.every((n, i) => n >= (i === 0 ? this.drives.length - 1 : 1))
+      )
     })
   }
 }

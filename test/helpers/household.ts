@@ -16,7 +16,9 @@ export class Household {
   #aheadMs = 0
   readonly #clock: Clock = { nowMs: () => Date.now() + this.#aheadMs, now: () => fromMs(this.#clock.nowMs()) }
 
-  constructor(t: Assert) { this.#t = t }
+  constructor(t: Assert) {
+    this.#t = t
+  }
 
   /** The first device creates the drive; later ones join it, and connect to all that run. */
   async add(name: string, cacheBytes?: number): Promise<Device> {
@@ -54,14 +56,18 @@ export class Household {
     device.peers = this.#running().map((other) => other.address)
     await device.start()
     if (resyncs) {
-      await new Promise<void>((resolve) => { device.drive.onResync = resolve })
+      await new Promise<void>((resolve) => {
+        device.drive.onResync = resolve
+      })
       await device.stop()
       await device.start()
     }
     await this.#linked()
   }
 
-  #running(): Device[] { return this.#devices.filter(({ drive }) => !drive.isClosing) }
+  #running(): Device[] {
+    return this.#devices.filter(({ drive }) => !drive.isClosing)
+  }
 
   #linked(): Promise<boolean> {
     const running = this.#running()

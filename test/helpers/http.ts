@@ -9,8 +9,16 @@ import { serveHttp, type HttpOptions } from '../../lib/gateway/server.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
 import { scratchDir } from './scratch.js'
 
-export interface Answer { status: number; headers: IncomingHttpHeaders; body: Buffer; json: <T = unknown>() => T }
-export interface Question { headers?: Record<string, string>; body?: Buffer | string | Readable | object }
+export interface Answer {
+  status: number
+  headers: IncomingHttpHeaders
+  body: Buffer
+  json: <T = unknown>() => T
+}
+export interface Question {
+  headers?: Record<string, string>
+  body?: Buffer | string | Readable | object
+}
 
 export interface Node {
   drive: Drive
@@ -21,12 +29,19 @@ export interface Node {
   ask(method: string, path: string, question?: Question): Promise<Answer>
 }
 
-export async function httpNode(t: Pick<Assert, 'teardown'>, allowHosts: string[] = [], more: Partial<HttpOptions> = {}): Promise<Node> {
+export async function httpNode(
+  t: Pick<Assert, 'teardown'>,
+  allowHosts: string[] = [],
+  more: Partial<HttpOptions> = {},
+): Promise<Node> {
   return served(t, (options) => serveHttp({ ...options, allowHosts, ...more }))
 }
 
 /** A drive of its own behind any of the gateway's servers. */
-export async function served<S extends { address: string; close(): Promise<void> }>(t: Pick<Assert, 'teardown'>, start: (options: HttpOptions) => Promise<S>): Promise<Omit<Node, 'server'> & { server: S }> {
+export async function served<S extends { address: string; close(): Promise<void> }>(
+  t: Pick<Assert, 'teardown'>,
+  start: (options: HttpOptions) => Promise<S>,
+): Promise<Omit<Node, 'server'> & { server: S }> {
   const store = join(scratchDir(t), 'store')
   const drive = await Drive.create(store)
   t.teardown(() => drive.close(), { order: 2 })
@@ -35,7 +50,14 @@ export async function served<S extends { address: string; close(): Promise<void>
   const access = new AccessFile(store, drive.keys.accessKey)
   const server = await start({ host, access, address: '127.0.0.1:0', onFault: (_, error) => faults.push(error) })
   t.teardown(() => server.close(), { order: 1 })
-  return { drive, store, access, server, faults, ask: (method, path, question) => ask(server.address, method, path, question) }
+  return {
+    drive,
+    store,
+    access,
+    server,
+    faults,
+    ask: (method, path, question) => ask(server.address, method, path, question),
+  }
 }
 
 /** The tokens and links of a store that has no passphrase. */
@@ -50,18 +72,41 @@ export async function namesIn({ drive }: Pick<Node, 'drive'>, path = '/'): Promi
 }
 
 /** An object is sent as JSON. */
-export function ask(address: string, method: string, path: string, { headers = {}, body }: Question = {}): Promise<Answer> {
+export function ask(
+  address: string,
+  method: string,
+  path: string,
+  { headers = {}, body }: Question = {},
+): Promise<Answer> {
   const [host, port] = address.split(':')
   const isPlain = typeof body === 'string' || Buffer.isBuffer(body) || body instanceof Readable || body === undefined
   const content = isPlain ? body : JSON.stringify(body)
   return new Promise((resolve, reject) => {
-    const sent = request({ host, port, method, path, agent: false, headers: { ...(!isPlain && { 'content-type': 'application/json' }), ...headers } }, (answer) => {
-      const parts: Buffer[] = []
-      answer.on('data', (part: Buffer) => parts.push(part)).on('error', reject).on('end', () => {
-        const all = Buffer.concat(parts)
-        resolve({ status: answer.statusCode!, headers: answer.headers, body: all, json: <T>() => JSON.parse(all.toString()) as T })
-      })
-    })
+    const sent = request(
+      {
+        host,
+        port,
+        method,
+        path,
+        agent: false,
+        headers: { ...(!isPlain && { 'content-type': 'application/json' }), ...headers },
+      },
+      (answer) => {
+        const parts: Buffer[] = []
+        answer
+          .on('data', (part: Buffer) => parts.push(part))
+          .on('error', reject)
+          .on('end', () => {
+            const all = Buffer.concat(parts)
+            resolve({
+              status: answer.statusCode!,
+              headers: answer.headers,
+              body: all,
+              json: <T>() => JSON.parse(all.toString()) as T,
+            })
+          })
+      },
+    )
     sent.on('error', reject)
     if (content instanceof Readable) content.on('error', (error) => sent.destroy(error)).pipe(sent)
     else sent.end(content)
@@ -72,7 +117,14 @@ export function ask(address: string, method: string, path: string, { headers = {
 export function form(files: { name: string; data: Buffer | string }[]): Question {
   const boundary = 'dfs-test-boundary'
   const parts = files.flatMap(({ name, data }) => [
-    Buffer.from(`--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="${name}"\r\nContent-Type: application/octet-stream\r\n\r\n`), Buffer.from(data), Buffer.from('\r\n'),
+    Buffer.from(
+      `--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="${name}"\r\nContent-Type: application/octet-stream\r\n\r\n`,
+    ),
+    Buffer.from(data),
+    Buffer.from('\r\n'),
   ])
-  return { headers: { 'content-type': `multipart/form-data; boundary=${boundary}` }, body: Buffer.concat([...parts, Buffer.from(`--${boundary}--\r\n`)]) }
+  return {
+    headers: { 'content-type': `multipart/form-data; boundary=${boundary}` },
+    body: Buffer.concat([...parts, Buffer.from(`--${boundary}--\r\n`)]),
+  }
 }

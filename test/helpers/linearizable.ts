@@ -5,7 +5,11 @@
  */
 
 /** Something that a program did. `endMs` Infinity: it was not told whether it happened. */
-export interface Done<O> { startMs: number; endMs: number; op: O }
+export interface Done<O> {
+  startMs: number
+  endMs: number
+  op: O
+}
 
 export interface Model<S, O> {
   first: S
@@ -30,7 +34,9 @@ export function isLinearizable<S, O>(history: readonly Done<O>[], model: Model<S
     const firstEndMs = Math.min(...calls.map((c, i) => ((done >> BigInt(i)) & 1n ? Infinity : c.endMs)))
     return calls.some((c, i) => {
       if ((done >> BigInt(i)) & 1n || c.startMs > firstEndMs) return false
-      return [model.next(state, c.op), model.orElse?.(state, c.op)].some((next) => next !== undefined && search(done | (1n << BigInt(i)), next))
+      return [model.next(state, c.op), model.orElse?.(state, c.op)].some(
+        (next) => next !== undefined && search(done | (1n << BigInt(i)), next),
+      )
     })
   }
   return search(0n, model.first)

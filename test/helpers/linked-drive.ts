@@ -39,7 +39,9 @@ export class LinkedDrive {
     return device
   }
 
-  get #address(): string { return `${LOCAL.host}:${this.#swarm!.net.port}` }
+  get #address(): string {
+    return `${LOCAL.host}:${this.#swarm!.net.port}`
+  }
 
   async #open(t?: Assert): Promise<void> {
     this.drive = await Drive.open(this.dir, { readDeadlineMs: 20_000, graceMs: 0 })
@@ -49,10 +51,16 @@ export class LinkedDrive {
 
   /** Goes online, and waits for a link to each of `others`. */
   async connect(...others: LinkedDrive[]): Promise<void> {
-    const swarm = (this.#swarm = new Swarm(this.drive.swarmHost, { ...LOCAL, peers: others.map((other) => other.#address) }))
+    const swarm = (this.#swarm = new Swarm(this.drive.swarmHost, {
+      ...LOCAL,
+      peers: others.map((other) => other.#address),
+    }))
     const network: DriveNetwork = {
-      peers: () => swarm.peers(), status: async () => undefined,
-      dial: () => {}, announce: () => {}, close: async () => {},
+      peers: () => swarm.peers(),
+      status: async () => undefined,
+      dial: () => {},
+      announce: () => {},
+      close: async () => {},
     }
     this.drive.network = network
     const deliver = swarm.chunks.message.bind(swarm.chunks)
@@ -111,9 +119,13 @@ export class LinkedDrive {
 
   /** Waits until all that `path` shows is on this device, and if it is a file, until that is `content`. */
   async has(path: string, content?: Buffer): Promise<void> {
-    await until(`${path} is complete`, async () => {
-      if ((await this.drive.locality(path)).bytesElsewhere > 0) return false
-      return !content || (await this.read(path)).equals(content)
-    }, { limitMs: 60_000 })
+    await until(
+      `${path} is complete`,
+      async () => {
+        if ((await this.drive.locality(path)).bytesElsewhere > 0) return false
+        return !content || (await this.read(path)).equals(content)
+      },
+      { limitMs: 60_000 },
+    )
   }
 }

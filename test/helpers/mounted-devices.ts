@@ -24,9 +24,16 @@ export class Program {
   output = ''
   #asked = 0
 
-  constructor(t: Assert, program: string, args: string[], readonly echo: (mark: string) => string) {
+  constructor(
+    t: Assert,
+    program: string,
+    args: string[],
+    readonly echo: (mark: string) => string,
+  ) {
     this.child = spawn('sh', ['-c', 'exec "$@" 2>&1', 'sh', program, ...args])
-    this.child.stdout.on('data', (part: Buffer) => { this.output += part.toString() })
+    this.child.stdout.on('data', (part: Buffer) => {
+      this.output += part.toString()
+    })
     this.ended = new Promise((resolve) => this.child.once('exit', () => resolve()))
     t.teardown(() => this.kill(), { force: true, order: -3 })
   }
@@ -55,7 +62,11 @@ export class MountedDevice {
   drive!: Drive
   #unmount: (() => Promise<void>) | undefined
 
-  constructor(readonly t: Assert, readonly store: string, readonly dir: string) {
+  constructor(
+    readonly t: Assert,
+    readonly store: string,
+    readonly dir: string,
+  ) {
     t.teardown(() => this.stop(), { force: true, order: -2 })
   }
 
@@ -86,12 +97,18 @@ export class MountedDevice {
     await network?.close()
   }
 
-  path(name: string): string { return join(this.dir, name) }
+  path(name: string): string {
+    return join(this.dir, name)
+  }
 
   /** Runs a script in the mounted folder, and throws if it fails. */
-  async sh(script: string): Promise<string> { return (await must('sh', ['-ec', `cd "$0"; ${script}`, this.dir])).trim() }
+  async sh(script: string): Promise<string> {
+    return (await must('sh', ['-ec', `cd "$0"; ${script}`, this.dir])).trim()
+  }
 
-  attempt(script: string): Promise<Ran> { return run('sh', ['-ec', `cd "$0"; ${script}`, this.dir]) }
+  attempt(script: string): Promise<Ran> {
+    return run('sh', ['-ec', `cd "$0"; ${script}`, this.dir])
+  }
 
   /** A shell in the mounted folder. */
   async shell(): Promise<Program> {
@@ -101,7 +118,9 @@ export class MountedDevice {
   }
 
   /** A program that keeps a database open. */
-  database(name: string): Program { return new Program(this.t, 'sqlite3', [this.path(name)], (mark) => `.print ${mark}`) }
+  database(name: string): Program {
+    return new Program(this.t, 'sqlite3', [this.path(name)], (mark) => `.print ${mark}`)
+  }
 
   /** What a new sqlite3 prints, errors included. */
   async sql(name: string, text: string): Promise<string> {
@@ -120,7 +139,9 @@ export class MountedDevices {
       const [first] = devices.all
       if (first) {
         await prepareJoin(device.store, await first.drive.key('full'), { deviceName })
-        await finishJoin(device.store, { network: { host: '127.0.0.1', dht: false, mdns: false, peers: [await first.connect([])] } })
+        await finishJoin(device.store, {
+          network: { host: '127.0.0.1', dht: false, mdns: false, peers: [await first.connect([])] },
+        })
       } else {
         await (await Drive.create(device.store, options)).close()
       }
@@ -136,7 +157,9 @@ export class MountedDevices {
   async meet(): Promise<void> {
     const peers: string[] = []
     for (const device of this.all) peers.push(await device.connect([...peers]))
-    await until('all are connected', () => this.all.every(({ drive }) => drive.network!.peers().length === this.all.length - 1))
+    await until('all are connected', () =>
+      this.all.every(({ drive }) => drive.network!.peers().length === this.all.length - 1),
+    )
     await this.settle()
   }
 
@@ -148,7 +171,8 @@ export class MountedDevices {
 
   /** Waits until all devices have the same entries and all content, and their kernels know. */
   async settle(): Promise<void> {
-    const heads = () => this.all.map(({ drive }) => JSON.stringify([...drive.log.headsById()].filter(([, seq]) => seq > 0).sort()))
+    const heads = () =>
+      this.all.map(({ drive }) => JSON.stringify([...drive.log.headsById()].filter(([, seq]) => seq > 0).sort()))
     await until('the devices are in sync', async () => {
       const before = heads()
       for (const { drive } of this.all) {
@@ -156,7 +180,9 @@ export class MountedDevices {
         await drive.journal.entered()
         await drive.posix.watchers.told()
       }
-      return new Set([...before, ...heads()]).size === 1 && this.all.every(({ drive }) => drive.chunks.lackedCount === 0)
+      return (
+        new Set([...before, ...heads()]).size === 1 && this.all.every(({ drive }) => drive.chunks.lackedCount === 0)
+      )
     })
   }
 }

@@ -23,12 +23,14 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports
 }
 
-export async function freePort(): Promise<number> { return (await freePorts(1))[0] }
+export async function freePort(): Promise<number> {
+  return (await freePorts(1))[0]
+}
 
 async function takeBlock(): Promise<void> {
   const start = Math.floor(Math.random() * BLOCKS)
   for (let i = 0; i < BLOCKS; i++) {
-    const first = FIRST + (start + i) % BLOCKS * BLOCK_PORTS
+    const first = FIRST + ((start + i) % BLOCKS) * BLOCK_PORTS
     const holder = await listen(first)
     if (!holder) continue
     holder.unref()

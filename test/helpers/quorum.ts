@@ -57,7 +57,9 @@ export class TestQuorum {
     return this.#place
   }
 
-  get place(): number { return this.#place }
+  get place(): number {
+    return this.#place
+  }
 
   decide(name: string, value: Buffer): void {
     if (this.calls.some((c) => c.name === name)) return
@@ -68,8 +70,12 @@ export class TestQuorum {
     for (const m of this.members) m.tell()
   }
 
-  chance(of: number | undefined): boolean { return this.random() < (of ?? 0) }
-  pause(): Promise<void> { return this.mood.delayMs ? sleep(this.random() * this.mood.delayMs) : Promise.resolve() }
+  chance(of: number | undefined): boolean {
+    return this.random() < (of ?? 0)
+  }
+  pause(): Promise<void> {
+    return this.mood.delayMs ? sleep(this.random() * this.mood.delayMs) : Promise.resolve()
+  }
 }
 
 export class TestSequencer implements Sequencer {
@@ -84,7 +90,9 @@ export class TestSequencer implements Sequencer {
     this.#quorum = quorum
   }
 
-  get state(): QuorumState { return this.#isCut ? { isUp: false, why: 'the test has cut it off' } : { isUp: true } }
+  get state(): QuorumState {
+    return this.#isCut ? { isUp: false, why: 'the test has cut it off' } : { isUp: true }
+  }
 
   /** Out of reach, or not any more. */
   set isCut(isCut: boolean) {
@@ -93,7 +101,9 @@ export class TestSequencer implements Sequencer {
     this.tell()
   }
 
-  async claim(): Promise<number> { return Promise.resolve(this.#quorum.claim()) }
+  async claim(): Promise<number> {
+    return Promise.resolve(this.#quorum.claim())
+  }
 
   follow(follower: Follower): void {
     this.#follower = follower
@@ -119,9 +129,13 @@ export class TestSequencer implements Sequencer {
     if (this.#isCut) throw new Error('the question was lost')
   }
 
-  async move(): Promise<boolean> { return false }
+  async move(): Promise<boolean> {
+    return false
+  }
 
-  async have(): Promise<void> { /* it keeps everything */ }
+  async have(): Promise<void> {
+    /* it keeps everything */
+  }
 
   async beat(session: string): Promise<void> {
     await this.#quorum.pause()
@@ -161,7 +175,9 @@ export class TestSequencer implements Sequencer {
       if (this.#quorum.mood.flatters) {
         const places = news.map((c) => c.place)
         news.sort((a, b) => Number(this.#own.has(b.name)) - Number(this.#own.has(a.name)))
-        news.forEach((c, i) => { news[i] = { ...c, place: places[i] } })
+        news.forEach((c, i) => {
+          news[i] = { ...c, place: places[i] }
+        })
       }
       const some = news.slice(0, 1 + Math.floor(this.#quorum.random() * news.length))
       this.#follower!.confirm(this.#follower!.place)
@@ -175,11 +191,14 @@ export class TestSequencer implements Sequencer {
 export async function orderedDrives(t: Assert, count: number, quorum = new TestQuorum()): Promise<Drive[]> {
   const dir = mkdtempSync(join(tmpdir(), 'dfs-test-'))
   const drives: Drive[] = []
-  t.teardown(async () => {
-    // What they could not bring to the quorum any more is of no interest.
-    await Promise.allSettled(drives.map((drive) => drive.close()))
-    rmSync(dir, { recursive: true, force: true })
-  }, { force: true })
+  t.teardown(
+    async () => {
+      // What they could not bring to the quorum any more is of no interest.
+      await Promise.allSettled(drives.map((drive) => drive.close()))
+      rmSync(dir, { recursive: true, force: true })
+    },
+    { force: true },
+  )
   const first = await Drive.create(join(dir, '0'), { order: ORDER, sequencer: quorum.sequencer })
   drives.push(first)
   for (let i = 1; i < count; i++) {

@@ -31,5 +31,10 @@ export function setClock(t: Assert, time: string): void {
   const { now } = Date
   const offsetMs = Date.parse(time) - now()
   Date.now = () => now() + offsetMs
-  t.teardown(() => { Date.now = now }, { force: true, order: Infinity })
+  t.teardown(
+    () => {
+      Date.now = now
+    },
+    { force: true, order: Infinity },
+  )
 }

@@ -11,7 +11,10 @@ import { checkWrites, compareAll, exchangeAll } from './merging.js'
 /** Above all that other writes are numbered by. */
 const FIRST_LINE = 1_000_000
 
-export interface Reorganised { depth: number; redone: number }
+export interface Reorganised {
+  depth: number
+  redone: number
+}
 
 /**
  * `depth`: blocks that the losing side has at the end. `appends`: programs add lines to files, too; then it is not
@@ -72,7 +75,9 @@ export function reorganise(seed: number, depth: number, appends = false): Reorga
 
 function filesOf(d: ChainDevice): number[] {
   d.t.rows.flush()
-  return d.t.db.sql.prepare('SELECT ino FROM inode WHERE nlink > 0 AND mode & ? = ? ORDER BY ino').pluck()
+  return d.t.db.sql
+    .prepare('SELECT ino FROM inode WHERE nlink > 0 AND mode & ? = ? ORDER BY ino')
+    .pluck()
     .all(S_IFMT, S_IFREG) as number[]
 }
 

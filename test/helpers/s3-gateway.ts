@@ -9,8 +9,17 @@ import { ALGORITHM, scopeText, sha256, signatureOf, signingKey, timeText } from 
 import { ask, served, type Answer, type Node } from './http.js'
 import { scratchDir } from './scratch.js'
 
-export interface Keys { accessKeyId: string; secretAccessKey: string }
-export interface Asked { headers?: Record<string, string>; body?: Buffer | string; keys?: Keys; timeMs?: number; /** What is signed in place of the body's hash. */ payload?: string }
+export interface Keys {
+  accessKeyId: string
+  secretAccessKey: string
+}
+export interface Asked {
+  headers?: Record<string, string>
+  body?: Buffer | string
+  keys?: Keys
+  timeMs?: number
+  /** What is signed in place of the body's hash. */ payload?: string
+}
 export interface S3Node extends Omit<Node, 'server'> {
   server: Awaited<ReturnType<typeof serveS3>>
   keys: Keys
@@ -39,7 +48,14 @@ export async function s3NodeFor(t: Pick<Assert, 'teardown'>, drive: Drive): Prom
 function withClient(node: Omit<S3Node, 'keys' | 's3' | 'ok'>): S3Node {
   const keys = keysFor(node.access, { mayWrite: true })
   const s3: S3Node['s3'] = (method, path, { keys: own = keys, timeMs, payload, ...question } = {}) => {
-    const headers = signed(method, path, { host: node.server.address, ...question.headers }, payload ?? sha256(question.body ?? ''), own, timeMs)
+    const headers = signed(
+      method,
+      path,
+      { host: node.server.address, ...question.headers },
+      payload ?? sha256(question.body ?? ''),
+      own,
+      timeMs,
+    )
     return ask(node.server.address, method, path, { ...question, headers })
   }
   const ok: S3Node['ok'] = async (method, path, asked) => {
@@ -55,7 +71,14 @@ export function keysFor(access: AccessFile, options: TokenOptions): Keys {
   return { accessKeyId: token.accessKeyId!, secretAccessKey: secret }
 }
 
-export function signed(method: string, url: string, given: Record<string, string>, payload: string, keys: Keys, timeMs = Date.now()): Record<string, string> {
+export function signed(
+  method: string,
+  url: string,
+  given: Record<string, string>,
+  payload: string,
+  keys: Keys,
+  timeMs = Date.now(),
+): Record<string, string> {
   const time = timeText(timeMs)
   const headers: Record<string, string> = { ...given, 'x-amz-date': time, 'x-amz-content-sha256': payload }
   const [path, query = ''] = url.split(/\?(.*)/s)
@@ -68,7 +91,9 @@ export function signed(method: string, url: string, given: Record<string, string
 }
 
 /** The texts of all elements with a name. */
-export function textsOf(xml: string, name: string): string[] { return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) => text) }
+export function textsOf(xml: string, name: string): string[] {
+  return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) => text)
+}
 
 /** The code of an error, or else the status. */
 export function outcomeOf({ status, body }: Answer): string | number {
@@ -77,7 +102,10 @@ export function outcomeOf({ status, body }: Answer): string | number {
 
 /** Uploads the parts, and returns the request that completes the upload. `headers` are those that begin it. */
 export async function uploadParts(
-  node: S3Node, path: string, parts: readonly (string | Buffer)[], { headers = {}, keys = node.keys }: Asked = {},
+  node: S3Node,
+  path: string,
+  parts: readonly (string | Buffer)[],
+  { headers = {}, keys = node.keys }: Asked = {},
 ): Promise<(headers?: Record<string, string>) => Promise<Answer>> {
   const [id] = textsOf(await node.ok('POST', `${path}?uploads`, { headers, keys }), 'UploadId')
   let list = ''
@@ -91,14 +119,25 @@ export async function uploadParts(
 
 /** An address that anybody may use for an hour. `base`: without a slash at its end. */
 export function presigned(
-  method: string, base: string, url: string, { accessKeyId, secretAccessKey }: Keys, timeMs = Date.now(),
+  method: string,
+  base: string,
+  url: string,
+  { accessKeyId, secretAccessKey }: Keys,
+  timeMs = Date.now(),
 ): string {
   const [path, own] = url.split('?') as [string, string?]
   const time = timeText(timeMs)
   const scope = { date: time.slice(0, 8), ...REGION }
-  const query = `${own ? `${own}&` : ''}X-Amz-Algorithm=${ALGORITHM}`
-    + `&X-Amz-Credential=${encodeURIComponent(`${accessKeyId}/${scopeText(scope)}`)}`
-    + `&X-Amz-Date=${time}&X-Amz-Expires=3600&X-Amz-SignedHeaders=host`
-  const signature = signatureOf(signingKey(secretAccessKey, scope), time, scope, { method, path, query, headers: [['host', new URL(base).host]], payload: 'UNSIGNED-PAYLOAD' })
+  const query =
+    `${own ? `${own}&` : ''}X-Amz-Algorithm=${ALGORITHM}` +
+    `&X-Amz-Credential=${encodeURIComponent(`${accessKeyId}/${scopeText(scope)}`)}` +
+    `&X-Amz-Date=${time}&X-Amz-Expires=3600&X-Amz-SignedHeaders=host`
+  const signature = signatureOf(signingKey(secretAccessKey, scope), time, scope, {
+    method,
+    path,
+    query,
+    headers: [['host', new URL(base).host]],
+    payload: 'UNSIGNED-PAYLOAD',
+  })
   return `${base}${path}?${query}&X-Amz-Signature=${signature}`
 }

@@ -38,28 +38,63 @@ export class S3Server {
     const server = new S3Server(scratchDir(t), await freePorts(8))
     t.teardown(() => server.stop(), { order: 1000, force: true })
     mkdirSync(join(server.#dir, 'data'))
-    writeFileSync(join(server.#dir, 's3.json'), JSON.stringify({
-      identities: [{ name: 'dfs', credentials: [{ accessKey: KEYS.accessKeyId, secretKey: KEYS.secretAccessKey }], actions: ['Admin', 'Read', 'Write', 'List', 'Tagging'] }],
-    }))
+    writeFileSync(
+      join(server.#dir, 's3.json'),
+      JSON.stringify({
+        identities: [
+          {
+            name: 'dfs',
+            credentials: [{ accessKey: KEYS.accessKeyId, secretKey: KEYS.secretAccessKey }],
+            actions: ['Admin', 'Read', 'Write', 'List', 'Tagging'],
+          },
+        ],
+      }),
+    )
     await server.run()
     return server
   }
 
-  get url(): string { return `http://127.0.0.1:${this.#ports[6]}` }
+  get url(): string {
+    return `http://127.0.0.1:${this.#ports[6]}`
+  }
 
   /** Begins, or goes on with what it has. */
   async run(): Promise<void> {
     const [master, masterGrpc, volume, volumeGrpc, filer, filerGrpc, s3, s3Grpc] = this.#ports
-    this.#child = spawn(WEED!, [
-      '-logtostderr=true', 'server', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', `-dir=${join(this.#dir, 'data')}`, '-s3', `-s3.config=${join(this.#dir, 's3.json')}`, '-volume.max=50',
-      `-master.port=${master}`, `-master.port.grpc=${masterGrpc}`, `-volume.port=${volume}`, `-volume.port.grpc=${volumeGrpc}`, `-filer.port=${filer}`, `-filer.port.grpc=${filerGrpc}`,
-      `-s3.port=${s3}`, `-s3.port.grpc=${s3Grpc}`, '-master.volumeSizeLimitMB=256', '-master.volumePreallocate=false', '-master.telemetry=false', '-s3.port.iceberg=0',
-    ], { stdio: ['ignore', 'ignore', 'pipe'] })
+    this.#child = spawn(
+      WEED!,
+      [
+        '-logtostderr=true',
+        'server',
+        '-ip=127.0.0.1',
+        '-ip.bind=127.0.0.1',
+        `-dir=${join(this.#dir, 'data')}`,
+        '-s3',
+        `-s3.config=${join(this.#dir, 's3.json')}`,
+        '-volume.max=50',
+        `-master.port=${master}`,
+        `-master.port.grpc=${masterGrpc}`,
+        `-volume.port=${volume}`,
+        `-volume.port.grpc=${volumeGrpc}`,
+        `-filer.port=${filer}`,
+        `-filer.port.grpc=${filerGrpc}`,
+        `-s3.port=${s3}`,
+        `-s3.port.grpc=${s3Grpc}`,
+        '-master.volumeSizeLimitMB=256',
+        '-master.volumePreallocate=false',
+        '-master.telemetry=false',
+        '-s3.port.iceberg=0',
+      ],
+      { stdio: ['ignore', 'ignore', 'pipe'] },
+    )
     let said = ''
-    this.#child.stderr!.on('data', (part: Buffer) => { said = (said + part.toString()).slice(-4000) })
+    this.#child.stderr!.on('data', (part: Buffer) => {
+      said = (said + part.toString()).slice(-4000)
+    })
     const endMs = performance.now() + STARTS_MS
-    while (!await this.#makeBucket()) {
-      if (performance.now() > endMs || this.#child.exitCode !== null) throw new Error(`the S3 server does not start: ${said}`)
+    while (!(await this.#makeBucket())) {
+      if (performance.now() > endMs || this.#child.exitCode !== null)
+        throw new Error(`the S3 server does not start: ${said}`)
       await sleep(100)
     }
   }
@@ -88,7 +123,9 @@ export class S3Server {
     child.kill(signal)
     await ended
     // It makes them there whatever TMPDIR says, and leaves them when it is killed.
-    for (const name of readdirSync('/tmp')) if (this.#ports.some((port) => name.startsWith('seaweedfs-') && name.endsWith(`-${port}.sock`))) rmSync(join('/tmp', name), { force: true })
+    for (const name of readdirSync('/tmp'))
+      if (this.#ports.some((port) => name.startsWith('seaweedfs-') && name.endsWith(`-${port}.sock`)))
+        rmSync(join('/tmp', name), { force: true })
   }
 }
 
@@ -107,19 +144,26 @@ export class Middleman {
   readonly #server = http.createServer((request, response) => this.#pass(request, response))
   readonly #to: string
 
-  private constructor(to: string) { this.#to = to }
+  private constructor(to: string) {
+    this.#to = to
+  }
 
   static async start(t: Pick<Assert, 'teardown'>, to: string): Promise<Middleman> {
     const middleman = new Middleman(to)
     await new Promise<void>((resolve) => middleman.#server.listen(0, '127.0.0.1', resolve))
-    t.teardown(() => {
-      middleman.#server.closeAllConnections()
-      middleman.#server.close()
-    }, { order: 999, force: true })
+    t.teardown(
+      () => {
+        middleman.#server.closeAllConnections()
+        middleman.#server.close()
+      },
+      { order: 999, force: true },
+    )
     return middleman
   }
 
-  get url(): string { return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}` }
+  get url(): string {
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
+  }
 
   #pass(request: IncomingMessage, response: ServerResponse): void {
     const { mood } = this
@@ -127,15 +171,20 @@ export class Middleman {
     if (mood === 'hangs') return
     if (mood === 'busy' || mood === 'full') {
       const [status, code] = mood === 'busy' ? [503, 'SlowDown'] : [507, 'InsufficientStorage']
-      response.writeHead(status, { 'content-type': 'application/xml' }).end(`<Error><Code>${code}</Code><Message>as the test wants it</Message></Error>`)
+      response
+        .writeHead(status, { 'content-type': 'application/xml' })
+        .end(`<Error><Code>${code}</Code><Message>as the test wants it</Message></Error>`)
       return
     }
-    const xml = (status: number, code: string, more: string, headers = {}) => void response.writeHead(status, headers).end(`<Error><Code>${code}</Code>${more}</Error>`)
+    const xml = (status: number, code: string, more: string, headers = {}) =>
+      void response.writeHead(status, headers).end(`<Error><Code>${code}</Code>${more}</Error>`)
     if (mood === 'ahead') {
       const signed = String(request.headers['x-amz-date']).replace(/(....)(..)(..)T(..)(..)(..)Z/, '$1-$2-$3T$4:$5:$6Z')
-      if (Math.abs(Date.parse(signed) - Date.now() - AHEAD_MS) > 60_000) return xml(403, 'RequestTimeTooSkewed', '', { date: new Date(Date.now() + AHEAD_MS).toUTCString() })
+      if (Math.abs(Date.parse(signed) - Date.now() - AHEAD_MS) > 60_000)
+        return xml(403, 'RequestTimeTooSkewed', '', { date: new Date(Date.now() + AHEAD_MS).toUTCString() })
     }
-    if (mood === 'elsewhere' && !request.headers.authorization?.includes('/eu-test/')) return xml(400, 'AuthorizationHeaderMalformed', '<Region>eu-test</Region>')
+    if (mood === 'elsewhere' && !request.headers.authorization?.includes('/eu-test/'))
+      return xml(400, 'AuthorizationHeaderMalformed', '<Region>eu-test</Region>')
     const method = request.method ?? ''
     this.passed[method] = (this.passed[method] ?? 0) + 1
     this.seen.push(`${method} ${request.url}`)

@@ -84,7 +84,11 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
 
 /** By route: the method and the arguments. `PATH` stands for the path to use. */
 export const REST_SAMPLES: Record<string, ['GET' | 'POST', Record<string, unknown>?]> = {
-  status: ['GET'], peers: ['GET'], devices: ['GET'], config: ['GET'], conflicts: ['GET'],
+  status: ['GET'],
+  peers: ['GET'],
+  devices: ['GET'],
+  config: ['GET'],
+  conflicts: ['GET'],
   stat: ['GET', { path: 'PATH' }],
   versions: ['GET', { path: 'PATH', limit: 2 }],
   locality: ['GET', { path: 'PATH' }],
@@ -97,7 +101,9 @@ export const REST_SAMPLES: Record<string, ['GET' | 'POST', Record<string, unknow
   'copy from': ['POST', { from: 'PATH', to: '/in/other' }],
   'copy to': ['POST', { from: '/in/other', to: 'PATH' }],
   restore: ['POST', { path: 'PATH', atMs: 1, to: 'in//other', force: true }],
-  pin: ['POST', { path: 'PATH' }], unpin: ['POST', { path: 'PATH' }], evict: ['POST', { path: 'PATH' }],
+  pin: ['POST', { path: 'PATH' }],
+  unpin: ['POST', { path: 'PATH' }],
+  evict: ['POST', { path: 'PATH' }],
   'pin nothing': ['POST'],
   resolveConflict: ['POST', { path: 'PATH', keep: 'both' }],
   addPeers: ['POST', { addresses: ['127.0.0.1:1'] }],
@@ -106,18 +112,41 @@ export const REST_SAMPLES: Record<string, ['GET' | 'POST', Record<string, unknow
   setDevice: ['POST', { device: 'id', capacity: null, isTrusted: true }],
   setConfig: ['POST', { name: 'retention', value: null }],
   record: ['POST', { call: 'append', name: 'r', data: '' }],
-  fsck: ['POST', { repair: true }], scrub: ['POST', { restart: true }],
-  setScrubRate: ['POST', { bytesPerS: 7 }], setCache: ['POST', { bytes: null }],
-  sync: ['POST'], waitPlaced: ['POST'], mend: ['POST'], gc: ['POST'],
+  fsck: ['POST', { repair: true }],
+  scrub: ['POST', { restart: true }],
+  setScrubRate: ['POST', { bytesPerS: 7 }],
+  setCache: ['POST', { bytes: null }],
+  sync: ['POST'],
+  waitPlaced: ['POST'],
+  mend: ['POST'],
+  gc: ['POST'],
 }
 
 const STATS = { ino: 2, type: 'directory', mode: 0o40755, size: 0, mtimeMs: 1 }
 const LEFT = { ended: true, onlyHere: { files: 2, paths: [ODD, '/b'] } }
 const RESULTS: Record<string, unknown> = {
-  stat: STATS, lstat: STATS, readlink: ODD, getXattr: ODD, listXattrs: [ODD], temporary: ODD, read: ODD,
-  resolveConflict: [ODD], conflicts: [{ aside: { path: ODD, size: 1 }, plain: null }],
-  versions: { fromMs: null, events: [{ path: ODD, from: null }, { path: NAME, from: ODD }] },
-  forgetPeer: false, moveOrder: true, prove: 'proof', key: 'key', unmount: LEFT, stop: LEFT,
+  stat: STATS,
+  lstat: STATS,
+  readlink: ODD,
+  getXattr: ODD,
+  listXattrs: [ODD],
+  temporary: ODD,
+  read: ODD,
+  resolveConflict: [ODD],
+  conflicts: [{ aside: { path: ODD, size: 1 }, plain: null }],
+  versions: {
+    fromMs: null,
+    events: [
+      { path: ODD, from: null },
+      { path: NAME, from: ODD },
+    ],
+  },
+  forgetPeer: false,
+  moveOrder: true,
+  prove: 'proof',
+  key: 'key',
+  unmount: LEFT,
+  stop: LEFT,
 }
 const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
 for (const name of [...WITH_REPORT.split(' '), 'mount', 'http']) RESULTS[name] = { name }

@@ -23,9 +23,15 @@ export class Saver {
     await this.write(to, 'w', await get(this.#drive, this.#at(from)))
   }
 
-  async rename(from: string, to: string): Promise<void> { await this.#drive.rename(this.#at(from), this.#at(to)) }
-  async link(from: string, to: string): Promise<void> { await this.#drive.link(this.#at(from), this.#at(to)) }
-  async rm(name: string): Promise<void> { await this.#drive.rm(this.#at(name)) }
+  async rename(from: string, to: string): Promise<void> {
+    await this.#drive.rename(this.#at(from), this.#at(to))
+  }
+  async link(from: string, to: string): Promise<void> {
+    await this.#drive.link(this.#at(from), this.#at(to))
+  }
+  async rm(name: string): Promise<void> {
+    await this.#drive.rm(this.#at(name))
+  }
 
   async exchange(one: string, other: string): Promise<void> {
     const { ino } = await this.#drive.stat(this.#dir)
@@ -61,38 +67,58 @@ export class Saver {
     await this.#drive.resolveConflict(this.#at('f'), keep === 'both' ? keep : side)
   }
 
-  #at(name: string): string { return `${this.#dir}/${name}` }
+  #at(name: string): string {
+    return `${this.#dir}/${name}`
+  }
 }
 
 export type Step = (saver: Saver) => Promise<void>
 
-const write = (name: string, flags?: string): Step => (s) => s.write(name, flags)
+const write =
+  (name: string, flags?: string): Step =>
+  (s) =>
+    s.write(name, flags)
 const draft: Step = (s) => s.write('f', 'w', 'a draft\n')
-const rename = (from: string, to: string): Step => (s) => s.rename(from, to)
-const link = (from: string, to: string): Step => (s) => s.link(from, to)
-const copy = (from: string, to: string): Step => (s) => s.copy(from, to)
-const exchange = (one: string, other: string): Step => (s) => s.exchange(one, other)
+const rename =
+  (from: string, to: string): Step =>
+  (s) =>
+    s.rename(from, to)
+const link =
+  (from: string, to: string): Step =>
+  (s) =>
+    s.link(from, to)
+const copy =
+  (from: string, to: string): Step =>
+  (s) =>
+    s.copy(from, to)
+const exchange =
+  (one: string, other: string): Step =>
+  (s) =>
+    s.exchange(one, other)
 const writeUnnamed: Step = (s) => s.writeUnnamed('f')
-const rm = (name: string): Step => (s) => s.rm(name)
+const rm =
+  (name: string): Step =>
+  (s) =>
+    s.rm(name)
 
 export const WAYS: Record<string, Step[]> = {
   'truncate and write': [write('f')],
-  'overwrite': [write('f', 'r+')],
-  'append': [write('f', 'a')],
+  overwrite: [write('f', 'r+')],
+  append: [write('f', 'a')],
   'copy to a backup, then in place': [copy('f', 'f~'), write('f'), rm('f~')],
   'remove and create': [rm('f'), write('f')],
   'rename over': [write('tmp'), rename('tmp', 'f')],
   'unnamed file': [writeUnnamed],
-  'vim': [rename('f', 'f~'), write('f'), rm('f~')],
+  vim: [rename('f', 'f~'), write('f'), rm('f~')],
   'vim, twice': [rename('f', 'f~'), draft, rm('f~'), rename('f', 'f~'), write('f'), rm('f~')],
-  'emacs': [rename('f', 'f~'), write('f')],
+  emacs: [rename('f', 'f~'), write('f')],
   'emacs, twice': [rename('f', 'f~'), draft, rename('f', 'f~'), write('f')],
   'in place, then emacs': [draft, rename('f', 'f~'), write('f')],
   'two renames': [write('tmp'), rename('f', 'f.bak'), rename('tmp', 'f'), rm('f.bak')],
   'link a backup, rename over': [link('f', 'f~'), write('tmp'), rename('tmp', 'f')],
   'link a backup, rename over, remove it': [link('f', 'f~'), write('tmp'), rename('tmp', 'f'), rm('f~')],
   'link a backup, remove, link': [link('f', 'f~'), write('tmp'), rm('f'), link('tmp', 'f'), rm('tmp')],
-  'exchange': [write('tmp'), exchange('tmp', 'f'), rm('tmp')],
+  exchange: [write('tmp'), exchange('tmp', 'f'), rm('tmp')],
   'exchange, the other way round': [write('tmp'), exchange('f', 'tmp'), rm('tmp')],
 }
 

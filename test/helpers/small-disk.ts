@@ -16,7 +16,8 @@ const image = async (dir: string, scratch: string, mib: number, ...mkfs: [string
 }
 
 const DISKS = {
-  tmpfs: (dir: string, _scratch: string, mib: number) => must('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', dir]),
+  tmpfs: (dir: string, _scratch: string, mib: number) =>
+    must('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, 'tmpfs', dir]),
   ext4: (dir: string, scratch: string, mib: number) => image(dir, scratch, mib, 'mkfs.ext4', '-q', '-m', '0'),
   btrfs: (dir: string, scratch: string, mib: number) => image(dir, scratch, mib, 'mkfs.btrfs', '-q'),
 }
@@ -27,7 +28,12 @@ export async function smallDisk(t: Assert, kind: Disk, mib: number, release: () 
   const scratch = clearedDir(t, async (made) => {
     await release()
     // Whoever was killed may still have files open for a moment.
-    for (let n = 0; n < 50 && (await run('umount', [join(made, 'disk')])).code !== 0 && isMounted(join(made, 'disk')); n++) await sleep(100)
+    for (
+      let n = 0;
+      n < 50 && (await run('umount', [join(made, 'disk')])).code !== 0 && isMounted(join(made, 'disk'));
+      n++
+    )
+      await sleep(100)
   })
   const disk = join(scratch, 'disk')
   mkdirSync(disk)

@@ -12,7 +12,9 @@ memfs.put(1, 'never', Buffer.alloc(100))
 const mount = await mountKernel({ dir: process.argv[2], operations: memfs, options: parseMountOptions('') })
 
 function isStuck(): boolean {
-  return readdirSync('/proc/self/task').some((id) => /^\d+ \(.*\) D/s.test(readFileSync(`/proc/self/task/${id}/stat`, 'utf8')))
+  return readdirSync('/proc/self/task').some((id) =>
+    /^\d+ \(.*\) D/s.test(readFileSync(`/proc/self/task/${id}/stat`, 'utf8')),
+  )
 }
 
 memfs.readHook = (ino) => {

@@ -10,19 +10,25 @@ import { until } from '../helpers/until.js'
 test('lines that two machines append to one file do not overwrite each other', { timeout: 120_000 }, async (t) => {
   t.teardown(closeMembers, { force: true, order: 2 })
   const parent = scratchDir(t)
-  const members = [new Member('a', parent, { port: await freePort() }), new Member('b', parent, { port: await freePort() })]
+  const members = [
+    new Member('a', parent, { port: await freePort() }),
+    new Member('b', parent, { port: await freePort() }),
+  ]
   const [a, b] = members as [Member, Member]
   await a.mount()
   await b.join(await a.key(), '--peer', a.address)
   await b.mount()
   await until('b is there', async () => (await a.status()).peers.length === 1)
 
-  const all = async (m: Member) => (await Promise.all((await readdir(m.dir)).sort().map((name) => readFile(m.at(name), 'utf8')))).join('')
+  const all = async (m: Member) =>
+    (await Promise.all((await readdir(m.dir)).sort().map((name) => readFile(m.at(name), 'utf8')))).join('')
   const same = async () => (await all(a)) === (await all(b))
   await writeFile(a.at('log'), 'start\n')
   await until('b has the file', async () => (await all(b)) === 'start\n')
 
-  await until('both know that they may', async () => (await Promise.all(members.map((m) => m.status()))).every((s) => s.features?.includes('append')))
+  await until('both know that they may', async () =>
+    (await Promise.all(members.map((m) => m.status()))).every((s) => s.features?.includes('append')),
+  )
   const files = await Promise.all(members.map((m) => open(m.at('log'), 'a')))
   t.teardown(() => Promise.allSettled(files.map((f) => f.close())), { force: true, order: 1 })
   const said: string[] = []
@@ -30,12 +36,16 @@ test('lines that two machines append to one file do not overwrite each other', {
     for (const [n, m] of members.entries()) {
       said.push(`${m.name} ${i}`)
       await (i % 2 ? appendFile(m.at('log'), `${m.name} ${i}\n`) : files[n].write(`${m.name} ${i}\n`))
-      await sleep(i % 5 * 15)
+      await sleep((i % 5) * 15)
     }
   }
   await until('both have all lines', async () => (await same()) && (await all(a)).split('\n').length >= said.length + 2)
   const lines = (await all(a)).split('\n')
-  t.alike(said.filter((line) => !lines.includes(line)), [], 'each line is there')
+  t.alike(
+    said.filter((line) => !lines.includes(line)),
+    [],
+    'each line is there',
+  )
   t.is(lines.length, said.length + 2, 'once')
   t.alike(await readdir(a.dir), ['log'], 'and there is no copy')
 

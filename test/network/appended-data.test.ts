@@ -17,10 +17,15 @@ async function pair(t: Assert): Promise<Group> {
 }
 
 /** `base`: the file before, if there is one. `anna`, `bert`: their appends. `ends`: the file, then its copies. */
-interface Case { base?: string; anna: string[]; bert: string[]; ends: string[] }
+interface Case {
+  base?: string
+  anna: string[]
+  bert: string[]
+  ends: string[]
+}
 
 const CASES: Record<string, Case> = {
-  'lines': { base: '0\n', anna: ['a\n'], bert: ['b\n'], ends: ['0\na\nb\n'] },
+  lines: { base: '0\n', anna: ['a\n'], bert: ['b\n'], ends: ['0\na\nb\n'] },
   'equal lines': { base: '0\n', anna: ['x\n'], bert: ['x\n'], ends: ['0\nx\nx\n'] },
   'a new log': { anna: ['a\n', 'aa\n'], bert: ['b\n', 'bb\n'], ends: ['a\naa\nb\nbb\n'] },
   'a new log with equal lines': { anna: ['x\n'], bert: ['x\n'], ends: ['x\nx\n'] },
@@ -145,21 +150,24 @@ test('a write to a log with more unsettled lines than one op can describe keeps 
   await group.endEntry(anna)
   await group.settled()
   const lines = Array.from({ length: MAX_TAIL_EXTENTS + 100 }, (_, i) => `line ${i}\n`)
-  await group.write((drive) => put(drive, '/log', 'anna\n'), async (drive) => {
-    const file = await drive.open('/log', 'a')
-    const open = drive.files.find((await file.stat()).ino)!
-    for (const line of lines) {
-      await drive.files.append(open.inode, Buffer.from(line))
-      await drive.files.flushSmall(open, Infinity)
-    }
-    await drive.files.write(open.inode, 0, Buffer.from('BERT'))
-    await file.close()
-  })
+  await group.write(
+    (drive) => put(drive, '/log', 'anna\n'),
+    async (drive) => {
+      const file = await drive.open('/log', 'a')
+      const open = drive.files.find((await file.stat()).ino)!
+      for (const line of lines) {
+        await drive.files.append(open.inode, Buffer.from(line))
+        await drive.files.flushSmall(open, Infinity)
+      }
+      await drive.files.write(open.inode, 0, Buffer.from('BERT'))
+      await file.close()
+    },
+  )
   const [file, ...copies] = Object.values(await filesIn(anna, '/'))
   t.ok(file === `BERT\n${lines.join('')}`)
   t.is(copies.length, 1)
   t.ok(copies[0].startsWith('anna\n'))
-  t.ok(file === await get(bert, '/log'))
+  t.ok(file === (await get(bert, '/log')))
 })
 
 test('writes that extend a database never merge as appends, also if the log was held meanwhile', LONG, async (t) => {

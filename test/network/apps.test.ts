@@ -8,9 +8,16 @@ const OPTIONS = { skip: !isRoot, timeout: 400_000 }
 
 test('programs on two devices lose nothing in a kill, a sleep and a cut', OPTIONS, async (t) => {
   const { faults, checked, diagnosis } = await runSeed({
-    seed: 1, steps: 40, locks: 'connected', troubles: ['kill', 'sleep', 'cut'],
+    seed: 1,
+    steps: 40,
+    locks: 'connected',
+    troubles: ['kill', 'sleep', 'cut'],
   })
   for (const line of diagnosis) t.comment(line)
   t.alike(faults, [])
-  t.alike([...checked].filter(([, count]) => count === 0), [], 'every program has saved something')
+  t.alike(
+    [...checked].filter(([, count]) => count === 0),
+    [],
+    'every program has saved something',
+  )
 })

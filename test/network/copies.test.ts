@@ -45,55 +45,68 @@ async function untilEqual(members: Member[], lines: string[]): Promise<void> {
     return seen.every((one) => one === seen[0]) && lines.every((line) => seen[0].includes(line))
   }
   await until('all have the same, with every line', isSo, { limitMs: 120_000, everyMs: 300 }).catch((e: Error) => {
-    throw new Error(`${e.message}\n${members.map((m, i) => `${m.name}:\n${seen[i]}\n${m.log.slice(-1500)}`).join('\n')}`)
+    throw new Error(
+      `${e.message}\n${members.map((m, i) => `${m.name}:\n${seen[i]}\n${m.log.slice(-1500)}`).join('\n')}`,
+    )
   })
 }
 
-test('a copy of a store that runs beside it becomes a device of its own, and both have what both wrote', LONG, async (t) => {
-  const parent = scratchDir(t)
-  const [a, c] = [await member(t, 'a', parent), await member(t, 'c', parent)]
-  await a.mount()
-  await log(a, 'log', 'before')
-  await a.unmount()
-  await must('cp', ['-a', a.store, c.store])
-  await a.mount()
-  await c.mount()
-  for (const m of [a, c]) {
-    await log(m, 'log', `of ${m.name}`)
-    await log(m, `file of ${m.name}`, `also of ${m.name}`)
-  }
-  // Its mount goes for a moment when it becomes another device: programs are through by then.
-  await c.mount('--peer', a.address)
-  await untilEqual([a, c], ['before', 'of a', 'of c', 'also of a', 'also of c'])
-  const warnings = [...(await a.status()).warnings ?? [], ...(await c.status()).warnings ?? []]
-  t.ok(warnings.some((w) => w.includes('copy')), 'dfs status says so')
-  const { devices } = JSON.parse(await a.dfs('devices', '--json')) as { devices: { name: string }[] }
-  const names = devices.map((d) => d.name)
-  t.is(new Set(names).size, 2, `two devices with names of their own: ${names.join()}`)
-})
+test(
+  'a copy of a store that runs beside it becomes a device of its own, and both have what both wrote',
+  LONG,
+  async (t) => {
+    const parent = scratchDir(t)
+    const [a, c] = [await member(t, 'a', parent), await member(t, 'c', parent)]
+    await a.mount()
+    await log(a, 'log', 'before')
+    await a.unmount()
+    await must('cp', ['-a', a.store, c.store])
+    await a.mount()
+    await c.mount()
+    for (const m of [a, c]) {
+      await log(m, 'log', `of ${m.name}`)
+      await log(m, `file of ${m.name}`, `also of ${m.name}`)
+    }
+    // Its mount goes for a moment when it becomes another device: programs are through by then.
+    await c.mount('--peer', a.address)
+    await untilEqual([a, c], ['before', 'of a', 'of c', 'also of a', 'also of c'])
+    const warnings = [...((await a.status()).warnings ?? []), ...((await c.status()).warnings ?? [])]
+    t.ok(
+      warnings.some((w) => w.includes('copy')),
+      'dfs status says so',
+    )
+    const { devices } = JSON.parse(await a.dfs('devices', '--json')) as { devices: { name: string }[] }
+    const names = devices.map((d) => d.name)
+    t.is(new Set(names).size, 2, `two devices with names of their own: ${names.join()}`)
+  },
+)
 
-test('a store that is put back to a backup and written to before it meets anybody keeps both histories', LONG, async (t) => {
-  const parent = scratchDir(t)
-  const [a, b] = [await member(t, 'a', parent), await member(t, 'b', parent)]
-  await a.mount()
-  await b.join(await a.key(), '--peer', a.address)
-  await b.mount()
-  await log(b, 'log', 'before')
-  await b.unmount()
-  await must('cp', ['-a', b.store, `${b.store}-backup`])
-  await b.mount()
-  await log(b, 'log', 'since')
-  await log(b, 'new', 'also since')
-  await untilEqual([a, b], ['before', 'since', 'also since'])
-  await b.unmount()
-  await a.unmount()
-  // Over what is there: files keep their inodes.
-  await must('cp', ['-a', `${b.store}-backup/.`, b.store])
-  rmSync(`${b.store}-backup`, { recursive: true })
-  await b.mount()
-  await log(b, 'log', 'after')
-  await log(b, 'other', 'also after')
-  await a.mount()
-  await untilEqual([a, b], ['before', 'since', 'also since', 'after', 'also after'])
-  t.absent(/was cut off/.test(a.log + b.log), 'nobody is accused')
-})
+test(
+  'a store that is put back to a backup and written to before it meets anybody keeps both histories',
+  LONG,
+  async (t) => {
+    const parent = scratchDir(t)
+    const [a, b] = [await member(t, 'a', parent), await member(t, 'b', parent)]
+    await a.mount()
+    await b.join(await a.key(), '--peer', a.address)
+    await b.mount()
+    await log(b, 'log', 'before')
+    await b.unmount()
+    await must('cp', ['-a', b.store, `${b.store}-backup`])
+    await b.mount()
+    await log(b, 'log', 'since')
+    await log(b, 'new', 'also since')
+    await untilEqual([a, b], ['before', 'since', 'also since'])
+    await b.unmount()
+    await a.unmount()
+    // Over what is there: files keep their inodes.
+    await must('cp', ['-a', `${b.store}-backup/.`, b.store])
+    rmSync(`${b.store}-backup`, { recursive: true })
+    await b.mount()
+    await log(b, 'log', 'after')
+    await log(b, 'other', 'also after')
+    await a.mount()
+    await untilEqual([a, b], ['before', 'since', 'also since', 'after', 'also after'])
+    t.absent(/was cut off/.test(a.log + b.log), 'nobody is accused')
+  },
+)

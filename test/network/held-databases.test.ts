@@ -84,34 +84,40 @@ async function crashWith(device: MountedDevice, file: string, who: string): Prom
 }
 
 for (const isKnown of [false, true]) {
-  test(`a write-ahead log that others ${isKnown ? 'have' : 'lack'} stays with its database across a resync`, LONG, async (t) => {
-    need('sqlite3')
-    const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
-    const [a, b, c] = devices.all
-    await b.sql('app.db', create('wal'))
-    await devices.part()
-    const program = b.database('app.db')
-    await program.ask(add('b'))
-    await crashWith(a, 'app.db', 'a')
-    if (isKnown) {
-      await new MountedDevices([a, c]).meet()
-      await a.disconnect()
-      await new MountedDevices([b, c]).meet()
+  test(
+    `a write-ahead log that others ${isKnown ? 'have' : 'lack'} stays with its database across a resync`,
+    LONG,
+    async (t) => {
+      need('sqlite3')
+      const devices = await MountedDevices.start(t, ['a', 'b', 'c'])
+      const [a, b, c] = devices.all
+      await b.sql('app.db', create('wal'))
+      await devices.part()
+      const program = b.database('app.db')
       await program.ask(add('b'))
-      await new MountedDevices([b, c]).part()
-    }
-    c.drive.replica.roster.welcome(a.drive.device.publicKey)
-    const isReady = new Promise<void>((resolve) => { a.drive.onResync = resolve })
-    await a.connect([await c.connect([])])
-    await isReady
-    await a.stop()
-    await a.start()
-    await devices.meet()
-    t.is(await program.ask(add('b', 100)), '')
-    await program.end()
-    t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
-    await checkStores(t, devices)
-  })
+      await crashWith(a, 'app.db', 'a')
+      if (isKnown) {
+        await new MountedDevices([a, c]).meet()
+        await a.disconnect()
+        await new MountedDevices([b, c]).meet()
+        await program.ask(add('b'))
+        await new MountedDevices([b, c]).part()
+      }
+      c.drive.replica.roster.welcome(a.drive.device.publicKey)
+      const isReady = new Promise<void>((resolve) => {
+        a.drive.onResync = resolve
+      })
+      await a.connect([await c.connect([])])
+      await isReady
+      await a.stop()
+      await a.start()
+      await devices.meet()
+      t.is(await program.ask(add('b', 100)), '')
+      await program.end()
+      t.alike((await databases(t, devices, 'app')).sort(), ['a', 'b'])
+      await checkStores(t, devices)
+    },
+  )
 }
 
 test('a write-ahead log stays with its database when its device is restored from an older backup', LONG, async (t) => {

@@ -16,14 +16,19 @@ const CACHE_BYTES = 64 << 20
 const PHOTO = randomBytes(300_000)
 
 const scenarios = new Map<string, (t: Assert) => Promise<void>>()
-const scenario = (name: string, run: (t: Assert) => Promise<void>): void => { scenarios.set(name, run) }
+const scenario = (name: string, run: (t: Assert) => Promise<void>): void => {
+  scenarios.set(name, run)
+}
 
 const undated = (name: string): string => name.replace(/, \d.*\)/, ')')
 const idOf = async ({ drive }: Device): Promise<string> => (await drive.status()).device
 
 async function refusal(work: Promise<unknown>): Promise<[code: string, paths: string] | undefined> {
   const pathsIn = (message: string): string => /\((\/.*?)\)/.exec(message)?.[1] ?? message
-  return work.then(() => undefined, ({ code, message }: DfsError) => [code, pathsIn(message)])
+  return work.then(
+    () => undefined,
+    ({ code, message }: DfsError) => [code, pathsIn(message)],
+  )
 }
 
 async function namesIn(drive: Drive): Promise<string[]> {
@@ -199,7 +204,10 @@ scenario('a laptop that was set aside returns: what it accepted while away can b
     'letter to keep': 'dear',
     photo: 'photo',
   })
-  t.ok((await desk.drive.conflicts()).some(({ plain }) => String(plain?.path) === '/both'), 'the conflict is listed')
+  t.ok(
+    (await desk.drive.conflicts()).some(({ plain }) => String(plain?.path) === '/both'),
+    'the conflict is listed',
+  )
 })
 
 scenario('a restored store returns: no database is paired with a journal of the other side', async (t) => {
@@ -245,7 +253,10 @@ scenario('a restored store returns: no database is paired with a journal of the 
     'd.db-wal': 'd: lap log',
   })
   const listed = (await desk.drive.conflicts()).map(({ aside }) => undated(String(aside.path)))
-  t.alike(listed.filter((path) => path.endsWith('.db')), ['/a (conflict, lap).db', '/b (conflict, lap).db'])
+  t.alike(
+    listed.filter((path) => path.endsWith('.db')),
+    ['/a (conflict, lap).db', '/b (conflict, lap).db'],
+  )
 })
 
 // At the same time, since they mostly wait for reports.

@@ -15,7 +15,15 @@ const LONG = { timeout: 300_000 }
 function listen({ drive }: MountedDevice) {
   const delegations = drive.order.delegations!
   const deliver = delegations.message.bind(delegations)
-  const ear = { heard: 0, isDeaf: false, held: [] as [string, LockMessage][], open() { ear.isDeaf = false; for (const m of ear.held.splice(0)) deliver(...m) } }
+  const ear = {
+    heard: 0,
+    isDeaf: false,
+    held: [] as [string, LockMessage][],
+    open() {
+      ear.isDeaf = false
+      for (const m of ear.held.splice(0)) deliver(...m)
+    },
+  }
   delegations.message = (device, m) => {
     ear.heard++
     if (ear.isDeaf) ear.held.push([device, m])
@@ -48,27 +56,51 @@ test('locks exclude each other among connected devices', LONG, async (t) => {
 
   const ears = devices.all.map(listen)
   await b.sh('for i in 1 2 3 4 5; do flock f true; flock -s f true; done')
-  t.alike(ears.map((ear) => ear.heard), [0, 0, 0], 'later locks need no message')
+  t.alike(
+    ears.map((ear) => ear.heard),
+    [0, 0, 0],
+    'later locks need no message',
+  )
 
-  const count = 'for i in 1 2 3 4 5 6 7 8; do flock made-at-once sh -c \'echo $(($(cat counter) + 1)) >counter\'; done'
+  const count = "for i in 1 2 3 4 5 6 7 8; do flock made-at-once sh -c 'echo $(($(cat counter) + 1)) >counter'; done"
   await Promise.all(devices.all.map((device) => device.sh(count)))
   await devices.settle()
   t.is(await c.sh('cat counter'), '24', 'a lock file that all create at once guards a counter')
 
-  await a.sql('bank.db', 'CREATE TABLE item (writer, number, data); CREATE TABLE account (id, balance); INSERT INTO account VALUES (1, 0), (2, 0)')
+  await a.sql(
+    'bank.db',
+    'CREATE TABLE item (writer, number, data); CREATE TABLE account (id, balance); INSERT INTO account VALUES (1, 0), (2, 0)',
+  )
   await devices.settle()
   const child = fileURLToPath(new URL('../posix/sqlite-child.js', import.meta.url))
-  await Promise.all(devices.all.map((device, i) => must(process.execPath, [child, device.path('bank.db'), 'delete', `w${i}`, '15'])))
-  t.is(await b.sql('bank.db', 'PRAGMA integrity_check; SELECT count(*) FROM item'), 'ok\n45', 'SQLite on three devices at once')
+  await Promise.all(
+    devices.all.map((device, i) => must(process.execPath, [child, device.path('bank.db'), 'delete', `w${i}`, '15'])),
+  )
+  t.is(
+    await b.sql('bank.db', 'PRAGMA integrity_check; SELECT count(*) FROM item'),
+    'ok\n45',
+    'SQLite on three devices at once',
+  )
 
   await a.sql('wal.db', 'PRAGMA journal_mode = wal; CREATE TABLE t(n)')
   await devices.settle()
   const program = a.database('wal.db')
   await program.ask('INSERT INTO t VALUES (1);')
-  t.ok(/database is locked/.test(await b.sql('wal.db', 'SELECT * FROM t')), 'a database in WAL mode is open on one device at a time')
-  t.is(await a.sql('wal.db', 'INSERT INTO t VALUES (2); SELECT count(*) FROM t'), '2', 'and by any number of programs there')
+  t.ok(
+    /database is locked/.test(await b.sql('wal.db', 'SELECT * FROM t')),
+    'a database in WAL mode is open on one device at a time',
+  )
+  t.is(
+    await a.sql('wal.db', 'INSERT INTO t VALUES (2); SELECT count(*) FROM t'),
+    '2',
+    'and by any number of programs there',
+  )
   await program.kill()
-  t.is(await b.sql('wal.db', 'SELECT count(*) FROM t'), '2', 'the next device takes over the log of a program that was killed')
+  t.is(
+    await b.sql('wal.db', 'SELECT count(*) FROM t'),
+    '2',
+    'the next device takes over the log of a program that was killed',
+  )
   await devices.settle()
   t.alike(await a.drive.conflicts(), [])
 
@@ -103,7 +135,10 @@ test('the locks of a mount end with it, and status suggests the setting', LONG, 
   const [a] = devices.all
   const request = { ino: (await a.drive.stat('/')).ino, owner: '1', isFlock: true, start: 0, end: Infinity, pid: 1 }
   const [one, other] = [a.drive.order.locksForMount()!, a.drive.order.locksForMount()!]
-  t.alike([await one.lock(request, 'write', false, () => {}), await other.lock(request, 'write', false, () => {})], ['', 'EAGAIN'])
+  t.alike(
+    [await one.lock(request, 'write', false, () => {}), await other.lock(request, 'write', false, () => {})],
+    ['', 'EAGAIN'],
+  )
   const waiting = other.lock(request, 'write', true, () => {})
   one.end!()
   t.is(await waiting, '')

@@ -15,13 +15,17 @@ const LONG = { timeout: 60_000 }
 /** All that comes. An iterator would close the socket, which may still be written to. */
 async function allOf(socket: Socket): Promise<Buffer> {
   const parts: Buffer[] = []
-  socket.on('data', (part) => { parts.push(part) })
+  socket.on('data', (part) => {
+    parts.push(part)
+  })
   await once(socket, 'end')
   return Buffer.concat(parts)
 }
 
 /** Two devices; a member of the first looks for that of the second at `path`. `opened`: what the second is asked. */
-async function members(t: Parameters<typeof place>[0]): Promise<{ a: Node; b: Node; atB: Seen; path: string; dir: string; opened(count: number): Promise<number> }> {
+async function members(
+  t: Parameters<typeof place>[0],
+): Promise<{ a: Node; b: Node; atB: Seen; path: string; dir: string; opened(count: number): Promise<number> }> {
   const { node } = await place(t, 'tcp')
   const a = await node({ members: true })
   const b = await node({ members: true, peers: [addressOf(a)] })
@@ -39,40 +43,51 @@ async function members(t: Parameters<typeof place>[0]): Promise<{ a: Node; b: No
   return { a, b, atB, path, dir, opened }
 }
 
-test('bytes go from socket to socket, both ways, also those that were sent before the other device has agreed', LONG, async (t) => {
-  const { atB, path, dir, opened } = await members(t)
-  const listening = join(dir, 'own')
-  const server = createServer({ allowHalfOpen: true }).listen(listening)
-  t.teardown(() => server.close())
-  const question = randomBytes(3_000_000)
-  const answer = randomBytes(2_000_000)
-  const asker = connect({ path, allowHalfOpen: true })
-  asker.end(question)
-  const stream = await opened(1)
-  const asked = once(server, 'connection') as Promise<[Socket]>
-  atB.link.acceptMember!(stream, listening)
-  const [socket] = await asked
-  t.ok((await allOf(socket)).equals(question))
-  socket.end(answer)
-  t.ok((await allOf(asker)).equals(answer))
-  t.is(atB.messages.length, 1, 'the main thread hears of the opening alone')
-})
+test(
+  'bytes go from socket to socket, both ways, also those that were sent before the other device has agreed',
+  LONG,
+  async (t) => {
+    const { atB, path, dir, opened } = await members(t)
+    const listening = join(dir, 'own')
+    const server = createServer({ allowHalfOpen: true }).listen(listening)
+    t.teardown(() => server.close())
+    const question = randomBytes(3_000_000)
+    const answer = randomBytes(2_000_000)
+    const asker = connect({ path, allowHalfOpen: true })
+    asker.end(question)
+    const stream = await opened(1)
+    const asked = once(server, 'connection') as Promise<[Socket]>
+    atB.link.acceptMember!(stream, listening)
+    const [socket] = await asked
+    t.ok((await allOf(socket)).equals(question))
+    socket.end(answer)
+    t.ok((await allOf(asker)).equals(answer))
+    t.is(atB.messages.length, 1, 'the main thread hears of the opening alone')
+  },
+)
 
-test('who may not reach the member finds the connection closed; so does everybody when the link ends', LONG, async (t) => {
-  const { a, atB, path, dir, opened } = await members(t)
-  const refused = connect(path)
-  atB.link.acceptMember!(await opened(1), undefined)
-  await once(refused.on('error', () => {}), 'close')
+test(
+  'who may not reach the member finds the connection closed; so does everybody when the link ends',
+  LONG,
+  async (t) => {
+    const { a, atB, path, dir, opened } = await members(t)
+    const refused = connect(path)
+    atB.link.acceptMember!(await opened(1), undefined)
+    await once(
+      refused.on('error', () => {}),
+      'close',
+    )
 
-  const listening = join(dir, 'own')
-  const server = createServer().listen(listening)
-  t.teardown(() => server.close())
-  const asked = once(server, 'connection') as Promise<[Socket]>
-  const asker = connect(path)
-  atB.link.acceptMember!(await opened(2), listening)
-  const [socket] = await asked
-  const closed = Promise.all([asker, socket].map((one) => once(one.on('error', () => {}).resume(), 'close')))
-  await a.net.close()
-  await closed
-  t.absent(existsSync(path), 'nobody listens there any more')
-})
+    const listening = join(dir, 'own')
+    const server = createServer().listen(listening)
+    t.teardown(() => server.close())
+    const asked = once(server, 'connection') as Promise<[Socket]>
+    const asker = connect(path)
+    atB.link.acceptMember!(await opened(2), listening)
+    const [socket] = await asked
+    const closed = Promise.all([asker, socket].map((one) => once(one.on('error', () => {}).resume(), 'close')))
+    await a.net.close()
+    await closed
+    t.absent(existsSync(path), 'nobody listens there any more')
+  },
+)

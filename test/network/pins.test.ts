@@ -51,10 +51,12 @@ const pinCount = async (d: LinkedDrive) => (await d.drive.status()).cache.pins
 test('a pin survives every way of saving a file or re-creating a folder, on either device', LONG, async (t) => {
   const desk = await LinkedDrive.create(t)
   const laptop = await desk.join(t, CACHE)
-  const cases = Object.entries(SAVES).flatMap(([how, save]) => ['file', 'folder'].map((what) => {
-    const dir = `/${how}, ${what}`
-    return { dir, save, pinned: what === 'file' ? `${dir}/file` : dir }
-  }))
+  const cases = Object.entries(SAVES).flatMap(([how, save]) =>
+    ['file', 'folder'].map((what) => {
+      const dir = `/${how}, ${what}`
+      return { dir, save, pinned: what === 'file' ? `${dir}/file` : dir }
+    }),
+  )
   for (const { dir } of cases) {
     await desk.drive.mkdir(dir)
     await desk.write(`${dir}/file`, randomBytes(1000))
@@ -64,7 +66,9 @@ test('a pin survives every way of saving a file or re-creating a folder, on eith
   await laptop.has('/')
 
   for (const { dir, save, pinned } of cases) {
-    await save(laptop, dir, randomBytes(1000), async () => { await pinCount(laptop) })
+    await save(laptop, dir, randomBytes(1000), async () => {
+      await pinCount(laptop)
+    })
     t.is(await pinOf(laptop, pinned), 'itself', `${dir}, saved here`)
   }
   await desk.hears(laptop)

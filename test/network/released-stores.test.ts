@@ -27,9 +27,18 @@ const LONG = { timeout: 120_000 }
 const NUMBERS = Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join('')
 const COPY = '/docs/notes (conflict, desktop, 2026-12-26).txt'
 
-interface Credentials { writer: string; reader: string; revoked: string; s3: Keys; link: string; lockedLink: string }
-const CREDENTIALS = JSON.parse(readFileSync(fixtureOf(RELEASE, 'credentials.json'), 'utf8')) as
-  Record<string, Credentials>
+interface Credentials {
+  writer: string
+  reader: string
+  revoked: string
+  s3: Keys
+  link: string
+  lockedLink: string
+}
+const CREDENTIALS = JSON.parse(readFileSync(fixtureOf(RELEASE, 'credentials.json'), 'utf8')) as Record<
+  string,
+  Credentials
+>
 
 async function textOf(drive: Drive, path: string | Buffer): Promise<string> {
   return (await readFile(drive, path)).toString()
@@ -53,11 +62,16 @@ async function open(t: Assert, dir: string, name: string): Promise<Drive> {
 async function checkCredentials(t: Assert, drive: Drive, dir: string, name: string): Promise<void> {
   const { writer, reader, revoked, s3, link, lockedLink } = CREDENTIALS[name]
   const options = {
-    host: { drive, status: () => drive.status() }, access: new AccessFile(join(dir, name), drive.keys.accessKey), address: '127.0.0.1:0',
+    host: { drive, status: () => drive.status() },
+    access: new AccessFile(join(dir, name), drive.keys.accessKey),
+    address: '127.0.0.1:0',
     onFault: (_: unknown, error: unknown) => t.fail(String(error)),
   }
   options.access.migrate()
-  t.absent(['tokens.json', 'shares.json'].some((file) => existsSync(join(dir, name, file))), 'the plain files are gone')
+  t.absent(
+    ['tokens.json', 'shares.json'].some((file) => existsSync(join(dir, name, file))),
+    'the plain files are gone',
+  )
   const [http, gateway] = [await serveHttp(options), await serveS3(options)]
   t.teardown(() => Promise.all([http.close(), gateway.close()]), { force: true, order: -2 })
   const statusOf = async (token: string, method: string, path: string): Promise<number> => {
@@ -86,7 +100,10 @@ async function checkCausal(t: Assert, dir: string, name: 'desktop' | 'laptop'): 
   t.is(await textOf(drive, '/docs/notes.txt'), 'from the laptop\n')
   t.is(await textOf(drive, COPY), 'from the desktop\n')
   const conflicts = await drive.conflicts()
-  t.alike(conflicts.map(({ aside, plain }) => [String(aside.path), String(plain?.path)]), [[COPY, '/docs/notes.txt']])
+  t.alike(
+    conflicts.map(({ aside, plain }) => [String(aside.path), String(plain?.path)]),
+    [[COPY, '/docs/notes.txt']],
+  )
   if (name === 'laptop') {
     const paths = ['/docs', '/docs/notes.txt', '/numbers.txt', '/log']
     const pins = await Promise.all(paths.map(async (path) => (await drive.locality(path)).pinned))
@@ -117,8 +134,10 @@ test(`stores of ${RELEASE} open whole, with their tokens, links, pins and record
   const dir = await unpacked(t, RELEASE, 'stores.tar.xz')
   // In parallel, because a copied store waits for other devices before its first write.
   const [chain] = await Promise.all([
-    checkSingle(t, dir, 'chain'), checkSingle(t, dir, 'raft'),
-    checkCausal(t, dir, 'desktop'), checkCausal(t, dir, 'laptop'),
+    checkSingle(t, dir, 'chain'),
+    checkSingle(t, dir, 'raft'),
+    checkCausal(t, dir, 'desktop'),
+    checkCausal(t, dir, 'laptop'),
   ])
   const { data } = await chain.record({ call: 'read', name: 'visits', number: 0 })
   t.is(Buffer.from(data!, 'base64').toString().replace(/\0+$/, ''), 'ada')
@@ -126,7 +145,10 @@ test(`stores of ${RELEASE} open whole, with their tokens, links, pins and record
 
 test(`a proof of ${RELEASE} holds for its file alone`, async (t) => {
   const file = join(scratchDir(t), 'numbers.txt')
-  for (const [content, code] of [[NUMBERS, 0], [NUMBERS.replace('17', '71'), 1]] as const) {
+  for (const [content, code] of [
+    [NUMBERS, 0],
+    [NUMBERS.replace('17', '71'), 1],
+  ] as const) {
     writeFileSync(file, content)
     t.is((await dfs(['verify', file, fixtureOf(RELEASE, 'numbers.proof')])).code, code)
   }

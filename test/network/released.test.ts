@@ -22,14 +22,23 @@ const RELEASES = ['c1b247c', '2c43fe2']
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 const LONG = { timeout: 120_000 }
 
-const FILES = ['docs', 'docs/empty', 'docs/link', 'docs/name\xe9', 'docs/notes (conflict, desktop, 2026-12-23).txt', 'docs/notes.txt', 'last.txt', 'numbers.txt']
+const FILES = [
+  'docs',
+  'docs/empty',
+  'docs/link',
+  'docs/name\xe9',
+  'docs/notes (conflict, desktop, 2026-12-23).txt',
+  'docs/notes.txt',
+  'last.txt',
+  'numbers.txt',
+]
 
 async function allOf(drive: Drive, path = ''): Promise<string[]> {
   const names: string[] = []
   for await (const entry of drive.opendir(Buffer.from(path || '/', 'latin1'))) {
     const name = `${path}${entry.name.toString('latin1')}`
     names.push(name)
-    if (entry.type === 'directory') names.push(...await allOf(drive, `${name}/`))
+    if (entry.type === 'directory') names.push(...(await allOf(drive, `${name}/`)))
   }
   return names.sort()
 }
@@ -38,23 +47,31 @@ test('stores of c1b247c open whole', LONG, async (t) => {
   setClock(t, '2026-12-27T00:00Z')
   const dir = await unpacked(t, 'c1b247c', 'stores.tar.xz')
   // At the same time: a copied store waits for a while for what others may have.
-  await Promise.all(['laptop', 'desktop'].map(async (device) => {
-    const drive = await Drive.open(join(dir, device))
-    t.teardown(() => drive.close(), { force: true, order: -1 })
-    t.alike(await allOf(drive), FILES, device)
-    t.is((await readFile(drive, '/docs/notes.txt')).toString(), 'from the laptop\n')
-    t.is((await readFile(drive, '/docs/notes (conflict, desktop, 2026-12-23).txt')).toString(), 'from the desktop\n')
-    t.is((await readFile(drive, '/numbers.txt')).toString(), Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join(''))
-    const numbers = await drive.stat('/numbers.txt')
-    t.alike([numbers.mode & 0o777, numbers.mtimeMs], [0o640, Date.UTC(2020, 1, 3, 4, 5, 6)])
-    t.is((await drive.readlink('/docs/link')).toString(), 'notes.txt')
-    t.is((await drive.conflicts()).length, 1)
-    const { events } = await drive.versions('/many')
-    t.ok(events.some((e) => e.what === 'deleted' && e.path.toString() === '/many'), 'its history is known')
-    await drive.restore('/many', { atMs: events[0].timeMs - 1 })
-    t.is((await readFile(drive, '/many/7.txt')).toString(), 'file 7\n', 'and what was deleted comes back')
-    t.alike((await drive.fsck({ data: true })).problems, [])
-  }))
+  await Promise.all(
+    ['laptop', 'desktop'].map(async (device) => {
+      const drive = await Drive.open(join(dir, device))
+      t.teardown(() => drive.close(), { force: true, order: -1 })
+      t.alike(await allOf(drive), FILES, device)
+      t.is((await readFile(drive, '/docs/notes.txt')).toString(), 'from the laptop\n')
+      t.is((await readFile(drive, '/docs/notes (conflict, desktop, 2026-12-23).txt')).toString(), 'from the desktop\n')
+      t.is(
+        (await readFile(drive, '/numbers.txt')).toString(),
+        Array.from({ length: 6000 }, (_, i) => `${i + 1}\n`).join(''),
+      )
+      const numbers = await drive.stat('/numbers.txt')
+      t.alike([numbers.mode & 0o777, numbers.mtimeMs], [0o640, Date.UTC(2020, 1, 3, 4, 5, 6)])
+      t.is((await drive.readlink('/docs/link')).toString(), 'notes.txt')
+      t.is((await drive.conflicts()).length, 1)
+      const { events } = await drive.versions('/many')
+      t.ok(
+        events.some((e) => e.what === 'deleted' && e.path.toString() === '/many'),
+        'its history is known',
+      )
+      await drive.restore('/many', { atMs: events[0].timeMs - 1 })
+      t.is((await readFile(drive, '/many/7.txt')).toString(), 'file 7\n', 'and what was deleted comes back')
+      t.alike((await drive.fsck({ data: true })).problems, [])
+    }),
+  )
 })
 
 for (const release of RELEASES) {
@@ -78,7 +95,12 @@ for (const release of RELEASES) {
     await until('the file of before is there', async () => readFileSync(today.path('first'), 'utf8') === 'of before')
     writeFileSync(today.path('second'), 'of today')
     writeFileSync(today.path('log'), 'one\n')
-    await until('the files of today are there', async () => readFileSync(before.path('second'), 'utf8') === 'of today' && readFileSync(before.path('log'), 'utf8') === 'one\n')
+    await until(
+      'the files of today are there',
+      async () =>
+        readFileSync(before.path('second'), 'utf8') === 'of today' &&
+        readFileSync(before.path('log'), 'utf8') === 'one\n',
+    )
     await must('sh', ['-c', 'echo two >> "$1"', 'sh', before.path('log')])
     await until('what was appended is there', async () => readFileSync(today.path('log'), 'utf8') === 'one\ntwo\n')
     await must('sh', ['-c', 'echo three >> "$1"', 'sh', today.path('log')])
@@ -90,7 +112,12 @@ for (const release of RELEASES) {
     if (release === 'c1b247c') {
       const { code, stderr } = await updated.dfs(['devices', 'rename', 'before', 'former'])
       t.is(code, 1, 'what the older one would ignore is not asked of it')
-      t.ok(/^dfs: the daemon .* is older than this command and cannot do that; run dfs --store \S+ stop, then .*\n$/.test(stderr), stderr)
+      t.ok(
+        /^dfs: the daemon .* is older than this command and cannot do that; run dfs --store \S+ stop, then .*\n$/.test(
+          stderr,
+        ),
+        stderr,
+      )
     } else {
       await updated.ok('devices', 'rename', 'before', 'former')
     }

@@ -72,7 +72,10 @@ test('a version of the others that won a merge on the returning device is not co
   await writeFile(laptop.drive, '/returned', 'yes')
   await until('the changes have arrived', () => readFile(desk.drive, '/returned'))
   const sizes = await Promise.all((await namesIn(desk)).map(async (name) => (await desk.drive.stat(name)).size))
-  t.alike(sizes, ['laptop', 'desk', 'yes'].map(({ length }) => length))
+  t.alike(
+    sizes,
+    ['laptop', 'desk', 'yes'].map(({ length }) => length),
+  )
 })
 
 test('a merge on the returning device loses no text, line or journal', LONG, async (t) => {
@@ -116,10 +119,22 @@ test('a merge on the returning device loses no text, line or journal', LONG, asy
   const { memo, 'memo COPY': copy, ...rest } = files
   t.is(memo, 'next\n')
   t.ok(copy?.startsWith('laptop\n'), 'the text that lost the merge is kept')
-  t.ok((await desk.drive.conflicts()).some(({ aside }) => String(aside.path).startsWith('/memo')), 'and listed')
+  t.ok(
+    (await desk.drive.conflicts()).some(({ aside }) => String(aside.path).startsWith('/memo')),
+    'and listed',
+  )
   t.alike(rest, {
-    'a.db': 'desk', 'a COPY.db': 'laptop', 'a COPY.db-journal': 'laptop journal', notes: 'desk', returned: 'yes',
-    'b.db': 'base', 'b.db-wal': 'desk', 'b COPY.db': 'laptop',
-    'c.db': 'desk', 'c.db-wal': 'desk', 'c COPY.db': 'laptop', log: 'desk\nlaptop\n',
+    'a.db': 'desk',
+    'a COPY.db': 'laptop',
+    'a COPY.db-journal': 'laptop journal',
+    notes: 'desk',
+    returned: 'yes',
+    'b.db': 'base',
+    'b.db-wal': 'desk',
+    'b COPY.db': 'laptop',
+    'c.db': 'desk',
+    'c.db-wal': 'desk',
+    'c COPY.db': 'laptop',
+    log: 'desk\nlaptop\n',
   })
 })

@@ -9,15 +9,25 @@ const LONG = { timeout: 240_000 }
 const TEXTS = ['text of anna\n', 'text of bert\n']
 
 /** The steps of the two devices in one directory. */
-interface Race { dir: string; title: string; steps: Step[][] }
+interface Race {
+  dir: string
+  title: string
+  steps: Step[][]
+}
 
 /** Which device runs which of its steps next: [device, first step, step behind the last]. */
 type Schedule = [device: number, from: number, to: number][]
 
 /** Every pair of ways runs with either one on the first device, so these cover both orders. */
 const SCHEDULES: Record<string, Schedule> = {
-  'one after the other': [[0, 0, Infinity], [1, 0, Infinity]],
-  'step by step': [0, 1, 2, 3, 4, 5].flatMap((n): Schedule => [[0, n, n + 1], [1, n, n + 1]]),
+  'one after the other': [
+    [0, 0, Infinity],
+    [1, 0, Infinity],
+  ],
+  'step by step': [0, 1, 2, 3, 4, 5].flatMap((n): Schedule => [
+    [0, n, n + 1],
+    [1, n, n + 1],
+  ]),
 }
 
 async function pair(t: Assert): Promise<Group> {
@@ -28,9 +38,9 @@ async function pair(t: Assert): Promise<Group> {
 
 function races(ways: Record<string, Step[]>): Race[] {
   const all = Object.entries(ways)
-  return all.flatMap(([one, first], i) => all.map(([other, second], j) => (
-    { dir: `/${i}-${j}`, title: `${one} / ${other}`, steps: [first, second] }
-  )))
+  return all.flatMap(([one, first], i) =>
+    all.map(([other, second], j) => ({ dir: `/${i}-${j}`, title: `${one} / ${other}`, steps: [first, second] })),
+  )
 }
 
 async function race(group: Group, all: Race[], schedule: Schedule): Promise<void> {
@@ -102,12 +112,19 @@ test('an edit follows a file that was only renamed, and a line follows a rotated
   const group = await pair(t)
   const move: Step[] = [(s) => s.rename('f', 'g')]
   const rotate: Step[] = [(s) => s.rename('f', 'f.1'), (s) => s.write('f', 'w', '')]
-  const all = [[move, WAYS.overwrite], [WAYS.overwrite, move], [rotate, WAYS.append], [WAYS.append, rotate]]
-    .map((steps, i): Race => ({ dir: `/${i}`, title: '', steps }))
+  const all = [
+    [move, WAYS.overwrite],
+    [WAYS.overwrite, move],
+    [rotate, WAYS.append],
+    [WAYS.append, rotate],
+  ].map((steps, i): Race => ({ dir: `/${i}`, title: '', steps }))
   await prepare(group, all, false)
   await race(group, all, SCHEDULES['one after the other'])
   t.alike(await Promise.all(all.map(({ dir }) => filesIn(group.drives[0], dir))), [
-    { g: TEXTS[1] }, { g: TEXTS[0] }, { f: '', 'f.1': `base\n${TEXTS[1]}` }, { f: '', 'f.1': `base\n${TEXTS[0]}` },
+    { g: TEXTS[1] },
+    { g: TEXTS[0] },
+    { f: '', 'f.1': `base\n${TEXTS[1]}` },
+    { f: '', 'f.1': `base\n${TEXTS[0]}` },
   ])
 })
 
@@ -121,7 +138,10 @@ test('a copy that a device names itself, as in a resync, is listed everywhere an
   await put(anna, '/g', 'new')
   await group.endEntry(anna)
   await group.settled()
-  t.alike((await bert.conflicts()).map((c) => String(c.plain?.path)), ['/f', '/g'])
+  t.alike(
+    (await bert.conflicts()).map((c) => String(c.plain?.path)),
+    ['/f', '/g'],
+  )
   await bert.resolveConflict('/g', 'theirs')
   t.is(await get(bert, '/g'), 'g')
 })
@@ -152,7 +172,11 @@ for (const way of ['truncate and write', 'rename over']) {
     const [anna, bert] = group.drives
     const all = races(Object.fromEntries(Object.entries(CHOICES).map(([name, { steps }]) => [name, steps])))
     await prepare(group, all, false)
-    await race(group, all.map((r) => ({ ...r, steps: [WAYS[way], WAYS[way]] })), SCHEDULES['one after the other'])
+    await race(
+      group,
+      all.map((r) => ({ ...r, steps: [WAYS[way], WAYS[way]] })),
+      SCHEDULES['one after the other'],
+    )
     for (const { dir } of all) for (const drive of group.drives) await filesIn(drive, dir)
     await race(group, all, SCHEDULES['one after the other'])
     const failed: string[] = []

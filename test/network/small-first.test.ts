@@ -31,14 +31,22 @@ for (const how of ['while connected', 'after a restart', 'in a pinned folder'] a
     t.ok((await desk.drive.locality('/repo/video')).bytesElsewhere > 3 << 20, 'the large file is still on its way')
     const numbers = [...new Set(laptop.served.map((id) => desk.drive.chunks.findById(id)))]
     t.ok(numbers.length >= SMALL_FILES)
-    t.alike(numbers, [...numbers].sort((a, b) => a - b), 'oldest first')
+    t.alike(
+      numbers,
+      [...numbers].sort((a, b) => a - b),
+      'oldest first',
+    )
   })
 }
 
 test('small files also pass large content that has not been requested yet', (t) => {
   const exchange = new ChunkExchange({ nextMissing: () => [], likelyHolders: () => [] })
   const small = new SmallFirst(() => true)
-  const large = [100_000, 1_000_000, 1_000_000].map((sealedBytes) => ({ id: randomBytes(32), sealedBytes, urgency: 'background' as const }))
+  const large = [100_000, 1_000_000, 1_000_000].map((sealedBytes) => ({
+    id: randomBytes(32),
+    sealedBytes,
+    urgency: 'background' as const,
+  }))
   exchange.wantAll(0, large, Infinity)
   t.is(exchange.bytes.asked, 0)
   small.named(randomBytes(32), 50)

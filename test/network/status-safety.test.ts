@@ -15,7 +15,10 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
-interface Verdict { level: string; text: string }
+interface Verdict {
+  level: string
+  text: string
+}
 
 /** The page is bundled for browsers, apart from the rest. */
 const page = build({
@@ -23,19 +26,23 @@ const page = build({
   bundle: true,
   format: 'esm',
   write: false,
-}).then(({ outputFiles: [{ text }] }) => import(`data:text/javascript,${encodeURIComponent(text)}`) as Promise<{
-  safetyOf: (status: unknown, devices: unknown) => Verdict
-}>)
+}).then(
+  ({ outputFiles: [{ text }] }) =>
+    import(`data:text/javascript,${encodeURIComponent(text)}`) as Promise<{
+      safetyOf: (status: unknown, devices: unknown) => Verdict
+    }>,
+)
 
 async function verdictOf({ drive }: Device): Promise<Verdict> {
   const { safetyOf } = await page
   return safetyOf(await drive.status(), await drive.devices())
 }
 
-const safe = (device: Device): Promise<Verdict> => until('all is safe', async () => {
-  const verdict = await verdictOf(device)
-  return verdict.level === 'safe' && verdict
-})
+const safe = (device: Device): Promise<Verdict> =>
+  until('all is safe', async () => {
+    const verdict = await verdictOf(device)
+    return verdict.level === 'safe' && verdict
+  })
 
 test('when no byte is unsafe, a crash takes nothing, also if a flush ends during the call', LONG, async (t) => {
   const scratch = scratchDir(t)
@@ -46,10 +53,14 @@ test('when no byte is unsafe, a crash takes nothing, also if a flush ends during
   await file.write(0, content)
   // The status waits for the voters of a quorum, and for its network, after it has committed.
   let flushed = false
-  drive.network = { peers: () => [], close: async () => {}, status: async () => {
-    if (!flushed) await drive.files.flushAll()
-    flushed = true
-  } } as unknown as Drive['network']
+  drive.network = {
+    peers: () => [],
+    close: async () => {},
+    status: async () => {
+      if (!flushed) await drive.files.flushAll()
+      flushed = true
+    },
+  } as unknown as Drive['network']
   while ((await drive.status()).dirtyBytes > 0) await turn()
   cpSync(drive.dir, join(scratch, 'crashed'), { recursive: true })
   await file.close()
@@ -71,7 +82,9 @@ test('a change without content is unsafe, too, until the disk has confirmed it',
 
   const syncWal = drive.db.syncWal.bind(drive.db)
   let confirm = (): void => {}
-  const confirmed = new Promise<void>((resolve) => { confirm = resolve })
+  const confirmed = new Promise<void>((resolve) => {
+    confirm = resolve
+  })
   drive.db.syncWal = () => confirmed.then(syncWal)
   await drive.rename('/file', '/renamed')
   t.ok((await drive.status()).dirtyBytes > 0, 'a rename while the disk hangs')

@@ -25,7 +25,7 @@ async function renamedOver(d: LinkedDrive, dir: string): Promise<Buffer> {
 }
 
 const CHANGES: Record<string, Change> = {
-  'overwritten': (d, dir) => written(d, `${dir}/file`),
+  overwritten: (d, dir) => written(d, `${dir}/file`),
   'renamed over': renamedOver,
   'renamed over twice': async (d, dir, _old, pause) => {
     await renamedOver(d, dir)
@@ -110,10 +110,13 @@ for (const keeps of ['everything', 'a cache', 'a share'] as const) {
     const fresh = new Map<string, Buffer>()
     for (const [how, change] of Object.entries(CHANGES)) {
       const path = `/${how}/file`
-      fresh.set(path, await change(writer, `/${how}`, old.get(path)!, async () => {
-        await reader.hears(writer)
-        await until('the former versions are safe', () => reader.drive.replica.finality.to.mayBeFinal())
-      }))
+      fresh.set(
+        path,
+        await change(writer, `/${how}`, old.get(path)!, async () => {
+          await reader.hears(writer)
+          await until('the former versions are safe', () => reader.drive.replica.finality.to.mayBeFinal())
+        }),
+      )
     }
     await reader.hears(writer)
     await reader.disconnect()
@@ -174,7 +177,9 @@ test('eviction goes on beside former versions, and takes those whose successor d
 test('a former version hides no local write, splits no log, and is not mixed with the new one', LONG, async (t) => {
   const [writer, reader] = await pair(t, 'everything')
   const old = new Map([
-    ['/edited', randomBytes(BYTES)], ['/log', Buffer.from('one\n')], ['/half read', randomBytes(2 * MIB)],
+    ['/edited', randomBytes(BYTES)],
+    ['/log', Buffer.from('one\n')],
+    ['/half read', randomBytes(2 * MIB)],
   ])
   await share(writer, reader, old)
   const handle = await reader.drive.open('/half read')
@@ -229,7 +234,14 @@ test('half a transaction is never shown as the former version of a database', LO
 
 test('half a transaction is not shown after a restart either', LONG, async (t) => {
   const [writer, reader] = await pair(t, 'everything')
-  await share(writer, reader, new Map([['/db-journal', Buffer.from('pages')], ['/db', randomBytes(BYTES)]]))
+  await share(
+    writer,
+    reader,
+    new Map([
+      ['/db-journal', Buffer.from('pages')],
+      ['/db', randomBytes(BYTES)],
+    ]),
+  )
   writer.serves = 'none'
   await written(writer, '/db')
   await reader.hears(writer)

@@ -11,17 +11,30 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
   const [a, b, c] = devices.all
   const [onA, onB, onC] = await Promise.all(devices.all.map((device) => device.shell()))
 
-  const changes = { rewritten: 'echo new >$f', replaced: 'echo new >tmp; mv tmp $f', removed: 'rm $f', moved: 'mv $f elsewhere; echo new >$f' }
+  const changes = {
+    rewritten: 'echo new >$f',
+    replaced: 'echo new >tmp; mv tmp $f',
+    removed: 'rm $f',
+    moved: 'mv $f elsewhere; echo new >$f',
+  }
   for (const [f, change] of Object.entries(changes)) {
     await onA.ask(`echo old >${f}; exec 5<${f}; flock -s 5`)
     const number = await a.sh(`stat -c %i ${f}`)
     await devices.settle()
     await b.sh(`f=${f}; ${change}; echo ${f} >other`)
     await devices.settle()
-    t.is(await a.sh(`cat ${f} other; stat -c %i ${f}`), `old\n${f}\n${number}`, `${f} while locked: frozen, and other files go on`)
+    t.is(
+      await a.sh(`cat ${f} other; stat -c %i ${f}`),
+      `old\n${f}\n${number}`,
+      `${f} while locked: frozen, and other files go on`,
+    )
     await onA.ask('exec 5<&-')
     await devices.settle()
-    t.is(await a.sh(`cat ${f} || echo gone`), f === 'removed' ? 'gone' : 'new', `${f}: the change shows after the close`)
+    t.is(
+      await a.sh(`cat ${f} || echo gone`),
+      f === 'removed' ? 'gone' : 'new',
+      `${f}: the change shows after the close`,
+    )
   }
   t.alike(await a.drive.conflicts(), [], 'a program that only reads causes no conflict')
 
@@ -29,11 +42,19 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
   await devices.settle()
   await b.sh('echo 22222222 >thawed')
   await devices.settle()
-  t.is(await onA.ask('chmod 600 thawed; flock -u 5; flock 5; cat <&5; stat -c %a thawed'), '22222222\n600', 'the next lock sees the change')
+  t.is(
+    await onA.ask('chmod 600 thawed; flock -u 5; flock 5; cat <&5; stat -c %a thawed'),
+    '22222222\n600',
+    'the next lock sees the change',
+  )
   await b.sh('echo 333 >thawed')
   await devices.settle()
   await onA.ask('echo mine >&5; exec 5<&-')
-  t.alike(await texts(t, devices, 'thawed'), ['22222222\nmine', '333'], 'a write under the lock goes to the version that the program saw')
+  t.alike(
+    await texts(t, devices, 'thawed'),
+    ['22222222\nmine', '333'],
+    'a write under the lock goes to the version that the program saw',
+  )
 
   await onA.ask('echo 1 >log; exec 5>>log; flock 5')
   await devices.settle()
@@ -78,7 +99,10 @@ test('a lock freezes a file, and a handle that may write keeps its version', LON
   await b.sh('echo bbbbbbbb >third; sync third')
   await devices.meet()
   await onC.ask('echo c >&5; exec 5<&-')
-  t.alike((await texts(t, devices, 'third')).filter((text) => text !== 'aaa'), ['aaa\nc', 'bbbbbbbb'])
+  t.alike(
+    (await texts(t, devices, 'third')).filter((text) => text !== 'aaa'),
+    ['aaa\nc', 'bbbbbbbb'],
+  )
   t.is(await c.sh('cat third'), 'aaa\nc')
   await checkStores(t, devices)
 })
@@ -112,7 +136,11 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
     await devices.settle()
     t.is(await program.ask(`commit; ${add('a2')}`), '')
     await program.end()
-    t.alike((await databases(t, devices, `written-${mode}`)).sort(), ['a+a2', 'b'], `${mode}: a writer elsewhere, in mid-transaction`)
+    t.alike(
+      (await databases(t, devices, `written-${mode}`)).sort(),
+      ['a+a2', 'b'],
+      `${mode}: a writer elsewhere, in mid-transaction`,
+    )
 
     file = await made(`open-${mode}`, mode)
     await devices.part()
@@ -121,11 +149,15 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
     await programs[1].ask(add('b1'))
     await devices.meet()
     for (const round of [2, 3]) {
-      t.is(await programs[0].ask(add(`a${round}`)) + await programs[1].ask(add(`b${round}`)), '')
+      t.is((await programs[0].ask(add(`a${round}`))) + (await programs[1].ask(add(`b${round}`))), '')
       await devices.settle()
     }
     for (const one of programs) await one.end()
-    t.alike((await databases(t, devices, `open-${mode}`)).sort(), ['a1+a2+a3', 'b1+b2+b3'], `${mode}: open on both while they are apart`)
+    t.alike(
+      (await databases(t, devices, `open-${mode}`)).sort(),
+      ['a1+a2+a3', 'b1+b2+b3'],
+      `${mode}: open on both while they are apart`,
+    )
 
     // Both go on in the same journal, and finish with it in the opposite order.
     file = await made(`finished-${mode}`, mode)
@@ -138,7 +170,10 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
     await second.ask(add('b', 80))
     await a.drive.journal.entered()
     await b.drive.journal.entered()
-    for (const [device, one] of [[a, first], [b, second]] as const) {
+    for (const [device, one] of [
+      [a, first],
+      [b, second],
+    ] as const) {
       await one.end()
       await device.drive.journal.entered()
     }
@@ -146,7 +181,10 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
     t.is(await a.sh(`ls | grep -c '^finished.*db-' || true`), '0', `${mode}: no finished journal is left`)
     t.alike((await databases(t, devices, `finished-${mode}`)).sort(), ['a', 'b'])
 
-    for (const order of [['a', 'b'], ['b', 'a']]) {
+    for (const order of [
+      ['a', 'b'],
+      ['b', 'a'],
+    ]) {
       const stem = `crashed-${mode}-${order[0]}`
       file = await made(stem, mode)
       await devices.part()
@@ -177,7 +215,12 @@ test('a database that loses its name between the open and the first lock keeps i
   const devices = await MountedDevices.start(t, ['a', 'b'])
   const [a, b] = devices.all
   const connect = async (device: MountedDevice, file: string) => {
-    const program = new Program(t, 'python3', ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'], (mark) => `print('${mark}')`)
+    const program = new Program(
+      t,
+      'python3',
+      ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'],
+      (mark) => `print('${mark}')`,
+    )
     await program.ask(`import os, sqlite3; db = sqlite3.connect('${device.path(file)}', isolation_level=None)`)
     return program
   }
@@ -185,7 +228,11 @@ test('a database that loses its name between the open and the first lock keeps i
 
   for (const mode of MODES) {
     await devices.part()
-    for (const [device, who] of [[a, 'a'], [b, 'b']] as const) await device.sql(`twice-${mode}.db`, create(mode) + add(who))
+    for (const [device, who] of [
+      [a, 'a'],
+      [b, 'b'],
+    ] as const)
+      await device.sql(`twice-${mode}.db`, create(mode) + add(who))
     const programs = [await connect(a, `twice-${mode}.db`), await connect(b, `twice-${mode}.db`)]
     await devices.meet()
     for (const round of [2, 3]) {
@@ -207,7 +254,11 @@ test('a database that loses its name between the open and the first lock keeps i
     t.is(await write(program, 'a'), '')
     await devices.settle()
     await program.kill()
-    t.alike((await databases(t, devices, `replaced-${mode}`)).sort(), ['a', 'b'], `${mode}: replaced by the other device`)
+    t.alike(
+      (await databases(t, devices, `replaced-${mode}`)).sort(),
+      ['a', 'b'],
+      `${mode}: replaced by the other device`,
+    )
   }
   await checkStores(t, devices)
 })
@@ -220,7 +271,12 @@ test('a rollback that fails before its first fsync keeps its journal', LONG, asy
     const file = `${writerIs}.db`
     await a.sql(file, create('delete'))
     await devices.settle()
-    const reader = new Program(t, 'python3', ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'], (mark) => `print('${mark}')`)
+    const reader = new Program(
+      t,
+      'python3',
+      ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'],
+      (mark) => `print('${mark}')`,
+    )
     await reader.ask(`import fcntl, os; path = '${b.path(file)}'; f = open(path, 'rb'); before = f.read(); f.close()`)
     const writer = a.database(file)
     await writer.ask(`pragma cache_size = 5; begin; ${add('a', 300)}`)
@@ -233,7 +289,11 @@ test('a rollback that fails before its first fsync keeps its journal', LONG, asy
     await writer.ask('commit;')
     await writer.end()
     await devices.meet()
-    t.alike((await databases(t, devices, writerIs)).filter((who) => who !== 'ok'), ['a'], `the writer is ${writerIs}`)
+    t.alike(
+      (await databases(t, devices, writerIs)).filter((who) => who !== 'ok'),
+      ['a'],
+      `the writer is ${writerIs}`,
+    )
   }
   await checkStores(t, devices)
 })
@@ -247,7 +307,12 @@ test('a rollback that a conflict interrupts leaves whole databases', LONG, async
     await a.sql(file, create('delete'))
     await devices.settle()
     // It takes the steps of SQLite's rollback, and can be stopped between them.
-    const reader = new Program(t, 'python3', ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'], (mark) => `print('${mark}')`)
+    const reader = new Program(
+      t,
+      'python3',
+      ['-uc', 'import sys\nfor line in sys.stdin: exec(line)'],
+      (mark) => `print('${mark}')`,
+    )
     await reader.ask(`import fcntl, os; path = '${b.path(file)}'; f = open(path, 'rb'); before = f.read(); f.close()`)
     const writer = a.database(file)
     await writer.ask(`pragma cache_size = 5; begin; ${add('a', 300)}`)
@@ -259,16 +324,27 @@ test('a rollback that a conflict interrupts leaves whole databases', LONG, async
         await a.drive.journal.entered()
       },
       async () => {
-        await reader.ask('fd = os.open(path, os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX, 1, 1 << 30); fcntl.lockf(fd, fcntl.LOCK_EX, 510, (1 << 30) + 2)')
+        await reader.ask(
+          'fd = os.open(path, os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX, 1, 1 << 30); fcntl.lockf(fd, fcntl.LOCK_EX, 510, (1 << 30) + 2)',
+        )
         await reader.ask('os.pwrite(fd, before[:4096], 0); os.fsync(fd)')
         await b.drive.journal.entered()
       },
     ]
     for (const step of first === 'commit' ? steps : steps.reverse()) await step()
     await devices.meet()
-    t.is(await reader.ask("os.pwrite(fd, before, 0); os.ftruncate(fd, len(before)); os.fsync(fd); os.unlink(path + '-journal'); os.close(fd)"), '')
+    t.is(
+      await reader.ask(
+        "os.pwrite(fd, before, 0); os.ftruncate(fd, len(before)); os.fsync(fd); os.unlink(path + '-journal'); os.close(fd)",
+      ),
+      '',
+    )
     await reader.end()
-    t.alike((await databases(t, devices, first)).filter((who) => who !== 'ok'), ['a'], `the ${first} comes first`)
+    t.alike(
+      (await databases(t, devices, first)).filter((who) => who !== 'ok'),
+      ['a'],
+      `the ${first} comes first`,
+    )
   }
   await checkStores(t, devices)
 })

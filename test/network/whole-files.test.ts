@@ -21,7 +21,8 @@ class Seen {
       if (!inode?.isFile) return
       const states = this.states.get(name) ?? []
       const last = states[states.length - 1]
-      if (last?.size !== inode.size || last.mode !== inode.mode) this.states.set(name, [...states, { size: inode.size, mode: inode.mode & 0o7777 }])
+      if (last?.size !== inode.size || last.mode !== inode.mode)
+        this.states.set(name, [...states, { size: inode.size, mode: inode.mode & 0o7777 }])
     }
     const names = new Map<number, string>()
     drive.posix.watchers.add({
@@ -31,11 +32,15 @@ class Seen {
         names.set(found.ino, name.toString())
         note(name.toString(), found)
       },
-      inodeChanged: (ino) => { if (names.has(ino)) note(names.get(ino)!, this.#drive.tree.get(ino)) },
+      inodeChanged: (ino) => {
+        if (names.has(ino)) note(names.get(ino)!, this.#drive.tree.get(ino))
+      },
     })
   }
 
-  sizes(name: string): number[] { return [...new Set(this.states.get(name)?.map((s) => s.size))] }
+  sizes(name: string): number[] {
+    return [...new Set(this.states.get(name)?.map((s) => s.size))]
+  }
 }
 
 async function pair(t: Parameters<typeof first>[0]): Promise<{ a: Device; b: Device; seen: Seen }> {
@@ -51,35 +56,45 @@ async function put(drive: Drive, path: string, content: Buffer, step = content.l
   await f.close()
 }
 
-test('a new file, an emptied one and a replaced one are seen with their content, small or large, one by one or many in a row', LONG, async (t) => {
-  const { a, b, seen } = await pair(t)
-  const sizes = new Map<string, number[]>()
-  const expect = (name: string, size: number) => sizes.set(name, [...sizes.get(name) ?? [], size])
-  const make = async (name: string, size: number, step?: number) => {
-    await put(a.drive, `/${name}`, randomBytes(size), step)
-    expect(name, size)
-  }
-  for (let i = 0; i < 20; i++) {
-    await make(`single ${i}`, 8 + i)
-    await sleep(i)
-  }
-  // As cp and tar write, while the other device writes, too.
-  const others = (async () => { for (let i = 0; i < 100; i++) await put(b.drive, `/other ${i}`, Buffer.from('other')) })()
-  for (let i = 0; i < 1000; i++) await make(`row ${i}`, 1 + (i * 7919) % 40_000, 16_384)
-  await others
-  await make('large', 6_000_000, 131_072)
-  await make('single 1', 5000)
-  await make('row 7', 3)
-  await make('temporary', 12_345)
-  await a.drive.rename('/temporary', '/large')
-  expect('large', 12_345)
-  sizes.delete('temporary')
-  await put(a.drive, '/last', Buffer.from('last'))
-  await until('all has come', () => seen.sizes('last').length > 0)
-  const wrong = [...sizes].flatMap(([name, size]) => (seen.sizes(name).every((s) => size.includes(s)) ? [] : [`${name}: ${seen.sizes(name).join(', ')} instead of ${size.join(', ')}`]))
-  t.alike(wrong, [])
-  t.is((await read(b.drive, '/large')).length, 12_345)
-})
+test(
+  'a new file, an emptied one and a replaced one are seen with their content, small or large, one by one or many in a row',
+  LONG,
+  async (t) => {
+    const { a, b, seen } = await pair(t)
+    const sizes = new Map<string, number[]>()
+    const expect = (name: string, size: number) => sizes.set(name, [...(sizes.get(name) ?? []), size])
+    const make = async (name: string, size: number, step?: number) => {
+      await put(a.drive, `/${name}`, randomBytes(size), step)
+      expect(name, size)
+    }
+    for (let i = 0; i < 20; i++) {
+      await make(`single ${i}`, 8 + i)
+      await sleep(i)
+    }
+    // As cp and tar write, while the other device writes, too.
+    const others = (async () => {
+      for (let i = 0; i < 100; i++) await put(b.drive, `/other ${i}`, Buffer.from('other'))
+    })()
+    for (let i = 0; i < 1000; i++) await make(`row ${i}`, 1 + ((i * 7919) % 40_000), 16_384)
+    await others
+    await make('large', 6_000_000, 131_072)
+    await make('single 1', 5000)
+    await make('row 7', 3)
+    await make('temporary', 12_345)
+    await a.drive.rename('/temporary', '/large')
+    expect('large', 12_345)
+    sizes.delete('temporary')
+    await put(a.drive, '/last', Buffer.from('last'))
+    await until('all has come', () => seen.sizes('last').length > 0)
+    const wrong = [...sizes].flatMap(([name, size]) =>
+      seen.sizes(name).every((s) => size.includes(s))
+        ? []
+        : [`${name}: ${seen.sizes(name).join(', ')} instead of ${size.join(', ')}`],
+    )
+    t.alike(wrong, [])
+    t.is((await read(b.drive, '/large')).length, 12_345)
+  },
+)
 
 test('modes and times that are set with the content come with it', LONG, async (t) => {
   const { a, seen } = await pair(t)
@@ -91,13 +106,21 @@ test('modes and times that are set with the content come with it', LONG, async (
     await sleep(i % 7)
   }
   await until('all has come', () => seen.sizes('key 29').length > 0)
-  t.alike([...seen.states].filter(([, states]) => states.length !== 1 || states[0].mode !== 0o600), [])
+  t.alike(
+    [...seen.states].filter(([, states]) => states.length !== 1 || states[0].mode !== 0o600),
+    [],
+  )
 })
 
 test('who asks for the status all the time cuts no file off from its content', LONG, async (t) => {
   const { a, seen } = await pair(t)
   let isOver = false
-  const asking = (async () => { while (!isOver) { await a.drive.status(); await sleep(1) } })()
+  const asking = (async () => {
+    while (!isOver) {
+      await a.drive.status()
+      await sleep(1)
+    }
+  })()
   const made: string[] = []
   for (let i = 0; made.length < 30; i++) {
     const startMs = performance.now()
@@ -111,7 +134,10 @@ test('who asks for the status all the time cuts no file off from its content', L
   isOver = true
   await asking
   await until('all has come', () => seen.sizes(made[29]).length > 0)
-  t.alike(made.filter((name) => seen.sizes(name).some((s) => s !== 7)), [])
+  t.alike(
+    made.filter((name) => seen.sizes(name).some((s) => s !== 7)),
+    [],
+  )
 })
 
 test('a program that keeps a new file open holds up the others for a moment only', LONG, async (t) => {

@@ -4,7 +4,11 @@ import { appendFileSync, openSync, fsyncSync, closeSync, readFileSync, writeFile
 import { join } from 'node:path'
 import type { ChainStatus } from '../../lib/api.js'
 import {
-  FileDoesNotExistError, FileExistsError, Initialize, BadFilenameError, DisconnectedError,
+  FileDoesNotExistError,
+  FileExistsError,
+  Initialize,
+  BadFilenameError,
+  DisconnectedError,
 } from '../../lib/client/records.js'
 import { TestDevice } from '../helpers/devices.js'
 import { until } from '../helpers/until.js'
@@ -15,7 +19,7 @@ test('two devices: one chain, confirmed fsync, proofs, coins and records', { tim
   const settings = join(a.scratch, 'chain.json')
   writeFileSync(
     settings,
-    JSON.stringify({ GenOpBlockTimeout: 300, ConfirmsPerFileCreate: 1, ConfirmsPerFileAppend: 1, MinerID: 'ada' })
+    JSON.stringify({ GenOpBlockTimeout: 300, ConfirmsPerFileCreate: 1, ConfirmsPerFileAppend: 1, MinerID: 'ada' }),
   )
   const made = await a.dfs(['create', '--order', 'chain', '--chain', settings])
   t.is(made.code, 0, made.stderr)

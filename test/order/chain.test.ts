@@ -9,7 +9,9 @@ import { S_IFREG } from '../../lib/tree/inode.js'
 
 function devices(t: { teardown(f: () => void): void }, count: number, order = ORDER): ChainDevice[] {
   const list = Array.from({ length: count }, (_, i) => new ChainDevice(i + 1, 1_000_000, order))
-  t.teardown(() => { for (const d of list) d.close() })
+  t.teardown(() => {
+    for (const d of list) d.close()
+  })
   return list
 }
 
@@ -48,7 +50,8 @@ test('a forged block counts nowhere: changed, signed by somebody else, without i
 })
 
 test('coins are spent once: a block with changes that their device cannot pay is refused', (t) => {
-  const order = 'chain?GenOpBlockTimeout=200&PowPerOpBlock=0&PowPerNoOpBlock=0&MinedCoinsPerNoOpBlock=5&MinedCoinsPerOpBlock=5&NumCoinsPerFileCreate=4'
+  const order =
+    'chain?GenOpBlockTimeout=200&PowPerOpBlock=0&PowPerNoOpBlock=0&MinedCoinsPerNoOpBlock=5&MinedCoinsPerOpBlock=5&NumCoinsPerFileCreate=4'
   const [a, b] = devices(t, 2, order) as [ChainDevice, ChainDevice]
   for (let i = 0; i < 2; i++) a.mine()
   a.make('one')
@@ -70,7 +73,9 @@ test('coins are spent once: a block with changes that their device cannot pay is
 
 test('changes of a device without coins wait, until others have built on them who can pay', (t) => {
   const [a, b] = devices(
-    t, 2, 'chain?GenOpBlockTimeout=200&PowPerOpBlock=0&PowPerNoOpBlock=0&NumCoinsPerFileCreate=10'
+    t,
+    2,
+    'chain?GenOpBlockTimeout=200&PowPerOpBlock=0&PowPerNoOpBlock=0&NumCoinsPerFileCreate=10',
   ) as [ChainDevice, ChainDevice]
   for (let i = 0; i < 2; i++) a.mine()
   exchangeAll([a, b])
@@ -128,7 +133,9 @@ test('a miner that keeps its blocks to itself takes nothing from others: all cha
   a.make('common')
   a.mine()
   exchangeAll([a, b, eve])
-  const fast = (d: ChainDevice) => { d.clockMs += 200 }
+  const fast = (d: ChainDevice) => {
+    d.clockMs += 200
+  }
   for (let i = 0; i < 8; i++) {
     fast(eve)
     if (i === 0) eve.make('of eve')
@@ -188,7 +195,11 @@ test('what is deep enough for all devices is final: it goes from the tables, and
   t.ok([...a.engine.chain.nodes].length <= FINAL_DEPTH + 20 - a.engine.chain.base.height + 1)
   const known = list.map((d) => [...d.engine.chain.nodes].length)
   for (const d of list) d.engine.reload()
-  t.alike(list.map((d) => [...d.engine.chain.nodes].length), known, 'what is final, and the other branch, is not read again')
+  t.alike(
+    list.map((d) => [...d.engine.chain.nodes].length),
+    known,
+    'what is final, and the other branch, is not read again',
+  )
   t.is(a.dump(), before)
   b.make('later')
   b.mine()
@@ -198,11 +209,13 @@ test('what is deep enough for all devices is final: it goes from the tables, and
 
 test('records: a name is made once, whoever asks; none is lost or doubled when branches meet', (t) => {
   const [a, b] = devices(t, 2) as [ChainDevice, ChainDevice]
-  const record = (d: ChainDevice, action: 'create' | 'append' | 'delete', text = '') => d.submit(
-    {
-      type: 'record', action, name: Buffer.from('log'), data: action === 'append' ? Buffer.alloc(512, text) : Buffer.alloc(0)
-    }
-  )
+  const record = (d: ChainDevice, action: 'create' | 'append' | 'delete', text = '') =>
+    d.submit({
+      type: 'record',
+      action,
+      name: Buffer.from('log'),
+      data: action === 'append' ? Buffer.alloc(512, text) : Buffer.alloc(0),
+    })
   for (const d of [a, b]) {
     record(d, 'create')
     for (let i = 0; i < 3; i++) {
@@ -216,10 +229,10 @@ test('records: a name is made once, whoever asks; none is lost or doubled when b
   // What a had earned on its own branch is gone: it pays with what it earns now.
   for (let i = 0; i < 4; i++) a.mine()
   agree(t, [a, b])
-  const read = (d: ChainDevice) => Array.from(
-    { length: d.engine.tables.records.count(Buffer.from('log'))! },
-    (_, n) => d.engine.tables.records.read(Buffer.from('log'), n)!.subarray(0, 2).toString()
-  )
+  const read = (d: ChainDevice) =>
+    Array.from({ length: d.engine.tables.records.count(Buffer.from('log'))! }, (_, n) =>
+      d.engine.tables.records.read(Buffer.from('log'), n)!.subarray(0, 2).toString(),
+    )
   t.alike(read(a), read(b))
   t.alike(read(a).sort(), ['10', '11', '12', '20', '21', '22'])
   record(a, 'delete')

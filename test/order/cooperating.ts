@@ -43,8 +43,10 @@ if (what === 'replace') {
 if (what === 'consume') {
   const jobs = fs.readdirSync(`${dir}/new`).sort()
   // The kernel knows all names, as after `ls -l`.
-  for (const folder of ['new', 'cur']) for (const job of jobs) fs.statSync(`${dir}/${folder}/${job}`, { throwIfNoEntry: false })
+  for (const folder of ['new', 'cur'])
+    for (const job of jobs) fs.statSync(`${dir}/${folder}/${job}`, { throwIfNoEntry: false })
   console.log('ready')
   fs.readSync(0, Buffer.alloc(1))
-  for (const job of jobs) if (unless('ENOENT', () => fs.renameSync(`${dir}/new/${job}`, `${dir}/cur/${job}`))) console.log(job)
+  for (const job of jobs)
+    if (unless('ENOENT', () => fs.renameSync(`${dir}/new/${job}`, `${dir}/cur/${job}`))) console.log(job)
 }

@@ -9,7 +9,11 @@ import { until } from '../helpers/until.js'
 
 async function textOf(drive: Drive, path: string): Promise<string> {
   const file = await drive.open(path)
-  try { return (await file.read(0, 1 << 20)).toString() } finally { await file.close() }
+  try {
+    return (await file.read(0, 1 << 20)).toString()
+  } finally {
+    await file.close()
+  }
 }
 
 async function write(drive: Drive, path: string, text: string, flags = 'w'): Promise<void> {
@@ -20,7 +24,7 @@ async function write(drive: Drive, path: string, text: string, flags = 'w'): Pro
 }
 
 test('a directory is made on one of two devices', async (t) => {
-  const [a, b] = await orderedDrives(t, 2) as [Drive, Drive]
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
   const outcomes = await Promise.all([codeOf(() => a.mkdir('/lock')), codeOf(() => b.mkdir('/lock'))])
   t.alike(outcomes.sort(), ['EEXIST', 'none'])
   t.is(await codeOf(() => a.mkdir('/lock')), 'EEXIST')
@@ -28,7 +32,7 @@ test('a directory is made on one of two devices', async (t) => {
 })
 
 test('small files are read on the other device, which has no link to the first', async (t) => {
-  const [a, b] = await orderedDrives(t, 2) as [Drive, Drive]
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
   await write(a, '/note', 'from a')
   t.is(await until('the file is there', () => textOf(b, '/note')), 'from a')
   await write(b, '/note', 'b')
@@ -39,18 +43,20 @@ test('a quorum that tells each device what it likes to hear is found out', async
   const drives = await orderedDrives(t, 2, new TestQuorum({ flatters: true, delayMs: 20 }))
   const history: Done<NameOp>[] = []
   for (let i = 0; i < 5; i++) {
-    await Promise.all(drives.map(async (drive) => {
-      const startMs = performance.now()
-      const outcome = await codeOf(() => drive.mkdir(`/${i}`))
-      if (outcome === 'none') history.push({ startMs, endMs: performance.now(), op: { make: String(i) } })
-    }))
+    await Promise.all(
+      drives.map(async (drive) => {
+        const startMs = performance.now()
+        const outcome = await codeOf(() => drive.mkdir(`/${i}`))
+        if (outcome === 'none') history.push({ startMs, endMs: performance.now(), op: { make: String(i) } })
+      }),
+    )
   }
   t.absent(isLinearizable(history, NAMES))
 })
 
 test('without a quorum files are read, and changes fail soon', async (t) => {
   const quorum = new TestQuorum()
-  const [a] = await orderedDrives(t, 1, quorum) as [Drive]
+  const [a] = (await orderedDrives(t, 1, quorum)) as [Drive]
   await write(a, '/note', 'as it was')
   const [reached] = quorum.members
   reached.isCut = true
@@ -73,7 +79,7 @@ test('without a quorum files are read, and changes fail soon', async (t) => {
 })
 
 test('a file that was made without a name gets one with all that was written to it', async (t) => {
-  const [a, b] = await orderedDrives(t, 2) as [Drive, Drive]
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
   const root = a.rootIno
   const made = a.posix.makeUnlinked(root, 0o600, 0, { uid: 0, gid: 0 })
   if (typeof made === 'string') throw new Error(made)
@@ -81,19 +87,19 @@ test('a file that was made without a name gets one with all that was written to 
   await a.files.write(made, 0, Buffer.from('written before'))
   const linked = a.posix.link(made.ino, root, Buffer.from('named'))
   await a.files.write(made, 14, Buffer.from(' and after'))
-  t.is(typeof await linked, 'object')
+  t.is(typeof (await linked), 'object')
   await a.files.flush(file)
   a.posix.release(file, true)
   t.is(await textOf(a, '/named'), 'written before and after')
   t.is(
     await until('others have it', async () => (await textOf(b, '/named')).length === 24 && textOf(b, '/named')),
-    'written before and after'
+    'written before and after',
   )
   t.alike((await a.fsck()).problems, [])
 })
 
 test('a signal ends the wait for a lock, also before the request has been sent', async (t) => {
-  const [a, b] = await orderedDrives(t, 2) as [Drive, Drive]
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
   const request = { ino: a.rootIno, owner: 'one', isFlock: true, start: 0, end: Infinity, pid: 1 }
   t.is(await a.order.strictLocks!.lock(request, 'write', true), '')
   t.is(await b.order.strictLocks!.lock(request, 'write', true, (stop) => queueMicrotask(stop)), 'EINTR')

@@ -45,7 +45,10 @@ class Programs {
   #isOver = false
   readonly #running: Promise<void>[]
 
-  constructor(readonly member: Member, dir: string) {
+  constructor(
+    readonly member: Member,
+    dir: string,
+  ) {
     this.#running = [this.#lock(member.at(dir)), this.#write(dir)]
   }
 
@@ -98,7 +101,12 @@ class Programs {
 
 /** Names do not depend on each other, so that each can be looked at by itself. */
 function isOneOrder(history: Done<NameOp>[]): boolean {
-  return LOCKS.every((name) => isLinearizable(history.filter(({ op }) => ('make' in op ? op.make : 'remove' in op ? op.remove : '') === name), NAMES))
+  return LOCKS.every((name) =>
+    isLinearizable(
+      history.filter(({ op }) => ('make' in op ? op.make : 'remove' in op ? op.remove : '') === name),
+      NAMES,
+    ),
+  )
 }
 
 interface Fault {
@@ -118,83 +126,126 @@ let slowing: ChildProcess | undefined
 function slowDisk(member: Member): Promise<void> {
   need('strace')
   const calls = 'fsync,fdatasync'
-  slowing = spawn('strace', [
-    '-f', '-qq', '-o', '/dev/null', '-e', `trace=${calls}`, '-e', `inject=${calls}:delay_enter=${SLOW_SYNC_MS * 1000}`,
-    ...membersOf(member.store).flatMap((pid) => ['-p', String(pid)]),
-  ], { stdio: 'inherit' })
+  slowing = spawn(
+    'strace',
+    [
+      '-f',
+      '-qq',
+      '-o',
+      '/dev/null',
+      '-e',
+      `trace=${calls}`,
+      '-e',
+      `inject=${calls}:delay_enter=${SLOW_SYNC_MS * 1000}`,
+      ...membersOf(member.store).flatMap((pid) => ['-p', String(pid)]),
+    ],
+    { stdio: 'inherit' },
+  )
   return Promise.resolve()
 }
 
 const FAULTS: Fault[] = [
   { what: 'killed', begin: (_, leader) => leader.kill(), end: (_, leader) => leader.mount() },
-  { what: 'cut off', begin: (lan, leader) => lan.split(HOSTS.filter((name) => name !== leader.name)), end: (lan) => lan.heal() },
-  { what: 'not heard', begin: (lan, leader) => lan.mute(leader.name, true), end: (lan, leader) => lan.mute(leader.name, false) },
-  { what: 'out of disk space', begin: (_, leader) => run('dd', ['if=/dev/zero', `of=${leader.store}/filler`, 'bs=1M']), end: (_, leader) => rm(join(leader.store, 'filler')) },
-  { what: 'slow to write', begin: (_, leader) => slowDisk(leader), end: () => Promise.resolve(slowing?.kill('SIGINT')) },
+  {
+    what: 'cut off',
+    begin: (lan, leader) => lan.split(HOSTS.filter((name) => name !== leader.name)),
+    end: (lan) => lan.heal(),
+  },
+  {
+    what: 'not heard',
+    begin: (lan, leader) => lan.mute(leader.name, true),
+    end: (lan, leader) => lan.mute(leader.name, false),
+  },
+  {
+    what: 'out of disk space',
+    begin: (_, leader) => run('dd', ['if=/dev/zero', `of=${leader.store}/filler`, 'bs=1M']),
+    end: (_, leader) => rm(join(leader.store, 'filler')),
+  },
+  {
+    what: 'slow to write',
+    begin: (_, leader) => slowDisk(leader),
+    end: () => Promise.resolve(slowing?.kill('SIGINT')),
+  },
   { what: 'frozen', begin: (_, leader) => signal(leader, 'SIGSTOP'), end: (_, leader) => signal(leader, 'SIGCONT') },
 ]
 
 const CHOSEN = process.env.FAULTS?.split(',').map((what) => FAULTS.find((f) => f.what === what)!) ?? FAULTS
 
-test('the leader fails in each way, and programs on three mounts agree', { skip: !HAS_ETCD || !IS_LONG, timeout: 15 * 60_000 }, async (t) => {
-  const lan = await Lan.make()
-  const members: Member[] = []
-  const parent = clearedDir(t, async () => {
-    await Promise.allSettled(members.map((m) => m.close()))
-    for (const m of members) await run('umount', ['-l', m.store])
-    await lan.close()
-  })
-  for (const name of HOSTS) {
-    const member = new Member(name, parent, { lan, address: await lan.host(name) })
-    members.push(member)
-    mkdirSync(member.store)
-    await must('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', member.store])
-  }
-  const [first, ...others] = members as [Member, Member, Member]
-  await first.dfs('create', '--order', 'raft')
-  await first.mount()
-  for (const member of others) {
-    await member.join(await first.key(), '--peer', first.address)
-    await member.mount()
-  }
-  await first.dfs('quorum', ...HOSTS)
-  const leaderOf = async (asked: Member): Promise<Member | undefined> => {
-    const found = (await asked.status()).quorum?.voters.find((v) => v.isLeader)
-    return members.find((m) => m.name === found?.name)
-  }
-
-  for (const [i, fault] of CHOSEN.entries()) {
-    const dir = `round ${i}`
-    mkdirSync(first.at(dir))
-    for (const m of members) await until('all have the directory', async () => (await readdir(m.dir)).includes(dir))
-    const leader = (await leaderOf(first))!
-    const programs = members.map((m) => new Programs(m, dir))
-    await sleep(CALM_MS)
-    const beganMs = performance.now()
-    await fault.begin(lan, leader)
-    await sleep(FAULT_MS)
-    const pause = Math.max(...programs.filter((p) => p.member !== leader).map((p) => (p.doneMs.find((ms) => ms > beganMs + 100) ?? Infinity) - beganMs))
-    await fault.end(lan, leader)
-    await until(`${leader.name} has a quorum again`, async () => typeof (await leader.status()).quorum?.mayLose === 'number')
-    await sleep(CALM_MS)
-    await until('programs have synced enough', () => programs.flatMap((p) => p.synced).length > MIN_SYNCED)
-    const endedMs = performance.now()
-    await Promise.all(programs.map((p) => p.end()))
-
-    const history = programs.flatMap((p) => p.history)
-    const synced = programs.flatMap((p) => p.synced)
-    const refusals = programs.map((p) => `${p.member.name}: ${[...p.refusals].join(' ')}`).join('; ')
-    t.ok(isOneOrder(history), `leader ${fault.what}: ${history.length} changes of names fit one order (${refusals})`)
-    for (const m of members) {
-      await until(`${m.name} has all ${synced.length} files that were synced`, async () => {
-        for (const path of synced) if ((await readFile(m.at(path), 'utf8')) !== path) return false
-        return true
-      })
+test(
+  'the leader fails in each way, and programs on three mounts agree',
+  { skip: !HAS_ETCD || !IS_LONG, timeout: 15 * 60_000 },
+  async (t) => {
+    const lan = await Lan.make()
+    const members: Member[] = []
+    const parent = clearedDir(t, async () => {
+      await Promise.allSettled(members.map((m) => m.close()))
+      for (const m of members) await run('umount', ['-l', m.store])
+      await lan.close()
+    })
+    for (const name of HOSTS) {
+      const member = new Member(name, parent, { lan, address: await lan.host(name) })
+      members.push(member)
+      mkdirSync(member.store)
+      await must('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', member.store])
     }
-    t.ok(synced.length > MIN_SYNCED, `${synced.length} synced files are everywhere`)
-    const rate = (fromMs: number, toMs: number) => Math.round(programs.flatMap((p) => p.doneMs).filter((ms) => ms >= fromMs && ms < toMs).length / (toMs - fromMs) * 1000)
-    t.comment(`leader ${fault.what}: others changed something after ${Math.round(pause)} ms; ${rate(beganMs - CALM_MS, beganMs)} changes/s before, ${rate(beganMs + pause, beganMs + FAULT_MS)} then, ${rate(endedMs - CALM_MS, endedMs)} afterwards`)
-    t.ok(pause < 10_000, 'the others went on')
-  }
-  for (const m of members) t.ok((await m.dfs('fsck')).includes('sound'))
-})
+    const [first, ...others] = members as [Member, Member, Member]
+    await first.dfs('create', '--order', 'raft')
+    await first.mount()
+    for (const member of others) {
+      await member.join(await first.key(), '--peer', first.address)
+      await member.mount()
+    }
+    await first.dfs('quorum', ...HOSTS)
+    const leaderOf = async (asked: Member): Promise<Member | undefined> => {
+      const found = (await asked.status()).quorum?.voters.find((v) => v.isLeader)
+      return members.find((m) => m.name === found?.name)
+    }
+
+    for (const [i, fault] of CHOSEN.entries()) {
+      const dir = `round ${i}`
+      mkdirSync(first.at(dir))
+      for (const m of members) await until('all have the directory', async () => (await readdir(m.dir)).includes(dir))
+      const leader = (await leaderOf(first))!
+      const programs = members.map((m) => new Programs(m, dir))
+      await sleep(CALM_MS)
+      const beganMs = performance.now()
+      await fault.begin(lan, leader)
+      await sleep(FAULT_MS)
+      const pause = Math.max(
+        ...programs
+          .filter((p) => p.member !== leader)
+          .map((p) => (p.doneMs.find((ms) => ms > beganMs + 100) ?? Infinity) - beganMs),
+      )
+      await fault.end(lan, leader)
+      await until(
+        `${leader.name} has a quorum again`,
+        async () => typeof (await leader.status()).quorum?.mayLose === 'number',
+      )
+      await sleep(CALM_MS)
+      await until('programs have synced enough', () => programs.flatMap((p) => p.synced).length > MIN_SYNCED)
+      const endedMs = performance.now()
+      await Promise.all(programs.map((p) => p.end()))
+
+      const history = programs.flatMap((p) => p.history)
+      const synced = programs.flatMap((p) => p.synced)
+      const refusals = programs.map((p) => `${p.member.name}: ${[...p.refusals].join(' ')}`).join('; ')
+      t.ok(isOneOrder(history), `leader ${fault.what}: ${history.length} changes of names fit one order (${refusals})`)
+      for (const m of members) {
+        await until(`${m.name} has all ${synced.length} files that were synced`, async () => {
+          for (const path of synced) if ((await readFile(m.at(path), 'utf8')) !== path) return false
+          return true
+        })
+      }
+      t.ok(synced.length > MIN_SYNCED, `${synced.length} synced files are everywhere`)
+      const rate = (fromMs: number, toMs: number) =>
+        Math.round(
+          (programs.flatMap((p) => p.doneMs).filter((ms) => ms >= fromMs && ms < toMs).length / (toMs - fromMs)) * 1000,
+        )
+      t.comment(
+        `leader ${fault.what}: others changed something after ${Math.round(pause)} ms; ${rate(beganMs - CALM_MS, beganMs)} changes/s before, ${rate(beganMs + pause, beganMs + FAULT_MS)} then, ${rate(endedMs - CALM_MS, endedMs)} afterwards`,
+      )
+      t.ok(pause < 10_000, 'the others went on')
+    }
+    for (const m of members) t.ok((await m.dfs('fsck')).includes('sound'))
+  },
+)

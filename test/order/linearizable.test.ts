@@ -20,9 +20,9 @@ test('a call of which nobody was told how it ended may have happened, or not', (
 
 test('what has ended comes before what begins', (t) => {
   t.ok(
-    isLinearizable([did(0, 1, { make: 'a' }), did(2, 3, { rename: 'a', to: 'b' }), did(4, 5, { remove: 'b' })], NAMES)
+    isLinearizable([did(0, 1, { make: 'a' }), did(2, 3, { rename: 'a', to: 'b' }), did(4, 5, { remove: 'b' })], NAMES),
   )
   t.absent(
-    isLinearizable([did(0, 1, { make: 'a' }), did(4, 5, { rename: 'a', to: 'b' }), did(2, 3, { remove: 'b' })], NAMES)
+    isLinearizable([did(0, 1, { make: 'a' }), did(4, 5, { rename: 'a', to: 'b' }), did(2, 3, { remove: 'b' })], NAMES),
   )
 })

@@ -8,7 +8,16 @@ let asked = 0
 
 function lock(mode: LockOp['mode'], more: Partial<LockOp> = {}): LockOp {
   return {
-    type: 'lock', ino: 10, owner: '00', isFlock: false, mode, waits: false, start: 0, end: Infinity, pid: 1, ask: ++asked,
+    type: 'lock',
+    ino: 10,
+    owner: '00',
+    isFlock: false,
+    mode,
+    waits: false,
+    start: 0,
+    end: Infinity,
+    pid: 1,
+    ask: ++asked,
     ...more,
   }
 }
@@ -16,7 +25,9 @@ function lock(mode: LockOp['mode'], more: Partial<LockOp> = {}): LockOp {
 function table(): { locks: LockTable; granted: number[] } {
   const locks = new LockTable()
   const granted: number[] = []
-  locks.granted.on((session) => { granted.push(session) })
+  locks.granted.on((session) => {
+    granted.push(session)
+  })
   return { locks, granted }
 }
 
@@ -41,7 +52,9 @@ test('who waits gets the lock in turn, also after a restart of the device that s
   t.is(first.locks.apply(CARL, lock('write', { waits: true, ask: 77 })), '')
   const locks = new LockTable(first.locks.save())
   const granted: [number, number][] = []
-  locks.granted.on((session, ask) => { granted.push([session, ask]) })
+  locks.granted.on((session, ask) => {
+    granted.push([session, ask])
+  })
   locks.apply(ANNA, lock('none'))
   t.is(granted[0]?.[0], BERT)
   t.is(locks.apply(CARL, lock('withdraw', { ask: 77 })), '')

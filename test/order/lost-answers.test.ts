@@ -12,38 +12,55 @@ import { Warnings } from '../../lib/util/warnings.js'
 import { HAS_ETCD } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-function lost(): never { throw new GrpcError(DEADLINE_EXCEEDED, 'no answer') }
+function lost(): never {
+  throw new GrpcError(DEADLINE_EXCEEDED, 'no answer')
+}
 
-test('a device becomes a voter although the answers to both steps are lost', { skip: !HAS_ETCD, timeout: 90_000 }, async (t) => {
-  const [a, b] = ['a', 'b'].map((id) => {
-    const folder = new QuorumFolder(scratchDir(t))
-    folder.make()
-    const member = new OwnMember({ id, folder, timers: systemTimers, warnings: new Warnings(), onRemoved: async () => {} })
-    t.teardown(() => member.close(), { order: -1, force: true })
-    return { folder, member }
-  })
-  symlinkSync(join(b.folder.path, 'peer.b:1'), join(a.folder.path, 'peer.b:1'))
-  symlinkSync(join(a.folder.path, 'peer.a:1'), join(b.folder.path, 'peer.a:1'))
-  a.folder.writeVoters({ ids: ['a'], learners: [], isFounder: true })
-  a.member.start()
-  await a.member.ready()
+test(
+  'a device becomes a voter although the answers to both steps are lost',
+  { skip: !HAS_ETCD, timeout: 90_000 },
+  async (t) => {
+    const [a, b] = ['a', 'b'].map((id) => {
+      const folder = new QuorumFolder(scratchDir(t))
+      folder.make()
+      const member = new OwnMember({
+        id,
+        folder,
+        timers: systemTimers,
+        warnings: new Warnings(),
+        onRemoved: async () => {},
+      })
+      t.teardown(() => member.close(), { order: -1, force: true })
+      return { folder, member }
+    })
+    symlinkSync(join(b.folder.path, 'peer.b:1'), join(a.folder.path, 'peer.b:1'))
+    symlinkSync(join(a.folder.path, 'peer.a:1'), join(b.folder.path, 'peer.a:1'))
+    a.folder.writeVoters({ ids: ['a'], learners: [], isFounder: true })
+    a.member.start()
+    await a.member.ready()
 
-  await changeVoters({
-    own: 'a', wanted: ['a', 'b'], timers: systemTimers, nameOf: (id) => id, isConnected: () => true, onProgress: () => {},
-    admin: async () => {
-      const admin = await MemberAdmin.at(`unix:${a.folder.clientSocket()}`)
-      const [addLearner, promote] = [admin.addLearner.bind(admin), admin.promote.bind(admin)]
-      admin.addLearner = (url) => addLearner(url).then(lost)
-      admin.promote = (id) => promote(id).then(lost)
-      return admin
-    },
-    request: (id, request) => {
-      if (request.ask === 'vote') {
-        b.folder.writeVoters({ ids: request.ids, learners: ['b'] })
-        b.member.start()
-      }
-      return Promise.resolve({ isMember: id === 'a' })
-    },
-  })
-  t.alike((await a.member.view())?.ids.sort(), ['a', 'b'])
-})
+    await changeVoters({
+      own: 'a',
+      wanted: ['a', 'b'],
+      timers: systemTimers,
+      nameOf: (id) => id,
+      isConnected: () => true,
+      onProgress: () => {},
+      admin: async () => {
+        const admin = await MemberAdmin.at(`unix:${a.folder.clientSocket()}`)
+        const [addLearner, promote] = [admin.addLearner.bind(admin), admin.promote.bind(admin)]
+        admin.addLearner = (url) => addLearner(url).then(lost)
+        admin.promote = (id) => promote(id).then(lost)
+        return admin
+      },
+      request: (id, request) => {
+        if (request.ask === 'vote') {
+          b.folder.writeVoters({ ids: request.ids, learners: ['b'] })
+          b.member.start()
+        }
+        return Promise.resolve({ isMember: id === 'a' })
+      },
+    })
+    t.alike((await a.member.view())?.ids.sort(), ['a', 'b'])
+  },
+)

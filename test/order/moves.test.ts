@@ -11,61 +11,80 @@ import { until } from '../helpers/until.js'
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
 const LONG = { ...WITH_ETCD, skip: !HAS_ETCD || !IS_LONG }
 
-const makes = (device: TestDevice, name: string) => until(`${device.name} makes ${name}`, () => mkdir(device.path(name), { recursive: true }).then(() => true))
-const says = (device: TestDevice, text: string) => until(`${device.name} says "${text}"`, async () => (await device.status()).warnings?.some((w) => w.includes(text)))
-const shows = (device: TestDevice, name: string) => until(`${device.name} shows ${name}`, () => existsSync(device.path(name)))
+const makes = (device: TestDevice, name: string) =>
+  until(`${device.name} makes ${name}`, () => mkdir(device.path(name), { recursive: true }).then(() => true))
+const says = (device: TestDevice, text: string) =>
+  until(`${device.name} says "${text}"`, async () => (await device.status()).warnings?.some((w) => w.includes(text)))
+const shows = (device: TestDevice, name: string) =>
+  until(`${device.name} shows ${name}`, () => existsSync(device.path(name)))
 
-test('a restore is noticed although the revision has passed the old one, and a move ends the trouble', WITH_ETCD, async (t) => {
-  const { cluster, a, b } = await orderedPair(t)
-  await makes(b, 'early')
-  const restore = await cluster.backUp()
-  await b.unmount()
-  await makes(a, 'late')
-  writeFileSync(a.path('late/file'), 'only anna has this')
-  await a.unmount()
-  await restore()
-  await cluster.advance(30)
+test(
+  'a restore is noticed although the revision has passed the old one, and a move ends the trouble',
+  WITH_ETCD,
+  async (t) => {
+    const { cluster, a, b } = await orderedPair(t)
+    await makes(b, 'early')
+    const restore = await cluster.backUp()
+    await b.unmount()
+    await makes(a, 'late')
+    writeFileSync(a.path('late/file'), 'only anna has this')
+    await a.unmount()
+    await restore()
+    await cluster.advance(30)
 
-  await b.mount()
-  await a.mount('--peer', await b.address())
-  // The second device finds nothing wrong with the cluster until it gets what the first has.
-  await Promise.all([says(a, 'put back'), says(b, 'put back')])
-  await t.exception(() => mkdirSync(b.path('refused')), /EROFS/)
-  t.is((await b.dfs(['quorum', 'move'])).code, 2, 'not without --force')
-  await b.ok('quorum', 'move', '--force')
-  await Promise.all([makes(a, 'by anna'), makes(b, 'by bert')])
-  await Promise.all([shows(a, 'by bert'), shows(b, 'by anna')])
-  t.is(readFileSync(b.path('late/file'), 'utf8'), 'only anna has this')
-  t.alike(await a.json('quorum', 'move'), { order: `etcd://${cluster.endpoints}/family`, isMoved: false })
-})
+    await b.mount()
+    await a.mount('--peer', await b.address())
+    // The second device finds nothing wrong with the cluster until it gets what the first has.
+    await Promise.all([says(a, 'put back'), says(b, 'put back')])
+    await t.exception(() => mkdirSync(b.path('refused')), /EROFS/)
+    t.is((await b.dfs(['quorum', 'move'])).code, 2, 'not without --force')
+    await b.ok('quorum', 'move', '--force')
+    await Promise.all([makes(a, 'by anna'), makes(b, 'by bert')])
+    await Promise.all([shows(a, 'by bert'), shows(b, 'by anna')])
+    t.is(readFileSync(b.path('late/file'), 'utf8'), 'only anna has this')
+    t.alike(await a.json('quorum', 'move'), { order: `etcd://${cluster.endpoints}/family`, isMoved: false })
+  },
+)
 
-test('a drive moves to another cluster while it is in use, and nothing that succeeded is lost', WITH_ETCD, async (t) => {
-  const { cluster: old, a, b } = await orderedPair(t)
-  const order = `etcd://${(await EtcdCluster.start(t)).endpoints}/moved`
-  t.is((await a.dfs(['quorum', 'move', 'etcd://127.0.0.1:1/moved'])).code, 1, 'an address that does not answer changes nothing')
-  await makes(b, 'made')
-  const made: string[] = []
-  let isMoved = false
-  const working = (async () => {
-    for (let i = 0; !isMoved; i++) await mkdir(b.path('made', String(i))).then(() => made.push(String(i)), () => {})
-  })()
-  await a.ok('quorum', 'move', order)
-  await until('the other device follows', async () => (await b.status()).order === order)
-  isMoved = true
-  await working
-  await old.kill(0)
-  await makes(b, 'after')
-  await shows(a, 'after')
-  t.alike(readdirSync(a.path('made')).sort(), made.sort())
+test(
+  'a drive moves to another cluster while it is in use, and nothing that succeeded is lost',
+  WITH_ETCD,
+  async (t) => {
+    const { cluster: old, a, b } = await orderedPair(t)
+    const order = `etcd://${(await EtcdCluster.start(t)).endpoints}/moved`
+    t.is(
+      (await a.dfs(['quorum', 'move', 'etcd://127.0.0.1:1/moved'])).code,
+      1,
+      'an address that does not answer changes nothing',
+    )
+    await makes(b, 'made')
+    const made: string[] = []
+    let isMoved = false
+    const working = (async () => {
+      for (let i = 0; !isMoved; i++)
+        await mkdir(b.path('made', String(i))).then(
+          () => made.push(String(i)),
+          () => {},
+        )
+    })()
+    await a.ok('quorum', 'move', order)
+    await until('the other device follows', async () => (await b.status()).order === order)
+    isMoved = true
+    await working
+    await old.kill(0)
+    await makes(b, 'after')
+    await shows(a, 'after')
+    t.alike(readdirSync(a.path('made')).sort(), made.sort())
 
-  await a.unmount()
-  await a.mount()
-  t.ok(await makes(a, 'after a restart'))
-  const c = new TestDevice(t, 'carl')
-  await joinDrive(a, c)
-  await c.mount()
-  t.ok(await makes(c, 'by a new device'))
-})
+    await a.unmount()
+    await a.mount()
+    t.ok(await makes(a, 'after a restart'))
+    const c = new TestDevice(t, 'carl')
+    await joinDrive(a, c)
+    await c.mount()
+    t.ok(await makes(c, 'by a new device'))
+  },
+)
 
 test('devices that went on differently after a restore both keep what they have', WITH_ETCD, async (t) => {
   const { cluster, a, b } = await orderedPair(t)
@@ -83,7 +102,13 @@ test('devices that went on differently after a restore both keep what they have'
   await makes(a, 'after')
   await says(b, 'being moved')
   t.is((await b.dfs(['quorum', 'move', '--force'])).code, 2, 'the other device cannot take the cluster back')
-  t.alike([readdirSync(a.dir).sort(), readdirSync(b.dir).sort()], [['after', 'early', 'of anna'], ['early', 'of bert']])
+  t.alike(
+    [readdirSync(a.dir).sort(), readdirSync(b.dir).sort()],
+    [
+      ['after', 'early', 'of anna'],
+      ['early', 'of bert'],
+    ],
+  )
 })
 
 test('a released device stops at a move, and asks for an update', LONG, async (t) => {

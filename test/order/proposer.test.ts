@@ -7,7 +7,9 @@ test('the first program waits for a quorum, however long the device took to star
   const never = () => () => {}
   const proposer = new Proposer({
     timers: { nowMs: () => nowMs, after: never, every: never, soon: () => {} },
-    begin: () => { throw new Error('nothing is sent') },
+    begin: () => {
+      throw new Error('nothing is sent')
+    },
   })
   nowMs += 10 * REFUSED_AFTER_MS
   t.absent(proposer.isRefusing)

@@ -9,65 +9,91 @@ import { until } from '../helpers/until.js'
 
 const MINUTE_MS = 60_000
 
-test('a drive with one voter; the member ends with its daemon, also when that is killed', {
-  skip: !HAS_ETCD, timeout: 2 * MINUTE_MS,
-}, async (t) => {
-  const a = new TestDevice(t, 'anna')
-  await a.ok('create', '--order', 'raft')
-  t.alike(membersOf(a.store), [], 'none is left by the command')
-  await a.mount()
-  mkdirSync(a.path('one'))
-  t.ok(membersOf(a.store).length > 0)
-  const folder = join(a.store, 'quorum')
-  t.is(statSync(folder).mode & 0o777, 0o700)
-  await a.crash()
-  await until('the member has gone with its daemon', () => membersOf(a.store).length === 0)
-  await a.mount()
-  await until('the member is back', () => { mkdirSync(a.path('two')); return true })
-  t.alike(readdirSync(a.dir), ['one', 'two'])
-  await a.unmount()
-  t.alike(membersOf(a.store), [])
-})
+test(
+  'a drive with one voter; the member ends with its daemon, also when that is killed',
+  {
+    skip: !HAS_ETCD,
+    timeout: 2 * MINUTE_MS,
+  },
+  async (t) => {
+    const a = new TestDevice(t, 'anna')
+    await a.ok('create', '--order', 'raft')
+    t.alike(membersOf(a.store), [], 'none is left by the command')
+    await a.mount()
+    mkdirSync(a.path('one'))
+    t.ok(membersOf(a.store).length > 0)
+    const folder = join(a.store, 'quorum')
+    t.is(statSync(folder).mode & 0o777, 0o700)
+    await a.crash()
+    await until('the member has gone with its daemon', () => membersOf(a.store).length === 0)
+    await a.mount()
+    await until('the member is back', () => {
+      mkdirSync(a.path('two'))
+      return true
+    })
+    t.alike(readdirSync(a.dir), ['one', 'two'])
+    await a.unmount()
+    t.alike(membersOf(a.store), [])
+  },
+)
 
-test('three voters: one is lost, and changes go on; two are lost, and only reading does', {
-  skip: !HAS_ETCD, timeout: 4 * MINUTE_MS,
-}, async (t) => {
-  const devices = ['anna', 'bert', 'carl'].map((name) => new TestDevice(t, name))
-  const [a, b, c] = devices
-  await a.ok('create', '--order', 'raft')
-  await a.mount()
-  for (const device of [b, c]) {
-    await joinDrive(a, device)
-    await device.mount()
-  }
-  // A client of the one voter that there is.
-  await until('the second device changes something', () => { mkdirSync(b.path('early')); return true })
-  const { voters, mayLose } = await a.json<QuorumStatus>('quorum', 'anna', 'bert', 'carl')
-  t.alike(voters.map((v) => v.name).sort(), ['anna', 'bert', 'carl'])
-  t.is(mayLose, 1)
+test(
+  'three voters: one is lost, and changes go on; two are lost, and only reading does',
+  {
+    skip: !HAS_ETCD,
+    timeout: 4 * MINUTE_MS,
+  },
+  async (t) => {
+    const devices = ['anna', 'bert', 'carl'].map((name) => new TestDevice(t, name))
+    const [a, b, c] = devices
+    await a.ok('create', '--order', 'raft')
+    await a.mount()
+    for (const device of [b, c]) {
+      await joinDrive(a, device)
+      await device.mount()
+    }
+    // A client of the one voter that there is.
+    await until('the second device changes something', () => {
+      mkdirSync(b.path('early'))
+      return true
+    })
+    const { voters, mayLose } = await a.json<QuorumStatus>('quorum', 'anna', 'bert', 'carl')
+    t.alike(voters.map((v) => v.name).sort(), ['anna', 'bert', 'carl'])
+    t.is(mayLose, 1)
 
-  // State 03: connected.
-  const forwarded = new RegExp(` 03 +\\d+ .*/client\\.(${voters.map((v) => v.device).join('|')}):1$`, 'm')
-  await until('each voter asks its own member', () => !forwarded.test(readFileSync('/proc/net/unix', 'utf8')))
+    // State 03: connected.
+    const forwarded = new RegExp(` 03 +\\d+ .*/client\\.(${voters.map((v) => v.device).join('|')}):1$`, 'm')
+    await until('each voter asks its own member', () => !forwarded.test(readFileSync('/proc/net/unix', 'utf8')))
 
-  const { name } = await until('one leads', async () => (await a.status()).quorum?.voters.find((v) => v.isLeader))
-  const leader = devices.find((d) => d.name === name)!
-  const [left, last] = devices.filter((d) => d !== leader)
-  await leader.crash()
-  await until('another leads', () => { mkdirSync(left.path('after the first')); return true })
-  await until('all show it', () => readdirSync(last.dir).includes('after the first'))
-  await until('the member of the dead one has gone', () => membersOf(leader.store).length === 0)
+    const { name } = await until('one leads', async () => (await a.status()).quorum?.voters.find((v) => v.isLeader))
+    const leader = devices.find((d) => d.name === name)!
+    const [left, last] = devices.filter((d) => d !== leader)
+    await leader.crash()
+    await until('another leads', () => {
+      mkdirSync(left.path('after the first'))
+      return true
+    })
+    await until('all show it', () => readdirSync(last.dir).includes('after the first'))
+    await until('the member of the dead one has gone', () => membersOf(leader.store).length === 0)
 
-  await left.crash()
-  // A change that is sent before the link's end is noticed has an unknown outcome, and fails with EIO.
-  await until('the loss is noticed', async () => (await last.status()).quorum?.voters.filter((v) => v.isConnected).length === 1)
-  const code = await until('a change is refused', () => {
-    try { mkdirSync(last.path(`late ${performance.now()}`)) } catch (e) { return (e as NodeJS.ErrnoException).code }
-  })
-  t.is(code, 'EROFS')
-  t.ok(readdirSync(last.dir).includes('after the first'), 'it can still be read')
-  t.is((await last.status()).quorum?.mayLose, null)
-})
+    await left.crash()
+    // A change that is sent before the link's end is noticed has an unknown outcome, and fails with EIO.
+    await until(
+      'the loss is noticed',
+      async () => (await last.status()).quorum?.voters.filter((v) => v.isConnected).length === 1,
+    )
+    const code = await until('a change is refused', () => {
+      try {
+        mkdirSync(last.path(`late ${performance.now()}`))
+      } catch (e) {
+        return (e as NodeJS.ErrnoException).code
+      }
+    })
+    t.is(code, 'EROFS')
+    t.ok(readdirSync(last.dir).includes('after the first'), 'it can still be read')
+    t.is((await last.status()).quorum?.mayLose, null)
+  },
+)
 
 test('without etcd it says which package has it', async (t) => {
   const a = new TestDevice(t, 'anna', { DFS_ETCD: '/nowhere/etcd' })

@@ -19,9 +19,8 @@ const CALLS = 8
 const NAMES_USED = ['a', 'b', 'c']
 
 /** Refused, and surely not done. */
-const isRefusal = (e: unknown) => [
-  'EEXIST', 'ENOENT', 'EROFS', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR'
-].includes((e as { code: string }).code)
+const isRefusal = (e: unknown) =>
+  ['EEXIST', 'ENOENT', 'EROFS', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR'].includes((e as { code: string }).code)
 
 /** Everything below a directory, content included. */
 async function treeOf(drive: Drive, dir: string): Promise<string[]> {
@@ -37,7 +36,8 @@ async function treeOf(drive: Drive, dir: string): Promise<string[]> {
       await file.close()
     }
     out.push(
-      `${path} ${stat.mode.toString(8)} ${stat.nlink} ${stat.size} ${text}`, ...isDir ? await treeOf(drive, path) : []
+      `${path} ${stat.mode.toString(8)} ${stat.nlink} ${stat.size} ${text}`,
+      ...(isDir ? await treeOf(drive, path) : []),
     )
   }
   return out.sort()
@@ -79,7 +79,7 @@ async function write(drive: Drive, dir: string, chance: () => number): Promise<v
         const file = await drive.open(path, chance() < 0.3 ? 'w' : chance() < 0.6 ? 'a' : 'r+')
         try {
           const text = Buffer.from(
-            String.fromCharCode(97 + Math.floor(chance() * 26)).repeat(1 + Math.floor(chance() * 30))
+            String.fromCharCode(97 + Math.floor(chance() * 26)).repeat(1 + Math.floor(chance() * 30)),
           )
           await file.write(Math.floor(chance() * 20), text)
           if (chance() < 0.2) await file.truncate(Math.floor(chance() * 20))
@@ -100,62 +100,68 @@ async function count(drive: Drive, path: string, owner: string, isFlock: boolean
   let counted = 0
   for (let i = 0; i < 2; i++) {
     // ENOLCK: it was cut off just then.
-    if (await drive.order.strictLocks!.lock(request, 'write', true) !== '') continue
+    if ((await drive.order.strictLocks!.lock(request, 'write', true)) !== '') continue
     const file = await drive.open(path, 'r+')
     const n = Number((await file.read(0, 4)).toString())
     await file.write(0, Buffer.from(String(n + 1).padStart(4, '0')))
     await file.close()
-    if (await drive.order.strictLocks!.unlock(request) === '') counted++
+    if ((await drive.order.strictLocks!.unlock(request)) === '') counted++
   }
   return counted
 }
 
-test(`programs on three devices agree: seeds ${FROM} to ${FROM + SEEDS - 1}`, {
-  timeout: SEEDS * 10_000 + 60_000
-}, async (t) => {
-  const quorum = new TestQuorum({ seed: FROM })
-  const drives = await orderedDrives(t, 3, quorum)
-  let [bad, calls] = [0, 0]
-  for (let seed = FROM; seed < FROM + SEEDS; seed++) {
-    const chance = random(seed)
-    quorum.mood = { delayMs: chance() * 8, lost: chance() * 0.2, repeated: chance() * 0.2 }
-    const dir = `/${seed}`
-    await drives[0].mkdir(dir)
-    const counter = `${dir}/counter`
-    const file = await drives[0].open(counter, 'w')
-    await file.write(0, Buffer.from('0000'))
-    await file.close()
-    await until('all have it', async () => (await Promise.all(drives.map((d) => d.stat(counter)))).every((s) => s.size === 4))
-    const history: Done<NameOp>[] = []
-    const cut = [...quorum.members][Math.floor(chance() * 5)]
-    const programs = drives.flatMap(
-      (d) => [
+test(
+  `programs on three devices agree: seeds ${FROM} to ${FROM + SEEDS - 1}`,
+  {
+    timeout: SEEDS * 10_000 + 60_000,
+  },
+  async (t) => {
+    const quorum = new TestQuorum({ seed: FROM })
+    const drives = await orderedDrives(t, 3, quorum)
+    let [bad, calls] = [0, 0]
+    for (let seed = FROM; seed < FROM + SEEDS; seed++) {
+      const chance = random(seed)
+      quorum.mood = { delayMs: chance() * 8, lost: chance() * 0.2, repeated: chance() * 0.2 }
+      const dir = `/${seed}`
+      await drives[0].mkdir(dir)
+      const counter = `${dir}/counter`
+      const file = await drives[0].open(counter, 'w')
+      await file.write(0, Buffer.from('0000'))
+      await file.close()
+      await until('all have it', async () =>
+        (await Promise.all(drives.map((d) => d.stat(counter)))).every((s) => s.size === 4),
+      )
+      const history: Done<NameOp>[] = []
+      const cut = [...quorum.members][Math.floor(chance() * 5)]
+      const programs = drives.flatMap((d) => [
         rename(d, dir, random(seed * 31 + drives.indexOf(d)), history),
-        write(d, dir, random(seed * 37 + drives.indexOf(d)))
-      ]
-    )
-    const counts = drives.flatMap((d, i) => ['aa', 'bb'].map((o) => count(d, counter, o.repeat(7) + `0${i}`, seed % 2 === 0)))
-    if (cut) {
-      await sleep(chance() * 20)
-      cut.isCut = true
-      await sleep(chance() * 40)
-      cut.isCut = false
+        write(d, dir, random(seed * 37 + drives.indexOf(d))),
+      ])
+      const counts = drives.flatMap((d, i) =>
+        ['aa', 'bb'].map((o) => count(d, counter, o.repeat(7) + `0${i}`, seed % 2 === 0)),
+      )
+      if (cut) {
+        await sleep(chance() * 20)
+        cut.isCut = true
+        await sleep(chance() * 40)
+        cut.isCut = false
+      }
+      await Promise.all(programs)
+      const counted = (await Promise.all(counts)).reduce((a, b) => a + b)
+      await Promise.all(drives.map((d) => d.sync()))
+      await until('all have the same log', () => new Set(drives.map(headOf)).size === 1)
+      const trees = await Promise.all(drives.map(async (d) => (await treeOf(d, dir)).join('\n')))
+      const isCounted = trees[0].includes(` 4 ${String(counted).padStart(4, '0')}`)
+      const isGood = new Set(trees).size === 1 && isCounted && isLinearizable(history, NAMES)
+      if (!isGood) {
+        bad++
+        t.fail(`seed ${seed}, counted ${counted}: ${JSON.stringify(history)}\n${trees.join('\n--\n')}`)
+        if (bad > 3) break
+      }
+      calls += history.length
     }
-    await Promise.all(programs)
-    const counted = (await Promise.all(counts)).reduce((a, b) => a + b)
-    await Promise.all(drives.map((d) => d.sync()))
-    await until('all have the same log', () => new Set(drives.map(headOf)).size === 1)
-    const trees = await Promise.all(drives.map(async (d) => (await treeOf(d, dir)).join('\n')))
-    const isCounted = trees[0].includes(` 4 ${String(counted).padStart(4, '0')}`)
-    const isGood = new Set(trees).size === 1 && isCounted && isLinearizable(history, NAMES)
-    if (!isGood) {
-      bad++
-      t.fail(`seed ${seed}, counted ${counted}: ${JSON.stringify(history)}\n${trees.join('\n--\n')}`)
-      if (bad > 3) break
-    }
-    calls += history.length
-  }
-  t.is(bad, 0)
-  t.ok(calls > SEEDS * 5, `${calls} changes of names`)
-  for (const d of drives) t.alike((await d.fsck()).problems, [])
-})
+    t.is(bad, 0)
+    t.ok(calls > SEEDS * 5, `${calls} changes of names`)
+    for (const d of drives) t.alike((await d.fsck()).problems, [])
+  },
+)

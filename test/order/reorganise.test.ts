@@ -11,7 +11,7 @@ test(`${SEEDS} seeds: both sides of a network mine, and when they meet there is 
   const depths = new Set<number>()
   let redone = 0
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const done = reorganise(seed, 1 + seed % DEPTHS)
+    const done = reorganise(seed, 1 + (seed % DEPTHS))
     depths.add(done.depth)
     redone += done.redone
   }
@@ -25,6 +25,6 @@ test('a file that is written to comes back after changes of names in its directo
 
 test(`${SEEDS / 4} seeds where programs append to files, too`, (t) => {
   t.timeout(600_000)
-  for (let seed = 1; seed <= SEEDS / 4; seed++) reorganise(seed, 1 + seed % DEPTHS, true)
+  for (let seed = 1; seed <= SEEDS / 4; seed++) reorganise(seed, 1 + (seed % DEPTHS), true)
   t.pass()
 })

@@ -21,36 +21,65 @@ const driveId = randomBytes(32)
 /** Forwards to a port. `connections`: in the order in which they came. */
 async function link(t: Assert, to: number, bytesPerMs = Infinity): Promise<{ port: number; connections: Socket[][] }> {
   const connections: Socket[][] = []
-  const slowly = () => new Transform({ transform: (part: Buffer, _, done) => { setTimeout(done, part.length / bytesPerMs, null, part) } })
+  const slowly = () =>
+    new Transform({
+      transform: (part: Buffer, _, done) => {
+        setTimeout(done, part.length / bytesPerMs, null, part)
+      },
+    })
   const server = createServer((near) => {
     const far = connect(to, '127.0.0.1')
-    for (const [one, other] of [[near, far], [far, near]]) one.on('error', () => {}).on('close', () => other.destroy()).pipe(slowly()).pipe(other)
+    for (const [one, other] of [
+      [near, far],
+      [far, near],
+    ])
+      one
+        .on('error', () => {})
+        .on('close', () => other.destroy())
+        .pipe(slowly())
+        .pipe(other)
     connections.push([near, far])
   })
-  await new Promise<void>((go) => { server.listen(0, '127.0.0.1', go) })
-  t.teardown(() => {
-    server.close()
-    for (const socket of connections.flat()) socket.destroy()
-  }, { force: true })
+  await new Promise<void>((go) => {
+    server.listen(0, '127.0.0.1', go)
+  })
+  t.teardown(
+    () => {
+      server.close()
+      for (const socket of connections.flat()) socket.destroy()
+    },
+    { force: true },
+  )
   return { port: (server.address() as AddressInfo).port, connections }
 }
 
 /** A device that follows from `place` on; the first one, without it. `names`: of the calls that it was given. */
 async function deviceAt(t: Assert, port: number, place?: number, options = '') {
   const address = parseEtcdAddress(`etcd://127.0.0.1:${port}/family${options}`)
-  const sequencer = new EtcdSequencer({ address, driveId, timers: systemTimers, cluster: undefined, onCluster: () => {} })
+  const sequencer = new EtcdSequencer({
+    address,
+    driveId,
+    timers: systemTimers,
+    cluster: undefined,
+    onCluster: () => {},
+  })
   t.teardown(() => sequencer.close(), { force: true })
   const names = new Set<string>()
-  const first = place ?? await sequencer.claim()
+  const first = place ?? (await sequencer.claim())
   const follower: Follower & { place: number } = {
-    place: first, isConfirmed: true, confirm: () => {}, expect: () => {}, changed: () => {},
+    place: first,
+    isConfirmed: true,
+    confirm: () => {},
+    expect: () => {},
+    changed: () => {},
     take: async (calls) => {
       for (const call of calls) names.add(call.name)
       follower.place = calls.at(-1)?.place ?? follower.place
     },
   }
   sequencer.follow(follower)
-  const put = (name: string, bytes = 10) => until(`${name} is put`, () => sequencer.put(name, Buffer.alloc(bytes)).then(() => true))
+  const put = (name: string, bytes = 10) =>
+    until(`${name} is put`, () => sequencer.put(name, Buffer.alloc(bytes)).then(() => true))
   return { sequencer, follower, first, names, put }
 }
 
@@ -72,7 +101,9 @@ test('a device notices that its watch is silent although the member answers', WI
   await other.put('first')
   await until('it watches', () => other.names.has('first'))
   const { watch } = Cluster.prototype
-  t.teardown(() => { Cluster.prototype.watch = watch })
+  t.teardown(() => {
+    Cluster.prototype.watch = watch
+  })
   Cluster.prototype.watch = () => new Promise(() => {})
   const device = await deviceAt(t, client, other.first)
   await until('it has caught up', () => device.sequencer.state.isUp)
@@ -87,11 +118,23 @@ test('a call that waits for a connection does not get into the next era', WITH_E
   const address = `etcd://127.0.0.1:${client}/moved`
   let era: Era | undefined
   const next = () => ({ number: 1, id: '0123456789abcdef', base: follower.place, order: address })
-  await sequencer.move({ order: address, isForced: false, next, begin: async (begun) => { era = begun } })
+  await sequencer.move({
+    order: address,
+    isForced: false,
+    next,
+    begin: async (begun) => {
+      era = begun
+    },
+  })
 
   let known: Era | undefined = undefined
   const late = new EtcdSequencer({
-    address: parseEtcdAddress(address), era: () => known, driveId, timers: systemTimers, cluster: undefined, onCluster: () => {},
+    address: parseEtcdAddress(address),
+    era: () => known,
+    driveId,
+    timers: systemTimers,
+    cluster: undefined,
+    onCluster: () => {},
   })
   t.teardown(() => late.close(), { force: true })
   late.follow(follower)
@@ -115,24 +158,28 @@ test('a slow link carries a backlog, and calls that take longer than a member ma
   t.ok(await until('the large call has its place', () => other.names.has('larger')))
 })
 
-test('calls go that two devices have, although no two tell the same place; a retired device does not count', WITH_ETCD, async (t) => {
-  const cluster = await EtcdCluster.start(t)
-  const { sequencer, follower, names, put } = await deviceAt(t, cluster.members[0].client)
-  const range = { key: btoa('family/op/'), range_end: btoa('family/op0'), count_only: true }
-  const kept = async () => Number((await cluster.api<{ count?: string }>('/v3/kv/range', range)).count ?? 0)
-  let calls = 0
-  const tellsAfter = async (count: number, device: string, retired = '') => {
-    for (let i = 0; i < count; i++) await put(String(++calls))
-    await until('they came back', () => names.size === calls)
-    await sequencer.have(device, follower.place, (other) => other === retired)
-    return kept()
-  }
-  t.is(await tellsAfter(1, 'aa'), 0)
-  t.is(await tellsAfter(3, 'bb'), 3)
-  t.is(await tellsAfter(2, 'aa'), 2)
-  t.is(await tellsAfter(4, 'aa'), 6, 'they stay for a device that is away')
-  t.is(await tellsAfter(1, 'aa', 'bb'), 0)
-})
+test(
+  'calls go that two devices have, although no two tell the same place; a retired device does not count',
+  WITH_ETCD,
+  async (t) => {
+    const cluster = await EtcdCluster.start(t)
+    const { sequencer, follower, names, put } = await deviceAt(t, cluster.members[0].client)
+    const range = { key: btoa('family/op/'), range_end: btoa('family/op0'), count_only: true }
+    const kept = async () => Number((await cluster.api<{ count?: string }>('/v3/kv/range', range)).count ?? 0)
+    let calls = 0
+    const tellsAfter = async (count: number, device: string, retired = '') => {
+      for (let i = 0; i < count; i++) await put(String(++calls))
+      await until('they came back', () => names.size === calls)
+      await sequencer.have(device, follower.place, (other) => other === retired)
+      return kept()
+    }
+    t.is(await tellsAfter(1, 'aa'), 0)
+    t.is(await tellsAfter(3, 'bb'), 3)
+    t.is(await tellsAfter(2, 'aa'), 2)
+    t.is(await tellsAfter(4, 'aa'), 6, 'they stay for a device that is away')
+    t.is(await tellsAfter(1, 'aa', 'bb'), 0)
+  },
+)
 
 test('a device goes on while the cluster begins and stops asking for users', WITH_ETCD, async (t) => {
   const cluster = await EtcdCluster.start(t, 1, ['--bcrypt-cost', '4'])
@@ -144,7 +191,11 @@ test('a device goes on while the cluster begins and stops asking for users', WIT
   await cluster.api('/v3/auth/user/grant', { user: 'root', role: 'root' })
   await cluster.api('/v3/auth/enable')
   await put('with users')
-  await cluster.api('/v3/auth/disable', {}, await cluster.api<{ token: string }>('/v3/auth/authenticate', { name: 'root', password: 'secret' }))
+  await cluster.api(
+    '/v3/auth/disable',
+    {},
+    await cluster.api<{ token: string }>('/v3/auth/authenticate', { name: 'root', password: 'secret' }),
+  )
   await put('after')
   t.ok(await until('all came back', () => names.size === 3))
 })

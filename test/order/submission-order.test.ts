@@ -11,11 +11,14 @@ function setUp() {
   const order = new SubmissionOrder(proposer as unknown as Proposer, host)
   const submitted: number[] = []
   let becomeDurable = () => {}
-  const durable = new Promise<void>((go) => { becomeDurable = go })
-  const change = (type: Op['type'], ino: number, ready?: Promise<void>) => order.inTurn([{ type, ino } as Op], ready, async () => {
-    submitted.push(ino)
-    return ['']
+  const durable = new Promise<void>((go) => {
+    becomeDurable = go
   })
+  const change = (type: Op['type'], ino: number, ready?: Promise<void>) =>
+    order.inTurn([{ type, ino } as Op], ready, async () => {
+      submitted.push(ino)
+      return ['']
+    })
   return { host, proposer, order, submitted, durable, becomeDurable, change }
 }
 

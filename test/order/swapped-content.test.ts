@@ -13,22 +13,24 @@ const [OF_A, OF_B, OF_C] = [21, 22, 23]
 
 /** What a program of the third device does that has seen both. */
 const CHANGES: Record<string, (c: ChainDevice, file: number) => unknown> = {
-  'removed': (c) => c.unlink('log'),
-  'written': (c, file) => c.write(file, OF_C, 0, 100, 0),
+  removed: (c) => c.unlink('log'),
+  written: (c, file) => c.write(file, OF_C, 0, 100, 0),
   'replaced by a rename': (c) => {
     c.write(c.make('new'), OF_C)
     c.rename('new', 'log')
   },
 }
 /** Who adds a line: nobody, somebody before, who wrote last, or one who has seen neither. */
-const LINES = ['no', 'an earlier', 'the same device\'s', 'another device\'s'] as const
+const LINES = ['no', 'an earlier', "the same device's", "another device's"] as const
 
 for (const [change, act] of Object.entries(CHANGES)) {
   test(`a file with two contents is ${change}, and a block puts these in another order`, (t) => {
     for (const lines of LINES) {
       const devices = [1, 2, 3].map((inc) => new ChainDevice(inc, 1_000_000, ORDER))
       const [a, b, c] = devices as [ChainDevice, ChainDevice, ChainDevice]
-      t.teardown(() => { for (const d of devices) d.close() })
+      t.teardown(() => {
+        for (const d of devices) d.close()
+      })
       const append = (d: ChainDevice) => d.submit(line(d, file, d.inc, 10))
       for (const d of [...devices, ...devices]) {
         d.mine()
@@ -46,8 +48,8 @@ for (const [change, act] of Object.entries(CHANGES)) {
       a.write(file, OF_A, 0, 100, 0)
       b.write(file, OF_B, 0, 100, 0)
       b.commit()
-      if (lines === 'the same device\'s') append(b)
-      if (lines === 'another device\'s') append(c)
+      if (lines === "the same device's") append(b)
+      if (lines === "another device's") append(c)
       for (const d of [b, c]) {
         d.commit()
         seen.set(d.inc, d.logs.get(d.inc)!.length)
@@ -58,7 +60,12 @@ for (const [change, act] of Object.entries(CHANGES)) {
       act(c, file)
       exchangeAll(devices)
       // All but the write of the first device.
-      b.say(placing(b, [...seen].filter(([inc, seq]) => seq > (covered.get(inc) ?? 0))))
+      b.say(
+        placing(
+          b,
+          [...seen].filter(([inc, seq]) => seq > (covered.get(inc) ?? 0)),
+        ),
+      )
       exchangeAll(devices)
       t.alike(a.engine.chain.refused, {})
       compareAll(devices)

@@ -25,7 +25,17 @@ class Counting extends Filesystem {
   }
 }
 
-interface Bench { drive: Drive; files: Counting; mount: KernelMount; path: string; store: string; file: fs.FileHandle; content: Buffer; differs(): Promise<number[]>; warm(): Promise<void> }
+interface Bench {
+  drive: Drive
+  files: Counting
+  mount: KernelMount
+  path: string
+  store: string
+  file: fs.FileHandle
+  content: Buffer
+  differs(): Promise<number[]>
+  warm(): Promise<void>
+}
 
 /** `pages`: of a read. */
 async function setUp(t: Assert, pages: number): Promise<Bench> {
@@ -45,7 +55,13 @@ async function setUp(t: Assert, pages: number): Promise<Bench> {
   const { ino } = await file.stat()
   let seed = 1
   const bench: Bench = {
-    drive, files, mount, path, store, file, content,
+    drive,
+    files,
+    mount,
+    path,
+    store,
+    file,
+    content,
     /** Pages that are not as in `content`, of some that the kernel has to ask for. */
     async differs() {
       mount.notifier.invalInode(ino, 0, 0)
@@ -55,7 +71,8 @@ async function setUp(t: Assert, pages: number): Promise<Bench> {
       for (let i = 0; i < MANY; i++) {
         const page = (seed = (seed * 75 + 74) % 65537) % (Math.floor(size / PAGE) - pages + 1)
         const { buffer, bytesRead } = await file.read(Buffer.alloc(pages * PAGE), 0, pages * PAGE, page * PAGE)
-        if (!buffer.subarray(0, bytesRead).equals(bench.content.subarray(page * PAGE, (page + pages) * PAGE))) wrong.push(page)
+        if (!buffer.subarray(0, bytesRead).equals(bench.content.subarray(page * PAGE, (page + pages) * PAGE)))
+          wrong.push(page)
       }
       return wrong
     },
@@ -72,60 +89,70 @@ async function setUp(t: Assert, pages: number): Promise<Bench> {
   return bench
 }
 
-for (const pages of [1, 100]) test(`reads of ${pages * PAGE} bytes need no JavaScript once there are some, and see each change`, { timeout: 60_000 }, async (t) => {
-  const b = await setUp(t, pages)
-  await b.warm()
+for (const pages of [1, 100])
+  test(
+    `reads of ${pages * PAGE} bytes need no JavaScript once there are some, and see each change`,
+    { timeout: 60_000 },
+    async (t) => {
+      const b = await setUp(t, pages)
+      await b.warm()
 
-  const patch = randomBytes(300 * PAGE)
-  await b.file.write(patch, 0, patch.length, 50 * PAGE + 7)
-  patch.copy(b.content, 50 * PAGE + 7)
-  t.alike(await b.differs(), [], 'written on the mount, not flushed')
-  await b.file.sync()
-  await b.warm()
-  for (let i = 0; i < 20; i++) {
-    const under = b.differs()
-    randomBytes(150 * PAGE).copy(b.content, i * 10 * PAGE)
-    await b.file.write(b.content, i * 10 * PAGE, 150 * PAGE, i * 10 * PAGE)
-    await under
-    t.alike(await b.differs(), [], 'written beside reads')
-    await b.file.sync()
-  }
-  await b.warm()
+      const patch = randomBytes(300 * PAGE)
+      await b.file.write(patch, 0, patch.length, 50 * PAGE + 7)
+      patch.copy(b.content, 50 * PAGE + 7)
+      t.alike(await b.differs(), [], 'written on the mount, not flushed')
+      await b.file.sync()
+      await b.warm()
+      for (let i = 0; i < 20; i++) {
+        const under = b.differs()
+        randomBytes(150 * PAGE).copy(b.content, i * 10 * PAGE)
+        await b.file.write(b.content, i * 10 * PAGE, 150 * PAGE, i * 10 * PAGE)
+        await under
+        t.alike(await b.differs(), [], 'written beside reads')
+        await b.file.sync()
+      }
+      await b.warm()
 
-  const other = await b.drive.open('/f', 'r+')
-  const whole = randomBytes(b.content.length)
-  await other.write(0, whole)
-  b.content = whole
-  t.alike(await b.differs(), [], 'written by another way')
-  await other.sync()
-  await b.warm()
+      const other = await b.drive.open('/f', 'r+')
+      const whole = randomBytes(b.content.length)
+      await other.write(0, whole)
+      b.content = whole
+      t.alike(await b.differs(), [], 'written by another way')
+      await other.sync()
+      await b.warm()
 
-  await other.truncate(256 * PAGE)
-  await other.truncate(FILE_PAGES * PAGE)
-  await other.close()
-  b.content = Buffer.concat([whole.subarray(0, 256 * PAGE), Buffer.alloc(256 * PAGE)])
-  t.alike(await b.differs(), [], 'cut, and made longer')
-  await b.drive.sync()
-  t.alike(await b.differs(), [])
-})
+      await other.truncate(256 * PAGE)
+      await other.truncate(FILE_PAGES * PAGE)
+      await other.close()
+      b.content = Buffer.concat([whole.subarray(0, 256 * PAGE), Buffer.alloc(256 * PAGE)])
+      t.alike(await b.differs(), [], 'cut, and made longer')
+      await b.drive.sync()
+      t.alike(await b.differs(), [])
+    },
+  )
 
-for (const pages of [1, 100]) test(`the addon keeps no removed segment, and leaves damage to those who know what to do (${pages * PAGE} bytes a read)`, { timeout: 60_000 }, async (t) => {
-  const b = await setUp(t, pages)
-  await b.warm()
-  await b.drive.gc()
-  t.alike(await removedButOpen(), [])
-  t.alike(await b.differs(), [])
-  await b.warm()
+for (const pages of [1, 100])
+  test(
+    `the addon keeps no removed segment, and leaves damage to those who know what to do (${pages * PAGE} bytes a read)`,
+    { timeout: 60_000 },
+    async (t) => {
+      const b = await setUp(t, pages)
+      await b.warm()
+      await b.drive.gc()
+      t.alike(await removedButOpen(), [])
+      t.alike(await b.differs(), [])
+      await b.warm()
 
-  await b.drive.sync()
-  for (const name of readdirSync(join(b.store, 'segments'))) {
-    const path = join(b.store, 'segments', name)
-    const bytes = readFileSync(path)
-    for (let at = 4096; at < bytes.length; at += 512) bytes[at] ^= 1
-    writeFileSync(path, bytes)
-  }
-  await t.exception(b.differs(), /EIO/, 'damage is told, and not read')
-})
+      await b.drive.sync()
+      for (const name of readdirSync(join(b.store, 'segments'))) {
+        const path = join(b.store, 'segments', name)
+        const bytes = readFileSync(path)
+        for (let at = 4096; at < bytes.length; at += 512) bytes[at] ^= 1
+        writeFileSync(path, bytes)
+      }
+      await t.exception(b.differs(), /EIO/, 'damage is told, and not read')
+    },
+  )
 
 test('reading a long file to its end needs JavaScript once for each 32 MiB', { timeout: 60_000 }, async (t) => {
   const b = await setUp(t, 1)
@@ -154,15 +181,25 @@ test('what was read and deleted takes no room', { timeout: 60_000 }, async (t) =
   await fs.rm(b.path)
   await b.drive.sync()
   await b.drive.gc()
-  t.alike(readdirSync(join(b.store, 'segments')).filter((name) => name.endsWith('.seg')), [])
+  t.alike(
+    readdirSync(join(b.store, 'segments')).filter((name) => name.endsWith('.seg')),
+    [],
+  )
   t.alike(await removedButOpen(), [])
 })
 
 /** Segments that this process holds open although they are deleted. What the kernel reads ahead may need one for a moment. */
 async function removedButOpen(): Promise<string[]> {
-  const find = (): string[] => readdirSync('/proc/self/fd').map((fd) => {
-    try { return readlinkSync(`/proc/self/fd/${fd}`) } catch { return '' }
-  }).filter((path) => path.endsWith('.seg (deleted)'))
+  const find = (): string[] =>
+    readdirSync('/proc/self/fd')
+      .map((fd) => {
+        try {
+          return readlinkSync(`/proc/self/fd/${fd}`)
+        } catch {
+          return ''
+        }
+      })
+      .filter((path) => path.endsWith('.seg (deleted)'))
   for (let i = 0; i < 100 && find().length > 0; i++) await sleep(20)
   return find()
 }

@@ -21,7 +21,7 @@ test('a log of short lines that were flushed one by one reads whole', { timeout:
   }
   await file.close()
   t.is(drive.tree.rows.allExtents(open.inode.ino).length, LINES)
-  t.ok(await drive.fs.readFile('/log', 'utf8') === lines.join(''), 'through the API')
+  t.ok((await drive.fs.readFile('/log', 'utf8')) === lines.join(''), 'through the API')
   await drive.close()
 
   const mount = withStore(t, store)

@@ -12,17 +12,27 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
-async function start(t: Assert): Promise<Cli & { mnt: string; client: Client; mount: (dir: string, ...options: string[]) => Promise<boolean> }> {
+async function start(
+  t: Assert,
+): Promise<Cli & { mnt: string; client: Client; mount: (dir: string, ...options: string[]) => Promise<boolean> }> {
   const cli = makeCli(t)
   const mnt = join(cli.dir, 'mnt')
-  t.teardown(async () => {
-    await cli.dfs(['stop', '--lazy', '--no-wait'])
-    while (isMounted(mnt)) if ((await run('umount', ['-l', mnt])).code !== 0) break
-  }, { force: true, order: 1 })
+  t.teardown(
+    async () => {
+      await cli.dfs(['stop', '--lazy', '--no-wait'])
+      while (isMounted(mnt)) if ((await run('umount', ['-l', mnt])).code !== 0) break
+    },
+    { force: true, order: 1 },
+  )
   await cli.ok('mount', mnt)
   const client = (await Client.connect(cli.store))!
   t.teardown(() => client.close(), { force: true })
-  return { ...cli, mnt, client, mount: async (dir, ...options) => (await client.mount({ dir, driver: 'kernel', options })).already }
+  return {
+    ...cli,
+    mnt,
+    client,
+    mount: async (dir, ...options) => (await client.mount({ dir, driver: 'kernel', options })).already,
+  }
 }
 
 /** A program that goes on until the test is over. */
@@ -40,7 +50,8 @@ test('a mount that others took away or hid is made again; files land in the driv
   const file = join(mnt, 'f')
   writeFileSync(file, 'x')
   // As mount(8) asks it by way of mount.fuse3.
-  const remount = async (how: string) => (await dfs(['dfs', mnt, '-o', `rw,nosuid,nodev,relatime,user_id=0,default_permissions,remount,${how}`])).code
+  const remount = async (how: string) =>
+    (await dfs(['dfs', mnt, '-o', `rw,nosuid,nodev,relatime,user_id=0,default_permissions,remount,${how}`])).code
   t.is(await remount('ro'), 0)
   await t.exception(() => writeFileSync(file, 'y'), /EROFS/)
   t.is(await codeOf(() => mount(mnt, 'rw')), 'MOUNTPOINT_BUSY', 'the daemon knows it')
@@ -70,7 +81,8 @@ test('a mount that others took away or hid is made again; files land in the driv
   await must('umount', [mnt])
   t.ok(existsSync(file), 'the first one is to be seen again')
 
-  const inside = join(mnt, 'sub'), bound = join(dir, 'bound')
+  const inside = join(mnt, 'sub'),
+    bound = join(dir, 'bound')
   mkdirSync(inside)
   mkdirSync(bound)
   t.is(await codeOf(() => mount(inside)), 'USAGE', 'the drive within itself')
@@ -83,7 +95,16 @@ test('a mount that others took away or hid is made again; files land in the driv
 test('unmount says who has the drive mounted elsewhere, and does not wait for ever', LONG, async (t) => {
   const { dir, mnt, client, dfs } = await start(t)
   const pid = client.pid
-  const container = await holder(t, 'unshare', '--mount', '--propagation', 'private', 'sh', '-c', 'echo in; exec sleep 100')
+  const container = await holder(
+    t,
+    'unshare',
+    '--mount',
+    '--propagation',
+    'private',
+    'sh',
+    '-c',
+    'echo in; exec sleep 100',
+  )
   const { code, stdout, stderr } = await dfs(['unmount', '--wait', '1', mnt])
   t.is(code, 0)
   t.ok(stderr.includes(`${mnt} in the mounts of sleep (process ${container.pid})`), stderr)
@@ -108,7 +129,9 @@ test('unmount says who has the drive mounted elsewhere, and does not wait for ev
 test('a command in other mounts than the daemon does not say that all is well', LONG, async (t) => {
   const { dir, mnt, store, client } = await start(t)
   const other = join(dir, 'other')
-  const said = await run('unshare', ['--mount', '--propagation', 'private', process.execPath, DFS, 'mount', other], { env: { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none' } })
+  const said = await run('unshare', ['--mount', '--propagation', 'private', process.execPath, DFS, 'mount', other], {
+    env: { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none' },
+  })
   t.is(said.code, 1)
   t.ok(/namespace/.test(said.stderr), said.stderr)
   t.alike(await places(client), [mnt])

@@ -40,19 +40,30 @@ sys.exit(code if code >= 0 else 128 - code)
 `
 
 /** `pid`: of the command. Ends with the test. */
-async function unread(t: Assert, cli: Cli, kind: 'pipe' | 'tty' | 'session', state: 'gone' | 'full', args: string[]): Promise<{ pid: number; ended: Promise<number | null> }> {
+async function unread(
+  t: Assert,
+  cli: Cli,
+  kind: 'pipe' | 'tty' | 'session',
+  state: 'gone' | 'full',
+  args: string[],
+): Promise<{ pid: number; ended: Promise<number | null> }> {
   need('python3')
   const child: ChildProcess = spawn('python3', ['-c', SCRIPT, kind, state, process.execPath, DFS, ...args], {
-    cwd: cli.dir, env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' }, stdio: ['ignore', 'pipe', 'inherit'],
+    cwd: cli.dir,
+    env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' },
+    stdio: ['ignore', 'pipe', 'inherit'],
   })
   const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))
   let said = ''
   child.stdout!.on('data', (part: Buffer) => (said += part.toString()))
-  t.teardown(async () => {
-    const pid = Number.parseInt(said, 10)
-    if (child.exitCode === null && pid > 0) process.kill(pid, 'SIGKILL')
-    await ended
-  }, { force: true, order: 1 })
+  t.teardown(
+    async () => {
+      const pid = Number.parseInt(said, 10)
+      if (child.exitCode === null && pid > 0) process.kill(pid, 'SIGKILL')
+      await ended
+    },
+    { force: true, order: 1 },
+  )
   await until('the command has started', () => said.includes('so') || child.exitCode !== null)
   return { pid: Number.parseInt(said, 10), ended }
 }
@@ -65,12 +76,17 @@ function cpuMs(pid: number): number {
 const isMounted = (dir: string) => readFileSync('/proc/self/mountinfo', 'latin1').includes(` ${dir} `)
 
 for (const [kind, state, args] of [
-  ['pipe', 'gone', ['serve']], ['pipe', 'full', ['serve', '--no-fork']], ['tty', 'gone', ['serve', '--no-fork']], ['tty', 'full', ['serve']],
-  ['pipe', 'gone', ['mount', '-f']], ['tty', 'gone', ['mount', '-f']],
+  ['pipe', 'gone', ['serve']],
+  ['pipe', 'full', ['serve', '--no-fork']],
+  ['tty', 'gone', ['serve', '--no-fork']],
+  ['tty', 'full', ['serve']],
+  ['pipe', 'gone', ['mount', '-f']],
+  ['tty', 'gone', ['mount', '-f']],
 ] as const) {
   test(`dfs ${args.join(' ')} with a ${kind} that is ${state} goes on, and ends on SIGTERM`, LONG, async (t) => {
     const cli = makeCli(t)
-    const mnt = join(cli.dir, 'mnt'), other = join(cli.dir, 'other')
+    const mnt = join(cli.dir, 'mnt'),
+      other = join(cli.dir, 'other')
     t.teardown(() => cli.dfs(['stop', '--lazy']), { force: true })
     await cli.ok('create')
     const { pid, ended } = await unread(t, cli, kind, state, args[0] === 'mount' ? [...args, mnt] : [...args])
@@ -113,11 +129,21 @@ test('a command ends with its reader, and says what it could not write', LONG, a
   const cli = makeCli(t)
   await cli.ok('create')
   await cli.dfs(['put', '-', '/f'], { input: Buffer.alloc(2_000_000, 'line\n') })
-  const sh = async (script: string) => (await run('/bin/bash', ['-c', script, process.execPath, DFS], { cwd: cli.dir, env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store } })).stdout.trim()
+  const sh = async (script: string) =>
+    (
+      await run('/bin/bash', ['-c', script, process.execPath, DFS], {
+        cwd: cli.dir,
+        env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store },
+      })
+    ).stdout.trim()
   t.is(await sh('"$0" "$1" cat /f | head -n 1; echo ${PIPESTATUS[0]}'), 'line\n141')
   t.is(await sh('"$0" "$1" get /f - | head -n 1; echo ${PIPESTATUS[0]}'), 'line\n141')
   t.is(await sh('"$0" "$1" rm /none 2>&1 >/dev/null | true; echo ${PIPESTATUS[0]}'), '3', 'nobody is told why')
-  t.is(await sh('"$0" "$1" ls / 2>&1 >/dev/full'), 'dfs: standard output cannot be written (ENOSPC); free some space', 'never silently cut short')
+  t.is(
+    await sh('"$0" "$1" ls / 2>&1 >/dev/full'),
+    'dfs: standard output cannot be written (ENOSPC); free some space',
+    'never silently cut short',
+  )
   t.is(await sh('"$0" "$1" ls / >/dev/full 2>&1; echo $?'), '1')
   const stuck = await unread(t, cli, 'pipe', 'full', ['cat', '/f'])
   process.kill(stuck.pid, 'SIGTERM')

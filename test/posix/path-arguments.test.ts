@@ -18,18 +18,27 @@ interface Setup extends Cli {
 async function setUp(t: Assert): Promise<Setup> {
   const cli = makeCli(t)
   const mnt = join(cli.dir, 'my drive')
-  t.teardown(async () => {
-    for (const line of readFileSync('/proc/self/mountinfo', 'latin1').split('\n').reverse()) {
-      const path = line.split(' ')[4]?.replace('\\040', ' ')
-      if (path?.startsWith(`${cli.dir}/`)) await run('umount', ['-l', path])
-    }
-    await cli.dfs(['stop', '--lazy'], { cwd: '/' })
-  }, { force: true, order: 1 })
+  t.teardown(
+    async () => {
+      for (const line of readFileSync('/proc/self/mountinfo', 'latin1').split('\n').reverse()) {
+        const path = line.split(' ')[4]?.replace('\\040', ' ')
+        if (path?.startsWith(`${cli.dir}/`)) await run('umount', ['-l', path])
+      }
+      await cli.dfs(['stop', '--lazy'], { cwd: '/' })
+    },
+    { force: true, order: 1 },
+  )
   await cli.dfs(['mount', '--cache', '1G', mnt], { env: { DFS_EVICT_AFTER_MS: '1' } })
   mkdirSync(join(mnt, 'photos/deep'), { recursive: true })
-  for (const [name, text] of [['a', 'root'], ['photos/a', 'photo'], ['photos/deep/a', 'deep']] as const) writeFileSync(join(mnt, name), text)
+  for (const [name, text] of [
+    ['a', 'root'],
+    ['photos/a', 'photo'],
+    ['photos/deep/a', 'deep'],
+  ] as const)
+    writeFileSync(join(mnt, name), text)
   return {
-    ...cli, mnt,
+    ...cli,
+    mnt,
     async at(cwd, ...args) {
       const { code, stdout, stderr } = await cli.dfs(args, { cwd })
       if (code !== 0) throw new Error(`dfs ${args.join(' ')}: exit code ${code}\n${stderr}`)
@@ -49,7 +58,11 @@ test('in a folder of the mount, names are those of that folder: every command', 
   t.is(await at(photos, 'cat', 'a', './a', '../a', 'deep/../deep//a', join(mnt, 'a')), 'photophotorootdeeproot')
   t.is(await at(photos, 'ls'), 'a\ndeep\n')
   t.is(await at(photos, 'ls', 'a', 'deep'), 'a\ndeep:\na\n', 'as it was typed')
-  t.is((JSON.parse(await at(photos, 'ls', '--json', 'a')) as { path: string }).path, '/photos/a', 'for programs: from the root')
+  t.is(
+    (JSON.parse(await at(photos, 'ls', '--json', 'a')) as { path: string }).path,
+    '/photos/a',
+    'for programs: from the root',
+  )
   t.ok((await at(photos, 'ls', '-l', 'a')).endsWith(' a\n'))
   await at(photos, 'config', 'set', 'retention', '30d')
   await at(photos, 'mkdir', 'new')
@@ -60,10 +73,18 @@ test('in a folder of the mount, names are those of that folder: every command', 
   await at(photos, 'put', '../../host', 'renamed')
   await at(photos, 'mv', 'piped', 'renamed', 'new')
   await at(photos, 'mv', 'host', '../moved')
-  t.alike([readdirSync(photos).sort(), readdirSync(join(photos, 'new')).sort(), readFileSync(join(mnt, 'moved'), 'utf8')], [['a', 'deep', 'new', 'x'], ['piped', 'renamed'], 'host'])
+  t.alike(
+    [readdirSync(photos).sort(), readdirSync(join(photos, 'new')).sort(), readFileSync(join(mnt, 'moved'), 'utf8')],
+    [['a', 'deep', 'new', 'x'], ['piped', 'renamed'], 'host'],
+  )
   await at(photos, 'get', 'a', dir)
   await at(photos, 'get', '-r', 'deep', join(dir, 'out'))
-  t.is(readFileSync(join(dir, 'a'), 'utf8') + readFileSync(join(dir, 'out/a'), 'utf8') + (await at(photos, 'get', 'a', '-')), 'photodeepphoto')
+  t.is(
+    readFileSync(join(dir, 'a'), 'utf8') +
+      readFileSync(join(dir, 'out/a'), 'utf8') +
+      (await at(photos, 'get', 'a', '-')),
+    'photodeepphoto',
+  )
   t.is((JSON.parse(await at(photos, 'pin', '--json', 'deep')) as { path: string }[])[0].path, '/photos/deep')
   await at(photos, 'unpin', 'deep')
   t.ok((await dfs(['evict', 'deep'], { cwd: photos })).stderr.startsWith('dfs: /photos/deep: '), 'nobody else has it')
@@ -83,10 +104,14 @@ test('through symlinks, bind mounts and odd names', LONG, async (t) => {
   symlinkSync(join(mnt, 'photos/a'), join(mnt, 'absolute'))
   symlinkSync('photos', join(mnt, 'relative'))
   symlinkSync('/etc', join(mnt, 'outside'))
-  t.is(await at(dir, 'cat', 'machine/a', 'my drive/absolute', 'my drive/relative/deep/a', 'machine/../a'), 'photophotodeeproot')
+  t.is(
+    await at(dir, 'cat', 'machine/a', 'my drive/absolute', 'my drive/relative/deep/a', 'machine/../a'),
+    'photophotodeeproot',
+  )
   t.is(await at(join(dir, 'machine'), 'cat', 'a'), 'photo')
   t.is(await at(mnt, 'ls', 'relative'), 'a\ndeep\n')
-  for (const path of ['outside/passwd', '../host', '../../../../../etc/passwd']) t.ok(/^2 .*not in the drive/.test(await refused(mnt, 'cat', path)), path)
+  for (const path of ['outside/passwd', '../host', '../../../../../etc/passwd'])
+    t.ok(/^2 .*not in the drive/.test(await refused(mnt, 'cat', path)), path)
   await at(mnt, 'get', 'absolute', dir)
   t.is(readFileSync(join(dir, 'absolute'), 'utf8'), 'photo', 'under the name that was asked for')
   await at(mnt, 'mv', 'relative', 'photos')
@@ -119,7 +144,10 @@ test('through symlinks, bind mounts and odd names', LONG, async (t) => {
   }
   mkdirSync(join(mnt, 'tmp'))
   t.is((await run('mount', ['-t', 'tmpfs', 'tmpfs', join(mnt, 'tmp')])).code, 0)
-  t.ok((await refused(join(mnt, 'tmp'), 'rm', '-f', 'a')).includes('not in the drive'), 'what is mounted in the drive is not the drive')
+  t.ok(
+    (await refused(join(mnt, 'tmp'), 'rm', '-f', 'a')).includes('not in the drive'),
+    'what is mounted in the drive is not the drive',
+  )
 })
 
 test('what would be another file is refused', LONG, async (t) => {
@@ -130,7 +158,11 @@ test('what would be another file is refused', LONG, async (t) => {
   t.is((await dfs([...other, 'put', '-', '/a'], { input: 'other' })).code, 0)
   t.is(await at(photos, ...other, 'cat', '/a'), 'other', 'from the root of the store that is named')
   t.is(await at(photos, ...other, 'ls'), 'a\n')
-  for (const [cwd, path] of [[photos, 'a'], [dir, join(mnt, 'a')], [dir, 'my drive/a']] as const) {
+  for (const [cwd, path] of [
+    [photos, 'a'],
+    [dir, join(mnt, 'a')],
+    [dir, 'my drive/a'],
+  ] as const) {
     const said = await refused(cwd, ...other, 'rm', '-f', path)
     t.ok(said.startsWith('2 ') && said.includes(mnt) && said.includes('--store'), said)
   }
@@ -140,21 +172,27 @@ test('what would be another file is refused', LONG, async (t) => {
   renameSync(photos, join(mnt, 'pics'))
   mkdirSync(photos)
   t.is(await at(join(mnt, 'pics'), 'cat', 'a'), 'photo')
-  for (const path of ['.', '..', 'deep/..']) t.ok((await refused(join(mnt, 'pics'), 'rm', '-r', path)).includes('in full'), path)
+  for (const path of ['.', '..', 'deep/..'])
+    t.ok((await refused(join(mnt, 'pics'), 'rm', '-r', path)).includes('in full'), path)
   t.is((await refused(join(mnt, 'pics'), 'rm', '-r', mnt)).slice(0, 2), '4 ')
 
   // The drive has a folder that is named as the mount is.
   await at(dir, 'mkdir', '-p', join(mnt, mnt))
   writeFileSync(join(mnt, mnt, 'a'), 'twin')
   const { stdout, stderr } = await dfs(['cat', join(mnt, 'a')])
-  t.alike([stdout, stderr.includes(join(mnt, mnt, 'a'))], ['root', true], 'says which is meant, and how to name the other')
+  t.alike(
+    [stdout, stderr.includes(join(mnt, mnt, 'a'))],
+    ['root', true],
+    'says which is meant, and how to name the other',
+  )
   t.is(await at(dir, 'cat', join(mnt, mnt, 'a')), 'twin')
 
   const pid = Number(readFileSync(join(store, 'lock.pid'), 'utf8'))
   await ok('sync')
   process.kill(pid, 'SIGKILL')
   await sleep(300)
-  for (const path of [join(mnt, 'a'), 'my drive/a']) t.ok((await refused(dir, 'rm', '-f', path)).includes('mount it again'), 'a dead mount')
+  for (const path of [join(mnt, 'a'), 'my drive/a'])
+    t.ok((await refused(dir, 'rm', '-f', path)).includes('mount it again'), 'a dead mount')
   t.is(await ok('cat', '/a'), 'root', 'from the root all goes on')
 })
 

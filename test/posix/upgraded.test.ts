@@ -10,7 +10,8 @@ import { REPOSITORY, run } from '../helpers/run.js'
 /** The built program, without tests. */
 function install(to: string): void {
   mkdirSync(to)
-  for (const part of ['package.json', 'prebuilds', 'mount/native', 'dist/bin', 'dist/packed', 'dist/lib', 'dist/mount']) cpSync(join(REPOSITORY, part), join(to, part), { recursive: true })
+  for (const part of ['package.json', 'prebuilds', 'mount/native', 'dist/bin', 'dist/packed', 'dist/lib', 'dist/mount'])
+    cpSync(join(REPOSITORY, part), join(to, part), { recursive: true })
   symlinkSync(join(REPOSITORY, 'node_modules'), join(to, 'node_modules'))
 }
 
@@ -18,17 +19,29 @@ function install(to: string): void {
 function makeLater(program: string): void {
   const packed = join(program, 'dist/packed')
   const id = readFileSync(join(packed, 'id'), 'latin1')
-  for (const name of readdirSync(packed)) writeFileSync(join(packed, name), readFileSync(join(packed, name), 'utf8').replaceAll(id, [...id].reverse().join('')))
+  for (const name of readdirSync(packed))
+    writeFileSync(
+      join(packed, name),
+      readFileSync(join(packed, name), 'utf8').replaceAll(id, [...id].reverse().join('')),
+    )
 }
 
 test('a daemon goes on without its program, and says when another is installed', { timeout: 120_000 }, async (t) => {
   // A drive that another test helper cleans up: its own daemon ends at once.
   const mount = await withMount(t)
   await mount.unmount()
-  const [program, away, second] = ['program', 'away', 'second'].map((name) => join(mount.scratch, name)) as [string, string, string]
+  const [program, away, second] = ['program', 'away', 'second'].map((name) => join(mount.scratch, name)) as [
+    string,
+    string,
+    string,
+  ]
   install(program)
   mkdirSync(second)
-  const dfs = (from: string, ...args: string[]) => run(process.execPath, [join(from, 'dist/bin/dfs.js'), '--store', mount.store!, ...args], { env: { ...process.env, DFS_DISCOVERY: 'none' }, timeoutMs: 60_000 })
+  const dfs = (from: string, ...args: string[]) =>
+    run(process.execPath, [join(from, 'dist/bin/dfs.js'), '--store', mount.store!, ...args], {
+      env: { ...process.env, DFS_DISCOVERY: 'none' },
+      timeoutMs: 60_000,
+    })
   const ok = async (from: string, ...args: string[]) => {
     const { code, stdout, stderr } = await dfs(from, ...args)
     if (code !== 0) throw new Error(`dfs ${args.join(' ')}: ${stderr}`)
@@ -50,9 +63,12 @@ test('a daemon goes on without its program, and says when another is installed',
   await ok(REPOSITORY, 'unmount', second)
 
   makeLater(away)
-  const [said, ...rest] = await warnings(away) ?? []
+  const [said, ...rest] = (await warnings(away)) ?? []
   t.ok(/dfs stop/.test(said ?? ''), 'a command of another version says how to renew the daemon')
   t.is(rest.length, 0)
   const http = await dfs(away, 'http', 'on')
-  t.ok(http.code === 1 && /was updated since .*; run dfs .*stop, then dfs .*mount again/.test(http.stderr), `half of the new one is not loaded: ${http.stderr}`)
+  t.ok(
+    http.code === 1 && /was updated since .*; run dfs .*stop, then dfs .*mount again/.test(http.stderr),
+    `half of the new one is not loaded: ${http.stderr}`,
+  )
 })

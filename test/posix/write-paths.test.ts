@@ -15,35 +15,41 @@ import { scratchDir } from '../helpers/scratch.js'
 const OPTIONS = ['', 'writeback', 'flush', 'noatime,readahead=0,spin=0']
 
 for (const isShared of [false, true]) {
-  test(`writes are those of a local file system, ${isShared ? 'with other devices' : 'alone'}`, { timeout: 200_000 }, async (t) => {
-    const program = compile('test/posix/write-paths.c')
-    const expected = await must(program, [], { cwd: scratchDir(t) })
-    const drive = await Drive.create(scratchDir(t))
-    t.teardown(() => drive.close(), { force: true, order: -1 })
-    if (isShared) drive.share()
-    for (const list of OPTIONS) {
-      const options = parseMountOptions(list)
-      const dir = await mountpoint(t)
-      const mount = await mountKernel({ dir, operations: new Filesystem(drive, options), options })
-      try {
-        const folder = join(dir, `with ${list}`)
-        await fs.mkdir(folder)
-        // Not by `cwd`: this process would wait for the child, and the child for this process's answer.
-        t.is(await must('sh', ['-c', 'cd "$1" && exec "$2"', 'sh', folder, program]), expected, `-o ${list}`)
-        const differing = []
-        for (const name of await fs.readdir(folder)) {
-          const stored = await readFile(drive, `/with ${list}/${name}`)
-          // A mapping's own byte may be on its way still.
-          const [from, to] = name === 'mapped-append' ? [1, undefined] : [0, name.startsWith('mapped') ? -1 : undefined]
-          if (!stored.subarray(from, to).equals((await fs.readFile(join(folder, name))).subarray(from, to))) differing.push(name)
+  test(
+    `writes are those of a local file system, ${isShared ? 'with other devices' : 'alone'}`,
+    { timeout: 200_000 },
+    async (t) => {
+      const program = compile('test/posix/write-paths.c')
+      const expected = await must(program, [], { cwd: scratchDir(t) })
+      const drive = await Drive.create(scratchDir(t))
+      t.teardown(() => drive.close(), { force: true, order: -1 })
+      if (isShared) drive.share()
+      for (const list of OPTIONS) {
+        const options = parseMountOptions(list)
+        const dir = await mountpoint(t)
+        const mount = await mountKernel({ dir, operations: new Filesystem(drive, options), options })
+        try {
+          const folder = join(dir, `with ${list}`)
+          await fs.mkdir(folder)
+          // Not by `cwd`: this process would wait for the child, and the child for this process's answer.
+          t.is(await must('sh', ['-c', 'cd "$1" && exec "$2"', 'sh', folder, program]), expected, `-o ${list}`)
+          const differing = []
+          for (const name of await fs.readdir(folder)) {
+            const stored = await readFile(drive, `/with ${list}/${name}`)
+            // A mapping's own byte may be on its way still.
+            const [from, to] =
+              name === 'mapped-append' ? [1, undefined] : [0, name.startsWith('mapped') ? -1 : undefined]
+            if (!stored.subarray(from, to).equals((await fs.readFile(join(folder, name))).subarray(from, to)))
+              differing.push(name)
+          }
+          t.alike(differing, [], 'the store has what the kernel shows')
+        } finally {
+          await mount.unmount().catch(() => mount.unmount({ lazy: true }))
+          await mount.closed
         }
-        t.alike(differing, [], 'the store has what the kernel shows')
-      } finally {
-        await mount.unmount().catch(() => mount.unmount({ lazy: true }))
-        await mount.closed
       }
-    }
-  })
+    },
+  )
 }
 
 test('a write at an end that the kernel may still believe is an append', (t) => {
@@ -52,7 +58,10 @@ test('a write at an end that the kernel may still believe is an append', (t) => 
   ends.resized(7, 20)
   ends.resized(7, 30)
   ends.refreshed(7)
-  t.alike([19, 20, 30, 50].map((offset) => ends.isAppend(7, offset, 40)), [false, true, true, true])
+  t.alike(
+    [19, 20, 30, 50].map((offset) => ends.isAppend(7, offset, 40)),
+    [false, true, true, true],
+  )
   t.ok(ends.isAppend(7, 40, 40))
   t.absent(ends.isAppend(7, 20, 45), 'the kernel has shown that it knows the end')
 })

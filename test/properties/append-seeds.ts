@@ -28,7 +28,7 @@ for (const what of courses) {
   const failed: number[] = []
   for (let seed = from; seed < from + seeds; seed++) {
     try {
-      runAppends(seed, { devices: 2 + seed % 3, steps, settles: seed % 4 < 2, what })
+      runAppends(seed, { devices: 2 + (seed % 3), steps, settles: seed % 4 < 2, what })
     } catch (error) {
       failed.push(seed)
       const text = error instanceof Error ? error.message : String(error)

@@ -8,7 +8,12 @@ import { IS_LONG } from '../helpers/long.js'
 
 const SEEDS = IS_LONG ? 25 : 12
 
-const course = (seed: number, what: AppendCourse['what']): AppendCourse => ({ devices: 2 + seed % 3, steps: 10 + seed % 60, settles: seed % 4 === 1, what })
+const course = (seed: number, what: AppendCourse['what']): AppendCourse => ({
+  devices: 2 + (seed % 3),
+  steps: 10 + (seed % 60),
+  settles: seed % 4 === 1,
+  what,
+})
 
 test('what several devices append to one file is in that file, each line once, and there is no copy', (t) => {
   for (let seed = 1; seed <= SEEDS; seed++) runAppends(seed, course(seed, 'appends'))
@@ -27,7 +32,10 @@ test('the same with all else that programs do', (t) => {
 
 test('long courses in which a write once destroyed lines that its device had not seen in the file', (t) => {
   const courses = [
-    [347, 3, true, 'writes'], [344, 4, true, 'writes'], [351, 3, false, 'all'], [368, 3, true, 'all'],
+    [347, 3, true, 'writes'],
+    [344, 4, true, 'writes'],
+    [351, 3, false, 'all'],
+    [368, 3, true, 'all'],
   ] as const
   for (const [seed, devices, settles, what] of courses) runAppends(seed, { devices, steps: 150, settles, what })
   t.pass()

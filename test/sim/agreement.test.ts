@@ -28,7 +28,10 @@ function cutBack(node: LogNode, of: LogNode, seq: number): void {
 }
 
 test('a device that only compares says nothing of what it writes, and learns how far others have the same', (t) => {
-  const { net, nodes: [a, b] } = create('ab') as { net: SimNetwork; nodes: [LogNode, LogNode] }
+  const {
+    net,
+    nodes: [a, b],
+  } = create('ab') as { net: SimNetwork; nodes: [LogNode, LogNode] }
   net.connectAll()
   write(a, 6)
   net.run(1000)
@@ -46,7 +49,10 @@ test('a device that only compares says nothing of what it writes, and learns how
 })
 
 test('several devices that lack an entry which the others have dropped all notice it', (t) => {
-  const { net, nodes: [a, b, c] } = create('abc') as { net: SimNetwork; nodes: [LogNode, LogNode, LogNode] }
+  const {
+    net,
+    nodes: [a, b, c],
+  } = create('abc') as { net: SimNetwork; nodes: [LogNode, LogNode, LogNode] }
   net.connectAll()
   write(a, 9)
   net.run(1000)
@@ -54,6 +60,13 @@ test('several devices that lack an entry which the others have dropped all notic
   for (const one of [b, c]) cutBack(one, a, 4)
   net.connectAll()
   net.run(net.nowMs + 1000)
-  for (const one of [b, c]) t.alike(one.sync.stuck(() => true).map(({ seq }) => seq), [4])
-  t.alike(a.sync.stuck(() => true), [])
+  for (const one of [b, c])
+    t.alike(
+      one.sync.stuck(() => true).map(({ seq }) => seq),
+      [4],
+    )
+  t.alike(
+    a.sync.stuck(() => true),
+    [],
+  )
 })

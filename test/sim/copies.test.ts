@@ -10,7 +10,10 @@ test('devices that are put back to older states, or run twice, have one tree in 
   for (const seed of [1, 2, 3, 4, 5, 6, 28]) {
     for (const [what, n] of Object.entries((await runCopies(seed)).counts)) counts[what] = (counts[what] ?? 0) + n
   }
-  t.ok((counts['put back'] ?? 0) + (counts['cloned'] ?? 0) > 5, `put back ${counts['put back']} times, cloned ${counts['cloned']}`)
+  t.ok(
+    (counts['put back'] ?? 0) + (counts['cloned'] ?? 0) > 5,
+    `put back ${counts['put back']} times, cloned ${counts['cloned']}`,
+  )
 })
 
 test('each line that a program has fsynced is there, once, whatever was copied', async (t) => {

@@ -26,14 +26,20 @@ const options = new Command('npm run soak:apps --')
   .option('--seeds <count>', 'run the seeds from 1 to this number', positive, 30)
   .option('--seed <list>', 'run only these seeds, as 7 or 7,12', (text) => text.split(',').map(positive))
   .option('--steps <count>', 'least number of program runs in each seed', positive, 100)
-  .addOption(new Option('--locks <setting>', 'otherwise odd seeds use connected, and even seeds local')
-    .choices(['connected', 'local', 'default']))
+  .addOption(
+    new Option('--locks <setting>', 'otherwise odd seeds use connected, and even seeds local').choices([
+      'connected',
+      'local',
+      'default',
+    ]),
+  )
   .addOption(new Option('--troubles <kinds...>', 'cause only these troubles').choices(TROUBLES))
   .option('--jobs <count>', 'seeds that run at once', positive, 3)
   .option('--program <file>', 'the dist/bin/dfs.js of another build')
   .option('--keep', 'keep the folders of seeds that fail')
   .option('--verbose', 'print each step as it happens')
-  .parse().opts<Options>()
+  .parse()
+  .opts<Options>()
 
 if (process.geteuid!() !== 0) {
   console.error('soak:apps needs root, because each device has a network namespace')
@@ -48,14 +54,21 @@ const failed: number[] = []
 let passed = 0
 
 function listOf(counts: Map<string, number>): string {
-  return [...counts].sort().map(([name, count]) => `${name} ${count}`).join(', ')
+  return [...counts]
+    .sort()
+    .map(([name, count]) => `${name} ${count}`)
+    .join(', ')
 }
 
 async function runOne(seed: number): Promise<void> {
   const startMs = performance.now()
   const locks = options.locks ?? (seed % 2 === 1 ? 'connected' : 'local')
   const { faults, checked, counts, diagnosis, folder } = await runSeed({
-    seed, locks, steps: options.steps, troubles: options.troubles ?? TROUBLES, keeps: options.keep ?? false,
+    seed,
+    locks,
+    steps: options.steps,
+    troubles: options.troubles ?? TROUBLES,
+    keeps: options.keep ?? false,
     signal: interruption.signal,
     ...(options.program && { program: resolve(options.program) }),
     ...(options.verbose && { onLine: (line: string) => console.log(`${seed}: ${line}`) }),
@@ -71,8 +84,10 @@ async function runOne(seed: number): Promise<void> {
   if (folder) console.log(`  kept in ${folder}`)
 }
 
-await Promise.all(Array.from({ length: options.jobs }, async () => {
-  while (queue.length > 0 && !interruption.signal.aborted) await runOne(queue.shift()!)
-}))
+await Promise.all(
+  Array.from({ length: options.jobs }, async () => {
+    while (queue.length > 0 && !interruption.signal.aborted) await runOne(queue.shift()!)
+  }),
+)
 console.log(`${passed} seeds passed, ${failed.length} failed${failed.length > 0 ? `: --seed ${failed.join(',')}` : ''}`)
 process.exitCode = interruption.signal.aborted ? 130 : failed.length > 0 ? 1 : 0

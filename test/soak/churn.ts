@@ -35,15 +35,31 @@ const MOST_MEMORY = 1.2
 
 const { values } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '10' }, files: { type: 'string', default: '200000' }, rewrites: { type: 'string', default: '5000' }, minutes: { type: 'string', default: 'Infinity' }, rest: { type: 'string', default: '120' },
-    mib: { type: 'string', default: '100' }, port: { type: 'string', default: '4981' }, keep: { type: 'boolean', default: false }, dir: { type: 'string', default: tmpdir() }, help: { type: 'boolean', default: false },
+    rounds: { type: 'string', default: '10' },
+    files: { type: 'string', default: '200000' },
+    rewrites: { type: 'string', default: '5000' },
+    minutes: { type: 'string', default: 'Infinity' },
+    rest: { type: 'string', default: '120' },
+    mib: { type: 'string', default: '100' },
+    port: { type: 'string', default: '4981' },
+    keep: { type: 'boolean', default: false },
+    dir: { type: 'string', default: tmpdir() },
+    help: { type: 'boolean', default: false },
   },
 })
 if (values.help) {
   console.log(HELP)
   process.exit(0)
 }
-const [rounds, files, rewrites, minutes, restS, mib, port] = [values.rounds, values.files, values.rewrites, values.minutes, values.rest, values.mib, values.port].map(Number) as [number, number, number, number, number, number, number]
+const [rounds, files, rewrites, minutes, restS, mib, port] = [
+  values.rounds,
+  values.files,
+  values.rewrites,
+  values.minutes,
+  values.rest,
+  values.mib,
+  values.port,
+].map(Number) as [number, number, number, number, number, number, number]
 const startMs = performance.now()
 const log = (text: string) => console.log(`${((performance.now() - startMs) / 1000).toFixed(1).padStart(7)} s  ${text}`)
 
@@ -56,7 +72,10 @@ async function churn(member: Member, round: number): Promise<void> {
     const folder = member.at(`churn-${round}-${n}`)
     await fs.mkdir(folder)
     const names = Array.from({ length: Math.min(left, FOLDER_FILES) }, (_, i) => join(folder, String(i)))
-    for (const step of [(name: string) => fs.writeFile(name, randomBytes(FILE_BYTES)), (name: string) => fs.unlink(name)]) {
+    for (const step of [
+      (name: string) => fs.writeFile(name, randomBytes(FILE_BYTES)),
+      (name: string) => fs.unlink(name),
+    ]) {
       for (let i = 0; i < names.length; i += 8) await Promise.all(names.slice(i, i + 8).map(step))
     }
     await fs.rmdir(folder)
@@ -65,61 +84,81 @@ async function churn(member: Member, round: number): Promise<void> {
 }
 
 async function rewrite(member: Member): Promise<void> {
-  for (let i = 0; i < rewrites && !isOver(); i++, done.rewrites++) await fs.writeFile(member.at('rewritten'), randomBytes(REWRITTEN_BYTES))
+  for (let i = 0; i < rewrites && !isOver(); i++, done.rewrites++)
+    await fs.writeFile(member.at('rewritten'), randomBytes(REWRITTEN_BYTES))
 }
 
 async function isSame(one: Member, other: Member): Promise<boolean> {
   // What goes while it is listed is an error of find.
-  const [a, b] = await Promise.all([one, other].map(async (m) => (await m.listing().catch(() => m.name)).replace(/^\.\|.*$/m, '').replace(/\|[^|]*\|\d+\|$/gm, '')))
+  const [a, b] = await Promise.all(
+    [one, other].map(async (m) =>
+      (await m.listing().catch(() => m.name)).replace(/^\.\|.*$/m, '').replace(/\|[^|]*\|\d+\|$/gm, ''),
+    ),
+  )
   return a === b
 }
 
-runAlone(join(values.dir, 'dfs-churn-'), async (parent) => {
-  const member = (name: string, i: number) => new Member(name, parent, { port: port + i }, { mountArgs: ['--peer', `127.0.0.1:${port + (i === 0 ? 1 : 0)}`] })
-  const devices = [member('a', 0), member('b', 1)] as const
-  const [a, b] = devices
-  await a.mount()
-  for (let i = 0; i < mib; i++) await fs.writeFile(a.at(`stays-${i}`), randomBytes(MIB))
-  await fs.writeFile(a.at('rewritten'), '')
-  await b.join(await a.key(), '--peer', a.address)
-  await b.mount()
-  const sizes = () => devices.map((m) => bytesOnDisk(m.store))
-  const memory = () => devices.map((m) => memoryOf(m.pid).rss)
-  const shown = (bytes: number[]) => bytes.map((n) => `${(n / MIB).toFixed(0)}`).join(' and ')
-  await until('both have the same', () => isSame(a, b))
-  const before = (await b.contents()).sums
-  log(`at first: stores ${shown(sizes())} MiB, memory ${shown(memory())} MiB`)
+runAlone(
+  join(values.dir, 'dfs-churn-'),
+  async (parent) => {
+    const member = (name: string, i: number) =>
+      new Member(name, parent, { port: port + i }, { mountArgs: ['--peer', `127.0.0.1:${port + (i === 0 ? 1 : 0)}`] })
+    const devices = [member('a', 0), member('b', 1)] as const
+    const [a, b] = devices
+    await a.mount()
+    for (let i = 0; i < mib; i++) await fs.writeFile(a.at(`stays-${i}`), randomBytes(MIB))
+    await fs.writeFile(a.at('rewritten'), '')
+    await b.join(await a.key(), '--peer', a.address)
+    await b.mount()
+    const sizes = () => devices.map((m) => bytesOnDisk(m.store))
+    const memory = () => devices.map((m) => memoryOf(m.pid).rss)
+    const shown = (bytes: number[]) => bytes.map((n) => `${(n / MIB).toFixed(0)}`).join(' and ')
+    await until('both have the same', () => isSame(a, b))
+    const before = (await b.contents()).sums
+    log(`at first: stores ${shown(sizes())} MiB, memory ${shown(memory())} MiB`)
 
-  const used: number[][] = []
-  for (let round = 0; round < rounds && !isOver(); round++) {
-    const [one, other] = round % 2 === 0 ? [a, b] : [b, a]
-    await Promise.all([churn(one, round), rewrite(other)])
-    await until('both have the same', () => isSame(a, b), { limitMs: 600_000, everyMs: 500 })
-    used.push(memory())
-    log(`round ${round + 1}: stores ${shown(sizes())} MiB, memory ${shown(memory())} MiB`)
-  }
-  log(`${done.files} files were made and deleted, and one written anew ${done.rewrites} times; rest of ${restS} s`)
-  await sleep(restS * 1000)
-  const [stores, memories] = [sizes(), memory()]
-  const parts = async (m: Member) => {
-    const { segments, index, wal } = (await m.status()).disk
-    log(`${m.name}: content ${(segments / MIB).toFixed(0)} MiB, index ${(index / MIB).toFixed(0)} MiB, its log ${(wal / MIB).toFixed(0)} MiB`)
-  }
-  for (const device of devices) await parts(device)
+    const used: number[][] = []
+    for (let round = 0; round < rounds && !isOver(); round++) {
+      const [one, other] = round % 2 === 0 ? [a, b] : [b, a]
+      await Promise.all([churn(one, round), rewrite(other)])
+      await until('both have the same', () => isSame(a, b), { limitMs: 600_000, everyMs: 500 })
+      used.push(memory())
+      log(`round ${round + 1}: stores ${shown(sizes())} MiB, memory ${shown(memory())} MiB`)
+    }
+    log(`${done.files} files were made and deleted, and one written anew ${done.rewrites} times; rest of ${restS} s`)
+    await sleep(restS * 1000)
+    const [stores, memories] = [sizes(), memory()]
+    const parts = async (m: Member) => {
+      const { segments, index, wal } = (await m.status()).disk
+      log(
+        `${m.name}: content ${(segments / MIB).toFixed(0)} MiB, index ${(index / MIB).toFixed(0)} MiB, its log ${(wal / MIB).toFixed(0)} MiB`,
+      )
+    }
+    for (const device of devices) await parts(device)
 
-  const fresh = member('fresh', 2)
-  await fresh.join(await a.key(), '--peer', a.address)
-  await fresh.mount()
-  await until('the new device has all', async () => (await fresh.status()).chunks.owed === 0, { limitMs: 600_000, everyMs: 500 })
-  await fresh.dfs('gc')
-  const must = bytesOnDisk(fresh.store)
-  await parts(fresh)
-  log(`stores ${shown(stores)} MiB, that of a new device ${shown([must])} MiB: ${stores.map((n) => (n / must).toFixed(2)).join(' and ')} times as much; memory ${shown(memories)} MiB`)
-  const after = (await b.contents()).sums
-  for (const [name, sum] of before) if (name !== './rewritten' && after.get(name) !== sum) throw new Error(`${name} is not what it was`)
-  for (const [i, { name }] of devices.entries()) {
-    if (stores[i] > MOST_OVER * must) throw new Error(`the store of ${name} is ${(stores[i] / must).toFixed(2)} times what it must hold`)
-    const settled = used[1]?.[i]
-    if (settled !== undefined && memories[i] > MOST_MEMORY * settled) throw new Error(`the memory of ${name} has grown from ${shown([settled])} to ${shown([memories[i]])} MiB`)
-  }
-}, values.keep)
+    const fresh = member('fresh', 2)
+    await fresh.join(await a.key(), '--peer', a.address)
+    await fresh.mount()
+    await until('the new device has all', async () => (await fresh.status()).chunks.owed === 0, {
+      limitMs: 600_000,
+      everyMs: 500,
+    })
+    await fresh.dfs('gc')
+    const must = bytesOnDisk(fresh.store)
+    await parts(fresh)
+    log(
+      `stores ${shown(stores)} MiB, that of a new device ${shown([must])} MiB: ${stores.map((n) => (n / must).toFixed(2)).join(' and ')} times as much; memory ${shown(memories)} MiB`,
+    )
+    const after = (await b.contents()).sums
+    for (const [name, sum] of before)
+      if (name !== './rewritten' && after.get(name) !== sum) throw new Error(`${name} is not what it was`)
+    for (const [i, { name }] of devices.entries()) {
+      if (stores[i] > MOST_OVER * must)
+        throw new Error(`the store of ${name} is ${(stores[i] / must).toFixed(2)} times what it must hold`)
+      const settled = used[1]?.[i]
+      if (settled !== undefined && memories[i] > MOST_MEMORY * settled)
+        throw new Error(`the memory of ${name} has grown from ${shown([settled])} to ${shown([memories[i]])} MiB`)
+    }
+  },
+  values.keep,
+)

@@ -21,8 +21,18 @@ const STAMPED_BYTES = 4096
 const WATCH_MS = 100
 
 async function main(): Promise<boolean> {
-  const { values } = parseArgs({ options: { gb: { type: 'string', default: '10' }, downloads: { type: 'string', default: '2000' }, limit: { type: 'string', default: '350' } } })
-  const [bytes, downloads, limitMb] = [Math.round(Number(values.gb) * 1e9), Number(values.downloads), Number(values.limit)]
+  const { values } = parseArgs({
+    options: {
+      gb: { type: 'string', default: '10' },
+      downloads: { type: 'string', default: '2000' },
+      limit: { type: 'string', default: '350' },
+    },
+  })
+  const [bytes, downloads, limitMb] = [
+    Math.round(Number(values.gb) * 1e9),
+    Number(values.downloads),
+    Number(values.limit),
+  ]
   const mount = await makeMount()
   try {
     const address = `127.0.0.1:${await freePort()}`
@@ -31,7 +41,10 @@ async function main(): Promise<boolean> {
     const pid = await mount.pid()
     const peaks = [
       await watched(pid, `uploading ${values.gb} GB`, async () => {
-        const { status, body } = await ask(address, 'PUT', '/files/large', { body: Readable.from(content(bytes), { objectMode: false, highWaterMark: BLOCK_BYTES }), headers: { 'content-length': String(bytes) } })
+        const { status, body } = await ask(address, 'PUT', '/files/large', {
+          body: Readable.from(content(bytes), { objectMode: false, highWaterMark: BLOCK_BYTES }),
+          headers: { 'content-length': String(bytes) },
+        })
         if (status !== 201) throw new Error(`${status} ${body.toString()}`)
       }),
       await watched(pid, `${downloads} downloads at once`, () => download(address, bytes, downloads)),
@@ -55,31 +68,61 @@ function* content(bytes: number): Generator<Buffer> {
 /** None reads on before all have begun, so that the server has something for each. */
 async function download(address: string, fileBytes: number, count: number): Promise<void> {
   const [host, port] = address.split(':')
-  const answers = await Promise.all(Array.from({ length: count }, (_, i) => new Promise<IncomingMessage>((resolve, reject) => {
-    const from = Math.floor((i / count) * (fileBytes - PART_BYTES))
-    request({ host, port, path: '/files/large', agent: false, headers: { range: `bytes=${from}-${from + PART_BYTES - 1}` } }, resolve).on('error', reject).end()
-  })))
-  await Promise.all(answers.map(async (answer) => {
-    let bytes = 0
-    for await (const part of answer) {
-      if (answer.statusCode !== 206) throw new Error(`${answer.statusCode} ${(part as Buffer).toString()}`)
-      bytes += (part as Buffer).length
-    }
-    if (bytes !== PART_BYTES) throw new Error(`${bytes} bytes of ${PART_BYTES} came`)
-  }))
+  const answers = await Promise.all(
+    Array.from(
+      { length: count },
+      (_, i) =>
+        new Promise<IncomingMessage>((resolve, reject) => {
+          const from = Math.floor((i / count) * (fileBytes - PART_BYTES))
+          request(
+            {
+              host,
+              port,
+              path: '/files/large',
+              agent: false,
+              headers: { range: `bytes=${from}-${from + PART_BYTES - 1}` },
+            },
+            resolve,
+          )
+            .on('error', reject)
+            .end()
+        }),
+    ),
+  )
+  await Promise.all(
+    answers.map(async (answer) => {
+      let bytes = 0
+      for await (const part of answer) {
+        if (answer.statusCode !== 206) throw new Error(`${answer.statusCode} ${(part as Buffer).toString()}`)
+        bytes += (part as Buffer).length
+      }
+      if (bytes !== PART_BYTES) throw new Error(`${bytes} bytes of ${PART_BYTES} came`)
+    }),
+  )
 }
 
 /** The most memory that a process had in use while `action` ran. */
 async function watched(pid: number, title: string, action: () => Promise<void>): Promise<number> {
   let peak = 0
-  const timer = setInterval(() => { peak = Math.max(peak, memoryOf(pid).rss) }, WATCH_MS)
+  const timer = setInterval(() => {
+    peak = Math.max(peak, memoryOf(pid).rss)
+  }, WATCH_MS)
   const begunMs = performance.now()
-  try { await action() } finally { clearInterval(timer) }
+  try {
+    await action()
+  } finally {
+    clearInterval(timer)
+  }
   console.log(`${title}: ${(peak / MB).toFixed(0)} MB at most, ${((performance.now() - begunMs) / 1000).toFixed(0)} s`)
   return peak
 }
 
-main().then((isWithin) => { process.exitCode = isWithin ? 0 : 1 }, (error: unknown) => {
-  console.error(`soak: ${error instanceof Error ? error.message : String(error)}`)
-  process.exitCode = 1
-})
+main().then(
+  (isWithin) => {
+    process.exitCode = isWithin ? 0 : 1
+  },
+  (error: unknown) => {
+    console.error(`soak: ${error instanceof Error ? error.message : String(error)}`)
+    process.exitCode = 1
+  },
+)

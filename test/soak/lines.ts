@@ -29,8 +29,13 @@ const SETTLE_MS = 180_000
 
 const { values } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '20' }, seed: { type: 'string' }, phases: { type: 'string', default: '5' }, lines: { type: 'string', default: '40' },
-    keep: { type: 'boolean', default: false }, dir: { type: 'string', default: tmpdir() }, help: { type: 'boolean', default: false },
+    rounds: { type: 'string', default: '20' },
+    seed: { type: 'string' },
+    phases: { type: 'string', default: '5' },
+    lines: { type: 'string', default: '40' },
+    keep: { type: 'boolean', default: false },
+    dir: { type: 'string', default: tmpdir() },
+    help: { type: 'boolean', default: false },
   },
 })
 if (values.help) {
@@ -52,11 +57,17 @@ class Round {
   #clones = 0
   #phase = 0
 
-  constructor(readonly parent: string, readonly lan: Lan, readonly seed: number) {
+  constructor(
+    readonly parent: string,
+    readonly lan: Lan,
+    readonly seed: number,
+  ) {
     this.#random = random(seed)
   }
 
-  #pick<T>(all: readonly T[]): T { return all[Math.floor(this.#random() * all.length)]! }
+  #pick<T>(all: readonly T[]): T {
+    return all[Math.floor(this.#random() * all.length)]!
+  }
 
   async play(): Promise<void> {
     for (const name of NAMES) this.#members.push(await this.#member(name))
@@ -75,14 +86,25 @@ class Round {
   }
 
   async #member(name: string): Promise<Member> {
-    return new Member(name, this.parent, { lan: this.lan, address: await this.lan.host(name) }, { env: { DFS_DISCOVERY: 'none' } })
+    return new Member(
+      name,
+      this.parent,
+      { lan: this.lan, address: await this.lan.host(name) },
+      { env: { DFS_DISCOVERY: 'none' } },
+    )
   }
 
-  #peers(of: Member): string[] { return this.#members.filter((m) => m !== of).flatMap((m) => ['--peer', m.address]) }
+  #peers(of: Member): string[] {
+    return this.#members.filter((m) => m !== of).flatMap((m) => ['--peer', m.address])
+  }
 
   /** All that run write until they have written enough, or their daemon is gone. */
   #write(members: readonly Member[], lines = Number(values.lines)): Promise<unknown> {
-    return Promise.all(members.map((m, i) => new Scribe(m, `${m.name}.${this.#phase}`, random(this.seed * 31 + this.#phase * 7 + i), this.#book).work(lines)))
+    return Promise.all(
+      members.map((m, i) =>
+        new Scribe(m, `${m.name}.${this.#phase}`, random(this.seed * 31 + this.#phase * 7 + i), this.#book).work(lines),
+      ),
+    )
   }
 
   async #happen(event: Event): Promise<void> {
@@ -90,7 +112,11 @@ class Round {
     const isCut = this.#random() < 0.4
     log(`  ${event}${event === 'calm' ? '' : ` ${one.name}`}${isCut ? ', cut off from the others' : ''}`)
     const rest = this.#members.filter((m) => m !== one)
-    if (isCut || event === 'cut') await this.lan.split(rest.map((m) => m.name), [one.name])
+    if (isCut || event === 'cut')
+      await this.lan.split(
+        rest.map((m) => m.name),
+        [one.name],
+      )
     if (event === 'calm' || event === 'cut') await this.#write(this.#members)
     else if (event === 'kill') {
       const writing = this.#write(this.#members)
@@ -125,7 +151,11 @@ class Round {
     await this.#same()
     await one.unmount()
     await this.#excuse(one)
-    if (apart.length > 0) await this.lan.split(apart.map((m) => m.name), [one.name])
+    if (apart.length > 0)
+      await this.lan.split(
+        apart.map((m) => m.name),
+        [one.name],
+      )
     const way = this.#pick(['over', 'new', 'rsync'])
     if (way === 'over') await must('cp', ['-a', `${backup}/.`, one.store])
     else if (way === 'rsync') await must('rsync', ['-a', '--delete', `${backup}/`, `${one.store}/`])
@@ -140,12 +170,13 @@ class Round {
   /** What only this device had is gone with its store. */
   async #excuse(one: Member): Promise<void> {
     const there = new Set<string>()
-    for (const m of this.#members) if (m !== one) for (const lines of (await this.#read(m)).values()) for (const line of lines) there.add(line)
+    for (const m of this.#members)
+      if (m !== one) for (const lines of (await this.#read(m)).values()) for (const line of lines) there.add(line)
     for (const [line, by] of this.#book.written) if (by === one && !there.has(line)) this.#book.written.delete(line)
   }
 
   async #clone(one: Member): Promise<void> {
-    if (this.#members.length >= MAX_MEMBERS) return void await this.#write(this.#members)
+    if (this.#members.length >= MAX_MEMBERS) return void (await this.#write(this.#members))
     await this.#stop(one)
     const twin = await this.#member(`${one.name}${++this.#clones}`)
     await must('cp', ['-a', one.store, twin.store])
@@ -159,10 +190,16 @@ class Round {
   async #read(m: Member): Promise<Map<string, string[]>> {
     let lines: Map<string, string[]> | undefined
     let why: unknown
-    await until(`${m.name} can be read`, async () => {
-      lines = await linesOf(m.dir).catch((e: unknown) => void (why = e))
-      return lines !== undefined
-    }, { limitMs: SETTLE_MS }).catch((e: unknown) => { throw why ?? e })
+    await until(
+      `${m.name} can be read`,
+      async () => {
+        lines = await linesOf(m.dir).catch((e: unknown) => void (why = e))
+        return lines !== undefined
+      },
+      { limitMs: SETTLE_MS },
+    ).catch((e: unknown) => {
+      throw why ?? e
+    })
     return lines!
   }
 
@@ -170,15 +207,26 @@ class Round {
   async #same(): Promise<void> {
     let why = ''
     let times = 0
-    await until('all are the same', async () => {
-      const listings = await Promise.all(this.#members.map((m) => m.listing().catch((e: Error) => e.message)))
-      const other = listings.findIndex((l) => l !== listings[0])
-      if (other < 0) return ++times >= 2
-      times = 0
-      const [a, b] = [new Set(listings[0].split('\n')), new Set(listings[other].split('\n'))]
-      why = [...[...a].filter((l) => !b.has(l)).map((l) => `${this.#members[0].name}: ${l}`), ...[...b].filter((l) => !a.has(l)).map((l) => `${this.#members[other].name}: ${l}`)].slice(0, 20).join('\n')
-      return false
-    }, { limitMs: SETTLE_MS, everyMs: 500 }).catch((e: Error) => { throw new Error(`${e.message}\n${why}`) })
+    await until(
+      'all are the same',
+      async () => {
+        const listings = await Promise.all(this.#members.map((m) => m.listing().catch((e: Error) => e.message)))
+        const other = listings.findIndex((l) => l !== listings[0])
+        if (other < 0) return ++times >= 2
+        times = 0
+        const [a, b] = [new Set(listings[0].split('\n')), new Set(listings[other].split('\n'))]
+        why = [
+          ...[...a].filter((l) => !b.has(l)).map((l) => `${this.#members[0].name}: ${l}`),
+          ...[...b].filter((l) => !a.has(l)).map((l) => `${this.#members[other].name}: ${l}`),
+        ]
+          .slice(0, 20)
+          .join('\n')
+        return false
+      },
+      { limitMs: SETTLE_MS, everyMs: 500 },
+    ).catch((e: Error) => {
+      throw new Error(`${e.message}\n${why}`)
+    })
   }
 
   async #look(): Promise<void> {
@@ -186,7 +234,13 @@ class Round {
     const found = new Set<string>()
     for (const [path, lines] of first) {
       const once = new Set(lines)
-      if (once.size < lines.length) throw new Error(`${path} has lines twice: ${lines.filter((l, i) => lines.indexOf(l) !== i).slice(0, 10).join(', ')}`)
+      if (once.size < lines.length)
+        throw new Error(
+          `${path} has lines twice: ${lines
+            .filter((l, i) => lines.indexOf(l) !== i)
+            .slice(0, 10)
+            .join(', ')}`,
+        )
       for (const line of once) found.add(line)
     }
     for (const [i, other] of others.entries()) {
@@ -194,41 +248,54 @@ class Round {
         const there = other.get(path) ?? []
         const at = lines.findIndex((line, n) => there[n] !== line)
         if (at < 0 && there.length === lines.length) continue
-        throw new Error(`${path} has another content on ${this.#members[i + 1].name}, from line ${at + 1} on: ${lines.slice(at, at + 5).join(', ')}; there ${there.slice(at, at + 5).join(', ')} (${lines.length} and ${there.length} lines)`)
+        throw new Error(
+          `${path} has another content on ${this.#members[i + 1].name}, from line ${at + 1} on: ${lines.slice(at, at + 5).join(', ')}; there ${there.slice(at, at + 5).join(', ')} (${lines.length} and ${there.length} lines)`,
+        )
       }
     }
     const lost = [...this.#book.written.keys()].filter((line) => !found.has(line))
-    if (lost.length > 0) throw new Error(`${lost.length} of ${this.#book.written.size} fsynced lines are nowhere: ${lost.slice(0, 20).join(', ')}`)
+    if (lost.length > 0)
+      throw new Error(
+        `${lost.length} of ${this.#book.written.size} fsynced lines are nowhere: ${lost.slice(0, 20).join(', ')}`,
+      )
     const conflicts = [...first.keys()].filter((path) => path.includes('(conflict')).length
-    log(`  ${this.#book.lines} lines, ${this.#book.written.size} of them fsynced and looked for, in ${first.size} files, ${conflicts} of them conflict copies; ${this.#members.length} devices`)
+    log(
+      `  ${this.#book.lines} lines, ${this.#book.written.size} of them fsynced and looked for, in ${first.size} files, ${conflicts} of them conflict copies; ${this.#members.length} devices`,
+    )
   }
 
   async close(): Promise<void> {
     await Promise.allSettled(this.#members.map((m) => m.close()))
   }
 
-  logs(): string { return this.#members.map((m) => `--- ${m.name}\n${m.log.slice(-3000)}`).join('\n') }
+  logs(): string {
+    return this.#members.map((m) => `--- ${m.name}\n${m.log.slice(-3000)}`).join('\n')
+  }
 }
 
-runAlone(join(values.dir, 'dfs-lines-'), async (parent) => {
-  const seed = Number(values.seed ?? 1 + Math.floor(Math.random() * 1e6))
-  const rounds = Number(values.rounds)
-  for (let i = 0; i < rounds; i++) {
-    log(`round ${i + 1} of ${rounds}, seed ${seed + i}`)
-    const dir = join(parent, String(seed + i))
-    await mkdir(dir)
-    const lan = await Lan.make()
-    const round = new Round(dir, lan, seed + i)
-    try {
-      await round.play()
-    } catch (e) {
-      console.error(round.logs())
-      throw new Error(`seed ${seed + i}: ${(e as Error).message}`, { cause: e })
-    } finally {
-      await round.close()
-      await lan.close()
+runAlone(
+  join(values.dir, 'dfs-lines-'),
+  async (parent) => {
+    const seed = Number(values.seed ?? 1 + Math.floor(Math.random() * 1e6))
+    const rounds = Number(values.rounds)
+    for (let i = 0; i < rounds; i++) {
+      log(`round ${i + 1} of ${rounds}, seed ${seed + i}`)
+      const dir = join(parent, String(seed + i))
+      await mkdir(dir)
+      const lan = await Lan.make()
+      const round = new Round(dir, lan, seed + i)
+      try {
+        await round.play()
+      } catch (e) {
+        console.error(round.logs())
+        throw new Error(`seed ${seed + i}: ${(e as Error).message}`, { cause: e })
+      } finally {
+        await round.close()
+        await lan.close()
+      }
+      await removeAll(dir)
     }
-    await removeAll(dir)
-  }
-  log(`${rounds} rounds passed`)
-}, values.keep)
+    log(`${rounds} rounds passed`)
+  },
+  values.keep,
+)

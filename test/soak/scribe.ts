@@ -5,7 +5,10 @@ import type { Member } from '../helpers/member.js'
 import { sleep } from '../helpers/run.js'
 
 /** Lines that an fsync has promised, and on which device. */
-export interface Book { written: Map<string, Member>; lines: number }
+export interface Book {
+  written: Map<string, Member>
+  lines: number
+}
 
 const LOGS = ['log', 'notes.txt', 'jobs/daily.log']
 /** Of a mount whose daemon is gone, or goes just then. */
@@ -18,16 +21,25 @@ export class Scribe {
   #lines = 0
   readonly #open = new Map<string, FileHandle>()
 
-  constructor(readonly member: Member, readonly name: string, readonly random: () => number, readonly book: Book) {}
+  constructor(
+    readonly member: Member,
+    readonly name: string,
+    readonly random: () => number,
+    readonly book: Book,
+  ) {}
 
-  #pick<T>(all: readonly T[]): T { return all[Math.floor(this.random() * all.length)]! }
+  #pick<T>(all: readonly T[]): T {
+    return all[Math.floor(this.random() * all.length)]!
+  }
 
   /** Until so many lines are written, or the mount is gone. */
   async work(lines: number): Promise<void> {
     try {
       while (this.#lines < lines) {
         await sleep(this.random() * MOST_PAUSE_MS)
-        await this.#step().catch((e: NodeJS.ErrnoException) => { if (!ORDINARY.has(e.code ?? '')) throw e })
+        await this.#step().catch((e: NodeJS.ErrnoException) => {
+          if (!ORDINARY.has(e.code ?? '')) throw e
+        })
       }
     } catch (e) {
       if (!GONE.has((e as NodeJS.ErrnoException).code ?? '')) throw e

@@ -30,9 +30,11 @@ async function opened(t: Assert, address: string, environment: NodeJS.ProcessEnv
 }
 
 test('the endpoint comes from the address, the environment or the profile, in this order', async (t) => {
-  const config = '[profile nas]\nendpoint_url = http://127.0.0.1:1\n[profile one]\nendpoint_url = http://127.0.0.1:1\nservices = own\n'
-    + '[services own]\nsts =\n  endpoint_url = http://127.0.0.1:9\ns3 =\n  endpoint_url = http://127.0.0.1:2\n'
-  const endpointWith = async (more: NodeJS.ProcessEnv) => (await awsCredentials(userWith(t, config, { ...AWS, ...more }))).endpoint
+  const config =
+    '[profile nas]\nendpoint_url = http://127.0.0.1:1\n[profile one]\nendpoint_url = http://127.0.0.1:1\nservices = own\n' +
+    '[services own]\nsts =\n  endpoint_url = http://127.0.0.1:9\ns3 =\n  endpoint_url = http://127.0.0.1:2\n'
+  const endpointWith = async (more: NodeJS.ProcessEnv) =>
+    (await awsCredentials(userWith(t, config, { ...AWS, ...more }))).endpoint
   const variable = { AWS_PROFILE: 'one', AWS_ENDPOINT_URL: 'http://127.0.0.1:3' }
   t.is(await endpointWith({}), undefined)
   t.is(await endpointWith({ AWS_PROFILE: 'nas' }), 'http://127.0.0.1:1')
@@ -48,7 +50,10 @@ test('an HTTP proxy is used unless the host is exempt; the bucket may be in the 
   const [proxy, provider] = [await Provider.start(t), await Provider.start(t)]
   const user = userWith(t, '[default]\ns3 =\n  addressing_style = virtual\n', { ...AWS, http_proxy: proxy.url })
   await tryBackend('s3://drive/one?endpoint=http://nas.invalid:9000', await awsCredentials(user))
-  t.ok(proxy.requests.every(({ url }) => url!.startsWith('http://drive.nas.invalid:9000/one/')), proxy.requests[0].url)
+  t.ok(
+    proxy.requests.every(({ url }) => url!.startsWith('http://drive.nas.invalid:9000/one/')),
+    proxy.requests[0].url,
+  )
   await tryBackend(provider.address, await awsCredentials({ ...user, NO_PROXY: 'other.invalid, 127.0.0.1' }))
   t.is(provider.count('PUT'), 1)
 })
@@ -56,7 +61,8 @@ test('an HTTP proxy is used unless the host is exempt; the bucket may be in the 
 test('a private authority is trusted, also through HTTPS_PROXY, and no redirect leaves HTTPS', async (t) => {
   const { cert, key } = await makeCertificate(scratchDir(t))
   const provider = await Provider.start(t, { cert: readFileSync(cert), key: readFileSync(key) })
-  const outcomeWith = async (config: string, more: NodeJS.ProcessEnv) => (await opened(t, provider.address, userWith(t, config, { ...AWS, ...more }))).ask()
+  const outcomeWith = async (config: string, more: NodeJS.ProcessEnv) =>
+    (await opened(t, provider.address, userWith(t, config, { ...AWS, ...more }))).ask()
   t.is(await outcomeWith('', {}), 'temporary')
   t.is(await outcomeWith('', { AWS_CA_BUNDLE: cert }), 'done')
   t.is(await outcomeWith('', { NODE_EXTRA_CA_CERTS: cert }), 'done')
@@ -71,7 +77,10 @@ test('a private authority is trusted, also through HTTPS_PROXY, and no redirect 
     for (const socket of [near, far]) socket.on('error', () => {})
     near.pipe(far).pipe(near)
   })
-  await tryBackend(provider.address, await awsCredentials(userWith(t, '', { ...AWS, AWS_CA_BUNDLE: cert, HTTPS_PROXY: proxy.url })))
+  await tryBackend(
+    provider.address,
+    await awsCredentials(userWith(t, '', { ...AWS, AWS_CA_BUNDLE: cert, HTTPS_PROXY: proxy.url })),
+  )
   t.alike(tunnels, [new URL(provider.url).host])
 
   const plain = await Provider.start(t)
@@ -91,24 +100,33 @@ test('keys that the provider refuses are read from the profile again', async (t)
   t.alike(await Promise.all([late.ask(), late.ask()]), ['done', 'done'])
 })
 
-test('credential_process gives keys, and new ones before they expire; its failure is told', { timeout: 120_000 }, async (t) => {
-  const provider = await Provider.start(t)
-  const file = join(scratchDir(t), 'keys.json')
-  const prints = (AccessKeyId: string, Expiration: string) => writeFileSync(file, JSON.stringify({ Version: 1, AccessKeyId, SecretAccessKey: 's', Expiration }))
-  const user = userWith(t, `[default]\ncredential_process = cat ${file}\n`)
-  await t.exception(awsCredentials(user), /keys\.json/)
-  prints('first', new Date(Date.now() + 200_000).toISOString())
-  const { ask } = await opened(t, provider.address, user)
-  prints('second', inAnHour())
-  t.is(await ask(), 'done')
-  t.is(provider.lastKey, 'second')
-})
+test(
+  'credential_process gives keys, and new ones before they expire; its failure is told',
+  { timeout: 120_000 },
+  async (t) => {
+    const provider = await Provider.start(t)
+    const file = join(scratchDir(t), 'keys.json')
+    const prints = (AccessKeyId: string, Expiration: string) =>
+      writeFileSync(file, JSON.stringify({ Version: 1, AccessKeyId, SecretAccessKey: 's', Expiration }))
+    const user = userWith(t, `[default]\ncredential_process = cat ${file}\n`)
+    await t.exception(awsCredentials(user), /keys\.json/)
+    prints('first', new Date(Date.now() + 200_000).toISOString())
+    const { ask } = await opened(t, provider.address, user)
+    prints('second', inAnHour())
+    t.is(await ask(), 'done')
+    t.is(provider.lastKey, 'second')
+  },
+)
 
 test('a role is assumed', { timeout: 120_000 }, async (t) => {
   const sts = await Provider.start(t)
   const keys = `<AccessKeyId>role</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>token</SessionToken><Expiration>${inAnHour()}</Expiration>`
-  sts.behaviour = () => ({ status: 200, body: `<AssumeRoleResponse><AssumeRoleResult><Credentials>${keys}</Credentials></AssumeRoleResult></AssumeRoleResponse>` })
-  const config = '[profile work]\nrole_arn = arn:aws:iam::123456789012:role/dfs\nsource_profile = me\n[profile me]\naws_access_key_id = me\naws_secret_access_key = s\n'
+  sts.behaviour = () => ({
+    status: 200,
+    body: `<AssumeRoleResponse><AssumeRoleResult><Credentials>${keys}</Credentials></AssumeRoleResult></AssumeRoleResponse>`,
+  })
+  const config =
+    '[profile work]\nrole_arn = arn:aws:iam::123456789012:role/dfs\nsource_profile = me\n[profile me]\naws_access_key_id = me\naws_secret_access_key = s\n'
   const found = await awsCredentials(userWith(t, config, { AWS_PROFILE: 'work', AWS_ENDPOINT_URL_STS: sts.url }))
   t.alike([sts.lastKey, found.accessKeyId, found.sessionToken], ['me', 'role', 'token'])
 })

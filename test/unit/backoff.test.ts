@@ -15,5 +15,8 @@ test('a backoff can grow by another factor', (t) => {
 })
 
 test('the delay for a given number of retries stays at the limit when the power overflows', (t) => {
-  t.alike([0, 1, 3, 5000].map((retries) => Backoff.delayMs(100, 500, retries)), [100, 200, 500, 500])
+  t.alike(
+    [0, 1, 3, 5000].map((retries) => Backoff.delayMs(100, 500, retries)),
+    [100, 200, 500, 500],
+  )
 })

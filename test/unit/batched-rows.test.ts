@@ -18,14 +18,31 @@ class Files extends TestTree {
   }
 
   create(n: number, content: number): void {
-    this.#apply({ type: 'create', parent: ROOT_INO, name: Buffer.from(`${n}`), ino: inoOf(n), mode: S_IFREG, uid: 0, gid: 0, rdev: 0, time })
+    this.#apply({
+      type: 'create',
+      parent: ROOT_INO,
+      name: Buffer.from(`${n}`),
+      ino: inoOf(n),
+      mode: S_IFREG,
+      uid: 0,
+      gid: 0,
+      rdev: 0,
+      time,
+    })
     this.write(n, content)
   }
 
   write(n: number, content: number): void {
     this.#apply({
-      type: 'content', ino: inoOf(n), base: 0, cut: 0, size: 10, mtime: time, ctime: time,
-      chunks: [{ id: hashOf(content), h: hashOf(content), len: 10 }], pieces: [{ off: 0, len: 10, chunk: 0, coff: 0 }],
+      type: 'content',
+      ino: inoOf(n),
+      base: 0,
+      cut: 0,
+      size: 10,
+      mtime: time,
+      ctime: time,
+      chunks: [{ id: hashOf(content), h: hashOf(content), len: 10 }],
+      pieces: [{ off: 0, len: 10, chunk: 0, coff: 0 }],
     })
   }
 
@@ -34,7 +51,9 @@ class Files extends TestTree {
     this.tree.reap(inoOf(n))
   }
 
-  read(n: number): number | undefined { return this.rows.extents(inoOf(n), 0, 10)[0]?.h[0] }
+  read(n: number): number | undefined {
+    return this.rows.extents(inoOf(n), 0, 10)[0]?.h[0]
+  }
 
   #apply(op: Op): void {
     const outcome = this.applier.apply(op, 1, this.chunkNumber)
@@ -45,11 +64,16 @@ class Files extends TestTree {
 test('a reaped file is gone at once, and its rows with the next flush', (t) => {
   const files = new Files(t)
   let unused = 0
-  files.chunks.useChanged.on((_segment, bytes, isUsed) => { unused += isUsed ? -bytes : bytes })
+  files.chunks.useChanged.on((_segment, bytes, isUsed) => {
+    unused += isUsed ? -bytes : bytes
+  })
   files.create(21, 10)
   for (const n of [9, 10, 11]) files.remove(n)
   t.absent(files.tree.get(inoOf(9)))
-  t.alike([1, 2, 3, 4, 9].map((n) => files.read(n)), [1, 2, 3, 4, undefined])
+  t.alike(
+    [1, 2, 3, 4, 9].map((n) => files.read(n)),
+    [1, 2, 3, 4, undefined],
+  )
   t.alike(files.findings(), [])
   t.is(files.read(9), undefined, 'it was not read ahead with its neighbours')
   t.is(unused, 20, 'the chunk that another file has is still used')
@@ -65,7 +89,10 @@ test('an inode that is made again before its rows were deleted keeps its new con
 
 test('extents that were read ahead follow writes and moves', (t) => {
   const files = new Files(t)
-  t.alike([1, 2, 3, 20].map((n) => files.read(n)), [1, 2, 3, 20])
+  t.alike(
+    [1, 2, 3, 20].map((n) => files.read(n)),
+    [1, 2, 3, 20],
+  )
   files.write(7, 77)
   t.is(files.read(7), 77)
   files.chunks.relocate(files.chunks.findByHash(hashOf(8)), 2, 4096)
@@ -75,7 +102,10 @@ test('extents that were read ahead follow writes and moves', (t) => {
 test('a hash that no chunk had is found once one has it', (t) => {
   const files = new Files(t)
   files.chunks.expect([{ h: hashOf(3) }, { h: hashOf(50) }])
-  t.alike([3, 50].map((n) => files.chunks.findByHash(hashOf(n))), [3, 0])
+  t.alike(
+    [3, 50].map((n) => files.chunks.findByHash(hashOf(n))),
+    [3, 0],
+  )
   files.write(1, 50)
   t.is(files.chunks.findByHash(hashOf(50)), 21)
 })
@@ -84,7 +114,14 @@ test('chunks that are added together get one row for each hash, and count the ex
   const files = new Files(t)
   // 3 is known, and 50 comes twice.
   const contents = [3, 50, ...Array.from({ length: 70 }, (_, i) => 50 + i)]
-  const chunks = contents.map((content) => ({ id: hashOf(content), h: hashOf(content), len: 10, seg: 1, off: content * 100, num: 0 }))
+  const chunks = contents.map((content) => ({
+    id: hashOf(content),
+    h: hashOf(content),
+    len: 10,
+    seg: 1,
+    off: content * 100,
+    num: 0,
+  }))
   files.chunks.expect(chunks)
   files.chunks.addMany(chunks)
   t.is(chunks.filter((c) => c.num > 0).length, 64)

@@ -7,7 +7,13 @@ import { scratchDir } from '../helpers/scratch.js'
 test('a large drive can be joined without its chunks being sorted while it is mounted', (t) => {
   const db = Database.create(join(scratchDir(t), 'index.db'))
   t.teardown(() => db.close())
-  const indexes = () => (db.sql.prepare("SELECT name FROM sqlite_master WHERE type = 'index' AND name IN ('chunk_id', 'chunk_elsewhere')").pluck().all() as string[]).length
+  const indexes = () =>
+    (
+      db.sql
+        .prepare("SELECT name FROM sqlite_master WHERE type = 'index' AND name IN ('chunk_id', 'chunk_elsewhere')")
+        .pluck()
+        .all() as string[]
+    ).length
   const insert = db.sql.prepare("INSERT INTO chunk VALUES (?, 0, 1, 1, 1, 0, x'', x'')")
   insert.run(100)
   new ChunkTable(db)

@@ -23,10 +23,15 @@ async function start(t: Assert, lifetime: 'while-mounted' | 'until-stopped' = 'w
     const one: (typeof asked)[number] = options
     asked.push(one)
     onProgress?.({ phase: 'sending', done: 1, total: 9, unit: 'bytes' })
-    await Promise.race([world.gate, new Promise<void>((resolve) => options.signal?.addEventListener('abort', () => {
-      one.isStopped = true
-      resolve()
-    }))])
+    await Promise.race([
+      world.gate,
+      new Promise<void>((resolve) =>
+        options.signal?.addEventListener('abort', () => {
+          one.isStopped = true
+          resolve()
+        }),
+      ),
+    ])
     return world.left
   }
   const ends: (() => void)[] = []
@@ -39,7 +44,13 @@ async function start(t: Assert, lifetime: 'while-mounted' | 'until-stopped' = 'w
     },
     holders: async () => [],
   }
-  const daemon = await Daemon.start({ drive, mounter, socket: socketPath(store), log: new DaemonLog(logPath(store)), lifetime })
+  const daemon = await Daemon.start({
+    drive,
+    mounter,
+    socket: socketPath(store),
+    log: new DaemonLog(logPath(store)),
+    lifetime,
+  })
   t.teardown(() => daemon.shutdown('the test is over'), { force: true })
   const client = (await Client.connect(store))!
   t.teardown(() => client.close(), { force: true, order: -1 })
@@ -58,7 +69,11 @@ test('an unmount that ends it waits as long as it may, shows how far it is, and 
   t.alike(answer, { ended: true, onlyHere: FILM })
   t.alike(seen, [1])
   await daemon.closed
-  t.alike(asked.map(({ limitMs }) => limitMs), [5000], 'once')
+  t.alike(
+    asked.map(({ limitMs }) => limitMs),
+    [5000],
+    'once',
+  )
 })
 
 test('ctrl-C ends the waiting, and the daemon as well', async (t) => {
@@ -66,7 +81,11 @@ test('ctrl-C ends the waiting, and the daemon as well', async (t) => {
   world.gate = new Promise(() => {})
   await mount('/a')
   const interrupt = new AbortController()
-  const answer = await client.unmount('/a', { waitMs: 60_000, signal: interrupt.signal, onProgress: () => interrupt.abort() })
+  const answer = await client.unmount('/a', {
+    waitMs: 60_000,
+    signal: interrupt.signal,
+    onProgress: () => interrupt.abort(),
+  })
   t.alike([answer.ended, answer.onlyHere?.files, asked[0].isStopped], [true, 1, true])
   await daemon.closed
 })
@@ -81,7 +100,10 @@ test('a mount that comes meanwhile keeps it running', async (t) => {
   t.alike(await mount('/b'), { dir: '/b', already: false })
   t.ok(asked[0].isStopped)
   await sleep(50)
-  t.alike((await client.status()).mountpoints.map(({ dir }) => dir), ['/b'])
+  t.alike(
+    (await client.status()).mountpoints.map(({ dir }) => dir),
+    ['/b'],
+  )
   world.gate = Promise.resolve()
   await daemon.shutdown('SIGTERM')
   t.is(asked.length, 2, 'and it gives what was written since when it ends')
@@ -95,7 +117,10 @@ test('dfs stop and signals give as well; others have all: nothing is said', asyn
   t.alike(await stopped.client.unmount('/a', { waitMs: 1 }), { ended: false })
   t.alike(await stopped.client.stop({ waitMs: 7000 }), {})
   await stopped.daemon.closed
-  t.alike(stopped.asked.map(({ limitMs }) => limitMs), [7000])
+  t.alike(
+    stopped.asked.map(({ limitMs }) => limitMs),
+    [7000],
+  )
 
   const killed = await start(t, 'until-stopped')
   await killed.daemon.shutdown('SIGTERM')

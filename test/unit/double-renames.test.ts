@@ -7,7 +7,13 @@ const [THREAD, DIR, JOB, NEXT_JOB, REPLACED] = [7, 2, 10, 11, 12]
 function kernel() {
   const known = new Set([JOB, NEXT_JOB, REPLACED])
   let drain = () => {}
-  const renames = new DoubleRenames(() => new Promise((resolve) => { drain = resolve }), (ino) => known.has(ino))
+  const renames = new DoubleRenames(
+    () =>
+      new Promise((resolve) => {
+        drain = resolve
+      }),
+    (ino) => known.has(ino),
+  )
   return {
     known,
     renames,

@@ -19,11 +19,36 @@ test('the programs of docs/examples do what they say, over the network', { timeo
   const names = readdirSync(join(REPOSITORY, 'docs/examples')).filter((name) => name.endsWith('.mjs'))
   t.alike(names.sort(), ['backup.mjs', 'git.mjs', 'watch.mjs'])
   for (const name of names) copyFileSync(join(REPOSITORY, 'docs/examples', name), join(dir, name))
-  const options = ['--noEmit', '--allowJs', '--checkJs', '--strict', '--skipLibCheck', '--module', 'nodenext', '--target', 'es2022', '--types', 'node', '--typeRoots', join(REPOSITORY, 'node_modules/@types'), '--preserveSymlinks']
-  await must(process.execPath, [join(REPOSITORY, 'node_modules/typescript/bin/tsc'), ...options, ...names.map((name) => join(dir, name))])
+  const options = [
+    '--noEmit',
+    '--allowJs',
+    '--checkJs',
+    '--strict',
+    '--skipLibCheck',
+    '--module',
+    'nodenext',
+    '--target',
+    'es2022',
+    '--types',
+    'node',
+    '--typeRoots',
+    join(REPOSITORY, 'node_modules/@types'),
+    '--preserveSymlinks',
+  ]
+  await must(process.execPath, [
+    join(REPOSITORY, 'node_modules/typescript/bin/tsc'),
+    ...options,
+    ...names.map((name) => join(dir, name)),
+  ])
 
-  const env = { PATH: process.env.PATH, HOME: dir, DFS_NODE: `http://${node.server.address}`, DFS_TOKEN: createToken(node.access, { mayWrite: true }).secret }
-  const example = (name: string, ...args: string[]): Promise<string> => must(process.execPath, [join(dir, name), ...args], { cwd: dir, env })
+  const env = {
+    PATH: process.env.PATH,
+    HOME: dir,
+    DFS_NODE: `http://${node.server.address}`,
+    DFS_TOKEN: createToken(node.access, { mayWrite: true }).secret,
+  }
+  const example = (name: string, ...args: string[]): Promise<string> =>
+    must(process.execPath, [join(dir, name), ...args], { cwd: dir, env })
   const folder = join(dir, 'documents')
   mkdirSync(join(folder, 'letters'), { recursive: true })
   writeFileSync(join(folder, 'letters/a.txt'), 'dear a')
@@ -31,13 +56,20 @@ test('the programs of docs/examples do what they say, over the network', { timeo
   t.is(await example('backup.mjs', folder, '/backup'), '2 copied\n')
   writeFileSync(join(folder, 'b.txt'), 'changed')
   t.is(await example('backup.mjs', folder, '/backup'), '1 copied\n', 'only what has changed')
-  t.is(await fs.readFile('/backup/letters/a.txt', 'utf8') + await fs.readFile('/backup/b.txt', 'utf8'), 'dear achanged')
+  t.is(
+    (await fs.readFile('/backup/letters/a.txt', 'utf8')) + (await fs.readFile('/backup/b.txt', 'utf8')),
+    'dear achanged',
+  )
 
   t.ok(/^\w{7} first\n$/.test(await example('git.mjs', '/backup', 'first')))
   await fs.unlink('/backup/b.txt')
   t.ok(/^\w{7} second\n\w{7} first\n$/.test(await example('git.mjs', '/backup', 'second')))
 
-  const watcher = spawn(process.execPath, [join(dir, 'watch.mjs'), folder, '/photos'], { cwd: dir, env, stdio: ['ignore', 'pipe', 'inherit'] })
+  const watcher = spawn(process.execPath, [join(dir, 'watch.mjs'), folder, '/photos'], {
+    cwd: dir,
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
   const ended = once(watcher, 'exit')
   t.teardown(async () => {
     watcher.kill('SIGKILL')

@@ -20,22 +20,51 @@ function drive(device: Buffer, roles: [Buffer, string][], isShared = true) {
     what()
     for (const w of watchers) w()
   }
-  const members = { all: () => roles.map(([device, role]) => ({ device, role })), get: (key: Buffer) => roles.map(([device, role]) => ({ device, role })).find((m) => m.device.equals(key)) }
+  const members = {
+    all: () => roles.map(([device, role]) => ({ device, role })),
+    get: (key: Buffer) => roles.map(([device, role]) => ({ device, role })).find((m) => m.device.equals(key)),
+  }
   const warnings = new Warnings()
   const features = new Features({
-    device: { publicKey: device }, warnings, keys: { canWrite: true }, clock: { nowMs: () => 1e12 }, timers: { every: () => () => {} },
+    device: { publicKey: device },
+    warnings,
+    keys: { canWrite: true },
+    clock: { nowMs: () => 1e12 },
+    timers: { every: () => () => {} },
     settings: {
-      known: (key: Buffer) => known.get(id(key)) ?? [], hasBegun: (f: string) => begun.has(f), begin: (f: string) => { begun.add(f) },
-      setKnown: (key: Buffer, list: string[]) => { known.set(id(key), [...list]) },
-      changed: { on: (w: () => void) => { watchers.push(w); return () => {} } },
+      known: (key: Buffer) => known.get(id(key)) ?? [],
+      hasBegun: (f: string) => begun.has(f),
+      begin: (f: string) => {
+        begun.add(f)
+      },
+      setKnown: (key: Buffer, list: string[]) => {
+        known.set(id(key), [...list])
+      },
+      changed: {
+        on: (w: () => void) => {
+          watchers.push(w)
+          return () => {}
+        },
+      },
     },
     replica: {
-      members, engine: { isShared, ownLog: {} }, localLog: { isHeld: false }, journal: { stopped: null }, isEnded: false,
-      fencing: { isGone: (key: Buffer) => away.has(id(key)) }, liveness: { heardMs: () => 1e12 },
+      members,
+      engine: { isShared, ownLog: {} },
+      localLog: { isHeld: false },
+      journal: { stopped: null },
+      isEnded: false,
+      fencing: { isGone: (key: Buffer) => away.has(id(key)) },
+      liveness: { heardMs: () => 1e12 },
     },
   } as unknown as FeaturesHost)
   features.start()
-  return { features, warnings, states: (key: Buffer) => said(() => known.set(id(key), [...KNOWN])), setAside: (key: Buffer) => said(() => away.add(id(key))), joins: (key: Buffer, role: string) => said(() => roles.push([key, role])) }
+  return {
+    features,
+    warnings,
+    states: (key: Buffer) => said(() => known.set(id(key), [...KNOWN])),
+    setAside: (key: Buffer) => said(() => away.add(id(key))),
+    joins: (key: Buffer, role: string) => said(() => roles.push([key, role])),
+  }
 }
 
 test('a feature begins when all members know it, whoever is set aside does not count, and alone nothing begins', (t) => {
@@ -51,11 +80,16 @@ test('a feature begins when all members know it, whoever is set aside does not c
 })
 
 test('an older device is refused from then on, with what to do, and not when it only stores or is upgraded', (t) => {
-  const d = drive(A, [[A, 'full'], [B, 'full']])
+  const d = drive(A, [
+    [A, 'full'],
+    [B, 'full'],
+  ])
   const old = { kind: 'full', name: 'laptop' }
   t.is(d.features.refuses(C, old), undefined, 'nothing has begun')
   let told = 0
-  d.features.changed.on(() => { told++ })
+  d.features.changed.on(() => {
+    told++
+  })
   d.states(B)
   t.is(told, 1)
   t.ok(/laptop.*upgrade dfs/.test(d.features.refuses(C, old) ?? ''))
@@ -66,7 +100,10 @@ test('an older device is refused from then on, with what to do, and not when it 
 })
 
 test('devices that are no members share one warning, however many come', (t) => {
-  const d = drive(A, [[A, 'full'], [B, 'full']])
+  const d = drive(A, [
+    [A, 'full'],
+    [B, 'full'],
+  ])
   d.states(B)
   for (let i = 10; i < 200; i++) t.ok(d.features.refuses(Buffer.alloc(32, i), { kind: 'full', name: `guest ${i}` }))
   t.is(d.warnings.all.length, 1)
@@ -79,7 +116,10 @@ test('a greeting tells the features, and is one that a dfs without them can read
   t.alike(readHello(writeHello(hello)), hello, 'an older one')
   // Where that dfs looks for a view there is one, of nobody.
   const r = new Reader(writeHello({ ...hello, features: ['append'] }))
-  r.byte(); r.byte(); r.bytes(64); r.bytes(1024)
+  r.byte()
+  r.byte()
+  r.bytes(64)
+  r.bytes(1024)
   t.alike([r.uint(), r.fixed(32), r.uint()], [0, Buffer.alloc(32), 0])
 })
 
@@ -88,10 +128,20 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   const chunk = { id: Buffer.alloc(32, 1), h: Buffer.alloc(32, 2), len: 12 }
   const appended = { from: 3, digest: Buffer.alloc(16, 3), tail: [{ off: 3, len: 4, coff: 5, chunk }] }
   const basis: Basis = {
-    file: { root: INO_HIGH + 2, size: 7, appended }, isRaw: true, replaces: { ino: INO_HIGH + 3, since: INO_HIGH + 4 },
-    keeps: [{ ino: INO_HIGH + 6, version: INO_HIGH + 7 }], isCopy: true,
+    file: { root: INO_HIGH + 2, size: 7, appended },
+    isRaw: true,
+    replaces: { ino: INO_HIGH + 3, since: INO_HIGH + 4 },
+    keeps: [{ ino: INO_HIGH + 6, version: INO_HIGH + 7 }],
+    isCopy: true,
   }
-  const op: Op = { type: 'link', ino: INO_HIGH + 5, parent: 1, name: Buffer.from('f'), time: { sec: 3, nsec: 4 }, basis }
+  const op: Op = {
+    type: 'link',
+    ino: INO_HIGH + 5,
+    parent: 1,
+    name: Buffer.from('f'),
+    time: { sec: 3, nsec: 4 },
+    basis,
+  }
   const w = new Writer()
   encodeOp(w, op, codec)
   const bytes = w.take()
@@ -100,8 +150,10 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
   t.is(bytes.toString('hex'), hex)
   t.alike(decodeOp(new Reader(bytes), codec), op)
   const malformed = {
-    'an unknown flag': `1180${link}`, 'a tail behind the end': hex.replace('01020703', '01020603'),
-    'a basis of a basis': `11001100${link}`, 'a basis of another op': '11000800',
+    'an unknown flag': `1180${link}`,
+    'a tail behind the end': hex.replace('01020703', '01020603'),
+    'a basis of a basis': `11001100${link}`,
+    'a basis of another op': '11000800',
   }
   for (const [what, text] of Object.entries(malformed)) {
     await t.exception(() => decodeOp(new Reader(Buffer.from(text, 'hex')), codec), /log entry/, what)
@@ -111,8 +163,16 @@ test('the encoding of a basis never changes, and a malformed one is refused', as
 test('the encoding of an append never changes', (t) => {
   const codec = { outgoing: (inc: number) => inc, incoming: (index: number) => index }
   const op: Op = {
-    type: 'content', ino: INO_HIGH + 5, base: INO_HIGH + 7, cut: Infinity, size: 12, chunks: [{ id: Buffer.alloc(32, 1), h: Buffer.alloc(32, 2), len: 12 }],
-    pieces: [{ off: 0, len: 12, chunk: 0, coff: 0 }], mtime: { sec: 3, nsec: 4 }, ctime: { sec: 5, nsec: 6 }, appends: true,
+    type: 'content',
+    ino: INO_HIGH + 5,
+    base: INO_HIGH + 7,
+    cut: Infinity,
+    size: 12,
+    chunks: [{ id: Buffer.alloc(32, 1), h: Buffer.alloc(32, 2), len: 12 }],
+    pieces: [{ off: 0, len: 12, chunk: 0, coff: 0 }],
+    mtime: { sec: 3, nsec: 4 },
+    ctime: { sec: 5, nsec: 6 },
+    appends: true,
   }
   const w = new Writer()
   encodeOp(w, op, codec)

@@ -34,7 +34,13 @@ test('on a terminal put ends with the command that gets the files back', LONG, a
   mkdirSync(join(cli.dir, 'folder'))
   const env = { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' }
   const onTerminal = async (...args: string[]): Promise<string> =>
-    (await must('script', ['-qec', [process.execPath, DFS, ...args].map((word) => shellWord(Buffer.from(word))).join(' '), '/dev/null'], { cwd: cli.dir, env: { ...env, SHELL: '/bin/bash' } })).replaceAll('\r\n', '\n')
+    (
+      await must(
+        'script',
+        ['-qec', [process.execPath, DFS, ...args].map((word) => shellWord(Buffer.from(word))).join(' '), '/dev/null'],
+        { cwd: cli.dir, env: { ...env, SHELL: '/bin/bash' } },
+      )
+    ).replaceAll('\r\n', '\n')
   t.is(await onTerminal('put', 'plain.txt', '/'), 'dfs get /plain.txt .\n')
   t.is(await onTerminal('put', '-r', 'folder', '/new'), 'dfs get -r /new .\n')
   t.is(await onTerminal('--quiet', 'put', 'plain.txt', '/'), '')
@@ -49,7 +55,15 @@ test('on a terminal put ends with the command that gets the files back', LONG, a
 })
 
 test('a name becomes one word of a shell, byte by byte', async (t) => {
-  for (const name of [Buffer.from('plain'), Buffer.from(''), Buffer.from('ü ñ 猫'), Buffer.from("'"), Buffer.from('a\\b\n1'), Buffer.from([0x2f, 0xff, 0x31, 0x27]), Buffer.from('\u202etxt')]) {
+  for (const name of [
+    Buffer.from('plain'),
+    Buffer.from(''),
+    Buffer.from('ü ñ 猫'),
+    Buffer.from("'"),
+    Buffer.from('a\\b\n1'),
+    Buffer.from([0x2f, 0xff, 0x31, 0x27]),
+    Buffer.from('\u202etxt'),
+  ]) {
     const word = shellWord(name)
     t.ok(/^[^\p{C}]*$/u.test(word), word)
     t.is(await must('bash', ['-c', `printf %s ${word} | od -An -v -tx1 | tr -d ' \\n'`]), name.toString('hex'))

@@ -8,13 +8,16 @@ import { scratchDir } from '../helpers/scratch.js'
 function scansOf(drive: Drive): string[] {
   const { sql } = drive.db
   const seen: string[] = []
-  const isScan = (text: string) => /count\(|sum\(|DISTINCT|quick_check|LEFT JOIN/.test(text) && !/WHERE \w+ ?= ?\?/.test(text)
+  const isScan = (text: string) =>
+    /count\(|sum\(|DISTINCT|quick_check|LEFT JOIN/.test(text) && !/WHERE \w+ ?= ?\?/.test(text)
   for (const name of ['prepare', 'pragma'] as const) {
     const real = sql[name].bind(sql) as (...args: unknown[]) => unknown
-    Object.defineProperty(sql, name, { value: (text: string, ...rest: unknown[]) => {
-      if (isScan(text)) seen.push(text)
-      return real(text, ...rest)
-    } })
+    Object.defineProperty(sql, name, {
+      value: (text: string, ...rest: unknown[]) => {
+        if (isScan(text)) seen.push(text)
+        return real(text, ...rest)
+      },
+    })
   }
   return seen
 }

@@ -39,13 +39,20 @@ function versionsAt(d: TestDevice, ino: number, times: number[]): number[] {
   return times.map((atMs) => d.t.chunks.get(past.content(ino, atMs)!.extents[0].chunk)!.h[0])
 }
 
-function timesOf(d: TestDevice, ino: number): number[] { return d.past().contentsOf(ino).map((step) => step.tMs) }
+function timesOf(d: TestDevice, ino: number): number[] {
+  return d
+    .past()
+    .contentsOf(ino)
+    .map((step) => step.tMs)
+}
 
 for (const offsetMs of OFFSETS_MS) {
   test(`two devices write by turns, and one clock is off by ${offsetMs / SECOND} s`, (t) => {
     const devices = [device(t, 1, START_MS), device(t, 2, START_MS + offsetMs)]
     const [a, b] = devices
-    const wait = (ms: number) => { for (const d of devices) d.clockMs += ms }
+    const wait = (ms: number) => {
+      for (const d of devices) d.clockMs += ms
+    }
     const ino = a.make('plan')
     deliver(a, b)
     const moments: number[][] = [[], []]
@@ -58,10 +65,11 @@ for (const offsetMs of OFFSETS_MS) {
       wait(2 * SECOND)
       devices.forEach((d, i) => moments[i].push(d.clockMs))
     }
-    const check = (when: string) => devices.forEach((d, i) => {
-      t.alike(versionsAt(d, ino, moments[i]), versions, `device ${d.inc}, by its own clock, ${when}`)
-      t.alike(versionsAt(d, ino, timesOf(d, ino)), versions, `device ${d.inc}, by the listed times, ${when}`)
-    })
+    const check = (when: string) =>
+      devices.forEach((d, i) => {
+        t.alike(versionsAt(d, ino, moments[i]), versions, `device ${d.inc}, by its own clock, ${when}`)
+        t.alike(versionsAt(d, ino, timesOf(d, ino)), versions, `device ${d.inc}, by the listed times, ${when}`)
+      })
     check('before the changes are final')
     wait(60 * SECOND)
     makeFinal(a, b)
@@ -97,7 +105,11 @@ for (const offsetMs of [0, ...OFFSETS_MS]) {
   })
 }
 
-for (const [what, stepMs] of [['ten seconds', -10 * SECOND], ['an hour', -HOUR], ['to 1970', -START_MS]] as const) {
+for (const [what, stepMs] of [
+  ['ten seconds', -10 * SECOND],
+  ['an hour', -HOUR],
+  ['to 1970', -START_MS],
+] as const) {
   test(`the only device's clock is set back ${what}`, (t) => {
     const d = device(t, 1, START_MS, false)
     const ino = d.make('plan')

@@ -23,5 +23,8 @@ test('buffers at the bottom of a stack go back while those on top are in use', a
   const using = setInterval(() => idle.used(2), 1)
   t.teardown(() => clearInterval(using), { force: true })
   while (stack[0][1 << 19] !== 0) await sleep(10)
-  t.alike(stack.map((bytes) => bytes[1 << 19]), [0, 0, 3])
+  t.alike(
+    stack.map((bytes) => bytes[1 << 19]),
+    [0, 0, 3],
+  )
 })

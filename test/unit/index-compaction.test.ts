@@ -18,10 +18,22 @@ test('an index whose rows were mostly deleted shrinks, and keeps the others', as
     db.close()
     rmSync(dir, { recursive: true })
   })
-  const sum = () => db.sql.prepare('SELECT count(*) AS n, sum(num) AS nums, sum(length(data)) AS bytes FROM chunk_inline').get()
+  const sum = () =>
+    db.sql.prepare('SELECT count(*) AS n, sum(num) AS nums, sum(length(data)) AS bytes FROM chunk_inline').get()
   // As the journal does: a transaction is always open.
-  const commit = () => { db.sql.exec('COMMIT; BEGIN') }
-  const compactor = new IndexCompactor({ db, journal: { stopped: null, touched: () => {}, settle: async () => { commit() } } })
+  const commit = () => {
+    db.sql.exec('COMMIT; BEGIN')
+  }
+  const compactor = new IndexCompactor({
+    db,
+    journal: {
+      stopped: null,
+      touched: () => {},
+      settle: async () => {
+        commit()
+      },
+    },
+  })
   db.sql.exec('BEGIN')
   const add = db.sql.prepare('INSERT INTO chunk_inline VALUES (?, randomblob(?))')
   for (let num = 1; num <= ROWS; num++) add.run(num, ROW_BYTES)

@@ -15,86 +15,97 @@ import { seeded } from '../sim/network.js'
 const FILE_BYTES = 200_000
 
 for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [randomInt(1e9)]) {
-  test(`after a power cut, files hold a state no older than their last fsync (seed ${seed})`, { timeout: 120_000 }, async (t) => {
-    const random = seeded(seed)
-    const below = (n: number) => Math.floor(random() * n)
-    const { open, keep, cut, store } = await drive(t)
-    let path = store
-    let d = await open()
-    let names = ['a', 'b', 'c']
-    /** By file: what it held since the last fsync, the oldest first. */
-    const states = new Map<string, Buffer[]>(names.map((name) => [name, [Buffer.alloc(0)]]))
-    for (const name of names) make(d, name)
-    await d.sync()
-    await d.journal.settle()
-    keep()
-    let stopKeeping = d.journal.synced.on(() => keep(path))
-    for (let round = 0; round < 3; round++) {
-      for (let step = 0; step < 100; step++) {
-        const name = names[below(names.length)]
-        const inode = d.posix.lookup(d.rootIno, Buffer.from(name))
-        if (typeof inode === 'string') throw new Error(inode)
-        const known = states.get(name)!
-        const now = known[known.length - 1]
-        const dice = below(100)
-        if (dice < 60) {
-          const off = below(3) === 0 ? now.length : below(Math.min(now.length, FILE_BYTES) + 1)
-          const data = randomBytes(1 + below(below(10) === 0 ? 30_000 : 5000))
-          const next: Buffer = Buffer.alloc(Math.max(now.length, off + data.length))
-          now.copy(next)
-          data.copy(next, off)
-          await d.files.write(inode, off, data)
-          known.push(next)
-          if (below(4) > 0) {
+  test(
+    `after a power cut, files hold a state no older than their last fsync (seed ${seed})`,
+    { timeout: 120_000 },
+    async (t) => {
+      const random = seeded(seed)
+      const below = (n: number) => Math.floor(random() * n)
+      const { open, keep, cut, store } = await drive(t)
+      let path = store
+      let d = await open()
+      let names = ['a', 'b', 'c']
+      /** By file: what it held since the last fsync, the oldest first. */
+      const states = new Map<string, Buffer[]>(names.map((name) => [name, [Buffer.alloc(0)]]))
+      for (const name of names) make(d, name)
+      await d.sync()
+      await d.journal.settle()
+      keep()
+      let stopKeeping = d.journal.synced.on(() => keep(path))
+      for (let round = 0; round < 3; round++) {
+        for (let step = 0; step < 100; step++) {
+          const name = names[below(names.length)]
+          const inode = d.posix.lookup(d.rootIno, Buffer.from(name))
+          if (typeof inode === 'string') throw new Error(inode)
+          const known = states.get(name)!
+          const now = known[known.length - 1]
+          const dice = below(100)
+          if (dice < 60) {
+            const off = below(3) === 0 ? now.length : below(Math.min(now.length, FILE_BYTES) + 1)
+            const data = randomBytes(1 + below(below(10) === 0 ? 30_000 : 5000))
+            const next: Buffer = Buffer.alloc(Math.max(now.length, off + data.length))
+            now.copy(next)
+            data.copy(next, off)
+            await d.files.write(inode, off, data)
+            known.push(next)
+            if (below(4) > 0) {
+              await d.posix.fsync(inode)
+              known.splice(0, known.length - 1)
+            }
+          } else if (dice < 70) {
+            const size = below(now.length + 1000)
+            const next = Buffer.alloc(size)
+            now.copy(next)
+            d.files.truncate(inode, size)
+            known.push(next)
+          } else if (dice < 80) {
+            void d.files.flushAll()
+            if (below(2) === 0) await new Promise((resolve) => setTimeout(resolve, below(20)))
+          } else if (dice < 90) await d.journal.settle()
+          else if (dice < 95) {
+            const to = `${name}${below(1000)}`
+            if (names.includes(to)) continue
+            const outcome = await d.posix.rename(d.rootIno, Buffer.from(name), d.rootIno, Buffer.from(to), 0)
+            if (outcome !== '') throw new Error(outcome)
+            await d.posix.fsync(inode)
+            known.splice(0, known.length - 1)
+            names = names.map((n) => (n === name ? to : n))
+            states.delete(name)
+            states.set(to, known)
+          } else {
+            await d.posix.setattr(inode.ino, { mtime: { sec: 1000 + step, nsec: 0 } })
             await d.posix.fsync(inode)
             known.splice(0, known.length - 1)
           }
-        } else if (dice < 70) {
-          const size = below(now.length + 1000)
-          const next = Buffer.alloc(size)
-          now.copy(next)
-          d.files.truncate(inode, size)
-          known.push(next)
-        } else if (dice < 80) {
-          void d.files.flushAll()
-          if (below(2) === 0) await new Promise((resolve) => setTimeout(resolve, below(20)))
-        } else if (dice < 90) await d.journal.settle()
-        else if (dice < 95) {
-          const to = `${name}${below(1000)}`
-          if (names.includes(to)) continue
-          const outcome = await d.posix.rename(d.rootIno, Buffer.from(name), d.rootIno, Buffer.from(to), 0)
-          if (outcome !== '') throw new Error(outcome)
-          await d.posix.fsync(inode)
-          known.splice(0, known.length - 1)
-          names = names.map((n) => (n === name ? to : n))
-          states.delete(name)
-          states.set(to, known)
-        } else {
-          await d.posix.setattr(inode.ino, { mtime: { sec: 1000 + step, nsec: 0 } })
-          await d.posix.fsync(inode)
-          known.splice(0, known.length - 1)
         }
+        const next = await cut(`cut${round}`, path)
+        stopKeeping()
+        const mtimes = new Map(names.map((name) => [name, d.posix.lookup(d.rootIno, Buffer.from(name))]))
+        path = next
+        d = await open(path)
+        stopKeeping = d.journal.synced.on(() => keep(path))
+        for (const name of names) {
+          const found = await contentOf(d, `/${name}`)
+          const known = states.get(name)!
+          if (!known.some((state) => state.equals(found)))
+            t.fail(`round ${round}: ${name} holds ${found.length} bytes that it never held since its last fsync`)
+          states.set(name, [found])
+          const [before, after] = [mtimes.get(name)!, d.posix.lookup(d.rootIno, Buffer.from(name))]
+          if (
+            known.length === 1 &&
+            typeof before !== 'string' &&
+            typeof after !== 'string' &&
+            before.mtime !== after.mtime
+          )
+            t.fail(`${name} has another mtime`)
+        }
+        const { problems } = await d.fsck({ data: true })
+        t.alike(problems, [])
+        await d.journal.settle()
+        keep(path)
       }
-      const next = await cut(`cut${round}`, path)
-      stopKeeping()
-      const mtimes = new Map(names.map((name) => [name, d.posix.lookup(d.rootIno, Buffer.from(name))]))
-      path = next
-      d = await open(path)
-      stopKeeping = d.journal.synced.on(() => keep(path))
-      for (const name of names) {
-        const found = await contentOf(d, `/${name}`)
-        const known = states.get(name)!
-        if (!known.some((state) => state.equals(found))) t.fail(`round ${round}: ${name} holds ${found.length} bytes that it never held since its last fsync`)
-        states.set(name, [found])
-        const [before, after] = [mtimes.get(name)!, d.posix.lookup(d.rootIno, Buffer.from(name))]
-        if (known.length === 1 && typeof before !== 'string' && typeof after !== 'string' && before.mtime !== after.mtime) t.fail(`${name} has another mtime`)
-      }
-      const { problems } = await d.fsck({ data: true })
-      t.alike(problems, [])
-      await d.journal.settle()
-      keep(path)
-    }
-  })
+    },
+  )
 }
 
 /** A file of which the index has the first word. */
@@ -135,7 +146,7 @@ test('an fsync of a small write adds no op; one more than the file holds brings 
   const block = randomBytes(4096)
   for (let i = 0; i < 10; i++) await append(d, inode, block)
   t.is(d.journal.nextOpCounter, before)
-  for (let i = 0; i < REDO_HALF_BYTES / 8192 * 2; i++) await append(d, inode, block)
+  for (let i = 0; i < (REDO_HALF_BYTES / 8192) * 2; i++) await append(d, inode, block)
   t.ok(d.journal.nextOpCounter > before)
   t.ok(d.journal.nextOpCounter < before + REDO_HALF_BYTES / 8192, 'many of them in one')
   await d.files.flushAll()
@@ -185,9 +196,14 @@ test('a store that was killed with a redo file of version 2 opens whole; one of 
   const redo = readFileSync(join(later, 'redo'))
   for (let at = redo.indexOf('DFSR'); at >= 0; at = redo.indexOf('DFSR', at + 4096)) redo.writeUInt32LE(3, at + 4)
   writeFileSync(join(later, 'redo'), redo)
-  await t.exception(async () => { await Drive.open(later) }, /update dfs/)
+  await t.exception(async () => {
+    await Drive.open(later)
+  }, /update dfs/)
 
   const d = await Drive.open(join(dir, 'store'))
   t.teardown(() => d.close(), { force: true, order: -1 })
-  t.is((await contentOf(d, '/log')).toString(), `begun\n${Array.from({ length: 20 }, (_, i) => `line ${i}\n`).join('')}`)
+  t.is(
+    (await contentOf(d, '/log')).toString(),
+    `begun\n${Array.from({ length: 20 }, (_, i) => `line ${i}\n`).join('')}`,
+  )
 })

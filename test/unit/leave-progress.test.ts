@@ -10,12 +10,24 @@ const MIB = 2 ** 20
 test('what is still to be written is told while it becomes less, and while more comes', async (t) => {
   const left = [8, 8, 6, 9, 3, 0].map((mib) => mib * MIB)
   const told: Progress[] = []
-  const result = await whileWriting(() => left.length > 1 ? left.shift()! : left[0], (p) => told.push(p), async () => {
-    while (left[0] > 0) await sleep(20)
-    return 'written'
-  })
+  const result = await whileWriting(
+    () => (left.length > 1 ? left.shift()! : left[0]),
+    (p) => told.push(p),
+    async () => {
+      while (left[0] > 0) await sleep(20)
+      return 'written'
+    },
+  )
   t.is(result, 'written')
-  t.alike(told.map(({ done, total }) => [done / MIB, total / MIB]), [[0, 8], [2, 8], [2, 11], [8, 11]])
+  t.alike(
+    told.map(({ done, total }) => [done / MIB, total / MIB]),
+    [
+      [0, 8],
+      [2, 8],
+      [2, 11],
+      [8, 11],
+    ],
+  )
   await sleep(300)
   t.is(told.length, 4, 'and nothing after that')
 })

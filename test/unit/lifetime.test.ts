@@ -10,7 +10,11 @@ import { scratchDir } from '../helpers/scratch.js'
 
 function openFilesIn(dir: string): string[] {
   const targets = readdirSync('/proc/self/fd').map((fd) => {
-    try { return readlinkSync(`/proc/self/fd/${fd}`) } catch { return '' }
+    try {
+      return readlinkSync(`/proc/self/fd/${fd}`)
+    } catch {
+      return ''
+    }
   })
   return targets.filter((path) => path.startsWith(`${dir}/`))
 }
@@ -34,8 +38,26 @@ test('every step runs, phase by phase, and the first error is thrown', async (t)
 test('a drive closes its parts in the order that keeps its data', async (t) => {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   const closed: string[] = []
-  const order = ['retention', 'former', 'placement', 'receipts', 'features', 'repair', 'cache', 'tiering', 'contentHashes', 'reader', 'arrivals',
-    'files', 'engine', 'pool', 'journal', 'store', 'db', 'space'] as const
+  const order = [
+    'retention',
+    'former',
+    'placement',
+    'receipts',
+    'features',
+    'repair',
+    'cache',
+    'tiering',
+    'contentHashes',
+    'reader',
+    'arrivals',
+    'files',
+    'engine',
+    'pool',
+    'journal',
+    'store',
+    'db',
+    'space',
+  ] as const
   for (const name of order) {
     const part: { close(): unknown } = drive[name]
     const close = part.close.bind(part)
@@ -52,16 +74,26 @@ test('a drive binds all ports that do not need a network', async (t) => {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   t.teardown(() => drive.close(), { order: -1 })
   const { space, journal, inbox, replica } = drive
-  t.ok([space.roomMaker, journal.pending, inbox.openFiles, replica.finality, replica.applier.merge.order].every((port) => port.isBound))
+  t.ok(
+    [space.roomMaker, journal.pending, inbox.openFiles, replica.finality, replica.applier.merge.order].every(
+      (port) => port.isBound,
+    ),
+  )
 })
 
 test('a create or an open that fails late leaves nothing open, and the store can be used', async (t) => {
   const dir = join(scratchDir(t), 'store')
-  const passphrase = Object.defineProperty(Buffer.from('secret'), 'length', { get: () => { throw new Error('late') } })
+  const passphrase = Object.defineProperty(Buffer.from('secret'), 'length', {
+    get: () => {
+      throw new Error('late')
+    },
+  })
   await t.exception(Drive.create(dir, { passphrase }), /late/)
   t.alike(openFilesIn(dir), [])
   await (await Drive.create(dir)).close()
-  const broken = (): never => { throw new Error('late') }
+  const broken = (): never => {
+    throw new Error('late')
+  }
   await t.exception(Drive.open(dir, { clock: { now: broken, nowMs: broken } }), /late/)
   t.alike(openFilesIn(dir), [])
   await (await Drive.open(dir)).close()

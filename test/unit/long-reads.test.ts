@@ -28,7 +28,13 @@ async function driveWith(t: Assert, files: Record<string, Buffer>, options: Open
 }
 
 /** Front to back, as a READ of the kernel does: the answer is used in the turn in which it comes. Gives what differed. */
-async function streamed(drive: Drive, path: string, content: Buffer, inFlight: number, end = content.length): Promise<number> {
+async function streamed(
+  drive: Drive,
+  path: string,
+  content: Buffer,
+  inFlight: number,
+  end = content.length,
+): Promise<number> {
   const file = await drive.open(path)
   const inode = drive.tree.get((await drive.stat(path)).ino)!
   let wrong = 0
@@ -37,7 +43,9 @@ async function streamed(drive: Drive, path: string, content: Buffer, inFlight: n
     while (next < end) {
       const at = next
       next += READ
-      const check = (parts: Buffer[]) => { if (!Buffer.concat(parts).equals(content.subarray(at, at + READ))) wrong++ }
+      const check = (parts: Buffer[]) => {
+        if (!Buffer.concat(parts).equals(content.subarray(at, at + READ))) wrong++
+      }
       const read = drive.reader.start(inode, at, READ)
       if (!(read instanceof Reading)) check(read)
       else await read.done.then(check)
@@ -53,7 +61,9 @@ test('many readers of more than the cache holds all get their bytes', { timeout:
   const files = Object.fromEntries(['/a', '/b', '/c'].map((path) => [path, randomBytes(40 * MIB + 12_345)]))
   const drive = await driveWith(t, files)
   for (let round = 0; round < 2; round++) {
-    const wrong = await Promise.all(Object.entries(files).map(([path, content], i) => streamed(drive, path, content, 1 + i * 3)))
+    const wrong = await Promise.all(
+      Object.entries(files).map(([path, content], i) => streamed(drive, path, content, 1 + i * 3)),
+    )
     t.alike(wrong, [0, 0, 0])
   }
 })
@@ -91,14 +101,20 @@ test('a read that waits keeps what it has while others use all memory', { timeou
   await source.asked(1)
   t.is(await streamed(drive, '/b', files['/b'], 2), 0)
   let isSame = false
-  const checked = read.done.then((parts) => { isSame = Buffer.concat(parts).equals(files['/a'].subarray(from, from + 2 * MIB)) })
+  const checked = read.done.then((parts) => {
+    isSame = Buffer.concat(parts).equals(files['/a'].subarray(from, from + 2 * MIB))
+  })
   for (const w of source.wanted) w.answer()
   await checked
   t.ok(isSame)
 })
 
 function chunkAfter(drive: Drive, ino: number, at: number) {
-  return drive.db.sql.prepare('SELECT c.num, c.seg, c.off, c.len, c.id, e.off AS at FROM extent e JOIN chunk c ON c.num = e.chunk WHERE e.ino = ? AND e.off > ? ORDER BY e.off LIMIT 1').get(ino, at) as { num: number; seg: number; off: number; len: number; id: Buffer; at: number }
+  return drive.db.sql
+    .prepare(
+      'SELECT c.num, c.seg, c.off, c.len, c.id, e.off AS at FROM extent e JOIN chunk c ON c.num = e.chunk WHERE e.ino = ? AND e.off > ? ORDER BY e.off LIMIT 1',
+    )
+    .get(ino, at) as { num: number; seg: number; off: number; len: number; id: Buffer; at: number }
 }
 
 test('a damaged chunk is EIO for its own bytes, not for those that are read along with it', async (t) => {
@@ -113,7 +129,9 @@ test('a damaged chunk is EIO for its own bytes, not for those that are read alon
   for (let at = 0; at < content.length; at += READ) {
     const isHurt = at < hurt.at + hurt.len && at + READ > hurt.at
     // Pieces are checked one by one: a read beside the damaged one may still be good.
-    const code = await codeOf(async () => { if (!(await f.read(at, READ)).equals(content.subarray(at, at + READ))) throw new Error('other bytes') })
+    const code = await codeOf(async () => {
+      if (!(await f.read(at, READ)).equals(content.subarray(at, at + READ))) throw new Error('other bytes')
+    })
     if (!isHurt) t.is(code, 'none', `at ${at}`)
     else if (hurt.at >= at && hurt.at + 100 < at + READ) t.is(code, 'EIO')
   }

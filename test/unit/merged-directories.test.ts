@@ -4,9 +4,15 @@ import { MergedDirs } from '../../mount/merged-directories.js'
 test('a merged directory is shown under the number that the kernel has, until that is forgotten', (t) => {
   const aliases = new Map<number, number>()
   const held = new Set([5, 7])
-  const resolve = (ino: number): number => { const to = aliases.get(ino); return to === undefined ? ino : resolve(to) }
+  const resolve = (ino: number): number => {
+    const to = aliases.get(ino)
+    return to === undefined ? ino : resolve(to)
+  }
   const dirs = new MergedDirs(resolve, (ino) => held.has(ino))
-  const merge = (from: number, to: number) => { aliases.set(from, to); dirs.merged(from, to) }
+  const merge = (from: number, to: number) => {
+    aliases.set(from, to)
+    dirs.merged(from, to)
+  }
   merge(5, 3)
   t.is(dirs.shown(3), 5)
   merge(3, 2)

@@ -7,14 +7,37 @@ import type { ChainEngine } from '../../lib/order/chain/engine.js'
 function make(t: { teardown(f: () => Promise<void>): void }, made: () => void) {
   let look = () => {}
   const clock = { nowMs: 1000 }
-  const journal = { stopped: null as Error | null, stop(e: Error) { journal.stopped = e } }
+  const journal = {
+    stopped: null as Error | null,
+    stop(e: Error) {
+      journal.stopped = e
+    },
+  }
   const host = {
-    timers: { ...systemTimers, nowMs: () => clock.nowMs, every: (_ms: number, run: () => void) => { look = run; return () => {} } },
-    journal, device: {}, inbox: { made }, replica: { isEnded: false, isGivenUp: false, localLog: { isHeld: false } },
+    timers: {
+      ...systemTimers,
+      nowMs: () => clock.nowMs,
+      every: (_ms: number, run: () => void) => {
+        look = run
+        return () => {}
+      },
+    },
+    journal,
+    device: {},
+    inbox: { made },
+    replica: { isEnded: false, isGivenUp: false, localLog: { isHeld: false } },
   } as unknown as MinerHost
-  const chain = { settings: { GenOpBlockTimeout: 100 }, tip: { hash: Buffer.alloc(32) }, best: () => chain.tip, taken: 0 }
+  const chain = {
+    settings: { GenOpBlockTimeout: 100 },
+    tip: { hash: Buffer.alloc(32) },
+    best: () => chain.tip,
+    taken: 0,
+  }
   const engine = {
-    isShared: true, asked: 0, tookMs: 0, chain,
+    isShared: true,
+    asked: 0,
+    tookMs: 0,
+    chain,
     template: () => {
       engine.asked++
       clock.nowMs += engine.tookMs
@@ -37,7 +60,9 @@ test('no block is looked for while the drive is being made', (t) => {
 })
 
 test('a change of order that fails stops the store', (t) => {
-  const { look, engine, journal } = make(t, () => { throw new Error('half of it') })
+  const { look, engine, journal } = make(t, () => {
+    throw new Error('half of it')
+  })
   engine.chain.best = () => ({ hash: Buffer.alloc(32, 1) })
   look()
   t.is(journal.stopped?.message, 'half of it')

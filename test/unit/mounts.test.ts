@@ -21,7 +21,10 @@ class Table implements Mounter {
     const one = { place: { state: 'here', isReadOnly: false } as Place, end, busy: false }
     this.made.push(one)
     return {
-      closed, hidden: { names: [], count: 0 }, abandon() {}, abort: end,
+      closed,
+      hidden: { names: [], count: 0 },
+      abandon() {},
+      abort: end,
       place: async () => one.place,
       unmount: async () => {
         if (one.place.state === 'covered') throw Object.assign(new Error('covered'), { code: 'EBUSY' })
@@ -31,8 +34,11 @@ class Table implements Mounter {
     }
   }
 
-  async holders() { return [] }
-  lacking = (had: { options: string[] }, wanted: { options: string[] }, isReadOnly?: boolean) => lackingOptions(had.options, wanted.options, isReadOnly)
+  async holders() {
+    return []
+  }
+  lacking = (had: { options: string[] }, wanted: { options: string[] }, isReadOnly?: boolean) =>
+    lackingOptions(had.options, wanted.options, isReadOnly)
 }
 
 function start(t: Assert) {
@@ -70,7 +76,11 @@ test('what hides the drive is told, and mounting puts it on top', async (t) => {
   await mounts.look()
   t.alike(mounts.warnings.all, [])
   await mounts.unmount('/d', { lazy: false })
-  t.is(await codeOf(() => mounts.unmount('/d', { lazy: false })), 'MOUNTPOINT_BUSY', 'the other mount is not ours to take away')
+  t.is(
+    await codeOf(() => mounts.unmount('/d', { lazy: false })),
+    'MOUNTPOINT_BUSY',
+    'the other mount is not ours to take away',
+  )
 })
 
 test('a mount that is taken away lazily is waited for by nobody', async (t) => {
@@ -88,7 +98,8 @@ test('options of a second mount hold already, or are refused', async (t) => {
   const { table, mount } = start(t)
   await mount('acks=1', 'noexec')
   for (const same of [[], ['acks=1'], ['noexec', 'rw'], ['ro,rw']]) t.is(await mount(...same), true, same.join())
-  for (const other of ['ro', 'acks=2', 'exec', 'timeout=5', 'allow_other,ro', 'idmap=off']) t.is(await codeOf(() => mount(other)), 'MOUNTPOINT_BUSY', other)
+  for (const other of ['ro', 'acks=2', 'exec', 'timeout=5', 'allow_other,ro', 'idmap=off'])
+    t.is(await codeOf(() => mount(other)), 'MOUNTPOINT_BUSY', other)
   t.is(await codeOf(() => mount('nonsense')), 'USAGE')
   table.made[0].place = { state: 'here', isReadOnly: true } // mount -o remount,ro
   t.is(await mount('ro'), true)
@@ -96,8 +107,10 @@ test('options of a second mount hold already, or are refused', async (t) => {
 })
 
 test('the table is read as the kernel walks it', (t) => {
-  const line = (id: number, parent: number, device: string, path: string, type = 'tmpfs', optional = '') => `${id} ${parent} ${device} / ${path} rw,relatime ${optional}- ${type} none rw`
-  const at = (path: string, ...lines: string[]) => mountOf(parseMountinfo([line(1, 0, '8:1', '/', 'ext4'), ...lines].join('\n')), path)?.device
+  const line = (id: number, parent: number, device: string, path: string, type = 'tmpfs', optional = '') =>
+    `${id} ${parent} ${device} / ${path} rw,relatime ${optional}- ${type} none rw`
+  const at = (path: string, ...lines: string[]) =>
+    mountOf(parseMountinfo([line(1, 0, '8:1', '/', 'ext4'), ...lines].join('\n')), path)?.device
   const drive = line(5, 1, '0:41', '/mnt/my\\040drive', 'fuse.dfs', 'shared:7 master:2 ')
   t.is(at('/mnt/my drive/x', drive), '0:41')
   t.is(at('/mnt/my drives', drive), '8:1')
@@ -122,8 +135,10 @@ test('a mount neither holds nor lies in its own store, by whatever name', async 
   mkdirSync(join(dir, 'home/drive'))
   symlinkSync(join(dir, 'home'), join(dir, 'link'))
   for (const kept of [store, join(dir, 'link/data/store')]) {
-    for (const bad of ['home', 'home/data', 'home/data/store', 'home/data/store/segments', 'home/data/store/new']) t.is(await codeOf(() => refuseStore(join(dir, bad), kept)), 'USAGE', bad)
-    for (const good of ['home/drive', 'home/data/store2', 'home/new']) t.is(await codeOf(() => refuseStore(join(dir, good), kept)), 'none', good)
+    for (const bad of ['home', 'home/data', 'home/data/store', 'home/data/store/segments', 'home/data/store/new'])
+      t.is(await codeOf(() => refuseStore(join(dir, bad), kept)), 'USAGE', bad)
+    for (const good of ['home/drive', 'home/data/store2', 'home/new'])
+      t.is(await codeOf(() => refuseStore(join(dir, good), kept)), 'none', good)
   }
   t.is(await codeOf(() => refuseStore(join(dir, 'home'), join(dir, 'home/no/store/yet'))), 'USAGE')
 })

@@ -15,9 +15,10 @@ function save(d: Drive, name: string, data: Buffer, how: 'rename' | 'link' = 're
   const aside = Buffer.from(`aside-${made++}`)
   const inode = make(d, aside.toString())
   void d.files.write(inode, 0, data)
-  const outcome = how === 'link'
-    ? d.posix.link(inode.ino, d.rootIno, Buffer.from(name), { mayLag: true })
-    : d.posix.rename(d.rootIno, aside, d.rootIno, Buffer.from(name), 0, OWNER, { mayLag: true })
+  const outcome =
+    how === 'link'
+      ? d.posix.link(inode.ino, d.rootIno, Buffer.from(name), { mayLag: true })
+      : d.posix.rename(d.rootIno, aside, d.rootIno, Buffer.from(name), 0, OWNER, { mayLag: true })
   if (outcome !== '' && outcome !== inode) throw new Error(`${how} does not succeed at once`)
   return inode
 }
@@ -39,15 +40,26 @@ async function begin(t: Assert): Promise<{ d: Drive; keep(): void; after(): Prom
 async function flushFirst(d: Drive): Promise<void> {
   const commit = d.journal.commit.bind(d.journal)
   d.journal.commit = () => {}
-  try { await d.files.flushAll() } finally { d.journal.commit = commit }
+  try {
+    await d.files.flushAll()
+  } finally {
+    d.journal.commit = commit
+  }
 }
 
 test('link and rename leave a small file to the workers', async (t) => {
   const { d } = await begin(t)
   const inodes = [save(d, 'a', randomBytes(3000)), save(d, 'b', randomBytes(3000), 'link')]
-  t.alike(inodes.map((i) => i.bytes), [0, 0], 'the tree has nothing of them yet')
+  t.alike(
+    inodes.map((i) => i.bytes),
+    [0, 0],
+    'the tree has nothing of them yet',
+  )
   await flushFirst(d)
-  t.ok(inodes.every((i) => d.tree.rows.extents(i.ino, 0, 3000)[0].seg > 0), 'they lie in a segment')
+  t.ok(
+    inodes.every((i) => d.tree.rows.extents(i.ino, 0, 3000)[0].seg > 0),
+    'they lie in a segment',
+  )
   t.absent(d.journal.pending.to.isOwed)
 })
 
@@ -59,7 +71,8 @@ for (const isUnderWay of [false, true]) {
       keep()
     },
     'an fsync of the folder': (d) => d.posix.syncNames(),
-    'an fsync of another file': (d) => append(d, d.posix.lookup(d.rootIno, Buffer.from('other')) as Inode, Buffer.from('more')),
+    'an fsync of another file': (d) =>
+      append(d, d.posix.lookup(d.rootIno, Buffer.from('other')) as Inode, Buffer.from('more')),
   }
   for (const [way, write] of Object.entries(ways)) {
     test(`${way} has the content of a renamed file that ${state}`, async (t) => {
@@ -168,7 +181,8 @@ for (const seed of Array.from({ length: IS_LONG ? 40 : 1 }, () => randomInt(1e9)
       const found = await after()
       for (const [name, documents] of saved) {
         const content = await contentOf(found, `/${name}`)
-        if (!documents.some((document) => document.equals(content))) t.fail(`round ${round}: ${name} has ${content.length} bytes of no document`)
+        if (!documents.some((document) => document.equals(content)))
+          t.fail(`round ${round}: ${name} has ${content.length} bytes of no document`)
       }
       t.alike((await found.fsck({ data: true })).problems, [])
     }

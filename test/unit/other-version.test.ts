@@ -16,7 +16,11 @@ async function daemonThatSays(t: Assert, hello: object, answer: object = {}) {
   const store = join(scratchDir(t), 'store')
   mkdirSync(store, { mode: 0o700 })
   const frame = (header: object) => Buffer.concat(encodeFrame(header)).toString('base64')
-  const child = spawn(process.execPath, ['-e', `
+  const child = spawn(
+    process.execPath,
+    [
+      '-e',
+      `
     const frame = (text) => Buffer.from(text, 'base64')
     require('node:net').createServer((socket) => {
       const hello = Buffer.from(JSON.stringify({ ...${JSON.stringify(hello)}, pid: process.pid }))
@@ -27,7 +31,10 @@ async function daemonThatSays(t: Assert, hello: object, answer: object = {}) {
       socket.on('error', () => {})
     }).listen(${JSON.stringify(socketPath(store))}, () => console.log('listens'))
     process.on('SIGTERM', () => setTimeout(() => process.exit(0), 50))
-  `], { stdio: ['ignore', 'pipe', 'inherit'] })
+  `,
+    ],
+    { stdio: ['ignore', 'pipe', 'inherit'] },
+  )
   t.teardown(() => child.kill('SIGKILL'), { force: true })
   const over = once(child, 'exit')
   await once(child.stdout, 'data')
@@ -48,7 +55,10 @@ test('a daemon that a command cannot talk to can be stopped by dfs stop, and eac
   for (const args of [['ls'], ['mount', scratchDir(t)]]) {
     const { code, stderr } = await dfs(['--store', store, ...args])
     t.is(code, 1)
-    t.is(stderr, `dfs: the daemon (process ${child.pid}) is of another version of dfs, which this command cannot talk to; run dfs --store ${store} stop, then dfs --store ${store} mount again\n`)
+    t.is(
+      stderr,
+      `dfs: the daemon (process ${child.pid}) is of another version of dfs, which this command cannot talk to; run dfs --store ${store} stop, then dfs --store ${store} mount again\n`,
+    )
   }
   const { code, stdout } = await dfs(['--store', store, 'stop'])
   t.alike([code, stdout], [0, 'Stopped.\n'])
@@ -69,7 +79,14 @@ test('an older daemon is not asked for what it would pass over in silence', asyn
 })
 
 test('a call that a daemon does not know is explained', async (t) => {
-  const { store } = await daemonThatSays(t, { hello: 1 }, { code: 'EINVAL', message: "the daemon knows no call 'http'; it may be older than this command: restart it with `dfs stop`" })
+  const { store } = await daemonThatSays(
+    t,
+    { hello: 1 },
+    {
+      code: 'EINVAL',
+      message: "the daemon knows no call 'http'; it may be older than this command: restart it with `dfs stop`",
+    },
+  )
   const client = (await Client.connect(store))!
   t.teardown(() => client.close(), { force: true })
   t.ok(/then dfs mount again/.test((await failure(client.http({ address: null }))).message))

@@ -5,7 +5,10 @@ import { Pace } from '../../lib/swarm/net/pace.js'
 const MIB = 1 << 20
 
 /** Sends bulk for some seconds of a clock of its own, over a link that queues without end. */
-function run({ bytesPerMs, roundTripMs, seconds }: { bytesPerMs: number; roundTripMs: number; seconds: number }): { share: number; worstMs: number } {
+function run({ bytesPerMs, roundTripMs, seconds }: { bytesPerMs: number; roundTripMs: number; seconds: number }): {
+  share: number
+  worstMs: number
+} {
   const pace = new Pace()
   // As in the handshake.
   pace.marked()
@@ -38,7 +41,13 @@ function run({ bytesPerMs, roundTripMs, seconds }: { bytesPerMs: number; roundTr
 }
 
 test('a slow link is kept busy, and holds little', (t) => {
-  for (const [bytesPerMs, roundTripMs, mostMs] of [[20, 5, 1500], [20, 60, 1500], [250, 5, 500], [250, 100, 900], [2000, 30, 600]]) {
+  for (const [bytesPerMs, roundTripMs, mostMs] of [
+    [20, 5, 1500],
+    [20, 60, 1500],
+    [250, 5, 500],
+    [250, 100, 900],
+    [2000, 30, 600],
+  ]) {
     const { share, worstMs } = run({ bytesPerMs, roundTripMs, seconds: 60 })
     t.ok(share > 0.9, `${bytesPerMs} kB/s, ${roundTripMs} ms: ${share.toFixed(2)} of it is used`)
     t.ok(worstMs < mostMs, `what is urgent waits ${worstMs.toFixed(0)} ms`)

@@ -11,7 +11,10 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 /** Each program, and what it prints. */
 function programs(): { code: string; output: string }[] {
   const page = readFileSync(join(ROOT, 'docs/api.md'), 'utf8')
-  return [...page.matchAll(/```ts\n([^]*?)```\s+```text\n([^]*?)```/g)].map(([, code, output]) => ({ code: code, output: output }))
+  return [...page.matchAll(/```ts\n([^]*?)```\s+```text\n([^]*?)```/g)].map(([, code, output]) => ({
+    code: code,
+    output: output,
+  }))
 }
 
 test('the programs of docs/api.md have types, and do what it says', { timeout: 120_000 }, async (t) => {
@@ -22,8 +25,23 @@ test('the programs of docs/api.md have types, and do what it says', { timeout: 1
   const all = programs()
   t.ok(all.length >= 5, `${all.length} programs`)
   all.forEach(({ code }, i) => writeFileSync(join(dir, `${i}.ts`), code))
-  const options = ['--strict', '--module', 'nodenext', '--target', 'es2022', '--types', 'node', '--typeRoots', join(ROOT, 'node_modules/@types'), '--preserveSymlinks']
-  await must(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), ...options, ...all.map((_, i) => join(dir, `${i}.ts`))])
+  const options = [
+    '--strict',
+    '--module',
+    'nodenext',
+    '--target',
+    'es2022',
+    '--types',
+    'node',
+    '--typeRoots',
+    join(ROOT, 'node_modules/@types'),
+    '--preserveSymlinks',
+  ]
+  await must(process.execPath, [
+    join(ROOT, 'node_modules/typescript/bin/tsc'),
+    ...options,
+    ...all.map((_, i) => join(dir, `${i}.ts`)),
+  ])
   const store = join(dir, 'store')
   await (await Drive.create(store)).close()
   for (const [i, { output }] of all.entries()) {
@@ -36,21 +54,47 @@ test('the programs of docs/api.md have types, and do what it says', { timeout: 1
 function packed(): string[] {
   const { files } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { files: string[] }
   return files.flatMap((named) => {
-    if (named.includes('*')) return readdirSync(join(ROOT, dirname(named))).map((name) => join(dirname(named), name)).filter((path) => path.endsWith(named.slice(named.indexOf('*') + 1)))
+    if (named.includes('*'))
+      return readdirSync(join(ROOT, dirname(named)))
+        .map((name) => join(dirname(named), name))
+        .filter((path) => path.endsWith(named.slice(named.indexOf('*') + 1)))
     if (statSync(join(ROOT, named)).isFile()) return [named]
-    return readdirSync(join(ROOT, named), { recursive: true, encoding: 'utf8' }).map((name) => join(named, name)).filter((path) => statSync(join(ROOT, path)).isFile())
+    return readdirSync(join(ROOT, named), { recursive: true, encoding: 'utf8' })
+      .map((name) => join(named, name))
+      .filter((path) => statSync(join(ROOT, path)).isFile())
   })
 }
 
 test('the package has what runs, and nothing else', (t) => {
   const names = packed()
   for (const needed of [
-    'bin/launch.cjs', 'dist/bin/dfs.js', 'dist/bin/daemon.js', 'dist/packed/command-line.js', 'dist/packed/daemon-process.js', 'dist/lib/client/index.js', 'dist/lib/client/index.d.ts', 'dist/lib/gateway/page/index.html',
-    'mount/native/install.mjs', 'mount/native/session.c', 'prebuilds/linux-x64/dfs.node', 'prebuilds/linux-arm64/dfs.node',
-  ]) t.ok(names.includes(needed), needed)
-  t.alike(names.filter((name) => /^dist\/test\/|(?<!\.d)\.tsx?$|\.tsbuildinfo$/.test(name)), [], 'no sources and no tests')
-  const compiled = names.filter((name) => /^dist\/.*\.js$/.test(name) && !/^dist\/(packed|lib\/gateway\/page)\//.test(name))
-  t.alike(compiled.filter((name) => !existsSync(join(ROOT, name.replace(/^dist\/(.*)\.js$/, '$1.ts')))), [], 'nothing without a source')
+    'bin/launch.cjs',
+    'dist/bin/dfs.js',
+    'dist/bin/daemon.js',
+    'dist/packed/command-line.js',
+    'dist/packed/daemon-process.js',
+    'dist/lib/client/index.js',
+    'dist/lib/client/index.d.ts',
+    'dist/lib/gateway/page/index.html',
+    'mount/native/install.mjs',
+    'mount/native/session.c',
+    'prebuilds/linux-x64/dfs.node',
+    'prebuilds/linux-arm64/dfs.node',
+  ])
+    t.ok(names.includes(needed), needed)
+  t.alike(
+    names.filter((name) => /^dist\/test\/|(?<!\.d)\.tsx?$|\.tsbuildinfo$/.test(name)),
+    [],
+    'no sources and no tests',
+  )
+  const compiled = names.filter(
+    (name) => /^dist\/.*\.js$/.test(name) && !/^dist\/(packed|lib\/gateway\/page)\//.test(name),
+  )
+  t.alike(
+    compiled.filter((name) => !existsSync(join(ROOT, name.replace(/^dist\/(.*)\.js$/, '$1.ts')))),
+    [],
+    'nothing without a source',
+  )
 })
 
 test('a build removes what was compiled from a source that is gone', async (t) => {
@@ -62,5 +106,8 @@ test('a build removes what was compiled from a source that is gone', async (t) =
     writeFileSync(join(dir, file), '')
   }
   await must(process.execPath, [join(ROOT, '.ci/remove-stale.mjs')], { cwd: dir })
-  t.alike([...kept, ...old, 'dist/lib/room'].filter((file) => existsSync(join(dir, file))), kept)
+  t.alike(
+    [...kept, ...old, 'dist/lib/room'].filter((file) => existsSync(join(dir, file))),
+    kept,
+  )
 })

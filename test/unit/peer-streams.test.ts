@@ -8,17 +8,36 @@ import { Streams } from '../../lib/swarm/streams/streams.js'
 
 const PEERS = ['aa'.repeat(32), 'bb'.repeat(32)]
 
-interface Side { link: DeviceLink; accepted: Duplex[]; sent: StreamMessage[]; lies: string[]; streams: Streams }
+interface Side {
+  link: DeviceLink
+  accepted: Duplex[]
+  sent: StreamMessage[]
+  lies: string[]
+  streams: Streams
+}
 
 /** Two devices, each of which gets what the other sends, a turn later. */
 function pair(): [Side, Side] {
   const sides = PEERS.map((_, i): Side => {
     const side = { accepted: [], sent: [], lies: [] } as unknown as Side
     const host: StreamHost = {
-      begin: () => {}, up: (link) => { side.link = link }, down: () => {}, accept: (_link, _end, stream) => { side.accepted.push(stream) }, memberSocket: async () => undefined,
+      begin: () => {},
+      up: (link) => {
+        side.link = link
+      },
+      down: () => {},
+      accept: (_link, _end, stream) => {
+        side.accepted.push(stream)
+      },
+      memberSocket: async () => undefined,
     }
     side.streams = new Streams({
-      host, acceptMember: () => {}, linked: () => ({ name: 'x', role: 'full', rttMs: 1 }), lying: (_peer, why) => { side.lies.push(why) },
+      host,
+      acceptMember: () => {},
+      linked: () => ({ name: 'x', role: 'full', rttMs: 1 }),
+      lying: (_peer, why) => {
+        side.lies.push(why)
+      },
       send: (_peer, m) => {
         side.sent.push(m)
         setImmediate(() => sides[1 - i].streams.message(PEERS[i], m))
@@ -30,7 +49,9 @@ function pair(): [Side, Side] {
   return sides as [Side, Side]
 }
 
-async function turns(): Promise<void> { for (let i = 0; i < 10; i++) await new Promise((go) => setImmediate(go)) }
+async function turns(): Promise<void> {
+  for (let i = 0; i < 10; i++) await new Promise((go) => setImmediate(go))
+}
 
 test('what is written on one side is read on the other, both ways, to its end', async (t) => {
   const [a, b] = pair()
@@ -40,8 +61,8 @@ test('what is written on one side is read on the other, both ways, to its end', 
   await turns()
   const [other] = b.accepted
   other.end('answer')
-  t.ok(Buffer.concat(await other.toArray() as Buffer[]).equals(bytes))
-  t.is(Buffer.concat(await stream.toArray() as Buffer[]).toString(), 'answer')
+  t.ok(Buffer.concat((await other.toArray()) as Buffer[]).equals(bytes))
+  t.is(Buffer.concat((await stream.toArray()) as Buffer[]).toString(), 'answer')
   t.alike([...a.lies, ...b.lies], [])
 })
 

@@ -13,8 +13,13 @@ type Versions = Record<string, string>
 
 /** Each package, and the pinned ones that load it. */
 const PINNED = {
-  hyperswarm: [], hyperdht: ['hyperswarm'], 'dht-rpc': ['hyperdht'], 'udx-native': ['dht-rpc'],
-  '@hyperswarm/secret-stream': ['hyperdht'], 'fuse-native': [], '@grpc/grpc-js': [],
+  hyperswarm: [],
+  hyperdht: ['hyperswarm'],
+  'dht-rpc': ['hyperdht'],
+  'udx-native': ['dht-rpc'],
+  '@hyperswarm/secret-stream': ['hyperdht'],
+  'fuse-native': [],
+  '@grpc/grpc-js': [],
 }
 
 test('packages whose private parts are used have exact versions in package.json, and no second copy', (t) => {
@@ -23,7 +28,8 @@ test('packages whose private parts are used have exact versions in package.json,
   const own = createRequire(manifest)
   for (const [name, users] of Object.entries(PINNED)) {
     t.ok(/^\d+\.\d+\.\d+$/.test(dependencies[name] ?? optionalDependencies[name]), name)
-    for (const user of users) t.is(createRequire(own.resolve(user)).resolve(name), own.resolve(name), `${user} loads it`)
+    for (const user of users)
+      t.is(createRequire(own.resolve(user)).resolve(name), own.resolve(name), `${user} loads it`)
   }
 })
 

@@ -5,7 +5,8 @@ test('a map of recent entries has the last half, and never more than all of its 
   const map = new RecentMap<number, string>(100)
   for (let n = 0; n < 1000; n++) {
     map.set(n, `${n}`)
-    for (let last = Math.max(0, n - 49); last <= n; last++) if (map.get(last) !== `${last}`) t.fail(`${last} is gone after ${n}`)
+    for (let last = Math.max(0, n - 49); last <= n; last++)
+      if (map.get(last) !== `${last}`) t.fail(`${last} is gone after ${n}`)
     if ([...map].length > 100) t.fail('too many')
   }
   t.absent(map.has(0))

@@ -10,7 +10,9 @@ async function serve(t: { teardown(end: () => void): void }, status: number): Pr
   const server = createServer((_, answer) => answer.writeHead(status).end('{"message": "no"}'))
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
-  t.teardown(() => { server.close() })
+  t.teardown(() => {
+    server.close()
+  })
   return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 

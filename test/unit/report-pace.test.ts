@@ -15,9 +15,18 @@ test('a device that was stopped for an hour while it made a report soon makes th
   }
   const time = { nowMs: () => nowMs }
   const reports = new Reports({
-    device, logs, clock: time, timers: time, driveId: Buffer.alloc(32), ownShare: { plan: null, heldBytes: 0 },
-    table: { all: () => [], put: () => {} }, keepsEverything: () => false, isFull: () => false, usedBytes: () => 0,
-    settle: async () => {}, touched: () => {},
+    device,
+    logs,
+    clock: time,
+    timers: time,
+    driveId: Buffer.alloc(32),
+    ownShare: { plan: null, heldBytes: 0 },
+    table: { all: () => [], put: () => {} },
+    keepsEverything: () => false,
+    isFull: () => false,
+    usedBytes: () => 0,
+    settle: async () => {},
+    touched: () => {},
   } as unknown as ReportsHost)
   for (; seq <= 2; seq++, nowMs += 10_000) {
     reports.tick()

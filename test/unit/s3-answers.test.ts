@@ -28,7 +28,11 @@ test('answers of something in front of the provider neither confirm nor lose an 
   const replies: Record<string, Reply> = {
     'an error with 200': s3Error(200, 'InternalError'),
     'a web page': { status: 200, body: '<html>'.padEnd(6000), headers: page },
-    'a range of a web page': { status: 206, body: '<html>'.padEnd(10), headers: { ...page, 'content-range': 'bytes 0-9/20' } },
+    'a range of a web page': {
+      status: 206,
+      body: '<html>'.padEnd(10),
+      headers: { ...page, 'content-range': 'bytes 0-9/20' },
+    },
     'a bare 404': { status: 404, body: '404 page not found' },
     'a bare 416': { status: 416 },
     'a redirect in a circle': { status: 307, headers: { location: '/' } },
@@ -36,7 +40,9 @@ test('answers of something in front of the provider neither confirm nor lose an 
   for (const [what, reply] of Object.entries(replies)) {
     provider.behaviour = () => reply
     const outcomes = await Promise.all([
-      put('aa/01'), outcomeOf(backend.read('aa/01', 0, 10, signal)), outcomeOf(backend.list('aa/', signal).next()),
+      put('aa/01'),
+      outcomeOf(backend.read('aa/01', 0, 10, signal)),
+      outcomeOf(backend.list('aa/', signal).next()),
       outcomeOf(backend.remove('aa/01', signal)),
     ])
     t.alike(outcomes, Array(4).fill(reply.status === 307 ? 'refused' : 'temporary'), what)
@@ -51,14 +57,21 @@ test('an upload without a matching ETag is read back', async (t) => {
   t.is(await put('aa/02'), 'temporary', 'it was not stored')
   provider.objects.set('/drive/one/aa/02', Buffer.alloc(CONTENT.length))
   t.is(await put('aa/02'), 'temporary', 'something else was stored')
-  provider.behaviour = (usual, { method }) => ({ ...usual(), ...(method === 'PUT' && { headers: { etag: '"other"' } }) })
+  provider.behaviour = (usual, { method }) => ({
+    ...usual(),
+    ...(method === 'PUT' && { headers: { etag: '"other"' } }),
+  })
   t.is(await put('aa/02'), 'done')
 })
 
 test('a bucket with SSE-KMS confirms uploads by checksum', async (t) => {
   const { provider, put } = await setUp(t)
   provider.behaviour = (usual, { method, headers: { 'x-amz-checksum-sha256': checksum } }) => {
-    const headers = { etag: '"other"', 'x-amz-server-side-encryption': 'aws:kms', ...(checksum && { 'x-amz-checksum-sha256': checksum }) }
+    const headers = {
+      etag: '"other"',
+      'x-amz-server-side-encryption': 'aws:kms',
+      ...(checksum && { 'x-amz-checksum-sha256': checksum }),
+    }
     return { ...usual(), ...(method === 'PUT' && { headers }) }
   }
   t.alike([await put('aa/01'), await put('aa/02'), await put('aa/03')], ['done', 'done', 'done'])
@@ -67,7 +80,11 @@ test('a bucket with SSE-KMS confirms uploads by checksum', async (t) => {
 
 test('another range than the one that was asked for is not taken', async (t) => {
   const { provider, backend } = await setUp(t)
-  provider.behaviour = () => ({ status: 206, body: CONTENT.subarray(0, 10), headers: { 'content-range': 'bytes 0-9/5000' } })
+  provider.behaviour = () => ({
+    status: 206,
+    body: CONTENT.subarray(0, 10),
+    headers: { 'content-range': 'bytes 0-9/5000' },
+  })
   t.is(await outcomeOf(backend.read('aa/01', 10, 10, signal)), 'temporary')
   t.is(await outcomeOf(backend.read('aa/01', 0, 20, signal)), 'temporary')
 })
@@ -96,14 +113,19 @@ test('a redirect is followed', async (t) => {
 
 test('a list goes on without a continuation token, and ends if the provider repeats itself', async (t) => {
   const { provider, backend } = await setUp(t)
-  const page = (key: string, more: string) => ({ status: 200, body: `<ListBucketResult><Contents><Key>one/${key}</Key><Size>1</Size></Contents>${more}</ListBucketResult>` })
+  const page = (key: string, more: string) => ({
+    status: 200,
+    body: `<ListBucketResult><Contents><Key>one/${key}</Key><Size>1</Size></Contents>${more}</ListBucketResult>`,
+  })
   const names = async () => {
     const all: string[] = []
     for await (const { name } of backend.list('aa/', signal)) all.push(name)
     return all
   }
-  provider.behaviour = (_, { url }) => (url!.includes('marker=one%2Faa%2F01') ? page('aa/02', '') : page('aa/01', '<IsTruncated>true</IsTruncated>'))
+  provider.behaviour = (_, { url }) =>
+    url!.includes('marker=one%2Faa%2F01') ? page('aa/02', '') : page('aa/01', '<IsTruncated>true</IsTruncated>')
   t.alike(await names(), ['aa/01', 'aa/02'])
-  provider.behaviour = () => page('aa/01', '<IsTruncated>true</IsTruncated><NextContinuationToken>same</NextContinuationToken>')
+  provider.behaviour = () =>
+    page('aa/01', '<IsTruncated>true</IsTruncated><NextContinuationToken>same</NextContinuationToken>')
   t.is(await outcomeOf(names()), 'refused')
 })

@@ -9,7 +9,9 @@ import { scratchDir } from '../helpers/scratch.js'
 
 test('what has become final at once can be let go of in parts', (t) => {
   const devices = [new TestDevice(1, 1000), new TestDevice(2, 1000)] as const
-  t.teardown(() => { for (const d of devices) d.close() })
+  t.teardown(() => {
+    for (const d of devices) d.close()
+  })
   const [a, b] = devices
   for (let entry = 0; entry < 60; entry++) {
     for (let i = 0; i < 10; i++) a.make(`f${entry}-${i}`)
@@ -25,7 +27,10 @@ test('what has become final at once can be let go of in parts', (t) => {
   const parts: number[] = []
   for (let n = a.engine.settle(members, 50); n > 0; n = a.engine.settle(members, 50)) parts.push(n)
   t.ok(inOne >= 60)
-  t.is(parts.reduce((all, n) => all + n, 0), inOne)
+  t.is(
+    parts.reduce((all, n) => all + n, 0),
+    inOne,
+  )
   t.ok(Math.max(...parts.slice(0, -1)) <= 5, `entries of 10 ops in each part: ${parts.join(' ')}`)
   t.is(a.engine.timeline.tail.length, b.engine.timeline.tail.length)
   compareAll([...devices])
@@ -46,8 +51,11 @@ test('ops that may yet change their places are remembered without the content of
   const { engine } = drive.replica
   const chunks: LocalChunk[] = []
   for (let i = 0, entry = engine.unsettled(0); entry; entry = engine.unsettled(++i)) {
-    for (const { op } of entry.ops) if (op.type === 'content') chunks.push(...op.chunks as LocalChunk[])
+    for (const { op } of entry.ops) if (op.type === 'content') chunks.push(...(op.chunks as LocalChunk[]))
   }
   t.ok(chunks.filter(({ num }) => drive.chunks.inlineData(num)).length >= 20, 'kept in the index')
-  t.ok(chunks.every(({ data }) => data === undefined), 'and nowhere else')
+  t.ok(
+    chunks.every(({ data }) => data === undefined),
+    'and nowhere else',
+  )
 })

@@ -8,9 +8,9 @@ import type { ChainEngine } from '../../lib/order/chain/engine.js'
 const FILES = 60
 
 test('many small files that are written together get their stamps together', { timeout: 60_000 }, async (t) => {
-  const drive = await Drive.create(
-    scratchDir(t), { order: 'chain?GenOpBlockTimeout=100&PowPerOpBlock=0&PowPerNoOpBlock=0' }
-  )
+  const drive = await Drive.create(scratchDir(t), {
+    order: 'chain?GenOpBlockTimeout=100&PowPerOpBlock=0&PowPerNoOpBlock=0',
+  })
   t.teardown(() => drive.close())
   for (let i = 0; i < FILES; i++) {
     const file = await drive.open(`/${i}`, 'w')

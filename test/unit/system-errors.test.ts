@@ -7,8 +7,7 @@ import { fail } from '../../lib/errors.js'
 import { installationProblem } from '../../lib/util/installation.js'
 import { explained, explainedText } from '../../lib/util/system-errors.js'
 
-const refused = (code: string): Error =>
-  Object.assign(new Error(`${code}: refused, open '/disk/a/lock.pid'`), { code })
+const refused = (code: string): Error => Object.assign(new Error(`${code}: refused, open '/disk/a/lock.pid'`), { code })
 
 test('a disk, a limit and a right are named, with what to do', (t) => {
   const causes = {
@@ -55,7 +54,11 @@ test('an installation that lacks something names the command that repairs it', (
         `${npm} rebuild --ignore-scripts=false --dangerously-allow-all-scripts --prefix /home/u/app`,
       ),
     )
-    t.ok(installationProblem(error, '/usr/lib/node_modules/dfs')?.endsWith(`${npm} rebuild -g --ignore-scripts=false --dangerously-allow-all-scripts`))
+    t.ok(
+      installationProblem(error, '/usr/lib/node_modules/dfs')?.endsWith(
+        `${npm} rebuild -g --ignore-scripts=false --dangerously-allow-all-scripts`,
+      ),
+    )
     t.ok(installationProblem(error, '/home/u/dfs')?.endsWith(`${npm} rebuild --prefix /home/u/dfs`))
   }
   t.ok(installationProblem(cutShort, '/home/u/dfs')?.endsWith(`${npm} ci --prefix /home/u/dfs`))

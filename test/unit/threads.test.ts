@@ -16,7 +16,9 @@ test('a process that keeps its threads needs their program once', { timeout: 20_
   t.teardown(() => clearInterval(alive), { force: true })
   const dir = scratchDir(t)
   const [script, log] = [join(dir, 'worker.mjs'), join(dir, 'log')]
-  writeFileSync(script, `
+  writeFileSync(
+    script,
+    `
     import { appendFileSync } from 'node:fs'
     import { serveThread } from ${JSON.stringify(thread)}
     const say = (text) => appendFileSync(${JSON.stringify(log)}, text)
@@ -25,12 +27,17 @@ test('a process that keeps its threads needs their program once', { timeout: 20_
       await new Promise((resolve) => setTimeout(resolve, 20))
       return { take: (message) => post(setup + message), end: () => say('ended ' + setup + ' ') }
     })
-  `)
+  `,
+  )
   const url = pathToFileURL(script)
   for (const user of ['a', 'b']) {
     const worker = startThread(url, 'test', user)
     const said: unknown[] = []
-    const all = new Promise<void>((resolve) => worker.on('message', (m) => { if (said.push(m) === 3) resolve() }))
+    const all = new Promise<void>((resolve) =>
+      worker.on('message', (m) => {
+        if (said.push(m) === 3) resolve()
+      }),
+    )
     for (const n of [1, 2, 3]) worker.postMessage(n)
     await all
     t.alike(said, [`${user}1`, `${user}2`, `${user}3`], 'in order, though it takes a while to begin')

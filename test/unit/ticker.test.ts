@@ -13,11 +13,15 @@ function ticker(run: () => boolean) {
     ranMs.push(time.nowMs)
     return run()
   })
-  return { one, time, ranIn: (ms: number) => {
-    const before = ranMs.length
-    time.run(time.nowMs + ms)
-    return ranMs.length - before
-  } }
+  return {
+    one,
+    time,
+    ranIn: (ms: number) => {
+      const before = ranMs.length
+      time.run(time.nowMs + ms)
+      return ranMs.length - before
+    },
+  }
 }
 
 test('it runs seldom while nothing happens, and often as soon as something does', (t) => {
@@ -47,17 +51,23 @@ test('what the system does every few seconds it does at the same time, until it 
   const turns: number[][] = [[], [], []]
   // Counts the timers of Node that have run some of them: a microtask runs only between two.
   let turn = 0
-  const ends = turns.map((ran) => systemTimers.every(1000, () => {
-    ran.push(turn)
-    queueMicrotask(() => turn++)
-  }))
-  const isOver = new Promise<void>((go) => { systemTimers.after(2600, go) })
+  const ends = turns.map((ran) =>
+    systemTimers.every(1000, () => {
+      ran.push(turn)
+      queueMicrotask(() => turn++)
+    }),
+  )
+  const isOver = new Promise<void>((go) => {
+    systemTimers.after(2600, go)
+  })
   await isOver
   for (const end of ends) end()
   const [first, ...others] = turns
   t.ok(first.length >= 1 && first.length <= 3, `${first.length} times`)
   for (const ran of others) t.alike(ran, first, 'together')
   const before = first.length
-  await new Promise<void>((go) => { systemTimers.after(1100, go) })
+  await new Promise<void>((go) => {
+    systemTimers.after(1100, go)
+  })
   t.is(first.length, before, 'ended')
 })

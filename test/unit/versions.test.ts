@@ -13,8 +13,17 @@ async function openDrive(t: Assert): Promise<Drive> {
 }
 
 /** What `dfs log` tells, and the most steps of the history that it looks at in one turn of the loop. A slice is over whenever it is asked. */
-async function logOf(drive: Drive, path: string, limit: number): Promise<{ events: string[]; most: number; all: number }> {
-  const { replica: { tree, log, history, engine }, journal, device, clock } = drive
+async function logOf(
+  drive: Drive,
+  path: string,
+  limit: number,
+): Promise<{ events: string[]; most: number; all: number }> {
+  const {
+    replica: { tree, log, history, engine },
+    journal,
+    device,
+    clock,
+  } = drive
   let [rows, most, all] = [0, 0, 0]
   const count = (list: unknown[]) => {
     rows += list.length + 1
@@ -42,8 +51,16 @@ async function logOf(drive: Drive, path: string, limit: number): Promise<{ event
   const past = new Past({ tree, engine, history: counted, nowMs: () => clock.nowMs(), commit: () => journal.commit() })
   past.sync()
   try {
-    const { events } = await listVersions({ tree, log, device, history: counted, past, timers: { nowMs: () => (ms += 1000) } }, Buffer.from(path), limit)
-    return { events: events.map((e) => `${e.what} ${e.path.toString()}${e.from ? ` from ${e.from.toString()}` : ''}`), most, all }
+    const { events } = await listVersions(
+      { tree, log, device, history: counted, past, timers: { nowMs: () => (ms += 1000) } },
+      Buffer.from(path),
+      limit,
+    )
+    return {
+      events: events.map((e) => `${e.what} ${e.path.toString()}${e.from ? ` from ${e.from.toString()}` : ''}`),
+      most,
+      all,
+    }
   } finally {
     isDone = true
   }
@@ -67,19 +84,23 @@ test('the log of a file that was renamed often takes as long as what it tells', 
   t.ok(whole.most < MOST_ROWS, `${whole.most} rows in one turn`)
 })
 
-test('so does the log of a directory in which much has happened, and that of one name in it', { timeout: 60_000 }, async (t) => {
-  const drive = await openDrive(t)
-  await drive.mkdir('/d')
-  await (await drive.open('/d/first', 'w')).close()
-  await drive.rename('/d/first', '/d/moved')
-  for (let i = 0; i < 3000; i++) {
-    await (await drive.open(`/d/f${i}`, 'w')).close()
-    if (i % 2) await drive.rm(`/d/f${i}`)
-  }
-  const folder = await logOf(drive, '/d', 5)
-  t.alike(folder.events.slice(0, 2), ['deleted /d/f2999', 'created /d/f2999'])
-  t.ok(folder.most < MOST_ROWS, `${folder.most} rows in one turn`)
-  const { events, most } = await logOf(drive, '/d/moved', 10)
-  t.alike(events, ['renamed /d/moved from /d/first', 'created /d/moved'])
-  t.ok(most < MOST_ROWS, `${most} rows in one turn`)
-})
+test(
+  'so does the log of a directory in which much has happened, and that of one name in it',
+  { timeout: 60_000 },
+  async (t) => {
+    const drive = await openDrive(t)
+    await drive.mkdir('/d')
+    await (await drive.open('/d/first', 'w')).close()
+    await drive.rename('/d/first', '/d/moved')
+    for (let i = 0; i < 3000; i++) {
+      await (await drive.open(`/d/f${i}`, 'w')).close()
+      if (i % 2) await drive.rm(`/d/f${i}`)
+    }
+    const folder = await logOf(drive, '/d', 5)
+    t.alike(folder.events.slice(0, 2), ['deleted /d/f2999', 'created /d/f2999'])
+    t.ok(folder.most < MOST_ROWS, `${folder.most} rows in one turn`)
+    const { events, most } = await logOf(drive, '/d/moved', 10)
+    t.alike(events, ['renamed /d/moved from /d/first', 'created /d/moved'])
+    t.ok(most < MOST_ROWS, `${most} rows in one turn`)
+  },
+)

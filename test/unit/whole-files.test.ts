@@ -7,7 +7,11 @@ import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const XATTR = Buffer.from('user.x')
-const file = (text: string) => ({ data: Buffer.from(text), mtimeMs: 1_700_000_000_123, xattrs: [[XATTR, Buffer.from(text.toUpperCase())]] as [Buffer, Buffer][] })
+const file = (text: string) => ({
+  data: Buffer.from(text),
+  mtimeMs: 1_700_000_000_123,
+  xattrs: [[XATTR, Buffer.from(text.toUpperCase())]] as [Buffer, Buffer][],
+})
 
 test('after a power cut a new file is there with its content, attributes and time', async (t) => {
   const { open, keep, cut } = await drive(t)
@@ -64,7 +68,9 @@ test('who places a file is told what it replaces, and may think better of it', a
   const d = await open()
   const told: (number | undefined)[] = []
   const note = (there?: { size: number }): void => void told.push(there?.size)
-  const refuse = (): void => { throw new Error('no') }
+  const refuse = (): void => {
+    throw new Error('no')
+  }
   await t.exception(d.placeWhole('/f', file('x'), 'replace', refuse))
   t.is(await codeOf(() => d.stat('/f')), 'ENOENT')
   t.is((await d.placeWhole('/f', file('one'), 'replace', note)).ino, (await d.stat('/f')).ino)
@@ -72,16 +78,23 @@ test('who places a file is told what it replaces, and may think better of it', a
   await d.symlink('none/x', '/nowhere')
   await t.exception(d.placeWhole('/f', file('x'), 'replace', refuse))
   t.is((await contentOf(d, '/f')).toString(), 'one')
-  for (const path of ['/f', '/link', '/nowhere']) t.alike(await d.placeWhole(path, file('three'), 'replace', note), await d.stat(path))
+  for (const path of ['/f', '/link', '/nowhere'])
+    t.alike(await d.placeWhole(path, file('three'), 'replace', note), await d.stat(path))
   t.alike(told, [undefined, 3, 5, undefined])
 })
 
 test('where a quorum decides, both devices have all of it', async (t) => {
-  const [a, b] = await orderedDrives(t, 2) as [Drive, Drive]
+  const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
   await a.placeWhole('/f', file('one'), 'create')
   t.is(await codeOf(() => a.placeWhole('/f', file('two'), 'create')), 'EEXIST')
   for (const drive of [a, b]) {
-    t.is(await until('it is there', async () => (await codeOf(() => drive.stat('/f'))) === 'none' && (await contentOf(drive, '/f')).toString()), 'one')
+    t.is(
+      await until(
+        'it is there',
+        async () => (await codeOf(() => drive.stat('/f'))) === 'none' && (await contentOf(drive, '/f')).toString(),
+      ),
+      'one',
+    )
     t.is((await drive.getXattr('/f', XATTR)).toString(), 'ONE')
     t.is((await drive.stat('/f')).mtimeMs, 1_700_000_000_123)
   }

@@ -69,7 +69,9 @@ async function copies(world: World): Promise<Result> {
     else d.boot()
   }
   let isHealing = false
-  const reconnect = world.net.every(700, () => { if (world.chance(0.8)) world.net.connectAll() })
+  const reconnect = world.net.every(700, () => {
+    if (world.chance(0.8)) world.net.connectAll()
+  })
   await world.run(20_000, () => world.devices.every((d) => d.live))
   const happens = new Copies(world, clones)
   const copying = world.between(8, 60)
@@ -94,5 +96,12 @@ async function copies(world: World): Promise<Result> {
   for (const d of world.devices) if (!d.isOn) d.boot()
   await settle(world, true)
   reconnect()
-  return { seed: world.seed, digest: world.digest(), events: world.events, counts: world.counts, simulatedMs: world.net.nowMs, synced: world.syncedWrites }
+  return {
+    seed: world.seed,
+    digest: world.digest(),
+    events: world.events,
+    counts: world.counts,
+    simulatedMs: world.net.nowMs,
+    synced: world.syncedWrites,
+  }
 }

@@ -28,7 +28,12 @@ export async function runLines(seed: number, options: Options = {}): Promise<Res
   const world = new World(seed)
   world.isVerbose = options.isVerbose ?? false
   world.keepLogBytes = 1 << 20
-  world.graces = { graceMs: 2000, freshMs: 1000, stating: { settleMs: 500, afterMs: 2000 }, jobMs: world.pick([20, 200, 1000]) }
+  world.graces = {
+    graceMs: 2000,
+    freshMs: 1000,
+    stating: { settleMs: 500, afterMs: 2000 },
+    jobMs: world.pick([20, 200, 1000]),
+  }
   world.onBoot = options.sabotage ?? (() => {})
   try {
     return await new Lines(world).run()
@@ -54,7 +59,9 @@ class Lines {
       if (i === 0) d.create()
       else d.boot()
     }
-    const reconnect = world.net.every(700, () => { if (world.chance(0.8)) world.net.connectAll() })
+    const reconnect = world.net.every(700, () => {
+      if (world.chance(0.8)) world.net.connectAll()
+    })
     world.net.connectAll()
     await world.run(20_000, () => world.devices.every((d) => d.live))
     let isHealing = false
@@ -81,7 +88,14 @@ class Lines {
     await settle(world, true)
     await this.#look()
     reconnect()
-    return { seed: world.seed, digest: world.digest(), events: world.events, counts: world.counts, simulatedMs: world.net.nowMs, synced: this.#written.size }
+    return {
+      seed: world.seed,
+      digest: world.digest(),
+      events: world.events,
+      counts: world.counts,
+      simulatedMs: world.net.nowMs,
+      synced: this.#written.size,
+    }
   }
 
   /** What was only on a disk that is put back is gone with that. */
@@ -128,7 +142,7 @@ class Lines {
   async #flushed(): Promise<void> {
     const world = this.#world
     const isDone = () => world.honest.every((d) => d.live?.drive?.files.dirtyBytes === 0)
-    if (!await world.run(world.net.nowMs + HEAL_MS, isDone)) world.violated('what programs wrote is not flushed')
+    if (!(await world.run(world.net.nowMs + HEAL_MS, isDone))) world.violated('what programs wrote is not flushed')
   }
 
   async #look(): Promise<void> {
@@ -137,11 +151,15 @@ class Lines {
     const files = await this.#contents(first)
     for (const d of others) {
       const there = await this.#contents(d)
-      for (const [path, text] of files) if (there.get(path) !== text) world.violated(`${path} is another on ${first.name} and on ${d.name}`)
+      for (const [path, text] of files)
+        if (there.get(path) !== text) world.violated(`${path} is another on ${first.name} and on ${d.name}`)
     }
     const found = new Set<string>()
     for (const [path, text] of files) {
-      const lines = text.split('\n').slice(0, -1).filter((line) => line !== LOST)
+      const lines = text
+        .split('\n')
+        .slice(0, -1)
+        .filter((line) => line !== LOST)
       const twice = lines.filter((line, i) => lines.indexOf(line) !== i)
       if (twice.length > 0) world.violated(`${path} has lines twice: ${twice.slice(0, 5).join(', ')}`)
       if (text.includes('\0')) world.violated(`${path} has zeros`)
@@ -149,7 +167,10 @@ class Lines {
       if (path.includes('(conflict')) world.count('conflict copy')
     }
     const lost = [...this.#written.keys()].filter((line) => !found.has(line))
-    if (lost.length > 0) world.violated(`${lost.length} of ${this.#written.size} fsynced lines are nowhere: ${lost.slice(0, 5).join(', ')}`)
+    if (lost.length > 0)
+      world.violated(
+        `${lost.length} of ${this.#written.size} fsynced lines are nowhere: ${lost.slice(0, 5).join(', ')}`,
+      )
   }
 
   async #contents(d: SimDevice): Promise<Map<string, string>> {
@@ -162,18 +183,28 @@ class Lines {
       for (const path of filesBelow(d, ROOT_INO, '')) {
         at = path
         // Not by path: a device shows a former version of a file whose content is nowhere.
-        const inode = path.split('/').slice(1).reduce((dir, name) => drive.tree.get(drive.tree.lookup(dir, Buffer.from(name)))!, drive.tree.get(ROOT_INO)!)
+        const inode = path
+          .split('/')
+          .slice(1)
+          .reduce((dir, name) => drive.tree.get(drive.tree.lookup(dir, Buffer.from(name)))!, drive.tree.get(ROOT_INO)!)
         // What went with a disk that was put back is known by name alone.
         const parts = drive.tree.rows.allExtents(inode.ino).map(async ({ off, len, chunk }) => {
-          const isLost = d.s.chunks.get(chunk)!.seg === ELSEWHERE && world.isExcused(d.s.chunks.identity(chunk)!.h.toString('hex'))
+          const isLost =
+            d.s.chunks.get(chunk)!.seg === ELSEWHERE && world.isExcused(d.s.chunks.identity(chunk)!.h.toString('hex'))
           return isLost ? `${LOST}\n` : Buffer.concat(await drive.reader.read(inode, off, len)).toString()
         })
         texts.set(path, (await Promise.all(parts)).join(''))
       }
     }
-    read().then(() => { isDone = true }, (e: Error) => world.broken(d, e))
+    read().then(
+      () => {
+        isDone = true
+      },
+      (e: Error) => world.broken(d, e),
+    )
     await new Promise((resolve) => setImmediate(resolve))
-    if (!isDone && !await world.run(world.net.nowMs + HEAL_MS, () => isDone)) world.violated(`${d.name} does not get to read ${at}`)
+    if (!isDone && !(await world.run(world.net.nowMs + HEAL_MS, () => isDone)))
+      world.violated(`${d.name} does not get to read ${at}`)
     return texts
   }
 }
@@ -185,7 +216,8 @@ function contentsOf(devices: readonly SimDevice[]): Set<string> {
     for (const image of [disk.image, disk.before]) {
       if (!image) continue
       const db = new Sqlite(image.bytes)
-      for (const h of db.prepare('SELECT lower(hex(h)) FROM chunk WHERE seg >= 0').pluck().all() as string[]) found.add(h)
+      for (const h of db.prepare('SELECT lower(hex(h)) FROM chunk WHERE seg >= 0').pluck().all() as string[])
+        found.add(h)
       db.close()
     }
   }

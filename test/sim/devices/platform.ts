@@ -16,13 +16,32 @@ const nothing = (): void => {}
 
 function endlessSpace(freeBytes: () => number): Space {
   return {
-    dirtyLimit: 1e9, isTight: false, isLow: false, roomMaker: new Port(NO_ROOM_MAKER),
-    take: nothing, takeMeta: nothing, takeChange: nothing, takeRemoval: nothing, beforeCommit: nothing, logChanged: nothing, close: nothing,
-    makeRoom: () => false, refill: () => Promise.resolve(false), freeBytes, fitsCommit: () => true, hasRoomFor: () => true,
+    dirtyLimit: 1e9,
+    isTight: false,
+    isLow: false,
+    roomMaker: new Port(NO_ROOM_MAKER),
+    take: nothing,
+    takeMeta: nothing,
+    takeChange: nothing,
+    takeRemoval: nothing,
+    beforeCommit: nothing,
+    logChanged: nothing,
+    close: nothing,
+    makeRoom: () => false,
+    refill: () => Promise.resolve(false),
+    freeBytes,
+    fitsCommit: () => true,
+    hasRoomFor: () => true,
   } as unknown as Space
 }
 
-export function simPlatform(world: World, disk: SimDisk, clock: Clock, timers: Timers, freeBytes = (): number => 1e12): Platform {
+export function simPlatform(
+  world: World,
+  disk: SimDisk,
+  clock: Clock,
+  timers: Timers,
+  freeBytes = (): number => 1e12,
+): Platform {
   return {
     clock,
     timers,
@@ -33,14 +52,21 @@ export function simPlatform(world: World, disk: SimDisk, clock: Clock, timers: T
       return new SimPool(sealer, timers, () => world.below(world.graces!.jobMs)).asPool
     },
     // The simulated disk damages no chunk.
-    makeVerifier: () => ({ verify: async (_path, places) => places.map(() => 'sound'), rest: async () => {}, close: async () => {} }),
+    makeVerifier: () => ({
+      verify: async (_path, places) => places.map(() => 'sound'),
+      rest: async () => {},
+      close: async () => {},
+    }),
     makeCheckpointer: () => ({ close: nothing }),
     replacedIndex: () => undefined,
-    formerIndex: () => disk.before && {
-      name: 'the former index',
-      open: () => new SimDatabase(Object.assign(new SimDisk(), { image: disk.before }), timers),
-      remove: () => { disk.before = undefined },
-    },
+    formerIndex: () =>
+      disk.before && {
+        name: 'the former index',
+        open: () => new SimDatabase(Object.assign(new SimDisk(), { image: disk.before }), timers),
+        remove: () => {
+          disk.before = undefined
+        },
+      },
     noteIncarnation: async () => {},
   }
 }

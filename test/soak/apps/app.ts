@@ -3,7 +3,12 @@ import type { Member } from '../../helpers/member.js'
 import type { Dice } from './dice.js'
 
 /** One use of a program. `tag` is unique in the run, and marks what the step writes. */
-export interface Step { member: Member; dice: Dice; tag: string; note(text: string): void }
+export interface Step {
+  member: Member
+  dice: Dice
+  tag: string
+  note(text: string): void
+}
 
 /** The drive at the end, copied to a local folder. */
 export interface Outcome {

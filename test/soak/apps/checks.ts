@@ -17,10 +17,15 @@ export async function checkPins(household: Household, journal: Journal): Promise
   const present: string[] = []
   // An interrupted save can leave a document without its name.
   for (const pin of PINS) if ((await run('test', ['-e', desktop.at(pin)])).code === 0) present.push(pin)
-  await until('the laptop fetches what is pinned', () => ask(laptop, async (drive) => {
-    for (const pin of present) if ((await drive.locality(pin)).bytesElsewhere > 0) return false
-    return true
-  }), { limitMs: PIN_WAIT_MS }).catch((error: Error) => journal.note(error.message))
+  await until(
+    'the laptop fetches what is pinned',
+    () =>
+      ask(laptop, async (drive) => {
+        for (const pin of present) if ((await drive.locality(pin)).bytesElsewhere > 0) return false
+        return true
+      }),
+    { limitMs: PIN_WAIT_MS },
+  ).catch((error: Error) => journal.note(error.message))
   await ask(laptop, (drive) => drive.evict('/'))
   links.cut(laptop.name, 'reset')
   // A new mount has nothing in the kernel's page cache.
@@ -35,13 +40,15 @@ export async function checkPins(household: Household, journal: Journal): Promise
 
 /** Copies both mounts into `folder`, checks that they are equal, and returns the desktop's copy. */
 export async function checkTrees(household: Household, folder: string, journal: Journal): Promise<Outcome> {
-  const [first, second] = await Promise.all(household.writers.map(async (member) => {
-    const dir = join(folder, `${member.name}-files`)
-    const { code, stderr } = await run('cp', ['-r', member.dir, dir])
-    if (code !== 0) journal.fault(`${member.name} cannot read all files: ${stderr.trim()}`)
-    const conflicts = await ask(member, (drive) => drive.conflicts())
-    return { dir, copies: conflicts.map(({ aside }) => aside.path.toString().slice(1)) }
-  }))
+  const [first, second] = await Promise.all(
+    household.writers.map(async (member) => {
+      const dir = join(folder, `${member.name}-files`)
+      const { code, stderr } = await run('cp', ['-r', member.dir, dir])
+      if (code !== 0) journal.fault(`${member.name} cannot read all files: ${stderr.trim()}`)
+      const conflicts = await ask(member, (drive) => drive.conflicts())
+      return { dir, copies: conflicts.map(({ aside }) => aside.path.toString().slice(1)) }
+    }),
+  )
   const { code, stdout } = await run('diff', ['-rq', first.dir, second.dir])
   if (code !== 0) journal.fault(`the contents differ: ${stdout.trim()}`)
   journal.note(`dfs conflicts lists ${first.copies.join(', ') || 'nothing'}`)
@@ -49,7 +56,8 @@ export async function checkTrees(household: Household, folder: string, journal: 
     journal.fault(`the laptop lists other conflicts than the desktop: ${second.copies.join(', ')}`)
   }
   const files = readdirSync(first.dir, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile()).map((entry) => relative(first.dir, join(entry.parentPath, entry.name)))
+    .filter((entry) => entry.isFile())
+    .map((entry) => relative(first.dir, join(entry.parentPath, entry.name)))
   return { dir: first.dir, files, copies: new Set(first.copies) }
 }
 
@@ -64,10 +72,18 @@ export async function checkStores(household: Household, journal: Journal): Promi
 export async function differences({ writers }: Household): Promise<string[]> {
   const listings = await Promise.all(writers.map(async (member) => (await member.listing()).split('\n')))
   const describe = async (member: Member, line: string): Promise<string> => {
-    const view = await ask(member, (drive) => drive.lstat(line.slice(1, line.indexOf('|')) || '/'))
-      .then(({ size, mtimeMs, ctimeMs, nlink }) => JSON.stringify({ size, mtimeMs, ctimeMs, nlink }), String)
+    const view = await ask(member, (drive) => drive.lstat(line.slice(1, line.indexOf('|')) || '/')).then(
+      ({ size, mtimeMs, ctimeMs, nlink }) => JSON.stringify({ size, mtimeMs, ctimeMs, nlink }),
+      String,
+    )
     return `only ${member.name} lists ${line}; its daemon says ${view}`
   }
-  return Promise.all(writers.flatMap((member, i) =>
-    listings[i].filter((line) => !listings[1 - i].includes(line)).slice(0, 8).map((line) => describe(member, line))))
+  return Promise.all(
+    writers.flatMap((member, i) =>
+      listings[i]
+        .filter((line) => !listings[1 - i].includes(line))
+        .slice(0, 8)
+        .map((line) => describe(member, line)),
+    ),
+  )
 }

@@ -10,8 +10,14 @@ import { Session } from './session.js'
  */
 const SETTINGS = '.timeout 700\npragma synchronous = extra; pragma cache_size = 10;'
 
-interface Transaction { tag: string; rows: number }
-interface Connection { session: Session; open?: Transaction | undefined }
+interface Transaction {
+  tag: string
+  rows: number
+}
+interface Connection {
+  session: Session
+  open?: Transaction | undefined
+}
 
 export class Database implements App {
   readonly name: string
@@ -26,13 +32,18 @@ export class Database implements App {
     this.#folder = this.name
   }
 
-  get #path(): string { return `${this.#folder}/app.db` }
+  get #path(): string {
+    return `${this.#folder}/app.db`
+  }
 
   async prepare(member: Member): Promise<void> {
     const first = { tag: 'start#0:', rows: 500 }
     await must('mkdir', [member.at(this.#folder)])
-    await must('sqlite3', [member.at(this.#path), `pragma journal_mode = ${this.#mode};
-      create table t(id integer primary key, tag, pad); create index by_pad on t(pad); ${insertOf(first)}`])
+    await must('sqlite3', [
+      member.at(this.#path),
+      `pragma journal_mode = ${this.#mode};
+      create table t(id integer primary key, tag, pad); create index by_pad on t(pad); ${insertOf(first)}`,
+    ])
     this.#committed.push(first)
   }
 
@@ -43,7 +54,7 @@ export class Database implements App {
     const transaction = { tag, rows: action === 'small' ? dice.between(1, 5) : dice.between(100, 400) }
     const update = action === 'small' ? '' : `update t set pad = randomblob(100) where id % 7 = ${dice.between(0, 6)};`
     try {
-      const connection = this.#connections.get(member) ?? await this.#connect(step)
+      const connection = this.#connections.get(member) ?? (await this.#connect(step))
       if (connection.open) {
         step.note(`${this.name} commits ${connection.open.tag}`)
       } else if (action === 'select') {
@@ -82,9 +93,11 @@ export class Database implements App {
     for (const { tag, rows } of this.#committed) {
       const holders = contents.filter(({ counts }) => counts.includes(`${tag}|${rows}`)).map(({ path }) => path)
       if (holders.some((path) => path === this.#path || copies.has(path))) continue
-      faults.push(holders.length > 0
-        ? `${tag} its commit is only in ${holders.join(', ')}, which dfs conflicts omits`
-        : `${tag} its commit of ${rows} rows is not whole in any database in ${this.#folder}`)
+      faults.push(
+        holders.length > 0
+          ? `${tag} its commit is only in ${holders.join(', ')}, which dfs conflicts omits`
+          : `${tag} its commit of ${rows} rows is not whole in any database in ${this.#folder}`,
+      )
     }
     return { checked: this.#committed.length, faults }
   }

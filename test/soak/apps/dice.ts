@@ -9,14 +9,22 @@ export class Dice {
   }
 
   /** Independent dice, so that one actor's choices do not depend on how fast another one is. */
-  fork(): Dice { return new Dice(this.between(0, 2 ** 31)) }
+  fork(): Dice {
+    return new Dice(this.between(0, 2 ** 31))
+  }
 
-  chance(probability: number): boolean { return this.#next() < probability }
+  chance(probability: number): boolean {
+    return this.#next() < probability
+  }
 
   /** An integer from `least` to `most`, both included. */
-  between(least: number, most: number): number { return least + Math.floor(this.#next() * (most - least + 1)) }
+  between(least: number, most: number): number {
+    return least + Math.floor(this.#next() * (most - least + 1))
+  }
 
-  pick<T>(items: readonly T[]): T { return items[this.between(0, items.length - 1)] }
+  pick<T>(items: readonly T[]): T {
+    return items[this.between(0, items.length - 1)]
+  }
 
   shuffled<T>(items: readonly T[]): T[] {
     const rest = [...items]

@@ -10,8 +10,10 @@ import type { Ticks } from './ticks.js'
 
 /** Each folder holds one document. Where there are two names, they begin as hard links. */
 const DOCUMENTS = [
-  ['docs/todo/todo.txt'], ['docs/linked/plan.txt', 'docs/linked/twin.txt'],
-  ['docs/pinned-file/notes.txt'], ['docs/pinned-folder/report.txt'],
+  ['docs/todo/todo.txt'],
+  ['docs/linked/plan.txt', 'docs/linked/twin.txt'],
+  ['docs/pinned-file/notes.txt'],
+  ['docs/pinned-folder/report.txt'],
 ]
 /** What the laptop pins. */
 export const PINS = ['docs/pinned-file/notes.txt', 'docs/pinned-folder']
@@ -20,7 +22,11 @@ const STARTED = '-- the program starts --\n'
 const FROM_THE_START: Span = { writer: 'start', tick: -1, before: new Map(), after: new Map() }
 
 /** Scripts get the file's name as $1, a new line as $2, and a local file with a whole new text as $3. */
-interface Editor { name: string; script: string; result?(old: string, line: string, whole: string): string }
+interface Editor {
+  name: string
+  script: string
+  result?(old: string, line: string, whole: string): string
+}
 
 /**
  * If the file changes under it, vim asks whether to write, and reads the answer from its standard error. Given none, it
@@ -98,10 +104,13 @@ export class Documents implements App {
   async check({ dir, files, copies }: Outcome): Promise<Verdict> {
     const owed = this.#ledger.owed()
     const faults = owed.flatMap(({ tag, subject, text }) => {
-      const contents = files.filter((path) => dirname(path) === subject)
+      const contents = files
+        .filter((path) => dirname(path) === subject)
         .map((path) => ({ path, content: readFileSync(join(dir, path), 'utf8') }))
       const holders = contents.filter(({ content }) => content.includes(text)).map(({ path }) => path)
-      const counts = (path: string): boolean => DOCUMENTS.flat().includes(path) || copies.has(path) ||
+      const counts = (path: string): boolean =>
+        DOCUMENTS.flat().includes(path) ||
+        copies.has(path) ||
         (this.#ledger.wasInterrupted(subject) && !path.includes('(conflict'))
       if (holders.some(counts)) return []
       if (holders.length > 0) return [`${tag} its text is only in ${holders.join(', ')}, which dfs conflicts omits`]
@@ -118,4 +127,6 @@ function textOf(tag: string, dice: Dice): string {
   return Array.from({ length: lines }, () => `${tag} ${dice.letters(60)}\n`).join('')
 }
 
-function tagsIn(text: string): string { return [...new Set(text.match(/\w+#\d+:/g))].join(' ') }
+function tagsIn(text: string): string {
+  return [...new Set(text.match(/\w+#\d+:/g))].join(' ')
+}

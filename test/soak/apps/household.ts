@@ -30,12 +30,22 @@ export class Household {
   readonly all: Member[] = []
   #isClosed = false
 
-  get desktop(): Member { return this.all[0] }
-  get laptop(): Member { return this.all[1] }
-  get box(): Member { return this.all[2] }
-  get writers(): Member[] { return this.all.slice(0, 2) }
+  get desktop(): Member {
+    return this.all[0]
+  }
+  get laptop(): Member {
+    return this.all[1]
+  }
+  get box(): Member {
+    return this.all[2]
+  }
+  get writers(): Member[] {
+    return this.all.slice(0, 2)
+  }
 
-  othersOf(member: Member): Member[] { return this.all.filter((other) => other !== member) }
+  othersOf(member: Member): Member[] {
+    return this.all.filter((other) => other !== member)
+  }
 
   async create(folder: string, locks: Locks, program: string): Promise<void> {
     await this.links.start()
@@ -107,14 +117,18 @@ export class Household {
       await this.#setAsideFormerDevices()
       const before = await this.#commonListing()
       if (before === undefined) return false
-      await Promise.all(this.writers.map((member) => ask(member, async (drive) => {
-        const deadlineMs = performance.now() + SYNC_ATTEMPT_MS
-        await drive.waitPlaced(({ phase }) => {
-          if (performance.now() > deadlineMs) throw new Error(`dfs sync --wait on ${member.name} is still ${phase}`)
-        })
-      })))
+      await Promise.all(
+        this.writers.map((member) =>
+          ask(member, async (drive) => {
+            const deadlineMs = performance.now() + SYNC_ATTEMPT_MS
+            await drive.waitPlaced(({ phase }) => {
+              if (performance.now() > deadlineMs) throw new Error(`dfs sync --wait on ${member.name} is still ${phase}`)
+            })
+          }),
+        ),
+      )
       await sleep(500)
-      return before === await this.#commonListing()
+      return before === (await this.#commonListing())
     })
   }
 

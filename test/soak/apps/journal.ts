@@ -25,9 +25,13 @@ export class Journal {
   }
 
   /** Ignores what programs report while the devices are torn down. */
-  close(): void { this.#isClosed = true }
+  close(): void {
+    this.#isClosed = true
+  }
 
-  count(what: string): void { this.counts.set(what, (this.counts.get(what) ?? 0) + 1) }
+  count(what: string): void {
+    this.counts.set(what, (this.counts.get(what) ?? 0) + 1)
+  }
 
   fault(text: string): void {
     if (this.#isClosed) return

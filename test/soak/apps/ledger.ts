@@ -32,23 +32,32 @@ export interface Save {
   isSynced: boolean
 }
 
-export interface Owed { tag: string; subject: string; text: string }
+export interface Owed {
+  tag: string
+  subject: string
+  text: string
+}
 
 export class Ledger {
   readonly #saves: Save[] = []
 
-  add(save: Save): void { this.#saves.push(save) }
+  add(save: Save): void {
+    this.#saves.push(save)
+  }
 
   /** The fsynced saves that no device replaced after seeing them. */
   owed(): Owed[] {
-    return this.#saves.filter(({ isSynced }) => isSynced).flatMap((save) => {
-      const { tag, subject } = save
-      const others = this.#saves.filter((other) => other !== save && other.subject === subject)
-      const text = others.some((other) => arrivedDuring(other.span, save.span)) ? save.ownText : save.text
-      const isReplaced = others.some(({ replaced, span }) =>
-        replaced !== undefined && (replaced.includes(text) || arrivedDuring(save.span, span)))
-      return isReplaced ? [] : [{ tag, subject, text }]
-    })
+    return this.#saves
+      .filter(({ isSynced }) => isSynced)
+      .flatMap((save) => {
+        const { tag, subject } = save
+        const others = this.#saves.filter((other) => other !== save && other.subject === subject)
+        const text = others.some((other) => arrivedDuring(other.span, save.span)) ? save.ownText : save.text
+        const isReplaced = others.some(
+          ({ replaced, span }) => replaced !== undefined && (replaced.includes(text) || arrivedDuring(save.span, span)),
+        )
+        return isReplaced ? [] : [{ tag, subject, text }]
+      })
   }
 
   /** Whether a save was cut short, so that its temporary or backup file may rightly hold the only copy of a text. */

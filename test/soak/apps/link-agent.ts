@@ -6,9 +6,7 @@ import { connect, createServer } from 'node:net'
 
 /** `accepted` and `connected` come with a socket. */
 export type AgentMessage =
-  | { type: 'ready' }
-  | { type: 'accepted'; port: number }
-  | { type: 'connected' | 'refused'; id: number }
+  { type: 'ready' } | { type: 'accepted'; port: number } | { type: 'connected' | 'refused'; id: number }
 
 const [ownPort, ...otherPorts] = process.argv.slice(2).map(Number)
 
@@ -18,9 +16,14 @@ process.on('message', ({ id }: { id: number }) => {
   socket.once('connect', () => process.send!({ type: 'connected', id } satisfies AgentMessage, socket))
   socket.on('error', () => process.send!({ type: 'refused', id } satisfies AgentMessage))
 })
-await Promise.all(otherPorts.map((port) => new Promise<void>((resolve) => {
-  createServer({ pauseOnConnect: true }, (socket) => {
-    process.send!({ type: 'accepted', port } satisfies AgentMessage, socket)
-  }).listen(port, '127.0.0.1', resolve)
-})))
+await Promise.all(
+  otherPorts.map(
+    (port) =>
+      new Promise<void>((resolve) => {
+        createServer({ pauseOnConnect: true }, (socket) => {
+          process.send!({ type: 'accepted', port } satisfies AgentMessage, socket)
+        }).listen(port, '127.0.0.1', resolve)
+      }),
+  ),
+)
 process.send!({ type: 'ready' } satisfies AgentMessage)

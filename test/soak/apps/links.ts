@@ -13,7 +13,10 @@ const FIRST_PORT = 24001
 /** `reset`: connections break, and both ends notice at once. `silent`: bytes stop moving until the link is healed. */
 export type Cut = 'reset' | 'silent'
 
-interface Connection { pair: string; sockets: Socket[] }
+interface Connection {
+  pair: string
+  sockets: Socket[]
+}
 
 export class Links {
   readonly #names: readonly string[]
@@ -56,7 +59,9 @@ export class Links {
     for (const agent of this.#agents.values()) agent.kill('SIGKILL')
   }
 
-  #portOf(name: string): number { return FIRST_PORT + this.#names.indexOf(name) }
+  #portOf(name: string): number {
+    return FIRST_PORT + this.#names.indexOf(name)
+  }
 
   #startAgent(name: string): Promise<void> {
     const ports = [name, ...this.#names.filter((other) => other !== name)].map((one) => String(this.#portOf(one)))
@@ -105,7 +110,9 @@ export class Links {
   }
 }
 
-function pairOf(a: string, b: string): string { return [a, b].sort().join(' ') }
+function pairOf(a: string, b: string): string {
+  return [a, b].sort().join(' ')
+}
 
 function flow({ sockets: [near, far] }: Connection): void {
   if (far) near.pipe(far).pipe(near)

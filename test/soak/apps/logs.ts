@@ -24,7 +24,8 @@ export class Logs implements App {
     const wanted = dice.pick(LOGS)
     const staysOpen = dice.chance(0.5)
     const { path, session } = this.#shells.get(member) ?? {
-      path: wanted, session: new Session('exec sh -e 3>> "$1"', [member.at(wanted)], 'echo'),
+      path: wanted,
+      session: new Session('exec sh -e 3>> "$1"', [member.at(wanted)], 'echo'),
     }
     this.#shells.set(member, { path, session })
     step.note(`>> ${path}${staysOpen ? ', which stays open' : ''}`)
@@ -45,7 +46,8 @@ export class Logs implements App {
   }
 
   async check({ dir, files, copies }: Outcome): Promise<Verdict> {
-    const contents = files.filter((path) => path.startsWith('logs/'))
+    const contents = files
+      .filter((path) => path.startsWith('logs/'))
       .map((path) => ({ path, lines: readFileSync(join(dir, path), 'utf8').split('\n') }))
     const faults = this.#synced.flatMap(({ tag, line }) => {
       const holders = contents.filter(({ lines }) => lines.includes(line)).map(({ path }) => path)

@@ -47,17 +47,22 @@ export class Person {
     this.#journal.note(`all programs on ${this.member.name} are closed`)
   }
 
-  resume(): void { this.#isPaused = false }
+  resume(): void {
+    this.#isPaused = false
+  }
 
   async #step(): Promise<void> {
     const app = this.#dice.pick(this.#apps)
     const tag = `${this.member.name}#${++this.#steps}:`
     const note = (text: string): void => this.#journal.note(`${tag} ${text}`)
     const step = { member: this.member, dice: this.#dice.fork(), tag, note }
-    const used = app.use(step).then(() => 'done', (error: Error) => {
-      this.#journal.count('failed steps')
-      return `failed: ${error.message.slice(0, 300)}`
-    })
+    const used = app.use(step).then(
+      () => 'done',
+      (error: Error) => {
+        this.#journal.count('failed steps')
+        return `failed: ${error.message.slice(0, 300)}`
+      },
+    )
     const result = await Promise.race([used, sleep(HANG_MS, undefined, { ref: false })])
     if (result === undefined) throw new Error(`${tag} the program has hung for ${HANG_MS / 1000} s`)
     note(result)

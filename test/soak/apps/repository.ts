@@ -42,7 +42,8 @@ export class Repository implements App {
     step.note(`git commits ${file}${unlocks ? ' after removing lock files' : ''}`)
     const args = ['-ec', unlocks ? `${UNLOCK}; ${COMMIT}` : COMMIT, 'sh', member.at('repo'), file, tag]
     this.#running++
-    const [ran, span] = await this.#ticks.around(member, () => run('sh', args, { env: ENV, input }))
+    const [ran, span] = await this.#ticks
+      .around(member, () => run('sh', args, { env: ENV, input }))
       .finally(() => this.#running--)
     const id = /^\[main .*?([0-9a-f]{40})\]/.exec(ran.stdout)?.[1]
     const isSynced = ran.code === 0 && id !== undefined
@@ -54,7 +55,8 @@ export class Repository implements App {
   }
 
   async check({ dir, files, copies }: Outcome): Promise<Verdict> {
-    const heads = files.filter((path) => path.startsWith(HEADS))
+    const heads = files
+      .filter((path) => path.startsWith(HEADS))
       .map((path) => ({ path, id: readFileSync(join(dir, path), 'utf8').trim() }))
     // git complains about the names of conflict copies, so they are given to it by id.
     for (const { path } of heads) if (path !== BRANCH) rmSync(join(dir, path))
@@ -71,9 +73,11 @@ export class Repository implements App {
     for (const { tag, text } of owed) {
       const holders = histories.filter(({ objects }) => objects.includes(text)).map(({ path }) => path)
       if (holders.some((path) => path === BRANCH || copies.has(path))) continue
-      faults.push(holders.length > 0
-        ? `${tag} its commit is only in ${holders.join(', ')}, which dfs conflicts omits`
-        : `${tag} its commit ${text} is in no readable history`)
+      faults.push(
+        holders.length > 0
+          ? `${tag} its commit is only in ${holders.join(', ')}, which dfs conflicts omits`
+          : `${tag} its commit ${text} is in no readable history`,
+      )
     }
     return { checked: owed.length, faults }
   }

@@ -68,7 +68,7 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   ending.abort()
   const { faults, counts } = journal
   const hasFailed = faults.length > 0 && !options.signal?.aborted
-  const diagnosis = hasFailed ? [...journal.lines, ...await diagnose(household)] : []
+  const diagnosis = hasFailed ? [...journal.lines, ...(await diagnose(household))] : []
   await household.close()
   if (hasFailed && options.keeps) return { faults, checked, counts, diagnosis, folder }
   await removeAll(folder)
@@ -137,14 +137,13 @@ async function watch(journal: Journal, ended: AbortSignal, interrupted: AbortSig
 }
 
 async function diagnose(household: Household): Promise<string[]> {
-  const inTime = (lines: Promise<string[]>): Promise<string[]> => Promise.race([
-    lines.catch((error: Error) => [error.message]), sleep(DIAGNOSIS_MS, ['no answer'], { ref: false }),
-  ])
+  const inTime = (lines: Promise<string[]>): Promise<string[]> =>
+    Promise.race([lines.catch((error: Error) => [error.message]), sleep(DIAGNOSIS_MS, ['no answer'], { ref: false })])
   const parts = await Promise.all([
     inTime(differences(household)),
     ...household.all.map(async (member) => [
       `--- ${member.name}`,
-      ...await inTime(member.dfs('status').then((status) => [status.trim()])),
+      ...(await inTime(member.dfs('status').then((status) => [status.trim()]))),
       ...member.log.trim().split('\n').slice(-LOG_LINES),
     ]),
   ])

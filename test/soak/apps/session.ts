@@ -27,7 +27,9 @@ export class Session {
 
   /** Returns what the commands printed. Throws with that output if the program ends instead. */
   async send(commands: string): Promise<string> {
-    const answered = new Promise<boolean>((resolve) => { this.#onAnswer = () => resolve(true) })
+    const answered = new Promise<boolean>((resolve) => {
+      this.#onAnswer = () => resolve(true)
+    })
     this.#child.stdin.write(`${commands}\n${this.#echo} ${END}\n`)
     const isAnswered = await Promise.race([answered, this.#ended.then(() => false)])
     const output = this.#output.replace(`${END}\n`, '').trim()

@@ -14,7 +14,9 @@ export class Ticks {
   readonly #restores = new Map<Member, number>()
 
   /** A restored store counts as a new writer, because its ticks say nothing about the changes that it has lost. */
-  restored(member: Member): void { this.#restores.set(member, (this.#restores.get(member) ?? 0) + 1) }
+  restored(member: Member): void {
+    this.#restores.set(member, (this.#restores.get(member) ?? 0) + 1)
+  }
 
   /** Runs a save between two ticks. Throws, without running it, if the daemon does not answer. */
   async around<T>(member: Member, save: () => Promise<T>): Promise<[T, Span]> {

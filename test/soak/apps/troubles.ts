@@ -11,9 +11,15 @@ import type { Person } from './person.js'
 import type { Ticks } from './ticks.js'
 
 export const TROUBLES = ['kill', 'sleep', 'cut', 'evict', 'aside', 'restore'] as const
-export type Trouble = typeof TROUBLES[number]
+export type Trouble = (typeof TROUBLES)[number]
 
-export interface TroubleParts { household: Household; people: Person[]; ticks: Ticks; dice: Dice; journal: Journal }
+export interface TroubleParts {
+  household: Household
+  people: Person[]
+  ticks: Ticks
+  dice: Dice
+  journal: Journal
+}
 
 export class Troubles {
   readonly #p: TroubleParts
@@ -70,7 +76,10 @@ export class Troubles {
     const { household, dice, journal } = this.#p
     const member = this.#anyDevice()
     const how = dice.pick(['reset', 'reset', 'silent'] as const)
-    const others = dice.shuffled(household.othersOf(member)).slice(0, dice.pick([1, 2, 2])).map(({ name }) => name)
+    const others = dice
+      .shuffled(household.othersOf(member))
+      .slice(0, dice.pick([1, 2, 2]))
+      .map(({ name }) => name)
     journal.note(`${member.name} is cut off from ${others.join(' and ')} (${how})`)
     household.links.cut(member.name, how, others)
     await sleep(dice.between(1500, 5000))
@@ -80,8 +89,10 @@ export class Troubles {
   async evict(): Promise<void> {
     const { household, journal } = this.#p
     const clean = async (member: Member, how: 'evict' | 'gc'): Promise<void> => {
-      const result = await ask<object>(member, (drive) => how === 'gc' ? drive.gc() : drive.evict('/'))
-        .then((report) => JSON.stringify(report), String)
+      const result = await ask<object>(member, (drive) => (how === 'gc' ? drive.gc() : drive.evict('/'))).then(
+        (report) => JSON.stringify(report),
+        String,
+      )
       journal.note(`${member.name} has run ${how}: ${result}`)
     }
     await Promise.all([clean(household.desktop, 'gc'), clean(household.laptop, 'evict')])
