@@ -1,5 +1,5 @@
 /**
- * Which test files there are, and how each one is run. A file is named by its path below test/, without `.test.ts`.
+ * Lists the test files and how each one is run. A file is named by its path below test/, without `.test.ts`.
  *
  * The quick tier starts no process and no mount; load.ts enforces that. All other files are the system tier.
  */
@@ -59,7 +59,7 @@ const ON_DISK = [
 /** Files that watch threads start or end. The processes of all others keep threads for the next drive. */
 const NEW_THREADS = within('network', 'change link')
 
-/** The slowest files, slowest first. Each has a process of its own and starts early, so that none is left over. */
+/** The slowest files, slowest first. Each has its own process and starts early, so that it does not delay the end. */
 const SLOWEST = [
   'sim/devices',
   ...within('network', 'service daemons hostile-peer storage-peer storage-hostile placement staying releases'),
@@ -79,7 +79,7 @@ export interface Batch {
   isOnDisk: boolean
   keepsThreads: boolean
   load: number
-  /** For each of the files. */
+  /** The time limit for each file. */
   limitMinutes: number
 }
 

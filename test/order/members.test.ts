@@ -1,4 +1,4 @@
-/** Devices that cannot reach the cluster, or may not write: they follow the shared log, as other devices give it. */
+/** Devices that cannot reach the cluster, or may not write, follow the shared log by fetching it from other devices. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -40,7 +40,7 @@ test('a released dfs that does not know this order says so', { skip: !HAS_ETCD, 
   t.ok(stderr.includes('which this dfs does not know; update dfs'), stderr)
 })
 
-/** Two minutes with all that it waits for: npm run test:order. */
+/** Takes two minutes because of its waits. Run it with npm run test:order. */
 test(
   'one with the read-only key, and one that only stores',
   { skip: !HAS_ETCD || !IS_LONG, timeout: 3 * MINUTE_MS },
@@ -77,7 +77,7 @@ test(
     }
     t.is(refusal, 'EROFS')
 
-    // All that it needs to give is there before its only source goes.
+    // The storage device must have everything that it will serve before its only source is unmounted.
     await until('the storage device has all', async () => {
       const { chunks, log } = await keeper.status()
       return chunks.owed === 0 && chunks.hereBytes > large.length && log.entries > 0

@@ -13,9 +13,9 @@ import { compareFsrand } from '../posix/compare.js'
 
 const MINUTE_MS = 60_000
 /**
- * As NAMES, through kernels: when rename(2) looks up both names, and another device has done the same rename between
- * the two, the kernel finds one directory under both, and answers by itself that it is done (vfs_rename in fs/namei.c). By then
- * another directory may have the old name.
+ * The NAMES model, as seen through the kernel. If another device does the same rename between the two lookups of
+ * rename(2), the kernel finds one directory under both names and reports success without asking dfs (vfs_rename in
+ * fs/namei.c). By then another directory may have the old name.
  */
 const MOUNTED: typeof NAMES = {
   ...NAMES,

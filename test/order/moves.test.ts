@@ -34,7 +34,7 @@ test(
 
     await b.mount()
     await a.mount('--peer', await b.address())
-    // The second device finds nothing wrong with the cluster until it gets what the first has.
+    // The second device notices the restore only when it receives the first device's entries.
     await Promise.all([says(a, 'put back'), says(b, 'put back')])
     await t.exception(() => mkdirSync(b.path('refused')), /EROFS/)
     t.is((await b.dfs(['quorum', 'move'])).code, 2, 'not without --force')

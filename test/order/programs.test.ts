@@ -73,7 +73,7 @@ test('changes arrive in the order in which they were made, and of two renames on
     writeSync(open, Buffer.alloc(100_000, i))
     writeFileSync(a.path('marker'), String(i))
     await until('the marker has come', () => readFileSync(b.path('marker'), 'utf8') === String(i))
-    // A change here waits for the kernel to take in all that came before it.
+    // A change on this mount waits until the kernel has been notified of all earlier changes.
     mkdirSync(b.path(`seen ${i}`))
     t.is(readFileSync(b.path('still open')).length, i * 100_000, 'a small write does not overtake a large one')
   }

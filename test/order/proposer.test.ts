@@ -1,4 +1,4 @@
-/** What becomes of changes while no quorum answers, by a clock that the test moves. */
+/** How the proposer handles changes while no quorum answers. The test controls the clock. */
 import test from 'brittle'
 import { Proposer, REFUSED_AFTER_MS } from '../../lib/order/quorum/proposer.js'
 

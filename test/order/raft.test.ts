@@ -1,4 +1,4 @@
-/** Drives whose quorum dfs runs by itself: real daemons with their etcd members. */
+/** Drives whose quorum dfs runs itself, tested with real daemons and their etcd members. */
 import test from 'brittle'
 import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -52,7 +52,7 @@ test(
       await joinDrive(a, device)
       await device.mount()
     }
-    // A client of the one voter that there is.
+    // The second device is a client of the only voter.
     await until('the second device changes something', () => {
       mkdirSync(b.path('early'))
       return true
@@ -61,7 +61,7 @@ test(
     t.alike(voters.map((v) => v.name).sort(), ['anna', 'bert', 'carl'])
     t.is(mayLose, 1)
 
-    // State 03: connected.
+    // In /proc/net/unix, state 03 means connected.
     const forwarded = new RegExp(` 03 +\\d+ .*/client\\.(${voters.map((v) => v.device).join('|')}):1$`, 'm')
     await until('each voter asks its own member', () => !forwarded.test(readFileSync('/proc/net/unix', 'utf8')))
 
@@ -77,7 +77,7 @@ test(
     await until('the member of the dead one has gone', () => membersOf(leader.store).length === 0)
 
     await left.crash()
-    // A change that is sent before the link's end is noticed has an unknown outcome, and fails with EIO.
+    // A change that is sent before the lost link is noticed has an unknown outcome, and fails with EIO.
     await until(
       'the loss is noticed',
       async () => (await last.status()).quorum?.voters.filter((v) => v.isConnected).length === 1,

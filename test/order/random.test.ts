@@ -1,7 +1,7 @@
 /**
- * Programs on three devices over a quorum that is slow, loses answers and is out of reach, by seed. Afterwards all
- * devices have the same log and the same tree, and what programs were told about names fits one order. FROM and SEEDS
- * choose others: SEEDS=1000 node dist/test/order/random.test.js
+ * Seeded runs of programs on three devices, with a quorum that is slow, loses responses and becomes unreachable.
+ * Afterwards all devices must have the same log and tree, and the results of name operations must be linearizable.
+ * FROM and SEEDS select other seeds: SEEDS=1000 node dist/test/order/random.test.js
  */
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
@@ -18,7 +18,7 @@ const SEEDS = Number(process.env.SEEDS ?? (IS_LONG ? 50 : 20))
 const CALLS = 8
 const NAMES_USED = ['a', 'b', 'c']
 
-/** Refused, and surely not done. */
+/** Whether the error means that the operation definitely had no effect. */
 const isRefusal = (e: unknown) =>
   ['EEXIST', 'ENOENT', 'EROFS', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR'].includes((e as { code: string }).code)
 
@@ -48,7 +48,7 @@ function headOf(drive: Drive): string {
   return `${seq} ${hash.toString('hex')}`
 }
 
-/** One program that works on names, and notes what it was told. */
+/** A program that creates, removes and renames directories, and records the results in `history`. */
 async function rename(drive: Drive, dir: string, chance: () => number, history: Done<NameOp>[]): Promise<void> {
   for (let i = 0; i < CALLS; i++) {
     const [name, to] = [0, 0].map(() => NAMES_USED[Math.floor(chance() * NAMES_USED.length)]) as [string, string]
@@ -66,7 +66,7 @@ async function rename(drive: Drive, dir: string, chance: () => number, history: 
   }
 }
 
-/** One that writes to files which others write to, too. */
+/** A program that writes to the same files as other programs. */
 async function write(drive: Drive, dir: string, chance: () => number): Promise<void> {
   for (let i = 0; i < CALLS; i++) {
     const path = `${dir}/file ${Math.floor(chance() * 2)}`
@@ -94,12 +94,12 @@ async function write(drive: Drive, dir: string, chance: () => number): Promise<v
   }
 }
 
-/** One that counts in a file which others count in, too, under a lock. */
+/** A program that increments a shared counter file under a lock. Returns the number of confirmed increments. */
 async function count(drive: Drive, path: string, owner: string, isFlock: boolean): Promise<number> {
   const request = { ino: (await drive.stat(path)).ino, owner, isFlock, start: 0, end: Infinity, pid: 1 }
   let counted = 0
   for (let i = 0; i < 2; i++) {
-    // ENOLCK: it was cut off just then.
+    // The lock fails with ENOLCK if the device is cut off at that moment.
     if ((await drive.order.strictLocks!.lock(request, 'write', true)) !== '') continue
     const file = await drive.open(path, 'r+')
     const n = Number((await file.read(0, 4)).toString())

@@ -1,4 +1,4 @@
-/** There is a way back from every set of voters, and a refusal names its cause. */
+/** A drive can recover from any set of voters, and a refusal names its cause. */
 import test, { type Assert } from 'brittle'
 import { existsSync, writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'

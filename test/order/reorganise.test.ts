@@ -1,4 +1,4 @@
-/** Reorganisations of every depth, by seed; more with LONG=1. */
+/** Seeded chain reorganisations of every depth. LONG=1 runs more seeds. */
 import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import { reorganise } from '../helpers/reorganising.js'

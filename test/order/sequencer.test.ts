@@ -1,4 +1,4 @@
-/** Devices and a real etcd member, over links that are slow or go silent; and which calls the cluster keeps. */
+/** Sequencers that reach a real etcd member over slow or silent links, and which calls the cluster retains. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ import { until } from '../helpers/until.js'
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 180_000 }
 const driveId = randomBytes(32)
 
-/** Forwards to a port. `connections`: in the order in which they came. */
+/** A TCP proxy to port `to`. `connections` lists the socket pairs in the order in which they were accepted. */
 async function link(t: Assert, to: number, bytesPerMs = Infinity): Promise<{ port: number; connections: Socket[][] }> {
   const connections: Socket[][] = []
   const slowly = () =>
@@ -53,7 +53,10 @@ async function link(t: Assert, to: number, bytesPerMs = Infinity): Promise<{ por
   return { port: (server.address() as AddressInfo).port, connections }
 }
 
-/** A device that follows from `place` on; the first one, without it. `names`: of the calls that it was given. */
+/**
+ * A device that follows the calls from `place` on. Without `place` it is the drive's first device. `names` collects the
+ * names of the calls that it receives.
+ */
 async function deviceAt(t: Assert, port: number, place?: number, options = '') {
   const address = parseEtcdAddress(`etcd://127.0.0.1:${port}/family${options}`)
   const sequencer = new EtcdSequencer({

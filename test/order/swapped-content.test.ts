@@ -1,6 +1,7 @@
 /**
- * Two devices write a file at once, and one content stands beside it. Somebody who has seen both changes the file, and
- * then a block says that the two came in the other order. What that program saw in the file is changed, not the other.
+ * Two devices write a file concurrently, and one version becomes a conflict copy. A device that has seen both writes
+ * changes the file, and then a block reverses the order of the two writes. The change must apply to the version that
+ * the program saw, not to the other one.
  */
 import test from 'brittle'
 import { line } from '../helpers/appending.js'
@@ -11,7 +12,7 @@ import { compareAll, exchangeAll } from '../helpers/merging.js'
 const ORDER = 'chain?GenOpBlockTimeout=200&PowPerOpBlock=0&PowPerNoOpBlock=0'
 const [OF_A, OF_B, OF_C] = [21, 22, 23]
 
-/** What a program of the third device does that has seen both. */
+/** The changes that the third device makes after it has seen both writes. */
 const CHANGES: Record<string, (c: ChainDevice, file: number) => unknown> = {
   removed: (c) => c.unlink('log'),
   written: (c, file) => c.write(file, OF_C, 0, 100, 0),
@@ -20,7 +21,10 @@ const CHANGES: Record<string, (c: ChainDevice, file: number) => unknown> = {
     c.rename('new', 'log')
   },
 }
-/** Who adds a line: nobody, somebody before, who wrote last, or one who has seen neither. */
+/**
+ * The cases for an appended line: none, one before both writes, one from the device that wrote last, or one from a
+ * device that has seen neither write.
+ */
 const LINES = ['no', 'an earlier', "the same device's", "another device's"] as const
 
 for (const [change, act] of Object.entries(CHANGES)) {
@@ -59,7 +63,7 @@ for (const [change, act] of Object.entries(CHANGES)) {
       c.clockMs += 10
       act(c, file)
       exchangeAll(devices)
-      // All but the write of the first device.
+      // The block includes everything except the first device's write.
       b.say(
         placing(
           b,

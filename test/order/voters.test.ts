@@ -1,4 +1,4 @@
-/** Who votes in a drive with --order raft, over its life: npm run test:order. */
+/** How the voters of a drive with --order raft change over its lifetime. Run with npm run test:order. */
 import test from 'brittle'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -55,7 +55,8 @@ test(
     )
     t.is((await a.json<QuorumStatus>('quorum', 'anna', 'bert')).voters.length, 2, 'and may vote again')
 
-    // Looks for the other member, and then is one. The socket of the voter that is gone is still there, and leads nowhere.
+    // This wrapper checks that the other member is reachable, and then runs etcd. The socket of the lost voter still
+    // exists, but nothing listens on it.
     const program = join(b.scratch, 'etcd')
     writeFileSync(
       program,

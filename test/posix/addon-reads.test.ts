@@ -1,4 +1,4 @@
-/** Reads that the addon answers by itself: what programs get is what the file has now, whatever changed it. */
+/** Reads that the addon answers by itself return the file's current content, however the file was changed. */
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
@@ -13,10 +13,10 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const PAGE = 4096
 const FILE_PAGES = 512
-/** More than it takes until a range is handed over. */
+/** More reads than are needed for a range to be handed to the addon. */
 const MANY = 24
 
-/** Counts what the addon leaves to it. */
+/** Counts the reads that the addon passes on to JavaScript. */
 class Counting extends Filesystem {
   reads = 0
   override read(...args: Parameters<Filesystem['read']>): ReturnType<Filesystem['read']> {
@@ -37,7 +37,7 @@ interface Bench {
   warm(): Promise<void>
 }
 
-/** `pages`: of a read. */
+/** `pages` is the size of each read. */
 async function setUp(t: Assert, pages: number): Promise<Bench> {
   const store = scratchDir(t)
   const drive = await Drive.create(store)
@@ -62,7 +62,7 @@ async function setUp(t: Assert, pages: number): Promise<Bench> {
     store,
     file,
     content,
-    /** Pages that are not as in `content`, of some that the kernel has to ask for. */
+    /** Drops the kernel's cache, reads at random pages, and returns those where the data differs from `content`. */
     async differs() {
       mount.notifier.invalInode(ino, 0, 0)
       await mount.notifier.drained()
@@ -76,7 +76,7 @@ async function setUp(t: Assert, pages: number): Promise<Bench> {
       }
       return wrong
     },
-    /** Until the addon answers. */
+    /** Reads until the addon answers all reads by itself. */
     async warm() {
       const start = files.reads
       for (let before = -1; files.reads !== before;) {
@@ -165,7 +165,7 @@ test('reading a long file to its end needs JavaScript once for each 32 MiB', { t
   b.mount.notifier.invalInode(ino, 0, 0)
   await b.mount.notifier.drained()
   b.files.reads = 0
-  // No multiple of a page, so that reads go from one range into the next.
+  // Not a multiple of the page size, so that reads cross from one range into the next.
   const step = 1_000_000
   for (let at = 0; at < content.length; at += step) {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(step), 0, step, at)
@@ -188,7 +188,10 @@ test('what was read and deleted takes no room', { timeout: 60_000 }, async (t) =
   t.alike(await removedButOpen(), [])
 })
 
-/** Segments that this process holds open although they are deleted. What the kernel reads ahead may need one for a moment. */
+/**
+ * Lists deleted segments that this process still holds open. Waits up to two seconds for them to close, because the
+ * kernel's read-ahead may still need one.
+ */
 async function removedButOpen(): Promise<string[]> {
   const find = (): string[] =>
     readdirSync('/proc/self/fd')

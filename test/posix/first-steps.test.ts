@@ -1,4 +1,4 @@
-/** The first commands of a new user, in another order than the manual has them. */
+/** A new user's first commands, in a different order from the manual's. */
 import test, { type Assert } from 'brittle'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

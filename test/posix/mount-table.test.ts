@@ -1,4 +1,7 @@
-/** Where the drive is mounted the kernel decides, and other programs do things to mounts: umount -l, bind mounts, containers. */
+/**
+ * The kernel's mount table decides where the drive is mounted, and other programs can change it: umount -l, bind
+ * mounts, containers.
+ */
 import test, { type Assert } from 'brittle'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -35,7 +38,7 @@ async function start(
   }
 }
 
-/** A program that goes on until the test is over. */
+/** Starts a program that runs until the test ends, and waits for its first output. */
 async function holder(t: Assert, command: string, ...args: string[]): Promise<ChildProcess> {
   const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   t.teardown(() => child.kill('SIGKILL'), { force: true })
@@ -49,7 +52,7 @@ test('a mount that others took away or hid is made again; files land in the driv
   const { dir, mnt, client, mount, dfs } = await start(t)
   const file = join(mnt, 'f')
   writeFileSync(file, 'x')
-  // As mount(8) asks it by way of mount.fuse3.
+  // These are the arguments that mount(8) passes through mount.fuse3.
   const remount = async (how: string) =>
     (await dfs(['dfs', mnt, '-o', `rw,nosuid,nodev,relatime,user_id=0,default_permissions,remount,${how}`])).code
   t.is(await remount('ro'), 0)

@@ -1,4 +1,4 @@
-/** Whoever reads what dfs says may stop to, or go: daemons go on, commands end, and both obey signals. */
+/** The reader of dfs's output may stop reading or exit. Daemons keep running, commands end, and both obey signals. */
 import test, { type Assert } from 'brittle'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
@@ -9,12 +9,13 @@ import { run, sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
-/** A loop that spins takes all of it. */
+/** How long CPU use is measured. A busy loop would use all of this time. */
 const WATCH_MS = 1000
 
 /**
- * Runs a command whose output goes to a pipe or a terminal that nobody reads after its first line: `gone`, or `full`.
- * `session`: it is the terminal's own session, and is told when that hangs up. Prints its process id, and ends with its exit code.
+ * Runs a command with its output on a pipe or terminal. After the first line, the reader either closes it (`gone`) or
+ * stops reading and fills it (`full`). With `session`, the terminal is the command's controlling terminal, so the
+ * command gets SIGHUP on hangup. The script prints the command's process id and exits with its exit code.
  */
 const SCRIPT = `
 import fcntl, os, pty, subprocess, sys, termios
@@ -39,7 +40,7 @@ code = child.wait()
 sys.exit(code if code >= 0 else 128 - code)
 `
 
-/** `pid`: of the command. Ends with the test. */
+/** Runs dfs under SCRIPT and returns the process id of dfs. The process is killed when the test ends. */
 async function unread(
   t: Assert,
   cli: Cli,
@@ -90,7 +91,7 @@ for (const [kind, state, args] of [
     t.teardown(() => cli.dfs(['stop', '--lazy']), { force: true })
     await cli.ok('create')
     const { pid, ended } = await unread(t, cli, kind, state, args[0] === 'mount' ? [...args, mnt] : [...args])
-    // It has something to say, again and again.
+    // Make the daemon write more output.
     await cli.ok('mount', other)
     await cli.ok('unmount', other)
     const daemon = Number(readFileSync(join(cli.store, 'lock.pid'), 'utf8'))
@@ -113,7 +114,7 @@ test('the end of its terminal ends a daemon in the foreground, in order', LONG, 
   t.teardown(() => cli.dfs(['stop', '--lazy']), { force: true })
   const { ended } = await unread(t, cli, 'session', 'gone', ['mount', '-f', mnt])
   t.is(await ended, 143)
-  // It may have been told while the daemon was still starting.
+  // The hangup may have reached the command while the daemon was still starting.
   await until('the daemon has ended', () => !existsSync(join(cli.store, 'control.sock')) && !isMounted(mnt))
 })
 

@@ -1,4 +1,6 @@
-/** Readers beside a writer see each write at once, and writes that bypass the kernel's cache do all that others do. */
+/**
+ * Concurrent readers see each write at once, and writes that bypass the kernel's cache have the same effects as others.
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
@@ -37,7 +39,7 @@ test(
         content.copy(next)
         bytes.copy(next, at)
         content = next
-        // The kernel may be filling its cache while the bytes come.
+        // The kernel may be filling its cache while the write arrives.
         const early = reader.read(Buffer.alloc(content.length), 0, content.length, 0)
         await writer.write(bytes, 0, bytes.length, at)
         await early

@@ -1,4 +1,7 @@
-/** A path that lies on a mount means the file that is there, for every command; what would be another file is refused. */
+/**
+ * In every command, a path on a mount refers to the file at that path. A path that would select a different file is
+ * refused.
+ */
 import test, { type Assert } from 'brittle'
 import { mkdirSync, readFileSync, readdirSync, readlinkSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,9 +12,9 @@ const LONG = { timeout: 120_000 }
 
 interface Setup extends Cli {
   mnt: string
-  /** What `dfs ARGS` prints in the folder `cwd`; throws unless it ends with 0. */
+  /** Runs `dfs ARGS` in the folder `cwd` and returns its output. Throws unless the exit code is 0. */
   at(cwd: string, ...args: string[]): Promise<string>
-  /** Exit code and message of what is refused. */
+  /** Returns the exit code and message of a command that is refused. */
   refused(cwd: string, ...args: string[]): Promise<string>
 }
 
@@ -168,7 +171,7 @@ test('what would be another file is refused', LONG, async (t) => {
   }
   t.is(await ok(...other, 'cat', '/a'), 'other')
 
-  // Its name leads elsewhere.
+  // After the rename, the folder's old name refers to a different folder.
   renameSync(photos, join(mnt, 'pics'))
   mkdirSync(photos)
   t.is(await at(join(mnt, 'pics'), 'cat', 'a'), 'photo')
@@ -176,7 +179,7 @@ test('what would be another file is refused', LONG, async (t) => {
     t.ok((await refused(join(mnt, 'pics'), 'rm', '-r', path)).includes('in full'), path)
   t.is((await refused(join(mnt, 'pics'), 'rm', '-r', mnt)).slice(0, 2), '4 ')
 
-  // The drive has a folder that is named as the mount is.
+  // The drive contains a folder with the same path as the mount point.
   await at(dir, 'mkdir', '-p', join(mnt, mnt))
   writeFileSync(join(mnt, mnt, 'a'), 'twin')
   const { stdout, stderr } = await dfs(['cat', join(mnt, 'a')])

@@ -1,4 +1,6 @@
-/** A daemon lives on while its program is replaced: for seconds it is not there, then it is another. */
+/**
+ * A daemon keeps running while its installation is missing for some seconds and is then replaced by another version.
+ */
 import test from 'brittle'
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +9,7 @@ import type { DriveStatus } from '../../lib/api.js'
 import { withMount } from '../helpers/mount.js'
 import { REPOSITORY, run } from '../helpers/run.js'
 
-/** The built program, without tests. */
+/** Copies the built program, without tests, to `to`. */
 function install(to: string): void {
   mkdirSync(to)
   for (const part of ['package.json', 'prebuilds', 'mount/native', 'dist/bin', 'dist/packed', 'dist/lib', 'dist/mount'])
@@ -15,7 +17,7 @@ function install(to: string): void {
   symlinkSync(join(REPOSITORY, 'node_modules'), join(to, 'node_modules'))
 }
 
-/** Takes it for another version. */
+/** Changes the build id, so that the installation counts as another version. */
 function makeLater(program: string): void {
   const packed = join(program, 'dist/packed')
   const id = readFileSync(join(packed, 'id'), 'latin1')
@@ -27,7 +29,7 @@ function makeLater(program: string): void {
 }
 
 test('a daemon goes on without its program, and says when another is installed', { timeout: 120_000 }, async (t) => {
-  // A drive that another test helper cleans up: its own daemon ends at once.
+  // withMount provides a drive and cleans it up. Its own daemon is not needed, so it is stopped at once.
   const mount = await withMount(t)
   await mount.unmount()
   const [program, away, second] = ['program', 'away', 'second'].map((name) => join(mount.scratch, name)) as [
@@ -52,7 +54,7 @@ test('a daemon goes on without its program, and says when another is installed',
   await ok(program, 'mount', mount.dir)
   t.alike(await warnings(program), [])
   renameSync(program, away)
-  // Nothing was written yet: no thread that seals, verifies or makes checkpoints was needed.
+  // Nothing has been written yet, so no thread for sealing, verifying or checkpoints has been needed so far.
   const content = randomBytes(12_000_000)
   writeFileSync(join(mount.dir, 'photo'), content)
   await ok(REPOSITORY, 'sync')

@@ -1,4 +1,7 @@
-/** Every way of writing gives the bytes and times of a local file system, with each mount option that changes a path. */
+/**
+ * Every way of writing produces the same bytes and timestamps as on a local file system, under each mount option that
+ * changes the write path.
+ */
 import test from 'brittle'
 import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
@@ -31,12 +34,13 @@ for (const isShared of [false, true]) {
         try {
           const folder = join(dir, `with ${list}`)
           await fs.mkdir(folder)
-          // Not by `cwd`: this process would wait for the child, and the child for this process's answer.
+          // Spawning with `cwd` would deadlock: this process would wait for the child, whose chdir this process has to
+          // answer.
           t.is(await must('sh', ['-c', 'cd "$1" && exec "$2"', 'sh', folder, program]), expected, `-o ${list}`)
           const differing = []
           for (const name of await fs.readdir(folder)) {
             const stored = await readFile(drive, `/with ${list}/${name}`)
-            // A mapping's own byte may be on its way still.
+            // Skip the byte that is written through the mapping, because the kernel may not have written it back yet.
             const [from, to] =
               name === 'mapped-append' ? [1, undefined] : [0, name.startsWith('mapped') ? -1 : undefined]
             if (!stored.subarray(from, to).equals((await fs.readFile(join(folder, name))).subarray(from, to)))

@@ -1,8 +1,8 @@
 /**
  * node dist/test/properties/append-seeds.js [--seeds N] [--from SEED] [--steps N] [--course appends|writes|all]
  *
- * Runs the append generator with N seeds in each course. A seed that fails is printed, and repeats exactly with
- * `--from SEED --seeds 1`. Add it to append.test.ts then.
+ * Runs the append generator with N seeds in each course, and prints the seeds that fail. `--from SEED --seeds 1`
+ * reproduces a failure exactly. Add such a seed to append.test.ts.
  */
 import { parseArgs } from 'node:util'
 import { runAppends, type AppendCourse } from '../helpers/appending.js'

@@ -1,4 +1,4 @@
-/** The dentry table behind its cache, beside a Map, with limits so small that every one of them is met. */
+/** Compares the cached dentry table with a Map, using limits so small that all of them are reached. */
 import test from 'brittle'
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import { createHash } from 'node:crypto'
@@ -13,7 +13,7 @@ function play(seed: number, { db }: TestTree): void {
   const next = random(seed)
   const below = (n: number) => Math.floor(next() * n)
   const keys = Array.from({ length: 2 + below(300) }, (_, i) => createHash('md5').update(String(i)).digest())
-  // These differ in their last bytes alone.
+  // These two keys differ only in their last byte.
   keys[0].copy(keys[1], 0, 0, 15)
   const dentries = new Dentries(db, { cachedNames: 128 + below(500), batchRows: 1 + below(40), wholeNames: 128 })
   const model = new Map(DIRS.map((dir) => [dir, new Map<Buffer, Named>()]))

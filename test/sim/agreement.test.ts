@@ -1,4 +1,7 @@
-/** What devices find out about each other's copies of a log: how far they are the same, and that what comes next is nowhere. */
+/**
+ * How devices compare their copies of a log: up to where the copies agree, and whether the next entry is unavailable
+ * everywhere.
+ */
 import test from 'brittle'
 import { LogNode } from './log-node.js'
 import { SimNetwork } from './network.js'
@@ -18,7 +21,7 @@ function write(node: LogNode, n: number): void {
   node.syncDisk()
 }
 
-/** As a device that was put back to an older state. */
+/** Truncates `node`'s copy of the log of `of` to `seq`, as if `node` had been restored from an older backup. */
 function cutBack(node: LogNode, of: LogNode, seq: number): void {
   node.crash()
   const log = node.disk.open(of.own)
@@ -36,7 +39,7 @@ test('a device that only compares says nothing of what it writes, and learns how
   write(a, 6)
   net.run(1000)
   cutBack(b, a, 4)
-  // The clone of a device: it has its log, writes one of its own, and is not to be heard.
+  // b acts as a clone: it has a's log and writes a log of its own, which must not reach other devices.
   b.isQuiet = true
   const before = a.deliveredEntries
   net.connectAll()

@@ -1,6 +1,6 @@
 /**
- * Devices that make blocks while they write, lose each other and lose power (docs/simulation.md): in the end they have
- * one chain, one tree, and the same coins, with all that was durable.
+ * Devices mine blocks while they write, get disconnected and lose power (docs/simulation.md). In the end they must have
+ * the same chain, tree and coins, including every change that was durable.
  */
 import test from 'brittle'
 import { run } from './devices/scenario.js'

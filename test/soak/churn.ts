@@ -1,7 +1,8 @@
 /**
- * npm run soak:churn: two devices with a few files that stay. In each round one of them makes and deletes files while the other
- * writes one file anew again and again, and they take turns. After a rest both stores must be hardly larger than that of a device that has just
- * joined, which holds no more than it must; the memory of the daemons must be level; and what stayed must be as it was.
+ * npm run soak:churn: two devices share a few permanent files. In each round one device creates and deletes files while
+ * the other rewrites one file repeatedly, and then they swap roles. After an idle period, both stores must be only
+ * slightly larger than that of a newly joined device, which holds the minimum. The daemons' memory must have levelled
+ * off, and the permanent files must be unchanged.
  */
 import { promises as fs } from 'node:fs'
 import { randomBytes } from 'node:crypto'
@@ -28,9 +29,9 @@ const MIB = 2 ** 20
 const FOLDER_FILES = 1000
 const FILE_BYTES = 2000
 const REWRITTEN_BYTES = 64 * 1024
-/** Of what a device that has just joined has on its disk. */
+/** Largest allowed store size, relative to the store of a newly joined device. */
 const MOST_OVER = 1.2
-/** Of the memory after the second round: the first one fills caches. */
+/** Largest allowed memory use, relative to that after the second round. The first round fills the caches. */
 const MOST_MEMORY = 1.2
 
 const { values } = parseArgs({
@@ -64,7 +65,7 @@ const startMs = performance.now()
 const log = (text: string) => console.log(`${((performance.now() - startMs) / 1000).toFixed(1).padStart(7)} s  ${text}`)
 
 const isOver = () => performance.now() - startMs >= minutes * 60_000
-/** Of all rounds. */
+/** Totals over all rounds. */
 const done = { files: 0, rewrites: 0 }
 
 async function churn(member: Member, round: number): Promise<void> {
@@ -89,7 +90,7 @@ async function rewrite(member: Member): Promise<void> {
 }
 
 async function isSame(one: Member, other: Member): Promise<boolean> {
-  // What goes while it is listed is an error of find.
+  // find fails if a file is removed during the listing.
   const [a, b] = await Promise.all(
     [one, other].map(async (m) =>
       (await m.listing().catch(() => m.name)).replace(/^\.\|.*$/m, '').replace(/\|[^|]*\|\d+\|$/gm, ''),

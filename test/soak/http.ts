@@ -1,9 +1,9 @@
 /**
- * npm run soak:http: the most memory that a daemon takes during a large upload over HTTP, and with many downloads at once.
+ * npm run soak:http: measures a daemon's peak memory during a large HTTP upload and during many concurrent downloads.
  *
- *   --gb N          of the upload (10)
- *   --downloads N   at once, of 1 MiB each from places all over the file (2000)
- *   --limit MB      exit code 1 above it (350)
+ *   --gb N          size of the upload (10)
+ *   --downloads N   concurrent downloads, of 1 MiB each from all over the file (2000)
+ *   --limit MB      exit with code 1 if the peak exceeds this (350)
  */
 import { randomFillSync } from 'node:crypto'
 import { request, type IncomingMessage } from 'node:http'
@@ -16,7 +16,7 @@ import { freePort } from '../helpers/ports.js'
 const MB = 1e6
 const BLOCK_BYTES = 4 << 20
 const PART_BYTES = 1 << 20
-/** Each gets a number of its own, so that no chunk of the file is like another. */
+/** Each piece of this size is stamped with a unique number, so that no two chunks of the file are equal. */
 const STAMPED_BYTES = 4096
 const WATCH_MS = 100
 
@@ -65,7 +65,7 @@ function* content(bytes: number): Generator<Buffer> {
   }
 }
 
-/** None reads on before all have begun, so that the server has something for each. */
+/** No body is read until all responses have begun, so that the server has data pending for each download. */
 async function download(address: string, fileBytes: number, count: number): Promise<void> {
   const [host, port] = address.split(':')
   const answers = await Promise.all(
@@ -101,7 +101,7 @@ async function download(address: string, fileBytes: number, count: number): Prom
   )
 }
 
-/** The most memory that a process had in use while `action` ran. */
+/** Returns the peak resident memory of a process while `action` runs. */
 async function watched(pid: number, title: string, action: () => Promise<void>): Promise<number> {
   let peak = 0
   const timer = setInterval(() => {

@@ -1,7 +1,8 @@
 /**
- * npm run soak:lines: real daemons on a network of their own write lines into the same files, rename these, are cut off from each other,
- * killed, put back to a backup, and cloned with all that they have, by seed. In the end all must show the same tree, and each line
- * that a program wrote and fsynced must be in a file or a conflict copy, and in none of them twice.
+ * npm run soak:lines: real daemons on a private network append lines to the same files and rename them. Depending on
+ * the seed, devices are partitioned, killed, restored from a backup, or cloned with their whole store. In the end all
+ * must show the same tree. Each fsynced line must be in a file or a conflict copy, and no file may contain a line
+ * twice.
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -23,7 +24,7 @@ const HELP = `npm run soak:lines -- [OPTION...]
   --keep         stores stay when it fails
   --dir DIR      where stores are made (${tmpdir()})`
 const NAMES = ['a', 'b', 'c']
-/** More than one clone shows nothing else, and needs a daemon each. */
+/** Further clones would test nothing new, and each needs a daemon. */
 const MAX_MEMBERS = 5
 const SETTLE_MS = 180_000
 
@@ -52,7 +53,7 @@ class Round {
   readonly #members: Member[] = []
   readonly #random: () => number
   readonly #book: Book = { written: new Map(), lines: 0 }
-  /** Stores as they were at some time, by member. */
+  /** The path of each member's backup. */
   readonly #backups = new Map<Member, string>()
   #clones = 0
   #phase = 0
@@ -98,7 +99,7 @@ class Round {
     return this.#members.filter((m) => m !== of).flatMap((m) => ['--peer', m.address])
   }
 
-  /** All that run write until they have written enough, or their daemon is gone. */
+  /** Each member writes until it has written `lines` lines or its daemon is gone. */
   #write(members: readonly Member[], lines = Number(values.lines)): Promise<unknown> {
     return Promise.all(
       members.map((m, i) =>
@@ -129,13 +130,13 @@ class Round {
     if (this.#random() < 0.6) await this.lan.heal()
   }
 
-  /** As at a shutdown, or as when the power goes. */
+  /** Stops a device either cleanly or by killing it. */
   async #stop(one: Member): Promise<void> {
     if (this.#random() < 0.5) await one.unmount()
     else await one.kill()
   }
 
-  /** The first time a backup is made of it; then it is put back to that. */
+  /** Restores a device from its backup. The first call for a device creates that backup. */
   async #restore(one: Member, apart: readonly Member[]): Promise<void> {
     let backup = this.#backups.get(one)
     if (!backup) {
@@ -146,7 +147,7 @@ class Round {
       await one.mount(...this.#peers(one))
     }
     await this.#write(this.#members)
-    // Content that is known by name and was on this disk alone could not be read any more: it is handed over first.
+    // Sync first. Otherwise other devices could list files whose only content was on this disk, and fail to read them.
     await this.lan.heal()
     await this.#same()
     await one.unmount()
@@ -167,7 +168,7 @@ class Round {
     await this.#write(this.#members)
   }
 
-  /** What only this device had is gone with its store. */
+  /** Stops expecting the lines that only this device had, because they are lost with its store. */
   async #excuse(one: Member): Promise<void> {
     const there = new Set<string>()
     for (const m of this.#members)
@@ -186,7 +187,7 @@ class Round {
     await this.#write(this.#members)
   }
 
-  /** While its daemon opens the store again with the metadata of others there is nothing at the mount. */
+  /** Retries, because the mount is unavailable while the daemon reopens its store with metadata from other devices. */
   async #read(m: Member): Promise<Map<string, string[]>> {
     let lines: Map<string, string[]> | undefined
     let why: unknown
@@ -203,7 +204,7 @@ class Round {
     return lines!
   }
 
-  /** All show the same, twice. */
+  /** Waits until all members have the same listing twice in a row. */
   async #same(): Promise<void> {
     let why = ''
     let times = 0

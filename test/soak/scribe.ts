@@ -1,19 +1,21 @@
-/** A program that logs: it appends numbered lines to files that others log into, too, and renames them now and then. */
+/**
+ * A logging program. It appends numbered lines to files that other devices also append to, and sometimes renames them.
+ */
 import { mkdir, open, readdir, readFile, rename, type FileHandle } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import type { Member } from '../helpers/member.js'
 import { sleep } from '../helpers/run.js'
 
-/** Lines that an fsync has promised, and on which device. */
+/** The lines that have been fsynced, each with the device that wrote it, and the counter that numbers all lines. */
 export interface Book {
   written: Map<string, Member>
   lines: number
 }
 
 const LOGS = ['log', 'notes.txt', 'jobs/daily.log']
-/** Of a mount whose daemon is gone, or goes just then. */
+/** Errors from a mount whose daemon has ended or is ending. */
 const GONE = new Set(['ENOTCONN', 'ECONNABORTED', 'EIO', 'ENODEV', 'ESTALE', 'EBADF'])
-/** What others do to the same names makes these. */
+/** Errors that are expected when other devices change the same names. */
 const ORDINARY = new Set(['ENOENT', 'EEXIST'])
 const MOST_PAUSE_MS = 40
 
@@ -32,7 +34,7 @@ export class Scribe {
     return all[Math.floor(this.random() * all.length)]!
   }
 
-  /** Until so many lines are written, or the mount is gone. */
+  /** Writes until `lines` lines are written or the mount is gone. */
   async work(lines: number): Promise<void> {
     try {
       while (this.#lines < lines) {
@@ -52,7 +54,7 @@ export class Scribe {
     const path = this.member.at(this.#pick(LOGS))
     if (this.random() < 0.03) return rename(path, `${path}.${this.name}-${++this.book.lines}`)
     const file = await this.#file(path)
-    // A device may write several times in a phase.
+    // The shared counter keeps lines unique when a device runs several scribes in one phase.
     const line = `${this.name} ${++this.book.lines}`
     this.#lines++
     await file.appendFile(`${line}\n`)
@@ -60,7 +62,7 @@ export class Scribe {
       await file.sync()
       this.book.written.set(line, this.member)
     }
-    // Some keep their log open, some open it for each line.
+    // Some programs keep their log open, and others open it for each line.
     if (this.random() < 0.5) {
       this.#open.delete(path)
       await file.close()

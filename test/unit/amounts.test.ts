@@ -1,4 +1,4 @@
-/** Sizes, spans of time and dates as people write them. */
+/** Sizes, durations and dates as people write them. */
 import test from 'brittle'
 import { parseSize, parseSeconds, settingText } from '../../bin/amounts.js'
 import { parseTime } from '../../bin/time.js'

@@ -1,4 +1,4 @@
-/** A back end connects wherever the `aws` command does. Every server that it may ask is a mock on loopback. */
+/** A back end connects wherever the `aws` command does. Every server that it may contact is a mock on loopback. */
 import test, { type Assert } from 'brittle'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'

@@ -1,4 +1,7 @@
-/** What every back end promises (lib/store/backends/backend.ts), tried on each: the disk, a folder, a plug-in, and S3 on a real server. */
+/**
+ * Checks the back end contract (lib/store/backends/backend.ts) on each implementation: the disk, a folder, a plug-in,
+ * and S3 on a real server.
+ */
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
@@ -133,7 +136,7 @@ test(
       response.writeHead(status, { etag: '"1"' })
       const more = () => {
         while (!response.destroyed && response.write(block)) {
-          /* until it is full */
+          /* write until the buffer is full */
         }
       }
       response.on('drain', more)

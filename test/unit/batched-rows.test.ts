@@ -1,4 +1,4 @@
-/** Rows that are read ahead or deleted in batches: no reader can tell. */
+/** Reading rows ahead and deleting them in batches must be invisible to readers. */
 import test, { type Assert } from 'brittle'
 import type { Op } from '../../lib/log/ops.js'
 import { INO_HIGH, ROOT_INO, S_IFREG } from '../../lib/tree/inode.js'
@@ -112,7 +112,7 @@ test('a hash that no chunk had is found once one has it', (t) => {
 
 test('chunks that are added together get one row for each hash, and count the extents that come to name them', (t) => {
   const files = new Files(t)
-  // 3 is known, and 50 comes twice.
+  // Content 3 is already stored, and content 50 appears twice.
   const contents = [3, 50, ...Array.from({ length: 70 }, (_, i) => 50 + i)]
   const chunks = contents.map((content) => ({
     id: hashOf(content),

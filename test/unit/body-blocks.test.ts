@@ -1,4 +1,7 @@
-/** Bodies of uploads come in blocks whose memory is used again: whatever their parts, the bytes are the same, and nothing of the parts stays. */
+/**
+ * Upload bodies are collected into blocks of reused memory. The bytes are the same however the body is split into
+ * parts, and the parts are not retained.
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -10,7 +13,7 @@ import { MAX_BLOCK_BYTES } from '../../lib/gateway/spare-blocks.js'
 
 const MIB = 1 << 20
 
-/** Copies, since a block is good until the next is asked for. */
+/** Copies each block, because a block is valid only until the next one is requested. */
 async function blocksOf(parts: AsyncIterable<Buffer>): Promise<Buffer[]> {
   const blocks: Buffer[] = []
   for await (const block of bodyBlocks(parts)) blocks.push(Buffer.from(block))

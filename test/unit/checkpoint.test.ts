@@ -27,7 +27,7 @@ test(
         await sleep(1)
       }
     }
-    /** A device that joins reads so: it begins behind the last commit, and the log cannot start over while it reads. */
+    /** Opens a reader as a joining device does. It starts after the last commit and keeps the log from restarting. */
     const begin = () => {
       const reader = db.reader()
       reader.exec('BEGIN')

@@ -1,4 +1,4 @@
-/** The collector runs by itself, whatever else goes on. */
+/** The garbage collector runs automatically, even while the drive is busy. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'

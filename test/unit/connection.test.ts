@@ -1,4 +1,4 @@
-/** Reaching a daemon that is about to be gone. */
+/** Connecting to a daemon that is about to exit. */
 import test from 'brittle'
 import { createServer } from 'node:net'
 import { once } from 'node:events'

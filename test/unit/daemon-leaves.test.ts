@@ -1,4 +1,7 @@
-/** Before a daemon ends, others get what only this device has: who waits for that, for how long, and what a mount does that comes meanwhile. */
+/**
+ * Before a daemon exits, it hands over the data that only this device has. These tests cover which callers wait for
+ * that, for how long, and what happens to a mount that is requested meanwhile.
+ */
 import test, { type Assert } from 'brittle'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,7 +16,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const FILM: OnlyHere = { files: 1, bytes: 9, paths: [Buffer.from('/film')], changes: 2, connected: 1 }
 
-/** A drive that gives `left`, once `gate` opens or it is told to stop. */
+/** Starts a daemon whose `handOver` returns `world.left` once `world.gate` resolves or the call is aborted. */
 async function start(t: Assert, lifetime: 'while-mounted' | 'until-stopped' = 'while-mounted') {
   const store = join(scratchDir(t), 'store')
   const drive = await Drive.create(store)

@@ -1,4 +1,6 @@
-/** The name of a device: what others would refuse is refused where it is given, and a store that has it all the same goes on. */
+/**
+ * A device name that other devices would reject is refused on input. A store that already has such a name still works.
+ */
 import test from 'brittle'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'

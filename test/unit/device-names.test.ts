@@ -1,4 +1,4 @@
-/** Devices of one name are told apart, and what a drained one leaves behind is said. */
+/** Devices with the same name can be told apart, and draining a device reports the effect on replication. */
 import test from 'brittle'
 import { tooFew } from '../../bin/commands/devices.js'
 import { distinctNames } from '../../bin/device-names.js'

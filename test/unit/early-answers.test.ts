@@ -1,4 +1,7 @@
-/** Requests that are answered before their work is done: once, with what the end would have said, and only where nobody can tell. */
+/**
+ * Requests that are answered before their work is done. Each is answered once, with the result that it would have had
+ * at the end, and only if no program can notice the difference.
+ */
 import test, { type Assert } from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { S_IFREG } from '../../lib/tree/inode.js'
@@ -14,7 +17,7 @@ const O_WRONLY = 1,
 const ROOT = { uid: 0, gid: 0, pid: 1 }
 const name = (text: string) => Buffer.from(text)
 
-/** Calls of a mount; `answers` has what was said early. */
+/** Makes calls as a mount does. `answers` collects the early replies. */
 class Program {
   readonly answers: unknown[] = []
   readonly fs: Filesystem

@@ -1,4 +1,4 @@
-/** A .env as people write it, and as editors, Docker and shells hand it on. */
+/** .env files as people write them, and as editors, Docker and shells pass them on. */
 import test from 'brittle'
 import { spawn } from 'node:child_process'
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -87,7 +87,7 @@ test('a file in UTF-16, a long one, a named pipe, a folder', async (t) => {
   rmSync(path)
   await must('mkfifo', [path])
   t.ok(/named pipe/.test(loadConfig({ env: ENV, cwd }).notices[0]), 'nobody writes to it')
-  // As a password manager does.
+  // A password manager provides the file in this way.
   const writer = spawn('sh', ['-c', 'sleep 0.1; echo DFS_STORE=/srv/drive >"$1"', 'sh', path], { stdio: 'ignore' })
   t.teardown(() => writer.kill(), { force: true })
   t.is(store(), '/srv/drive')

@@ -19,7 +19,7 @@ test(
     const chunks = () => d.db.sql.prepare('SELECT count(*) FROM chunk').pluck().get() as number
     await write('first', 128 * 1024)
     t.ok(chunks() > 10)
-    // Small files take the room that writes share, up to near its end.
+    // Small files first fill the buffer that writes share, up to near its end.
     for (const [step, small] of [
       [MIB, 700_000],
       [MIB - 16, 3 * MIB],

@@ -1,4 +1,4 @@
-/** The client of etcd, with servers that answer as members do, and as they do not. */
+/** The etcd client, tested against servers that respond like etcd members and servers that misbehave. */
 import test, { type Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -89,7 +89,7 @@ test('a member that takes no connection is given up when the time is over', asyn
   t.teardown(() => ended(frozen, 'SIGKILL'), { force: true })
   const port = Number((await once(frozen.stdout, 'data'))[0])
   frozen.kill('SIGSTOP')
-  // The kernel takes some in its place.
+  // Fill the backlog: the kernel accepts a few connections for the stopped process.
   const others = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => {}))
   t.teardown(() => {
     for (const socket of others) socket.destroy()

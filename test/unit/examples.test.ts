@@ -1,4 +1,7 @@
-/** The programs of docs/examples/, run as their first lines say: types, and what they do to the drive of a node. */
+/**
+ * Type-checks the programs in docs/examples/, runs them as their first lines describe, and checks their effect on a
+ * node's drive.
+ */
 import test from 'brittle'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

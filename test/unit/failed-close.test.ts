@@ -1,4 +1,4 @@
-/** A part that throws while a store is closed does not keep the rest open, or the store locked. */
+/** If one part throws while a store is closing, the other parts still close and the store is unlocked. */
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { scratchDir } from '../helpers/scratch.js'

@@ -1,4 +1,4 @@
-/** What devices may send each other begins when all know it; and what an append is on the wire. */
+/** A protocol feature is enabled once all devices support it. Also tests the wire format of an append. */
 import test from 'brittle'
 import { Reader, Writer } from '../../lib/util/codec.js'
 import type { Basis } from '../../lib/log/basis.js'
@@ -9,7 +9,7 @@ import { Warnings } from '../../lib/util/warnings.js'
 
 const [A, B, C] = [1, 2, 3].map((n) => Buffer.alloc(32, n)) as [Buffer, Buffer, Buffer]
 
-/** The drive as `device` has it, where `roles` are the members; what is said in it is heard at once. */
+/** The drive as `device` sees it, with the members in `roles`. Announcements in it reach the watchers immediately. */
 function drive(device: Buffer, roles: [Buffer, string][], isShared = true) {
   const known = new Map<string, string[]>()
   const begun = new Set<string>()
@@ -114,7 +114,7 @@ test('a greeting tells the features, and is one that a dfs without them can read
   const hello = { kind: 'read-only' as const, name: 'x', certificate: undefined }
   t.alike(readHello(writeHello({ ...hello, features: ['append'] })), { ...hello, features: ['append'] })
   t.alike(readHello(writeHello(hello)), hello, 'an older one')
-  // Where that dfs looks for a view there is one, of nobody.
+  // An older dfs expects a view at this position, and finds an empty one.
   const r = new Reader(writeHello({ ...hello, features: ['append'] }))
   r.byte()
   r.byte()

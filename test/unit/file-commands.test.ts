@@ -1,4 +1,4 @@
-/** Commands that have two names; and what put says of the way back. */
+/** Command aliases, and the hint that put prints about getting the files back. */
 import test from 'brittle'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

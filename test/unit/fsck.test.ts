@@ -4,7 +4,7 @@ import { Drive } from '../../lib/drive.js'
 import { keepThreads } from '../../lib/util/threads.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-/** Queries that read whole tables, by the connection that programs wait for. */
+/** Records the full-table queries that run on the main connection, where they would block programs. */
 function scansOf(drive: Drive): string[] {
   const { sql } = drive.db
   const seen: string[] = []

@@ -1,4 +1,4 @@
-/** Part of a device's own log is on its way back (a restored backup): programs wait for that, and get no errors. */
+/** While a device restored from a backup fetches the missing part of its own log, programs wait and get no errors. */
 import test from 'brittle'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
@@ -51,7 +51,7 @@ test('changes to a file that stands in for another wait, too', async (t) => {
   for (const name of ['/a', '/b', '/c', '/d', '/e']) await (await drive.open(name, 'w')).close()
   drive.share()
   await drive.sync()
-  // As if others had replaced each of them, and left.
+  // Pretend that other devices have replaced each file and then gone offline.
   const standIns = drive.posix.standIns!
   standIns.isShown = () => true
   standIns.adopt = () => {
@@ -111,7 +111,7 @@ test(
           const path = ['/log', '/notes', '/jobs'][Math.floor(next() * 3)]
           if (next() < 0.1)
             await drive.rename(path, `${path}.${name}${n}`).catch(() => {
-              /* nobody has made it yet */
+              /* the file does not exist yet */
             })
           const file = await drive.open(path, 'a')
           await drive.files.append(drive.files.find((await file.stat()).ino)!.inode, Buffer.from(`${name} ${n}\n`))

@@ -33,7 +33,7 @@ function makeFinal(a: TestDevice, b: TestDevice): void {
   for (const d of [a, b]) d.engine.settle([[1], [2]])
 }
 
-/** Which version, by its fill byte, the file had at each of these times. */
+/** Returns the version, identified by its fill byte, that the file had at each of these times. */
 function versionsAt(d: TestDevice, ino: number, times: number[]): number[] {
   const past = d.past()
   return times.map((atMs) => d.t.chunks.get(past.content(ino, atMs)!.extents[0].chunk)!.h[0])

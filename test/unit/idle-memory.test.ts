@@ -10,7 +10,7 @@ test('memory that nothing has used for a while goes back to the system, and can 
     await sleep(20)
     t.is(free[1 << 19], 1, 'it is used')
   }
-  // Not the pages that it shares with others.
+  // Check the middle of the buffer: the pages at its ends are shared with other memory, and are not released.
   while (free[1 << 19] !== 0) await sleep(10)
   t.is(busy[1 << 19], 2)
   free.fill(3)

@@ -1,4 +1,4 @@
-/** Deleted rows of the index give their space back to the disk, in small steps; what stays is as it was. */
+/** The index returns the space of deleted rows to the disk in small steps, and the remaining rows are unchanged. */
 import test from 'brittle'
 import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,7 +20,7 @@ test('an index whose rows were mostly deleted shrinks, and keeps the others', as
   })
   const sum = () =>
     db.sql.prepare('SELECT count(*) AS n, sum(num) AS nums, sum(length(data)) AS bytes FROM chunk_inline').get()
-  // As the journal does: a transaction is always open.
+  // Keep a transaction open at all times, as the journal does.
   const commit = () => {
     db.sql.exec('COMMIT; BEGIN')
   }

@@ -1,4 +1,7 @@
-/** Small writes that an fsync puts into the redo file: a power cut at any moment leaves what was promised, or something later. */
+/**
+ * Small writes that an fsync puts into the redo file. After a power cut at any moment, a file has its fsynced content
+ * or a later one.
+ */
 import test from 'brittle'
 import { randomBytes, randomInt } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -25,7 +28,7 @@ for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : 
       let path = store
       let d = await open()
       let names = ['a', 'b', 'c']
-      /** By file: what it held since the last fsync, the oldest first. */
+      /** For each file, the contents that it has had since its last fsync, oldest first. */
       const states = new Map<string, Buffer[]>(names.map((name) => [name, [Buffer.alloc(0)]]))
       for (const name of names) make(d, name)
       await d.sync()
@@ -108,7 +111,7 @@ for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : 
   )
 }
 
-/** A file of which the index has the first word. */
+/** Creates a file whose first word is already committed to the index. */
 async function begun(d: Drive, name: string): Promise<Inode> {
   const inode = make(d, name)
   await append(d, inode, Buffer.from('begun'))

@@ -1,4 +1,4 @@
-/** The command of the package says what is missing where dfs was not built, or not installed whole. */
+/** The package's launcher says what is missing if dfs was not built or not completely installed. */
 import test from 'brittle'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
-/** Whoever ends a daemon that has much to write sees how far it is: a line that moves on a terminal, else one now and then. */
+/**
+ * Stopping a daemon that has much to write shows progress: an updating line on a terminal, otherwise occasional lines.
+ */
 import test from 'brittle'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { foreground, leaveProgress } from '../../bin/leave-progress.js'

@@ -1,4 +1,4 @@
-/** Long reads: chunks that are read in one go, and memory that is used again while many readers are at it. */
+/** Long reads: several chunks are read at once, and buffers are reused while many readers are active. */
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
@@ -27,7 +27,10 @@ async function driveWith(t: Assert, files: Record<string, Buffer>, options: Open
   return drive
 }
 
-/** Front to back, as a READ of the kernel does: the answer is used in the turn in which it comes. Gives what differed. */
+/**
+ * Reads a file sequentially as the kernel's READ requests do, using each result in the turn in which it arrives.
+ * Returns the number of reads with wrong data.
+ */
 async function streamed(
   drive: Drive,
   path: string,
@@ -128,7 +131,7 @@ test('a damaged chunk is EIO for its own bytes, not for those that are read alon
   const f = await drive.open('/f')
   for (let at = 0; at < content.length; at += READ) {
     const isHurt = at < hurt.at + hurt.len && at + READ > hurt.at
-    // Pieces are checked one by one: a read beside the damaged one may still be good.
+    // Pieces are authenticated individually, so a read next to the damaged piece may still succeed.
     const code = await codeOf(async () => {
       if (!(await f.read(at, READ)).equals(content.subarray(at, at + READ))) throw new Error('other bytes')
     })

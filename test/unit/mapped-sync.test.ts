@@ -21,7 +21,7 @@ test('a write with O_DSYNC is synced on a mount that swaps owners, too', async (
     })
   const user = { uid: 1001, gid: 1001, pid: 1 }
   const mount = withIdMap(new Filesystem(drive), { uid: 1000, gid: 1000 }, user)
-  // Only appends on a shared drive bypass the kernel's cache, and so its sync.
+  // Only appends on a shared drive bypass the kernel's cache, and with it the kernel's own sync.
   const flags = constants.O_WRONLY | constants.O_APPEND
   const { attr, fh } = (await mount.create(ROOT_INO, Buffer.from('log'), 0o644, flags, 0, user)) as Created
   t.is(await mount.write(attr.ino, fh, 0, Buffer.from('line\n'), { durably: new PendingCall() }), 0)

@@ -3,7 +3,7 @@ import { Miner, type MinerHost } from '../../lib/chain/miner.js'
 import { systemTimers } from '../../lib/clock.js'
 import type { ChainEngine } from '../../lib/order/chain/engine.js'
 
-/** A miner that looks when it is told to, with an engine that counts for how many blocks it was asked. */
+/** A miner whose timer the test fires, with an engine that counts how many blocks were requested. */
 function make(t: { teardown(f: () => Promise<void>): void }, made: () => void) {
   let look = () => {}
   const clock = { nowMs: 1000 }

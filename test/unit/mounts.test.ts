@@ -1,4 +1,4 @@
-/** What is mounted is what the kernel's table says; and what a mount may lie on. */
+/** The kernel's mount table decides what is mounted. Also tests which folders can be mount points. */
 import test, { type Assert } from 'brittle'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { opendir } from 'node:fs/promises'
@@ -11,7 +11,7 @@ import { parseMountinfo } from '../../mount/table.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { mountOf } from '../../lib/util/mount-table.js'
 
-/** Mounts that the test takes away, or hides, as others do. */
+/** Fake mounts that the test can remove or cover, as other programs do. */
 class Table implements Mounter {
   readonly made: { place: Place; end: () => void; busy: boolean }[] = []
 

@@ -1,4 +1,7 @@
-/** The content of a small file may follow its new name: no commit and no record of the redo file has the name without it. */
+/**
+ * A small file's content may be flushed after the file gets a new name, but no commit or redo record has the name
+ * without the content.
+ */
 import test, { type Assert } from 'brittle'
 import { randomBytes, randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,7 +13,7 @@ import { seeded } from '../sim/network.js'
 
 let made = 0
 
-/** As a program on a mount: writes aside, and gives the file its name. */
+/** Saves as a program on a mount does: writes a temporary file, then gives it its final name. */
 function save(d: Drive, name: string, data: Buffer, how: 'rename' | 'link' = 'rename'): Inode {
   const aside = Buffer.from(`aside-${made++}`)
   const inode = make(d, aside.toString())
@@ -23,7 +26,10 @@ function save(d: Drive, name: string, data: Buffer, how: 'rename' | 'link' = 're
   return inode
 }
 
-/** A drive with a redo file, whose index is kept as it is. `after`: its state after a power cut. */
+/**
+ * Opens a drive with a redo file, and keeps a copy of its index at each sync. `after` opens the drive as it would be
+ * after a power cut.
+ */
 async function begin(t: Assert): Promise<{ d: Drive; keep(): void; after(): Promise<Drive> }> {
   const { open, keep, cut } = await drive(t)
   const d = await open()
@@ -36,7 +42,7 @@ async function begin(t: Assert): Promise<{ d: Drive; keep(): void; after(): Prom
   return { d, keep, after: async () => open(await cut(`cut${cuts++}`)) }
 }
 
-/** As `flushAll`, and no timer commits meanwhile, however slow the machine is. */
+/** Runs `flushAll` with commits disabled, so that no timer commits meanwhile, however slow the machine is. */
 async function flushFirst(d: Drive): Promise<void> {
   const commit = d.journal.commit.bind(d.journal)
   d.journal.commit = () => {}

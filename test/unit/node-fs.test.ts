@@ -1,4 +1,4 @@
-/** `drive.fs` does what node:fs/promises does: the same calls on a drive and on a folder of this machine give the same. */
+/** `drive.fs` behaves like node:fs/promises: the same calls have the same results on a drive and in a local folder. */
 import test from 'brittle'
 import git from 'isomorphic-git'
 import * as fs from 'node:fs'
@@ -11,13 +11,13 @@ import type { DriveFs } from '../../lib/node-fs/drive-fs.js'
 import { httpNode } from '../helpers/http.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-/** What both have. */
+/** The functions that both implementations have. */
 type Fs = Pick<typeof node, keyof DriveFs & keyof typeof node> & {
   createReadStream: DriveFs['createReadStream']
   createWriteStream: DriveFs['createWriteStream']
 }
 
-/** What a call gave: a value, or what programs look at in its error. */
+/** Returns a call's result, or the fields of its error that programs inspect. */
 async function outcome(call: () => Promise<unknown>): Promise<unknown> {
   try {
     return (await call()) ?? 'done'
@@ -29,7 +29,7 @@ async function outcome(call: () => Promise<unknown>): Promise<unknown> {
   }
 }
 
-/** All that is in a folder: kinds, modes, and what files hold. */
+/** Lists everything below a folder, with types, modes and contents. */
 async function tree(fs: Fs, dir: string): Promise<string[]> {
   const names = (await fs.readdir(dir, { recursive: true })).sort()
   return Promise.all(
@@ -51,14 +51,14 @@ interface Seen {
   filename: string | null
 }
 
-/** What `watch` tells first of what `act` does. Node's loses what comes before it is asked for more. */
+/** Returns the first event that `watch` reports for `act`. Node's watcher misses events before the first `next()`. */
 async function firstEvent(fs: Fs, path: string, act: () => Promise<unknown>): Promise<Seen> {
   const watcher = fs.watch(path)[Symbol.asyncIterator]()
   const first = watcher.next()
   await act()
   const { value } = (await first) as { value: Seen }
   await watcher.return?.()
-  // Node 24's has no prototype.
+  // In Node 24 the event has no prototype.
   return { ...value }
 }
 
@@ -255,11 +255,12 @@ const CALLS: Record<string, (fs: Fs, at: (path: string) => string) => Promise<un
     const s = await fs.statfs(at('a'))
     return [
       s.bavail > 0 && s.blocks >= s.bfree && s.bsize > 0,
+      // Node 24 has `frsize`, but older versions do not.
       Object.keys(s)
         .filter((key) => key !== 'frsize')
         .sort(),
     ]
-  }, // Node 24 has that,
+  },
   'statfs of nothing': (fs, at) => fs.statfs(at('none')),
   lchmod: (fs, at) => fs.lchmod(at('a/link'), 0o600),
   'watch a folder': (fs, at) => firstEvent(fs, at('a'), () => fs.writeFile(at('a/new'), 'x')),
@@ -335,7 +336,7 @@ test('drive.fs does what node:fs/promises does', { timeout: 60_000 }, async (t) 
   await drive.mkdir('/files')
   for (const [name, call] of Object.entries(CALLS)) {
     const expected = await outcome(() => call(here, (path) => join(dir, 'files', path)))
-    // As many programs take them: without their object.
+    // Many programs import the functions individually, so call them without their object.
     t.alike(
       await outcome(() => call({ ...drive.fs } as unknown as Fs, (path) => join('/files', path))),
       expected,
@@ -358,7 +359,7 @@ test(
       const watcher = fs.watch('/w', { recursive: true, signal: controller.signal })[Symbol.asyncIterator]()
       const seen = new Set<string>()
       let next = watcher.next()
-      // What comes before the first look is told, too.
+      // Wait for the first scan, because changes made before it finishes are reported differently.
       await new Promise((resolve) => setTimeout(resolve, 100))
       await fs.appendFile('/w/changed', '!')
       await fs.unlink('/w/gone')

@@ -1,4 +1,4 @@
-/** A command and a daemon of different versions: it works as it did, or one sentence says what to do. */
+/** A command and a daemon of different versions either work together, or print one sentence that says what to do. */
 import test, { type Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,7 +11,7 @@ import type { DfsError } from '../../lib/errors.js'
 import { dfs } from '../helpers/mount.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-/** A process that greets with `hello`, answers each call with the bytes of `answer`, and ends at SIGTERM as a daemon does. */
+/** A fake daemon that greets with `hello`, replies to each call with `answer`, and exits on SIGTERM. */
 async function daemonThatSays(t: Assert, hello: object, answer: object = {}) {
   const store = join(scratchDir(t), 'store')
   mkdirSync(store, { mode: 0o700 })

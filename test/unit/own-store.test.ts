@@ -1,4 +1,4 @@
-/** What a command tells to run next is about the store that it was given. */
+/** When a message suggests a command to run next, the suggestion names the store that the user gave. */
 import test from 'brittle'
 import { COMMANDS } from '../../bin/commands/index.js'
 import { aboutStore } from '../../bin/own-store.js'

@@ -1,10 +1,10 @@
-/** Pace on links of any speed: it keeps them busy, and little waits in them. */
+/** On links of any speed, Pace keeps the link busy and its queue short. */
 import test from 'brittle'
 import { Pace } from '../../lib/swarm/net/pace.js'
 
 const MIB = 1 << 20
 
-/** Sends bulk for some seconds of a clock of its own, over a link that queues without end. */
+/** Sends bulk data for `seconds` of simulated time, over a link with an unbounded queue. */
 function run({ bytesPerMs, roundTripMs, seconds }: { bytesPerMs: number; roundTripMs: number; seconds: number }): {
   share: number
   worstMs: number
@@ -29,7 +29,7 @@ function run({ bytesPerMs, roundTripMs, seconds }: { bytesPerMs: number; roundTr
       pace.sent(part)
       sent += part
       freeMs = Math.max(freeMs, nowMs) + part / bytesPerMs
-      // What would be put now arrives behind all that.
+      // A message sent now would wait behind everything that is queued.
       if (nowMs > 3000) worstMs = Math.max(worstMs, freeMs - nowMs)
     }
     if (!pong) throw new Error('nothing would ever come')

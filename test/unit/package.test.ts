@@ -1,4 +1,7 @@
-/** The package: which files it has, and that the programs of docs/api.md have types, run, and print what the page says. */
+/**
+ * Checks which files the package contains, and that the programs in docs/api.md type-check, run, and print the
+ * documented output.
+ */
 import test from 'brittle'
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -50,7 +53,10 @@ test('the programs of docs/api.md have types, and do what it says', { timeout: 1
   }
 })
 
-/** The files that `files` of package.json names: folders, and patterns with one asterisk. npm adds package.json, README and LICENSE. */
+/**
+ * Expands `files` in package.json, which has folders and patterns with one asterisk. npm adds package.json, README and
+ * LICENSE.
+ */
 function packed(): string[] {
   const { files } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { files: string[] }
   return files.flatMap((named) => {

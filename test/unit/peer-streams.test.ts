@@ -16,7 +16,7 @@ interface Side {
   streams: Streams
 }
 
-/** Two devices, each of which gets what the other sends, a turn later. */
+/** Two devices. Each receives the other's messages one turn of the event loop later. */
 function pair(): [Side, Side] {
   const sides = PEERS.map((_, i): Side => {
     const side = { accepted: [], sent: [], lies: [] } as unknown as Side

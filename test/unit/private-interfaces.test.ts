@@ -1,4 +1,4 @@
-/** What dfs uses of Node and of packages beyond their public interfaces (docs/architecture.md) is pinned, or has a fallback. */
+/** Every private interface of Node or of a package that dfs uses (docs/architecture.md) is pinned or has a fallback. */
 import test from 'brittle'
 import { readFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
@@ -11,7 +11,7 @@ import { REPOSITORY } from '../helpers/run.js'
 
 type Versions = Record<string, string>
 
-/** Each package, and the pinned ones that load it. */
+/** Each pinned package, with the other pinned packages that load it. */
 const PINNED = {
   hyperswarm: [],
   hyperdht: ['hyperswarm'],

@@ -16,7 +16,7 @@ const CONTENT = { size: 8, hash: blake.blake3('contract') }
 const keys = DriveKeys.create()
 const [ada, bob, eve] = [createDevice(), createDevice(), createDevice()]
 
-/** Ada has written the content, and `mined` are its block and those that follow. */
+/** Builds a proof that Ada wrote the content. `mined` lists the block with her stamp and the blocks that follow. */
 function proofOf(mined: [miner: Device, timeMs: number][], maker: Device | undefined): string {
   const salt = Buffer.alloc(32, 1)
   const stamps = [stampOf({ salt, device: ada.publicKey, ...CONTENT }), Buffer.alloc(32, 2)]

@@ -1,4 +1,4 @@
-/** Whatever is accepted can be read back: by this device after a crash, and by others. */
+/** Every value that is accepted can be read back, both by this device after a crash and by other devices. */
 import test, { type Assert } from 'brittle'
 import fc from 'fast-check'
 import { cpSync } from 'node:fs'
@@ -15,7 +15,7 @@ const RUNS = 3000
 
 const codec = { outgoing: (inc: number) => inc, incoming: (index: number) => index }
 
-/** Numbers at and beyond the ends of what any field takes, and those that are none. */
+/** Numbers at and beyond the limits of each field, and values such as NaN. */
 const number = fc.oneof(
   fc.constantFrom(
     0,
@@ -173,7 +173,7 @@ for (const [type, fields] of Object.entries(OPS)) {
   })
 }
 
-/** Fields in one order, and without those that say nothing. */
+/** Normalises an op for comparison: sorts its fields and drops undefined ones. */
 function plain(op: Op): unknown {
   return Object.fromEntries(
     Object.entries(withoutAbsent(op))
@@ -186,7 +186,7 @@ function withoutAbsent(op: object): object {
   return Object.fromEntries(Object.entries(op).filter(([, value]) => value !== undefined))
 }
 
-/** What is on the disk now is opened, as after a power cut. */
+/** Syncs, then opens a copy of the store as it is on disk, as after a power cut. */
 async function afterCrash(t: Assert, drive: Drive): Promise<Drive> {
   await drive.sync()
   const copy = join(scratchDir(t), 'store')
@@ -255,7 +255,7 @@ test('ranges: a store with times beyond all that a log entry holds opens, and it
 })
 
 test('ranges: a log entry of commit c1b247c with such a time is read', (t) => {
-  // setattr of inode (1, 5) with mtime 2^60: 2^61 as it wrote that, in nine bytes.
+  // A setattr of inode (1, 5) with mtime 2^60, which that commit encoded as 2^61 in nine bytes.
   const far = Buffer.from([0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x20])
   const op = decodeOp(new Reader(Buffer.concat([Buffer.from([5, 1, 5, 16]), far, Buffer.from([7, 2, 0])])), codec)
   t.alike(op, { type: 'setattr', ino: INO_HIGH + 5, mtime: { sec: MAX_TIME_S, nsec: 7 }, ctime: { sec: 1, nsec: 0 } })

@@ -1,4 +1,4 @@
-/** What programs import as 'dfs/records', against a server that is no node. */
+/** The 'dfs/records' client, tested against a stub server. */
 import test from 'brittle'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'

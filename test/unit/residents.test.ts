@@ -10,9 +10,9 @@ test('a cache begins to count uses, and ends, some thousand chunks at a time', (
   const chunkUse = new ChunkUse(db)
   const insert = db.sql.prepare("INSERT INTO chunk VALUES (?, 0, 1, 1, ?, 0, x'', x'')")
   db.sql.exec('BEGIN')
-  // Every third is elsewhere, and numbers have gaps.
+  // Every third chunk is on another device, and the chunk numbers have gaps.
   for (let i = 1; i <= 20_000; i++) insert.run(3 * i, i % 3 === 0 ? -1 : 1)
-  // Used before; gone since.
+  // Earlier use records. Chunks 4 and 70000 no longer exist.
   db.sql.exec('INSERT INTO chunk_use VALUES (3, 7), (4, 7), (70000, 7); COMMIT')
   const changes = () => db.sql.prepare('SELECT total_changes()').pluck().get() as number
   let [turns, most] = [0, 0]

@@ -1,4 +1,4 @@
-/** The test runner itself, tried on small test files of this suite. */
+/** Tests the test runner itself on small files of this suite. */
 import test from 'brittle'
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** Only the provider's own word says that an object is stored, or lost. */
+/** An object counts as stored or lost only if the provider itself says so. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** Signatures of S3 requests, by the examples of AWS: sig-v4-header-based-auth.html, sigv4-streaming.html and sigv4-streaming-trailers.html of its S3 reference. */
+/**
+ * S3 request signatures, checked against the examples in the AWS S3 reference: sig-v4-header-based-auth.html,
+ * sigv4-streaming.html and sigv4-streaming-trailers.html.
+ */
 import test from 'brittle'
 import { Readable } from 'node:stream'
 import { authorize as check, type Asked } from '../../lib/gateway/s3/authorize.js'
@@ -70,7 +73,7 @@ test('a request is good with the signature that AWS says, and with no other', (t
   )
 })
 
-/** The documented body of 66,560 times `a`. */
+/** Receives the body from the AWS example, which is 66,560 times `a`. */
 async function receive(
   kind: string,
   names: string,
@@ -97,7 +100,7 @@ async function receive(
   const whole = Buffer.from(
     `10000;chunk-signature=${first}\r\n${'a'.repeat(65_536)}\r\n400;chunk-signature=${second}\r\n${'a'.repeat(1024)}\r\n0;chunk-signature=${last}\r\n${trailer || '\r\n'}`,
   )
-  // Pieces end anywhere.
+  // The pieces do not line up with the chunks.
   const pieces = Array.from({ length: Math.ceil(whole.length / 997) }, (_, i) => whole.subarray(i * 997, (i + 1) * 997))
   const body = bodyOf(Readable.from(pieces), asked.headers, authorize(asked, keys, nowMs))
   const hashers = new Hashers(body.algorithms)

@@ -118,7 +118,7 @@ test('one passphrase opens a key file, typed or from any file; earlier key files
     t.is(await opens(path, passphrase), 'none')
   t.is(await opens(path, Buffer.from('susser Brei')), 'PASSPHRASE_WRONG')
 
-  // Commit c1b247c made them, each with the passphrase from a file of another form.
+  // Commit c1b247c created these key files, each with a passphrase file in a different format.
   const { sealed } = JSON.parse(readFileSync(join(REPOSITORY, 'test/fixtures/c1b247c/key-files.json'), 'utf8')) as {
     sealed: { name: string; passphrase: string; file: object }[]
   }

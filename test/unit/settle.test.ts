@@ -44,7 +44,7 @@ test('ops that may yet change their places are remembered without the content of
     const file = await drive.open('/new', 'w')
     await file.write(0, randomBytes(100_000))
     await file.close()
-    // What was written goes along, sealed on the spot.
+    // The rename seals the unflushed bytes immediately.
     await drive.rename('/new', `/${i}`)
   }
   await drive.sync()

@@ -2,7 +2,10 @@
 import test from 'brittle'
 import { Ledger, type Save, type Span } from '../soak/apps/ledger.js'
 
-/** A save at its writer's tick 10, whose device had the other writer's ticks up to `before`, and then up to `after`. */
+/**
+ * A save at its writer's tick 10. Its device had the other writer's ticks up to `before` when the save began, and up to
+ * `after` when it ended.
+ */
 function save(writer: 'a' | 'b', [before, after]: [number, number], rest: Partial<Save> = {}): Save {
   const other = writer === 'a' ? 'b' : 'a'
   const span: Span = { writer, tick: 10, before: new Map([[other, before]]), after: new Map([[other, after]]) }

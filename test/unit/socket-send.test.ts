@@ -1,4 +1,7 @@
-/** Content that threads read, open and write to a socket: all of it in order, nothing that is damaged, and less where nobody reads. */
+/**
+ * Threads read content, decrypt it and write it to a socket. They send it in order, never send damaged data, and stop
+ * early if the peer does not read.
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -42,7 +45,7 @@ test(
     })
     const file = await drive.open('/large')
     t.teardown(() => file.close())
-    /** In as many calls as it takes while something goes; gives how many bytes went, all of which are as they should be. */
+    /** Calls `sendTo` for as long as it makes progress, checks the received bytes, and returns their number. */
     const send = async (from: number, length: number): Promise<number> => {
       let sent = 0
       for (let went = 1; went > 0 && sent < length; sent += went) {
@@ -65,7 +68,7 @@ test(
     got = []
     bytes = 0
 
-    // Flushes reach the segment in any order.
+    // Look up the chunk's position, because flushes reach the segment in any order.
     const [damaged] = drive.tree.rows.extents((await file.stat()).ino, 20 * MIB, 20 * MIB + 1)
     const segment = openSync(drive.store.pathOf(damaged.seg), 'r+')
     writeSync(segment, randomBytes(64), 0, 64, damaged.soff)

@@ -1,4 +1,4 @@
-/** While programs stream, the index gives its cache back: in the middle of its open transaction. */
+/** While programs write streams, the index releases its cache, even in the middle of its open transaction. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { SLAB_BYTES } from '../../lib/file/slab.js'

@@ -1,4 +1,4 @@
-/** What the system refuses is told as that, and never as a fault of dfs. */
+/** Errors from the operating system are reported as such, never as a bug in dfs. */
 import test from 'brittle'
 import { existsSync, openSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -37,7 +37,7 @@ test('a disk, a limit and a right are named, with what to do', (t) => {
 })
 
 test('an installation that lacks something names the command that repairs it', (t) => {
-  // Where the headers of Node lie beside it, npm is told: it would fetch them.
+  // If Node's headers are installed beside it, the command points npm to them. Otherwise npm would download them.
   const prefix = dirname(dirname(process.execPath))
   const npm = existsSync(join(prefix, 'include/node/node_api.h')) ? `npm_config_nodedir=${prefix} npm` : 'npm'
   const bindings = new Error('Could not locate the bindings file. Tried:\n /x/better_sqlite3.node')

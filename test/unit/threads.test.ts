@@ -11,7 +11,7 @@ const thread = new URL('../../lib/util/thread.js', import.meta.url).href
 
 test('a process that keeps its threads needs their program once', { timeout: 20_000 }, async (t) => {
   keepThreads()
-  // Its threads do not keep a process alive.
+  // Kept threads do not keep the process alive.
   const alive = setInterval(() => {}, 1000)
   t.teardown(() => clearInterval(alive), { force: true })
   const dir = scratchDir(t)
@@ -41,7 +41,7 @@ test('a process that keeps its threads needs their program once', { timeout: 20_
     for (const n of [1, 2, 3]) worker.postMessage(n)
     await all
     t.alike(said, [`${user}1`, `${user}2`, `${user}3`], 'in order, though it takes a while to begin')
-    // Still under way when its user goes: the next must not hear of it.
+    // This message is still in flight when its user ends. The next user must not receive the reply.
     worker.postMessage(4)
     await endThread(url, worker)
     if (user === 'a') unlinkSync(script)

@@ -1,4 +1,4 @@
-/** What is done again and again wakes the processor seldom, and together. */
+/** Periodic tasks run together, and wake the processor rarely. */
 import test from 'brittle'
 import { systemTimers } from '../../lib/clock.js'
 import { Ticker } from '../../lib/util/ticker.js'
@@ -49,7 +49,7 @@ test('it runs often while there is more to be done', (t) => {
 
 test('what the system does every few seconds it does at the same time, until it is ended', async (t) => {
   const turns: number[][] = [[], [], []]
-  // Counts the timers of Node that have run some of them: a microtask runs only between two.
+  // Counts the Node timers that have run callbacks. This works because a microtask runs only between two timers.
   let turn = 0
   const ends = turns.map((ran) =>
     systemTimers.every(1000, () => {

@@ -12,7 +12,10 @@ async function openDrive(t: Assert): Promise<Drive> {
   return drive
 }
 
-/** What `dfs log` tells, and the most steps of the history that it looks at in one turn of the loop. A slice is over whenever it is asked. */
+/**
+ * Returns the events that `dfs log` lists, and how many history rows it reads: `most` in one turn of the event loop,
+ * and `all` in total. The fake clock makes every time slice expire at its first check.
+ */
 async function logOf(
   drive: Drive,
   path: string,
@@ -66,7 +69,7 @@ async function logOf(
   }
 }
 
-/** In one turn, whatever a directory has behind it: some pages. */
+/** Most rows that may be read in one turn, however long a directory's history is: a few pages. */
 const MOST_ROWS = 1200
 
 test('the log of a file that was renamed often takes as long as what it tells', { timeout: 60_000 }, async (t) => {

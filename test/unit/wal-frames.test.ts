@@ -1,4 +1,4 @@
-/** How long the log of the index is, told from the log alone. */
+/** Finding the length of the index's write-ahead log from the log file alone. */
 import test from 'brittle'
 import { closeSync, fstatSync, openSync } from 'node:fs'
 import { join } from 'node:path'

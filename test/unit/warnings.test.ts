@@ -1,4 +1,4 @@
-/** What `dfs status` tells a person to look at. */
+/** The warnings that `dfs status` shows. */
 import test from 'brittle'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'

@@ -1,4 +1,4 @@
-/** Small files that are placed with all that they have, in one step. */
+/** Small files that are placed in one step, with their content and all attributes. */
 import test from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { contentOf, drive } from '../helpers/cut-store.js'

@@ -56,7 +56,7 @@ test('wildcards match as in a shell, and what is there under that name comes fir
     '/caf\u00e9.txt': ['/cafe\u0301.txt'],
     '/c*\u00e9.txt': ['/cafe\u0301.txt'],
     '/*fish.txt': ['/starfish.txt'],
-    // There already: nothing is looked for.
+    // These paths exist literally, so they are not expanded.
     '/star*.txt': [],
     '/What?.mp3': [],
     '/[2024] one.txt': [],

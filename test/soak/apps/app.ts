@@ -1,4 +1,4 @@
-/** What the soak needs from each kind of program. */
+/** The interface between the soak and each kind of program. */
 import type { Member } from '../../helpers/member.js'
 import type { Dice } from './dice.js'
 

@@ -15,7 +15,7 @@ const DOCUMENTS = [
   ['docs/pinned-file/notes.txt'],
   ['docs/pinned-folder/report.txt'],
 ]
-/** What the laptop pins. */
+/** The paths that the laptop pins. */
 export const PINS = ['docs/pinned-file/notes.txt', 'docs/pinned-folder']
 
 const STARTED = '-- the program starts --\n'

@@ -110,7 +110,7 @@ export class Household {
     })
   }
 
-  /** Waits until every device has all changes and both mounts list the same. No program may be running. */
+  /** Waits until every device has all changes and both mounts have the same listing. No program may be running. */
   async settle(): Promise<void> {
     await this.connected()
     await until('both mounts list the same, and all devices have synced', async () => {

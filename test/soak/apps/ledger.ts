@@ -1,6 +1,7 @@
 /**
- * What programs have saved, and what each device had seen when it saved. The ledger decides which saves must still be
- * in the drive. It is evaluated at the end, because one device can replace a text before its writer's fsync returns.
+ * Records what programs have saved, and what each device had seen at the time. The ledger decides which saves must
+ * still be in the drive. It is evaluated at the end, because one device can replace a text before its writer's fsync
+ * returns.
  */
 
 /** For each writer, the highest of its ticks that had reached a device (ticks.ts). */
@@ -11,7 +12,7 @@ export interface Span {
   writer: string
   /** The writer's tick just before the save. Any higher tick of this writer comes after the save. */
   tick: number
-  /** What had reached the saving device before the program started, and after it ended. */
+  /** The ticks that had reached the saving device before the program started, and after it ended. */
   before: Clock
   after: Clock
 }
@@ -22,9 +23,9 @@ export interface Save {
   /** Saves of one subject can replace each other: a document with its hard links, or a branch. */
   subject: string
   span: Span
-  /** The text that the program found and went on to replace. Absent if it replaces nothing, as an append. */
+  /** The text that the program found and then replaced. Absent if it replaces nothing, as with an append. */
   replaced?: string
-  /** What must be found if the program read `replaced`: the whole text, or the id of a commit. */
+  /** The text that must be found if the program read `replaced`: the whole text, or the id of a commit. */
   text: string
   /** The part of `text` that must be found whatever the program read. */
   ownText: string
@@ -67,8 +68,8 @@ export class Ledger {
 }
 
 /**
- * Whether a part of one save reached the device of another while that one ran. The device has then seen it, although
- * its program may not have: the same race loses an edit on a local file system.
+ * Whether any part of `arriving` reached the device of `running` during that save. The device has then seen it,
+ * although its program may not have: the same race loses an edit on a local file system.
  */
 function arrivedDuring(arriving: Span, running: Span): boolean {
   const { writer, tick } = arriving

@@ -34,7 +34,7 @@ export class Links {
     await Promise.all(this.#names.map((name) => this.#startAgent(name)))
   }
 
-  /** The port of a device, and the words that run a command in its namespace. */
+  /** The port of a device, and the command prefix that runs a program in its namespace. */
   placeOf(name: string): { port: number; prefix: string[] } {
     return { port: this.#portOf(name), prefix: ['nsenter', `--net=/proc/${this.#agents.get(name)!.pid}/ns/net`] }
   }
@@ -95,7 +95,7 @@ export class Links {
     if (this.#attach(connection, socket)) flow(connection)
   }
 
-  /** Ends the connection and returns false if it cannot be established. */
+  /** If the connection cannot be established, ends it and returns false. */
   #attach(connection: Connection, socket: Socket | undefined): boolean {
     const end = (): void => this.#end(connection)
     if (socket) connection.sockets.push(socket.setNoDelay().on('error', end).on('close', end))

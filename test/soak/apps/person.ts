@@ -1,4 +1,4 @@
-/** Somebody who uses programs on one device, one after the other. */
+/** A simulated user who runs programs on one device, one after the other. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Member } from '../../helpers/member.js'
 import type { App } from './app.js'
@@ -18,7 +18,7 @@ export class Person {
   #current: Promise<void> = Promise.resolve()
   #isPaused = false
 
-  /** An app that is named several times is used more often. */
+  /** An app that is listed several times in `apps` is used more often. */
   constructor(member: Member, apps: readonly App[], dice: Dice, journal: Journal) {
     this.member = member
     this.#apps = apps

@@ -19,18 +19,18 @@ import { Repository } from './repository.js'
 import { Ticks, TICKS } from './ticks.js'
 import { Troubles, type Trouble } from './troubles.js'
 
-/** A seed in which nothing happens for so long has hung. It exceeds every wait that has a message of its own. */
+/** A seed with no progress for this long has hung. This exceeds every timeout that has its own error message. */
 const STALL_MS = 150_000
 const DIAGNOSIS_MS = 10_000
 const LOG_LINES = 12
 
 export interface SeedOptions {
   seed: number
-  /** Uses of programs, on both devices together. Work goes on for longer until each trouble has happened once. */
+  /** The number of program runs, on both devices together. Work continues until each trouble has also happened once. */
   steps: number
   locks: Locks
   troubles: readonly Trouble[]
-  /** The command line of another build of dfs. */
+  /** The path of dist/bin/dfs.js in another build of dfs. */
   program?: string
   /** Keeps the folder of a seed that fails. */
   keeps?: boolean

@@ -1,6 +1,6 @@
 /**
- * Tells which saves have reached a device. A writer creates a numbered directory before and after each save. Changes
- * travel in order, so the highest number that a device has says how far it has followed that writer.
+ * Tracks which saves have reached a device. A writer creates a numbered directory before and after each save. Changes
+ * arrive in order, so the highest number that a device has shows how far it has followed that writer.
  */
 import type { DriveApi } from '../../../lib/api.js'
 import type { Member } from '../../helpers/member.js'
@@ -28,7 +28,7 @@ export class Ticks {
       return [await this.#tick(drive, writer), clock] as const
     })
     const result = await save()
-    // If the daemon has gone, anything that was begun by now may have reached it.
+    // If the daemon has died, assume that every save begun so far may have reached it.
     const after = await ask(member, async (drive) => {
       const clock = await clockOf(drive)
       await this.#tick(drive, writer)

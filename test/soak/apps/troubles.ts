@@ -1,4 +1,4 @@
-/** What happens to the devices while people work. Each trouble ends with all daemons running and all links healed. */
+/** The troubles that hit the devices while people work. Each ends with all daemons running and all links healed. */
 import { renameSync } from 'node:fs'
 import { removeAll, type Member } from '../../helpers/member.js'
 import { kill } from '../../helpers/mount.js'
@@ -126,7 +126,7 @@ export class Troubles {
     this.#backup = { member, path }
   }
 
-  /** All devices sync first. So the store that is rolled back has no only copy, and nothing at all may be lost. */
+  /** All devices sync first, so the store that is rolled back holds no unique data, and any loss is a fault. */
   async restore(): Promise<void> {
     const { household, dice, journal, ticks } = this.#p
     const { member, path } = this.#backup!
