@@ -65,6 +65,8 @@ export interface JournalParts extends OpBatchParts {
   incarnation: number
   /** The disk, which limits the size of a transaction. */
   room: CommitRoom
+  /** Whether other devices may have entries of this device's log that it has lost. */
+  mayBeBehind(): boolean
 }
 
 export type { EntryPlace }
@@ -108,6 +110,9 @@ export class Journal {
   /** Called within the transaction when an entry was closed. */
   readonly entryClosed = new Signal<[entry: { seq: number; clockMs: number; first: number; count: number }]>()
   #isLive = false
+  /** No entry was made since the session began, or since the last link was lost. Lost entries may come back, and have the next numbers. */
+  #isFirstBatch = true
+  readonly #mayBeBehind: () => boolean
   /** A quorum keeps what is committed here: nothing is lost if the index is behind. */
   isKeptElsewhere = false
   /** Used while others are listening. */
@@ -124,6 +129,7 @@ export class Journal {
 
   constructor(o: JournalParts) {
     this.room = o.room
+    this.#mayBeBehind = o.mayBeBehind
     this.#db = o.db
     this.#rows = o.rows
     this.#log = o.log
@@ -156,7 +162,7 @@ export class Journal {
 
   /** A new inode number of our own. */
   newIno(): number {
-    if (this.#held) return this.spareIno()
+    if (this.#held || (this.#isFirstBatch && this.#mayBeBehind())) return this.spareIno()
     const counter = this.#nextIno++
     if (counter >= INO_HIGH) throw fail('ENOSPC', 'this incarnation has no inode numbers left')
     const ino = this.incarnation * INO_HIGH + counter
@@ -325,7 +331,10 @@ export class Journal {
   }
 
   /** Whether others wait for what changes here: then commits come soon, and are made durable at once. */
-  set isLive(isLive: boolean) { this.#isLive = isLive }
+  set isLive(isLive: boolean) {
+    if (this.#isLive && !isLive) this.#isFirstBatch = true
+    this.#isLive = isLive
+  }
 
   /** An entry without ops: it says what we have seen. */
   state(): void {
@@ -471,7 +480,7 @@ export class Journal {
 
   #writeEntry(): number {
     const entry = this.#batch.writeEntry(this.#nextOp)
-    this.#isForced = false
+    this.#isForced = this.#isFirstBatch = false
     this.entryClosed.emit(entry)
     // Half as hysteresis: truncation scans the sizes.
     const keepBytes = this.canTruncate && this.room.isLow ? LOW_KEEP_LOG_BYTES : KEEP_LOG_BYTES

@@ -138,7 +138,7 @@ export class Replica {
     const gone = (ino: number) => this.gone.emit(ino)
     const journal = this.journal = new Journal({
       db, rows, log: this.log, sealer, clock: p.clock, timers: p.timers, drive: keys.driveId, incarnation: db.getMeta('incarnation') as number,
-      room: p.space, context: () => this.engine.ownLog?.context() ?? [],
+      room: p.space, context: () => this.engine.ownLog?.context() ?? [], mayBeBehind: () => this.engine.isShared && this.engine.ownLog !== undefined,
     })
     this.history = new History({ db, chunks: p.chunks, nowMs: () => p.clock.nowMs(), retentionMs: () => settings.retentionMs, touched: () => journal.touched(), gone })
     this.engine = p.makeEngine({

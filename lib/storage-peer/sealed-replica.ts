@@ -81,7 +81,7 @@ export class SealedReplica {
     const log = this.log = new Log(db, sealer)
     const journal = this.journal = new Journal({
       db, rows: { dirtyCount: 0, flush: () => chunks.flush() }, log, sealer, clock: p.clock, timers: p.timers, drive: p.driveId, incarnation: db.getMeta('incarnation') as number,
-      room: p.space, context: () => [],
+      room: p.space, context: () => [], mayBeBehind: () => false,
     })
     this.members = new Members(db, p.driveId, () => journal.touched('derived'))
     this.inbox = new SealedInbox({

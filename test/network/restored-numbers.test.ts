@@ -1,7 +1,8 @@
 /** A restored store has an old counter of inodes, and its lost entries have used the numbers that follow. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -41,5 +42,52 @@ test(
     await desk.hears(laptop)
     t.alike((await desk.drive.fs.readdir('/')).sort(), ['a', 'b', 'c', 'd', 'new', 'notes'])
     t.alike((await drive.fsck()).problems, [])
+  },
+)
+
+test(
+  'a file made just before an unnoticed rollback is found stays apart from the lost files',
+  { timeout: 120_000 },
+  async (t) => {
+    const desk = await LinkedDrive.create(t)
+    const laptop = await desk.join(t)
+    await laptop.write('/notes', randomBytes(1000))
+    await desk.hears(laptop)
+    const index = join(laptop.dir, 'index.db')
+    let image = Buffer.alloc(0)
+    await laptop.restart(() => void (image = readFileSync(index)))
+    await laptop.connect(desk)
+    await laptop.write('/first', Buffer.from('first\n'))
+    await desk.hears(laptop)
+    await laptop.write('/second', Buffer.from('second\n'))
+    await desk.hears(laptop)
+    for (const path of ['/first', '/second']) await desk.drive.fs.readFile(path)
+    // The index keeps its inode, as it does when a whole machine is rolled back.
+    await laptop.restart(() => {
+      writeFileSync(index, image)
+      for (const name of ['index.db-wal', 'index.db-shm', 'redo']) rmSync(join(laptop.dir, name), { force: true })
+    })
+
+    const { drive } = laptop
+    t.absent(drive.journal.isHeld)
+    const files = [await drive.open('/a', 'a'), await drive.open('/b', 'a')]
+    for (const file of files) await file.write(0, Buffer.from('new\n'))
+    // As a peer's first message would, before the next commit.
+    const { localLog } = drive.replica
+    localLog.hold()
+    // The hold lasts until a program has written to a file that came back.
+    const renew = localLog.renew.bind(localLog)
+    localLog.renew = () => undefined as never
+    await laptop.connect(desk)
+    await until('the lost entries are back', () => drive.stat('/second'))
+    files.push(await drive.open('/first', 'a'))
+    await files[2].write(0, Buffer.from('more\n'))
+    const flushed = drive.files.flushAll()
+    await until('the flushes wait', () => drive.engine.waiting > 0)
+    renew()
+    await flushed
+    for (const file of files) await file.close()
+    const texts = await Promise.all(['/first', '/second', '/a', '/b'].map((path) => drive.fs.readFile(path, 'utf8')))
+    t.alike(texts, ['first\nmore\n', 'second\n', 'new\n', 'new\n'])
   },
 )
