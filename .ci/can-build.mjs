@@ -1,6 +1,6 @@
 /**
- * Ends `npm run prepare` with one sentence where the tools of the build are missing. `npm install -g` of a git address is
- * such a case: npm prepares the package with -g as well, and so leaves out what only the build needs.
+ * Stops `npm run prepare` with a short message if the build tools are missing. This happens with `npm install -g` of a
+ * git URL: npm also prepares the package with -g, and so omits the development dependencies.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -14,7 +14,9 @@ function git(...args) {
   }
 }
 
-/** The address as npm takes it: git@host:path is a path for it, and https://... a tarball. */
+/**
+ * The repository's URL in a form that npm accepts. npm treats git@host:path as a path, and https://... as a tarball.
+ */
 function address() {
   const origin = git('config', 'remote.origin.url').replace(/^([^/:]+@[^/:]+):(?!\/\/)/, 'ssh://$1/')
   return origin === '' ? 'ADDRESS' : `${origin.replace(/^(?!git[+:])/, 'git+')}#${git('rev-parse', 'HEAD')}`

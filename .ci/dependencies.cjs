@@ -1,6 +1,6 @@
 /**
- * The floors of lib/: a room imports only from itself and from rooms that stand before it. docs/architecture.md says what each holds.
- * A new room takes a place in the list.
+ * The layers of lib/. Each module or folder may import only from itself and from those listed before it. Add new ones
+ * to this list. docs/architecture.md describes their contents.
  */
 const FLOORS = [
   'errors',
@@ -49,7 +49,7 @@ const FLOORS = [
   'gateway',
 ]
 
-/** A pattern for the files of a room, without those of rooms that lie in it. */
+/** A pattern that matches the files of a layer, excluding the layers nested in it. */
 function filesOf(room) {
   const within = FLOORS.filter((other) => other.startsWith(`${room}/`)).map((other) => other.slice(room.length + 1))
   const inner = within.length > 0 ? `(?!(${within.join('|')})([./]))` : ''

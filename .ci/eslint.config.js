@@ -1,4 +1,4 @@
-/** Lints what is newer than the linter. The files in older-files.txt and docs/examples/ are exempt: they are only type-checked. */
+/** The files in older-files.txt, which predate the linter, and docs/examples/ are only type-checked, not linted. */
 import { readFileSync } from 'node:fs'
 import js from '@eslint/js'
 import ts from 'typescript-eslint'
@@ -36,11 +36,11 @@ export default ts.config(
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
       '@typescript-eslint/explicit-module-boundary-types': 'error',
-      // Brittle runs its tests by itself.
+      // Brittle awaits its tests itself.
       '@typescript-eslint/no-floating-promises': ['error', { allowForKnownSafeCalls: ['test', 'TestFunction'] }],
-      // An async method may have nothing to wait for: its interface says that others have.
+      // A method may be async only because its interface requires it.
       '@typescript-eslint/require-await': 'off',
-      // Methods are handed around as arrow functions are: TypeScript does not tell which they are.
+      // The rule cannot tell methods from arrow functions that are declared as methods, which are safe to pass around.
       '@typescript-eslint/unbound-method': 'off',
       '@typescript-eslint/no-unused-vars': ['error', { ignoreRestSiblings: true, argsIgnorePattern: '^_' }],
       '@typescript-eslint/restrict-template-expressions': [

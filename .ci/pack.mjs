@@ -1,6 +1,6 @@
 /**
- * Packs what tsc has compiled into few files, dist/packed, from which the program starts sooner (bin/program.ts). Dependencies stay where they
- * are. Run by `npm run build`, after tsc.
+ * Bundles the output of tsc into a few files in dist/packed, so that the program starts faster (bin/program.ts).
+ * Dependencies are not bundled. Run by `npm run build`, after tsc.
  */
 import { build } from 'esbuild'
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,18 +13,18 @@ const modules = ['bin', 'lib', 'mount']
   .flatMap((dir) => readdirSync(join(dist, dir), { recursive: true, encoding: 'utf8' }).map((name) => join(dir, name)))
   .filter((name) => name.endsWith('.js') && !name.startsWith(join('lib', 'gateway', 'page', '/')))
   .sort()
-/** Threads are started from files of their own. */
+/** Each worker thread needs its own entry point. */
 const threads = new Map(
   modules
     .filter((name) => /(^|\/|-)worker\.js$/.test(name))
     .map((name) => [name, name.replaceAll('/', '-').replace(/\.js$/, '')]),
 )
-/** As whoever runs what was compiled calls it. */
+/** The program id, the same as the unbundled code computes. */
 const id = await (await import(join(dist, 'lib/util/program.js'))).runningProgram()
 
 /**
- * Packages that every command or thread loads, in CommonJS. To import them, Node compiles what finds out their names first, anew in
- * each thread: that takes as long as they do.
+ * CommonJS packages that every command or thread loads. They are loaded with require(): for an import, Node first
+ * compiles the lexer that detects their exports, once per thread, which takes as long as loading the packages.
  */
 const REQUIRED = [
   'sodium-native',
@@ -42,7 +42,7 @@ const imports = new RegExp(`^import (.+) from '(${REQUIRED.join('|')})';$`, 'gm'
 const required = (whole, names, name) =>
   `const ${names.replaceAll(' as ', ': ')} = /* @__PURE__ */ packageOf('${name}');`
 
-/** All packed files lie in one folder: a module finds what lies beside it as if it were still where it was compiled. */
+/** All bundles are in one folder. This plugin keeps a module's relative URLs working as in its original location. */
 const placed = {
   name: 'placed',
   setup({ onLoad }) {

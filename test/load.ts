@@ -10,7 +10,10 @@ import { parseArgs } from 'node:util'
 import { keepThreads } from '../lib/util/threads.js'
 import { MissingProgram } from './helpers/programs.js'
 
-/** What the current file has tried although its tier forbids it. Recorded, because the caller may catch the error. */
+/**
+ * Actions that the current file attempted although its tier forbids them. Recorded because the caller may catch the
+ * error.
+ */
 const forbidden: string[] = []
 
 function refuse(what: string): never {
@@ -52,10 +55,10 @@ const { values, positionals: files } = parseArgs({
 })
 if (values.quick) forbidProcessesAndMounts()
 skipTestsOfMissingPrograms()
-// As in a daemon. Starting threads for each drive would be half the work of a test that opens many.
+// Reuse threads, as a daemon does. Starting them for each drive would be half the work of a test that opens many.
 if (values['keep-threads']) keepThreads()
 for (const file of files) {
-  // Brittle has set it if an earlier file failed, which the runner has counted.
+  // Brittle sets the exit code if an earlier file failed, but the runner has already counted that failure.
   process.exitCode = 0
   await import(`./${file}.test.js`)
   await test(`end of ${file}`, (t) => t.alike(forbidden.splice(0), [], 'the quick tier starts no process or mount'))

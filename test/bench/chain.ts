@@ -1,7 +1,7 @@
 /**
- * npm run bench:chain -- [--rounds N] [--swap]: the same programs on two mounts of this machine, one drive in causal
- * order and one with a chain, whose device makes blocks all the while. They take turns, so that a slow moment of the
- * machine hits both; the daemons' processor time tells more where other programs run.
+ * npm run bench:chain -- [--rounds N] [--swap]: runs the same programs on two local mounts, one with causal order and
+ * one with a chain whose device mines continuously. The mounts take turns, so that a temporary slowdown affects both.
+ * On a busy machine, the daemons' CPU time is the more reliable figure.
  */
 import {
   closeSync,
@@ -69,7 +69,7 @@ const t = {
   },
 }
 try {
-  // A store's place on the disk makes a difference, too.
+  // The position of a store on the disk also affects the result.
   const [one, other] = values.swap ? ['chain', 'causal'] : ['causal', 'chain']
   const devices = {
     [one]: new TestDevice(t, one),
@@ -78,7 +78,7 @@ try {
   for (const [order, device] of Object.entries(devices)) {
     await device.ok('create', '--order', order)
     await device.mount()
-    // As a drive of several devices, which keeps what it takes to merge.
+    // Add a second device, so that the drive keeps the data needed for merging.
     await device
       .ok('devices', 'add', 'y'.repeat(52), '--name', 'reader', '--role', 'read-only')
       .catch((e: Error) => console.log(e.message))

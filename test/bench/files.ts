@@ -1,4 +1,4 @@
-/** Files that nothing can compress or find twice. */
+/** Random files that cannot be compressed or deduplicated. */
 import { randomFillSync } from 'node:crypto'
 import { closeSync, openSync, writeSync } from 'node:fs'
 

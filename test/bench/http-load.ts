@@ -1,7 +1,7 @@
-/** Requests that servers are measured with: one large transfer, or many small ones at once. */
+/** Load generators for server benchmarks: one large transfer, or many small concurrent ones. */
 import { must } from '../helpers/run.js'
 
-/** Seconds of a transfer; throws unless it succeeds. */
+/** Returns the duration of a transfer in seconds. Throws if it fails. */
 export async function curl(...args: string[]): Promise<number> {
   const said = await must('curl', [
     '-sS',
@@ -17,7 +17,7 @@ export async function curl(...args: string[]): Promise<number> {
   return Number(said.trim().split('\n').pop())
 }
 
-/** Requests a second, which `script` makes. */
+/** Sends the requests that `script` generates, and returns the requests per second. */
 export async function wrk(url: string, script: string, seconds: number, connections: number): Promise<number> {
   const said = await must('wrk', ['-t', '1', '-c', String(connections), '-d', `${seconds}s`, '-s', script, url])
   if (/Non-2xx|Socket errors/.test(said)) throw new Error(said)

@@ -1,13 +1,13 @@
 /**
- * npm run bench:http: the daemon's HTTP server beside nginx on the same disk, and beside rclone on the dfs mount. Servers take turns in
- * each round, in an order that rotates; what counts are the ratios within a round.
+ * npm run bench:http: compares the daemon's HTTP server with nginx on the same disk, and with rclone on the dfs mount.
+ * The servers take turns in each round, in rotating order. Only ratios within a round are meaningful.
  *
- *   --size MIB     of the large file (1024)
- *   --files N      of 4 KiB (2000)
- *   --seconds N    for which these are asked for (5)
- *   --rounds N     of which the median counts (5)
- *   --dir DIR      on the disk that all servers read and write
- *   --profile DIR  CPU profiles of the daemon's main thread in DIR
+ *   --size MIB     size of the large file (1024)
+ *   --files N      number of 4 KiB files (2000)
+ *   --seconds N    how long to request the small files (5)
+ *   --rounds N     number of rounds; the median is reported (5)
+ *   --dir DIR      a directory on the disk that all servers use
+ *   --profile DIR  write CPU profiles of the daemon's main thread to DIR
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -114,7 +114,7 @@ async function main(): Promise<void> {
         measure: async (server) => {
           const begun = performance.now()
           await put(server)
-          // The daemon has done so when it answers.
+          // The daemon syncs before it responds.
           if (server !== servers.dfs) await must('sync', [join(server.dir, 'put')])
           return mib / ((performance.now() - begun) / 1000)
         },
@@ -125,7 +125,7 @@ async function main(): Promise<void> {
         goal: 1,
         against: 'rclone',
         measure: async ({ url }) => {
-          // Both find them in the kernel's caches: cold, it would be the disk that is measured.
+          // Warm the kernel's caches for both servers. Otherwise this would measure the disk.
           await must('sh', ['-c', 'cat "$0"/small/* > /dev/null', mount.dir])
           return wrk(url, script, seconds, CONNECTIONS)
         },
@@ -165,7 +165,7 @@ async function main(): Promise<void> {
   }
 }
 
-/** Each request is for another file. */
+/** A wrk script that requests a different file each time. */
 const pathsScript = (files: number): string => `
 local i, base = 0, nil
 request = function()

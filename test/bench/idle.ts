@@ -1,6 +1,6 @@
 /**
- * npm run bench:idle: how often two daemons wake the processor while nothing happens. Both are mounted, and connected.
- * Counts the voluntary context switches of all threads (/proc/PID/task/TID/status).
+ * npm run bench:idle: measures how often two idle daemons, mounted and connected, wake the CPU. Counts the voluntary
+ * context switches of all threads (/proc/PID/task/TID/status).
  */
 import createTestnet from 'hyperdht/testnet.js'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -35,7 +35,7 @@ if (values.help) {
 }
 const [seconds, restS] = [values.seconds, values.rest].map(Number) as [number, number]
 
-/** By thread. */
+/** Voluntary context switches, by thread id. */
 function wakeUps(pid: number): Map<string, number> {
   return new Map(
     readdirSync(`/proc/${pid}/task`).map((thread) => {

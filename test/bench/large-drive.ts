@@ -1,12 +1,15 @@
-/** A drive of many files in the shape of a home directory, made through the library: source trees, folders of thousands, mail. */
+/**
+ * Builds a large drive through the library, laid out like a home directory: source trees, folders with thousands of
+ * files, and mail.
+ */
 import { Drive } from '../../lib/drive.js'
 
-/** Of each 20 files: in source trees, in photo folders, in one folder of mail. */
+/** How every 20 files are split among source trees, photo folders and a single mail folder. */
 const SHARES = { projects: 12, photos: 5, mail: 3 }
 const PHOTOS_A_FOLDER = 2000
 const FILES_A_SOURCE_FOLDER = 15
 
-/** Where the file of number `i` lies. */
+/** The path of file number `i`. */
 function placeOf(i: number): string {
   const [round, of] = [Math.floor(i / 20), i % 20]
   if (of < SHARES.projects) {
@@ -21,7 +24,7 @@ function placeOf(i: number): string {
   return `/mail/inbox/${round * SHARES.mail + of}.eml`
 }
 
-/** Makes the drive in `store` and closes it. Most files are small; each content is its own. */
+/** Creates the drive in `store` and closes it. Most files are small, and no two have the same content. */
 export async function makeLargeDrive(store: string, files: number): Promise<void> {
   const drive = await Drive.create(store)
   const filling = Buffer.alloc(16_384, 'all work and no play makes a dull file\n')

@@ -1,18 +1,23 @@
 /**
- * Loaded into a daemon by `npm run bench:stalls` (node --import): between two SIGUSR2 it measures the longest turn of the
- * main thread's loop, and writes it to BENCH_WATCH_DIR/NUMBER.json. What the thread waited for a processor is told apart: it is
- * the machine's, not the daemon's. With BENCH_WATCH_STACKS the file also says what ran in that turn.
+ * Loaded into a daemon by `npm run bench:stalls` (node --import). Measures the longest turn of the main event loop
+ * between two SIGUSR2 signals, and writes it to BENCH_WATCH_DIR/NUMBER.json. Time spent waiting for a CPU is reported
+ * separately, because the machine causes it, not the daemon. With BENCH_WATCH_STACKS, the file also has the stacks
+ * sampled during that turn.
  */
 import { openSync, readSync, renameSync, writeFileSync } from 'node:fs'
 import { Session, type Profiler } from 'node:inspector'
 import { join } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 
-/** What a watch gives: milliseconds. `stallMs`: the longest turn without what it waited for a processor; `waitedMs`: the longest such wait. */
+/**
+ * The result of a measurement. `stallMs` is the longest turn, excluding time spent waiting for a CPU. `waitedMs` is the
+ * longest such wait.
+ */
 export interface Watched {
   stallMs: number
   waitedMs: number
-  /** How many turns were longer than 50 ms. */ long: number
+  /** The number of turns longer than 50 ms. */
+  long: number
   stacks: string[]
 }
 
@@ -21,13 +26,13 @@ const LONG_MS = 50
 const STACK_DEPTH = 14
 const STACKS_SHOWN = 4
 
-/** Milliseconds that a thread has waited for a processor while it could run (schedstat of proc(5)). */
+/** Milliseconds that a runnable thread has spent waiting for a CPU (schedstat in proc(5)). */
 function waitOf(fd: number, buffer: Buffer): number {
   const length = readSync(fd, buffer, 0, buffer.length, 0)
   return Number(buffer.toString('latin1', 0, length).split(' ')[1]) / 1e6
 }
 
-/** What ran between two moments (microseconds of the monotonic clock), the most frequent first. */
+/** The stacks sampled between two times (microseconds of the monotonic clock), most frequent first. */
 function stacksBetween(profile: Profiler.Profile, fromUs: number, toUs: number): string[] {
   const nodes = new Map(profile.nodes.map((n) => [n.id, n]))
   const parents = new Map<number, number>()
@@ -95,7 +100,7 @@ if (dir && isMainThread && /daemon\.js$/.test(process.argv[1] ?? '')) {
   process.on('SIGUSR2', () => {
     if (!isOn) {
       if (wantsStacks) session.post('Profiler.start')
-      // To begin a profile takes a turn of its own, which is not watched.
+      // Starting the profiler is slow, so leave this turn out of the measurement.
       setImmediate(() => {
         watched = { stallMs: 0, waitedMs: 0, long: 0, stacks: [] }
         last = performance.now()

@@ -1,8 +1,8 @@
 /**
- * npm run bench:quorum -- [OPTION...]: what programs take on a drive that a quorum orders, beside the same etcd asked
- * directly. All devices run on this machine, each with its mount and its member. A bare put goes to the member that the
- * measured daemon asks, too. What counts are the ratios: some bare puts and as many calls of a program come in turn, so
- * that a slow moment of the machine hits both.
+ * npm run bench:quorum -- [OPTION...]: compares file operations on a quorum-ordered drive with bare puts to the same
+ * etcd. All devices run on this machine, each with its own mount and etcd member. Bare puts go to the member that the
+ * measured daemon uses. Only the ratios are meaningful: batches of puts alternate with equal batches of file
+ * operations, so that a temporary slowdown affects both.
  */
 import {
   closeSync,
@@ -41,7 +41,7 @@ const PROGRAMS = 16
 /** A round takes about a second. */
 const CREATE_ROUNDS = 5
 
-/** Calls of a kind in a row: as with a program that has several things to do. */
+/** Consecutive calls of one kind, as from a program that has several things to do. */
 const IN_A_ROW = 10
 
 type Put = (key: string, value: Buffer) => Promise<void>
@@ -49,7 +49,7 @@ type Asked = Client & {
   Put(request: object, metadata: Metadata, options: object, done: (e: ServiceError | null) => void): void
 }
 
-/** Puts to the cluster, without dfs. */
+/** A client that writes directly to the cluster, bypassing dfs. */
 function client(endpoint: string): { put: Put; close: () => void } {
   const services = ETCD_API.nested.etcdserverpb.nested
   const KV = { methods: { ...services.KV.methods, Put: { requestType: 'PutRequest', responseType: 'PutResponse' } } }
@@ -82,7 +82,7 @@ const calls = Number(values.calls)
 const files = Number(values.files)
 const devices = Number(values.devices)
 
-/** Milliseconds. */
+/** Returns the duration of `action` in milliseconds. */
 async function timed(action: () => unknown): Promise<number> {
   const startMs = performance.now()
   await action()
@@ -113,7 +113,7 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
       },
     ],
   ]
-  // Programs are quicker once they have run for a while, and both are here: the first half does not count.
+  // The first half is a warm-up for both this process and the daemon, and is not counted.
   for (let i = -calls; i < calls; i += IN_A_ROW) {
     isWarm = i >= 0
     for (const [name, step] of steps) {
@@ -122,7 +122,7 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
     }
   }
   closeSync(synced)
-  // Puts in turn with parts of it.
+  // Alternate batches of puts with batches of locks.
   writeFileSync(join(dir, 'locked'), '')
   const program = compile('test/order/locks.c')
   for (let i = 0; i < calls / 10; i++) {
@@ -137,7 +137,7 @@ async function latency(device: TestDevice, put: Put): Promise<void> {
   }
 }
 
-/** Each a shell, which costs little beside the file system. */
+/** Creates files from concurrent shells, which add little overhead to the file system's. */
 async function create(device: TestDevice, put: Put): Promise<void> {
   const rate = async (program: (n: number) => Promise<unknown>) => {
     const ms = await timed(() => Promise.all(Array.from({ length: PROGRAMS }, (_, n) => program(n))))
@@ -182,7 +182,7 @@ async function tar(device: TestDevice, put: Put, scratch: string): Promise<void>
   console.log(`rm -r of it: ${((await timed(() => must('rm', ['-r', join(dir)]))) / 1000).toFixed(1)} s`)
 }
 
-/** The same reads on a causal drive of as many devices. */
+/** Compares reads with those on a causal drive that has the same number of devices. */
 async function read(device: TestDevice, causal: TestDevice): Promise<void> {
   const both = [device, causal]
   for (const d of both) {
@@ -201,7 +201,7 @@ async function read(device: TestDevice, causal: TestDevice): Promise<void> {
     for (let round = 0; round < 9; round++) {
       for (let k = 0; k < 2; k++) {
         const which = (round + k) % 2
-        // As root: as if nothing had been read before.
+        // Start with cold caches. This needs root.
         if (process.getuid?.() === 0) writeFileSync('/proc/sys/vm/drop_caches', '3')
         results[which].push(await timed(() => must('sh', ['-c', script], { cwd: both[which].dir })))
       }
@@ -213,7 +213,7 @@ async function read(device: TestDevice, causal: TestDevice): Promise<void> {
   }
 }
 
-/** A new drive, mounted on all devices. Gives them; the first one has `env`. */
+/** Creates a drive, mounts it on all devices, and returns the devices. `env` applies to the first. */
 async function mounted(t: Pick<Assert, 'teardown'>, name: string, order: string, env = {}): Promise<TestDevice[]> {
   const all = Array.from({ length: devices }, (_, i) => new TestDevice(t, `${name}-${i}`, i === 0 ? env : {}))
   const [first, ...others] = all

@@ -1,14 +1,14 @@
 /**
- * npm run bench:s3: the S3 gateway beside Ceph's, and the WebDAV server beside `rclone serve webdav`, all on the same disk. Servers take
- * turns in each round, in an order that rotates; what counts are the ratios within a round.
+ * npm run bench:s3: compares the S3 gateway with Ceph's, and the WebDAV server with `rclone serve webdav`, all on the
+ * same disk. The servers take turns in each round, in rotating order. Only ratios within a round are meaningful.
  *
- *   --size MIB     of the large object (1024)
- *   --seconds N    for which objects of 4 KiB are written, and read (5)
- *   --rounds N     of which the median counts (3)
- *   --dir DIR      on the disk that all servers use
- *   --profile DIR  CPU profiles of the daemon's main thread in DIR
+ *   --size MIB     size of the large object (1024)
+ *   --seconds N    how long to write, and to read, 4 KiB objects (5)
+ *   --rounds N     number of rounds; the median is reported (3)
+ *   --dir DIR      a directory on the disk that all servers use
+ *   --profile DIR  write CPU profiles of the daemon's main thread to DIR
  *
- * Without Ceph's programs (Debian's packages radosgw, ceph-mon and ceph-osd) S3 is measured alone.
+ * If Ceph is not installed (Debian packages radosgw, ceph-mon and ceph-osd), the S3 gateway is measured alone.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -32,17 +32,18 @@ import { ceph, CEPH_KEYS, rcloneDav, type WebServer } from './web-servers.js'
 const MIB = 1 << 20
 const SMALL_BYTES = 4096
 const CONNECTIONS = 16
-/** More than any server writes in a second: each object is new. */
+/** More than any server can write in a second, so that every PUT creates a new object. */
 const SMALL_OBJECTS_A_SECOND = 8000
 
 interface Side {
   title: string
   server: WebServer
   isOurs: boolean
-  /** For its objects. */ folder: string
-  /** Where a request goes. */ urlOf(method: string, path: string): string
+  /** The folder for this server's objects. */
+  folder: string
+  urlOf(method: string, path: string): string
 }
-/** `isDurable`: servers that answer before that have to wait for the disk, too. */
+/** `isDurable`: servers that normally respond before the data is on disk must wait for the disk too. */
 interface Phase {
   title: string
   unit: string
@@ -119,7 +120,7 @@ async function main(): Promise<void> {
     for (const { urlOf, folder } of dav) await curl('-X', 'MKCOL', urlOf('MKCOL', folder))
     await curl('-X', 'MKCOL', dav[0].urlOf('MKCOL', '/durable'))
 
-    /** Requests for objects of a folder with these numbers. */
+    /** Requests the objects numbered `from` up to `to` in a folder, and returns the requests per second. */
     const small = async (
       { urlOf, server }: Side,
       method: string,
@@ -172,7 +173,7 @@ async function main(): Promise<void> {
         isDurable: true,
         measure: (side, round) => putSmall(side, '/durable', round),
       },
-      // All servers have written so many. The first few may have been asked for twice.
+      // Every server has written at least 110 objects. Skip the first few, which may have been sent twice.
       {
         title: `GET 4 KiB, ${CONNECTIONS} connections`,
         unit: 'objects/s',
@@ -182,7 +183,7 @@ async function main(): Promise<void> {
     const found = new Map<string, number[]>()
     for (let round = 0; round < rounds; round++) {
       for (const { title, unit, isDurable, measure } of phases) {
-        // Both servers of S3 wait for the disk in any case.
+        // Both S3 servers always wait for the disk, so durable phases run only for WebDAV.
         for (const sides of isDurable ? [dav] : groups) {
           for (const side of round % 2 ? [...sides].reverse() : sides) {
             await must('sync', [])

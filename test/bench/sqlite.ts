@@ -1,6 +1,6 @@
 /**
- * npm run bench:sqlite: commits a second of one program on one of two connected devices, beside release 2c43fe2, which
- * left locks to the kernel. The two take turns.
+ * npm run bench:sqlite: measures the commits per second of one program on one of two connected devices, compared with
+ * release 2c43fe2, which left locks to the kernel. The two versions take turns.
  */
 import Database from 'better-sqlite3'
 import type { Assert } from 'brittle'
@@ -15,7 +15,7 @@ const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '7' }, seconds: { type: 'string', default: '2' } },
 })
 const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)]
-/** For the other device to catch up, so that one measurement does not slow the next. */
+/** Time for the other device to catch up, so that one measurement does not slow the next. */
 const REST_MS = 1000
 
 const teardowns: (() => unknown)[] = []

@@ -1,12 +1,12 @@
 /**
- * Works on a mount as programs do, a little of everything, and measures how long each call takes: started by
- * `npm run bench:stalls` as a process of its own, asked by messages. One that still waits counts.
+ * Runs a mix of typical file operations on a mount and times each call, including calls that have not returned yet.
+ * `npm run bench:stalls` starts it as a separate process and queries it with messages.
  */
 import { mkdirSync } from 'node:fs'
 import { open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** The longest calls since the last question, by name, in milliseconds; the longest first. */
+/** The longest duration of each call since the last query, in milliseconds, longest first. */
 export type Longest = [call: string, ms: number][]
 
 const PAUSE_MS = 5
@@ -30,7 +30,7 @@ async function timed<T>(call: string, work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** For ever; an error ends the probe, and with it the bench. */
+/** Repeats `step` forever. An error ends the probe, and with it the benchmark. */
 async function repeat(step: (i: number) => Promise<void>): Promise<void> {
   for (let i = 0; ; i++) {
     await step(i)

@@ -1,7 +1,8 @@
 /**
- * npm run bench:stalls: the longest that a call on a mount has to wait, and the longest turn of the daemon's loop, while each
- * command and each background job runs on a drive of many files. A process of its own works on the mount meanwhile (stall-probe.ts);
- * the first row is that work with nothing else running. What counts is the loop: a call may also wait for a processor or the disk.
+ * npm run bench:stalls: measures the slowest call on a mount and the longest turn of the daemon's event loop while each
+ * command and background job runs on a large drive. A separate process uses the mount meanwhile (stall-probe.ts). The
+ * first row shows that load with nothing else running. The event loop is the figure that matters, because a call may
+ * also wait for a CPU or the disk.
  */
 import { fork, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -30,9 +31,9 @@ const HELP = `npm run bench:stalls -- [OPTION...]
 `
 const COMMAND_LIMIT_MS = 30 * 60_000
 const IDLE_MS = 8000
-/** A job that goes on behind a command is watched for so much longer. */
+/** How long to keep measuring after a command returns, to cover work that continues in the background. */
 const AFTER_MS = 3000
-/** A device that has kept everything lets go of nothing for two minutes. */
+/** A device that used to keep all content evicts nothing for the first two minutes. */
 const GRACE_MS = 130_000
 
 interface Row {
@@ -47,9 +48,9 @@ interface Row {
 interface Step {
   id: string
   title: string
-  /** Not watched. */
+  /** Setup that is not measured. */
   before?(b: Bench): Promise<void>
-  /** A text: a remark on the row. */
+  /** May return a note to show in the row. */
   work(b: Bench): Promise<string | void>
 }
 
@@ -89,7 +90,7 @@ class Bench {
     )
   }
 
-  /** Another device of the drive, mounted and connected. */
+  /** Returns another device of the drive, mounted and connected. */
   async other(name: string): Promise<TestDevice> {
     const known = this.#others.get(name)
     if (known) return known
@@ -100,7 +101,7 @@ class Bench {
     return device
   }
 
-  /** As a person would: fails with what it said. Gives how it ended if that is told. */
+  /** Runs a dfs command. If it fails, returns its exit code and last error line. */
   async dfs(...args: string[]): Promise<string | void> {
     const { code, stderr } = await this.a.dfs(args, { timeoutMs: COMMAND_LIMIT_MS })
     if (code !== 0) return `exit code ${code}: ${stderr.trim().split('\n').at(-1)?.slice(0, 120)}`
@@ -153,7 +154,7 @@ class Bench {
     return { id: step.id, title: step.title, tookMs, call, callMs, loop, note }
   }
 
-  /** The daemon is another from now on. */
+  /** Resets the measurement state for a daemon restart. */
   async restarted(): Promise<void> {
     await this.stopProbe()
     this.#watches = 0
@@ -167,7 +168,7 @@ class Bench {
   }
 }
 
-/** Many files at once, by a process that does not wait for each: what counts is what the daemon does with them. */
+/** Writes many files concurrently, so that the daemon is the bottleneck and not the writer. */
 const WRITER = `const { mkdir, writeFile } = require('fs/promises')
 const [dir, count] = process.argv.slice(1)
 let next = 0
@@ -340,7 +341,7 @@ const STEPS: Step[] = [
   },
 ]
 
-/** Rows that `--only` needs besides. */
+/** The prerequisites of each step, which `--only` runs as well. */
 const NEEDS: Record<string, string[]> = {
   log: ['retention', 'rename-often'],
   'log-folder': ['retention'],

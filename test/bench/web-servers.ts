@@ -1,4 +1,4 @@
-/** Other web servers, each with its own configuration, on a free port of this machine. */
+/** Third-party web servers for comparison, each with its own configuration and on a free local port. */
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -9,13 +9,13 @@ import { must } from '../helpers/run.js'
 import { secondsUntil } from './sync-pairs.js'
 
 export interface WebServer {
-  /** Of the folder that it serves. */
+  /** The URL of the served folder. */
   readonly url: string
   readonly dir: string
   close(): Promise<void>
 }
 
-/** Reads and writes a folder of its own in `scratch`. */
+/** Serves a new folder in `scratch` for reading and writing. */
 export async function nginx(scratch: string): Promise<WebServer> {
   const home = join(scratch, 'nginx')
   const dir = join(home, 'files')
@@ -53,20 +53,20 @@ http {
   return started(['nginx', '-p', home, '-c', config, '-e', join(home, 'error.log')], port, dir)
 }
 
-/** Reads any folder. */
+/** Serves `dir` read-only. */
 export async function rclone(dir: string): Promise<WebServer> {
   const port = await freePort()
   return started(['rclone', 'serve', 'http', '--config', '/dev/null', '--addr', `127.0.0.1:${port}`, dir], port, dir)
 }
 
-/** Reads and writes a folder of its own in `scratch`. What is uploaded to `/durable` in it survives a power cut when the answer comes. */
+/** Serves a new folder in `scratch` for reading and writing. Uploads to `/durable` are on disk before the response. */
 export async function rcloneDav(scratch: string): Promise<WebServer> {
   const dir = join(scratch, 'rclone')
   mkdirSync(join(dir, 'durable'), { recursive: true })
-  // Files that are made there inherit that all of their writes are synchronous.
+  // New files inherit these attributes, which make all writes synchronous.
   await must('chattr', ['+SD', join(dir, 'durable')])
   const port = await freePort()
-  // What it does to a file beside writing would have to wait for the disk, too.
+  // Turn off preallocation and setting the mtime, which would also have to wait for the disk.
   return started(
     [
       'rclone',
@@ -155,7 +155,7 @@ rgw data = ${dir}
   }
 }
 
-/** `port`: where it listens when it is ready; undefined: nobody waits for that. */
+/** Starts a server and waits until it listens on `port`. Does not wait if `port` is undefined. */
 async function started(
   [program, ...args]: [string, ...string[]],
   port: number | undefined,

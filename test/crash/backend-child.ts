@@ -1,6 +1,6 @@
 /**
- * Writes files, and has the drive move its segments from one place to the next all the time, until it is killed.
- * node backend-child.js STORE ADDRESS...   says 'N' when file N is durable
+ * Writes files while the drive keeps moving its segments from one location to the next, until it is killed.
+ * node backend-child.js STORE ADDRESS...   prints 'N' when file N is durable
  */
 import { contentOf, FILE_BYTES } from '../helpers/numbered.js'
 import { Drive } from '../../lib/drive.js'
@@ -19,7 +19,7 @@ async function write(): Promise<void> {
     await file.sync()
     await file.close()
     process.stdout.write(`${next}\n`)
-    // What is removed makes garbage to collect.
+    // Remove some files, to create garbage to collect.
     if (next % 4 === 3) await drive.rm(`/${next - 2}`)
     if (next % 64 === 0) await drive.gc()
   }

@@ -1,4 +1,4 @@
-/** Segments in a back end: nothing is lost while they move, whatever is killed or fails; and programs notice as little as can be. */
+/** Crashes and failures while segments move to a back end lose no data, and disturb programs as little as possible. */
 import Sqlite from 'better-sqlite3'
 import test from 'brittle'
 import type { Assert } from 'brittle'
@@ -98,7 +98,7 @@ test('kill -9 at any moment of a move loses nothing', { timeout: KILLS * 20_000 
     for (const line of said.split('\n').slice(0, -1)) durable.add(Number(line))
     const drive = await Drive.open(dir)
     const wrong: number[] = []
-    // Of every four files the third last is removed, maybe.
+    // The child removes one file in four, so skip those.
     for (const number of durable)
       if (number % 4 !== 1 && !(await read(drive, `/${number}`).catch(() => Buffer.alloc(0))).equals(contentOf(number)))
         wrong.push(number)
@@ -241,7 +241,7 @@ test(
       return errno
     }
     for (let i = 0; i < 28; i++) if ((await add(`a${i}`)) !== 'none') return t.fail(`no room for file ${i}`)
-    // It looks like a folder that is not mounted.
+    // Make the back end look like an unmounted folder.
     renameSync(join(folder, '.dfs-backend'), join(folder, '.gone'))
     let errno = 'none'
     for (let i = 0; i < 28 && errno === 'none'; i++) errno = await add(`b${i}`)

@@ -1,6 +1,6 @@
 /**
- * Writers of every kind fill disks of several sizes as fast as they can. Each ends with ENOSPC, the store goes on, and
- * everything that was accepted is there after reopening. With LONG set, every writer runs on every disk.
+ * Writers of every kind fill disks of several sizes as fast as they can. Each ends with ENOSPC, the store keeps
+ * running, and all accepted writes survive reopening. With LONG set, every writer runs on every disk.
  */
 import test, { type Assert } from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
@@ -18,12 +18,12 @@ import { until } from '../helpers/until.js'
 
 const SLOW = { timeout: 600_000 }
 const SIZES = [300, 5000, 40_000, 60_000, 120_000]
-/** A writer that has filled the disk goes on until it has been refused this often. */
+/** A writer that has filled the disk continues until it has been refused this many times. */
 const REFUSALS = 20
 
 /** The digest of each path's content; null for a directory. */
 type Accepted = Map<string, string | null>
-/** Makes change number `n`, and notes it once it has been accepted. */
+/** Makes change number `n`, and records it once it has been accepted. */
 type Writer = (drive: Drive, n: number, accepted: Accepted) => Promise<void>
 
 const digest = (data: Buffer): string => createHash('sha1').update(data).digest('hex')
@@ -103,7 +103,7 @@ async function checkReopened(t: Assert, device: Device, accepted: Accepted): Pro
   t.alike((await device.drive.fsck()).problems, [])
 }
 
-/** A device with its store on a small disk: of a new drive, or of the drive of `other`. */
+/** A device whose store is on a small disk. It joins the drive of `other` if given, or else creates one. */
 async function smallDevice(t: Assert, kind: Disk, mib: number, other?: Device): Promise<Device & { disk: string }> {
   const started: Device[] = []
   const disk = await smallDisk(t, kind, mib, () => started[0]?.stop().catch(() => {}))
@@ -145,7 +145,7 @@ for (const [name, kind, mib] of IS_LONG ? ALL : USUAL) {
 
 test('renaming on a full disk is refused before its log entries stop the store', SLOW, async (t) => {
   const device = await smallDevice(t, 'tmpfs', 16)
-  // As with another device that is away: the log is kept.
+  // Keep the log, as when another device is offline.
   device.drive.share()
   const accepted = await fill(device.drive, writing(200_000))
   let path = '/file0'

@@ -1,4 +1,4 @@
-/** What a full disk gives back at once, what df promises, and a file system that copies on write. Small disks of their own. */
+/** Small, full disks: space is freed promptly, df is accurate, and copy-on-write file systems work. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
@@ -18,13 +18,13 @@ function promised(m: TestMount): number {
   return bavail * bsize
 }
 
-/** Writes to a new file, `step` bytes at a time, until the disk is full; gives its size. */
+/** Writes to a new file, `step` bytes at a time, until the disk is full. Returns the file's size. */
 async function fill(m: TestMount, name: string, step = 64 << 10): Promise<number> {
   const file = await open(join(m.dir, name), 'wx')
   const piece = randomBytes(step)
   let errno = 'none'
   while (errno === 'none') {
-    // Not the same content twice.
+    // Vary the content to prevent deduplication.
     randomBytes(32).copy(piece, 100)
     for (let at = 0; at < step; at += 4096) piece.writeUInt32LE(Math.random() * 2 ** 32, at)
     errno = await errnoOf(file.write(piece))
@@ -47,7 +47,7 @@ for (const mib of [96, 200]) {
       t.ok(promised(m) < MIB, 'nothing is left')
 
       await unlink(join(m.dir, 'file'))
-      // The kernel lets go of a removed file a moment later.
+      // The kernel releases a removed file after a short delay.
       for (let i = 0; i < 100 && promised(m) < before * 0.9; i++) await sleep(20)
       t.ok(promised(m) > before * 0.9, `df says so: ${promised(m) >> 10} KiB`)
       const fresh = randomBytes(Math.floor(before / 2))

@@ -1,4 +1,7 @@
-/** A daemon that is killed while one of its threads waits in the kernel: neither it, nor its mount, nor the programs there stay for ever. */
+/**
+ * When a daemon is killed while one of its threads is blocked in the kernel, the daemon, its mount and the programs
+ * that use it must not hang.
+ */
 import test, { type Assert } from 'brittle'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { chmodSync, readdirSync, readFileSync } from 'node:fs'
@@ -15,7 +18,7 @@ import { mountOf } from '../../lib/util/mount-table.js'
 const LONG = { timeout: 60_000 }
 const NOBODY = 65534
 
-/** A mount whose daemon has a thread that waits for a page, and the program that holds the page. */
+/** Creates a mount whose daemon has a thread blocked on a page, and starts the program that holds that page. */
 async function stuck(
   t: Assert,
   prefix: string[] = [],
@@ -33,7 +36,7 @@ async function stuck(
   child.stdout.setEncoding('utf8').on('data', (text: string) => (said += text))
   await until('it is mounted', () => said.includes('mounted'))
   const connection = connectionOf(mountOf(await mounts(child.pid), dir)!.device)
-  // Whatever the test finds, nothing may hang on.
+  // Leave no hung process behind, even if the test fails.
   t.teardown(
     async () => {
       child.kill('SIGKILL')
@@ -51,7 +54,7 @@ async function stuck(
 for (const who of ['root', 'an ordinary user']) {
   test(`the mount of ${who} ends with its daemon, and so do the programs that wait there`, LONG, async (t) => {
     const userland = who === 'root' ? undefined : await inUserland(t)
-    // As systemd mounts it.
+    // Mount fusectl, as systemd does.
     if (userland)
       await must(userland.root[0], [
         ...userland.root.slice(1),

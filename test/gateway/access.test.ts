@@ -1,4 +1,4 @@
-/** Nobody gets in by accident: proxies, what a token has made, and secrets at rest. */
+/** Access is never granted by accident: proxies, credentials created with a token, and secrets at rest. */
 import test from 'brittle'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

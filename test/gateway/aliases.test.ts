@@ -1,4 +1,4 @@
-/** Symlinks mean what they mean on the mount: no request destroys data through a symlink or a hard link. */
+/** Symlinks behave as on the mount, and no request destroys data through a symlink or a hard link. */
 import test from 'brittle'
 import { fail } from '../../lib/errors.js'
 import { form, httpNode } from '../helpers/http.js'

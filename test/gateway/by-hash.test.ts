@@ -1,4 +1,4 @@
-/** Files by the SHA-256 of what they hold: never other content, whatever happened to them since; and nothing of it in the clear. */
+/** A lookup by SHA-256 never returns other content, however the files change. No hash is stored in plaintext. */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -67,7 +67,7 @@ test('a hash follows its file, and ends with its content', async (t) => {
   await file.close()
   await drive.sync()
   t.is(await get(hash), 404)
-  // Same size, and the times that it had.
+  // Change the content, but keep the size and timestamps.
   const { atimeMs, mtimeMs } = await drive.stat('/e/b')
   await writeFile(drive, '/e/b', 'other')
   await drive.utimes('/e/b', atimeMs, mtimeMs)
@@ -147,7 +147,7 @@ test('small pieces that are put together later keep the hash of their file', asy
   const parts = Array.from({ length: 40 }, () => randomBytes(2000))
   const file = await drive.open('/a', 'w')
   for (const [i, part] of parts.entries()) {
-    // With a change of the size, an fsync brings the content into the tree.
+    // After a size change, fsync flushes the content to the tree.
     await file.truncate(i * 2000)
     await file.write(i * 2000, part)
     await file.sync()

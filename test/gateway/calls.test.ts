@@ -1,6 +1,6 @@
 /**
- * The API stays as it is recorded in test/fixtures/calls: its frames, its routes and its permissions. A new call needs
- * no record. After a change that is intended, run this file with RECORD=1 and review the difference.
+ * The API's frames, routes and permissions match the recordings in test/fixtures/calls. A new call needs no recording.
+ * After an intended change, run this file with RECORD=1 and review the diff.
  */
 import test, { type Assert } from 'brittle'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ import { httpNode, served, type Answer, type Node } from '../helpers/http.js'
 import { answering, REST_SAMPLES, SAMPLES } from '../helpers/sample-calls.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
-/** Compares each recorded entry with the one that was found. */
+/** Compares each recorded entry with the actual one. */
 function compare(t: Assert, name: string, found: Record<string, unknown>): void {
   const file = new URL(`../../../test/fixtures/calls/${name}.json`, import.meta.url)
   const lines = Object.entries(found).map(([key, value]) => `${JSON.stringify(key)}: ${JSON.stringify(value)}`)

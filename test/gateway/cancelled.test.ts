@@ -1,4 +1,4 @@
-/** A request that is cancelled or malformed fails alone, and releases all that it held. */
+/** A cancelled or malformed request releases its resources and does not affect other requests. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -11,10 +11,10 @@ import { form, httpNode, namesIn } from '../helpers/http.js'
 import { until } from '../helpers/until.js'
 import { contents, davNode, fill, type AnyNode } from '../helpers/webdav.js'
 
-/** More than the buffers of a loopback connection hold. */
+/** Larger than the buffers of a loopback connection. */
 const LARGE = Buffer.concat(Array<Buffer>(24).fill(randomBytes(1 << 20)))
 
-/** The files that are open from now on. `beforeRead` can hold their reads up. */
+/** Tracks the open files among those opened after this call. `beforeRead` can delay their reads. */
 function watchFiles({ drive }: AnyNode, beforeRead = async (): Promise<void> => {}): Set<FileHandle> {
   const files = new Set<FileHandle>()
   const watched = <F extends FileHandle>(file: F): F => {
@@ -42,7 +42,7 @@ function send({ server }: AnyNode, requests: string[], body: Buffer | string = '
   return socket
 }
 
-/** The test's timeout ends the wait. */
+/** If a file stays open, the test times out. */
 test('cancelled downloads and archives close their files, also those that wait in a pipeline', async (t) => {
   const node = await httpNode(t)
   await writeFile(node.drive, '/large', LARGE)
@@ -76,7 +76,7 @@ test('cancelled uploads close their files and leave nothing', async (t) => {
     await until('a file is open', () => files.size > 0)
     await sleep(50)
     socket.destroy()
-    // A resumable upload stays, to be continued.
+    // A resumable upload is kept, so that it can be continued.
     await until(
       'the upload is gone',
       async () => files.size === 0 && (await namesIn(node)).every((name) => name === '.dfs-uploads'),

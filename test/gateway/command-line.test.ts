@@ -1,4 +1,4 @@
-/** dfs --node: the commands on the drive of another machine. */
+/** dfs --node: running commands on the drive of another machine. */
 import test from 'brittle'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** A drive over the network: the whole API through /control, and what each token may there. */
+/** Remote access to a drive: the whole API through /control, and the permissions of each kind of token. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:http'
@@ -12,7 +12,7 @@ import { createToken, revokeToken, type TokenOptions } from '../../lib/gateway/t
 import { ask, httpNode, type Node } from '../helpers/http.js'
 import { codeOf } from '../helpers/scratch.js'
 
-/** By a token, or as a program of the same user. */
+/** Connects with a token or, without `options`, as a program of the same user. */
 async function reach(
   t: { teardown(close: () => Promise<void>): void },
   { server, access }: Node,
@@ -83,7 +83,7 @@ test('the daemon itself and the key of the drive are not for others, whatever th
   }
 })
 
-/** Each call that changes something. */
+/** Every call that modifies something. */
 const CHANGES: Record<string, (drive: DriveApi, dir: string) => Promise<unknown>> = {
   'open w': (d, dir) => d.open(`${dir}/a`, 'w'),
   'open r+': (d, dir) => d.open(`${dir}/a`, 'r+'),
@@ -105,7 +105,7 @@ const CHANGES: Record<string, (drive: DriveApi, dir: string) => Promise<unknown>
   unpin: (d, dir) => d.unpin(`${dir}/a`),
   evict: (d, dir) => d.evict(`${dir}/a`),
 }
-/** Those about the whole drive. */
+/** The calls that affect the whole drive. */
 const CARE: Record<string, (drive: DriveApi) => Promise<unknown>> = {
   setConfig: (d) => d.setConfig('retention', '30d'),
   setCache: (d) => d.setCache(null),

@@ -1,4 +1,4 @@
-/** The dashboard asks only for what /metrics has. */
+/** The dashboard queries only metrics and labels that /metrics exports. */
 import test from 'brittle'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,10 +13,10 @@ interface Dashboard {
 }
 
 const FUNCTIONS = new Set(['rate', 'sum', 'by', 'histogram_quantile', 'label_values'])
-/** Prometheus gives these to whatever it collects. */
+/** Labels that Prometheus adds to every series it scrapes. */
 const ADDED = ['instance', 'job']
 
-/** What a query names: metrics, each with the labels that are asked of it. */
+/** The metrics that a query uses, each with the labels that the query refers to. */
 function namesIn(query: string): Map<string, string[]> {
   const found = new Map<string, string[]>()
   const grouped = [...query.matchAll(/\bby \(([^)]*)\)/g)].flatMap(([, labels]) => labels.split(/,\s*/))
@@ -57,7 +57,7 @@ test('every query of the dashboard asks for metrics and labels that there are', 
   const node = await httpNode(t)
   await node.ask('GET', '/files/')
   const status = await node.drive.status()
-  // As on a device with another one, of which a test without a network has none.
+  // Fake a peer, because this test has no network.
   const peer = { device: 'd', name: 'nas', rttMs: 1, owedToPeer: 0, owedFromPeer: 0, bytesIn: 1, bytesOut: 1 }
   const full = {
     ...status,

@@ -1,4 +1,4 @@
-/** Large downloads, which threads write to the socket: whole whatever the client and the file do. */
+/** Large downloads, which threads write to the socket: sparse and unflushed files, slow and departing clients. */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { connect } from 'node:net'

@@ -1,4 +1,6 @@
-/** Files over HTTP: read, written, listed, moved, copied, removed; and what breaks off leaves nothing. */
+/**
+ * Reading, writing, listing, moving, copying and removing files over HTTP. Interrupted requests leave nothing behind.
+ */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
@@ -167,7 +169,7 @@ test('a file that cannot be read is answered with why', async (t) => {
   await node.drive.journal.settle()
   const spots = spotsOf(node.store)
   spoil(spots)
-  // The bit that is wrong is in the middle of each chunk.
+  // The corrupted bit is in the middle of each chunk.
   const from = (spots[0].length >> 1) - 4096
   for (const range of [`bytes=${from}-`, `bytes=${from}-${from + 8192}`]) {
     const { status, headers, json } = await node.ask('GET', '/files/a', { headers: { range } })

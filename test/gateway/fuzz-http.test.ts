@@ -76,7 +76,7 @@ class Fuzzer {
     return choices[Math.floor(this.next() * choices.length)]
   }
 
-  /** One of the samples, with up to three pieces inserted or put in the place of others. */
+  /** One of the samples, with up to three random insertions or replacements. */
   mutate(samples: readonly string[]): string {
     let text = this.pick(samples)
     for (let n = this.pick([0, 0, 1, 1, 2, 3]); n > 0; n--) {

@@ -1,4 +1,4 @@
-/** Who is served, and who is not. */
+/** Which requests the server accepts, and which it rejects. */
 import test from 'brittle'
 import { spawn, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -65,7 +65,7 @@ test('pages of other sites can neither read nor send a form', async (t) => {
   t.is((await node.ask('POST', '/upload', upload)).status, 201, 'a program of the same user may')
 })
 
-/** What another user of this machine is answered. */
+/** Returns the status of a request made by another local user. */
 function asNobody(address: string, headers: Record<string, string>): Promise<string> {
   const code = `fetch('http://${address}/files/', { headers: ${JSON.stringify(headers)} }).then((r) => console.log(r.status))`
   const child = spawn(process.execPath, ['-e', code], {
@@ -90,7 +90,7 @@ test('who has gone before the server looks is nobody, not root', { skip: process
   const node = await httpNode(t)
   const [host, port] = node.server.address.split(':')
   const code = `const s = require('net').connect(${port}, '${host}', () => s.write('PUT /files/a HTTP/1.1\\r\\nHost: localhost\\r\\nContent-Length: 1\\r\\n\\r\\nx', () => process.exit()))`
-  // The server, in this process, does not turn to it before it has ended, and the kernel has forgotten whose it was.
+  // Block this process, and so the server, until the client has exited and the kernel has forgotten the socket's owner.
   const { status } = spawnSync('/bin/sh', ['-c', '"$0" -e "$1" && sleep 0.5', process.execPath, code], {
     uid: 65534,
     gid: 65534,

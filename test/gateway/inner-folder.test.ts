@@ -19,7 +19,7 @@ async function prepare(node: AnyNode): Promise<string> {
   return createToken(node.access, { folder: FOLDER, mayWrite: true }).secret
 }
 
-/** The steps that got another status than they expect. */
+/** Returns the steps that got an unexpected status or leaked the secret. */
 async function failing(node: AnyNode, secret: string, steps: Step[]): Promise<string[]> {
   const failed: string[] = []
   for (const [expected, method, path, question] of steps) {

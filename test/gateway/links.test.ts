@@ -1,4 +1,4 @@
-/** A link opens what was shared, and tells nothing else. */
+/** A link gives access to the shared item and reveals nothing else. */
 import test from 'brittle'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -16,7 +16,7 @@ import { put, Saver } from '../helpers/saving.js'
 import { first, joined } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
 
-/** `wait` lets more time pass than a path may be empty. */
+/** `wait` advances the clock beyond the grace period during which a shared path may be missing. */
 type Change = (drive: Drive, dir: string, wait: () => void) => Promise<unknown>
 const saver = (drive: Drive, dir: string) => new Saver(drive, dir, 'new')
 
@@ -109,7 +109,7 @@ for (const where of ['here', 'on another device']) {
       await arrived('/changed')
       server = await serveHttp(options)
       for (const [i, [title]] of cases.entries()) {
-        // The former content may show until the new one has arrived.
+        // The old content may be served until the new content has arrived.
         const { status, body } = await until('the content has arrived', async () => {
           const answer = await ask(server.address, 'GET', links[i])
           return answer.body.toString() !== 'old' && answer

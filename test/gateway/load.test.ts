@@ -1,4 +1,7 @@
-/** Clients that stall, break off, or find the disk full; and a daemon that is killed: others go on, and nothing half stays. */
+/**
+ * Stalled clients, dropped connections, a full disk and a killed daemon: other clients are still served, and no partial
+ * files remain.
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
@@ -16,7 +19,7 @@ const LONG = { timeout: 240_000 }
 const DOWNLOADS = 20
 const UPLOAD = 'Host: localhost\r\nContent-Length: 1000000\r\n\r\n'
 
-/** A connection that has sent `text`, and ends when the test does. */
+/** Opens a connection and sends `text`. The connection ends with the test. */
 function begun(address: string, text: string): Promise<{ socket: Socket; ended: Promise<unknown> }> {
   const [host, port] = address.split(':')
   return new Promise((resolve, reject) => {
@@ -138,7 +141,7 @@ test('downloads take turns: however fast their clients are, others are served be
   const data = randomBytes(1 << 20)
   await writeFile(node.drive, '/a', data)
   await node.drive.sync()
-  /** Pieces that were read, by turn of the event loop. */
+  /** The number of pieces read in each turn of the event loop. */
   const pieces = [0]
   const open = node.drive.open.bind(node.drive)
   node.drive.open = async (...args) => {
@@ -161,6 +164,6 @@ test('downloads take turns: however fast their clients are, others are served be
   isOver = true
   t.ok(answers.every(({ body }) => body.equals(data)))
   const most = Math.max(...pieces)
-  // Each answer begins with one, whenever it is asked for.
+  // Each response reads its first piece immediately, so these may all fall in one turn.
   t.ok(most <= DOWNLOADS, `${most} of ${pieces.reduce((sum, n) => sum + n)} pieces in one turn`)
 })

@@ -1,4 +1,6 @@
-/** What a node answers beside files: the calls of the command line, their document, metrics; and the commands that turn it on. */
+/**
+ * A node's endpoints other than files (API calls, their OpenAPI document, metrics), and the commands that enable it.
+ */
 import test from 'brittle'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** Nodes as people set them up: a folder with a .env, `dfs serve` in it, and curl. */
+/** Nodes as users set them up: a folder with a .env file, `dfs serve` running in it, and curl. */
 import test, { type Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -28,7 +28,7 @@ interface Served {
   end(): Promise<number | null>
 }
 
-/** A folder with this .env, and the port that it has. `home`: of its user. */
+/** Creates a folder whose .env has a free port and `lines`. `home` is the user's home directory. */
 async function folder(t: Assert, home: string, name: string, lines: string[] = []): Promise<Folder> {
   const dir = join(home, name)
   const port = await freePort()
@@ -157,7 +157,7 @@ test('who says nothing gets to the gate; what is no request gets no answer', LON
   t.ok((await talk('HELLO\r\n\r\n')).toString().startsWith('HTTP/1.1 400'))
   const long = `GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Long: ${'x'.repeat(12_000)}\r\n\r\n`
   t.ok((await talk(long)).toString().startsWith('HTTP/1.1 200'), 'longer than what is read at the gate')
-  // As port scanners and health checks do.
+  // Connect and close without sending, as port scanners and health checks do.
   await Promise.all(
     Array.from(
       { length: 100 },

@@ -1,4 +1,4 @@
-/** The page, used by a browser as people use it: on two devices, of which one is killed in the middle. */
+/** The web page in a real browser, with two devices, one of which is killed during the test. */
 import test, { type Assert } from 'brittle'
 import axe from 'axe-core'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
 
-/** What axe-core finds wrong with what is shown now, in both colour schemes. */
+/** The accessibility violations that axe-core finds on the current page, in both colour schemes. */
 async function complaints(page: Page): Promise<string[]> {
   const out: string[] = []
   for (const colorScheme of ['light', 'dark'] as const) {
@@ -53,7 +53,7 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   const { anna, bert, page, problems } = await twoWithPage(t)
   t.alike(await complaints(page), [], 'an empty drive')
 
-  // Files: uploads, and what others change.
+  // Files: uploads, and changes from other devices.
   const source = join(anna.scratch, 'from')
   mkdirSync(join(source, 'trip/day 1'), { recursive: true })
   writeFileSync(join(source, 'letter.txt'), 'Dear Ada\n')
@@ -85,7 +85,7 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await button(page, 'Undo').last().click()
   await rowOf(page, 'to ada.txt').waitFor()
 
-  // Time.
+  // History.
   writeFileSync(bert.path('to ada.txt'), 'Dear Ada, and Bob\n')
   await until('anna has it', () => readFileSync(anna.path('to ada.txt'), 'utf8').includes('Bob'))
   await pick(page, 'to ada.txt')
@@ -106,7 +106,7 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await button(page, 'Bring back').click()
   await until('it is back', () => readFileSync(anna.path('gone.txt'), 'utf8') === 'still there')
 
-  // Here or elsewhere.
+  // Pinning and evicting content.
   writeFileSync(anna.path('film.bin'), Buffer.alloc(3_000_000, 'film'))
   await anna.ok('sync')
   await go(page, 'Safety')
@@ -174,7 +174,7 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await page.getByText('Nothing is shared.').waitFor()
   t.is((await guest.page.request.get(link)).status(), 404)
 
-  // One dies.
+  // A device crashes.
   await go(page, 'Safety')
   await bert.crash()
   writeFileSync(anna.path('new.txt'), 'on anna alone')

@@ -1,4 +1,4 @@
-/** The three servers behind real proxies: as docs/proxy.md sets them up, and as they come. */
+/** The three servers behind real proxies, configured as in docs/proxy.md or left at their defaults. */
 import test, { type Assert } from 'brittle'
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -20,7 +20,7 @@ import { until } from '../helpers/until.js'
 const LONG = { timeout: 180_000 }
 const LARGE = randomBytes(3 << 20)
 
-/** The servers, with the public URLs of the manual. `local` adapts a configuration to them. */
+/** Starts the servers with the public URLs from the manual. `local` adapts a proxy configuration to these servers. */
 async function servers(t: Assert) {
   const port = await freePort()
   const origin = `https://localhost:${port}`
@@ -61,7 +61,7 @@ for (const proxy of ['nginx', 'Caddy']) {
   test(`behind ${proxy}, set up as the manual says`, LONG, async (t) => {
     const { node, port, origin, cert, key, local, secret, curl } = await servers(t)
     if (proxy === 'nginx') await nginx(t, port, local(manual('nginx')))
-    // One name has to do for both sites here.
+    // Both sites have to share one host name in this test.
     else
       await caddy(
         t,

@@ -1,4 +1,4 @@
-/** Uploads that go on where they broke off, with a client of tus. */
+/** Resumable uploads, tested with a tus client. */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { request } from 'node:http'
@@ -15,7 +15,7 @@ const named = (name: string): Record<string, string> => ({
   'upload-metadata': `filename ${Buffer.from(name).toString('base64')}`,
 })
 
-/** Gives the last answer's Content-Location. */
+/** Returns the Content-Location of the last response. */
 function upload(
   { server }: Node,
   data: Buffer,
@@ -35,7 +35,7 @@ function upload(
   })
 }
 
-/** Sends a part of the body that it announces, and breaks off. */
+/** Sends only part of the announced body, then disconnects. */
 function breakOff({ server }: Node, path: string, announced: number, part: Buffer): Promise<void> {
   const [host, port] = server.address.split(':')
   return new Promise((resolve) => {
@@ -147,7 +147,7 @@ test('uploads go on at the next server of the drive', async (t) => {
   await breakOff(node, half, data.length, data.subarray(0, 2_000_000))
   const arrived = await begin(node, 5, named('b'))
   await node.server.close()
-  // As if the daemon had ended between the last byte and the name.
+  // Simulate a daemon that stopped after the last byte, but before the file got its name.
   await writeFile(drive, `/.dfs-uploads/${arrived.split('/').at(-1)!}`, 'whole')
 
   const options = {

@@ -1,4 +1,4 @@
-/** Programs that speak S3, on the gateway. */
+/** Real S3 clients against the gateway. */
 import test from 'brittle'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { randomBytes } from 'node:crypto'
@@ -12,7 +12,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = 120_000
 
-/** A folder with files to send, and the environment that clients read. */
+/** Prepares a folder of files to upload, and the environment variables for the clients. */
 async function prepare(
   t: Parameters<typeof s3Node>[0],
 ): Promise<{ node: S3Node; dir: string; env: NodeJS.ProcessEnv; url: string }> {
@@ -144,7 +144,7 @@ test('s3fs', { skip: lacks('s3fs') || process.getuid!() !== 0, timeout: LONG }, 
     ['bucket', mountpoint, '-o', `url=${url},use_path_request_style,passwd_file=${join(dir, 'passwd')}`],
     { env },
   )
-  // Other calls would wait for this process, which serves the mount.
+  // Use a child process: synchronous calls would block this process, which serves the mount.
   await must(
     'sh',
     [

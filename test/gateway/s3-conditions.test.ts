@@ -1,4 +1,4 @@
-/** Of conditional writes that race, exactly one wins. */
+/** When conditional writes race, exactly one wins. */
 import test, { type Assert } from 'brittle'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { writeFile } from '../../lib/client/whole-file.js'
@@ -7,7 +7,7 @@ import { orderedDrives, TestQuorum } from '../helpers/quorum.js'
 import { outcomeOf, s3Node, s3NodeFor, uploadParts, type S3Node } from '../helpers/s3-gateway.js'
 
 type Headers = Record<string, string>
-/** Prepares a write of `path`, and returns its last request. */
+/** Prepares a write to `path`, and returns a function that sends its final request. */
 type Writer = (node: S3Node, path: string, content: string) => Promise<(headers: Headers) => Promise<Answer>>
 
 const WRITERS: Record<string, Writer> = {

@@ -1,4 +1,4 @@
-/** A failing S3 request fails alone: seeded damage to signatures, chunked bodies and whole requests. */
+/** A bad S3 request does not affect others: seeded corruption of signatures, chunked bodies and whole requests. */
 import test from 'brittle'
 import { once } from 'node:events'
 import { connect } from 'node:net'

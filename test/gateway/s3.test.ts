@@ -1,4 +1,4 @@
-/** The S3 gateway, by requests: what is stored, listed and refused. */
+/** The S3 gateway at the request level: storing, listing and errors. */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { cpSync } from 'node:fs'
@@ -203,7 +203,7 @@ test('a body that is not what was signed, announced or summed leaves what was th
   t.is((await readFile(node.drive, '/bucket/a')).toString(), 'before')
   t.alike(await namesIn(node, '/bucket'), ['a'])
   t.is(await put({ 'if-match': md5('before') }), undefined)
-  // "123456789", the usual test of a CRC.
+  // The checksums of "123456789", the standard CRC test vector.
   for (const [name, value] of [
     ['crc32', 'y/Q5Jg=='],
     ['crc32c', '4waSgw=='],

@@ -1,4 +1,4 @@
-/** Links: who has one gets what it is for, and nothing else; and how browsers log in. */
+/** Share links give access to their target and nothing else. Also covers browser login. */
 import test from 'brittle'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { makeCli } from '../helpers/cli.js'
 import { httpNode, type Node } from '../helpers/http.js'
 import { freePort } from '../helpers/ports.js'
 
-/** As a browser sends it from the page. */
+/** The header that a browser sends with requests from the page. */
 const own = { 'sec-fetch-site': 'same-origin' }
 
 async function shared(node: Node, body: object): Promise<{ id: string; address: string }> {
@@ -160,7 +160,7 @@ test('names are found whatever their case and accents; what was is read as it wa
     ['/Fotos/Sommer/Größe am Strand.jpg', undefined],
   )
   const url = '/files/Fotos/Sommer/Gr%C3%B6%C3%9Fe%20am%20Strand.jpg'
-  // What is written to a new file within a moment counts as its beginning.
+  // Writes shortly after a file is created count as part of its first version.
   await new Promise((resolve) => setTimeout(resolve, 500))
   const atMs = Date.now()
   await new Promise((resolve) => setTimeout(resolve, 500))

@@ -1,11 +1,11 @@
-/** A token for one folder never leads out of it, also when a folder is swapped for a symlink after it was looked at. */
+/** A folder token cannot escape its folder, even if a subfolder is replaced by a symlink after it was checked. */
 import test from 'brittle'
 import { connect } from '../../lib/client/connect.js'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
 import { createToken } from '../../lib/gateway/tokens.js'
 import { form, httpNode, namesIn, type Node } from '../helpers/http.js'
 
-/** `/in/d` is a folder when it is looked at, and leads to `/secret` right after. */
+/** Makes `/in/d` a folder that turns into a symlink to `/secret` right after it is checked. */
 async function swap({ drive }: Node): Promise<void> {
   await drive.rm('/in', { recursive: true, force: true })
   await drive.mkdir('/in/d', { recursive: true })

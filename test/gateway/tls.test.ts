@@ -1,4 +1,4 @@
-/** The three servers with TLS of their own. */
+/** The three servers with built-in TLS. */
 import test, { type Assert } from 'brittle'
 import { createHash, X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -32,7 +32,7 @@ const optionsOf = ({ drive, access, faults }: Node) => {
   }
 }
 
-/** Passes connections on to a port, and keeps what goes both ways. */
+/** Forwards connections to a port, and records the traffic in both directions. */
 async function relay(t: Assert, port: number): Promise<{ url: string; seen: () => Buffer }> {
   const parts: Buffer[] = []
   const server = createServer((near) => {
@@ -51,7 +51,7 @@ async function relay(t: Assert, port: number): Promise<{ url: string; seen: () =
   return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, seen: () => Buffer.concat(parts) }
 }
 
-/** The status of a request, and the certificate that the server has shown. */
+/** Returns the response status and the fingerprint of the server's certificate. */
 function get(address: string, path: string, headers = {}): Promise<{ status: number; fingerprint: string }> {
   return new Promise((resolve, reject) => {
     request(`https://${address}${path}`, { agent: false, rejectUnauthorized: false, headers }, (answer) => {

@@ -1,4 +1,4 @@
-/** WebDAV behind a proxy, and for web pages of other origins. The tests send the headers that these would. */
+/** WebDAV behind a proxy, and from web pages of other origins. The tests simulate both by sending their headers. */
 import test from 'brittle'
 import { createToken } from '../../lib/gateway/tokens.js'
 import type { Answer } from '../helpers/http.js'

@@ -1,4 +1,4 @@
-/** The WebDAV server: litmus, programs that use it, and requests as Finder, Explorer and phones send them. */
+/** The WebDAV server, tested with litmus, real clients, and requests like those of Finder, Explorer and phones. */
 import test from 'brittle'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { randomBytes } from 'node:crypto'
@@ -60,7 +60,7 @@ test('davfs2', { skip: lacks('mount.davfs') || process.getuid!() !== 0, timeout:
   for (const name of ['src/d', 'mnt']) mkdirSync(join(dir, name), { recursive: true })
   writeFileSync(join(dir, 'src/d/big'), randomBytes(3_000_000))
   writeFileSync(join(dir, 'src/ü'), 'x')
-  // It connects as a user of its own.
+  // davfs2 connects as its own user, so it needs a token.
   writeFileSync(
     join(dir, 'secrets'),
     `http://${node.server.address}/ anybody ${createToken(node.access, { mayWrite: true }).secret}`,
@@ -70,7 +70,7 @@ test('davfs2', { skip: lacks('mount.davfs') || process.getuid!() !== 0, timeout:
   t.teardown(
     async () => {
       await run('umount', ['-l', join(dir, 'mnt')])
-      // It keeps copies there, and takes no other folder from root.
+      // davfs2 caches files there, and does not let root choose another folder.
       for (const name of existsSync(CACHE) ? readdirSync(CACHE) : [])
         if (name.includes(basename(dir))) rmSync(join(CACHE, name), { recursive: true, force: true })
     },
@@ -113,7 +113,7 @@ test('file managers find what they need', async (t) => {
   ).body.toString()
   t.ok(/<D:quota-available-bytes>\d+</.test(quota) && !quota.includes('HTTP/1.1 404'), quota)
 
-  // Finder: it locks, sends a body whose length it does not tell, and a file with its own attributes.
+  // Finder takes a lock, sends a body of unknown length, and adds a file with its own attributes.
   const lock = await node.ask('LOCK', '/photos/new', {
     headers: { depth: '0', timeout: 'Second-600' },
     body: '<?xml version="1.0"?><D:lockinfo xmlns:D="DAV:"><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype><D:owner><D:href>me</D:href></D:owner></D:lockinfo>',
@@ -134,7 +134,7 @@ test('file managers find what they need', async (t) => {
   t.is((await node.ask('UNLOCK', '/photos/new', { headers: { 'lock-token': token } })).status, 204)
   t.is((await readFile(node.drive, '/photos/new')).toString(), 'content')
 
-  // Explorer: times come as properties.
+  // Explorer sends timestamps as properties.
   const times =
     '<D:propertyupdate xmlns:D="DAV:" xmlns:Z="urn:schemas-microsoft-com:"><D:set><D:prop><Z:Win32LastModifiedTime>Sat, 01 Jan 2022 10:00:00 GMT</Z:Win32LastModifiedTime><Z:Win32FileAttributes>00000020</Z:Win32FileAttributes></D:prop></D:set></D:propertyupdate>'
   t.ok((await node.ask('PROPPATCH', '/photos/new', { body: times })).body.toString().includes('200 OK'))

@@ -1,4 +1,4 @@
-/** Devices whose programs append to files, among all else that programs do; and what must hold when all have heard everything. */
+/** Simulates devices that append to files among other operations, and checks the invariants after a full sync. */
 import { INO_HIGH, type ContentOp } from '../../lib/log/ops.js'
 import { UnstableEntries } from '../../lib/order/causal/unstable-entries.js'
 import { ROOT_INO, S_IFREG } from '../../lib/tree/inode.js'
@@ -9,7 +9,12 @@ import { Programs, TestDevice } from './device.js'
 import { compareAll, exchangeAll } from './merging.js'
 import { TestTree } from './tree.js'
 
-/** 'appends': to one file, and nothing else. 'writes': that file is written to, cut and emptied too. 'all': whatever programs do. */
+/**
+ * The workload `what` is one of:
+ * - 'appends': only appends, all to one file
+ * - 'writes': that file is also overwritten, truncated and emptied
+ * - 'all': any operation
+ */
 export interface AppendCourse {
   devices: number
   steps: number
@@ -17,7 +22,7 @@ export interface AppendCourse {
   what: 'appends' | 'writes' | 'all'
 }
 
-/** Content by which a line is known again. */
+/** A content op for line `n`. The chunk hash encodes `n`, so that the line can be identified later. */
 export function line(d: TestDevice, ino: number, n: number, length: number, cut?: number): ContentOp {
   const inode = d.t.tree.get(ino)!
   const h = Buffer.alloc(32, 9)
@@ -38,7 +43,7 @@ export function line(d: TestDevice, ino: number, n: number, length: number, cut?
     : { ...base, chunks: [...base.chunks], cut, size: Math.max(length, Math.min(cut, inode.size)), pieces }
 }
 
-/** Numbers of the lines in files that have names, each as often as it is there. */
+/** The numbers of the lines in all linked files, once per occurrence. */
 function linesOf(d: TestDevice): number[] {
   d.t.rows.flush()
   const rows = d.t.db.sql
@@ -49,7 +54,7 @@ function linesOf(d: TestDevice): number[] {
   return rows.filter((r) => r.h[0] === 9).map((r) => r.h.readUInt32LE(1))
 }
 
-/** For each line, the files with names that have it. */
+/** For each line, the linked files that contain it. */
 function placesOf(d: TestDevice): Map<number, Set<number>> {
   const query = `SELECT c.h, e.ino FROM extent e JOIN chunk c ON c.num = e.chunk JOIN inode i ON i.ino = e.ino
     WHERE i.nlink > 0`
@@ -61,7 +66,7 @@ function placesOf(d: TestDevice): Map<number, Set<number>> {
   return places
 }
 
-/** Throws with the seed's trouble. */
+/** Runs one seed, and throws if a check fails. */
 export function runAppends(seed: number, c: AppendCourse): void {
   const p = new Programs(seed, true, seed % 2 === 0)
   const devices = Array.from({ length: c.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(5000)))
@@ -71,9 +76,9 @@ export function runAppends(seed: number, c: AppendCourse): void {
     exchangeAll(devices)
     let lines = 0
     const appended: number[] = []
-    // By a program that saw them.
+    // Lines removed by a program that had seen them.
     const taken = new Set<number>()
-    // A file and its conflict copy share lines: two devices may take one out of all files between them.
+    // A file and its conflict copy share lines, so two devices may together remove a line from all files.
     const takenFrom = new Map<number, Map<number, TestDevice>>()
     for (let i = 0; i < c.steps; i++) {
       const d = p.pick(devices)
@@ -105,7 +110,7 @@ export function runAppends(seed: number, c: AppendCourse): void {
       if (p.below(3) === 0) d.commit()
       if (p.below(5) === 0) d.pull(p.pick(devices.filter((o) => o !== d)), 1 + p.below(3))
       if (i % 50 === 49) {
-        // A restart: all is as the tables have it.
+        // Simulate a restart: reload all state from the tables.
         d.commit()
         d.t.rows.reload()
         d.engine.reload()
@@ -142,7 +147,7 @@ export function runAppends(seed: number, c: AppendCourse): void {
   }
 }
 
-/** What a device has written, and what it had seen. */
+/** Describes the entries that a device has written, each with the entries that it had seen. */
 export function toldBy(d: TestDevice): string {
   return d.logs
     .get(d.inc)!
@@ -174,7 +179,7 @@ function byNumber(a: number, b: number): number {
   return a - b
 }
 
-/** All records, the last first, give back the tree as it began, and nothing counts as appended. */
+/** Undoes all records in reverse order, and checks that the tree is in its initial state with no appends recorded. */
 function takeAllBack(d: TestDevice): void {
   const placed = new UnstableEntries(d.t.db)
   for (const e of [...d.engine.timeline.tail].reverse())

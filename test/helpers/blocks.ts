@@ -13,19 +13,19 @@ import { isChange, workAfter } from '../../lib/order/chain/rules.js'
 import type { Template } from '../../lib/order/chain/template.js'
 import type { ChainDevice } from './chain.js'
 
-/** What the device would look for now. */
+/** The block template that the device would mine now. */
 export function templateOf(d: ChainDevice): Template {
   d.commit()
   d.engine.receive([])
   return d.engine.template(d.keys.publicKey)
 }
 
-/** The header with other fields. */
+/** A copy of the header with some fields changed. */
 export function changed(header: Buffer, change: Partial<BlockHeader>): Buffer {
   return encodeBlockHeader({ ...decodeBlockHeader(header), ...change })
 }
 
-/** A block that places just these entries, and in which nothing else is wrong. */
+/** A block that places exactly these entries and is otherwise valid. */
 export function placing(d: ChainDevice, entries: [inc: number, seq: number][]): Buffer {
   const { header } = templateOf(d)
   const { tip, settings } = d.engine.chain

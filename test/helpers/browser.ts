@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core'
 import { MissingProgram } from './programs.js'
 
-/** A closed network would refuse these connections, many at a time. */
+/** Turns off Chromium's background connections, which would fail in bulk on a closed network. */
 const FLAGS = [
   '--disable-gpu',
   '--disable-quic',
@@ -32,7 +32,7 @@ export async function browser(t: Pick<Assert, 'teardown'>): Promise<Browser> {
   return opened
 }
 
-/** `problems`: what the page complained of in its console, and what it broke on. */
+/** `problems` collects the page's console errors and uncaught exceptions. */
 export async function openPage(
   opened: Browser,
   url: string,

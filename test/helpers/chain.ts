@@ -1,4 +1,4 @@
-/** Devices of a drive with a chain, without disk and network: they mine when they are told to. */
+/** Devices of a drive with a chain, without disk or network. They mine only on request. */
 import blake from '@napi-rs/blake-hash'
 import sodium from 'sodium-native'
 import { findNonce, sealOf, signBlock } from '../../lib/order/chain/block.js'
@@ -6,7 +6,7 @@ import { ChainEngine } from '../../lib/order/chain/engine.js'
 import { TestDevice } from './device.js'
 
 export const DRIVE = Buffer.alloc(32, 5)
-/** Little work, and blocks in the time in which the programs of a test change something. */
+/** A low difficulty, and a block interval that matches the pace of changes in the tests. */
 export const ORDER = 'chain?GenOpBlockTimeout=200&PowPerOpBlock=1&PowPerNoOpBlock=1'
 
 function keyPair(inc: number): { publicKey: Buffer; secretKey: Buffer } {
@@ -18,7 +18,7 @@ function keyPair(inc: number): { publicKey: Buffer; secretKey: Buffer } {
 
 const KEYS = Array.from({ length: 10 }, (_, inc) => keyPair(inc))
 
-/** Of an entry, as far as it is known. */
+/** The hash of an entry, or undefined if the device does not have the entry. */
 function hashAt(device: TestDevice, inc: number, seq: number): Buffer | undefined {
   return device.logs.get(inc)?.[seq - 1] && blake.blake3(`${inc} ${seq}`)
 }
@@ -60,7 +60,7 @@ export class ChainDevice extends TestDevice {
     return KEYS[this.inc]
   }
 
-  /** Finds the next block, and tells nobody. */
+  /** Mines the next block without publishing it. */
   find(change: (header: Buffer) => Buffer = (header) => header): Buffer {
     this.commit()
     this.engine.receive([])
@@ -69,7 +69,7 @@ export class ChainDevice extends TestDevice {
     return signBlock(changed, findNonce(sealOf(changed), work, 0, 1e9)!, heads, this.keys.secretKey)
   }
 
-  /** Puts a block into the log, as who has found it does. */
+  /** Appends a block to the log, as its miner does. */
   say(bytes: Buffer): void {
     this.submit({ type: 'block', bytes })
     this.commit()
@@ -80,7 +80,7 @@ export class ChainDevice extends TestDevice {
     this.say(this.find())
   }
 
-  /** What all devices agree on: the chain, and who has how much. */
+  /** The state that all devices must agree on: the tip of the chain and the coin balances. */
   ledger(): string {
     const { tip } = this.engine.chain
     const coins = [...tip.coins].sort().map(([device, n]) => `${device.slice(0, 4)} ${n}`)

@@ -1,4 +1,4 @@
-/** A store whose power is cut: what the redo file has is put beside an older index. */
+/** Simulates a power cut by combining a store's current redo file with an older copy of its index. */
 import type { Assert } from 'brittle'
 import { copyFileSync, cpSync, existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,13 +8,13 @@ import { scratchDir } from './scratch.js'
 
 export const OWNER = { uid: 0, gid: 0 }
 
-/** A drive, and a folder into which its index is copied as the last sync of it left it. */
+/** A test store, with functions to save its index and to simulate a power cut. */
 export async function drive(t: Assert): Promise<{
   store: string
   open(path?: string): Promise<Drive>
-  /** The index as it is on the disk now; `of`: another store. */
+  /** Saves the index as it is on disk now. `of` selects another store. */
   keep(of?: string): void
-  /** The store as a power cut leaves it that took all of the index since `keep`. */
+  /** Copies the store as a power cut would leave it, with all index changes since `keep` lost. Returns the path. */
   cut(name: string, of?: string): Promise<string>
 }> {
   const dir = scratchDir(t)

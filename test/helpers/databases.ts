@@ -9,7 +9,10 @@ export const create = (mode: string) =>
   `pragma journal_mode = ${mode}; create table t(who, pad); create index i on t(who, pad); ${add('base', 50)}`
 export const WHO = "select group_concat(who, '+') from (select distinct who from t where who != 'base' order by 1);"
 
-/** The content of each version of a file, the one at the plain name first. Checks that all others are listed conflict copies. */
+/**
+ * Returns the content of each version of a file, starting with the one under the original name. Checks that all others
+ * are listed as conflict copies.
+ */
 async function versionsOf(
   t: Assert,
   devices: MountedDevices,

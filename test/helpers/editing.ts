@@ -1,6 +1,6 @@
 /**
- * Several devices save, append to and resolve the same two files, and hear of each other in any order, all drawn from a
- * seed. In the end the trees must be equal, and a text may be missing only if a program that saw it removed it.
+ * Several devices save, append to and resolve the same two files, and sync in random order, all derived from a seed. In
+ * the end the trees must be equal, and a text may be missing only if a program that saw it removed it.
  */
 import type { Op } from '../../lib/log/ops.js'
 import { wholeContent } from '../../lib/tree/clone-content.js'
@@ -13,9 +13,11 @@ import { compareAll, exchangeAll, Witnesses } from './merging.js'
 export interface EditCourse {
   devices: number
   steps: number
-  /** Entries become final on the way. */
+  /** Whether entries become final during the run. */
   settles: boolean
-  /** The first device starts the feature `saves` at this step. Until they hear of it, the others state no basis. */
+  /**
+   * The step at which the first device enables the feature `saves`. The others state no basis until they learn of it.
+   */
   beginsAt?: number
   /** Each step is checked by a witness. */
   witnessed?: boolean
@@ -23,7 +25,7 @@ export interface EditCourse {
 
 const FILES = ['f', 'g']
 
-/** A program on a device. Each method is one system call, and does nothing where that would fail. */
+/** A program on a device. Each method is one system call, and does nothing if that call would fail. */
 class Editor {
   readonly #device: TestDevice
   readonly #texts: { count: number }
@@ -42,7 +44,7 @@ class Editor {
     device.submit(op)
   }
 
-  /** As copy_file_range(2). */
+  /** Like copy_file_range(2). */
   copy(from: string, to: string): void {
     const { tree, rows, chunks } = this.#device.t
     const [source, target] = [from, to].map((name) => tree.get(this.#device.child(name)))
@@ -88,7 +90,7 @@ const TIME = { sec: 1, nsec: 0 }
 
 type Call = (editor: Editor) => void
 
-/** What a program does next. `copy` is a conflict copy, and `f` its file then. */
+/** Picks a program's next calls. If `copy` is given, it is a conflict copy of `f`. */
 function draw(p: Programs, f: string, copy: string | undefined): Call[] {
   const write =
     (name: string, how: Parameters<Editor['write']>[1] = 'whole'): Call =>
@@ -131,7 +133,7 @@ function draw(p: Programs, f: string, copy: string | undefined): Call[] {
   ])
 }
 
-/** For each text, the number of files with names that have it. */
+/** For each text, the number of file names under which it appears. */
 function textsOf(device: TestDevice): Map<number, number> {
   device.t.rows.flush()
   const query = `SELECT c.h, sum(i.nlink) FROM extent e JOIN chunk c ON c.num = e.chunk JOIN inode i ON i.ino = e.ino
@@ -140,7 +142,7 @@ function textsOf(device: TestDevice): Map<number, number> {
   return new Map(rows.map(([h, count]) => [h.readUInt32LE(1), count]))
 }
 
-/** Throws with the seed's trouble. */
+/** Runs one seed, and throws if a check fails. */
 export function runEdits(seed: number, course: EditCourse): void {
   const p = new Programs(seed)
   const devices = Array.from({ length: course.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(2000)))

@@ -1,4 +1,4 @@
-/** Real etcd members on loopback, ended by their process ids and gone with their folder, also when the test fails. */
+/** Real etcd members on loopback. They are killed by process id and their folder is removed, even if the test fails. */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
@@ -51,12 +51,12 @@ export class EtcdCluster {
     return this.members.map((m) => `127.0.0.1:${m.client}`).join(',')
   }
 
-  /** What an option of the members names. */
+  /** Reads the file named by one of the members' command-line options. */
   #file(option: string): Buffer {
     return readFileSync(this.#args[this.#args.indexOf(option) + 1])
   }
 
-  /** The member begins, or goes on with what it has. */
+  /** Starts a member, or restarts it with its existing data. */
   run(i: number): void {
     const m = this.members[i]
     const urls = (port: number, scheme = 'http') => `${scheme}://127.0.0.1:${port}`
@@ -87,7 +87,7 @@ export class EtcdCluster {
     )
   }
 
-  /** The power of a member goes. */
+  /** Kills a member with SIGKILL. */
   async kill(i: number): Promise<void> {
     const { child } = this.members[i]
     this.members[i].child = null
@@ -97,7 +97,7 @@ export class EtcdCluster {
     await ended
   }
 
-  /** Copies the data of a cluster of one member. The function that it returns puts the cluster back to that. */
+  /** Backs up the data of a single-member cluster. Returns a function that restores the backup. */
   async backUp(): Promise<() => Promise<void>> {
     const [data, backup] = [join(this.dir, this.members[0].name), join(this.dir, 'backup')]
     const whileDown = async (work: () => void) => {
@@ -114,12 +114,12 @@ export class EtcdCluster {
       })
   }
 
-  /** Other programs use the cluster so often. */
+  /** Advances the cluster's revision, as writes by other programs would. */
   async advance(revisions: number): Promise<void> {
     for (let i = 0; i < revisions; i++) await this.api('/v3/kv/put', { key: 'AQ==' })
   }
 
-  /** A call of its JSON gateway, as /v3/kv/compaction. */
+  /** Calls etcd's JSON gateway, for example /v3/kv/compaction. */
   api<T = unknown>(
     path: string,
     body: object = {},
@@ -163,7 +163,7 @@ export class EtcdCluster {
   }
 }
 
-/** A certificate for this machine, by an authority of its own: 'ca.pem', 'cert.pem' and 'key.pem' in `dir`. */
+/** Creates a private CA and a certificate for this machine: 'ca.pem', 'cert.pem' and 'key.pem' in `dir`. */
 export async function makeCertificates(dir: string): Promise<void> {
   const openssl = (...args: string[]) => must('openssl', args, { cwd: dir })
   const curve = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
@@ -201,7 +201,7 @@ export async function makeCertificates(dir: string): Promise<void> {
   )
 }
 
-/** Two devices with a drive mounted on each that a new cluster orders. */
+/** Two devices that have mounted the same drive, ordered by a new cluster. */
 export async function orderedPair(t: Assert): Promise<{ cluster: EtcdCluster; a: TestDevice; b: TestDevice }> {
   const cluster = await EtcdCluster.start(t)
   const [a, b] = [new TestDevice(t, 'anna'), new TestDevice(t, 'bert')]
@@ -212,7 +212,7 @@ export async function orderedPair(t: Assert): Promise<{ cluster: EtcdCluster; a:
   return { cluster, a, b }
 }
 
-/** Processes that work in the folder of a store's member. */
+/** The ids of the processes whose working directory is the store's quorum folder. */
 export function membersOf(store: string): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))

@@ -8,7 +8,7 @@ import { ServedNetwork } from '../../lib/service/network.js'
 import { scratchDir } from './scratch.js'
 import { until } from './until.js'
 
-/** Devices of one drive, the first of which all know; torn down with the test. */
+/** Devices of one drive, which all connect to the first. They are torn down with the test. */
 export class Group {
   readonly drives: Drive[] = []
   #port = 0
@@ -49,7 +49,10 @@ export class Group {
     }
   }
 
-  /** In this order: the entries of the later have seen nothing of the earlier, and come after them. */
+  /**
+   * Runs one write on each drive while the drives are disconnected, then reconnects them. The entries are concurrent,
+   * and sort in the order of the arguments.
+   */
   async write(...of: ((drive: Drive) => Promise<unknown>)[]): Promise<void> {
     await this.apart()
     for (const [i, write] of of.entries()) {
@@ -59,11 +62,11 @@ export class Group {
     await this.together()
   }
 
-  /** Everything that the drive has done so far comes before what any drive does next. */
+  /** Ensures that everything the drive has done so far sorts before the next change of any drive. */
   async endEntry(drive: Drive): Promise<void> {
     await drive.sync()
     drive.journal.commit()
-    // An entry's key is the clock, but above the keys before it: many entries in a millisecond run ahead of the clock.
+    // An entry's key is the current time, but above all earlier keys, so a burst of entries runs ahead of the clock.
     const aheadMs = ((drive.engine as CausalEngine).timeline.tail.at(-1)?.key ?? 0) - Date.now()
     await new Promise((resolve) => setTimeout(resolve, 5 + Math.max(0, aheadMs)))
   }
@@ -73,7 +76,7 @@ export class Group {
     await this.settled()
   }
 
-  /** All are connected to the first, which passes on what they write, and show the same. */
+  /** Waits until all drives are connected to the first, which relays their entries, and show the same state. */
   async settled(): Promise<void> {
     await until('all are alike', async () => {
       const shown = await Promise.all(

@@ -7,7 +7,7 @@ import { clearedDir } from './cleared.js'
 import { Device, LOCAL } from './storing.js'
 import { until } from './until.js'
 
-/** Longer than a device counts as present after it was last heard. */
+/** Longer than the time for which a device counts as present after its last message. */
 const SILENCE_MS = 6000
 
 export class Household {
@@ -20,7 +20,7 @@ export class Household {
     this.#t = t
   }
 
-  /** The first device creates the drive; later ones join it, and connect to all that run. */
+  /** The first device creates the drive. Later ones join it and connect to all running devices. */
   async add(name: string, cacheBytes?: number): Promise<Device> {
     const dir = clearedDir(this.#t, () => Promise.all(this.#devices.map((device) => device.stop())))
     const peers = this.#running().map((device) => device.address)
@@ -40,10 +40,10 @@ export class Household {
     return device
   }
 
-  /** Stops a device, and lets so much time pass that it may be set aside. Gives its id. */
+  /** Stops a device, and advances the clock until the device may be set aside. Returns its id. */
   async leave(device: Device): Promise<string> {
     const { device: id } = await device.drive.status()
-    // A drive that has run for a few seconds has noted when it heard whom.
+    // Record when each peer was last seen, as a drive does after running for a few seconds.
     if (device.drive.replica.liveness.look()) device.drive.journal.touched()
     await device.stop()
     await this.#linked()

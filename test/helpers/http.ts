@@ -1,4 +1,4 @@
-/** A drive behind an HTTP server, as a test needs it; and requests whose every header the test chooses, which fetch does not allow. */
+/** A test drive behind an HTTP server, and a client that lets tests set every header, which fetch does not allow. */
 import type { Assert } from 'brittle'
 import { request, type IncomingHttpHeaders } from 'node:http'
 import { join } from 'node:path'
@@ -37,7 +37,7 @@ export async function httpNode(
   return served(t, (options) => serveHttp({ ...options, allowHosts, ...more }))
 }
 
-/** A drive of its own behind any of the gateway's servers. */
+/** Creates a drive and serves it with any of the gateway's servers. */
 export async function served<S extends { address: string; close(): Promise<void> }>(
   t: Pick<Assert, 'teardown'>,
   start: (options: HttpOptions) => Promise<S>,
@@ -71,7 +71,7 @@ export async function namesIn({ drive }: Pick<Node, 'drive'>, path = '/'): Promi
   return names.sort()
 }
 
-/** An object is sent as JSON. */
+/** Sends a request. A `body` that is a plain object is sent as JSON. */
 export function ask(
   address: string,
   method: string,

@@ -1,10 +1,10 @@
 /**
- * Whether what programs were told fits one order of their calls, in which each stands between its beginning and its
- * end: the search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993), which does not look twice at the
- * same calls done with the same state (Lowe, "Testing for linearizability", 2017).
+ * Checks whether the results of calls fit a single order in which each call takes effect between its start and its end.
+ * Uses the search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993), and skips combinations of
+ * completed calls and state that it has already visited (Lowe, "Testing for linearizability", 2017).
  */
 
-/** Something that a program did. `endMs` Infinity: it was not told whether it happened. */
+/** A call made by a program. `endMs` is Infinity if its outcome is unknown. */
 export interface Done<O> {
   startMs: number
   endMs: number
@@ -13,9 +13,9 @@ export interface Done<O> {
 
 export interface Model<S, O> {
   first: S
-  /** The state after `op` went as its program was told; undefined: it could not have. */
+  /** The state after `op`, or undefined if `op` could not have had its reported result in `state`. */
   next(state: S, op: O): S | undefined
-  /** Another state in which it may have left all. */
+  /** An alternative state that `op` may have produced. */
   orElse?(state: S, op: O): S | undefined
   /** Equal for equal states. */
   key(state: S): string
@@ -30,7 +30,7 @@ export function isLinearizable<S, O>(history: readonly Done<O>[], model: Model<S
     const at = `${done.toString(36)} ${model.key(state)}`
     if (seen.has(at)) return false
     seen.add(at)
-    // The next one began before any that is left had ended.
+    // The next call must have started before any remaining call ended.
     const firstEndMs = Math.min(...calls.map((c, i) => ((done >> BigInt(i)) & 1n ? Infinity : c.endMs)))
     return calls.some((c, i) => {
       if ((done >> BigInt(i)) & 1n || c.startMs > firstEndMs) return false
@@ -43,8 +43,8 @@ export function isLinearizable<S, O>(history: readonly Done<O>[], model: Model<S
 }
 
 /**
- * What happened to names of one directory, whose entries are empty directories. Refusals are left out: they may rest on
- * what was so a moment ago.
+ * A successful operation on the names in one directory, whose entries are empty directories. Failed operations are left
+ * out, because they may be based on slightly stale state.
  */
 export type NameOp = { make: string } | { remove: string } | { rename: string; to: string }
 

@@ -1,4 +1,4 @@
-/** Drives in this process that are linked over loopback, with a way to clog the link for content. */
+/** Drives in this process that are linked over loopback. Tests can block the transfer of content. */
 import type { Assert } from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
@@ -15,7 +15,7 @@ export class LinkedDrive {
   drive!: Drive
   /** Requests for content that this device answers. It ignores the others, as if they were stuck in a slow link. */
   serves: 'all' | 'none' | Urgency = 'all'
-  /** Ids of the chunks that others have requested and got, in order. */
+  /** Ids of the chunks served to other devices, in order. */
   readonly served: Buffer[] = []
   #swarm: Swarm | undefined
 
@@ -117,7 +117,7 @@ export class LinkedDrive {
     }
   }
 
-  /** Waits until all that `path` shows is on this device, and if it is a file, until that is `content`. */
+  /** Waits until all content at `path` is on this device and, if `content` is given, until the file equals it. */
   async has(path: string, content?: Buffer): Promise<void> {
     await until(
       `${path} is complete`,

@@ -1,8 +1,8 @@
 /**
- * Devices of one drive in this process, each with a real mount, whose links a test can cut and restore at once.
+ * Devices of one drive in this process, each with a real mount, whose links a test can cut and restore instantly.
  *
- * This process answers the mounts, so it must not hold their files open: a child that inherited one would wait for an
- * answer while it starts. Programs run as children instead.
+ * This process serves the mounts, so it must not hold their files open: a child that inherited one would block on the
+ * mount while it starts. Programs run as children instead.
  */
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { join } from 'node:path'
@@ -122,7 +122,7 @@ export class MountedDevice {
     return new Program(this.t, 'sqlite3', [this.path(name)], (mark) => `.print ${mark}`)
   }
 
-  /** What a new sqlite3 prints, errors included. */
+  /** Runs SQL in a new sqlite3 process and returns its output, including errors. */
   async sql(name: string, text: string): Promise<string> {
     const { stdout, stderr } = await run('sqlite3', [this.path(name), text])
     return (stdout + stderr).trim()
@@ -163,13 +163,13 @@ export class MountedDevices {
     await this.settle()
   }
 
-  /** Cuts all links, after what was written so far has arrived. */
+  /** Waits until the devices are in sync, then cuts all links. */
   async part(): Promise<void> {
     await this.settle()
     await Promise.all(this.all.map((device) => device.disconnect()))
   }
 
-  /** Waits until all devices have the same entries and all content, and their kernels know. */
+  /** Waits until all devices have the same entries and all content, and their kernels have been notified. */
   async settle(): Promise<void> {
     const heads = () =>
       this.all.map(({ drive }) => JSON.stringify([...drive.log.headsById()].filter(([, seq]) => seq > 0).sort()))

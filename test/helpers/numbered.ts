@@ -1,4 +1,4 @@
-/** Files whose content follows from their number. */
+/** Files whose content is derived from their number. */
 import { createCipheriv } from 'node:crypto'
 
 export const FILE_BYTES = 300_000

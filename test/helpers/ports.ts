@@ -1,18 +1,21 @@
 /**
- * Ports of loopback for servers that have to be told theirs. Each process takes whole blocks of ports, and holds a block by
- * listening on its first one. So no two test files can pick the same port, also while a server of one is down.
+ * Loopback ports for servers that need a fixed port. Each process reserves whole blocks of ports by listening on the
+ * first port of each block. So no two test files can pick the same port, even while a server is down.
  */
 import { createServer, type Server } from 'node:net'
 
-/** Above well-known services and below the ports that connections are given (net.ipv4.ip_local_port_range): these may be taken before the server listens. */
+/**
+ * Above the well-known services and below the ephemeral range (net.ipv4.ip_local_port_range), where an outgoing
+ * connection could take a port before the server listens.
+ */
 const FIRST = 12_000
 const BLOCK_PORTS = 100
 const BLOCKS = 200
 
-/** The ports of this process's block that were not given out yet. */
+/** The ports in this process's block that have not been handed out yet. */
 const unused: number[] = []
 
-/** Nobody listens there, and no other call, in this process or another, has got the same. */
+/** Returns ports that are unused and that no other call, in this process or another, has returned. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = []
   while (ports.length < count) {

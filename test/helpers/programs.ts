@@ -1,4 +1,4 @@
-/** The outside programs that tests use. A test whose program is missing is skipped, and the package is named. */
+/** External programs that tests use. If one is missing, the test is skipped with a message that names the package. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -73,7 +73,7 @@ export function need(...programs: OutsideProgram[]): void {
   if (missing.length > 0) throw new MissingProgram(missing)
 }
 
-/** For a test's `skip` option: whether the program is missing. If it is, the runner shows its package. */
+/** Whether the program is missing, for a test's `skip` option. If so, the runner shows which package to install. */
 export function lacks(program: OutsideProgram): boolean {
   if (hasProgram(program)) return false
   console.log(`# skipped: ${new MissingProgram([program]).message}`)

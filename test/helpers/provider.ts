@@ -1,4 +1,4 @@
-/** A provider of S3 in memory, on loopback, for the answers that a real server cannot be made to give. */
+/** An in-memory S3 provider on loopback, for responses that a real server cannot be made to send. */
 import type { Assert } from 'brittle'
 import { createHash } from 'node:crypto'
 import http, { type IncomingMessage, type OutgoingHttpHeaders, type RequestListener } from 'node:http'
@@ -15,7 +15,7 @@ export function s3Error(status: number, code: string, headers: OutgoingHttpHeade
   return { status, body: `<Error><Code>${code}</Code><Message>as the test wants it</Message></Error>`, headers }
 }
 
-/** A server on loopback until the test ends. */
+/** Runs a server on loopback until the test ends. */
 export async function listening(
   t: Pick<Assert, 'teardown'>,
   handle: RequestListener,
@@ -36,11 +36,11 @@ export async function listening(
 }
 
 export class Provider {
-  /** By their paths, the bucket included. */
+  /** Keyed by path, including the bucket. */
   objects = new Map<string, Buffer>()
   readonly requests: IncomingMessage[] = []
   url = ''
-  /** Answers in place of the provider. `usual` does what the request asks. */
+  /** Overrides the provider's response. `usual` handles the request normally. */
   behaviour: (usual: () => Reply, request: IncomingMessage) => Reply | Promise<Reply> = (usual) => usual()
 
   static async start(t: Pick<Assert, 'teardown'>, tls?: https.ServerOptions): Promise<Provider> {

@@ -1,4 +1,4 @@
-/** nginx and Caddy on loopback, for the time of a test. */
+/** nginx and Caddy on loopback, for the duration of a test. */
 import type { Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -31,7 +31,7 @@ export async function makeCertificate(dir: string): Promise<{ cert: string; key:
   return { cert, key }
 }
 
-/** `config` is the content of the block `http`, and listens on `port`. */
+/** `config` is the content of the `http` block, and must listen on `port`. */
 export async function nginx(t: Assert, port: number, config: string): Promise<void> {
   need('nginx')
   const dir = scratchDir(t)
@@ -43,7 +43,7 @@ export async function nginx(t: Assert, port: number, config: string): Promise<vo
   await start(t, port, dir, 'nginx', ['-e', 'stderr', '-c', join(dir, 'nginx.conf')])
 }
 
-/** `config` has the sites of a Caddyfile, which listen on `port`. Caddy asks no authority for certificates. */
+/** `config` has the site blocks of a Caddyfile, which must listen on `port`. Automatic certificates are turned off. */
 export async function caddy(t: Assert, port: number, config: string): Promise<void> {
   need('caddy')
   const dir = scratchDir(t)

@@ -1,6 +1,6 @@
 /**
- * A quorum in memory that does what a real one may do to a device, by seed: it takes its time, loses answers, decides a
- * call and says nothing, gives calls late and in parts, and is out of reach for a while. Devices of it need no network.
+ * An in-memory quorum with the faults of a real one, driven by a seed: it is slow, loses responses, decides a call
+ * without confirming it, delivers calls late and in batches, and becomes unreachable. Its devices need no network.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,20 +22,20 @@ export const ORDER = 'etcd://127.0.0.1:1/test'
 
 export interface Mood {
   seed?: number
-  /** Until a call has its place, and until a device hears of it, at most. */
+  /** The maximum delay before a call is ordered, and before a device learns of it. */
   delayMs?: number
-  /** Of all answers, so many are lost: before the call has its place, or after. */
+  /** The probability that a request is lost before its call is ordered, or its response afterwards. */
   lost?: number
-  /** Of all calls, so many are given a second time. */
+  /** The probability that a call is delivered twice. */
   repeated?: number
-  /** Sabotage: each device hears of its own calls first. */
+  /** A deliberate ordering bug: each device receives its own calls first. */
   flatters?: boolean
 }
 
 export class TestQuorum {
   readonly calls: Decided[] = []
   readonly members = new Set<TestSequencer>()
-  /** Of sessions with locks. */
+  /** The latest heartbeat of each session that holds locks. */
   readonly signs = new Map<string, number>()
   beats = 0
   readonly random: () => number
@@ -48,7 +48,7 @@ export class TestQuorum {
     this.random = random(mood.seed ?? 1)
   }
 
-  /** As OpenOptions.sequencer. */
+  /** Pass this as OpenOptions.sequencer. */
   readonly sequencer: MakeSequencer = () => new TestSequencer(this)
 
   claim(): number {
@@ -63,7 +63,7 @@ export class TestQuorum {
 
   decide(name: string, value: Buffer): void {
     if (this.calls.some((c) => c.name === name)) return
-    // Others use the cluster too.
+    // Leave gaps, as other users of the cluster would.
     this.#place += 1 + Math.floor(this.random() * 3)
     this.calls.push({ name, value, place: this.#place })
     if (this.chance(this.mood.repeated)) this.calls.push({ name, value, place: ++this.#place })
@@ -94,7 +94,7 @@ export class TestSequencer implements Sequencer {
     return this.#isCut ? { isUp: false, why: 'the test has cut it off' } : { isUp: true }
   }
 
-  /** Out of reach, or not any more. */
+  /** Makes the quorum unreachable for this device, or reachable again. */
   set isCut(isCut: boolean) {
     this.#isCut = isCut
     this.#follower?.changed()
@@ -114,7 +114,7 @@ export class TestSequencer implements Sequencer {
   async put(name: string, value: Buffer): Promise<void> {
     const { mood } = this.#quorum
     this.#own.add(name)
-    // Often wrong.
+    // The predicted place is often wrong.
     this.#follower?.expect({ name, value, place: this.#quorum.place + 1 })
     await this.#quorum.pause()
     if (this.#isCut || this.#quorum.chance(mood.lost)) throw new Error('the question was lost')
@@ -134,7 +134,7 @@ export class TestSequencer implements Sequencer {
   }
 
   async have(): Promise<void> {
-    /* it keeps everything */
+    /* this quorum never discards calls */
   }
 
   async beat(session: string): Promise<void> {
@@ -160,7 +160,7 @@ export class TestSequencer implements Sequencer {
     return Promise.resolve()
   }
 
-  /** Something was decided. */
+  /** Delivers newly decided calls to the follower. */
   tell(): void {
     if (!this.#isGiving) void this.#give()
   }
@@ -193,7 +193,7 @@ export async function orderedDrives(t: Assert, count: number, quorum = new TestQ
   const drives: Drive[] = []
   t.teardown(
     async () => {
-      // What they could not bring to the quorum any more is of no interest.
+      // Ignore errors about changes that could no longer reach the quorum.
       await Promise.allSettled(drives.map((drive) => drive.close()))
       rmSync(dir, { recursive: true, force: true })
     },

@@ -17,8 +17,8 @@ export async function unpacked(t: Assert, release: string, name: string): Promis
 }
 
 /**
- * Unpacks a release, and gives the path of its command line. It has its own addon, and shares today's packages. yazl is
- * among the development dependencies for its sake.
+ * Unpacks a release and returns the path of its executable. The release has its own addon, but uses the current
+ * node_modules. yazl is a development dependency for this reason.
  */
 export async function releasedDfs(t: Assert, release = 'c1b247c'): Promise<string> {
   const dir = await unpacked(t, release, 'dfs.tar.xz')

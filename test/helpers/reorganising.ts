@@ -1,6 +1,6 @@
 /**
- * Devices that mine on two sides of a network and then meet, drawn from a seed: what was in a block on the side that
- * loses stands elsewhere afterwards, and everybody has the same chain, tree and coins.
+ * Devices mine on both sides of a network partition and then reconnect, all derived from a seed. Entries in the losing
+ * side's blocks are reordered, and all devices must end with the same chain, tree and coins.
  */
 import { S_IFMT, S_IFREG } from '../../lib/tree/inode.js'
 import { line } from './appending.js'
@@ -8,7 +8,7 @@ import { ChainDevice } from './chain.js'
 import { Programs } from './device.js'
 import { checkWrites, compareAll, exchangeAll } from './merging.js'
 
-/** Above all that other writes are numbered by. */
+/** Higher than the number of any other write. */
 const FIRST_LINE = 1_000_000
 
 export interface Reorganised {
@@ -17,8 +17,8 @@ export interface Reorganised {
 }
 
 /**
- * `depth`: blocks that the losing side has at the end. `appends`: programs add lines to files, too; then it is not
- * checked what became of each write. Throws with the seed's trouble.
+ * Runs one seed, and throws if a check fails. `depth` is the final number of blocks on the losing side. With `appends`,
+ * programs also append lines to files, and the outcome of each write is not checked.
  */
 export function reorganise(seed: number, depth: number, appends = false): Reorganised {
   const p = new Programs(seed, true, seed % 3 === 0)
@@ -39,7 +39,7 @@ export function reorganise(seed: number, depth: number, appends = false): Reorga
       if (p.below(3) === 0) d.pull(p.pick(side))
     }
   }
-  /** One after the other, so that no side has a fork of its own. */
+  /** Mines one block at a time, so that no fork arises within a side. */
   const mine = (side: ChainDevice[], blocks: number) => {
     for (let i = 0; i < blocks; i++) {
       act(side, p.below(4))
@@ -58,7 +58,7 @@ export function reorganise(seed: number, depth: number, appends = false): Reorga
     if (seed % 4 === 0) for (const d of devices) d.engine.reload()
     exchangeAll(devices)
     check(devices, appends)
-    // And it goes on from there.
+    // The chain must keep working after the reorganisation.
     mine(devices, 2)
     exchangeAll(devices)
     check(devices, appends)
@@ -83,7 +83,7 @@ function filesOf(d: ChainDevice): number[] {
 
 function check(devices: ChainDevice[], appends: boolean): void {
   for (const d of devices) {
-    // A clock that is behind looks at a block when its time has come.
+    // Catch up the clock: a device defers blocks whose time is still in its future.
     d.clockMs = Math.max(...devices.map((o) => o.clockMs))
     d.commit()
     d.engine.receive([])

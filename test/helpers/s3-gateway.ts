@@ -1,4 +1,4 @@
-/** A drive behind the S3 gateway, and requests that are signed, each part of which a test may choose. */
+/** A drive behind the S3 gateway, and signed requests whose every part a test can override. */
 import type { Assert } from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import { AccessFile } from '../../lib/gateway/access-file.js'
@@ -18,13 +18,14 @@ export interface Asked {
   body?: Buffer | string
   keys?: Keys
   timeMs?: number
-  /** What is signed in place of the body's hash. */ payload?: string
+  /** The value to sign in place of the body's hash. */
+  payload?: string
 }
 export interface S3Node extends Omit<Node, 'server'> {
   server: Awaited<ReturnType<typeof serveS3>>
   keys: Keys
   s3(method: string, path: string, asked?: Asked): Promise<Answer>
-  /** As s3, and fails unless all is well: gives the body. */
+  /** Like `s3`, but returns the body, and throws if the request fails. */
   ok(method: string, path: string, asked?: Asked): Promise<string>
 }
 
@@ -90,7 +91,7 @@ export function signed(
   return { ...headers, authorization: `${ALGORITHM} ${credential}, ${names}, Signature=${signature}` }
 }
 
-/** The texts of all elements with a name. */
+/** The text of every element with this name. */
 export function textsOf(xml: string, name: string): string[] {
   return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) => text)
 }
@@ -100,7 +101,7 @@ export function outcomeOf({ status, body }: Answer): string | number {
   return (status >= 400 && textsOf(body.toString(), 'Code')[0]) || status
 }
 
-/** Uploads the parts, and returns the request that completes the upload. `headers` are those that begin it. */
+/** Uploads the parts, and returns a function that completes the upload. `headers` go with the initiating request. */
 export async function uploadParts(
   node: S3Node,
   path: string,
@@ -117,7 +118,7 @@ export async function uploadParts(
   return (last = {}) => node.s3('POST', `${path}?uploadId=${id}`, { body, headers: last, keys })
 }
 
-/** An address that anybody may use for an hour. `base`: without a slash at its end. */
+/** A presigned URL that is valid for an hour. `base` must not end in a slash. */
 export function presigned(
   method: string,
   base: string,

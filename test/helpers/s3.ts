@@ -1,6 +1,7 @@
 /**
- * A real S3 server on loopback, SeaweedFS (conda-forge's package seaweedfs has it, as `weed`), and something between it and dfs that fails on
- * demand. Both are ended by their process ids, and gone with their folder, also when the test fails.
+ * A real S3 server on loopback, SeaweedFS (`weed` in the conda-forge package seaweedfs), and a proxy that injects
+ * failures between it and dfs. Even if the test fails, both are stopped, the server by its process id, and its folder
+ * is removed.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -16,7 +17,7 @@ import { scratchDir } from './scratch.js'
 
 const BUNDLED = join(REPOSITORY, '.ci/programs/bin/weed')
 const WEED = process.env.DFS_TEST_WEED ?? (hasProgram('weed') ? 'weed' : existsSync(BUNDLED) ? BUNDLED : undefined)
-/** Why tests with a real server are skipped; undefined: there is one. */
+/** The reason for skipping tests that need a real server, or undefined if a server is available. */
 export const NO_S3 = WEED ? undefined : 'no S3 server: micromamba create -p .ci/programs -c conda-forge seaweedfs'
 if (NO_S3) console.log(`# skipped: ${NO_S3}`)
 
@@ -58,7 +59,7 @@ export class S3Server {
     return `http://127.0.0.1:${this.#ports[6]}`
   }
 
-  /** Begins, or goes on with what it has. */
+  /** Starts the server, or restarts it with its existing data. */
   async run(): Promise<void> {
     const [master, masterGrpc, volume, volumeGrpc, filer, filerGrpc, s3, s3Grpc] = this.#ports
     this.#child = spawn(
@@ -99,12 +100,12 @@ export class S3Server {
     }
   }
 
-  /** It answers, and has the bucket 'drive', when it can store something there. */
+  /** Creates the bucket 'drive'. Returns true once the server can store an object in it. */
   async #makeBucket(): Promise<boolean> {
     const backend = new S3Backend({ bucket: 'drive', prefix: 'ready', endpoint: this.url }, KEYS)
     const { signal } = new AbortController()
     try {
-      // It may be there since the last start.
+      // The bucket may exist from an earlier start.
       await backend.makeBucket(signal).catch(() => {})
       await backend.put('probe', join(this.#dir, 's3.json'), 10, signal)
       return true
@@ -122,24 +123,29 @@ export class S3Server {
     const ended = new Promise((resolve) => child.once('exit', resolve))
     child.kill(signal)
     await ended
-    // It makes them there whatever TMPDIR says, and leaves them when it is killed.
+    // SeaweedFS creates its sockets in /tmp regardless of TMPDIR, and leaves them behind when it is killed.
     for (const name of readdirSync('/tmp'))
       if (this.#ports.some((port) => name.startsWith('seaweedfs-') && name.endsWith(`-${port}.sock`)))
         rmSync(join('/tmp', name), { force: true })
   }
 }
 
-/** 'loses-answers': the server does what it is asked, and nobody hears of it. 'ahead': its clock is, by AHEAD_MS. 'elsewhere': it wants the region 'eu-test'. */
+/**
+ * The failure to simulate. The less obvious ones:
+ * - 'loses-answers': the server executes the request, but the response is lost
+ * - 'ahead': the server's clock is ahead by AHEAD_MS
+ * - 'elsewhere': the server requires the region 'eu-test'
+ */
 export type Mood = 'good' | 'busy' | 'loses-answers' | 'full' | 'down' | 'hangs' | 'ahead' | 'elsewhere'
 
 const AHEAD_MS = 10 * 60_000
 
-/** Passes requests on to a server, or not. */
+/** A proxy that forwards requests to a server, or fails them as `mood` says. */
 export class Middleman {
   mood: Mood = 'good'
-  /** Of those that were passed on, by method. */
+  /** The number of forwarded requests, by method. */
   readonly passed: Record<string, number> = {}
-  /** Objects as the provider sees them: 'METHOD PATH'. */
+  /** The forwarded requests, as 'METHOD PATH'. */
   readonly seen: string[] = []
   readonly #server = http.createServer((request, response) => this.#pass(request, response))
   readonly #to: string

@@ -1,14 +1,14 @@
 /** One sample of each API call, and a drive that answers them all without doing anything. */
 import type { Client } from '../../lib/client/client.js'
 
-/** Not valid UTF-8, so that a wrong encoding shows. */
+/** Not valid UTF-8, to expose encoding errors. */
 const ODD = Buffer.from('/in/\xe4', 'latin1')
 const NAME = Buffer.from('user.x')
 const onProgress = (): void => {}
 const { signal } = new AbortController()
 const SERVER = { address: '127.0.0.1:1', publicUrl: 'https://example.org' }
 
-/** Each takes the path to use. */
+/** Each sample takes the path to operate on. */
 export const SAMPLES: Record<string, (client: Client, path: string) => Promise<unknown>> = {
   stat: (c, path) => c.stat(path),
   lstat: (c, path) => c.lstat(path),
@@ -151,7 +151,7 @@ const RESULTS: Record<string, unknown> = {
 const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
 for (const name of [...WITH_REPORT.split(' '), 'mount', 'http']) RESULTS[name] = { name }
 
-/** Stands for a drive, an open file or a daemon, and passes each call that it gets to `onCall`. */
+/** A stub for a drive, an open file or a daemon, which reports each call to `onCall`. */
 export function answering<T extends object>(onCall: (name: string, params: unknown[]) => void): T {
   async function* entries(): AsyncGenerator<object> {
     yield { name: ODD, ino: 2 }

@@ -1,4 +1,4 @@
-/** The ways in which programs save a file, as steps on a drive, and a look at what is left in the file's directory. */
+/** The ways in which programs save a file, as steps on a drive, and helpers to inspect the resulting directory. */
 import type { Drive } from '../../lib/drive.js'
 
 const RENAME_EXCHANGE = 2
@@ -53,14 +53,14 @@ export class Saver {
     return ''
   }
 
-  /** Does nothing if the copy is gone because it came to equal the file. */
+  /** Does nothing if the copy has already been removed because it became identical to the file. */
   async rmConflictCopy(): Promise<void> {
     await this.#drive.sync()
     const name = await this.conflictCopy()
     if (name) await this.rm(name)
   }
 
-  /** As `dfs conflicts resolve`. */
+  /** Like `dfs conflicts resolve`. */
   async resolve(keep: 'file' | 'copy' | 'both'): Promise<void> {
     const { aside } = (await this.#drive.conflicts()).find((c) => String(c.plain?.path) === this.#at('f'))!
     const side = (keep === 'copy') === aside.isThisDevice ? 'mine' : 'theirs'

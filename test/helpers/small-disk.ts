@@ -23,11 +23,11 @@ const DISKS = {
 }
 export type Disk = keyof typeof DISKS
 
-/** The folder of a new file system of `mib` MiB. `release` ends whatever uses it, before it is unmounted. */
+/** Mounts a new file system of `mib` MiB and returns its path. `release` must stop its users before the unmount. */
 export async function smallDisk(t: Assert, kind: Disk, mib: number, release: () => unknown): Promise<string> {
   const scratch = clearedDir(t, async (made) => {
     await release()
-    // Whoever was killed may still have files open for a moment.
+    // A killed process may still have files open for a moment.
     for (
       let n = 0;
       n < 50 && (await run('umount', [join(made, 'disk')])).code !== 0 && isMounted(join(made, 'disk'));

@@ -1,6 +1,6 @@
 /**
- * Mounts a MemFs at argv[2] whose file `never` cannot be read: whoever tries holds its page, and the kernel is told that the file
- * has changed, so that a thread of this process waits for the page. Prints "mounted", then "stuck". SIGUSR2 aborts the session.
+ * Mounts a MemFs at argv[2]. A read of its file `never` hangs while holding the page. This process then invalidates the
+ * file, so that one of its threads blocks on that page. Prints "mounted", then "stuck". SIGUSR2 aborts the session.
  */
 import { readFileSync, readdirSync } from 'node:fs'
 import { mountKernel } from '../../mount/kernel/mount.js'
@@ -27,7 +27,7 @@ memfs.readHook = (ino) => {
   return new Promise(() => {})
 }
 process.on('SIGUSR2', () => {
-  // An answer to the read would free the page.
+  // A reply to the read would release the page.
   mount.notifier.close = () => {}
   mount.abort()
   setInterval(() => {}, 1000)

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 export interface UntilOptions {
-  /** Only ends a test that would hang: no test may rely on it as a bound. */
+  /** A safeguard against hangs. Tests must not rely on it as a time bound. */
   limitMs?: number
   /** The shortest pause between two attempts. */
   everyMs?: number
@@ -33,7 +33,7 @@ export async function until<T>(
       const last = cause instanceof Error ? `; last error: ${cause.message}` : ''
       throw new Error(`waited ${limitMs / 1000} s in vain: ${what}${last}`, { cause })
     }
-    // Leave the processors to the work that is awaited: pause as long as the attempt took, and longer in a long wait.
+    // Leave CPU time for the awaited work: pause as long as the attempt took, and longer as the wait grows.
     await sleep(Math.max(everyMs, nowMs - askedMs, Math.min((nowMs - startMs) / 20, 200)))
   }
 }

@@ -1,4 +1,4 @@
-/** Drives behind the WebDAV and HTTP servers, and short ways to fill and inspect them. */
+/** Drives behind the WebDAV and HTTP servers, and helpers to fill and inspect them. */
 import type { Assert } from 'brittle'
 import { dirname } from 'node:path'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
@@ -24,7 +24,7 @@ export async function fill(drive: Drive, files: Record<string, string>): Promise
   }
 }
 
-/** The files and symlinks below a folder, as `fill` takes them. */
+/** The files and symlinks below a folder, in the format that `fill` takes. */
 export async function contents(drive: Drive, folder = ''): Promise<Record<string, string>> {
   const found: Record<string, string> = {}
   for await (const { name, type } of drive.opendir(folder || '/')) {
@@ -40,7 +40,7 @@ export function hrefsIn({ body }: Answer): string[] {
   return [...body.toString().matchAll(/href(?:>|=")(\/[^<"]*)/g)].map(([, href]) => href)
 }
 
-/** A PROPPATCH body that sets properties. The prefix W is that of Windows, and A that of Apache. */
+/** A PROPPATCH body that sets properties. The prefix W is the Windows namespace, and A the Apache namespace. */
 export function setting(properties: string): string {
   const spaces = 'xmlns="DAV:" xmlns:W="urn:schemas-microsoft-com:" xmlns:A="http://apache.org/dav/props/"'
   return `<propertyupdate ${spaces}><set><prop>${properties}</prop></set></propertyupdate>`

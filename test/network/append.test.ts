@@ -1,4 +1,4 @@
-/** Two connected machines append to one file, as programs do that log: through files that they keep open, and line by line. */
+/** Two connected machines append to one file as loggers do: with the file kept open, or reopened for each line. */
 import test from 'brittle'
 import { appendFile, open, readdir, readFile, truncate, writeFile } from 'node:fs/promises'
 import { closeMembers, Member } from '../helpers/member.js'

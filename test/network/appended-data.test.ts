@@ -16,7 +16,10 @@ async function pair(t: Assert): Promise<Group> {
   return group
 }
 
-/** `base`: the file before, if there is one. `anna`, `bert`: their appends. `ends`: the file, then its copies. */
+/**
+ * `base` is the initial content, if the file exists. `anna` and `bert` are each device's appends. `ends` is the
+ * expected content of the file, then of its conflict copies.
+ */
 interface Case {
   base?: string
   anna: string[]

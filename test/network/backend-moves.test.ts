@@ -12,7 +12,7 @@ import { until } from '../helpers/until.js'
 const LONG = { timeout: 120_000 }
 const CONTENT = randomBytes(2 << 20)
 
-/** The drive has /file with the provider alone. */
+/** Moves the drive's content to a new provider, and waits until no local copy is left. */
 async function moved(t: Assert, drive: Drive): Promise<Provider> {
   const provider = await Provider.start(t)
   await drive.setBackend({ address: provider.address, credentials: KEYS, cacheBytes: 0 })

@@ -1,6 +1,4 @@
-/**
- * Five miners, each a daemon with an address of its own: cut in two, they go on on both sides, and meet again. LONG=1.
- */
+/** Five miners, each a daemon with its own address, are partitioned, keep mining, and reconnect. Needs LONG=1. */
 import test from 'brittle'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -37,7 +35,7 @@ test(
         everyMs: 200,
       })
     }
-    // An append returns when three blocks follow.
+    // An append returns once three more blocks confirm it.
     const said: string[] = []
     await Promise.all(
       members.map(async (m) => {
@@ -64,7 +62,7 @@ test(
       async () => (await Promise.all(members.map(count))).every((n) => n >= said.length),
       { limitMs: 120_000, everyMs: 500 },
     )
-    // Nothing new comes while it is looked.
+    // Stop mining, so that the chains do not change while they are compared.
     for (const m of members) await m.dfs('config', 'set', 'mining', '0')
     await until(
       'there is one chain',

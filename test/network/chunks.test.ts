@@ -1,4 +1,7 @@
-/** Where a file is: three devices of which two have each chunk; one ends, and what it holds is known still. By its hash it is had everywhere. */
+/**
+ * Chunk locations on three devices with two copies of each chunk. A device's chunks are still listed after it stops,
+ * and every device can serve the file by its hash.
+ */
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
@@ -44,7 +47,7 @@ test(
     const shown = (d: TestDevice): Promise<Shown> => d.json('status', '/photo.jpg', '--chunks')
     const namesOf = ({ chunks }: Pick<Shown, 'chunks'>): string[][] =>
       chunks.map(({ holders }) => holders.map(({ name }) => name).sort())
-    // Who wrote it has all of it, beyond its share, and knows that of itself alone.
+    // Ask another device: the writer holds more than its share, and only the writer knows that.
     const where = await until('all copies are where they are to be', async () => {
       const now = await shown(b)
       return (
@@ -110,7 +113,7 @@ test(
     const text = await b.ok('status', '/photo.jpg', '--chunks')
     t.ok(text.includes(hash) && text.includes('anna, carl'), text.split('\n').slice(0, 9).join('\n'))
 
-    // Uploaded there, had here by its hash: what is elsewhere is fetched.
+    // Download by hash from a device other than the uploader, which has to fetch the missing chunks.
     const other = /http:\/\/(\S+)/.exec(await b.ok('http', 'on', '127.0.0.1:0'))![1]
     t.ok((await ask(other, 'GET', `/hash/${hash}`)).body.equals(data))
     const page = (await ask(other, 'GET', '/api/chunks?path=/photo.jpg&limit=3')).json<FileChunks>()

@@ -1,4 +1,4 @@
-/** `dfs cluster`: three nodes on this machine, as a newcomer has them. */
+/** `dfs cluster`: three nodes on this machine, as a new user would run them. */
 import test, { type Assert } from 'brittle'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -33,7 +33,7 @@ interface TestCluster {
 function makeCluster(t: Assert): TestCluster {
   const home = scratchDir(t)
   const dir = join(home, 'dfs-cluster')
-  // The environment of a cluster's user is not that of its nodes.
+  // The user's NODE_ID and DFS_STORE must not leak into the nodes.
   const env = {
     PATH: process.env.PATH,
     HOME: home,
@@ -57,7 +57,7 @@ function makeCluster(t: Assert): TestCluster {
   return { dir, env, dfs, ok, rows: async () => (JSON.parse(await ok('status', '--json')) as { nodes: Row[] }).nodes }
 }
 
-/** Ctrl-C as soon as `isTime` says so of what the command has printed. */
+/** Runs a cluster command, and sends Ctrl-C as soon as `isTime` returns true for the output so far. */
 async function interrupted(
   { dir, env }: TestCluster,
   args: string[],
@@ -76,7 +76,7 @@ async function interrupted(
     })
   const ended = new Promise((resolve) => child.once('close', resolve))
   await until('the moment to interrupt', async () => child.exitCode !== null || (await isTime(output)))
-  // A terminal sends it to all that the command has started.
+  // A terminal sends SIGINT to the whole process group.
   if (child.exitCode === null) process.kill(-child.pid!, 'SIGINT')
   return { code: await ended, output }
 }
@@ -110,7 +110,7 @@ test('three nodes: one dies and comes back, one leaves, all end', LONG, async (t
   await cluster.ok('start', '2')
   t.is(readFileSync(join(cluster.dir, 'node2/drive/a'), 'utf8'), 'of node1')
 
-  // On node 1 alone so far.
+  // So far this file is only on node 1.
   const large = randomBytes(24 << 20)
   writeFileSync(join(cluster.dir, 'node1/drive/large'), large)
   const isLeaving = async () =>
@@ -145,7 +145,7 @@ test(
   LONG,
   async (t) => {
     const cluster = makeCluster(t)
-    // The first one makes the nodes.
+    // The first run creates the nodes.
     for (const [moment, ...args] of [['2. Uploaded', ...ARGS], ['(yes/y)']]) {
       const { code, output } = await interrupted(cluster, ['tour', '--no-mount', ...args], (said) =>
         said.includes(moment),

@@ -1,4 +1,4 @@
-/** Stores that are older copies of themselves, or run twice, as users make them: in the end all devices have what all have written. */
+/** Stores that are restored from an older copy, or copied and run twice. In the end, every device has every write. */
 import test, { type Assert } from 'brittle'
 import { rmSync } from 'node:fs'
 import { open, readdir, readFile } from 'node:fs/promises'
@@ -12,11 +12,11 @@ const LONG = { timeout: 300_000 }
 
 async function member(t: Assert, name: string, parent: string): Promise<Member> {
   t.teardown(closeMembers, { force: true, order: 2 })
-  // What no device can give is not waited for long.
+  // Time out quickly on content that no device can supply.
   return new Member(name, parent, { port: await freePort() }, { mountArgs: ['-o', 'timeout=1'] })
 }
 
-/** Adds a line to a file, and waits for the disk. */
+/** Appends a line to a file and fsyncs it. */
 async function log(m: Member, name: string, line: string): Promise<void> {
   const file = await open(m.at(name), 'a')
   try {
@@ -27,7 +27,7 @@ async function log(m: Member, name: string, line: string): Promise<void> {
   }
 }
 
-/** All lines of all files, and the names, as a device shows them; '' while its mount is away. */
+/** The names and lines of all files on a device, or '' while its mount is unavailable. */
 async function linesOf(m: Member): Promise<string> {
   try {
     const names = (await readdir(m.dir)).sort()
@@ -67,7 +67,7 @@ test(
       await log(m, 'log', `of ${m.name}`)
       await log(m, `file of ${m.name}`, `also of ${m.name}`)
     }
-    // Its mount goes for a moment when it becomes another device: programs are through by then.
+    // The mount disappears briefly when the copy becomes a new device, so all writes must be done by now.
     await c.mount('--peer', a.address)
     await untilEqual([a, c], ['before', 'of a', 'of c', 'also of a', 'also of c'])
     const warnings = [...((await a.status()).warnings ?? []), ...((await c.status()).warnings ?? [])]
@@ -99,7 +99,7 @@ test(
     await untilEqual([a, b], ['before', 'since', 'also since'])
     await b.unmount()
     await a.unmount()
-    // Over what is there: files keep their inodes.
+    // Copy over the existing store, so that its files keep their inodes.
     await must('cp', ['-a', `${b.store}-backup/.`, b.store])
     rmSync(`${b.store}-backup`, { recursive: true })
     await b.mount()

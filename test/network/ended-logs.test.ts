@@ -1,4 +1,4 @@
-/** A storage device takes entries behind the end of a log, which no other device applies. */
+/** A storage device accepts entries past the end of a log, which no other device applies. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { Household } from '../helpers/household.js'
@@ -18,7 +18,7 @@ test(
     await box.stop()
     await desk.drive.setDevice(await home.leave(lap), { isAside: true })
 
-    // The laptop meets the box alone, which gets the content of two of its three files.
+    // The laptop connects only to the box, which receives the content of two of the laptop's three files.
     box.peers = []
     await box.start()
     lap.peers = [box.address]

@@ -1,4 +1,4 @@
-/** A store that is larger than the files in it says why, and for whom. */
+/** A store that is larger than its files reports why, and for which device it keeps the extra data. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { renameSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** What others replace stays until the new content is here, and is what programs see while nobody gives that. */
+/**
+ * Content that another device replaces is kept until the new content arrives. Programs see the old content as long as
+ * no device supplies the new.
+ */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -28,7 +31,7 @@ async function read(drive: Drive, path: string): Promise<Buffer> {
   }
 }
 
-/** Entries that the one has made and the other lacks; content does not go with them. */
+/** Delivers the entries that `from` has written and `to` lacks, without their content. */
 async function tell(from: Drive, to: Drive): Promise<void> {
   await from.sync()
   from.journal.commit()
@@ -60,7 +63,7 @@ test(
     await b.join(await a.key(), '--peer', a.address)
     await b.mount()
     const old = new Map(NAMES.map((name) => [name as string, randomBytes(BYTES)]))
-    // Each takes the other's log from now on.
+    // Exchange a change in each direction, so that each device accepts the other's log.
     for (const [writer, reader] of [
       [a, b],
       [b, a],
@@ -74,7 +77,7 @@ test(
     t.teardown(() => desktop.close(), { force: true, order: 1 })
     const laptop = await Drive.open(b.store)
     t.teardown(() => laptop.close(), { force: true, order: 1 })
-    // Both have it: equal content needs nobody to send it.
+    // Write the same content on both devices, so that neither has to fetch it.
     for (const [name, content] of old) await write(desktop, `/${name}`, content)
     await tell(desktop, laptop)
     for (const [name, content] of old) await write(laptop, `/.same-${name}`, content)
@@ -106,7 +109,7 @@ test(
       (await desktop.status()).warnings!.some((w) => w.includes('laptop')),
       'dfs status says why',
     )
-    // All devices have seen it: what was replaced is gone for good from now on.
+    // Make the change final, as if all devices had seen it, so that it can no longer be undone.
     t.ok(desktop.replica.finality.to.mayBeFinal())
     t.ok(desktop.engine.settle([]) > 0)
     await desktop.gc()
@@ -116,7 +119,7 @@ test(
     await sleep(1200)
     await seen(t, desktop, old, 'after a restart')
 
-    // A program goes on with what it sees: the change that it has not seen stands beside it.
+    // A write applies to the version that the program sees. The unseen change becomes a conflict copy.
     await write(desktop, '/written-over', Buffer.from('seen'), 5)
     const names: string[] = []
     for await (const e of desktop.opendir('/')) names.push(e.name.toString())
@@ -142,7 +145,7 @@ test(
     await until('nothing is kept for it', async () => (await a.status()).warnings!.length === 0)
     await a.dfs('stop')
     const left = await Drive.open(a.store)
-    // It may have ended before it had looked again.
+    // The daemon may have stopped before its next check of the stand-ins.
     await until('no stand-in is left', () => left.db.sql.prepare('SELECT count(*) FROM former').pluck().get() === 0)
     t.alike((await left.fsck()).problems, [])
     await left.close()

@@ -1,4 +1,4 @@
-/** Databases stay whole while their device catches up after a restore or a resync. Real mounts and SQLite. */
+/** Databases stay intact while their device catches up after a restore or a resync. Uses real mounts and SQLite. */
 import test from 'brittle'
 import { cp, rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -12,13 +12,13 @@ const LONG = { timeout: 300_000 }
 /** Long enough for an entry to be applied, unless it is held back. */
 const ARRIVAL_MS = 200
 
-/** What the program does before the log is held, and the step that then waits. */
+/** The SQL that runs before the log is held, and the SQL that then blocks. */
 const STEPS = {
   'the creation of its journal': ['begin; select count(*) from t;', add('a', 3)],
   'a write to its journal': [`begin; ${add('a', 1)}`, add('a', 300)],
   'a write to its pages': [`begin; ${add('a', 300)}`, add('a', 300)],
 }
-/** What the other device does meanwhile, and the version that this leaves. */
+/** The SQL that the other device runs meanwhile, and the resulting version. */
 const OTHERS = { commits: [add('b', 200), 'b'], 'rolls back': [`begin; ${add('b', 3)} rollback;`, ''] }
 
 test('a transaction that waits for the log stays with its version of the database', LONG, async (t) => {

@@ -53,7 +53,7 @@ async function copy(drive: Drive, from: string, to: string): Promise<void> {
   }
 }
 
-/** A desktop that has /photo, and a laptop with a cache that only knows of it. */
+/** A desktop that holds /photo, and a laptop with a cache that has only the file's metadata. */
 async function deskAndLaptop(t: Assert, replication?: string): Promise<{ home: Household; desk: Device; lap: Device }> {
   const home = new Household(t)
   const desk = await home.add('desk')
@@ -259,7 +259,7 @@ scenario('a restored store returns: no database is paired with a journal of the 
   )
 })
 
-// At the same time, since they mostly wait for reports.
+// The scenarios run concurrently, since they mostly wait for reports.
 test('the last copy of a file', LONG, async (t) => {
   await Promise.all([...scenarios].map(([name, run]) => t.test(name, LONG, run)))
 })

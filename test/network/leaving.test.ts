@@ -1,4 +1,7 @@
-/** What a device has alone when it is about to leave: given to others as far as they can take it, and told. Drives in this process, on real sockets. */
+/**
+ * A device that is about to leave hands over the data that only it holds, as far as others can take it, and reports the
+ * rest. The drives run in this process, on real sockets.
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,9 +12,9 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 const NOTHING = { files: 0, bytes: 0, paths: [], changes: 0 }
-/** On a machine that has much else to do. */
+/** Generous enough for a busy machine. */
 const PATIENT = { stallMs: 60_000 }
-/** Longer than a test may take: a hand-over that returns has not waited for either limit. */
+/** Longer than the test timeout, so a hand-over that returns cannot have waited for either limit. */
 const ENDLESS = { stallMs: 3_600_000, limitMs: 3_600_000 }
 
 const paths = (left: OnlyHere) => left.paths.map(String)
@@ -81,7 +84,7 @@ test(
     const status = await until('dfs status knows', async () => (await a.drive.status()).onlyHere)
     t.is(status.bytes, 300_000)
 
-    // A cache may let go of it by itself, and a guest is no device of the drive.
+    // Neither copy counts: a cache may evict content at any time, and a guest is not a member of the drive.
     const cache = await joined(t, a)
     await cache.drive.setCache(64 << 20)
     await linked(a, cache)
@@ -92,7 +95,7 @@ test(
     const seen = await timed(a.drive)
     t.alike([seen.left.files, seen.left.changes, seen.left.connected], [2, 0, 1])
 
-    // Enrolled it keeps the drive for others.
+    // Once enrolled, the storage peer counts as a holder.
     const { device } = (await a.drive.devices()).find((d) => d.role === 'guest') ?? {
       device: a.swarm.peers().find((p) => p.role === 'guest')!.device,
     }
@@ -107,7 +110,7 @@ test('one that stands still, or goes in the middle, or has no room, holds nobody
   const b = await joined(t, a)
   await linked(a, b)
   await a.drive.handOver(PATIENT)
-  // It hears of everything, and takes nothing.
+  // The other device receives all entries, but stores no content.
   b.drive.arrivals.keep = () => Promise.resolve(false)
   await write(a.drive, '/film', randomBytes(3_000_000))
   const still = await timed(a.drive, { stallMs: 700 })

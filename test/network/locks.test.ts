@@ -1,4 +1,4 @@
-/** With the setting `locks connected`, locks exclude each other among devices that answer. Real mounts and programs. */
+/** With the setting `locks connected`, locks are exclusive across reachable devices. Uses real mounts and programs. */
 import test from 'brittle'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'

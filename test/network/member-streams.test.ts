@@ -1,4 +1,7 @@
-/** What members of a quorum say to each other goes over the link of their devices, from socket to socket (lib/swarm/net/member-streams.ts). */
+/**
+ * Traffic between quorum members is tunnelled from socket to socket over the link between their devices
+ * (lib/swarm/net/member-streams.ts).
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -12,7 +15,7 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 60_000 }
 
-/** All that comes. An iterator would close the socket, which may still be written to. */
+/** Reads a socket to its end. An async iterator would close the socket, which may still be written to. */
 async function allOf(socket: Socket): Promise<Buffer> {
   const parts: Buffer[] = []
   socket.on('data', (part) => {
@@ -22,7 +25,10 @@ async function allOf(socket: Socket): Promise<Buffer> {
   return Buffer.concat(parts)
 }
 
-/** Two devices; a member of the first looks for that of the second at `path`. `opened`: what the second is asked. */
+/**
+ * Two devices. The first one's member reaches the second one's through the socket at `path`. `opened` waits for the
+ * second device's `count`th message, which must open a stream, and returns the stream's id.
+ */
 async function members(
   t: Parameters<typeof place>[0],
 ): Promise<{ a: Node; b: Node; atB: Seen; path: string; dir: string; opened(count: number): Promise<number> }> {

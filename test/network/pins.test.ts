@@ -73,7 +73,7 @@ test('a pin survives every way of saving a file or re-creating a folder, on eith
   }
   await desk.hears(laptop)
   for (const { dir } of cases) await desk.drive.rm(`${dir}.old`, { recursive: true }).catch(() => {})
-  // What the laptop has never had is not fetched for any other reason than the pin.
+  // Start from empty files, so that only the pin can make the laptop fetch the new content.
   desk.serves = 'none'
   for (const { dir } of cases) await desk.write(`${dir}/file`, Buffer.alloc(0))
   await laptop.hears(desk)
@@ -106,7 +106,7 @@ test('a pin follows a move, waits at an empty path, and can be removed there', L
   await laptop.hears(desk)
   for (const path of ['/dir/draft', '/shortcut', '/dir/second name']) await laptop.drive.pin(path)
 
-  // The laptop learns of all this at once.
+  // The laptop receives all of the following changes at once.
   await laptop.disconnect()
   const content = randomBytes(100_000)
   await desk.drive.rename('/dir/draft', '/final')
@@ -150,7 +150,7 @@ test('pins that were stored by inode become pins on names, and a new index takes
   await SAVES['by rename'](laptop, '', randomBytes(100), async () => {})
   t.alike([await pinOf(laptop, '/dir'), await pinOf(laptop, '/file')], ['itself', 'itself'])
 
-  // The desk's index stands for one that was downloaded: it numbers the devices' logs differently.
+  // The desk's index stands in for a downloaded one: it numbers the devices' logs differently.
   carryPins(laptop.drive.db, desk.drive.db)
   desk.drive.journal.touched()
   await desk.drive.rename('/dir', '/moved')

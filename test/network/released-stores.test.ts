@@ -1,5 +1,5 @@
 /**
- * The stores of commit 2c43fe2, in test/fixtures/2c43fe2/stores.tar.xz, open whole and can be changed:
+ * The stores of commit 2c43fe2, in test/fixtures/2c43fe2/stores.tar.xz, open intact and can be changed:
  *   desktop, laptop   one causal drive with a merged conflict; `desktop` was killed, `laptop` has a cache and pins
  *   raft              the only voter of its drive
  *   chain             a drive with a record file; numbers.proof is one of its proofs
@@ -157,7 +157,10 @@ test(`a proof of ${RELEASE} holds for its file alone`, async (t) => {
   t.ok(stdout.includes('Nobody has signed who wrote the content'), stdout)
 })
 
-/** A pinned file was saved by renaming it away, while the other device was off: its ops state their basis. */
+/**
+ * In this store, a pinned file was saved by renaming it away while the other device was off, so its ops state their
+ * basis.
+ */
 test('a store with an index of version 6 opens whole', async (t) => {
   const drive = await Drive.open(join(await unpacked(t, 'index-6', 'store.tar.xz'), 'store'))
   t.teardown(() => drive.close(), { force: true, order: -1 })

@@ -1,10 +1,10 @@
 /**
- * What a released dfs has written, and programs that were written for it, go on working. test/fixtures/COMMIT has of each release:
+ * Stores and programs from earlier releases keep working. For each release, test/fixtures/COMMIT contains:
  *   stores.tar.xz   two devices of one drive that have merged a conflict: `laptop` was stopped, `desktop` was killed;
  *                   from 2c43fe2 on there are more, which released-stores.test.ts opens
- *   program.mjs     a program that uses its library; program.out is what it printed
- *   dfs.tar.xz      that dfs itself, with its addon
- *   key-files.json  of c1b247c: key files under a passphrase (test/unit/secrets-as-kept.test.ts)
+ *   program.mjs     a program that uses the release's library; program.out is its output
+ *   dfs.tar.xz      the release itself, with its addon
+ *   key-files.json  c1b247c only: passphrase-protected key files (test/unit/secrets-as-kept.test.ts)
  */
 import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -46,7 +46,7 @@ async function allOf(drive: Drive, path = ''): Promise<string[]> {
 test('stores of c1b247c open whole', LONG, async (t) => {
   setClock(t, '2026-12-27T00:00Z')
   const dir = await unpacked(t, 'c1b247c', 'stores.tar.xz')
-  // At the same time: a copied store waits for a while for what others may have.
+  // In parallel, because a copied store first waits for entries that other devices may have.
   await Promise.all(
     ['laptop', 'desktop'].map(async (device) => {
       const drive = await Drive.open(join(dir, device))
@@ -106,7 +106,7 @@ for (const release of RELEASES) {
     await must('sh', ['-c', 'echo three >> "$1"', 'sh', today.path('log')])
     await until('both ways', async () => readFileSync(before.path('log'), 'utf8') === 'one\ntwo\nthree\n')
 
-    // Commands of the one on a daemon of the other: as after an update, or with two installations.
+    // Run each version's commands against the other's daemon, as after an upgrade or with two installations.
     const [updated, older] = [before.with(DFS), today.with(before.program)]
     t.is(await updated.ok('ls'), 'first\nlog\nsecond\n')
     if (release === 'c1b247c') {

@@ -1,4 +1,4 @@
-/** A restored store has an old counter of inodes, and its lost entries have used the numbers that follow. */
+/** A restored store has an outdated inode counter: its lost entries have already used the next numbers. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

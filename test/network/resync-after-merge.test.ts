@@ -98,7 +98,7 @@ test('a merge on the returning device loses no text, line or journal', LONG, asy
   await append(desk.drive, 'log', 'desk\n')
   await desk.drive.sync()
 
-  // The entries come by way of a third device that does not know yet that the laptop is set aside.
+  // Deliver the entries as if through a third device that does not yet know that the laptop is set aside.
   laptop.peers = []
   await laptop.start()
   await relay(desk.drive, laptop.drive)

@@ -15,10 +15,10 @@ interface Race {
   steps: Step[][]
 }
 
-/** Which device runs which of its steps next: [device, first step, step behind the last]. */
+/** The order in which the devices run their steps: [device, first step, end step (exclusive)]. */
 type Schedule = [device: number, from: number, to: number][]
 
-/** Every pair of ways runs with either one on the first device, so these cover both orders. */
+/** Every pair of save methods also runs with the devices swapped, so these schedules cover both orders. */
 const SCHEDULES: Record<string, Schedule> = {
   'one after the other': [
     [0, 0, Infinity],
@@ -68,7 +68,10 @@ async function prepare(group: Group, all: Race[], isLinked: boolean): Promise<vo
   for (const { dir } of all) await get(bert, `${dir}/f`)
 }
 
-/** The races after which the devices differ, or a text is neither in `f` nor in a listed copy of `f` or its link. */
+/**
+ * The races after which the devices differ, or a text is missing from `f` and from the listed conflict copies of `f`
+ * and its link.
+ */
 async function failures([anna, bert]: Drive[], all: Race[]): Promise<string[]> {
   const conflicts = await anna.conflicts()
   const failed: string[] = []

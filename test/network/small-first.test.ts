@@ -15,7 +15,7 @@ for (const how of ['while connected', 'after a restart', 'in a pinned folder'] a
     await laptop.drive.mkdir('/repo/small', { recursive: true })
     await laptop.write('/repo/video', randomBytes(4 << 20))
     const paths = Array.from({ length: SMALL_FILES }, (_, i) => `/repo/small/${i}`)
-    // After a restart only the sizes of chunks are at hand, not those of their files.
+    // After a restart, only the sizes of chunks are known, not the sizes of their files.
     const largest = how === 'after a restart' ? 30_000 : 200_000
     for (const [i, path] of paths.entries()) {
       await laptop.drive.fs.writeFile(path, randomBytes(i === 50 ? largest : 500))

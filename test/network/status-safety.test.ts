@@ -1,4 +1,4 @@
-/** The status, the metrics and the page call data safe only when it is. */
+/** The status, the metrics and the web page report data as safe only when it is. */
 import test from 'brittle'
 import { build } from 'esbuild'
 import { randomBytes } from 'node:crypto'
@@ -20,7 +20,7 @@ interface Verdict {
   text: string
 }
 
-/** The page is bundled for browsers, apart from the rest. */
+/** The web page is built separately, for browsers, so bundle its module here. */
 const page = build({
   entryPoints: [fileURLToPath(new URL('../../../lib/gateway/page/safety.ts', import.meta.url))],
   bundle: true,
@@ -51,7 +51,7 @@ test('when no byte is unsafe, a crash takes nothing, also if a flush ends during
   const content = randomBytes(100_000)
   const file = await drive.open('/file', 'w')
   await file.write(0, content)
-  // The status waits for the voters of a quorum, and for its network, after it has committed.
+  // After it has committed, `status` waits for the quorum's voters and for the network.
   let flushed = false
   drive.network = {
     peers: () => [],

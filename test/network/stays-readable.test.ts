@@ -1,4 +1,4 @@
-/** Another device's change never makes a file unreadable that was wholly here, whatever this device keeps. */
+/** A file that was fully on this device stays readable after another device changes it, whatever the cache settings. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { LinkedDrive } from '../helpers/linked-drive.js'
@@ -69,7 +69,7 @@ const CHANGES: Record<string, Change> = {
 
 const standIns = (d: LinkedDrive) => d.drive.db.sql.prepare('SELECT count(*) FROM former').pluck().get() as number
 
-/** Writes files on `writer`, and reads them on `reader` until they are wholly there. */
+/** Writes files on `writer`, and reads them on `reader` until it has all their content. */
 async function share(writer: LinkedDrive, reader: LinkedDrive, files: ReadonlyMap<string, Buffer>): Promise<void> {
   for (const [path, content] of files) {
     await writer.drive.mkdir(path.slice(0, path.lastIndexOf('/') + 1), { recursive: true })
@@ -80,7 +80,7 @@ async function share(writer: LinkedDrive, reader: LinkedDrive, files: ReadonlyMa
   for (const path of files.keys()) await reader.has(path)
 }
 
-/** Makes what `d` has applied final, as if all devices had stated that they have it, and collects the garbage. */
+/** Makes the entries that `d` has applied final, as if all devices had acknowledged them, and collects garbage. */
 async function makeFinal(d: LinkedDrive): Promise<void> {
   await until('the former versions are safe', () => d.drive.replica.finality.to.mayBeFinal())
   d.drive.journal.commit()
@@ -227,7 +227,7 @@ test('half a transaction is never shown as the former version of a database', LO
   await reader.hears(writer)
   await reader.disconnect()
   await reader.has('/whole', old.get('/whole'))
-  // The version from before the transaction is still known if nobody has noticed that the next one was complete.
+  // The version from before the transaction may still be shown if the device never noticed that the next was complete.
   const shown = await reader.read('/half').catch((error: Error & { code: string }) => error.code)
   t.ok(shown === 'EIO' || old.get('/half')!.equals(shown as Buffer))
 })
@@ -278,7 +278,7 @@ test('a former version follows hard links, and never meets a journal of another 
   for (const path of ['/linked', '/second name']) t.ok((await reader.read(path)).equals(edited), path)
   t.is((await reader.drive.stat('/linked')).nlink, 2)
 
-  // A kernel may go by the former version's inode for a moment after the name has gone back.
+  // The kernel may briefly keep using the former version's inode after the name has switched back.
   const handle = await reader.drive.open('/shown')
   const { ino } = await handle.stat()
   writer.serves = 'all'

@@ -1,4 +1,4 @@
-/** A file that a program has locked, or has open for writing, is not changed under it. Real mounts and programs. */
+/** A file does not change under a program that has it locked or open for writing. Uses real mounts and programs. */
 import test from 'brittle'
 import { add, checkStores, create, databases, MODES, texts, WHO } from '../helpers/databases.js'
 import { MountedDevices, Program, type MountedDevice } from '../helpers/mounted-devices.js'
@@ -159,7 +159,7 @@ test('SQLite databases stay whole where locks are local', LONG, async (t) => {
       `${mode}: open on both while they are apart`,
     )
 
-    // Both go on in the same journal, and finish with it in the opposite order.
+    // Both devices continue in the same journal, and finish with it in the opposite order.
     file = await made(`finished-${mode}`, mode)
     const first = a.database(file)
     await first.ask(mode === 'wal' ? add('base') : `begin; ${add('base')}`)
@@ -281,7 +281,7 @@ test('a rollback that fails before its first fsync keeps its journal', LONG, asy
     const writer = a.database(file)
     await writer.ask(`pragma cache_size = 5; begin; ${add('a', 300)}`)
     await (writerIs === 'away' ? devices.part() : devices.settle())
-    // As SQLite does if it cannot read the rest of the journal.
+    // Roll back partially, as SQLite does if it cannot read the rest of the journal.
     await reader.ask('fd = os.open(path, os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX, 510, (1 << 30) + 2)')
     await reader.ask('os.pwrite(fd, before[:16384], 0); fcntl.lockf(fd, fcntl.LOCK_UN); os.close(fd)')
     await reader.end()
@@ -306,7 +306,7 @@ test('a rollback that a conflict interrupts leaves whole databases', LONG, async
     const file = `${first}.db`
     await a.sql(file, create('delete'))
     await devices.settle()
-    // It takes the steps of SQLite's rollback, and can be stopped between them.
+    // This program imitates SQLite's rollback, and can be paused between the steps.
     const reader = new Program(
       t,
       'python3',

@@ -1,4 +1,7 @@
-/** What a program does at once on one device is seen at once on another: never a name without its content. Drives in this process, on real sockets. */
+/**
+ * Changes that a program makes together appear together on other devices: a name never appears without its content. The
+ * drives run in this process, on real sockets.
+ */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,7 +13,7 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
-/** What a device sees when others tell it of changes: each state that a file with a name has had. */
+/** Records every state of each named file that a device sees as remote changes arrive. */
 class Seen {
   readonly #drive: Drive
   readonly states = new Map<string, { size: number; mode: number }[]>()
@@ -71,7 +74,7 @@ test(
       await make(`single ${i}`, 8 + i)
       await sleep(i)
     }
-    // As cp and tar write, while the other device writes, too.
+    // Write as cp and tar do, while the other device also writes.
     const others = (async () => {
       for (let i = 0; i < 100; i++) await put(b.drive, `/other ${i}`, Buffer.from('other'))
     })()
@@ -128,7 +131,7 @@ test('who asks for the status all the time cuts no file off from its content', L
     await sleep(5)
     await f.write(0, Buffer.from('content'))
     await f.close()
-    // Nobody waits for a program that the machine has held up for longer.
+    // The journal waits only WHOLE_MS for content, so ignore files that a slow machine has delayed.
     if (performance.now() - startMs < WHOLE_MS / 2) made.push(`made ${i}`)
   }
   isOver = true
@@ -147,7 +150,7 @@ test('a program that keeps a new file open holds up the others for a moment only
   await put(a.drive, '/other', Buffer.from('other'))
   await until('the other file is seen', () => seen.sizes('other').length > 0)
   t.alike(seen.sizes('log'), [5], 'with what was written so far')
-  // It is waited for once.
+  // The open file delays other changes only once.
   let worst = 0
   for (let i = 0; i < 10; i++) {
     const from = performance.now()

@@ -1,4 +1,4 @@
-/** The address of an etcd cluster, as people type it. */
+/** Parsing the address of an etcd cluster, as users type it. */
 import test from 'brittle'
 import { parseEtcdAddress } from '../../lib/order/quorum/address.js'
 import { codeOf } from '../helpers/scratch.js'

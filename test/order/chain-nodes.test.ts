@@ -1,4 +1,4 @@
-/** A drive with a chain as people have it: by the command line, with daemons, mounts and links. */
+/** A drive with a chain, end to end: the command line, daemons, mounts and links. */
 import test from 'brittle'
 import { appendFileSync, openSync, fsyncSync, closeSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +44,7 @@ test('two devices: one chain, confirmed fsync, proofs, coins and records', { tim
 
   const proof = join(a.scratch, 'proof')
   await a.ok('log', '/contract', '--proof', proof)
-  // Elsewhere, without the drive.
+  // Verify on a device that does not have the drive.
   const stranger = new TestDevice(t, 'eve')
   const copy = join(stranger.scratch, 'copy')
   writeFileSync(copy, 'We sell the house.\n')

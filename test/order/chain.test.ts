@@ -1,4 +1,4 @@
-/** What a chain refuses, and what does no harm. */
+/** A chain rejects invalid blocks and tolerates harmless ones. */
 import test from 'brittle'
 import { changed, placing, templateOf } from '../helpers/blocks.js'
 import { ChainDevice, ORDER } from '../helpers/chain.js'
@@ -38,7 +38,7 @@ test('a forged block counts nowhere: changed, signed by somebody else, without i
   for (const bytes of [damaged, unsigned, Buffer.from('no block'), signBlock(cheap, 0, heads, eve.keys.secretKey)]) {
     eve.say(bytes)
   }
-  // What another device has found, taken for one's own.
+  // Eve publishes another device's block as her own.
   eve.say(good)
   exchangeAll([a, b, eve])
   t.is(a.engine.chain.tip.height, 1)
@@ -59,7 +59,7 @@ test('coins are spent once: a block with changes that their device cannot pay is
   a.make('two')
   a.commit()
   exchangeAll([a, b])
-  // Both cost 8, and there are 5.
+  // The two files cost 8 coins together, and the device has 5.
   b.say(placing(b, [[a.inc, a.logs.get(a.inc)!.length]]))
   exchangeAll([a, b])
   t.is(a.engine.chain.refused.coins, 1)
@@ -162,7 +162,7 @@ test('a miner that has seen a long branch cannot go back behind it', (t) => {
   exchangeAll([a, eve])
   const old = templateOf(eve)
   for (let i = 0; i < 60; i++) {
-    // As long as an empty block takes.
+    // The time that an empty block takes.
     a.clockMs += 12_000
     a.mine()
   }
@@ -181,7 +181,7 @@ test('what is deep enough for all devices is final: it goes from the tables, and
     const d = i % 2 ? a : b
     d.make(`file ${i}`, S_IFREG | 0o600)
     for (const o of list) o.clockMs += 300
-    // Once both find a block, and one of them counts.
+    // Create one fork: both devices mine a block, and only one block wins.
     if (i === 3) b.mine()
     d.mine()
     exchangeAll(list)
@@ -226,7 +226,7 @@ test('records: a name is made once, whoever asks; none is lost or doubled when b
   }
   b.mine()
   agree(t, [a, b])
-  // What a had earned on its own branch is gone: it pays with what it earns now.
+  // Device a has lost the coins from its own branch, and must mine new ones to pay.
   for (let i = 0; i < 4; i++) a.mine()
   agree(t, [a, b])
   const read = (d: ChainDevice) =>

@@ -1,9 +1,10 @@
 /**
- * node cooperating.js WHAT DIR ARGUMENT: programs that rely on strong order, one on each mount. Each prints what it got.
+ * node cooperating.js WHAT DIR ARGUMENT: programs that rely on strong order, one on each mount. Each prints its
+ * results.
  *
- *   count DIR BYTES   adds to a counter under a lock; its file is padded to BYTES
+ *   count DIR BYTES   increments a counter under a lock; its file is padded to BYTES
  *   replace DIR       the same by rename, with the lock in another folder
- *   consume DIR       takes the jobs in new/ by moving them to cur/
+ *   consume DIR       claims the jobs in new/ by moving them to cur/
  */
 import * as fs from 'node:fs'
 
@@ -42,7 +43,7 @@ if (what === 'replace') {
 }
 if (what === 'consume') {
   const jobs = fs.readdirSync(`${dir}/new`).sort()
-  // The kernel knows all names, as after `ls -l`.
+  // Load all names into the kernel's cache, as `ls -l` would.
   for (const folder of ['new', 'cur'])
     for (const job of jobs) fs.statSync(`${dir}/${folder}/${job}`, { throwIfNoEntry: false })
   console.log('ready')

@@ -1,4 +1,7 @@
-/** Drives with strong order, over a quorum in memory: what one device does, all have, and names are taken once. */
+/**
+ * Drives with strong order over an in-memory quorum: every change reaches all devices, and only one device can create a
+ * given name.
+ */
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'

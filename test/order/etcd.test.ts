@@ -35,7 +35,7 @@ test(
       'EEXIST',
     )
     rmdirSync(b.path('lock'))
-    // The kernel refuses by itself until it hears that the name is gone.
+    // The kernel rejects the mkdir from its cache until it is notified that the name is gone.
     t.ok(await until('the name is free', () => errnoOf(() => mkdirSync(a.path('lock'))) === 'none'))
 
     writeFileSync(a.path('small'), 'a few words')
@@ -81,7 +81,7 @@ test(
     t.is(await until('the last file is there', () => readFileSync(b.path('file 19'), 'utf8')), 'text 19')
     await b.unmount()
 
-    // As a minute later: both have all of it for good, and calls go.
+    // Trigger the cleanup that would run a minute later: calls that the devices have stored durably are deleted.
     const calls = async () =>
       Number(
         (
@@ -125,7 +125,7 @@ test(
     await a.mount()
     writeFileSync(a.path('note'), 'as it was')
 
-    // One of them is the leader, and one is asked.
+    // Kill each member in turn, to cover both the leader and the member that the daemon uses.
     for (let i = 0; i < 3; i++) {
       await cluster.kill(i)
       const startMs = performance.now()
@@ -194,7 +194,7 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD, t
     )
     while (!isDead) {
       await writeFile(a.path(`file ${++n}`), content(n)).catch(() => {
-        /* it is dead now */
+        /* the daemon has been killed */
       })
     }
     await a.ok('mount', '--port', address.split(':')[1], a.dir)
@@ -263,7 +263,7 @@ test('a cluster that asks for a password', { skip: !HAS_ETCD, timeout: 2 * MINUT
   await a.mount()
   mkdirSync(a.path('made'))
   const { token } = await cluster.api<{ token: string }>('/v3/auth/authenticate', { name: 'root', password: 'secret' })
-  // All tokens end with a change of the users.
+  // Changing the users invalidates all tokens.
   await cluster.api('/v3/auth/user/add', { name: 'new', password: 'x' }, { token })
   t.is(
     errnoOf(() => mkdirSync(a.path('made after'))),
@@ -273,7 +273,7 @@ test('a cluster that asks for a password', { skip: !HAS_ETCD, timeout: 2 * MINUT
 
 const base64 = (text: string) => Buffer.from(text).toString('base64')
 
-/** The store of a device whose daemon is ended for that. */
+/** Stops a device's daemon and opens its store in this process. */
 async function openDrive(device: TestDevice): Promise<Drive> {
   await device.unmount()
   return Drive.open(device.store)

@@ -1,7 +1,9 @@
 /**
- * Three machines with the voters of a drive, on a network of their own, and programs on all three mounts. The leader is killed, cut
- * off (also in one direction), frozen, slow to write, and left without disk space. Each time the others go on soon, what programs were told
- * about names fits one order, and nothing is lost that was synced. Some minutes: npm run test:order. FAULTS='killed,killed' chooses others.
+ * Three machines on a private network are the voters of a drive, with programs running on all three mounts. The leader
+ * is killed, cut off (also in one direction only), frozen, given a slow disk, and left without disk space. Each time,
+ * the others must resume quickly, operations on names must be linearizable, and no synced data may be lost.
+ *
+ * Takes a few minutes: npm run test:order. To choose the faults, set for example FAULTS='killed,killed'.
  */
 import test from 'brittle'
 import { mkdir, open, readdir, readFile, rm, rmdir } from 'node:fs/promises'
@@ -19,28 +21,28 @@ import { clearedDir } from '../helpers/cleared.js'
 import { until } from '../helpers/until.js'
 
 const HOSTS = ['anna', 'bert', 'carl']
-/** Programs go on for so long before, during and after a fault. */
+/** How long the programs run before and after a fault (CALM_MS), and during it (FAULT_MS). */
 const CALM_MS = 2000
 const FAULT_MS = 8000
 const PAUSE_MS = 20
 const MIN_SYNCED = 20
 const LOCKS = ['a', 'b', 'c']
-/** What a sync takes longer on a slow disk: there is none, so strace holds the member's calls back. */
+/** The extra time that a sync takes on a slow disk, simulated by delaying the member's calls with strace. */
 const SLOW_SYNC_MS = 300
-/** Of the store of one voter, MiB. */
+/** The size of the disk for one voter's store. */
 const DISK_MIB = 400
 
-/** Refused, and surely not done. */
+/** Errors that guarantee that the operation did not take effect. */
 const REFUSALS = ['EEXIST', 'ENOENT', 'EROFS', 'ENOTCONN']
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? String(error)
 
-/** What programs did on one mount. */
+/** The programs on one mount, and a record of their operations. */
 class Programs {
   readonly history: Done<NameOp>[] = []
-  /** Paths whose content fsync has promised. */
+  /** Paths whose fsync has succeeded. */
   readonly synced: string[] = []
   readonly refusals = new Set<string>()
-  /** When each change was done. */
+  /** The completion time of each change. */
   readonly doneMs: number[] = []
   #isOver = false
   readonly #running: Promise<void>[]
@@ -57,7 +59,7 @@ class Programs {
     await Promise.all(this.#running)
   }
 
-  /** Directories as locks. */
+  /** Uses directories as locks. */
   async #lock(dir: string): Promise<void> {
     for (let i = 0; !this.#isOver; i++) {
       const name = LOCKS[i % LOCKS.length]
@@ -99,7 +101,7 @@ class Programs {
   }
 }
 
-/** Names do not depend on each other, so that each can be looked at by itself. */
+/** Names are independent, so each one can be checked separately. */
 function isOneOrder(history: Done<NameOp>[]): boolean {
   return LOCKS.every((name) =>
     isLinearizable(
@@ -115,7 +117,7 @@ interface Fault {
   end(lan: Lan, leader: Member): Promise<unknown>
 }
 
-/** To the daemon, and to its member of the quorum. */
+/** Sends a signal to the daemon and to its quorum member. */
 const signal = (member: Member, name: NodeJS.Signals) => {
   for (const pid of [member.pid, ...membersOf(member.store)]) process.kill(pid, name)
   return Promise.resolve()

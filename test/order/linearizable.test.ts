@@ -1,4 +1,4 @@
-/** The checker finds what no one order explains. */
+/** The checker detects histories that are not linearizable. */
 import test from 'brittle'
 import { isLinearizable, NAMES, type Done, type NameOp } from '../helpers/linearizable.js'
 

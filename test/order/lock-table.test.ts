@@ -1,4 +1,4 @@
-/** Which locks exclude each other, and who gets one next. */
+/** Which locks conflict, and which waiter gets a lock next. */
 import test from 'brittle'
 import type { LockOp } from '../../lib/log/ops.js'
 import { LockTable, MAX_LOCKS } from '../../lib/order/quorum/lock-table.js'
@@ -80,7 +80,7 @@ test('two that wait for each other are told, as by one kernel', (t) => {
   locks.apply(BERT, lock('write', { ino: 11 }))
   t.is(locks.apply(ANNA, lock('write', { ino: 11, waits: true })), '')
   t.is(locks.apply(BERT, lock('write', { waits: true })), 'EDEADLK')
-  // Not so where a program only waits for one that waits.
+  // Waiting for a program that is itself waiting is no deadlock unless there is a cycle.
   t.is(locks.apply(CARL, lock('write', { waits: true })), '')
 })
 

@@ -12,7 +12,7 @@ import { until } from '../helpers/until.js'
 
 const MINUTE_MS = 60_000
 
-/** test/order/locks.c on the file `f` of a device. `said`: what each step has printed. */
+/** Runs test/order/locks.c on the file `f` of a device. `ended` resolves to the output of each step. */
 function locks(device: TestDevice, ...steps: string[]) {
   const child = spawn(compile('test/order/locks.c'), ['f', ...steps], {
     cwd: device.dir,
@@ -24,12 +24,12 @@ function locks(device: TestDevice, ...steps: string[]) {
   })
   const said = () => text.trim().split('\n')
   const ended = new Promise<string[]>((resolve) => child.on('close', () => resolve(said())))
-  // Once for each `p`.
+  // Resumes the program. Call it once for each `p` step.
   const goOn = () => child.stdin.write('\n')
   return { child, ended, goOn, did: (count: number) => until(`${count} steps`, () => text.split('\n').length > count) }
 }
 
-/** Programs on all devices write to one database, which has no server but its locks. */
+/** Programs on all devices write to one SQLite database, coordinated only by its file locks. */
 async function useDatabase(devices: TestDevice[], rows: number): Promise<string> {
   need('sqlite3')
   const [first] = devices
@@ -77,7 +77,7 @@ test(
     holder.goOn()
     await holder.ended
 
-    // The last one on the other device may have let go of its lock just now.
+    // Use a blocking lock: the release by the last program on the other device may still be in flight.
     const reader = locks(a, 'o', 'R,0,0', 'p')
     await reader.did(2)
     t.alike(await locks(b, 'w,0,0').ended, ['EAGAIN'])
@@ -99,7 +99,7 @@ test(
     await other.ended
     t.alike(await locks(a, 'w,0,0').ended, ['ok'], 'who was killed waits no more')
 
-    // Each reads what the one before has written, on whichever device.
+    // Each program must read what the previous one wrote, on any device.
     const count = IS_LONG ? 50 : 10
     const add = `i=0; while [ $i -lt ${count} ]; do flock f sh -c 'n=$(cat f); echo $((n + 1)) > f'; i=$((i + 1)); done`
     await Promise.all([a, b, a, b].map((device) => shell(add, { cwd: device.dir })))
@@ -120,7 +120,7 @@ test(
     await until('both have it', () => readdirSync(b.dir).includes('f'))
     const holder = locks(a, 'w,0,0', 'a,first ', 'f', 'p', 'a,late ', 'f', 'u,0,0')
     await holder.did(3)
-    // The program lives, and its daemon does not.
+    // Freeze the daemon while its program keeps running.
     const { pid } = await a.status()
     process.kill(pid, 'SIGSTOP')
     let startMs = performance.now()

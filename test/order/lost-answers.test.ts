@@ -1,4 +1,4 @@
-/** Choosing voters, with real members whose answers are lost after they did what was asked. */
+/** Choosing voters, with real members that execute a request but whose response is lost. */
 import test from 'brittle'
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
