@@ -177,7 +177,7 @@ export class Durability {
     try {
       way = this.#prepare()
     } catch (e) {
-      return Promise.reject(e)
+      return Promise.reject(e as Error)
     }
     if (way === 'nothing') return Promise.resolve()
     return this.#under(way === 'redo' ? this.#p.redo.write() : this.#syncWal())
@@ -281,7 +281,7 @@ export class Durability {
     try {
       this.#journal.end()
     } catch (e) {
-      return Promise.reject(e)
+      return Promise.reject(e as Error)
     }
     const place = { log: this.#journal.incarnation, seq: this.#p.log.head(this.#journal.incarnation).seq }
     if (this.#commits <= this.#durableCommit) return Promise.resolve(place)

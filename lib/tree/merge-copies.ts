@@ -117,6 +117,6 @@ export class MergeCopies {
 function isEqual(a: Extent[], b: Extent[]): boolean {
   return (
     a.length === b.length &&
-    a.every((e, i) => e.off === b[i]!.off && e.len === b[i]!.len && e.chunk === b[i]!.chunk && e.coff === b[i]!.coff)
+    a.every((e, i) => e.off === b[i].off && e.len === b[i].len && e.chunk === b[i].chunk && e.coff === b[i].coff)
   )
 }

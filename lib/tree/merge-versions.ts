@@ -97,7 +97,7 @@ export class MergeVersions {
       if (!record) return undefined
       const from = at
       for (let i = record.length - 1; i >= 0; i--) {
-        const im = record[i]!
+        const im = record[i]
         if (im.t === 'extent' && im.ino === inode.ino) {
           if (im.old) extents.set(im.off, { off: im.off, ...im.old })
           else extents.delete(im.off)
@@ -105,8 +105,8 @@ export class MergeVersions {
           if (im.old) runs.set(im.op, { op: im.op, ...im.old })
           else runs.delete(im.op)
         } else if (im.t === 'inode' && im.ino === inode.ino && im.row) {
-          size = im.row[6]!
-          at = im.row[8]!
+          size = im.row[6]
+          at = im.row[8]
         }
       }
       if (at === from) return undefined
@@ -179,7 +179,7 @@ export class MergeVersions {
     const runs = appended.of(inode.ino)
     const first = runs.findIndex(isTaken)
     if (first < 0) return []
-    const from = runs[first]!.off
+    const from = runs[first].off
     const extents = this.#rows.allExtents(inode.ino)
     const moved = runs.slice(first).map((r) => ({ r, bytes: { op: r.op, len: r.len, extents: within(extents, r) } }))
     this.#rows.touch(inode)

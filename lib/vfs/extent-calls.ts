@@ -58,7 +58,7 @@ export async function copyExtents(
   // Nothing has run since the flush, so the tree has the full content of both files.
   const extents = tree.rows.extents(from.ino, offIn, offIn + n, COPY_EXTENTS)
   if (extents.length === COPY_EXTENTS) {
-    const last = extents[extents.length - 1]!
+    const last = extents[extents.length - 1]
     n = Math.min(n, last.off + last.len - offIn)
   }
   const refs = new Map<number, number>()

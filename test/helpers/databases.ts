@@ -3,9 +3,9 @@ import type { Assert } from 'brittle'
 import type { MountedDevice, MountedDevices } from './mounted-devices.js'
 
 export const MODES = ['delete', 'wal'] as const
-export const add = (who: string, rows = 5) =>
+export const add = (who: string, rows = 5): string =>
   `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${rows}) insert into t select '${who}', randomblob(300) from n;`
-export const create = (mode: string) =>
+export const create = (mode: string): string =>
   `pragma journal_mode = ${mode}; create table t(who, pad); create index i on t(who, pad); ${add('base', 50)}`
 export const WHO = "select group_concat(who, '+') from (select distinct who from t where who != 'base' order by 1);"
 
@@ -42,11 +42,11 @@ async function versionsOf(
   return found[0]
 }
 
-export const databases = (t: Assert, devices: MountedDevices, stem: string) =>
+export const databases = (t: Assert, devices: MountedDevices, stem: string): Promise<string[]> =>
   versionsOf(t, devices, stem, async (device, name) =>
     (await device.sql(name, `pragma integrity_check; ${WHO}`)).replace('ok\n', ''),
   )
-export const texts = (t: Assert, devices: MountedDevices, stem: string) =>
+export const texts = (t: Assert, devices: MountedDevices, stem: string): Promise<string[]> =>
   versionsOf(t, devices, stem, (device, name) => device.sh(`cat "${name}"`))
 
 export async function checkStores(t: Assert, devices: MountedDevices): Promise<void> {

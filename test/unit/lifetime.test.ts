@@ -112,10 +112,10 @@ test('a listener that unsubscribes does not disturb the others', (t) => {
   t.alike(heard, ['first 1', 'second 1', 'second 2'])
 })
 
-test('a port has one answering part at a time', (t) => {
+test('a port has one answering part at a time', async (t) => {
   const port = new Port('fallback')
   const unbind = port.bind('first')
-  t.exception(() => port.bind('second'), /twice/)
+  await t.exception(() => port.bind('second'), /twice/)
   unbind()
   t.is(port.to, 'fallback')
   port.bind('second')

@@ -65,13 +65,13 @@ export class EntryApplier {
     const order = [...news.keys()].sort(compare)
     const { tail } = this.#timeline
     let end = tail.length - 1
-    while (end >= 0 && news.has(tail[end]!)) end--
+    while (end >= 0 && news.has(tail[end])) end--
     const last = tail[end]
     if (last && order[0] && compare(order[0], last) < 0) this.revision++
     try {
       let n = 0
       for (; n < order.length; n++) {
-        const e = order[n]!
+        const e = order[n]
         const { ops, context } = news.get(e)!
         const records =
           last === undefined || compare(e, last) > 0
@@ -96,15 +96,15 @@ export class EntryApplier {
   settleIn(e: PlacedEntry, ops: Op[], context: Vector, records: UndoRecord[]): void {
     this.#kept.put(e, { ops, records, context })
     const { tail } = this.#timeline
-    this.footprints.note(e, ops, records, tail[tail.length - 1]!)
+    this.footprints.note(e, ops, records, tail[tail.length - 1])
   }
 
   /** Undoes entries in reverse order. */
   #takeBack(entries: readonly PlacedEntry[]): void {
     const { rows } = this.#host.tree
     for (let i = entries.length - 1; i >= 0; i--) {
-      const records = this.#kept.recordsOf(entries[i]!)
-      for (let j = records.length - 1; j >= 0; j--) undo(rows, records[j]!)
+      const records = this.#kept.recordsOf(entries[i])
+      for (let j = records.length - 1; j >= 0; j--) undo(rows, records[j])
     }
   }
 
@@ -117,7 +117,7 @@ export class EntryApplier {
     if (height === undefined) return
     const { tail } = this.#timeline
     let from = tail.length
-    while (from > 0 && (tail[from - 1]!.height ?? Infinity) > height) from--
+    while (from > 0 && (tail[from - 1].height ?? Infinity) > height) from--
     const moved = tail.slice(from)
     const was = tail.slice()
     for (const e of moved) e.height = places.heightOf(e.inc, e.seq)
@@ -149,13 +149,13 @@ export class EntryApplier {
       }
     }
     // Footprints depend on the order in which entries were noted, so they are invalid now.
-    this.footprints.reset(tail[tail.length - 1]!)
+    this.footprints.reset(tail[tail.length - 1])
   }
 
   /** Undoes the entries after the first of `news`, then applies the new and the undone entries in order. */
   #applyAnew(news: PlacedEntry[], of: News): void {
     const fresh = new Set(news)
-    const from = this.#timeline.after(news[0]!) - 1
+    const from = this.#timeline.after(news[0]) - 1
     const slice = this.#timeline.tail.slice(from)
     this.#takeBack(slice.filter((e) => !fresh.has(e)))
     for (const e of slice) {
@@ -215,7 +215,7 @@ export class EntryApplier {
     this.#tailOps.begin(e, context, view)
     for (let i = 0; i < ops.length; i++) {
       const recorder = new UndoRecorder()
-      const op = unnumbered(ops[i]!)
+      const op = unnumbered(ops[i])
       let isAccepted = accept === undefined || !this.#movesDirectory(op) || this.footprints.mayMoveDirectory(e)
       if (isAccepted) {
         const outcome = recording(tree.rows, recorder, () =>
@@ -225,7 +225,7 @@ export class EntryApplier {
         if (outcome !== '' || !isAccepted) undo(tree.rows, recorder.images.splice(0))
       }
       if (!isAccepted) {
-        for (let j = records.length - 1; j >= 0; j--) undo(tree.rows, records[j]!)
+        for (let j = records.length - 1; j >= 0; j--) undo(tree.rows, records[j])
         this.#under = null
         return undefined
       }
