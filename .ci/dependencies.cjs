@@ -1,6 +1,6 @@
 /**
  * The layers of lib/. Each module or folder may import only from itself and from those listed before it. Add new ones
- * to this list. docs/architecture.md describes their contents.
+ * to this list. docs/internals/architecture.md describes their contents.
  */
 const FLOORS = [
   'errors',

@@ -14,7 +14,7 @@ export function define(command: Command): void {
   command
     .description(
       `Shows the last blocks of a drive that was made with --order chain, the newest first, who found them, and
-how many follow each. docs/chain.md says what they prove.`,
+how many follow each. docs/reference/chain.md says what they prove.`,
     )
     .option(
       '-n <count>',

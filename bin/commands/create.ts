@@ -22,10 +22,10 @@ command that opens the store asks for it.`)
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 With causal order every device writes at any time, also alone, and changes are merged. With a chain it is
-the same, and nobody can say later that a change was made earlier than it was (docs/chain.md). The other two
+the same, and nobody can say later that a change was made earlier than it was (docs/reference/chain.md). The other two
 give all devices one truth: a name that is taken on one is taken on all, and nothing is changed while
 no majority of voters can be reached. With raft, devices of the drive vote; dfs runs the program etcd
-for that. See docs/order.md.
+for that. See docs/reference/order.md.
 
 Examples:
   dfs create --name family

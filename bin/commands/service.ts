@@ -33,7 +33,7 @@ interface InstallWords extends Which {
 export function define(command: Command): void {
   command.helpCommand(false)
     .description(`The daemon of the store as a service of systemd: it runs from boot (or login) on, comes back when
-it fails, and ends in order. Each store has a service of its own. docs/service.md says more.`)
+it fails, and ends in order. Each store has a service of its own. docs/reference/service.md says more.`)
     .addHelpText('after', `
 Examples:
   dfs service install                            of your own: while you are logged in, or lingering
@@ -146,7 +146,7 @@ function tellInstalled(context: Context, plan: Plan, { path, change, state, ling
   tellState(context, plan, state)
   if (plan.kind === 'shut') context.say('It mounts nothing: it sees its store alone.')
   if (!lingers) context.say(`It runs while you are logged in. To have it run from boot on, without a login: loginctl enable-linger ${userInfo().username}`)
-  if (timeToEnd) context.say(`At logout and shutdown systemd gives all services of yours ${timeToEnd} to end; docs/service.md says how to give them more.`)
+  if (timeToEnd) context.say(`At logout and shutdown systemd gives all services of yours ${timeToEnd} to end; docs/reference/service.md says how to give them more.`)
 }
 
 /** Says how it does. SERVICE_FAILED if badly. */

@@ -1,5 +1,5 @@
 /**
- * The package's public entry point, documented in docs/api.md. Its types do not refer to the rest of lib/, which may
+ * The package's public entry point, documented in docs/reference/library.md. Its types do not refer to the rest of lib/, which may
  * change.
  */
 import type { DriveApi } from '../api.js'

@@ -1,4 +1,4 @@
-/** The contents of a store's access file (access-file.ts). docs/format.md, "Access file", describes them. */
+/** The contents of a store's access file (access-file.ts). docs/internals/formats.md, "Access file", describes them. */
 import type { ServerSettings } from '../client/http-request.js'
 
 /** The permissions of a token. `folder` is an absolute path in the drive, and includes everything below it. */

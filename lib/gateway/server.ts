@@ -1,6 +1,6 @@
 /**
  * The HTTP server of a node: files, uploads, the calls of the command line, and metrics. The caller supplies the drive,
- * and guard.ts authenticates requests. The manual is docs/http.md.
+ * and guard.ts authenticates requests. The manual is docs/reference/http.md.
  */
 import swagger from '@fastify/swagger'
 import type { FastifyInstance } from 'fastify'

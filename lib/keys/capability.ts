@@ -1,6 +1,6 @@
 /**
  * Key strings: what one gives away so that another may join a drive.
- * docs/format.md, "Key strings".
+ * docs/internals/formats.md, "Key strings".
  *
  *   dfs1- z-base-32( version 4 bits | kind 4 bits, epoch u16 LE, secrets, checksum )
  *

@@ -1,7 +1,7 @@
 /**
  * Device certificates: the drive's authority says that a device belongs to it.
  * A holder of the full key makes them, for itself (enrolment) and for others.
- * Anyone who knows the drive's id can verify one. docs/format.md, "Device certificate".
+ * Anyone who knows the drive's id can verify one. docs/internals/formats.md, "Device certificate".
  */
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'

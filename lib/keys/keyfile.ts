@@ -1,6 +1,6 @@
 /**
  * The key file of a store: the drive's key and the device's identity, in JSON,
- * sealed under a passphrase if there is one. docs/format.md, "Key file".
+ * sealed under a passphrase if there is one. docs/internals/formats.md, "Key file".
  *
  * 0600 in a 0700 directory, and refused otherwise. Always replaced as a whole
  * (temporary file, fsync, rename, fsync of the directory), so that a crash

@@ -1,7 +1,7 @@
 /**
  * The basis of an op: what its device saw and intended, beyond what the op itself says. Devices add it once the feature
  * `saves` is active. An op with a basis is merged by the rules of that feature, and an op without one by the earlier
- * rules, so every device reaches the same tree from the same entries (docs/format.md, "Basis").
+ * rules, so every device reaches the same tree from the same entries (docs/internals/formats.md, "Basis").
  */
 import { fail } from '../errors.js'
 import { MAX_CHUNK_BYTES, MAX_FILE_BYTES } from '../limits.js'

@@ -1,7 +1,7 @@
 /**
  * One entry of a device's log: a batch of ops, one group commit, signed once.
  *
- * Header, in the clear (docs/format.md, "Log entry"): what anybody, a storage
+ * Header, in the clear (docs/internals/formats.md, "Log entry"): what anybody, a storage
  * peer included, needs to order, verify and serve the entry. The ops are sealed.
  * The entry's hash covers header and signature, and the header holds the hash of
  * the entry before it: a chain for each incarnation.

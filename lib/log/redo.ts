@@ -13,7 +13,7 @@
  * op on: what the index has already is skipped, and a torn record, which nobody
  * was told of, ends its half.
  *
- * Owns its descriptor. Format: docs/format.md, "Redo file".
+ * Owns its descriptor. Format: docs/internals/formats.md, "Redo file".
  */
 import { closeSync, constants, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readFileSync, statfsSync, write, writeSync } from 'node:fs'
 import { dirname } from 'node:path'

@@ -1,6 +1,6 @@
 /**
  * Which chunks nobody needs any more, for devices that keep them without reading
- * the tree. docs/placement.md says why that holds elsewhere too.
+ * the tree. docs/internals/placement.md says why that holds elsewhere too.
  *
  * A later entry that names such a chunk comes from a device that had stated the removal. Its tree no longer had the
  * chunk, so it made it from content and has the bytes: only a chunk that is here is deduplicated against.

@@ -1,5 +1,5 @@
 /**
- * How many copies directories want of the chunks below them (docs/placement.md):
+ * How many copies directories want of the chunks below them (docs/internals/placement.md):
  * brings the factor table to what the tree says. A file is of the nearest directory above it that wants something,
  * of several names the one that wants most; a chunk, of the file that wants most. What only history, undo records or
  * open files still name is as the drive wants it.

@@ -1,6 +1,6 @@
 /**
  * Of how many copies there are to be of each chunk for which a directory wants other than
- * the drive does (docs/placement.md). By the chunk's id, so that a
+ * the drive does (docs/internals/placement.md). By the chunk's id, so that a
  * device which cannot read the tree can keep it too, of chunks it has not heard of yet.
  */
 import type { Database, Statement } from '../store/index/database.js'

@@ -8,7 +8,7 @@
  * - who is drained or has no capacity is not among them.
  * And over all groups the holders are as many as the capped ideal says (shares.ts): exactly in expectation.
  *
- * docs/placement.md says why it is done so.
+ * docs/internals/placement.md says why it is done so.
  */
 import blake from '@napi-rs/blake-hash'
 import { fail } from '../errors.js'

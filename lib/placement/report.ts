@@ -4,7 +4,7 @@
  * is a receipt for all chunks of a group that those entries name.
  *
  * Whoever is connected passes it on, so that it is known of devices that are
- * elsewhere, or gone. docs/protocol.md has the bytes.
+ * elsewhere, or gone. docs/internals/protocol.md has the bytes.
  */
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'

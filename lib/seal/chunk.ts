@@ -1,5 +1,5 @@
 /**
- * Chunks: plaintext <-> sealed bytes. docs/format.md, "Sealed chunk".
+ * Chunks: plaintext <-> sealed bytes. docs/internals/formats.md, "Sealed chunk".
  *
  * A chunk of 1 byte to 1 MiB is sealed in pieces of 4 KiB, each followed by its
  * 16-byte tag; nothing else is stored. Piece i has

@@ -7,7 +7,7 @@
  * looked at, so a high minimum is speed (the 2020 revision, section 4.3); it costs little deduplication.
  * The gear table is keyed by the drive, so that cut points of a known file differ
  * between drives. This does not hide boundaries from one who knows the plaintext
- * and sees the lengths (docs/threat-model.md).
+ * and sees the lengths (docs/internals/threat-model.md).
  *
  * The hash is 32 bits wide; the masks use its high bits, which depend on the most
  * bytes. The scan itself is in gear.ts.

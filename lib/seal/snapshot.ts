@@ -1,6 +1,6 @@
 /**
  * Snapshots: pieces of rows, sealed, and the signature over what a snapshot is.
- * docs/format.md, "Snapshot".
+ * docs/internals/formats.md, "Snapshot".
  *
  * Piece: nonce (24 random bytes) || XChaCha20-Poly1305, associated data = drive
  * id || snapshot id || number of the piece, so that none can stand in for another.

@@ -1,6 +1,6 @@
 /**
  * Every message that two devices of a drive exchange after the handshake: its
- * fields, its limits, what it means and who sends it when. docs/protocol.md
+ * fields, its limits, what it means and who sends it when. docs/internals/protocol.md
  * tells how they play together; lib/swarm/wire.ts turns them into bytes and back.
  *
  * A link delivers whole messages, each at most once. It has two lanes: 'now' (small

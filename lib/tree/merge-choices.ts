@@ -1,5 +1,5 @@
 /**
- * Merges resolutions of one conflict that were made on several devices (docs/merging.md, "Conflict copies").
+ * Merges resolutions of one conflict that were made on several devices (docs/internals/merging.md, "Conflict copies").
  *
  * A resolution is made of ordinary ops. Their basis names the files that the user chose to keep, and what one device
  * kept survives the opposite choice of another.

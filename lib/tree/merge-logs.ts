@@ -1,5 +1,5 @@
 /**
- * Joins logs that several devices created under one name (docs/merging.md, "Appends").
+ * Joins logs that several devices created under one name (docs/internals/merging.md, "Appends").
  *
  * The later file keeps the name, as with any two files. When it gets its first lines, it takes over the lines of the
  * displaced files that were only appended to, and these files lose their names.

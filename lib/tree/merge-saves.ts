@@ -1,5 +1,5 @@
 /**
- * Merges an edit in place with a save that replaces the file (docs/merging.md, "Ways of saving").
+ * Merges an edit in place with a save that replaces the file (docs/internals/merging.md, "Ways of saving").
  *
  * Editors such as vim and emacs move the old file to a backup name and create a new one. A concurrent edit of the old
  * inode would end up in the backup. Instead the edited inode becomes a conflict copy of the new file, and the backup

@@ -1,5 +1,5 @@
 /**
- * Merges writes that state the content they were made to (docs/merging.md, "Appends").
+ * Merges writes that state the content they were made to (docs/internals/merging.md, "Appends").
  *
  * A file and its conflict copies are branches, each a written version followed by appends. A write continues the one
  * branch that, apart from appends it has not seen, holds exactly what its device saw. If there is none, the write is

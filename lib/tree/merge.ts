@@ -1,5 +1,5 @@
 /**
- * The conflict rules (docs/merging.md): what an op of another
+ * The conflict rules (docs/internals/merging.md): what an op of another
  * device, or an own one that is applied anew behind others, does to a tree that
  * its device had not seen. Decided by the order and by what each op saw, alone,
  * hence the same everywhere.

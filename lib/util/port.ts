@@ -1,5 +1,5 @@
 /**
- * Lets a part ask questions of a part that is built later, usually in a higher layer (docs/architecture.md).
+ * Lets a part ask questions of a part that is built later, usually in a higher layer (docs/internals/architecture.md).
  *
  * The asking part owns the port and supplies the answers that hold without the other part. For example, a storage peer
  * has no open files, and a drive without a network has no peers.

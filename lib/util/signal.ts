@@ -1,5 +1,5 @@
 /**
- * Delivers events from a part to the parts above it, which it does not know (docs/architecture.md).
+ * Delivers events from a part to the parts above it, which it does not know (docs/internals/architecture.md).
  *
  * Listeners run synchronously, in the order in which they subscribed. An error in one reaches the caller of `emit`.
  */

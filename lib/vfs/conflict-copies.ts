@@ -1,6 +1,6 @@
 /**
  * Copies that merging puts away, since they equal what they are copies of, while a program here may yet write to them
- * (docs/merging.md). Such a copy gets its name back by an op of this device, in an entry that comes no later
+ * (docs/internals/merging.md). Such a copy gets its name back by an op of this device, in an entry that comes no later
  * than the first one which says that it was seen to go: after that it is gone for good from others, and what is written to it
  * would be of nothing. It is put away when it is closed, if it still equals.
  */

@@ -1,5 +1,5 @@
 /**
- * Removes conflict copies that merging cannot know to be redundant, because it never reads content (docs/merging.md):
+ * Removes conflict copies that merging cannot know to be redundant, because it never reads content (docs/internals/merging.md):
  *
  * - a copy with the same bytes as its file, but in other chunks, as after a download that two devices resumed;
  * - a log that was joined with another device's while a program here had it open, and so kept a name of its own.

@@ -1,5 +1,5 @@
 /*
- * Encrypts and decrypts the pieces of a sealed chunk (docs/format.md, "Sealed chunk") with ChaCha20-Poly1305 from
+ * Encrypts and decrypts the pieces of a sealed chunk (docs/internals/formats.md, "Sealed chunk") with ChaCha20-Poly1305 from
  * node's bundled OpenSSL, which is more than twice as fast as libsodium's. XChaCha20 consists of HChaCha20, which
  * derives a key for the chunk, and ChaCha20 with that key.
  *

@@ -1,4 +1,4 @@
-/** The three servers behind real proxies, configured as in docs/proxy.md or left at their defaults. */
+/** The three servers behind real proxies, configured as in docs/reference/proxy.md or left at their defaults. */
 import test, { type Assert } from 'brittle'
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -54,7 +54,7 @@ async function servers(t: Assert) {
 }
 
 function manual(language: string): string {
-  return readFileSync(join(REPOSITORY, 'docs/proxy.md'), 'utf8').split(`\`\`\`${language}\n`)[1].split('```')[0]
+  return readFileSync(join(REPOSITORY, 'docs/reference/proxy.md'), 'utf8').split(`\`\`\`${language}\n`)[1].split('```')[0]
 }
 
 for (const proxy of ['nginx', 'Caddy']) {

@@ -1,6 +1,6 @@
 /**
  * What programs did to a drive, and what they were told is safe; and, after a
- * crash, whether the drive kept its promises (docs/architecture.md). One `Writer` works alone
+ * crash, whether the drive kept its promises (docs/internals/architecture.md). One `Writer` works alone
  * in a directory, so that what it did has an order.
  *
  * Invariant: an op is in the history before its call is made, so that the last

@@ -1,5 +1,5 @@
 /**
- * Devices that are away for months, or for ever (docs/simulation.md). Any number of seeds: npm run sim -- --away --seeds N.
+ * Devices that are away for months, or for ever (docs/internals/simulation.md). Any number of seeds: npm run sim -- --away --seeds N.
  */
 import test from 'brittle'
 import { S_IFREG } from '../../lib/log/fields.js'

@@ -1,5 +1,5 @@
 /**
- * Devices mine blocks while they write, get disconnected and lose power (docs/simulation.md). In the end they must have
+ * Devices mine blocks while they write, get disconnected and lose power (docs/internals/simulation.md). In the end they must have
  * the same chain, tree and coins, including every change that was durable.
  */
 import test from 'brittle'

@@ -1,4 +1,4 @@
-/** Devices that are put back to older states, and cloned: docs/simulation.md. Any number of seeds: npm run sim -- --copies, --lines. */
+/** Devices that are put back to older states, and cloned: docs/internals/simulation.md. Any number of seeds: npm run sim -- --copies, --lines. */
 import test from 'brittle'
 import { runCopies } from './devices/copies.js'
 import { runLines } from './devices/lines.js'

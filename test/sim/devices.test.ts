@@ -1,6 +1,6 @@
 /**
  * Devices with the real tree, log, order and sync code in a simulated world
- * (docs/simulation.md). Any number of seeds: npm run sim -- --seeds N [--seed S].
+ * (docs/internals/simulation.md). Any number of seeds: npm run sim -- --seeds N [--seed S].
  */
 import test from 'brittle'
 import { run } from './devices/scenario.js'

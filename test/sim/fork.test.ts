@@ -1,4 +1,4 @@
-/** A device that writes two histories: what the others do, with the real log, order and sync code (docs/simulation.md). */
+/** A device that writes two histories: what the others do, with the real log, order and sync code (docs/internals/simulation.md). */
 import test from 'brittle'
 import { decodeHeader, encodeHeader } from '../../lib/log/entry.js'
 import { S_IFREG } from '../../lib/log/fields.js'

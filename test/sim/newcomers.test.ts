@@ -1,6 +1,6 @@
 /**
  * Devices that join from a storage-only one while those that write are out of reach
- * (docs/simulation.md). Any number of seeds: npm run sim -- --newcomers --seeds N.
+ * (docs/internals/simulation.md). Any number of seeds: npm run sim -- --newcomers --seeds N.
  */
 import test from 'brittle'
 import { runNewcomers } from './devices/newcomers.js'

@@ -1,5 +1,5 @@
 /**
- * Chunks on some devices and not on all (docs/simulation.md). Any number of
+ * Chunks on some devices and not on all (docs/internals/simulation.md). Any number of
  * seeds: npm run sim -- --placed --seeds N.
  */
 import test from 'brittle'

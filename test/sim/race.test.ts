@@ -1,5 +1,5 @@
 /**
- * Collecting garbage while everything names chunks again (docs/simulation.md).
+ * Collecting garbage while everything names chunks again (docs/internals/simulation.md).
  * Any number of seeds: npm run sim -- --race --seeds N.
  */
 import test from 'brittle'

@@ -1,4 +1,4 @@
-/** npm run soak:apps: real programs on three daemons while things fail. docs/simulation.md describes it. */
+/** npm run soak:apps: real programs on three daemons while things fail. docs/internals/simulation.md describes it. */
 import { resolve } from 'node:path'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import type { Locks } from './apps/household.js'

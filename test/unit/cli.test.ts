@@ -32,8 +32,8 @@ test('help teaches: every command has examples', LONG, async (t) => {
   t.is((await cli.ok('--version')).trim(), (JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')) as { version: string }).version)
 })
 
-test('docs/commands.md names every command and exit code', (t) => {
-  const page = readFileSync(join(REPOSITORY, 'docs/commands.md'), 'utf8')
+test('docs/reference/commands.md names every command and exit code', (t) => {
+  const page = readFileSync(join(REPOSITORY, 'docs/reference/commands.md'), 'utf8')
   for (const { name } of COMMANDS) t.ok(page.includes(`dfs ${name}`), name)
   for (const [, code] of EXIT_TEXT.matchAll(/^ {2}(\d+) /gm)) t.ok(page.includes(`| ${code} |`), `exit code ${code}`)
 })

@@ -1,5 +1,5 @@
 /**
- * Checks which files the package contains, and that the programs in docs/api.md type-check, run, and print the
+ * Checks which files the package contains, and that the programs in docs/reference/library.md type-check, run, and print the
  * documented output.
  */
 import test from 'brittle'
@@ -13,14 +13,14 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 
 /** Each program, and what it prints. */
 function programs(): { code: string; output: string }[] {
-  const page = readFileSync(join(ROOT, 'docs/api.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/reference/library.md'), 'utf8')
   return [...page.matchAll(/```ts\n([^]*?)```\s+```text\n([^]*?)```/g)].map(([, code, output]) => ({
     code: code,
     output: output,
   }))
 }
 
-test('the programs of docs/api.md have types, and do what it says', { timeout: 120_000 }, async (t) => {
+test('the programs of docs/reference/library.md have types, and do what it says', { timeout: 120_000 }, async (t) => {
   const dir = scratchDir(t)
   mkdirSync(join(dir, 'node_modules'))
   symlinkSync(ROOT, join(dir, 'node_modules/dfs'))

@@ -1,4 +1,4 @@
-/** Every private interface of Node or of a package that dfs uses (docs/architecture.md) is pinned or has a fallback. */
+/** Every private interface of Node or of a package that dfs uses (docs/internals/architecture.md) is pinned or has a fallback. */
 import test from 'brittle'
 import { readFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'

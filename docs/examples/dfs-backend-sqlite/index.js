@@ -1,5 +1,5 @@
 // A back end for dfs that keeps segments in one SQLite file: dfs backend set 'plugin:dfs-backend-sqlite?file=/mnt/usb/drive.db'
-// docs/backends.md says what each function promises.
+// docs/reference/backends.md says what each function promises.
 import { readFile } from 'node:fs/promises'
 import Sqlite from 'better-sqlite3'
 

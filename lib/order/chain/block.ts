@@ -3,7 +3,7 @@
  *
  * For each log it names the last entry that it places. Each entry contains the hash of its predecessor, so this covers
  * all earlier entries. The header commits to the rest of the block by hashes, so a proof needs only headers
- * (docs/format.md, "Block").
+ * (docs/internals/formats.md, "Block").
  */
 import blake from '@napi-rs/blake-hash'
 import sodium from 'sodium-native'

@@ -6,7 +6,7 @@
  * makes a change. The calls of a session are numbered, and take effect only in sequence, so a duplicate or late call
  * changes nothing.
  *
- * See docs/format.md, "Call".
+ * See docs/internals/formats.md, "Call".
  */
 import { fail } from '../../errors.js'
 import { MAX_CALL_BYTES } from '../../limits.js'

@@ -1,5 +1,5 @@
 /**
- * Accesses the keys of one drive in an etcd cluster of version 3.4 or later, through one member (docs/format.md,
+ * Accesses the keys of one drive in an etcd cluster of version 3.4 or later, through one member (docs/internals/formats.md,
  * "Call").
  *
  * A call's place is the revision of its key, plus a constant after a move. So a device catches up by reading all keys

@@ -138,7 +138,7 @@ export class EtcdClient {
 
   /**
    * grpc-js leaves a socket open if its channel is closed while it connects, or while the member is unresponsive. This
-   * private method is the only place where it exposes its sockets (docs/architecture.md, "Private interfaces").
+   * private method is the only place where it exposes its sockets (docs/internals/architecture.md, "Private interfaces").
    */
   #ownSockets(security: ChannelCredentials): void {
     const create = security._createSecureConnector.bind(security)

@@ -1,4 +1,4 @@
-/** Locks and views of open files, for a drive whose changes are merged (docs/locks.md). */
+/** Locks and views of open files, for a drive whose changes are merged (docs/reference/locks.md). */
 import { DeviceLocks } from '../../vfs/locks/device-locks.js'
 import type { Delegations } from '../../vfs/locks/delegations.js'
 import type { MountLocks } from '../../vfs/locks/mount-locks.js'

@@ -1,4 +1,4 @@
-/** Mining, proofs and records, for a drive with a chain (docs/chain.md). */
+/** Mining, proofs and records, for a drive with a chain (docs/reference/chain.md). */
 import type { ChainStatus, RecordAnswer, RecordRequest, SettingStatus } from '../../api.js'
 import { Notary } from '../../chain/notary.js'
 import type { Inode } from '../../tree/inode.js'

@@ -1,4 +1,4 @@
-/** The connection to the quorum, its locks and its voters, for a drive with strong order (docs/order.md). */
+/** The connection to the quorum, its locks and its voters, for a drive with strong order (docs/reference/order.md). */
 import type { MoveOrderOptions, OnProgress, SettingStatus } from '../../api.js'
 import { fail } from '../../errors.js'
 import { deviceKey } from '../../placement/drive-placement.js'

@@ -1,4 +1,4 @@
-/** Decides whose logs count: welcomes devices, sets aside those that are away, and ends logs (docs/membership.md). */
+/** Decides whose logs count: welcomes devices, sets aside those that are away, and ends logs (docs/internals/membership.md). */
 import type { Clock } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'

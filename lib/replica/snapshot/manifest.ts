@@ -2,7 +2,7 @@
  * What a snapshot is: which logs it has in it, and up to where; the hash of its
  * pieces; signed by a device that may write, whose certificate is in it. Anyone
  * who knows the drive's id can verify it, and learns no more than the headers of
- * entries tell. docs/format.md, "Snapshot".
+ * entries tell. docs/internals/formats.md, "Snapshot".
  */
 import { fail, isDfsError } from '../../errors.js'
 import { readCertificate, type Certificate } from '../../keys/certificate.js'

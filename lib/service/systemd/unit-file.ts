@@ -2,7 +2,7 @@
  * The unit by which systemd keeps the daemon of a store running: its text, its
  * name, and what such a text says of itself. Pure. The words of the unit are
  * those of systemd.service(5), systemd.exec(5) and systemd.resource-control(5);
- * why it is as it is: docs/service.md.
+ * why it is as it is: docs/reference/service.md.
  *
  * `Type=notify`: a start is complete when the store is open, the drive mounted and the network up, so units ordered
  * after this one wait for the mount. `WatchdogSec`: no work of the loop takes 10 minutes, and a machine that thrashes

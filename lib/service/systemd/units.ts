@@ -94,7 +94,7 @@ export class Systemd {
 
   /** SYSTEMD_MISSING if there is none to talk to; EACCES if it is not ours to change. */
   static async reach(scope: Scope, { toChange }: { toChange: boolean }): Promise<Systemd> {
-    if (!existsSync('/run/systemd/system')) throw fail('SYSTEMD_MISSING', 'this machine was not started by systemd; let another service manager run dfs serve (docs/service.md)')
+    if (!existsSync('/run/systemd/system')) throw fail('SYSTEMD_MISSING', 'this machine was not started by systemd; let another service manager run dfs serve (docs/reference/service.md)')
     if (scope === 'system' && toChange && process.geteuid!() !== 0) throw fail('EACCES', 'services of the system are root\'s; run it with sudo, or with --user for one of your own')
     const env = { ...process.env }
     if (scope === 'user') {

@@ -1,6 +1,6 @@
 /**
  * A back end stores whole segments in place of the store's disk. This is the contract that every back end must keep,
- * and test/unit/backends.test.ts checks it for each. docs/backends.md explains how to write one.
+ * and test/unit/backends.test.ts checks it for each. docs/reference/backends.md explains how to write one.
  *
  * dfs chooses the names: lower-case letters, digits and slashes, at most 80 characters. An object is written once and
  * never changed.

@@ -1,6 +1,6 @@
 /**
  * Whether a file system overwrites blocks in place. A copy-on-write file system (btrfs, ZFS, bcachefs, f2fs; XFS after
- * `cp --reflink`) needs free space to overwrite a file, so blocks reserved for a full disk (docs/storage.md) are
+ * `cp --reflink`) needs free space to overwrite a file, so blocks reserved for a full disk (docs/reference/storage.md) are
  * useless there. On btrfs, copy-on-write can be turned off.
  */
 import { execFileSync } from 'node:child_process'

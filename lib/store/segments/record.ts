@@ -1,6 +1,6 @@
 /**
  * The bytes of a segment file: its header, and the header before each sealed
- * chunk. docs/format.md, "Segment file". Integers are little-endian.
+ * chunk. docs/internals/formats.md, "Segment file". Integers are little-endian.
  */
 import { blake3Into, HASH_BYTES } from '../../util/blake3.js'
 

@@ -1,5 +1,5 @@
 /**
- * Sealed chunks on a disk: append-only segment files. docs/format.md, "Segment file". This is how they are written; open.ts
+ * Sealed chunks on a disk: append-only segment files. docs/internals/formats.md, "Segment file". This is how they are written; open.ts
  * opens them, and stored-segments.ts reads them.
  *
  * Two heads: small batches go to one segment through the page cache, bulk to

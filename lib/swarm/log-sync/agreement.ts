@@ -3,7 +3,7 @@
  *
  * Each entry contains the hash of the previous one. So one equal hash vouches for all entries up to it, and a binary
  * search finds the first entry in which two histories differ. A device that was copied, or restored to an older state,
- * writes such histories: see docs/membership.md.
+ * writes such histories: see docs/internals/membership.md.
  *
  * The comparison uses ordinary requests for single entries, so devices with an older dfs answer, too. A device that has
  * dropped old entries still knows the hash of the last one it dropped, because its oldest entry contains it.

@@ -1,7 +1,7 @@
 /**
  * Two histories of one log. A device that was copied, or put back to an older state, writes them, and so does one that lies.
  * The proof is kept and told. And wherever two devices meet that have one each, one of them gives way: it takes the
- * other's metadata, and does again what was written on its side (docs/membership.md).
+ * other's metadata, and does again what was written on its side (docs/internals/membership.md).
  */
 import { encodeZ32 } from '../../keys/zbase32.js'
 import { entryHash, headerIn } from '../../log/entry.js'

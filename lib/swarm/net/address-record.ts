@@ -1,5 +1,5 @@
 /**
- * Where devices listen, as one tells another: docs/protocol.md, "Discovery". No I/O.
+ * Where devices listen, as one tells another: docs/internals/protocol.md, "Discovery". No I/O.
  *
  * It is not signed: an address is only ever tried, and who is there has to prove
  * itself. A member that wants others to dial somewhere could as well say that it

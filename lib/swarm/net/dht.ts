@@ -7,7 +7,7 @@
  * Owns: the swarm, its DHT node, and what this device relays.
  *
  * hyperdht stays at 6.32.0. Up to 6.34.0, later versions lose the answerer's link when a device dials its own address
- * (hyperdht issue 304). docs/protocol.md, "Transport".
+ * (hyperdht issue 304). docs/internals/protocol.md, "Transport".
  */
 import b4a from 'b4a'
 import type SecretStream from '@hyperswarm/secret-stream'

@@ -1,6 +1,6 @@
 /**
  * What two devices say to each other before messages flow, as bytes. No I/O.
- * docs/protocol.md, "Handshake".
+ * docs/internals/protocol.md, "Handshake".
  *
  *   TCP only, before Noise: the gate. Who cannot answer it learns no key and costs no curve operation.
  *     answerer: 32 random bytes

@@ -1,6 +1,6 @@
 /**
  * What the rest of dfs sees of the network: a `Net` finds the other devices of
- * a drive and keeps one `Link` to each. docs/protocol.md has the bytes,
+ * a drive and keeps one `Link` to each. docs/internals/protocol.md has the bytes,
  * lib/limits.ts the bounds that are named here.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Packets: what one frame of the encrypted stream holds. One byte of kind, then
- * the fields. docs/protocol.md, "Packets". A violation is a DfsError EIO: the
+ * the fields. docs/internals/protocol.md, "Packets". A violation is a DfsError EIO: the
  * connection ends.
  */
 import { fail } from '../../errors.js'

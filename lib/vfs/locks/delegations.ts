@@ -1,5 +1,5 @@
 /**
- * Delegations, which connected devices pass to each other: the right to lock a file without asking (docs/locks.md).
+ * Delegations, which connected devices pass to each other: the right to lock a file without asking (docs/reference/locks.md).
  *
  * This is the mutual exclusion algorithm of Ricart and Agrawala with the refinement of Carvalho and Roucairol: a device
  * needs a permit from every connected writer, and keeps it until that writer asks for one in turn or the link ends.

@@ -1,5 +1,5 @@
 /**
- * The locks of programs on a drive whose changes are merged (docs/locks.md). This device grants them itself, as the
+ * The locks of programs on a drive whose changes are merged (docs/reference/locks.md). This device grants them itself, as the
  * kernel would. A lock freezes the file's view, and with the setting `locks connected` it needs a delegation of the
  * whole file.
  */

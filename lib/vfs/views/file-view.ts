@@ -1,5 +1,5 @@
 /**
- * One open file and its companions, as the programs of this device see them (docs/locks.md).
+ * One open file and its companions, as the programs of this device see them (docs/reference/locks.md).
  *
  *   shared   the programs work on inodes of the tree
  *   frozen   other devices have changed those inodes, and the programs continue on clones of their version

@@ -1,5 +1,5 @@
 /**
- * Keeps files stable for the programs that have them open, on a drive whose changes are merged (docs/locks.md).
+ * Keeps files stable for the programs that have them open, on a drive whose changes are merged (docs/reference/locks.md).
  *
  * A file has a view from its first lock, or from the first conflict while it is open for writing, until it is closed. A
  * database that was closed with a journal of this device beside it, as after a crash, keeps its view, even across a

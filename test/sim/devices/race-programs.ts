@@ -23,7 +23,7 @@ export class RacePrograms {
   readonly #world: World
   readonly #ledger: Ledger
   readonly open = new Map<SimDrive, FileHandle[]>()
-  /** What is open there cannot be read to the end (docs/placement.md). */
+  /** What is open there cannot be read to the end (docs/internals/placement.md). */
   readonly lost = new Set<SimDrive>()
   readonly #collecting = new Set<SimDrive>()
   #healedMs = Infinity

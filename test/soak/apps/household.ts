@@ -140,7 +140,7 @@ export class Household {
 
   /**
    * A restored store that has written can go on as a new device, such as laptop-2. The others then wait a day for the
-   * former device unless somebody sets it aside (docs/devices.md).
+   * former device unless somebody sets it aside (docs/reference/devices.md).
    */
   async #setAsideFormerDevices(): Promise<void> {
     const current = await Promise.all(this.all.map(async (member) => (await member.status()).device))
