@@ -204,6 +204,9 @@ export interface PeerStatus {
   name: string
   /** 'guest': it holds a key of the drive, and no full device has enrolled it. */
   role: 'full' | 'read-only' | 'storage' | 'guest'
+  /** The kind of key that it says it holds, and the features that its dfs knows. Both are absent from an older daemon. */
+  keyKind?: DriveStatus['keyKind']
+  features?: string[]
   via: 'lan' | 'tcp' | 'holepunched' | 'relayed'
   /** 'HOST:PORT' of its end. */
   address: string
