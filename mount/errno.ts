@@ -1,4 +1,5 @@
 /** Linux errno values, and the one table from DfsError codes to errno. */
+import { getSystemErrorMap } from 'node:util'
 import { DfsError, type DfsErrorCode } from '../lib/errors.js'
 
 export const EPERM = 1, ENOENT = 2, EINTR = 4, EIO = 5, ENXIO = 6, E2BIG = 7, EBADF = 9, EAGAIN = 11,
@@ -20,4 +21,10 @@ export function errnoOfCode(code: DfsErrorCode): number {
 export function errnoOf(error: unknown): number {
   if (error instanceof DfsError) return table[error.code] ?? EIO
   return EIO
+}
+
+/** Describes a positive errno for a message, such as "invalid argument (EINVAL)". */
+export function errnoText(errno: number): string {
+  const known = getSystemErrorMap().get(-errno)
+  return known ? `${known[1]} (${known[0]})` : `errno ${errno}`
 }

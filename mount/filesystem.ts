@@ -66,8 +66,8 @@ export class Filesystem implements Operations {
     this.#noAtime = options.noAtime ?? false
     this.#waitMs = options.timeout === undefined ? undefined : options.timeout * 1000
     this.#isCloseToOpen = options.cto ?? false
-    if (options.cto && !drive.order.follower) throw fail('USAGE', 'the mount option cto is for a device with the full key of a drive with strong order (dfs create --order raft)')
-    if (options.confirms && !drive.order.hasBlocks) throw fail('USAGE', 'the mount option confirms is for a drive with a chain (dfs create --order chain)')
+    if (options.cto && !drive.order.follower) throw fail('USAGE', 'the mount option cto requires the full key and a drive with strong order (dfs create --order raft)')
+    if (options.confirms && !drive.order.hasBlocks) throw fail('USAGE', 'the mount option confirms requires a drive with the ordering mode chain (dfs create --order chain)')
     if (options.acks || options.confirms) this.#wish = { acks: options.acks ?? 0, confirms: options.confirms, waitMs: this.#waitMs ?? READ_DEADLINE_MS }
   }
 

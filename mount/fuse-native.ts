@@ -106,7 +106,7 @@ export async function mountFuseNative({ dir, below, operations, options, timeout
       // macOS has no table to look into.
       if (device ? !(await canUnmount(path, device)) : isHidden) {
         if (lazy || !wait) return
-        throw fail('MOUNTPOINT_BUSY', `${path} was unmounted and is still in use; end what uses it`)
+        throw fail('MOUNTPOINT_BUSY', `${path} was unmounted but is still in use; close the programs that use it`)
       }
       await unmount(path, lazy)
       isHidden = lazy
@@ -117,9 +117,9 @@ export async function mountFuseNative({ dir, below, operations, options, timeout
 
 /** Throws USAGE. */
 function libfuseOptions(options: MountOptions): string[] {
-  if (options.writeback) throw fail('USAGE', 'mount option writeback needs the driver kernel')
-  if (options.cto) throw fail('USAGE', 'mount option cto needs the driver kernel')
-  if (options.spin !== defaultMountOptions().spin) throw fail('USAGE', 'mount option spin needs the driver kernel')
+  if (options.writeback) throw fail('USAGE', 'mount option writeback requires --driver kernel')
+  if (options.cto) throw fail('USAGE', 'mount option cto requires --driver kernel')
+  if (options.spin !== defaultMountOptions().spin) throw fail('USAGE', 'mount option spin requires --driver kernel')
   const list = [
     'fsname=dfs', 'subtype=dfs', 'default_permissions', 'use_ino', 'auto_cache', 'big_writes', `max_write=${MAX_WRITE}`,
     `entry_timeout=${ENTRY_TIMEOUT_SECONDS}`, 'attr_timeout=0', 'ac_attr_timeout=0',
@@ -135,13 +135,13 @@ function libfuseOptions(options: MountOptions): string[] {
 
 /** The package says "fuse failed" whatever happened; what libfuse knows it prints to standard error. */
 async function reason(path: string, error: Error): Promise<Error> {
-  if (/does not exist/.test(error.message)) return fail('MOUNTPOINT_MISSING', `${path} does not exist; make it with "mkdir -p ${path}"`, error)
-  if (/in use|not a directory/.test(error.message)) return fail('MOUNTPOINT_BUSY', `${path} is a mountpoint already or not a directory; choose another`, error)
+  if (/does not exist/.test(error.message)) return fail('MOUNTPOINT_MISSING', `${path} does not exist; create it with "mkdir -p ${path}"`, error)
+  if (/in use|not a directory/.test(error.message)) return fail('MOUNTPOINT_BUSY', `${path} is already a mount point, or is not a folder; choose another folder`, error)
   if (process.platform === 'linux') {
     const device = await fs.access('/dev/fuse', fs.constants.R_OK | fs.constants.W_OK).then(() => 'ok', (e: NodeJS.ErrnoException) => e.code)
     if (device === 'ENOENT') return fail('FUSE_MISSING', 'cannot open /dev/fuse; load the kernel module with "modprobe fuse"', error)
-    return fail('MOUNT_DENIED', process.geteuid!() === 0 ? `not allowed to mount on ${path}; a container needs CAP_SYS_ADMIN`
-      : `not allowed to mount on ${path}; fusermount (package fuse3) is needed, and a directory of your own`, error)
+    return fail('MOUNT_DENIED', process.geteuid!() === 0 ? `no permission to mount on ${path}; if this is a container, give it the capability CAP_SYS_ADMIN`
+      : `no permission to mount on ${path}; install the package fuse3 for fusermount, and choose a folder that you own`, error)
   }
   return fail('MOUNT_FAILED', `cannot mount on ${path}: ${error.message}`, error)
 }
@@ -153,7 +153,7 @@ async function unmount(path: string, lazy: boolean): Promise<void> {
     await promisify(execFile)('umount', [...flags, path], { env: { ...process.env, LC_ALL: 'C' } })
   } catch (error) {
     const said = String((error as { stderr?: string }).stderr).trim()
-    if (/busy/.test(said)) throw fail('MOUNTPOINT_BUSY', `${path} is in use; end what uses it, or unmount with --lazy`, error)
+    if (/busy/.test(said)) throw fail('MOUNTPOINT_BUSY', `${path} is in use; close the programs that use it, or unmount with --lazy`, error)
     if (!/not mounted/.test(said)) throw fail('MOUNT_FAILED', `cannot unmount ${path}: ${said}`, error)
   }
 }

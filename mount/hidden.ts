@@ -49,7 +49,7 @@ export async function refuseStore(dir: string, path: string): Promise<void> {
   if (isAbove || isInside || isWithin(store, dir) || isWithin(dir, store)) {
     throw fail(
       'USAGE',
-      `${dir} ${isAbove || isWithin(store, dir) ? 'holds' : 'lies in'} the drive's own store ${store}; mount on another folder`,
+      `${dir} ${isAbove || isWithin(store, dir) ? 'contains' : 'is inside'} the drive's store ${store}; mount on another folder`,
     )
   }
 }

@@ -18,7 +18,7 @@ export async function usersOf(dir: string): Promise<{ pid?: number; command: str
   return [
     ...holders,
     ...table.filter(({ path }) => path !== dir && isWithin(path, dir)).map(({ type, path }) => ({ command: `another mount, ${type} on ${path}` })),
-    ...disks.filter(({ file }) => isWithin(file, dir)).map(({ device, file }) => ({ command: `the disk ${device}, made of ${file}` })),
+    ...disks.filter(({ file }) => isWithin(file, dir)).map(({ device, file }) => ({ command: `the loop device ${device}, backed by ${file}` })),
   ]
 }
 

@@ -44,7 +44,7 @@ const number = (name: string, meaning: string, initial: number, [least, most]: [
   name: `${name}=N`, meaning, default: String(initial),
   apply(options, value) {
     if (value === undefined || !/^\d{1,9}$/.test(value) || Number(value) < least || Number(value) > most) {
-      throw fail('USAGE', `mount option ${name} wants a number from ${least} to ${most}`)
+      throw fail('USAGE', `mount option ${name} expects a number from ${least} to ${most}`)
     }
     set(options, Number(value))
   },
@@ -57,33 +57,33 @@ const TIMEOUT_S = READ_DEADLINE_MS / 1000
 
 /** In the order in which help shows them. */
 export const mountOptionTable: readonly Option[] = [
-  flag('ro', 'no changes through this mount', 'rw', o => (o.readOnly = true)),
-  flag('rw', 'changes allowed', 'rw', o => (o.readOnly = false)),
-  flag('allow_other', 'other users may enter, as file modes allow', 'for root', o => (o.allowOther = true)),
-  flag('noallow_other', 'only the mounting user may enter', 'for others', o => (o.allowOther = false)),
-  flag('suid', 'obey set-user-id and set-group-id bits', 'nosuid', o => (o.suid = true)),
-  flag('nosuid', 'ignore them', 'nosuid', o => (o.suid = false)),
-  flag('dev', 'device files work', 'nodev', o => (o.dev = true)),
-  flag('nodev', 'device files do not', 'nodev', o => (o.dev = false)),
-  flag('exec', 'programs may be run', 'exec', o => (o.noExec = false)),
-  flag('noexec', 'no programs may be run', 'exec', o => (o.noExec = true)),
-  flag('noatime', 'reading leaves access times alone', 'relatime', o => (o.noAtime = true)),
-  flag('writeback', 'the kernel gathers writes: fast small writes, but only when no other device writes to the drive', 'off', o => (o.writeback = true)),
-  number('readahead', 'how far the kernel reads ahead, KiB; root alone', READAHEAD_KIB, [0, 1 << 20], (o, value) => (o.readahead = value)),
-  flag('flush', 'close(2) waits until the content is in the store, and tells errors', 'off', o => (o.flush = true)),
-  flag('cto', 'with strong order: a file that one such mount has closed is up to date when another opens it; each name in a path then costs a round trip', 'off', o => (o.cto = true)),
-  flag('nocto', 'changes of other devices show some milliseconds later', 'on', o => (o.cto = false)),
+  flag('ro', 'mount read-only', 'rw', o => (o.readOnly = true)),
+  flag('rw', 'mount read-write', 'rw', o => (o.readOnly = false)),
+  flag('allow_other', 'let other users access the mount, subject to file permissions', 'on for root', o => (o.allowOther = true)),
+  flag('noallow_other', 'restrict access to the user who mounts the drive', 'on except for root', o => (o.allowOther = false)),
+  flag('suid', 'honor set-user-ID and set-group-ID bits', 'nosuid', o => (o.suid = true)),
+  flag('nosuid', 'ignore set-user-ID and set-group-ID bits', 'nosuid', o => (o.suid = false)),
+  flag('dev', 'allow the use of device files', 'nodev', o => (o.dev = true)),
+  flag('nodev', 'do not allow the use of device files', 'nodev', o => (o.dev = false)),
+  flag('exec', 'allow running programs from the mount', 'exec', o => (o.noExec = false)),
+  flag('noexec', 'do not allow running programs from the mount', 'exec', o => (o.noExec = true)),
+  flag('noatime', 'do not update access times', 'relatime', o => (o.noAtime = true)),
+  flag('writeback', 'let the kernel buffer writes, which speeds up small writes; use only if no other device writes to the drive', 'off', o => (o.writeback = true)),
+  number('readahead', 'kernel read-ahead in KiB; requires root', READAHEAD_KIB, [0, 1 << 20], (o, value) => (o.readahead = value)),
+  flag('flush', 'make close(2) wait until the data is in the store, and report write errors', 'off', o => (o.flush = true)),
+  flag('cto', 'close-to-open consistency between mounts with this option; requires strong order, and costs a round trip for each path component', 'off', o => (o.cto = true)),
+  flag('nocto', 'no close-to-open consistency: changes from other devices appear a few milliseconds later', 'on', o => (o.cto = false)),
   {
-    name: 'idmap=on|off', meaning: "for others than root: the drive's creator and first group are shown as the mounting user's, and back", default: 'on',
+    name: 'idmap=on|off', meaning: "map the user and group of the drive's creator to those of the mounting user; does not apply to root", default: 'on',
     apply(options, value) {
-      if (value !== 'on' && value !== 'off') throw fail('USAGE', 'mount option idmap wants on or off')
+      if (value !== 'on' && value !== 'off') throw fail('USAGE', 'mount option idmap expects on or off')
       options.idMap = value === 'on'
     },
   },
-  number('acks', 'fsync(2) returns when so many other devices have made durable what it covers, too; 0: when this one has', 0, [0, MAX_ACKS], (o, value) => (o.acks = value)),
-  number('confirms', 'on a drive with a chain: fsync(2) returns when so many blocks follow the one that has what it covers', 0, [0, 1000], (o, value) => (o.confirms = value)),
-  number('timeout', 'how long a read waits for content that is on other devices, or with acks a sync until they have more of it, seconds; then it fails with EIO', TIMEOUT_S, [1, 86_400], (o, value) => (o.timeout = value)),
-  number('spin', 'how long to look for the next request before sleeping, microseconds; 0 also lets processors halt between requests', SPIN_US, [0, 10_000], (o, value) => (o.spin = value)),
+  number('acks', 'make fsync(2) wait until N other devices have also saved the data to disk', 0, [0, MAX_ACKS], (o, value) => (o.acks = value)),
+  number('confirms', 'with the ordering mode chain, make fsync(2) wait until N blocks follow the block that records the change', 0, [0, 1000], (o, value) => (o.confirms = value)),
+  number('timeout', 'seconds that a read waits for data from other devices, or an fsync(2) with acks waits for progress, before failing with EIO', TIMEOUT_S, [1, 86_400], (o, value) => (o.timeout = value)),
+  number('spin', 'microseconds to poll for the next request before sleeping; 0 turns off all polling', SPIN_US, [0, 10_000], (o, value) => (o.spin = value)),
 ]
 
 /** What holds without any option, for the user who mounts. */
@@ -105,13 +105,13 @@ export function parseMountOptions(values: string | readonly string[], uid?: numb
     const [name = '', ...rest] = text.split('=')
     const value = rest.length > 0 ? rest.join('=') : undefined
     const option = mountOptionTable.find(o => o.name.split('=')[0] === name)
-    if (option === undefined) throw fail('USAGE', `unknown mount option '${name}'; 'dfs mount --help' lists them`)
-    if (value !== undefined && !option.name.includes('=')) throw fail('USAGE', `mount option ${name} takes no value`)
+    if (option === undefined) throw fail('USAGE', `unknown mount option '${name}'; see 'dfs mount --help' for the list`)
+    if (value !== undefined && !option.name.includes('=')) throw fail('USAGE', `mount option ${name} does not take a value`)
     option.apply(options, value)
   }
-  if (options.cto && options.writeback) throw fail('USAGE', 'the mount options cto and writeback exclude each other')
+  if (options.cto && options.writeback) throw fail('USAGE', 'the mount options cto and writeback cannot be used together')
   // fusermount3 always mounts with both off for an ordinary user.
-  if ((uid ?? process.getuid?.() ?? 0) !== 0 && (options.suid || options.dev)) throw fail('USAGE', 'mount options suid and dev are for root')
+  if ((uid ?? process.getuid?.() ?? 0) !== 0 && (options.suid || options.dev)) throw fail('USAGE', 'the mount options suid and dev require root')
   return options
 }
 

@@ -18,7 +18,7 @@ const LOCK = 'access-lock.db'
 const LOCK_WAIT_MS = 5000
 /** Release 2c43fe2 kept the two lists in the clear. */
 const PLAIN = { tokens: 'tokens.json', shares: 'shares.json' } as const
-const ADVICE = 'remove it, then create tokens and links again'
+const ADVICE = 'delete the file, then create your tokens and share links again'
 
 export class AccessFile {
   readonly store: string
@@ -80,7 +80,10 @@ export class AccessFile {
       key &&
       this.#parse(FILE, (bytes) => {
         if (bytes[0] > VERSION)
-          throw fail('STORE_NEWER', `the file ${FILE} of the store is from a newer dfs; upgrade this one`)
+          throw fail(
+            'STORE_NEWER',
+            `the file ${FILE} in the store was written by a newer version of dfs; upgrade dfs on this device`,
+          )
         return JSON.parse(
           openRandom(key, bytes.subarray(1), Buffer.concat([LABEL, bytes.subarray(0, 1)])).toString(),
         ) as AccessRecords
@@ -98,7 +101,7 @@ export class AccessFile {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
       if (isDfsError(error)) throw error
-      throw fail('STORE_DAMAGED', `the file ${name} of the store cannot be read; ${ADVICE}`, error)
+      throw fail('STORE_DAMAGED', `cannot read the file ${name} in the store; ${ADVICE}`, error)
     }
   }
 

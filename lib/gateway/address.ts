@@ -10,12 +10,14 @@ const SLASH = 0x2f
 /** Decodes the part of a URL after its route prefix: `/a%20b` becomes `/a b`. Throws EINVAL for an invalid path. */
 export function pathIn(encoded: string): Buffer {
   const bytes = percentDecode(encoded.split(/[?#]/, 1)[0])
-  if (!bytes) throw fail('EINVAL', 'a % in the address is not followed by two hexadecimal digits')
+  if (!bytes)
+    throw fail('EINVAL', 'invalid URL: % must be followed by two hexadecimal digits; write a percent sign as %25')
   return checked(bytes)
 }
 
 function checked(bytes: Buffer): Buffer {
-  if (bytes.includes(0) || bytes.length > MAX_PATH_BYTES) throw fail('EINVAL', 'not a path of the drive')
+  if (bytes.includes(0) || bytes.length > MAX_PATH_BYTES)
+    throw fail('EINVAL', 'the path is too long or contains a NUL byte')
   return absolute(bytes)
 }
 
@@ -28,7 +30,8 @@ export function absolute(path: Path): Buffer {
   const text = bytes.toString('latin1')
   if (PLAIN.test(text)) return bytes
   const names = text.split('/').filter((name) => name !== '')
-  if (names.some((name) => name === '.' || name === '..')) throw fail('EINVAL', '. and .. are no names')
+  if (names.some((name) => name === '.' || name === '..'))
+    throw fail('EINVAL', 'the path must not contain . or .. components')
   return Buffer.from(`/${names.join('/')}`, 'latin1')
 }
 
@@ -54,7 +57,7 @@ export function pathsInQuery(url: string, name: string): Buffer[] {
 /** Like `pathIn`, for the target in a header such as Destination. Some clients send unencoded UTF-8 there. */
 export function pathInHeader(target: string): Buffer {
   // Dropping the fragment would name another file, which the request might then replace.
-  if (target.includes('#')) throw fail('EINVAL', 'an address with a fragment names no file; write # as %23')
+  if (target.includes('#')) throw fail('EINVAL', 'the URL must not contain a fragment; write # as %23')
   return pathIn(target.replace(/[\x80-\xff]/g, (char) => percentEncode(Buffer.from(char, 'latin1'))))
 }
 
@@ -87,7 +90,8 @@ export function isAbove({ folder }: Confinement, path: Buffer): boolean {
 
 /** Throws EACCES if the token is limited to one folder. */
 export function checkWhole({ folder }: Scope): void {
-  if (folder !== '/') throw fail('EACCES', 'the token is for one folder, and this is about the whole drive')
+  if (folder !== '/')
+    throw fail('EACCES', 'this request requires a token for the whole drive, but the token is limited to one folder')
 }
 
 /**
@@ -101,12 +105,12 @@ export async function checkScope(
   { isItself = false }: { isItself?: boolean } = {},
 ): Promise<void> {
   if (folder === '/') return
-  if (!contains(absolute(folder), path)) throw fail('EACCES', 'the token is for another folder')
+  if (!contains(absolute(folder), path)) throw fail('EACCES', 'the token does not grant access to this path')
   for (let at = path.indexOf(SLASH, 1); ; at = path.indexOf(SLASH, at + 1)) {
     if (at < 0 && isItself) return
     const part = at < 0 ? path : path.subarray(0, at)
     const stats = await ifThere(drive.lstat(part))
-    if (stats?.type === 'symlink') throw fail('EACCES', 'a token for one folder follows no symlinks')
+    if (stats?.type === 'symlink') throw fail('EACCES', 'a token that is limited to one folder cannot follow symlinks')
     if (!stats || at < 0) return
   }
 }

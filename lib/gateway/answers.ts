@@ -42,7 +42,7 @@ export interface Failure {
 /** The response to an internal error. Clients get no details. */
 export const FAULT: Failure = {
   code: 'DAEMON_FAILED',
-  message: 'the daemon failed at this request; its log daemon.log in the store says where',
+  message: 'internal error in the daemon; see daemon.log in the store for details',
 }
 
 /** Returns undefined for an internal error. */
@@ -56,7 +56,7 @@ export function pathFrom(args: Record<string, unknown>, name: string): Path {
   const encoded = args[`${name}Base64`]
   const path = typeof encoded === 'string' ? Buffer.from(encoded, 'base64') : args[name]
   if (typeof path !== 'string' && !Buffer.isBuffer(path)) throw fail('USAGE', `${name} is missing`)
-  if (path.length === 0 || path.includes('\0')) throw fail('EINVAL', `${name} is no path`)
+  if (path.length === 0 || path.includes('\0')) throw fail('EINVAL', `${name} is not a valid path`)
   return path
 }
 

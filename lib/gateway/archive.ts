@@ -21,13 +21,13 @@ const MODE_MASK = 0o170777
 export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
   const path = {
     anyOf: [{ type: 'string' }, { type: 'array', items: { type: 'string' } }],
-    description: 'may be given again',
+    description: 'Repeat the parameter to include several paths',
   }
   app.get(
     '/archive',
     {
       schema: {
-        summary: 'Files and folders as one zip archive',
+        summary: 'Download files and folders as a zip archive',
         querystring: { type: 'object', required: ['path'], additionalProperties: false, properties: { path } },
       },
     },

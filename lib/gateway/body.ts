@@ -16,7 +16,7 @@ export const FIRST_BLOCK_BYTES = 2 * SMALL_BYTES
 /** Reads all of a body that is known to be small. */
 export function wholeBody(stream: Readable): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    if (stream.destroyed) return reject(fail('EINTR', 'the connection ended before the body'))
+    if (stream.destroyed) return reject(fail('EINTR', 'the connection was closed before the request body was complete'))
     const parts: Buffer[] = []
     stream.on('data', (part: Buffer) => {
       parts.push(part)
@@ -24,7 +24,7 @@ export function wholeBody(stream: Readable): Promise<Buffer> {
     stream.once('end', () => resolve(parts.length === 1 ? parts[0] : Buffer.concat(parts)))
     stream.once('error', reject)
     stream.once('close', () => {
-      if (!stream.readableEnded) reject(fail('EINTR', 'the connection ended before the body'))
+      if (!stream.readableEnded) reject(fail('EINTR', 'the connection was closed before the request body was complete'))
     })
   })
 }

@@ -11,9 +11,9 @@ export function addByHash(app: FastifyInstance, drive: () => DriveApi): void {
     method: ['GET', 'HEAD'],
     url: '/hash/:hash',
     schema: {
-      summary: 'Read a file by its content',
+      summary: 'Read a file by its SHA-256 hash',
       description:
-        'As GET /files/PATH, by the SHA-256 of what the file holds. Finds files that any device of the drive has hashed: uploads over HTTP, copies of /api/copy, and files whose hash was asked for.',
+        'Works like GET /files/PATH, but finds the file by the SHA-256 of its contents. Only files that a device has hashed are found: HTTP uploads, copies created with /api/copy, and files whose hash has been requested.',
       params: { type: 'object', properties: { hash: { type: 'string', pattern: '^[0-9a-fA-F]{64}$' } } },
     },
     handler: async (request, reply) => {
@@ -24,7 +24,7 @@ export function addByHash(app: FastifyInstance, drive: () => DriveApi): void {
       }
       throw fail(
         'ENOENT',
-        'no file with a known hash has this content now; GET /api/chunks?path=PATH finds out the hash of a file',
+        'no file is known to have this hash; to compute the hash of a file, use GET /api/chunks?path=PATH',
       )
     },
   })

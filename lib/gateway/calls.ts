@@ -89,7 +89,11 @@ function schemaOf(inputs: Input[]): object {
   const properties: Args = {}
   for (const { key, field } of inputs) {
     properties[key] = field.schema
-    if (field.path) properties[`${key}Base64`] = { ...field.schema, description: 'its bytes, where they are not UTF-8' }
+    if (field.path)
+      properties[`${key}Base64`] = {
+        ...field.schema,
+        description: 'The path in base64, for paths that are not valid UTF-8',
+      }
   }
   // A path has two forms, so the schema requires neither.
   const required = inputs.filter(({ field }) => !field.isOptional && !field.path).map(({ key }) => key)
@@ -120,7 +124,7 @@ async function answer(
   try {
     const value = await whileConnected(reply.raw, (signal) => {
       const onProgress: OnProgress = (progress) => {
-        if (signal.aborted) throw fail('EINTR', 'nobody waits any more')
+        if (signal.aborted) throw fail('EINTR', 'the request was canceled')
         events?.progress(progress)
       }
       const incoming = { args, signal, onProgress, onNotice: () => {}, payload: Buffer.alloc(0) }
@@ -133,7 +137,7 @@ async function answer(
   } catch (error) {
     if (!events) throw error
     const failure = failureOf(error)
-    if (!failure) onFault(`the call ${name}`, error)
+    if (!failure) onFault(`handling the call ${name}`, error)
     events.end('failed', failure?.body ?? FAULT)
   }
   return reply

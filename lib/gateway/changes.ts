@@ -17,8 +17,9 @@ export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: G
     '/changes',
     {
       schema: {
-        summary: 'Hear when a folder changes',
-        description: 'Server-sent events: `changed` after names, attributes or content in the folder have changed.',
+        summary: 'Watch a folder for changes',
+        description:
+          'A stream of server-sent events. The event `changed` is sent when names, attributes or file contents in the folder change.',
         querystring: {
           type: 'object',
           additionalProperties: false,
@@ -30,7 +31,7 @@ export function addChanges(app: FastifyInstance, drive: () => DriveApi, guard: G
       const path = absolute(pathFrom(request.query, 'path'))
       await checkScope(drive(), request.scope, path)
       const served = scopedTo(drive(), request.scope)
-      if (!served.onChange) throw fail('EOPNOTSUPP', 'this device cannot tell of changes')
+      if (!served.onChange) throw fail('EOPNOTSUPP', 'this device does not support change notifications')
       request.socket.setTimeout(0)
       let timer: NodeJS.Timeout | undefined
       const stop = served.onChange(path, () => {

@@ -120,6 +120,6 @@ export function conditionOf(
 /** Parses the Overwrite header of COPY and MOVE (RFC 4918, 10.6). Throws EINVAL unless it is T or F. */
 export function mayOverwriteIn({ overwrite = 'T' }: Record<string, string | string[] | undefined>): boolean {
   const value = String(overwrite).toUpperCase()
-  if (value !== 'T' && value !== 'F') throw fail('EINVAL', 'the header Overwrite must be T or F')
+  if (value !== 'T' && value !== 'F') throw fail('EINVAL', 'the Overwrite header must be T or F')
   return value === 'T'
 }

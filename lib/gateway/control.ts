@@ -35,7 +35,7 @@ export class ControlGate {
 
   constructor(options: ControlGateOptions) {
     this.#options = options
-    this.#connections = new Connections((call, error) => options.onFault(`the call ${call} over HTTP`, error))
+    this.#connections = new Connections((call, error) => options.onFault(`handling the call ${call} over HTTP`, error))
     options.server.on(
       'upgrade',
       (request: IncomingMessage, socket: Socket, head: Buffer) =>
@@ -60,7 +60,7 @@ export class ControlGate {
     const verdict = await this.#judge(request)
     if (!('scope' in verdict)) return refuse(socket, verdict.status, verdict.message)
     if (this.#connections.count >= MAX_CONNECTIONS)
-      return refuse(socket, 503, `${MAX_CONNECTIONS} programs are connected already`)
+      return refuse(socket, 503, `too many connections (the limit is ${MAX_CONNECTIONS}); try again later`)
     socket.setTimeout(0)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     // Sockets of an HTTP server allow half-open connections by default.
@@ -79,7 +79,12 @@ export class ControlGate {
   #serviceFor(request: IncomingMessage, { folder }: Scope): ServiceApi {
     const { host } = this.#options
     const refused = (): Promise<never> =>
-      Promise.reject(fail('EACCES', 'this is for commands on the machine of the daemon alone'))
+      Promise.reject(
+        fail(
+          'EACCES',
+          'this operation is not available over HTTP; run the command on the machine where the daemon runs',
+        ),
+      )
     return {
       // The token stays the same, and so does its folder.
       get drive() {

@@ -84,7 +84,10 @@ export class DriveUploads extends DataStore {
   /** Registers an upload that is about to be created. Throws EBUSY if there are too many. */
   async expect(id: string, wish: Wish): Promise<void> {
     if ((await this.#kept()).size + this.#wishes.size >= MAX_UPLOADS) {
-      throw fail('EBUSY', `${MAX_UPLOADS} uploads have begun and not ended; end some, or try again later`)
+      throw fail(
+        'EBUSY',
+        `too many unfinished uploads (the limit is ${MAX_UPLOADS}); finish or cancel some, or try again later`,
+      )
     }
     this.#wishes.set(id, wish)
   }
@@ -211,7 +214,7 @@ export class DriveUploads extends DataStore {
     const entry = content && (known ?? (await this.#readNote(id)))
     if (!entry) {
       this.#entries.delete(id)
-      throw fail('ENOENT', 'there is no such upload, or not any more; begin it anew')
+      throw fail('ENOENT', 'the upload does not exist or has expired; start it again')
     }
     if (entry.offset !== content.size) {
       Object.assign(entry, { offset: content.size, hash: undefined, touchedMs: content.mtimeMs })

@@ -36,7 +36,10 @@ export function routeOf(url: string): string {
 const parameters = {
   type: 'object',
   properties: {
-    path: { type: 'string', description: 'from the root of the drive; names percent-encoded, byte by byte' },
+    path: {
+      type: 'string',
+      description: 'Path from the root of the drive, with the bytes of each name percent-encoded',
+    },
   },
 }
 
@@ -60,7 +63,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     schema: {
       summary: 'Read a file, or list a folder',
       description:
-        'A file: its bytes, with ranges, ETag and conditional requests. A folder: {path, entries, next}; `next` is the `after` of the next page, null at the end.',
+        'For a file, returns its contents, and supports ranges, ETags and conditional requests. For a folder, returns {path, entries, next}. Pass `next` as `after` to get the next page; it is null on the last page.',
       params: parameters,
       querystring: {
         type: 'object',
@@ -70,9 +73,10 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
           limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES, default: DEFAULT_ENTRIES },
           locality: {
             type: 'boolean',
-            description: 'say of each file how many bytes are `here` and `elsewhere`, and how it is `pinned`',
+            description:
+              'For each file, include the bytes on this device (`here`), the bytes only on other devices (`elsewhere`) and the pin state (`pinned`)',
           },
-          atMs: { type: 'number', description: 'a file as it was then: milliseconds since 1970' },
+          atMs: { type: 'number', description: 'Read the file as it was at this time, in milliseconds since 1970' },
         },
       },
     },
@@ -81,7 +85,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
       const { after = 0, limit = DEFAULT_ENTRIES, locality, atMs } = request.query
       if (atMs !== undefined) {
         checkWhole(request.scope)
-        if (!drive().openThen) throw fail('EOPNOTSUPP', 'this device keeps nothing of what was')
+        if (!drive().openThen) throw fail('EOPNOTSUPP', 'history is not available on this device')
         return send(await drive().openThen!(path, atMs), path, request, reply, { hash: async () => null })
       }
       const stats = await drive().stat(path)
@@ -94,7 +98,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
             ...(locality && entry.type === 'file' && (await localityFields(drive(), join(path, entry.name)))),
           }),
         })
-      if (stats.type !== 'file') throw fail('EOPNOTSUPP', `${path.toString()} is a ${stats.type}`)
+      if (stats.type !== 'file') throw fail('EOPNOTSUPP', `${path.toString()} is a ${stats.type}, not a regular file`)
       return send(await drive().open(path), path, request, reply, {
         hash: async () => (await drive().chunksOf(path, { limit: 1 })).hash ?? null,
       })
@@ -107,19 +111,19 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
       schema: {
         summary: 'Write a file',
         description:
-          'The file appears, or gets its new content, when all is here and matches Repr-Digest or Content-Digest (sha-256), if one is sent. If-Match and If-None-Match are heeded. With a closing / a folder is made.',
+          'The file is created or replaced once the whole body has arrived. If you send Repr-Digest or Content-Digest (sha-256), the body must match it. If-Match and If-None-Match are supported. A path that ends with / creates a folder.',
         params: parameters,
         querystring: {
           type: 'object',
           additionalProperties: false,
-          properties: { parents: { type: 'boolean', default: false, description: 'make the folders on the way' } },
+          properties: { parents: { type: 'boolean', default: false, description: 'Create missing parent folders' } },
         },
       },
     },
     async (request, reply) => {
       const { path, drive } = await target(request)
       if (request.headers['content-range'] !== undefined)
-        throw fail('EINVAL', 'a file is written as a whole; leave out Content-Range')
+        throw fail('EINVAL', 'partial writes are not supported; send the whole file without Content-Range')
       const isFolder = /\/$/.test(request.originalUrl.split(/[?#]/, 1)[0])
       const parent = parentOf(path)
       if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
@@ -153,12 +157,14 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     `${PREFIX}/:path`,
     {
       schema: {
-        summary: 'Remove a file, or a folder',
+        summary: 'Remove a file or folder',
         params: parameters,
         querystring: {
           type: 'object',
           additionalProperties: false,
-          properties: { recursive: { type: 'boolean', default: false, description: 'with all that is in the folder' } },
+          properties: {
+            recursive: { type: 'boolean', default: false, description: 'Remove a folder and everything in it' },
+          },
         },
       },
     },
@@ -168,7 +174,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
       const stats = await drive().lstat(path)
       await checkConditions(drive(), path, request)
       if (stats.type === 'directory' && !request.query.recursive)
-        throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it with all that is in it`)
+        throw fail('EISDIR', `${path.toString()} is a folder; add ?recursive=true to remove it and everything in it`)
       await drive().rm(path, { recursive: request.query.recursive ?? false })
       await settle(drive(), 'names')
       return reply.code(204).send()
@@ -212,10 +218,9 @@ async function checkConditions(drive: DriveApi, path: Buffer, { headers }: Fasti
 /** The path in the Destination header, which may be a full URL of this server (RFC 4918, 10.3). */
 function destination(request: FastifyRequest): Buffer {
   const text = request.headers['destination']
-  if (typeof text !== 'string')
-    throw fail('EINVAL', 'the header Destination is missing; it says where to, as /files/PATH')
+  if (typeof text !== 'string') throw fail('EINVAL', 'the Destination header is missing; set it to /files/PATH')
   const url = request.server.site.targetIn(text.replace(/^https?:\/\/[^/]*/i, ''), request.headers)
-  if (!url?.startsWith(`${PREFIX}/`)) throw fail('EINVAL', 'Destination wants /files/PATH')
+  if (!url?.startsWith(`${PREFIX}/`)) throw fail('EINVAL', 'the Destination header must have the form /files/PATH')
   return pathInHeader(url.slice(PREFIX.length))
 }
 
@@ -263,5 +268,8 @@ export class Changed extends Error {
 }
 
 function changed(path: Path): object {
-  return { code: 'CHANGED', message: `${path.toString()} is not as the request expects it` }
+  return {
+    code: 'CHANGED',
+    message: `${path.toString()} does not meet the preconditions of the request, such as If-Match or If-None-Match`,
+  }
 }

@@ -23,16 +23,16 @@ export function addFind(app: FastifyInstance, drive: () => DriveApi): void {
     '/find',
     {
       schema: {
-        summary: 'Find files by their names',
+        summary: 'Find files by name',
         description:
-          'All words occur in the name, whatever their case and accents. A line of JSON for each, as in a listing, with its `path`; the last line is {searched, isAll}.',
+          'Finds names that contain all the words, ignoring case and accents. Returns one line of JSON per match, with the fields of a listing entry and its `path`. The last line is {searched, isAll}.',
         querystring: {
           type: 'object',
           required: ['words'],
           additionalProperties: false,
           properties: {
             words: { type: 'string', minLength: 1, maxLength: 200 },
-            path: { type: 'string', default: '/', description: 'the folder that is searched' },
+            path: { type: 'string', default: '/', description: 'The folder to search' },
             pathBase64: { type: 'string' },
             limit: { type: 'integer', minimum: 1, maximum: MAX_FOUND, default: 200 },
           },

@@ -66,7 +66,7 @@ export class Guard {
       const scope = secret && (await this.#grantOf(secret, request))
       return scope
         ? { scope }
-        : { status: 401, message: 'this token is not valid, or not any more; dfs token create makes one' }
+        : { status: 401, message: 'the token is invalid, expired or revoked; create a new one with dfs token create' }
     }
     const cookie = cookieIn(headers)
     const session = cookie === undefined ? undefined : await this.#grantOf(cookie, request)
@@ -75,15 +75,20 @@ export class Guard {
       const isOwnOrigin =
         origin !== undefined && (hostOf(origin) === headers.host || origin === this.#options.site.publicUrl?.origin)
       const isOwnPage = isReading(method) || site === 'same-origin' || (site === undefined && isOwnOrigin)
-      return isOwnPage ? { scope: session } : { status: 403, message: 'only the page of this server may do this' }
+      return isOwnPage
+        ? { scope: session }
+        : { status: 403, message: 'a browser session can change data only from the web page of this server' }
     }
     if (!(await this.isOwnUser(request)))
-      return { status: 401, message: 'a token is needed: Authorization: Bearer TOKEN; dfs token create makes one' }
+      return {
+        status: 401,
+        message: 'a token is required; create one with dfs token create, and send it as Authorization: Bearer TOKEN',
+      }
     const isBrowser = origin !== undefined || site !== undefined
     if (!isReading(method) && isBrowser)
       return {
         status: 403,
-        message: 'a browser has to log in to change something; dfs web opens the page so that it may',
+        message: 'this browser is not logged in and cannot change anything; log in by running dfs web',
       }
     return { scope: isBrowser ? READING : ALL }
   }
@@ -105,7 +110,7 @@ export class Guard {
     if (host === undefined || !(this.#isOurs(host) || isAddressOf(socket, host))) {
       return {
         status: 421,
-        message: `this server does not go by the name ${JSON.stringify(host ?? '')}; start it with --allow-host NAME if it should`,
+        message: `the host name ${JSON.stringify(host ?? '')} is not allowed; to allow it, start the server with --allow-host NAME`,
       }
     }
     // The user has followed a link.
@@ -120,7 +125,7 @@ export class Guard {
     const isForeign =
       (site !== undefined && site !== 'none' && site !== 'same-origin') ||
       (origin !== undefined && !this.#isOurOrigin(origin, host))
-    return isForeign ? { status: 403, message: 'requests from pages of other sites are refused' } : undefined
+    return isForeign ? { status: 403, message: 'cross-site requests are not allowed' } : undefined
   }
 
   /** Ignores the port, because the server may be reached through a forwarded one. */

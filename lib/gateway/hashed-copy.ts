@@ -32,7 +32,7 @@ function hashed(file: FileHandle, signal: AbortSignal, keep: (hash: string) => P
       hash.update(zeros)
       at += zeros.length
       if (at < offset) await turn()
-      if (signal.aborted) throw fail('EINTR', 'the copy was cancelled')
+      if (signal.aborted) throw fail('EINTR', 'the copy was canceled')
     }
   }
   return {

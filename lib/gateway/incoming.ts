@@ -126,7 +126,7 @@ export function digestIn(headers: Record<string, string | string[] | undefined>)
   for (const name of ['repr-digest', 'content-digest']) {
     const found = /(?:^|,)\s*sha-256=:([A-Za-z0-9+/]{43}=):/.exec(String(headers[name] ?? ''))
     if (found) return Buffer.from(found[1], 'base64').toString('hex')
-    if (headers[name] !== undefined) throw fail('EINVAL', `${name} wants sha-256=:BASE64: (RFC 9530)`)
+    if (headers[name] !== undefined) throw fail('EINVAL', `${name} must have the form sha-256=:BASE64: (RFC 9530)`)
   }
   return undefined
 }

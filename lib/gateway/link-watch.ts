@@ -47,7 +47,7 @@ export class LinkWatch {
         if (!host.ready?.()) this.#tick()
         hasFailed = false
       } catch (error) {
-        if (!hasFailed) onFault('checking the links', error)
+        if (!hasFailed) onFault('checking share links', error)
         hasFailed = true
       }
     })

@@ -90,7 +90,7 @@ function keepTls(app: FastifyInstance, certificate: Certificate, onFault: OnFaul
       if (certificate.reload()) server.setSecureContext(certificate.pem)
     } catch (error) {
       // Keep the previous certificate: a renewal replaces the two files one after the other.
-      onFault('reading the certificate again', error)
+      onFault('reloading the TLS certificate', error)
     }
   })
 }
@@ -130,7 +130,7 @@ export function checkTokens({ address, access }: ListenOptions): void {
   if (!isLoopback(host) && host !== 'localhost' && listTokens(access).length === 0) {
     throw fail(
       'USAGE',
-      `${address} can be reached by others, and there is no token that would let them in; make one with dfs token create`,
+      `${address} is reachable from other machines, which need a token, but no token exists; create one with dfs token create`,
     )
   }
 }
@@ -156,9 +156,9 @@ export async function listen(app: FastifyInstance, address: string, what: string
       code === 'EADDRINUSE'
         ? 'is in use by another program'
         : code === 'EACCES'
-          ? 'is for root alone'
-          : `cannot be had (${code})`
-    throw fail('USAGE', `the address ${address} for ${what} ${why}; name another HOST:PORT`, error)
+          ? 'requires root privileges'
+          : `is not available (${code})`
+    throw fail('USAGE', `the address ${address} for ${what} ${why}; choose another HOST:PORT`, error)
   }
   return listening(app, formatAddress({ host, port: (app.server.address() as AddressInfo).port }))
 }

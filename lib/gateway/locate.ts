@@ -43,7 +43,10 @@ export async function writtenAt(drive: DriveApi, path: Buffer): Promise<Buffer> 
   await ifThere(drive.stat(path))
   const { real, leavesDrive } = await locate(drive, path)
   if (!leavesDrive) return real
-  throw fail('EXDEV', `${path.toString()} is a symlink that leads out of the drive; write to its target, or delete it`)
+  throw fail(
+    'EXDEV',
+    `${path.toString()} is a symlink that points outside the drive; write to its target, or delete it`,
+  )
 }
 
 /** The attributes that a client sees at a path: those of a symlink's target, or its own if it cannot be followed. */

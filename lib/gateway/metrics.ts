@@ -14,7 +14,7 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ['dfs_content_bytes', 'Sum of the sizes of all files', (s) => [[s.logicalBytes]]],
   [
     'dfs_chunks',
-    'Chunks of content, by where they are',
+    'Chunks of file data, by location (here or elsewhere)',
     (s) => [
       [s.chunks.here, { place: 'here' }],
       [s.chunks.owed, { place: 'elsewhere' }],
@@ -22,56 +22,52 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ],
   [
     'dfs_chunk_bytes',
-    'Bytes of content, by where they are',
+    'Bytes of file data, by location (here or elsewhere)',
     (s) => [
       [s.chunks.hereBytes, { place: 'here' }],
       [s.chunks.owedBytes, { place: 'elsewhere' }],
     ],
   ],
-  ['dfs_damaged_chunks', 'Chunks here that are damaged and not mended yet', (s) => [[s.damaged]]],
+  ['dfs_damaged_chunks', 'Damaged chunks on this device that have not been repaired yet', (s) => [[s.damaged]]],
   [
     'dfs_disk_bytes',
-    'Bytes that the store takes up, by part',
+    'Disk space used by the store in bytes, by part',
     (s) => [
       [s.disk.segments, { part: 'segments' }],
       [s.disk.index, { part: 'index' }],
       [s.disk.wal, { part: 'wal' }],
     ],
   ],
-  ['dfs_disk_free_bytes', 'Free bytes on the disk of the store', (s) => [[s.disk.freeBytes]]],
-  ['dfs_dirty_bytes', 'Bytes written by programs that would not survive a power cut yet', (s) => [[s.dirtyBytes]]],
+  ['dfs_disk_free_bytes', 'Free bytes on the disk that holds the store', (s) => [[s.disk.freeBytes]]],
+  ['dfs_dirty_bytes', 'Bytes written by programs but not yet flushed to disk', (s) => [[s.dirtyBytes]]],
   [
     'dfs_known_copies',
-    'Devices on which all content is known to be, at least; caches do not count',
+    'Minimum number of devices known to hold each piece of file data, not counting caches',
     (s) => [[s.copies]],
   ],
-  ['dfs_lost_files', 'Files with content that no device of the drive has', (s) => [[s.lost?.files ?? 0]]],
-  ['dfs_cache_limit_bytes', 'Bytes that this device keeps at most; absent: everything', (s) => [[s.cache.limitBytes]]],
-  ['dfs_cache_used_bytes', 'Bytes of content that this device keeps', (s) => [[s.cache.usedBytes]]],
-  ['dfs_log_entries', 'Entries in the log', (s) => [[s.log.entries]]],
-  ['dfs_only_here_bytes', 'Bytes of content that no other device is known to have', (s) => [[s.onlyHere?.bytes]]],
+  ['dfs_lost_files', 'Files with data that is missing from every device', (s) => [[s.lost?.files ?? 0]]],
+  [
+    'dfs_cache_limit_bytes',
+    'Cache limit of this device in bytes; absent if the device keeps all data',
+    (s) => [[s.cache.limitBytes]],
+  ],
+  ['dfs_cache_used_bytes', 'Bytes of file data stored on this device', (s) => [[s.cache.usedBytes]]],
+  ['dfs_log_entries', 'Entries in the metadata log', (s) => [[s.log.entries]]],
+  ['dfs_only_here_bytes', 'Bytes of file data that no other device is known to have', (s) => [[s.onlyHere?.bytes]]],
   ['dfs_only_here_changes', 'Log entries that no other device is known to have', (s) => [[s.onlyHere?.changes]]],
-  [
-    'dfs_copies_owed',
-    'Copies of chunks that are missing for the replication factor',
-    (s) => [[s.placement?.copiesOwed]],
-  ],
-  ['dfs_copies_owed_bytes', 'Bytes of the copies that are missing', (s) => [[s.placement?.bytesOwed]]],
-  [
-    'dfs_warnings',
-    'Things that a person should know and do something about; dfs status names them',
-    (s) => [[s.warnings?.length ?? 0]],
-  ],
-  ['dfs_mounts', 'Folders where the drive is mounted on this device', (s) => [[s.mountpoints.length]]],
+  ['dfs_copies_owed', 'Chunk copies still needed to reach the replication factor', (s) => [[s.placement?.copiesOwed]]],
+  ['dfs_copies_owed_bytes', 'Bytes still to copy to reach the replication factor', (s) => [[s.placement?.bytesOwed]]],
+  ['dfs_warnings', 'Warnings that need attention; dfs status lists them', (s) => [[s.warnings?.length ?? 0]]],
+  ['dfs_mounts', 'Mount points of the drive on this device', (s) => [[s.mountpoints.length]]],
   ['dfs_peers', 'Connected devices', (s) => [[s.peers.length]]],
   [
     'dfs_peer_round_trip_seconds',
-    'Round trip to a connected device',
+    'Round-trip time to a connected device',
     (s) => s.peers.map((p) => [p.rttMs / 1000, { device: p.device, name: p.name }]),
   ],
   [
     'dfs_peer_owed_entries',
-    'Log entries that one side has and the other lacks',
+    'Log entries still to send to a device (to=peer) or to receive from it (to=here)',
     (s) =>
       s.peers.flatMap((p): Sample[] => [
         [p.owedToPeer, { device: p.device, name: p.name, to: 'peer' }],
@@ -80,7 +76,7 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ],
   [
     'dfs_peer_transferred_bytes',
-    'Bytes that went over the present connection to a device',
+    'Bytes transferred over the current connection to a device',
     (s) =>
       s.peers.flatMap((p): Sample[] => [
         [p.bytesIn, { device: p.device, name: p.name, direction: 'in' }],
@@ -117,7 +113,7 @@ export class Metrics {
     }
     this.#requests = new Histogram({
       name: 'dfs_http_request_duration_seconds',
-      help: 'Requests to this server, until the last byte of the answer',
+      help: 'Duration of requests to this server, up to the last byte of the response',
       labelNames: ['method', 'route', 'status'],
       buckets: [0.001, 0.01, 0.1, 1, 10, 100],
       registers,

@@ -51,7 +51,7 @@ async function readPiece(file: FileHandle, at: number, to: number, sentBytes: nu
 }
 
 function shorter(): DfsError {
-  return fail('EIO', 'the file became shorter while it was read; ask for it again')
+  return fail('EIO', 'the file was truncated while it was being read; try again')
 }
 
 /** Downloads that want to read a piece. */
@@ -167,7 +167,7 @@ export async function send(
       return await reply
         .code(416)
         .header('content-range', `bytes */${stats.size}`)
-        .send({ code: 'EINVAL', message: `the file has ${stats.size} bytes` })
+        .send({ code: 'EINVAL', message: `the requested range is outside the file, which has ${stats.size} bytes` })
     const { from, to } = range ?? { from: 0, to: stats.size }
     const begin = (): FastifyReply => {
       headers['content-length'] = to - from

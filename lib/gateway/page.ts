@@ -76,7 +76,7 @@ export class Page {
   #find(name: string): Asset {
     this.#assets ??= this.#read()
     const asset = this.#assets.get(name)
-    if (!asset) throw fail('ENOENT', 'the page has no such part; load it again')
+    if (!asset) throw fail('ENOENT', 'this part of the web page does not exist; reload the page')
     return asset
   }
 
@@ -89,7 +89,7 @@ export class Page {
         }),
       )
     } catch (error) {
-      throw fail('ENOENT', 'the page was not built; run npm run build', error)
+      throw fail('ENOENT', 'the web page has not been built; run npm run build', error)
     }
   }
 }

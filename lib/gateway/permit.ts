@@ -10,10 +10,13 @@ import type { Scope } from './tokens.js'
 export async function permit(drive: DriveApi, scope: Scope, call: Call, args: Args): Promise<void> {
   const { access } = call
   if (access === 'owner' || access === 'process') {
-    throw fail('EACCES', 'this is for commands on the machine of the daemon alone')
+    throw fail(
+      'EACCES',
+      'this operation is not available over HTTP; run the command on the machine where the daemon runs',
+    )
   }
   const isWriting = access.startsWith('write') || call.writesIf?.(args)
-  if (isWriting && !scope.mayWrite) throw fail('EACCES', 'the token is for reading only')
+  if (isWriting && !scope.mayWrite) throw fail('EACCES', 'the token is read-only')
   if (scope.folder === '/') return
   if (access.endsWith('drive')) return checkWhole(scope)
   for (const [name, { path: rule }] of fieldsOf(call)) {
@@ -22,7 +25,7 @@ export async function permit(drive: DriveApi, scope: Scope, call: Call, args: Ar
     const path = absolute(unpackPath(args[name]))
     if (rule.reach === 'above' && isAbove(scope, path)) continue
     if (rule.reach === 'below' && path.equals(absolute(scope.folder))) {
-      throw fail('EACCES', 'the token is for another folder')
+      throw fail('EACCES', 'the token does not grant access to this path')
     }
     await checkScope(drive, scope, path, { isItself: rule.symlink === 'allowed' })
   }

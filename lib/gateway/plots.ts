@@ -98,7 +98,7 @@ export function addPlots(app: FastifyInstance, host: Host): void {
   app.addHook('onClose', async () => plots.close())
   app.get(
     '/history',
-    { schema: { summary: 'Traffic, storage and round trips of the last hour and day' } },
+    { schema: { summary: 'Get traffic, storage use and round-trip times for the last hour and day' } },
     async (request) => {
       checkWhole(request.scope)
       return plots.all

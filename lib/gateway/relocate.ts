@@ -54,7 +54,10 @@ export async function copyWithin(drive: DriveApi, from: Buffer, to: Buffer, opti
   }
   const isOntoFolder = (await ifThere(shownStats(drive, to)))?.type === 'directory'
   if (isOntoFolder && !options.replacesAnything) {
-    throw fail('EEXIST', `${to.toString()} is an existing folder; name the copy in full, or remove the folder first`)
+    throw fail(
+      'EEXIST',
+      `${to.toString()} is an existing folder; give the full path of the copy, or remove the folder first`,
+    )
   }
   const source = await locate(drive, from)
   const { entry } = await locate(drive, type === 'file' && !isOntoFolder ? await writtenAt(drive, to) : to)

@@ -54,12 +54,12 @@ export async function addResumable(
         return { status_code: error.status_code, body: JSON.stringify({ code: 'USAGE', message: error.body.trim() }) }
       const failure = failureOf(error)
       if (failure) return { status_code: failure.status, body: JSON.stringify(failure.body) }
-      onFault('a resumable upload', error)
+      onFault('handling a resumable upload', error)
       return { status_code: 500, body: JSON.stringify(FAULT) }
     },
   })
   const sweep = setInterval(
-    () => void uploads.deleteExpired().catch((error: unknown) => onFault('ending old uploads', error)),
+    () => void uploads.deleteExpired().catch((error: unknown) => onFault('removing expired uploads', error)),
     Math.min(SWEEP_MS, expiryMs),
   )
   sweep.unref()
@@ -74,7 +74,7 @@ export async function addResumable(
       await tus.handle(request.raw, reply.raw)
     } catch (error) {
       // Fastify does not answer a hijacked request.
-      if (!reply.raw.destroyed) onFault('a resumable upload', error)
+      if (!reply.raw.destroyed) onFault('handling a resumable upload', error)
       reply.raw.destroy()
     }
   }
@@ -83,9 +83,9 @@ export async function addResumable(
     PATH,
     {
       schema: {
-        summary: 'Begin a resumable upload (tus 1.0)',
+        summary: 'Start a resumable upload (tus 1.0)',
         description:
-          'Upload-Metadata has the `filename`. Repr-Digest (sha-256) has the whole content checked. The last answer names the file in Content-Location.',
+          'Send the `filename` in Upload-Metadata. To have the complete file verified, send Repr-Digest (sha-256). The final response gives the URL of the file in Content-Location.',
         querystring: targetOptions,
       },
     },
@@ -93,7 +93,7 @@ export async function addResumable(
       if (request.headers['upload-checksum'] !== undefined)
         throw fail(
           'EINVAL',
-          'Upload-Checksum is not understood; send the SHA-256 of the whole file as Repr-Digest with the first request',
+          'Upload-Checksum is not supported; send the SHA-256 of the whole file as Repr-Digest with the first request',
         )
       const { replace = false } = request.query
       const folder = await folderFor(drive(), request)
@@ -115,9 +115,9 @@ export async function addResumable(
   )
 
   for (const [method, summary] of [
-    ['HEAD', 'How much of an upload has arrived'],
-    ['PATCH', 'Send what follows'],
-    ['DELETE', 'Give an upload up'],
+    ['HEAD', 'Get the offset of a resumable upload'],
+    ['PATCH', 'Send the next part of a resumable upload'],
+    ['DELETE', 'Cancel a resumable upload'],
   ] as const) {
     app.route<{ Params: { id: string } }>({
       method,
@@ -125,7 +125,7 @@ export async function addResumable(
       schema: { summary, params: { type: 'object', properties: { id: { type: 'string' } } } },
       handler: async (request, reply) => {
         if (request.headers['upload-checksum'] !== undefined)
-          throw fail('EINVAL', 'Upload-Checksum is not understood; send Repr-Digest with the first request')
+          throw fail('EINVAL', 'Upload-Checksum is not supported; send Repr-Digest with the first request')
         await checkScope(drive(), request.scope, await uploads.pathOf(request.params.id), { isItself: true })
         return hand(request, reply)
       },
@@ -138,6 +138,6 @@ function metadataOf(request: FastifyRequest): Record<string, string | null> {
   try {
     return Metadata.parse(String(request.headers['upload-metadata'] ?? ''))
   } catch {
-    throw fail('EINVAL', 'Upload-Metadata wants `filename BASE64`')
+    throw fail('EINVAL', 'Upload-Metadata must contain `filename BASE64`')
   }
 }

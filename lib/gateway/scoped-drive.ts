@@ -19,7 +19,7 @@ const PATH_CALLS = new Map<string | symbol, Call>(
 /** Returns the drive itself if the token covers the whole drive. `also` is a top-level folder that is allowed too. */
 export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string): DriveApi {
   if (folder === '/') return drive
-  if (!(drive instanceof PathApi)) throw new Error('invariant: a drive that is no PathApi cannot be scoped')
+  if (!(drive instanceof PathApi)) throw new Error('invariant: only a PathApi drive can be limited to a folder')
   const check = (path: Path, isItself = false): void => {
     if (!also || !Buffer.from(path).toString('latin1').startsWith(`${also}/`)) checkNow(drive, folder, path, isItself)
   }
@@ -72,7 +72,7 @@ export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string
         })
       }
       check(path)
-      if ((await drive.stat(path)).type !== 'directory') throw fail('EEXIST', `${path.toString()}: it exists already`)
+      if ((await drive.stat(path)).type !== 'directory') throw fail('EEXIST', `${path.toString()}: already exists`)
     },
   }
   return new Proxy<DriveApi>(drive, {
@@ -96,13 +96,13 @@ function checkNow({ tree }: PathApi, folder: Path, path: Path, isItself: boolean
   const names = split(path)
   const top = split(folder)
   const isWithin = top.every((name, i) => names[i]?.equals(name)) && !names.some((name) => name.equals(PARENT))
-  if (!isWithin) throw fail('EACCES', 'the token is for another folder')
+  if (!isWithin) throw fail('EACCES', 'the token does not grant access to this path')
   let at: Inode | undefined = tree.get(ROOT_INO)
   for (const [i, name] of names.entries()) {
     if (!at?.isDir) return
     at = tree.get(tree.lookup(at, name))
     const isFollowed = !isItself || i < names.length - 1
-    if (at?.isLink && isFollowed) throw fail('EACCES', 'a token for one folder follows no symlinks')
+    if (at?.isLink && isFollowed) throw fail('EACCES', 'a token that is limited to one folder cannot follow symlinks')
   }
 }
 

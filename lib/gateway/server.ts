@@ -61,7 +61,7 @@ export async function serveHttp(options: HttpOptions): Promise<Listening & { res
   if (tls && relayedTo !== undefined)
     throw fail(
       'USAGE',
-      `${address} is the port of the devices, which cannot be used with TLS; name another port for HTTP`,
+      `${address} is the port that other devices connect to, and cannot be used with TLS; choose another port for HTTP`,
     )
   const { app, control } = await build(options)
   if (relayedTo !== undefined) await listenRelayed(app, relayedTo)
@@ -100,7 +100,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     }
     if (!isPublic && !isReading(request.method) && !verdict.scope.mayWrite) {
       reply.header('connection', 'close')
-      return reply.code(403).send({ code: 'EACCES', message: 'the token is for reading only' })
+      return reply.code(403).send({ code: 'EACCES', message: 'the token is read-only' })
     }
     request.scope = verdict.scope
     await host.ready?.()
@@ -124,14 +124,12 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     return reply.code(500).send(FAULT)
   })
   app.setNotFoundHandler(async (_request, reply) =>
-    reply
-      .code(404)
-      .send({ code: 'ENOENT', message: 'there is nothing at this address; /openapi.json lists what there is' }),
+    reply.code(404).send({ code: 'ENOENT', message: 'no such route; see /openapi.json for the available routes' }),
   )
 
   await app.register(swagger, {
     openapi: {
-      info: { title: 'dfs', description: 'A node of a dfs drive', version: '1' },
+      info: { title: 'dfs', description: 'The HTTP API of a dfs device', version: '1' },
       ...(site.base !== '' && { servers: [{ url: site.base }] }),
       components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
       security: [{ token: [] }],
@@ -162,7 +160,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     try {
       watch.close()
     } catch (error) {
-      onFault('saving the state of the links', error)
+      onFault('saving the state of share links', error)
     }
   })
   addShares(app, { host, shares: new Shares(access), watch, site, page, reach })
@@ -172,7 +170,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     addResumable(resumable, { drive, onFault, ...(uploadExpiryMs && { expiryMs: uploadExpiryMs }) }),
   )
   await app.register(async (calls) => addCalls(calls, host, onFault))
-  app.get('/metrics', { schema: { summary: 'For Prometheus' } }, async (request, reply) => {
+  app.get('/metrics', { schema: { summary: 'Get metrics in the Prometheus format' } }, async (request, reply) => {
     checkWhole(request.scope)
     return reply.type(metrics.type).send(await metrics.text(await host.status()))
   })
@@ -180,7 +178,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     reply.code(426).header('upgrade', 'dfs').send({
       code: 'USAGE',
       message:
-        'this address is for dfs --node, and wants the header Upgrade: dfs, which a proxy on the way has to pass on',
+        'this route is used by dfs --node and requires the header Upgrade: dfs; if you use a proxy, configure it to forward that header',
     }),
   )
   app.get('/openapi.json', { schema: { hide: true } }, async () => app.swagger())

@@ -36,7 +36,12 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
   }
   app.get(
     '/session',
-    { schema: { summary: 'What the caller may', description: '{mayWrite, folder, drive, device, deviceName}' } },
+    {
+      schema: {
+        summary: 'Get the permissions of the caller',
+        description: 'Returns {mayWrite, folder, drive, device, deviceName}.',
+      },
+    },
     about,
   )
 
@@ -45,8 +50,9 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
     {
       config: { isPublic: true },
       schema: {
-        summary: 'Log a browser in',
-        description: 'With a token, or the secret that `dfs web` opens the page with. The answer sets a cookie.',
+        summary: 'Log in a browser',
+        description:
+          'Accepts a token, or the secret in the login link from `dfs web`. The response sets a session cookie.',
         body: {
           type: 'object',
           required: ['secret'],
@@ -61,7 +67,8 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
         name: browserOf(headers['user-agent']),
         ...(isLocal && { isLocal }),
       })
-      if (!session) throw fail('EACCES', 'this link was used before, or is too old; dfs web gives another one')
+      if (!session)
+        throw fail('EACCES', 'the login link or token is invalid, expired or already used; get a new link with dfs web')
       setCookie(site, request, reply, session.secret, session.token)
       return about({ scope: session.token })
     },
@@ -78,8 +85,9 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
     '/session/invitation',
     {
       schema: {
-        summary: 'A link that logs another browser in',
-        description: '{urls, expiresMs}; it works once. `urls` is empty while only this machine is served.',
+        summary: 'Create a login link for another browser',
+        description:
+          'Returns {urls, expiresMs}. The link works once. `urls` is empty if the server is reachable only from this machine.',
       },
     },
     async (request) => {

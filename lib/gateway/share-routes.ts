@@ -58,8 +58,9 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
     '/shares',
     {
       schema: {
-        summary: 'List the links',
-        description: '`endedMs` is null for a link that works. A token gets the addresses of its own links only.',
+        summary: 'List share links',
+        description:
+          '`endedMs` is null for an active link. With a token, URLs are included only for the links that it created.',
       },
     },
     async ({ scope }) => {
@@ -73,8 +74,9 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
     '/shares',
     {
       schema: {
-        summary: 'Share a file or folder by a link',
-        description: '{id, address, url, expiresMs}; `url` is absent while only this machine is served.',
+        summary: 'Create a share link for a file or folder',
+        description:
+          'Returns {id, address, url, expiresMs}. `url` is absent if the server is reachable only from this machine.',
         body: {
           type: 'object',
           properties: {
@@ -83,7 +85,8 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
             expiresMs: {
               type: 'number',
               nullable: true,
-              description: 'milliseconds since 1970, null: never; default: in a week',
+              description:
+                'Expiry time in milliseconds since 1970, or null for no expiry. The default is one week from now.',
             },
             password: { type: 'string' },
           },
@@ -107,11 +110,11 @@ export function addShares(app: FastifyInstance, options: ShareOptions): void {
   )
   app.delete<{ Params: { id: string } }>(
     '/shares/:id',
-    { schema: { summary: 'End a link' } },
+    { schema: { summary: 'End a share link' } },
     async (request, reply) => {
       const share = shares.list().find((one) => idOf(one) === request.params.id)
       if (share && !(await isWithin(drive(), request.scope, share)))
-        throw fail('EACCES', 'the token is for another folder')
+        throw fail('EACCES', 'the token does not grant access to this path')
       shares.end(request.params.id)
       return reply.code(204).send()
     },
@@ -144,7 +147,7 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     if (locked(request, share))
       throw new LinkError(
         'EACCES',
-        'this link has a password: POST {"password": "..."} to its address first, and keep the cookie',
+        'this link requires a password; POST {"password": "..."} to its URL, and send the returned cookie with your requests',
       )
     const top = absolute(pathFrom({ ...share }, 'path'))
     const path = inner.length === 1 ? top : join(top, inner.subarray(1))
@@ -159,7 +162,7 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     reply: FastifyReply,
   ): Promise<unknown> => {
     if (stats.type === 'file') return send(await drive.open(path), path, request, reply, { hash: async () => null })
-    if (stats.type !== 'directory') throw fail('EOPNOTSUPP', `this is a ${stats.type}`)
+    if (stats.type !== 'directory') throw fail('EOPNOTSUPP', `cannot download a ${stats.type}`)
     const { after = 0, limit = DEFAULT_ENTRIES } = request.query as { after?: number; limit?: number }
     const shown = path.length === top.length ? Buffer.from('/') : path.subarray(top.length === 1 ? 0 : top.length)
     return list(drive, path, {
@@ -186,8 +189,8 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     {
       config,
       schema: {
-        summary: 'What a link leads to',
-        description: 'A page for browsers; else the file, or the listing of the folder.',
+        summary: 'Open a share link',
+        description: 'Browsers get a web page. Other clients get the file, or a listing of the folder.',
         querystring,
       },
     },
@@ -198,7 +201,13 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
   )
   app.get<{ Params: { secret: string } }>(
     '/s/:secret/about',
-    { config, schema: { summary: 'What a link is for', description: '{name, type, size, expiresMs, isLocked}' } },
+    {
+      config,
+      schema: {
+        summary: 'Get details of a share link',
+        description: 'Returns {name, type, size, expiresMs, isLocked}.',
+      },
+    },
     async (request) => {
       const share = find(request)
       if (locked(request, share)) return { isLocked: true, expiresMs: share.expiresMs }
@@ -216,7 +225,7 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
     {
       config,
       schema: {
-        summary: 'Give the password of a link',
+        summary: 'Unlock a share link with its password',
         body: { type: 'object', required: ['password'], properties: { password: { type: 'string' } } },
       },
     },
@@ -234,13 +243,13 @@ function addShared(app: FastifyInstance, { host, shares, watch, site, page }: Sh
   )
   app.get<{ Params: { secret: string } }>(
     '/s/:secret/files/:path',
-    { config, schema: { summary: 'Read or list what is in a shared folder', querystring } },
+    { config, schema: { summary: 'Read a file or list a folder inside a shared folder', querystring } },
     async (request, reply) =>
       answer(await open(request, pathIn(request.originalUrl.replace(/^\/s\/[^/]+\/files/, ''))), request, reply),
   )
   app.get<{ Params: { secret: string }; Querystring: { path?: string } }>(
     '/s/:secret/archive',
-    { config, schema: { summary: 'A shared folder as a zip archive' } },
+    { config, schema: { summary: 'Download a shared folder as a zip archive' } },
     async (request, reply) => {
       const { path, drive } = await open(request, pathsInQuery(request.originalUrl, 'path')[0])
       return sendSharedArchive(drive, path, reply)
@@ -255,8 +264,8 @@ export function linkMessage(error: unknown): string {
   const { code, message } = understood(error)!
   if (error instanceof LinkError) return message
   return ['ENOENT', 'ENOTDIR', 'EACCES'].includes(code)
-    ? 'there is no such file or folder behind this link'
-    : `this cannot be read through the link (${code})`
+    ? 'no such file or folder in this share'
+    : `cannot read the shared file or folder (${code})`
 }
 
 async function isWithin(drive: DriveApi, scope: FastifyRequest['scope'], share: Share): Promise<boolean> {

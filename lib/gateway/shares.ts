@@ -45,7 +45,7 @@ export class Shares {
   /** `path` must be absolute. Throws USAGE if the password is empty or too long. */
   async create(path: Buffer, { expiresMs, password, maker }: ShareOptions): Promise<Share> {
     if (password !== undefined && (password === '' || password.length > MAX_PASSWORD_CHARS))
-      throw fail('USAGE', `a password has 1 to ${MAX_PASSWORD_CHARS} characters`)
+      throw fail('USAGE', `the password must have 1 to ${MAX_PASSWORD_CHARS} characters`)
     const salt = randomBytes(SECRET_BYTES).toString('hex')
     const hashed =
       password === undefined
@@ -62,7 +62,8 @@ export class Shares {
         ...(makers && { makers }),
       }
       const all = records.shares.filter(isListed)
-      if (all.length >= MAX_SHARES) throw fail('USAGE', `there are ${MAX_SHARES} links already; end some first`)
+      if (all.length >= MAX_SHARES)
+        throw fail('USAGE', `too many share links (the limit is ${MAX_SHARES}); end some with dfs share --end ID`)
       records.shares = [...all, share]
       return share
     })
@@ -80,7 +81,7 @@ export class Shares {
       .read()
       .shares.find((share) => given.length === share.secret.length && timingSafeEqual(given, Buffer.from(share.secret)))
     if (!found || !isWorking(found))
-      throw new LinkError('ENOENT', 'this link does not work any more; ask for another one')
+      throw new LinkError('ENOENT', 'this link is invalid or no longer active; ask the sender for a new one')
     return found
   }
 
@@ -88,7 +89,7 @@ export class Shares {
   end(id: string): Share {
     return this.#access.update((records) => {
       const ended = records.shares.find((share) => isListed(share) && (idOf(share) === id || share.secret === id))
-      if (!ended) throw fail('ENOENT', `there is no link ${id}; dfs share --list shows them`)
+      if (!ended) throw fail('ENOENT', `unknown share link ${id}; list the links with dfs share --list`)
       records.shares = records.shares.filter((share) => share !== ended)
       return ended
     })
@@ -104,12 +105,11 @@ export class Shares {
     const before = this.#wrong.get(secret)
     const isFresh = before !== undefined && Date.now() - before.atMs < REST_MS
     if (isFresh && before.count >= MAX_WRONG)
-      throw new LinkError('EBUSY', 'too many wrong passwords; try again in half a minute')
+      throw new LinkError('EBUSY', 'too many wrong passwords; try again in 30 seconds')
     // Count the attempt before checking it, so that concurrent attempts are limited too.
     this.#wrong.set(secret, { count: (isFresh ? before.count : 0) + 1, atMs: Date.now() })
     const hash = await hashOf(password.slice(0, MAX_PASSWORD_CHARS).normalize('NFC'), hashed.salt, HASH_BYTES)
-    if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex')))
-      throw new LinkError('EACCES', 'this is not the password')
+    if (!timingSafeEqual(hash, Buffer.from(hashed.hash, 'hex'))) throw new LinkError('EACCES', 'wrong password')
     this.#wrong.delete(secret)
     return proofOf(share)
   }

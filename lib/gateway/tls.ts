@@ -82,13 +82,13 @@ function readPem(files: Pem): Pem {
     createSecureContext(pem)
     // An empty file passes the check above.
     new X509Certificate(pem.cert)
-    if (!pem.key.includes('PRIVATE KEY')) throw new Error('there is no private key')
+    if (!pem.key.includes('PRIVATE KEY')) throw new Error('no private key found')
     return pem
   } catch (error) {
     const why = (error as Error).message
     throw fail(
       'USAGE',
-      `${files.cert} and ${files.key} cannot be used for TLS (${why}); name a certificate and its unencrypted key, both as PEM`,
+      `${files.cert} and ${files.key} cannot be used for TLS (${why}); provide a certificate and its unencrypted private key, both in PEM format`,
       error,
     )
   }

@@ -58,11 +58,11 @@ export function revokeToken(access: AccessFile, idOrName: string): Token {
   return access.update((records) => {
     const found = records.tokens.filter((t) => t.id === idOrName)
     const meant = found.length > 0 ? found : records.tokens.filter((t) => t.name === idOrName)
-    if (meant.length === 0) throw fail('ENOENT', `there is no token ${idOrName}; dfs token list shows them`)
+    if (meant.length === 0) throw fail('ENOENT', `unknown token ${idOrName}; list the tokens with dfs token list`)
     if (meant.length > 1)
       throw fail(
         'USAGE',
-        `${meant.length} tokens are called ${idOrName}; name one by its id: ${meant.map((t) => t.id).join(', ')}`,
+        `${meant.length} tokens are named ${idOrName}; specify one by its ID: ${meant.map((t) => t.id).join(', ')}`,
       )
     const [token] = meant
     records.tokens = records.tokens.filter((t) => t !== token && !t.makers?.includes(token.id))
@@ -77,7 +77,7 @@ export function revokeToken(access: AccessFile, idOrName: string): Token {
  */
 export function originOf({ tokens }: AccessRecords, maker: TokenRecord | undefined): Origin {
   if (!maker) return {}
-  if (!tokens.some(({ id }) => id === maker.id)) throw fail('EACCES', 'this token is not valid any more')
+  if (!tokens.some(({ id }) => id === maker.id)) throw fail('EACCES', 'the token is no longer valid')
   const limitMs = maker.kind ? maker.limitMs : maker.expiresMs
   return { makers: [...(maker.makers ?? []), maker.id], ...(limitMs !== undefined && { limitMs }) }
 }
@@ -164,14 +164,15 @@ function add(records: AccessRecords, options: TokenOptions): NewToken {
   if (first !== undefined && all.filter(({ makers }) => makers?.[0] === first).length >= MAX_MADE) {
     throw fail(
       'USAGE',
-      `${MAX_MADE} browsers are logged in with this token already; log some out with dfs token revoke`,
+      `too many browsers are logged in with this token (the limit is ${MAX_MADE}); log some out with dfs token revoke`,
     )
   }
   if (all.length >= MAX_TOKENS)
-    throw fail('USAGE', `there are ${MAX_TOKENS} tokens already; revoke some with dfs token revoke`)
-  if (name.length > MAX_NAME_CHARS) throw fail('USAGE', `a token's name has at most ${MAX_NAME_CHARS} characters`)
+    throw fail('USAGE', `too many tokens (the limit is ${MAX_TOKENS}); revoke some with dfs token revoke`)
+  if (name.length > MAX_NAME_CHARS)
+    throw fail('USAGE', `a token name must not be longer than ${MAX_NAME_CHARS} characters`)
   if (!folder.startsWith('/'))
-    throw fail('USAGE', `the folder of a token begins with /, as ${JSON.stringify(`/${folder}`)}`)
+    throw fail('USAGE', `the folder of a token must start with /, for example ${JSON.stringify(`/${folder}`)}`)
   const isS3 = kind === 's3'
   // Some clients mishandle secrets with characters that are special in URLs.
   const secret = isS3

@@ -27,8 +27,8 @@ export const targetOptions = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    to: { type: 'string', default: '/', description: 'the folder' },
-    replace: { type: 'boolean', default: false, description: 'take the place of a file that has the name' },
+    to: { type: 'string', default: '/', description: 'The destination folder' },
+    replace: { type: 'boolean', default: false, description: 'Replace an existing file with the same name' },
   },
 }
 
@@ -42,15 +42,16 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
     '/upload',
     {
       schema: {
-        summary: 'Upload files of a form',
+        summary: 'Upload files from a multipart form',
         description:
-          'Answers {path, size, hash, url, hashUrl} of the file, or a list of these for several. If other content has the name, the new file gets a free one, as `photo (1).jpg`.',
+          'Returns {path, size, hash, url, hashUrl} for one file, or an array of these for several. If a file with the same name but different contents exists, the new file gets an unused name, such as `photo (1).jpg`.',
         consumes: ['multipart/form-data'],
         querystring: targetOptions,
       },
     },
     async (request, reply) => {
-      if (!request.isMultipart()) throw fail('USAGE', "a form is wanted: curl -F 'file=@photo.jpg'")
+      if (!request.isMultipart())
+        throw fail('USAGE', "expected a multipart form; send one with curl -F 'file=@photo.jpg'")
       const { replace = false } = request.query
       const drive = (): DriveApi => scopedTo(whole(), request.scope)
       const folder = await folderFor(whole(), request)
@@ -72,7 +73,7 @@ export async function addUpload(app: FastifyInstance, whole: () => DriveApi): Pr
           hashUrl: `${here}${hashUrlOf(hash)}`,
         })
       }
-      if (stored.length === 0) throw fail('USAGE', "the form holds no file: curl -F 'file=@photo.jpg'")
+      if (stored.length === 0) throw fail('USAGE', "the form contains no file; add one with curl -F 'file=@photo.jpg'")
       await settle(drive(), 'content')
       return reply.code(201).send(stored.length === 1 ? stored[0] : stored)
     },
@@ -93,7 +94,7 @@ async function* refusingMalformed<T>(read: () => AsyncIterable<T>): AsyncGenerat
 export async function folderFor(drive: DriveApi, { originalUrl, scope }: FastifyRequest): Promise<Buffer> {
   const [folder = Buffer.from('/')] = pathsInQuery(originalUrl, 'to')
   await checkScope(drive, scope, folder)
-  if ((await drive.stat(folder)).type !== 'directory') throw fail('ENOTDIR', `${folder.toString()} is no folder`)
+  if ((await drive.stat(folder)).type !== 'directory') throw fail('ENOTDIR', `${folder.toString()} is not a folder`)
   return folder
 }
 
@@ -127,7 +128,10 @@ export async function placeFreely(
       return path
     }
   }
-  throw fail('EEXIST', `${wanted.toString()} and ${MAX_TRIES} names like it are taken`)
+  throw fail(
+    'EEXIST',
+    `${wanted.toString()} and ${MAX_TRIES} numbered variants of it already exist; choose another name`,
+  )
 }
 
 /** The file name that a browser or curl sent, without its folders. Throws EINVAL unless it is a valid name. */
@@ -135,6 +139,6 @@ export function nameIn(filename: string | undefined): Buffer {
   const name = Buffer.from((filename ?? '').replace(/^.*[/\\]/s, ''))
   const text = name.toString()
   if (text === '' || text === '.' || text === '..' || text.includes('\0') || name.length > MAX_NAME_BYTES)
-    throw fail('EINVAL', 'a file of the form has no name that a file can have')
+    throw fail('EINVAL', 'a file in the form has a missing or invalid name')
   return name
 }

@@ -37,7 +37,7 @@ export async function bodyText(body: Readable | AsyncIterable<Buffer>, limitByte
   let bytes = 0
   for await (const part of body as AsyncIterable<Buffer>) {
     bytes += part.length
-    if (bytes > limitBytes) throw fail('E2BIG', `more than ${limitBytes} bytes of XML are refused`)
+    if (bytes > limitBytes) throw fail('E2BIG', `the XML body exceeds the limit of ${limitBytes} bytes`)
     parts.push(part)
   }
   return Buffer.concat(parts)
@@ -55,7 +55,7 @@ export function parseXml(body: Buffer): Element | undefined {
   const quoteSpace = (uri: string): string => {
     const quoted = escapeAttribute(uri)
     spareChars -= quoted.length
-    if (spareChars < 0) throw fail('EINVAL', 'XML that uses such long namespaces so often is refused')
+    if (spareChars < 0) throw fail('EINVAL', 'the XML body repeats long namespace names too often')
     return quoted
   }
   const takeText = (part: string): void => {
@@ -68,13 +68,13 @@ export function parseXml(body: Buffer): Element | undefined {
     throw invalid(error.message.split('\n')[0])
   }
   parser.ondoctype = () => {
-    throw fail('EINVAL', 'XML with a DOCTYPE is refused')
+    throw fail('EINVAL', 'the XML body must not contain a DOCTYPE')
   }
   parser.onopentag = (node) => {
     const tag = node as sax.QualifiedTag
     if (root && open.length === 0) throw invalid('it has more than one root element')
     if (open.length >= MAX_DEPTH || ++count > MAX_ELEMENTS)
-      throw fail('EINVAL', `XML with more than ${MAX_DEPTH} levels or ${MAX_ELEMENTS} elements is refused`)
+      throw fail('EINVAL', `the XML body exceeds the limit of ${MAX_DEPTH} levels or ${MAX_ELEMENTS} elements`)
     const outer = startTag(tag, quoteSpace)
     const element: Element = { name: tag.local, space: tag.uri, children: [], text: '', outer }
     if (open.length > 0) open.at(-1)!.children.push(element)
@@ -117,7 +117,7 @@ function startTag(tag: sax.QualifiedTag, quoteSpace: (uri: string) => string): s
 }
 
 function checkName({ name, uri }: { name: string; uri: unknown }): void {
-  if (!QUALIFIED_NAME.test(name)) throw invalid(`${name} is not a name`)
+  if (!QUALIFIED_NAME.test(name)) throw invalid(`${name} is not a valid name`)
   // sax looks prefixes up in a plain object, where it finds `constructor` and the like.
   if (typeof uri !== 'string') throw invalid(`the prefix of ${name} is not declared`)
 }

@@ -18,7 +18,7 @@ export function optionsOf<T>(options: Options<T>): T & { encoding?: BufferEncodi
 export function pathOf(path: PathLike): Path {
   if (path instanceof URL) return fileURLToPath(path)
   if (typeof path !== 'string' && !Buffer.isBuffer(path))
-    throw fail('EINVAL', 'a path is a string, a Buffer or a file: URL')
+    throw fail('EINVAL', 'the path must be a string, a Buffer or a file: URL')
   return path
 }
 
@@ -29,7 +29,7 @@ export function modeOf(mode: Mode | null | undefined): number | undefined {
 /** Converts seconds since 1970, or a date, to milliseconds. */
 export function msOf(time: TimeLike): number {
   const ms = time instanceof Date ? time.getTime() : Number(time) * 1000
-  if (!Number.isFinite(ms)) throw fail('EINVAL', 'a time is a date, or seconds since 1970')
+  if (!Number.isFinite(ms)) throw fail('EINVAL', 'the time must be a Date or a number of seconds since 1970')
   return ms
 }
 
@@ -48,7 +48,7 @@ export function bytesOf(
   encoding: BufferEncoding | 'buffer' | null | undefined,
 ): Buffer {
   if (typeof data === 'string') return Buffer.from(data, encoding === 'buffer' ? undefined : (encoding ?? undefined))
-  if (!ArrayBuffer.isView(data)) throw fail('EINVAL', 'only text and bytes can be written')
+  if (!ArrayBuffer.isView(data)) throw fail('EINVAL', 'the data must be a string, a Buffer, a TypedArray or a DataView')
   return Buffer.from(data.buffer, data.byteOffset, data.byteLength)
 }
 

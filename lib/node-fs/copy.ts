@@ -41,11 +41,13 @@ async function copyOne(fs: Fs, from: Buffer, to: Buffer, options: CopyOptions): 
   const refuse = (code: string, why: string): never => {
     throw nodeError(code, `${from.toString()} cannot be copied to ${to.toString()}: ${why}`)
   }
-  if (there?.ino === source.ino) refuse('ERR_FS_CP_EINVAL', 'they are the same')
-  if (there && source.isDirectory() && !there.isDirectory()) refuse('ERR_FS_CP_DIR_TO_NON_DIR', 'that is no folder')
-  if (there?.isDirectory() && !source.isDirectory()) refuse('ERR_FS_CP_NON_DIR_TO_DIR', 'that is a folder')
+  if (there?.ino === source.ino) refuse('ERR_FS_CP_EINVAL', 'source and destination are the same')
+  if (there && source.isDirectory() && !there.isDirectory())
+    refuse('ERR_FS_CP_DIR_TO_NON_DIR', 'the source is a folder, but the destination is not')
+  if (there?.isDirectory() && !source.isDirectory())
+    refuse('ERR_FS_CP_NON_DIR_TO_DIR', 'the destination is a folder, but the source is not')
   if (source.isDirectory()) {
-    if (!recursive) refuse('ERR_FS_EISDIR', 'it is a folder; give { recursive: true }')
+    if (!recursive) refuse('ERR_FS_EISDIR', 'the source is a folder; pass { recursive: true }')
     if (!there) await fs.mkdir(to)
     for (const name of await fs.readdir(from, { encoding: 'buffer' })) {
       const [child, copy] = [joined(from, name), joined(to, name)]
@@ -53,9 +55,9 @@ async function copyOne(fs: Fs, from: Buffer, to: Buffer, options: CopyOptions): 
     }
     if (!there) await fs.chmod(to, source.mode)
   } else if (source.isSymbolicLink()) await copyLink(fs, from, to, there !== undefined, options)
-  else if (!source.isFile()) refuse('ERR_FS_CP_UNKNOWN', 'it is no file, folder or symlink')
+  else if (!source.isFile()) refuse('ERR_FS_CP_UNKNOWN', 'the source is not a file, folder or symlink')
   else {
-    if (there && !force) return errorOnExist ? refuse('ERR_FS_CP_EEXIST', 'it exists already') : undefined
+    if (there && !force) return errorOnExist ? refuse('ERR_FS_CP_EEXIST', 'the destination already exists') : undefined
     if (there) await fs.unlink(to)
     await fs.copyFile(from, to, options.mode)
     if (options.preserveTimestamps) await fs.utimes(to, source.atime, source.mtime)

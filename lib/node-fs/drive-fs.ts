@@ -123,8 +123,7 @@ export function fsOf(drive: DriveApi): DriveFs {
     const target = pathOf(path)
     const first = recursive ? await firstMissing(drive, target) : undefined
     if (recursive && first === undefined) {
-      if ((await drive.stat(target)).type !== 'directory')
-        throw fail('EEXIST', `${target.toString()}: it exists already`)
+      if ((await drive.stat(target)).type !== 'directory') throw fail('EEXIST', `${target.toString()}: already exists`)
       return undefined
     }
     await drive.mkdir(target, { recursive, ...(bits !== undefined && { mode: bits }) })
@@ -152,7 +151,7 @@ export function fsOf(drive: DriveApi): DriveFs {
       await drive.rm(pathOf(path), { recursive, force })
     } catch (error) {
       if ((error as { code?: string }).code === 'EISDIR')
-        throw nodeError('ERR_FS_EISDIR', `${path.toString()} is a folder; give { recursive: true }`)
+        throw nodeError('ERR_FS_EISDIR', `${path.toString()} is a folder; pass { recursive: true }`)
       throw error
     }
   }
@@ -203,7 +202,7 @@ export function fsOf(drive: DriveApi): DriveFs {
       // A drive does not check ownership. Everything is allowed, except executing a file without any execute bit.
       const stats = await drive.stat(pathOf(path))
       if (mode & constants.X_OK && stats.type === 'file' && !(stats.mode & 0o111))
-        throw fail('EACCES', `${pathOf(path).toString()}: it is no program`)
+        throw fail('EACCES', `${pathOf(path).toString()}: not executable`)
     },
     rmdir: async (path: PathLike, { recursive = false }: { recursive?: boolean } = {}) =>
       drive.rm(pathOf(path), recursive ? { recursive } : { isEmptyDirectory: true }),
@@ -222,7 +221,7 @@ export function fsOf(drive: DriveApi): DriveFs {
     lutimes: async (path: PathLike, atime: TimeLike, mtime: TimeLike) => setTimes(pathOf(path), atime, mtime),
     copyFile: async (from: PathLike, to: PathLike, mode = 0) => {
       const source = await drive.stat(pathOf(from))
-      if (source.type === 'directory') throw fail('EISDIR', `${from.toString()}: it is a directory`)
+      if (source.type === 'directory') throw fail('EISDIR', `${from.toString()}: is a directory`)
       const target = await openFile(drive, pathOf(to), mode & constants.COPYFILE_EXCL ? 'wx' : 'w', source.mode & 0o777)
       try {
         await target.writeFile(readStream(() => openFile(drive, pathOf(from))))

@@ -295,7 +295,7 @@ export class OpenFile {
   async #pathNow(): Promise<Path> {
     const path = await followed(this.#drive, this.#path)
     if ((await this.#drive.lstat(path)).ino !== (await this.file.stat()).ino)
-      throw fail('ENOENT', `${path.toString()} is another file by now`)
+      throw fail('ENOENT', `${path.toString()} was replaced by another file after it was opened`)
     return path
   }
 

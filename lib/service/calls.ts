@@ -74,13 +74,13 @@ export class Session {
   /** EINVAL once too many are open. */
   async add(open: () => Promise<Handle>): Promise<number> {
     // Counted before the wait: many opens may be under way at once.
-    if (this.#handles.size + this.#opening >= MAX_HANDLES) throw fail('EINVAL', `more than ${MAX_HANDLES} files are open over one connection`)
+    if (this.#handles.size + this.#opening >= MAX_HANDLES) throw fail('EINVAL', `too many open files on this connection (the limit is ${MAX_HANDLES}); close some first`)
     this.#opening++
     try {
       const handle = await open()
       if (this.#isClosed) {
         await release(handle)
-        throw fail('EBADF', 'the client is gone')
+        throw fail('EBADF', 'the client has disconnected')
       }
       const id = this.#nextHandle++
       this.#handles.set(id, handle)
@@ -112,7 +112,7 @@ export class Session {
 
   /** EINVAL once there are too many. */
   async temporary(path: Path): Promise<Path> {
-    if (this.#temporaries.size >= MAX_HANDLES) throw fail('EINVAL', `more than ${MAX_HANDLES} things are being built over one connection`)
+    if (this.#temporaries.size >= MAX_HANDLES) throw fail('EINVAL', `too many temporary files and folders on this connection (the limit is ${MAX_HANDLES})`)
     const temporary = await this.drive.temporary(path)
     this.#temporaries.set(keyOf(temporary), temporary)
     return temporary
@@ -187,7 +187,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   http: ({ service }, request) => service.http(request),
   gateway({ service }, request) {
     const kind = SERVERS.find((one) => one === request.kind)
-    if (!kind) throw fail('USAGE', 'this daemon has no such gateway')
+    if (!kind) throw fail('USAGE', 'the daemon does not support this kind of server')
     return service.http({ ...request, kind })
   },
 }

@@ -102,13 +102,13 @@ export class Daemon implements ServiceApi {
     const daemon = new Daemon(options)
     try {
       daemon.#control = await ControlServer.listen({
-        path: options.socket, service: daemon, onFault: (call, error) => options.log.fault(`the call ${call}`, error),
+        path: options.socket, service: daemon, onFault: (call, error) => options.log.fault(`handling the call ${call}`, error),
       })
     } catch (error) {
       await options.drive.close()
       throw error
     }
-    options.log.line('the daemon runs')
+    options.log.line('daemon started')
     return daemon
   }
 
@@ -144,14 +144,14 @@ export class Daemon implements ServiceApi {
     const change = async (): Promise<HttpAnswer> => {
       const { startHttp, log } = this.#options
       const before = this.#servers.get(kind)
-      if (address !== null && !startHttp) throw fail('EOPNOTSUPP', 'this daemon has no HTTP server')
+      if (address !== null && !startHttp) throw fail('EOPNOTSUPP', 'this daemon does not support serving HTTP')
       // The same address is free only then.
       if (before && (address === null || before.address === address)) await this.#endHttp(kind)
       if (address !== null) {
         const server = await startHttp!(this, address, settings, kind)
         this.#servers.set(kind, server)
         if (before && before.address !== address) await before.close()
-        log.line(`${SERVER_TITLES[kind]} is served on ${server.address}`)
+        log.line(`${SERVER_TITLES[kind]} server listening on ${server.address}`)
       } else this.#options.onHttpOff?.(kind)
       const { address: served = null, fingerprint } = this.#servers.get(kind) ?? {}
       return { address: served, ...(fingerprint && { fingerprint }) }
@@ -244,12 +244,12 @@ export class Daemon implements ServiceApi {
   /** MOUNTPOINT_BUSY if anybody uses it, wherever. */
   async #take(mount: Mount, leave: LeaveOptions): Promise<void> {
     const { dir } = mount.request
-    if (mount.state === 'left') throw fail('MOUNTPOINT_BUSY', `${dir} was unmounted, and programs still use files of it; end them, or see --lazy`)
+    if (mount.state === 'left') throw fail('MOUNTPOINT_BUSY', `${dir} was unmounted, but programs still have files open in it; close them, or use --lazy`)
     await this.#mounts.end(mount, { lazy: false })
     const heldBy = await this.#mounts.ended(mount, this.drive, leave)
     if (!heldBy) return
     mount.isAwaited = false
-    throw fail('MOUNTPOINT_BUSY', `${dir} was unmounted, but ${heldText(heldBy)}; end that, or see --lazy`)
+    throw fail('MOUNTPOINT_BUSY', `${dir} was unmounted, but ${heldText(heldBy)}; close or unmount whatever still uses the drive, or use --lazy`)
   }
 
   /**
@@ -260,9 +260,9 @@ export class Daemon implements ServiceApi {
     if (this.#state !== 'running') return
     const { log, reopen, now = () => performance.now() } = this.#options
     if (!reopen || now() - this.#reopenedAt < REOPEN_AGAIN_MS) {
-      return this.shutdown(reopen ? 'the store had to stop again so soon after it was reopened; its disk is not well' : 'the store cannot go on', cause)
+      return this.shutdown(reopen ? 'the store failed again shortly after it was reopened; check its disk' : 'the store failed', cause)
     }
-    log.line('the store had to stop: it is opened again')
+    log.line('the store failed; reopening it')
     await this.#openAgain(cause)
     this.#reopenedAt = now()
   }
@@ -282,7 +282,7 @@ export class Daemon implements ServiceApi {
       this.#options.log.fault('reopening the store', error)
       this.#reopening = undefined
       this.#state = 'running'
-      void this.shutdown('the store cannot be opened again', cause ?? error)
+      void this.shutdown('cannot reopen the store', cause ?? error)
     })
     await this.#reopening
   }
@@ -310,12 +310,12 @@ export class Daemon implements ServiceApi {
       try {
         await this.#mounts.mount(request)
       } catch (error) {
-        this.#options.log.fault(`mounting ${request.dir} again`, error)
+        this.#options.log.fault(`remounting ${request.dir}`, error)
         failure ??= error
       }
     }
     if (wanted.length > 0 && this.#mounts.size === 0 && this.#options.lifetime === 'while-mounted') throw failure
-    this.#options.log.line('the store was opened again')
+    this.#options.log.line('store reopened')
     if (all.length > 0) this.#endIfUnused()
   }
 
@@ -324,7 +324,7 @@ export class Daemon implements ServiceApi {
     if (this.#reopening) await this.#reopening
     if (this.#state !== 'running') return this.closed.catch(() => {})
     this.#state = 'stopping'
-    this.#options.log.line(`the daemon stops: ${why}`)
+    this.#options.log.line(`daemon stopping: ${why}`)
     this.#options.onStopping?.()
     let error = failure
     const step = async (name: string, action: () => Promise<unknown> | undefined) => {
@@ -341,13 +341,13 @@ export class Daemon implements ServiceApi {
       await this.#mounts.settled()
       await Promise.all(this.#mounts.all().map((mount) => step(`unmounting ${mount.request.dir}`, () => this.#force(mount))))
       if (!this.#leaving.isDone && error === undefined) await this.#leaving.give(this.drive, { onProgress })
-      await step('ending HTTP', () => this.#httpTurn.then(() => Promise.all([...this.#servers.keys()].map((kind) => this.#endHttp(kind)))))
-      await step('ending the calls', () => this.#control?.quiesce())
+      await step('stopping the HTTP, S3 and WebDAV servers', () => this.#httpTurn.then(() => Promise.all([...this.#servers.keys()].map((kind) => this.#endHttp(kind)))))
+      await step('finishing pending calls', () => this.#control?.quiesce())
       await step('closing the drive', () => this.drive.close())
     })
     await step('closing the socket', () => this.#control?.close())
     this.#state = 'stopped'
-    this.#options.log.line('the daemon has ended')
+    this.#options.log.line('daemon stopped')
     if (error) this.#settleClosed.reject(error)
     else this.#settleClosed.resolve()
   }
@@ -363,7 +363,7 @@ export class Daemon implements ServiceApi {
 
   /** Whether it ends now. Marked at once, so that a mount that asks now is told to try again and starts a new daemon. */
   #endIfUnused(): boolean {
-    if (this.#isUnused) void this.shutdown('its last mount is gone')
+    if (this.#isUnused) void this.shutdown('the last mount point was unmounted')
     return this.#state !== 'running'
   }
 
@@ -380,7 +380,7 @@ export class Daemon implements ServiceApi {
     try {
       await mounted.unmount({ wait: false })
     } catch {
-      await mounted.unmount({ lazy: true }).catch((error: unknown) => this.#options.log.fault(`hiding ${dir}`, error))
+      await mounted.unmount({ lazy: true }).catch((error: unknown) => this.#options.log.fault(`detaching ${dir}`, error))
     }
     await within(GRACE_MS, mount.over)
     mounted.abandon()

@@ -67,10 +67,12 @@ export class Leaving {
       const left = await drive.handOver?.(options, onProgress)
       this.#isDone = !this.#isStaying
       if (left && isAny(left))
-        this.#log.line(`this device alone has ${left.files} files (${left.bytes} bytes) and ${left.changes} changes`)
+        this.#log.line(
+          `${left.files} files (${left.bytes} bytes) and ${left.changes} changes exist only on this device`,
+        )
       return left
     } catch (error) {
-      this.#log.fault('giving to other devices', error)
+      this.#log.fault('sending data to other devices', error)
       return undefined
     }
   }

@@ -38,7 +38,7 @@ export class DaemonLog {
   }
 
   fault(during: string, error: unknown): void {
-    this.line(`fault during ${during}: ${describe(error)}`)
+    this.line(`unexpected error (${during}): ${describe(error)}`)
   }
 
   close(): void {

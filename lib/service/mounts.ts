@@ -139,7 +139,7 @@ export class Mounts {
     const { log, onChange } = this.#options
     const mounted = await this.mounter.mount(request)
     const over = mounted.closed
-      .catch((error: unknown) => log.fault(`the session of ${dir}`, error))
+      .catch((error: unknown) => log.fault(`serving the mount at ${dir}`, error))
       .then(() => {
         this.#all.delete(mount)
         this.#covered.delete(mount)
@@ -151,7 +151,7 @@ export class Mounts {
     this.#all.add(mount)
     const { count } = mounted.hidden ?? { count: 0 }
     log.line(
-      `mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} of the folder itself` : ''}`,
+      `mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} in the underlying folder` : ''}`,
     )
     this.#warn(dir)
     onChange()
@@ -164,7 +164,7 @@ export class Mounts {
     if (lacking.length === 0) return
     throw fail(
       'MOUNTPOINT_BUSY',
-      `the drive is mounted on ${wanted.dir} already, and not with ${lacking.join(', ')}; unmount it first: dfs unmount ${wanted.dir}`,
+      `the drive is already mounted on ${wanted.dir}, but without ${lacking.join(', ')}; unmount it first: dfs unmount ${wanted.dir}`,
     )
   }
 
@@ -226,7 +226,9 @@ export class Mounts {
     const held = await copies()
     // Without other mounts, the session may just be slow to end on a busy machine.
     if (held.length > 0)
-      onNotice?.(`${dir} is unmounted, but ${heldText(held)}; waiting for that to end, ctrl-C waits no longer`)
+      onNotice?.(
+        `${dir} is unmounted, but ${heldText(held)}; waiting until the drive is released (press Ctrl-C to stop waiting)`,
+      )
     return (await isOverWithin(over, limitMs, signal)) ? undefined : copies()
   }
 
@@ -294,7 +296,7 @@ export class Mounts {
     const by = mounted.every((mount) => this.#covered.has(mount)) ? this.#covered.get(mounted.at(-1)!) : undefined
     say(
       'covered',
-      by && `the drive on ${dir} is hidden by another mount (${by}): what is written there does not go to the drive`,
+      by && `the drive on ${dir} is hidden by another mount (${by}), so files written there are not saved in the drive`,
     )
   }
 
@@ -333,22 +335,23 @@ function answerOf({ request: { dir, driver }, mounted: { device, hidden } }: Mou
 }
 
 function notMounted(dir: string): Error {
-  return fail('NOT_MOUNTED', `nothing of this drive is mounted at ${dir}`)
+  return fail('NOT_MOUNTED', `this drive is not mounted at ${dir}`)
 }
 
 /** The warning about files that a mount hides. */
 export function hidesText(dir: string, { names, count }: Hidden): string {
   const rest = count - names.length
-  return `the folder ${dir} has files of its own, which its mount hides: ${names.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}. They are not in the drive; unmount to get at them`
+  return `the mount hides files that were already in ${dir}: ${names.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}. These files are not in the drive; unmount it to access them`
 }
 
 /** Says where the file system is still mounted, as the second half of a sentence. */
 export function heldText(copies: readonly Copy[]): string {
-  if (copies.length === 0) return 'something still has files of it open'
+  if (copies.length === 0) return 'a program still has files open in it'
   const named = copies
     .slice(0, 5)
     .map(
-      ({ path, pid, command }) => `${path}${pid === undefined ? '' : ` in the mounts of ${command} (process ${pid})`}`,
+      ({ path, pid, command }) =>
+        `${path}${pid === undefined ? '' : ` in the mount namespace of ${command} (process ${pid})`}`,
     )
   return `the same drive is still mounted on ${named.join(', on ')}${copies.length > 5 ? ` and ${copies.length - 5} more` : ''}`
 }

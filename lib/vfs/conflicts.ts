@@ -102,20 +102,20 @@ export async function resolveConflict(api: PathApi, p: ConflictParts, path: Buff
   const wanted = normal(path)
   const asAside = all.filter((c) => c.aside.path.equals(wanted))
   const chosen = asAside.length > 0 ? asAside : all.filter((c) => c.plain?.path.equals(wanted))
-  if (chosen.length === 0) throw fail('ENOENT', `${text(path)} is no side of a conflict; dfs conflicts lists them`)
+  if (chosen.length === 0) throw fail('ENOENT', `${text(path)} is not part of a conflict; list the conflicts with dfs conflicts`)
   if (keep === 'both') {
     const left: Buffer[] = []
     for (const c of chosen) left.push(await keepBoth(api, c))
     return chosen[0]!.plain ? [chosen[0]!.plain.path, ...left] : left
   }
   for (const c of chosen) {
-    if (!c.plain) throw fail('ENOENT', `what ${text(c.aside.path)} conflicts with is gone; keep it with --keep both, or remove it`)
+    if (!c.plain) throw fail('ENOENT', `the file that ${text(c.aside.path)} conflicted with no longer exists; keep the conflict copy with --keep both, or remove it`)
     if (!keepsAside(c, keep)) {
-      if (c.aside.type === 'directory') throw fail('EISDIR', `${text(c.aside.path)} is a directory, which is not removed as a whole; use --keep both, and move or remove what is in it`)
+      if (c.aside.type === 'directory') throw fail('EISDIR', `${text(c.aside.path)} is a folder, and resolving a conflict never removes a folder; use --keep both, then move or remove its contents`)
       continue
     }
-    if (chosen.length > 1) throw fail('EEXIST', `several versions stand beside ${text(path)}; name the one to keep: ${chosen.map((o) => text(o.aside.path)).join(', ')}`)
-    if (c.plain.type === 'directory' || c.aside.type === 'directory') throw fail('EISDIR', `a directory is not replaced as a whole; use --keep both, and move or remove what is in it`)
+    if (chosen.length > 1) throw fail('EEXIST', `${text(path)} has several conflict copies; specify the one to keep: ${chosen.map((o) => text(o.aside.path)).join(', ')}`)
+    if (c.plain.type === 'directory' || c.aside.type === 'directory') throw fail('EISDIR', `one side of the conflict is a folder, which cannot replace or be replaced by the other; use --keep both, then move or remove its contents`)
   }
   for (const c of chosen) {
     if (keepsAside(c, keep)) await moveWithJournals(api, c.aside, c.plain!.path)

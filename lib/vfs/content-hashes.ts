@@ -148,15 +148,15 @@ export class ContentHashes {
   async guard(file: FileHandle, inode: Inode, hash: Buffer): Promise<FileHandle> {
     const watch = this.#watch(inode)
     const check = (): void => {
-      if (!watch.isSame()) throw fail('EBUSY', 'the file was changed while it was read; ask for it again')
+      if (!watch.isSame()) throw fail('EBUSY', 'the file changed while it was being read; try again')
     }
-    const refuse = (): Promise<never> => Promise.reject(fail('EBADF', 'the file is open for reading'))
+    const refuse = (): Promise<never> => Promise.reject(fail('EBADF', 'the file is open read-only'))
     const close = (): Promise<void> => {
       watch.end()
       return file.close()
     }
     try {
-      if (!(await this.#has(inode, hash))) throw fail('ENOENT', 'the file has other content by now')
+      if (!(await this.#has(inode, hash))) throw fail('ENOENT', 'the file has changed and no longer has this hash')
       check()
     } catch (error) {
       await close()
@@ -228,7 +228,7 @@ export class ContentHashes {
         watch.end()
       }
     }
-    throw fail('EBUSY', 'the file changes all the time, so that it has no hash; try again later')
+    throw fail('EBUSY', 'cannot compute the hash, because the file keeps changing; try again later')
   }
 
   async #digestOf(inode: Inode): Promise<Buffer> {

@@ -49,7 +49,7 @@ export async function copyExtents(
   if (!from.isFile || !to.isFile) throw fail('EINVAL', 'not a regular file')
   let n = Math.max(0, Math.min(length, from.size - offIn))
   if (n === 0) return 0
-  if (offOut + n > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
+  if (offOut + n > MAX_FILE_BYTES) throw fail('EFBIG', `a file cannot be larger than ${MAX_FILE_BYTES} bytes`)
   host.space.takeMeta()
   for (const i of from === to ? [from] : [from, to]) {
     const file = files.find(i.ino)
@@ -76,7 +76,7 @@ export async function copyExtents(
       if (!known) throw fail('EIO', `chunk ${e.chunk} is not in the index; run dfs fsck`)
       // If this device is set aside before others learn of the copy, they may delete the content with the original.
       if (e.seg === ELSEWHERE && host.engine.ownLog && !host.receipts.isKept(known.id)) {
-        throw fail('EXDEV', 'the content is not on this device, and no device that keeps it is connected')
+        throw fail('EXDEV', 'the file contents are not on this device, and no device that stores them is connected')
       }
       index = list.push({ ...known, num: e.chunk, seg: 0, off: 0 }) - 1
       refs.set(e.chunk, index)
@@ -103,7 +103,7 @@ export async function copyExtents(
 
 /** Returns the offset of the next data (or hole) at or after `offset`. Throws ENXIO as lseek(2) specifies. */
 export async function seekExtents(host: ExtentsHost, inode: Inode, offset: number, data: boolean): Promise<number> {
-  if (offset < 0 || offset >= inode.size) throw fail('ENXIO', 'no place in the file')
+  if (offset < 0 || offset >= inode.size) throw fail('ENXIO', 'the offset is outside the file')
   if (!inode.isFile) return data ? offset : inode.size
   const file = host.files.find(inode.ino)
   if (file?.isDirty) await host.files.flush(file)
@@ -111,7 +111,7 @@ export async function seekExtents(host: ExtentsHost, inode: Inode, offset: numbe
   for (;;) {
     const extents = host.tree.rows.extents(inode.ino, at, inode.size, 512)
     if (extents.length === 0) {
-      if (data) throw fail('ENXIO', 'no data behind the offset')
+      if (data) throw fail('ENXIO', 'no data after the offset')
       return Math.min(at, inode.size)
     }
     for (const e of extents) {

@@ -74,14 +74,14 @@ export class Handle implements FileHandle {
       if (!isDfsError(e, 'EIO')) throw e
       throw fail(
         'EIO',
-        `${text(this.#path)}: ${e.message.split(';')[0]}; dfs fsck --data names all files that are damaged`,
+        `${text(this.#path)}: ${e.message.split(';')[0]}; to list all damaged files, run dfs fsck --data`,
         e,
       )
     }
   }
 
   async write(offset: number, data: Buffer): Promise<void> {
-    if (!this.#writes) throw fail('EBADF', `${text(this.#path)} is open for reading`)
+    if (!this.#writes) throw fail('EBADF', `${text(this.#path)} is open read-only`)
     const { inode } = this.file
     if (this.#appends) offset = inode.size
     const wait = this.#appends ? this.#api.files.append(inode, data) : this.#api.files.write(inode, offset, data)
@@ -142,14 +142,14 @@ export class Unnamed extends Handle implements UnnamedFile {
 
   async setXattr(name: Buffer, value: Buffer): Promise<void> {
     const outcome = await this.#posix.setXattr(this.file.inode.ino, name, value, 0, false)
-    if (outcome !== '') throw fail(outcome, `an extended attribute cannot be kept: ${outcome}`)
+    if (outcome !== '') throw fail(outcome, `cannot set an extended attribute: ${outcome}`)
   }
 
   async cloneFrom(path: Path, offset: number, at: number, length: number): Promise<void> {
     const from = this.#naming.find(path)
     for (let done = 0; done < length;) {
       const copied = await this.#posix.copy(from, offset + done, this.file.inode, at + done, length - done)
-      if (copied === 0) throw fail('EBUSY', `${text(path)} became shorter while it was copied; try again`)
+      if (copied === 0) throw fail('EBUSY', `${text(path)} was truncated while it was being copied; try again`)
       done += copied
     }
   }

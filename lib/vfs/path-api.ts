@@ -244,7 +244,7 @@ export class PathApi {
     const inode = this.#inode(path, true)
     if (await this.cache.pins.unpin(inode)) return
     const pinned = this.cache.pins.of(inode)
-    throw fail('EINVAL', pinned === 'below' ? `${text(path)} is pinned by way of a directory above it` : `${text(path)} is not pinned`)
+    throw fail('EINVAL', pinned === 'below' ? `${text(path)} is pinned through a parent folder; unpin that folder instead` : `${text(path)} is not pinned`)
   }
 
   async evict(path: Path, onProgress?: OnProgress): Promise<EvictReport> {

@@ -37,15 +37,15 @@ export function split(path: Path): Buffer[] {
 
 const WORDS: Partial<Record<DfsErrorCode, string>> = {
   ENOENT: 'no such file or directory',
-  EEXIST: 'it exists already',
+  EEXIST: 'already exists',
   ENOTDIR: 'not a directory',
-  EISDIR: 'it is a directory',
-  ENOTEMPTY: 'the directory is not empty',
-  EINVAL: 'invalid',
+  EISDIR: 'is a directory',
+  ENOTEMPTY: 'directory not empty',
+  EINVAL: 'invalid argument',
   ELOOP: 'too many symlinks',
   ENAMETOOLONG: 'a name is longer than 255 bytes',
   EFBIG: 'the file would be too large',
-  EPERM: 'not permitted',
+  EPERM: 'operation not permitted',
   EROFS: NO_MAJORITY,
 }
 

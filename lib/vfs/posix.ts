@@ -163,7 +163,7 @@ export class Posix {
       if (typeof made === 'string') return made
       const pieces = data.length > 0 ? [{ off: 0, data }] : []
       const outcome = engine.submit(opOfWrite(this.#p, { ino: made.ino, pieces, mtime, ctime: clock.now() })!)
-      if (outcome !== '') throw new Error(`invariant: a new file takes no content (${String(outcome)})`)
+      if (outcome !== '') throw new Error(`invariant: writing to a new file failed (${String(outcome)})`)
       return made
     })
   }
@@ -474,7 +474,7 @@ export class Posix {
   // --- inside -------------------------------------------------------------
 
   #writable(): void {
-    if (!this.#p.keys.canWrite) throw fail('EROFS', 'this store holds a key that cannot write')
+    if (!this.#p.keys.canWrite) throw fail('EROFS', 'this store has a read-only key')
     this.#p.journal.check()
     this.#p.space.takeRemoval()
   }

@@ -82,7 +82,8 @@ export class RedundantCopies {
         if (!this.#isOver) await this.#tidy(ino)
       } catch (error) {
         // If content is missing or the disk is full, the copy stays, and `dfs conflicts` lists it.
-        if (!isDfsError(error) && !this.#isOver) process.emitWarning(`comparing a conflict copy: ${String(error)}`)
+        if (!isDfsError(error) && !this.#isOver)
+          process.emitWarning(`cannot compare a conflict copy with its original: ${String(error)}`)
       }
     }
     this.#isWorking = false

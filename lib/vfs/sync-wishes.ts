@@ -29,9 +29,12 @@ export class SyncWishes {
           : undefined
     if (!wish) return undefined
     if (wish.confirms) this.#host.checkConfirms()
-    if (wish.acks > MAX_ACKS) throw fail('USAGE', `a sync waits for ${MAX_ACKS} other devices at most`)
+    if (wish.acks > MAX_ACKS) throw fail('USAGE', `a sync can wait for at most ${MAX_ACKS} other devices`)
     if (wish.acks > 0 && !this.#host.isConnected())
-      throw fail('EIO', 'other devices cannot be reached: no daemon runs; start one with `dfs mount` or `dfs serve`')
+      throw fail(
+        'EIO',
+        'cannot reach other devices, because the daemon is not running; start it with `dfs mount` or `dfs serve`',
+      )
     return { ...wish, signal }
   }
 }

@@ -106,7 +106,7 @@ export class Syncs {
     if (engine.ownLog) return sync
     return new Promise<void>((resolve, reject) => {
       const cancel = timers.after(UNKNOWN_AFTER_MS, () =>
-        reject(fail('EIO', 'the quorum of the drive does not answer')),
+        reject(fail('EIO', 'the quorum of the drive is not responding')),
       )
       sync.then(resolve, reject).finally(cancel)
     })

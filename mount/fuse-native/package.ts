@@ -25,7 +25,7 @@ let loaded: Promise<FuseNativeClass> | undefined
 
 /** Throws FUSE_MISSING. */
 export function loadFuseNative(): Promise<FuseNativeClass> {
-  if (!isMainThread) throw fail('MOUNT_FAILED', 'fuse-native works on the main thread only')
+  if (!isMainThread) throw fail('MOUNT_FAILED', 'fuse-native can only be used on the main thread')
   return (loaded ??= load())
 }
 
@@ -41,7 +41,7 @@ async function load(): Promise<FuseNativeClass> {
 
 function missing(error: NodeJS.ErrnoException): string {
   if (error.code === 'ERR_MODULE_NOT_FOUND') return 'the package fuse-native is not installed; run "npm install fuse-native", or use --driver kernel'
-  if (process.platform === 'darwin') return 'fuse-native does not load; install macFUSE'
-  if (/libfuse/.test(error.message)) return 'fuse-native needs libfuse 2; install the Debian package libfuse2, or use --driver kernel'
-  return `fuse-native does not load on ${process.platform}-${process.arch}; use --driver kernel`
+  if (process.platform === 'darwin') return 'cannot load fuse-native; install macFUSE'
+  if (/libfuse/.test(error.message)) return 'fuse-native requires libfuse 2; install the Debian package libfuse2, or use --driver kernel'
+  return `cannot load fuse-native on ${process.platform}-${process.arch}; use --driver kernel`
 }

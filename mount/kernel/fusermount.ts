@@ -5,11 +5,12 @@ import { fail } from '../../lib/errors.js'
 import { native } from '../native/index.js'
 import type { MountOptions } from '../options.js'
 import { MAX_WRITE } from './protocol.js'
+import { errnoText } from '../errno.js'
 
 /** The helper passes the descriptor of the mount over a socket whose number it finds in _FUSE_COMMFD. `ready` is called right before. Throws as mountKernel. */
 export async function mountAsUser(path: string, options: MountOptions, ready: () => Promise<void>): Promise<number> {
   const pair = native().socketPair()
-  if (typeof pair === 'number') throw fail('MOUNT_FAILED', `no socket for fusermount3: errno ${-pair}`)
+  if (typeof pair === 'number') throw fail('MOUNT_FAILED', `cannot create a socket for fusermount3: ${errnoText(-pair)}`)
   const [ours, theirs] = pair
   try {
     const list = ['fsname=dfs', 'subtype=dfs', 'default_permissions', `max_read=${MAX_WRITE}`, options.readOnly ? 'ro' : 'rw', 'nosuid', 'nodev']
@@ -19,7 +20,7 @@ export async function mountAsUser(path: string, options: MountOptions, ready: ()
     await ready()
     await run(['-o', list.join(','), '--', path], path, theirs)
     const fd = native().receiveFd(ours)
-    if (fd < 0) throw fail('MOUNT_FAILED', `fusermount3 handed over no descriptor for ${path}: errno ${-fd}`)
+    if (fd < 0) throw fail('MOUNT_FAILED', `fusermount3 did not return a file descriptor for ${path}: ${errnoText(-fd)}`)
     return fd
   } finally {
     native().close(ours)
@@ -47,10 +48,10 @@ async function run(args: string[], path: string, socket?: number): Promise<void>
   })
   if (code === 0) return
   const reason = said.trim().split('\n').pop()!.replace(/^fusermount3: /, '') || `exit code ${code}`
-  if (/busy/i.test(reason)) throw fail('MOUNTPOINT_BUSY', `${path} is in use; end what uses it, or unmount with --lazy`)
-  if (/user_allow_other/.test(reason)) throw fail('MOUNT_DENIED', 'allow_other needs the line user_allow_other in /etc/fuse.conf')
-  if (/\/dev\/fuse.*permission denied/i.test(reason)) throw fail('MOUNT_DENIED', `${reason}; ask the administrator to open /dev/fuse to users (mode 0666)`)
+  if (/busy/i.test(reason)) throw fail('MOUNTPOINT_BUSY', `${path} is in use; close the programs that use it, or unmount with --lazy`)
+  if (/user_allow_other/.test(reason)) throw fail('MOUNT_DENIED', 'the mount option allow_other is not enabled for users; ask the administrator to add the line user_allow_other to /etc/fuse.conf')
+  if (/\/dev\/fuse.*permission denied/i.test(reason)) throw fail('MOUNT_DENIED', `${reason}; ask the administrator to give users access to /dev/fuse (mode 0666)`)
   if (/\/dev\/fuse|device not found/.test(reason)) throw fail('FUSE_MISSING', `${reason}; load the module with "modprobe fuse"`)
-  if (/permission|not permitted|no write access|denied/i.test(reason)) throw fail('MOUNT_DENIED', `${reason}; choose a directory of your own`)
+  if (/permission|not permitted|no write access|denied/i.test(reason)) throw fail('MOUNT_DENIED', `${reason}; choose a folder that you own`)
   throw fail('MOUNT_FAILED', `fusermount3: ${reason}`)
 }

@@ -8,7 +8,7 @@
 import { promises as fs, openSync } from 'node:fs'
 
 import { fail } from '../../lib/errors.js'
-import { EBUSY, EINVAL, ENODEV, EPERM } from '../errno.js'
+import { EBUSY, EINVAL, ENODEV, EPERM, errnoText } from '../errno.js'
 import { native } from '../native/index.js'
 import { defaultMountOptions, type MountOptions } from '../options.js'
 import type { Operations } from '../operations.js'
@@ -86,7 +86,7 @@ export async function mountKernel({ dir, below, operations, options, session: se
   }
   const connection = native().start(fd, session.request, session.reply, opts.spin, serve, errno => {
     end()
-    if (errno !== ENODEV) session.options.report(new Error(`the mount at ${path} ended with errno ${errno}`))
+    if (errno !== ENODEV) session.options.report(new Error(`the mount at ${path} stopped unexpectedly: ${errnoText(errno)}`))
     operations.destroy().catch(session.options.report).then(ended, ended)
   })
   if (device) connection.name(connectionOf(device))
@@ -117,12 +117,12 @@ export async function mountKernel({ dir, below, operations, options, session: se
       if (gone) return
       if (!(await canUnmount(path, device))) {
         if (lazy || !wait) return
-        throw fail('MOUNTPOINT_BUSY', `${path} was unmounted and is still in use; end what uses it`)
+        throw fail('MOUNTPOINT_BUSY', `${path} was unmounted but is still in use; close the programs that use it`)
       }
       if (isRoot) {
         const result = await native().unmount(path, lazy ? MNT_DETACH : 0)
-        if (result === -EBUSY) throw fail('MOUNTPOINT_BUSY', `${path} is in use; end what uses it, or unmount with --lazy`)
-        if (result < 0 && result !== -EINVAL) throw fail('MOUNT_FAILED', `cannot unmount ${path}: errno ${-result}`)
+        if (result === -EBUSY) throw fail('MOUNTPOINT_BUSY', `${path} is in use; close the programs that use it, or unmount with --lazy`)
+        if (result < 0 && result !== -EINVAL) throw fail('MOUNT_FAILED', `cannot unmount ${path}: ${errnoText(-result)}`)
       } else {
         await unmountAsUser(path, lazy)
       }
@@ -150,9 +150,9 @@ async function mountAsRoot(path: string, options: MountOptions, ready: () => Pro
   const result = await native().mount('dfs', path, 'fuse.dfs', flags, data)
   if (result === 0) return fd
   native().close(fd)
-  if (result === -EPERM) throw fail('MOUNT_DENIED', `not allowed to mount on ${path}; a container needs CAP_SYS_ADMIN`)
-  if (result === -ENODEV) throw fail('FUSE_MISSING', 'this kernel has no FUSE; load the module with "modprobe fuse"')
-  throw fail('MOUNT_FAILED', `cannot mount on ${path}: errno ${-result}`)
+  if (result === -EPERM) throw fail('MOUNT_DENIED', `no permission to mount on ${path}; if this is a container, give it the capability CAP_SYS_ADMIN`)
+  if (result === -ENODEV) throw fail('FUSE_MISSING', 'FUSE is not available in this kernel; load the module with "modprobe fuse"')
+  throw fail('MOUNT_FAILED', `cannot mount on ${path}: ${errnoText(-result)}`)
 }
 
 /** Best done through sysfs: INIT can only lower what the kernel offers, 128 KiB. */

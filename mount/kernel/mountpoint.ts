@@ -10,6 +10,7 @@ import { within } from '../../lib/util/wait.js'
 import { mountOf } from '../../lib/util/mount-table.js'
 import { abortDead, connectionOf } from './connection.js'
 import { unmountAsUser } from './fusermount.js'
+import { errnoText } from '../errno.js'
 
 const MNT_FORCE = 1, MNT_DETACH = 2
 /** A mount that does not answer stat(2) within this is taken as alive but stuck. */
@@ -45,9 +46,9 @@ export async function mountpointOf(dir: string): Promise<Mountpoint> {
     const mount = around?.path === path ? around : undefined
     const state = await look(path, MAY_HANG.test(around?.type ?? ''))
     if (state === 'dead') {
-      if (around && !mount) throw fail('MOUNTPOINT_BUSY', `${path} lies in the mount on ${around.path}, whose daemon has died; unmount that first`)
+      if (around && !mount) throw fail('MOUNTPOINT_BUSY', `${path} is inside a stale mount on ${around.path}, whose daemon is no longer running; unmount that first`)
       if (mount && mount.type !== DFS_TYPE) {
-        throw fail('MOUNTPOINT_BUSY', `${path} carries a dead mount of another program (${mount.type}); take it away with "umount ${path}"`)
+        throw fail('MOUNTPOINT_BUSY', `${path} has a stale mount left by another program (${mount.type}); remove it with "umount ${path}"`)
       }
       if (table.filter((m) => m.path === path).length === 1) return { path, uncover: () => clear(path) }
       await clear(path)
@@ -55,14 +56,14 @@ export async function mountpointOf(dir: string): Promise<Mountpoint> {
     }
     if (state === 'stuck' && mount?.type === DFS_TYPE && (await abortDead(connectionOf(mount.device)))) continue
     if (mount?.type === DFS_TYPE) {
-      throw fail('MOUNTPOINT_BUSY', `${path} is a dfs mount already; unmount it with "dfs unmount ${path}"`)
+      throw fail('MOUNTPOINT_BUSY', `${path} is already a dfs mount point; unmount it with "dfs unmount ${path}"`)
     }
-    if (state === 'missing') throw fail('MOUNTPOINT_MISSING', `${path} does not exist; make it with "mkdir -p ${path}"`)
-    if (state === 'stuck') throw fail('MOUNTPOINT_BUSY', `${path} is a mount that does not answer; end its daemon, or choose another folder`)
-    if (state === 'other') throw fail('MOUNTPOINT_BUSY', `${path} is not a directory; mount on a folder`)
+    if (state === 'missing') throw fail('MOUNTPOINT_MISSING', `${path} does not exist; create it with "mkdir -p ${path}"`)
+    if (state === 'stuck') throw fail('MOUNTPOINT_BUSY', `${path} is a mount that is not responding; stop its daemon, or choose another folder`)
+    if (state === 'other') throw fail('MOUNTPOINT_BUSY', `${path} is not a folder; choose a folder as the mount point`)
     return { path, uncover: () => Promise.resolve() }
   }
-  throw fail('MOUNT_FAILED', `${dir} carries dead mounts that cannot be taken away`)
+  throw fail('MOUNT_FAILED', `cannot remove the stale mounts on ${dir}; remove them with "umount -l ${dir}", or choose another folder`)
 }
 
 async function look(path: string, mayHang: boolean): Promise<'directory' | 'other' | 'missing' | 'dead' | 'stuck'> {
@@ -70,8 +71,8 @@ async function look(path: string, mayHang: boolean): Promise<'directory' | 'othe
   const stat = fs.statfs(path).then(() => fs.stat(path)).then(found => (found.isDirectory() ? 'directory' : 'other') as 'directory' | 'other', (error: NodeJS.ErrnoException) => {
     if (isFromDeadMount(error)) return 'dead' as const
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return 'missing' as const
-    if (error.code === 'EACCES') throw fail('MOUNT_DENIED', `no access to ${path}; choose a directory of your own`, error)
-    throw fail('MOUNT_FAILED', `cannot look at ${path}: ${error.code}`, error)
+    if (error.code === 'EACCES') throw fail('MOUNT_DENIED', `no permission to access ${path}; choose a folder that you own`, error)
+    throw fail('MOUNT_FAILED', `cannot access ${path}: ${error.code}`, error)
   })
   if (!mayHang) return stat
   return (await within(ANSWER_MS, stat)) ?? 'stuck'
@@ -80,5 +81,5 @@ async function look(path: string, mayHang: boolean): Promise<'directory' | 'othe
 async function clear(path: string): Promise<void> {
   if (process.geteuid!() !== 0) return unmountAsUser(path, true)
   const result = await native().unmount(path, MNT_FORCE | MNT_DETACH)
-  if (result < 0) throw fail('MOUNT_FAILED', `cannot take away the dead mount at ${path}: errno ${-result}`)
+  if (result < 0) throw fail('MOUNT_FAILED', `cannot remove the stale mount at ${path}: ${errnoText(-result)}`)
 }

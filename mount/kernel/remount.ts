@@ -1,7 +1,7 @@
 /** Changes the flags of an existing mount (read-only, nosuid, nodev, noexec) by mount(2) with MS_REMOUNT. */
 import { fail } from '../../lib/errors.js'
 import { canonicalDir } from '../../lib/service/mountpoint.js'
-import { EBUSY, EPERM } from '../errno.js'
+import { EBUSY, EPERM, errnoText } from '../errno.js'
 import { native } from '../native/index.js'
 import { mountAt } from '../table.js'
 
@@ -35,7 +35,7 @@ export async function remount(dir: string, options: readonly string[]): Promise<
   if (settled !== undefined)
     throw fail(
       'USAGE',
-      `mount option ${settled} is settled when the drive is mounted; unmount it first: dfs unmount ${path}`,
+      `mount option ${settled} cannot be changed while the drive is mounted; unmount it first: dfs unmount ${path}`,
     )
   const mount = await mountAt(path)
   if (mount?.type !== 'fuse.dfs') throw fail('NOT_MOUNTED', `no drive is mounted on ${path}`)
@@ -46,11 +46,12 @@ export async function remount(dir: string, options: readonly string[]): Promise<
     if (change) flags = change.isOn ? flags | change.flag : flags & ~change.flag
   }
   const result = await native().mount('dfs', path, 'fuse.dfs', MS_REMOUNT | flags, '')
-  if (result === -EBUSY) throw fail('MOUNTPOINT_BUSY', `programs write to files on ${path}; end them first`)
+  if (result === -EBUSY)
+    throw fail('MOUNTPOINT_BUSY', `programs have files open for writing in ${path}; close them first`)
   if (result === -EPERM)
     throw fail(
       'MOUNT_DENIED',
-      `only root may change the mount on ${path}; or unmount it and mount it again: dfs unmount ${path}`,
+      `only root can change the options of the mount on ${path}; unmount it and mount it again instead: dfs unmount ${path}`,
     )
-  if (result < 0) throw fail('MOUNT_FAILED', `cannot change the mount on ${path}: errno ${-result}`)
+  if (result < 0) throw fail('MOUNT_FAILED', `cannot change the mount on ${path}: ${errnoText(-result)}`)
 }

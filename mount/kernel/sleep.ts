@@ -116,7 +116,7 @@ export class SleepWatch {
   #inhibit(): void {
     const inhibitor = spawn(
       'systemd-inhibit',
-      ['--what=sleep', '--mode=delay', '--who=dfs', '--why=programs wait for content of other devices', 'cat'],
+      ['--what=sleep', '--mode=delay', '--who=dfs', '--why=programs are waiting for data from other devices', 'cat'],
       { stdio: ['pipe', 'ignore', 'ignore'] },
     )
     inhibitor.on('error', () => {})

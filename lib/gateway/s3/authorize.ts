@@ -105,9 +105,9 @@ export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs
   const { accessKeyId, scope, signedHeaders, signature, time, payload } = claim
   // Each repetition of a name would add the header's value to the canonical request once more.
   if (new Set(signedHeaders).size < signedHeaders.length) {
-    throw new S3Error('AuthorizationHeaderMalformed', 'SignedHeaders names a header twice')
+    throw new S3Error('AuthorizationHeaderMalformed', 'SignedHeaders lists a header twice')
   }
-  if (!signedHeaders.includes('host')) throw new S3Error('SignatureDoesNotMatch', 'the header Host is not signed')
+  if (!signedHeaders.includes('host')) throw new S3Error('SignatureDoesNotMatch', 'the Host header must be signed')
   const unsigned = Object.keys(headers).find(
     (name) => name.startsWith('x-amz-') && !NEED_NO_SIGNATURE.has(name) && !signedHeaders.includes(name),
   )
@@ -119,7 +119,7 @@ export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs
   if (!known)
     throw new S3Error(
       'InvalidAccessKeyId',
-      'this access key does not exist, or not any more; dfs token create --s3 makes one',
+      'the access key is unknown, expired or revoked; create a new one with dfs token create --s3',
       { AWSAccessKeyId: accessKeyId },
     )
   const key = keyFor(known.secretAccessKey, scope)
@@ -135,7 +135,7 @@ export function authorize(asked: Asked, tokens: Pick<TokenBook, 'findS3'>, nowMs
   if (!address) {
     throw new S3Error(
       'SignatureDoesNotMatch',
-      'the signature does not match: check the secret key, and that nothing on the way changes the request',
+      'the signature does not match; check the secret key, and make sure that no proxy modifies the request',
       { AWSAccessKeyId: accessKeyId },
     )
   }
@@ -160,17 +160,21 @@ function signedHeader(headers: IncomingHttpHeaders, query: string, nowMs: number
   const signature = part('Signature')
   const signedHeaders = part('SignedHeaders')
   if (!credential || signature === '' || signedHeaders === '')
-    throw new S3Error('AuthorizationHeaderMalformed', 'Authorization wants Credential, SignedHeaders and Signature')
+    throw new S3Error(
+      'AuthorizationHeaderMalformed',
+      'the Authorization header must contain Credential, SignedHeaders and Signature',
+    )
   const said = headers['x-amz-date'] ?? headers.date
   const time = typeof said !== 'string' || isTime(said) ? String(said) : compact(Date.parse(said))
   const timeMs = timeOf(time)
-  if (timeMs === undefined) throw new S3Error('AccessDenied', 'a signed request needs the header X-Amz-Date or Date')
+  if (timeMs === undefined)
+    throw new S3Error('AccessDenied', 'a signed request requires a valid X-Amz-Date or Date header')
   const skewMs = timeMs - nowMs
   if (Math.abs(skewMs) > MAX_SKEW_MS) {
     const minutes = Math.round(Math.abs(skewMs) / 60_000)
     throw new S3Error(
       'RequestTimeTooSkewed',
-      `the clock of the client is ${minutes} minutes ${skewMs > 0 ? 'ahead of' : 'behind'} that of the server; at most 15 are accepted`,
+      `the client's clock is ${minutes} minutes ${skewMs > 0 ? 'ahead of' : 'behind'} the server's, and the limit is 15 minutes; correct the clock that is wrong`,
       {
         RequestTime: time,
         ServerTime: new Date(nowMs).toISOString(),
@@ -198,7 +202,7 @@ function presigned(
   const field = (name: string): string => fields.get(`X-Amz-${name}`) ?? ''
   if (!fields.has('X-Amz-Signature')) {
     if (fields.has('Signature')) throw new S3Error('AccessDenied', USE_VERSION_4)
-    throw new S3Error('AccessDenied', 'the request is not signed; dfs token create --s3 makes a key')
+    throw new S3Error('AccessDenied', 'the request is not signed; create an access key with dfs token create --s3')
   }
   const credential = credentialIn(field('Credential'))
   const timeMs = timeOf(field('Date'))
@@ -206,11 +210,11 @@ function presigned(
   if (!credential || timeMs === undefined || field('Algorithm') !== ALGORITHM || !(expiresS <= MAX_EXPIRY_S)) {
     throw new S3Error(
       'AuthorizationQueryParametersError',
-      'a presigned URL wants X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires of at most a week',
+      'a presigned URL requires X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires of at most a week',
     )
   }
   if (timeMs - nowMs > MAX_SKEW_MS)
-    throw new S3Error('AccessDenied', 'the URL is not valid yet: the clock of the client that made it is ahead', {
+    throw new S3Error('AccessDenied', 'the URL is not valid yet; check the clock of the client that signed it', {
       ServerTime: new Date(nowMs).toISOString(),
     })
   const expiresMs = timeMs + Math.max(0, expiresS) * 1000

@@ -40,11 +40,11 @@ export function bodyOf(
   const isChunked = payload.startsWith('STREAMING-')
   const isSigned = payload.startsWith('STREAMING-AWS4-HMAC-SHA256-PAYLOAD')
   if (isChunked && !isSigned && payload !== 'STREAMING-UNSIGNED-PAYLOAD-TRAILER')
-    throw new S3Error('NotImplemented', `bodies of the kind ${payload} are not supported`)
+    throw new S3Error('NotImplemented', `the payload type ${payload} is not supported`)
   if (!isChunked && payload !== UNSIGNED && !HEX.test(payload))
     throw new S3Error(
       'InvalidArgument',
-      'x-amz-content-sha256 wants UNSIGNED-PAYLOAD, STREAMING-..., or a SHA-256 in hex',
+      'x-amz-content-sha256 must be UNSIGNED-PAYLOAD, STREAMING-..., or a SHA-256 in hex',
     )
   const said = new Map<Checksum, string>()
   for (const name of CHECKSUMS) {
@@ -54,7 +54,7 @@ export function bodyOf(
   const trailing = trailersIn(headers, payload)
   const onTrailer = (name: string, value: string): void => {
     const checksum = trailing.find((one) => name === HEADERS[one])
-    if (!checksum) throw new S3Error('InvalidRequest', 'the body has a trailer that x-amz-trailer does not announce')
+    if (!checksum) throw new S3Error('InvalidRequest', 'the body has a trailer that is not declared in x-amz-trailer')
     if ((said.get(checksum) ?? value) !== value) throw new S3Error('BadDigest', `${name} has two different values`)
     said.set(checksum, value)
   }
@@ -71,7 +71,7 @@ export function bodyOf(
   const length = headers[isChunked ? 'x-amz-decoded-content-length' : 'content-length']
   const size = length === undefined ? undefined : Number(length)
   if (size !== undefined && !(Number.isSafeInteger(size) && size >= 0))
-    throw new S3Error('InvalidArgument', 'the length of the body is no number')
+    throw new S3Error('InvalidArgument', 'the content length is not a valid number')
   const hasTrailer = payload.endsWith('-TRAILER')
   return {
     stream: isChunked ? chunked(stream, isSigned ? chunks : undefined, hasTrailer ? onTrailer : undefined) : stream,
@@ -79,9 +79,9 @@ export function bodyOf(
     algorithms: [...algorithms],
     check(got, sums) {
       if (size !== undefined && got !== size)
-        throw new S3Error('IncompleteBody', `${got} bytes came, and ${size} were announced`)
+        throw new S3Error('IncompleteBody', `expected ${size} bytes, but received ${got}`)
       if (HEX.test(payload) && sums.sha256!.toString('hex') !== payload)
-        throw new S3Error('XAmzContentSHA256Mismatch', 'the body is not what x-amz-content-sha256 says', {
+        throw new S3Error('XAmzContentSHA256Mismatch', 'the body does not match x-amz-content-sha256', {
           ClientComputedContentSHA256: payload,
           S3ComputedContentSHA256: sums.sha256!.toString('hex'),
         })
@@ -104,7 +104,7 @@ function trailersIn(headers: IncomingHttpHeaders, payload: string): Checksum[] {
   const names = headers['x-amz-trailer']
   if (!names) return []
   if (!payload.endsWith('-TRAILER')) {
-    throw new S3Error('InvalidRequest', 'x-amz-trailer needs an x-amz-content-sha256 that ends with -TRAILER')
+    throw new S3Error('InvalidRequest', 'x-amz-trailer requires an x-amz-content-sha256 that ends with -TRAILER')
   }
   return String(names)
     .toLowerCase()
@@ -136,7 +136,7 @@ async function* chunked(
   for (;;) {
     const match = /^([0-9a-f]{1,12})(?:;chunk-signature=([0-9a-f]{64}))?$/i.exec(await input.line())
     if (!match || (signer && match[2] === undefined))
-      throw new S3Error('IncompleteBody', 'the body is not in the chunks that x-amz-content-sha256 announces')
+      throw new S3Error('IncompleteBody', 'the body does not use the chunked encoding declared in x-amz-content-sha256')
     const size = parseInt(match[1], 16)
     const hash = signer && createHash('sha256')
     for (let left = size; left > 0;) {
@@ -147,7 +147,8 @@ async function* chunked(
     }
     if (hash) signer.check(hash.digest('hex'), match[2])
     if (size === 0) break
-    if ((await input.line()) !== '') throw new S3Error('IncompleteBody', 'a chunk of the body is longer than it says')
+    if ((await input.line()) !== '')
+      throw new S3Error('IncompleteBody', 'a chunk of the body is longer than its declared size')
   }
   let signed = ''
   let signature: string | undefined
@@ -195,7 +196,10 @@ class Input {
         return line
       }
       if (this.#rest.length > MAX_LINE_BYTES)
-        throw new S3Error('IncompleteBody', 'the body is not in the chunks that x-amz-content-sha256 announces')
+        throw new S3Error(
+          'IncompleteBody',
+          'the body does not use the chunked encoding declared in x-amz-content-sha256',
+        )
       if (!(await this.#more())) {
         if (mayEnd && this.#rest.length === 0) return undefined
         throw ended()
@@ -207,7 +211,7 @@ class Input {
   async drain(): Promise<void> {
     do {
       if (/[^\r\n]/.test(this.#rest.toString('latin1'))) {
-        throw new S3Error('IncompleteBody', 'the body goes on after its last chunk')
+        throw new S3Error('IncompleteBody', 'the body has extra data after its last chunk')
       }
       this.#rest = Buffer.alloc(0)
     } while (await this.#more())

@@ -81,7 +81,7 @@ export async function listBuckets(call: Call): Promise<FastifyReply> {
 export function getBucketSetting(call: Call, bucket: string, name: string): FastifyReply {
   checkIsThere(call, bucket)
   if (Object.hasOwn(FIXED, name)) return sendXml(call, ...FIXED[name])
-  throw new S3Error(NONE[name], `the bucket has no setting ${name}`, { BucketName: textOf(bucket) })
+  throw new S3Error(NONE[name], `the bucket has no ${name} configuration`, { BucketName: textOf(bucket) })
 }
 
 export function headBucket(call: Call, bucket: string): FastifyReply {
@@ -110,8 +110,12 @@ export async function createBucket(call: Call, bucket: string): Promise<FastifyR
   } catch (error) {
     if (!isDfsError(error, 'EEXIST')) throw error
     const fields = { BucketName: textOf(bucket) }
-    if (folderAt(drive, [bucket])) throw new S3Error('BucketAlreadyOwnedByYou', 'the bucket exists already', fields)
-    throw new S3Error('BucketAlreadyExists', 'a file or symlink at the top of the drive has this name', fields)
+    if (folderAt(drive, [bucket])) throw new S3Error('BucketAlreadyOwnedByYou', 'the bucket already exists', fields)
+    throw new S3Error(
+      'BucketAlreadyExists',
+      'a file or symlink with this name already exists in the root of the drive',
+      fields,
+    )
   }
   await drive.setXattr(path, NOTE, encodeNote({ folder: 'bucket' }))
   await settle(drive, 'names')
@@ -135,5 +139,8 @@ export async function deleteBucket(call: Call, bucket: string): Promise<FastifyR
 }
 
 export function notMadeByS3(): S3Error {
-  return new S3Error('AccessDenied', 'S3 removes only folders that it created; use a mount or dfs rm for this one')
+  return new S3Error(
+    'AccessDenied',
+    'this folder was not created through S3, so it cannot be deleted through S3; delete it in a mount or with dfs rm',
+  )
 }

@@ -51,13 +51,13 @@ export function driveFor({ gateway, signed }: Call, bucket: string, path: Buffer
 
 export function checkFolder({ folder }: Scope, path: Buffer): void {
   if (!isWithin(latin1Of(folder), path.toString('latin1')))
-    throw new S3Error('AccessDenied', 'the key is for another folder')
+    throw new S3Error('AccessDenied', 'the access key does not grant access to this path')
 }
 
 /** Like `checkFolder`, but also accepts a bucket that contains the token's folder. */
 export function checkBucket({ folder }: Scope, bucket: string): void {
   if (!isWithin(latin1Of(folder), `/${bucket}`) && !isWithin(`/${bucket}`, latin1Of(folder)))
-    throw new S3Error('AccessDenied', 'the key is for another folder')
+    throw new S3Error('AccessDenied', 'the access key does not grant access to this path')
 }
 
 function isWithin(folder: string, path: string): boolean {
@@ -90,7 +90,7 @@ export function numberOf(name: string, text: string | undefined, otherwise: numb
 /** In a bucket without versioning, the only version of an object has the id `null`. */
 export function checkVersion(id: string | undefined): void {
   if (!id || id === 'null') return
-  throw new S3Error('NotImplemented', 'objects have no versions here; dfs log shows the history of a file')
+  throw new S3Error('NotImplemented', 'object versioning is not supported; to see the history of a file, use dfs log')
 }
 
 /** A continuation token holds the last name of the previous page. */

@@ -82,7 +82,7 @@ async function partsIn(call: Call): Promise<WantedPart[]> {
     throw new S3Error('MalformedXML', 'CompleteMultipartUpload must contain at least one Part with a PartNumber')
   }
   if (parts.some(({ number }, i) => i > 0 && parts[i - 1].number >= number)) {
-    throw new S3Error('InvalidPartOrder', 'the parts are not in the order of their numbers')
+    throw new S3Error('InvalidPartOrder', 'the parts must be listed in ascending order of part number')
   }
   return parts
 }
@@ -133,7 +133,10 @@ function planOf({ checksum: chosen }: Upload, headers: IncomingHttpHeaders): Che
   const type = headers['x-amz-checksum-type']?.toString().toUpperCase()
   const algorithms = new Set([chosen?.algorithm, announced, ...named].filter((one) => one !== undefined))
   if (algorithms.size > 1 || (chosen && (type ?? chosen.type) !== chosen.type)) {
-    throw new S3Error('BadDigest', 'the request names another checksum algorithm or type than that of the upload')
+    throw new S3Error(
+      'BadDigest',
+      'the checksum algorithm or type differs from the one that the upload was started with',
+    )
   }
   const [algorithm] = algorithms
   if (chosen || !algorithm) return chosen
@@ -165,6 +168,6 @@ async function verifiedParts(
 }
 
 function invalidPart(number: number): S3Error {
-  const message = `part ${number} was not uploaded, or has another ETag or checksum`
+  const message = `part ${number} was not uploaded, or its ETag or checksum does not match`
   return new S3Error('InvalidPart', message, { PartNumber: String(number) })
 }

@@ -47,6 +47,6 @@ export function sizeOf({ stats }: Described): number {
 }
 
 export function preconditionFailed(condition: string): S3Error {
-  const message = 'at least one of the conditions of the request does not hold'
+  const message = 'at least one precondition of the request failed'
   return new S3Error('PreconditionFailed', message, { Condition: condition })
 }

@@ -62,7 +62,7 @@ function findEncoded(call: Call, text: string): Source {
 function checkUnchanged(call: Call, { path, inode, etag }: Source): void {
   const now = objectAt(treeOf(call.gateway), path, inode.isDir)
   if (now?.inode.ino !== inode.ino || now.etag !== etag) {
-    throw new S3Error('SlowDown', 'the source was changed while it was copied; try again')
+    throw new S3Error('SlowDown', 'the source changed while it was being copied; try again')
   }
 }
 

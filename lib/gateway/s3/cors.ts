@@ -82,7 +82,7 @@ export function preflight(
 ): FastifyReply {
   const method = headers['access-control-request-method']
   if (headers.origin === undefined || method === undefined) {
-    throw new S3Error('BadRequest', 'OPTIONS needs the headers Origin and Access-Control-Request-Method')
+    throw new S3Error('BadRequest', 'OPTIONS requires the Origin and Access-Control-Request-Method headers')
   }
   if (!allowOrigin(drive, bucket, method, headers, reply)) {
     throw new S3Error('AccessForbidden', 'the CORS rules of the bucket do not allow this request')
@@ -142,7 +142,7 @@ export async function putBucketCors(call: Call, bucket: string): Promise<Fastify
     throw new S3Error(
       'MalformedXML',
       `CORSConfiguration must contain 1 to ${MAX_RULES} rules, each with ` +
-        `an AllowedOrigin that has at most one * and an AllowedMethod out of ${METHODS.join(', ')}`,
+        `an AllowedOrigin that has at most one * and an AllowedMethod that is one of ${METHODS.join(', ')}`,
     )
   }
   await setRules(call, bucket, value)

@@ -50,7 +50,7 @@ export class Digests {
   async close(): Promise<void> {
     const worker = this.#worker
     this.#worker = undefined
-    this.#fail(fail('EINTR', 'the gateway ends'))
+    this.#fail(fail('EINTR', 'the S3 server is stopping'))
     if (worker) await endThread(SCRIPT, worker)
   }
 

@@ -69,7 +69,9 @@ export async function getObject(call: Call, bucket: string, key: string): Promis
       request.headers.range = `bytes=${part.offset}-${part.offset + part.size - 1}`
       delete request.headers['if-range']
     } else if (!refusal && rangeIn(headers.range, stats.size) === 'none') {
-      throw new S3Error('InvalidRange', `the object has ${stats.size} bytes`, { ActualObjectSize: String(stats.size) })
+      throw new S3Error('InvalidRange', `the requested range is outside the object, which has ${stats.size} bytes`, {
+        ActualObjectSize: String(stats.size),
+      })
     }
     isSent = true
     return await send(file, path, request, reply, { tag, headers: own, hash: async () => null })
@@ -106,7 +108,7 @@ export function getObjectAttributes(call: Call, bucket: string, key: string): Fa
     .split(',')
     .map((name) => name.trim())
   if (!wanted.every((name) => ATTRIBUTES.includes(name))) {
-    throw new S3Error('InvalidArgument', `x-amz-object-attributes must name some of ${ATTRIBUTES.join(', ')}`)
+    throw new S3Error('InvalidArgument', `x-amz-object-attributes must list one or more of ${ATTRIBUTES.join(', ')}`)
   }
   const object = findObject(call, bucket, key)
   const { etag, note, stats } = object

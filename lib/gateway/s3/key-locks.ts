@@ -49,7 +49,10 @@ async function holdOnAllDevices<T>(locks: FileLocks, path: Buffer, write: () => 
   try {
     const request = { ino: ROOT_INO, owner, isFlock: false, start, end: start + 1, pid: 0 }
     if ((await locks.lock(request, 'write', true)) !== '') {
-      throw new S3Error('ServiceUnavailable', 'the quorum of the drive did not grant the lock for a conditional write')
+      throw new S3Error(
+        'ServiceUnavailable',
+        'cannot get the lock for a conditional write from the quorum of the drive; try again later',
+      )
     }
     return await write()
   } finally {

@@ -29,7 +29,7 @@ export async function createUpload(call: Call, bucket: string, key: string): Pro
   const algorithm =
     algorithmIn(headers, 'x-amz-checksum-algorithm') ?? algorithmIn(headers, 'x-amz-sdk-checksum-algorithm')
   const type = headers['x-amz-checksum-type']?.toString()
-  if (type && !algorithm) throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm')
+  if (type && !algorithm) throw new S3Error('InvalidRequest', 'x-amz-checksum-type requires x-amz-checksum-algorithm')
   const checksum = algorithm && planFor(algorithm, type)
   const conditions = Object.fromEntries(Object.entries(headers).filter(([name]) => CONDITIONS.includes(name)))
   const { id } = await call.gateway.uploads.begin({
@@ -103,7 +103,8 @@ function sourceRangeOf({ headers }: Call, size: number): { offset: number; lengt
   const match = /^bytes=(\d+)-(\d+)$/.exec(String(range))
   if (!match) throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must have the form bytes=FIRST-LAST')
   const [first, last] = [Number(match[1]), Number(match[2])]
-  if (first > last || last >= size) throw new S3Error('InvalidRange', `the source has ${size} bytes`)
+  if (first > last || last >= size)
+    throw new S3Error('InvalidRange', `the range is invalid for the source, which has ${size} bytes`)
   return { offset: first, length: last + 1 - first }
 }
 

@@ -130,7 +130,7 @@ export function headersToKeep(headers: IncomingHttpHeaders): Record<string, stri
   if (metadataBytes > MAX_METADATA_BYTES || otherBytes > MAX_HEADER_BYTES) {
     throw new S3Error(
       'MetadataTooLarge',
-      `an object can have ${MAX_METADATA_BYTES} bytes of metadata and ${MAX_HEADER_BYTES} bytes of other headers`,
+      `an object is limited to ${MAX_METADATA_BYTES} bytes of metadata and ${MAX_HEADER_BYTES} bytes of other headers`,
     )
   }
   return kept

@@ -46,7 +46,11 @@ export async function putFolder(call: Call, bucket: string, key: string, kept: R
         if (!there) await drive.mkdir(path)
       } catch (error) {
         if (!isDfsError(error, 'EEXIST')) throw error
-        if (!objectAt(tree, path, true)) throw new S3Error('InvalidRequest', 'this key is an object, and not a folder')
+        if (!objectAt(tree, path, true))
+          throw new S3Error(
+            'InvalidRequest',
+            'cannot create the folder, because an object with this name already exists',
+          )
       }
       // A folder that was created on a mount does not become one that S3 may remove.
       const isOwn = !there || there.note.folder !== undefined

@@ -16,10 +16,11 @@ export function queryOf(url: string): Map<string, string> {
   const fields = new Map<string, string>()
   if (at < 0) return fields
   const pairs = url.slice(at + 1).split('&', MAX_FIELDS + 1)
-  if (pairs.length > MAX_FIELDS) throw new S3Error('InvalidURI', `the address has more than ${MAX_FIELDS} parameters`)
+  if (pairs.length > MAX_FIELDS) throw new S3Error('InvalidURI', `the URL has more than ${MAX_FIELDS} parameters`)
   for (const pair of pairs) {
     const [name, value = ''] = pair.split(/=(.*)/s, 2).map(decoded)
-    if ((fields.get(name) ?? value) !== value) throw new S3Error('InvalidArgument', 'a parameter has two values')
+    if ((fields.get(name) ?? value) !== value)
+      throw new S3Error('InvalidArgument', 'a query parameter is repeated with different values')
     if (name !== '') fields.set(name, value)
   }
   return fields
@@ -27,7 +28,11 @@ export function queryOf(url: string): Map<string, string> {
 
 function decoded(text: string): string {
   const bytes = percentDecode(text.replaceAll('+', ' '))
-  if (!bytes) throw new S3Error('InvalidURI', 'a % in the address is not followed by two hexadecimal digits')
+  if (!bytes)
+    throw new S3Error(
+      'InvalidURI',
+      'invalid URL: % must be followed by two hexadecimal digits; write a percent sign as %25',
+    )
   return bytes.toString('latin1')
 }
 
@@ -42,10 +47,10 @@ export function moveToHeaders(query: Map<string, string>, headers: IncomingHttpH
     const isAmz = name.startsWith('x-amz-')
     if (isAmz ? OF_SIGNATURE.test(name) : !PLAIN_HEADERS.includes(name)) continue
     if (!/^[\w.~!#$&'*+^`|%-]+$/.test(name) || !isHeaderValue(value)) {
-      throw new S3Error('InvalidArgument', 'a parameter that stands for a header contains an invalid character')
+      throw new S3Error('InvalidArgument', 'a header given as a query parameter contains an invalid character')
     }
     if (isAmz && (headers[name] ?? value) !== value) {
-      throw new S3Error('InvalidArgument', `${name} has one value as a parameter and another as a header`)
+      throw new S3Error('InvalidArgument', `${name} has different values in the query and in the headers`)
     }
     headers[name] = value
     query.delete(field)

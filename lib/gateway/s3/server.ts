@@ -33,7 +33,7 @@ import { moveToHeaders, queryOf } from './query.js'
 import { Uploads } from './uploads.js'
 import { folderAt, treeOf } from './walk.js'
 
-const FAULT = 'the daemon failed at this request; its log daemon.log in the store says where'
+const FAULT = 'internal error in the daemon; see daemon.log in the store for details'
 
 /**
  * Throws USAGE if the address cannot be bound, or is reachable by others while no token exists. Call `reset` when the
@@ -80,7 +80,7 @@ export async function serveS3(options: ListenOptions): Promise<Listening & { res
     return refuse(known ?? new S3Error('InternalError', FAULT), request, reply)
   })
   app.setNotFoundHandler((request, reply) => {
-    void refuse(new S3Error('MethodNotAllowed', `S3 has no method ${request.method}`), request, reply)
+    void refuse(new S3Error('MethodNotAllowed', `the method ${request.method} is not allowed in S3`), request, reply)
   })
   app.route({
     method: ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS'],
@@ -133,7 +133,7 @@ function answer(
   const path = pathBehind(site, signed.address, (name) => folderAt(drive, [name]) !== undefined)
   const target = targetOf(path, signed.address.host, names)
   if (origin !== undefined) allowOrigin(drive, target.bucket, method, headers, reply)
-  if (!isReading(method) && !signed.token.mayWrite) throw new S3Error('AccessDenied', 'the key is for reading only')
+  if (!isReading(method) && !signed.token.mayWrite) throw new S3Error('AccessDenied', 'the access key is read-only')
   moveToHeaders(query, headers)
   for (const name of ['if-match', 'if-none-match'] as const) {
     const etag = headers[name]

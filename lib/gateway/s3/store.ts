@@ -84,10 +84,15 @@ export function placeObject(
   const hasConditions = isConditional(headers)
   const check = (): void => {
     const there = entryAt(drive, path)
-    if (there === 'unreachable') throw new S3Error('SlowDown', 'a folder of this key was moved during the upload')
-    if (there?.isDir) throw new S3Error('InvalidRequest', 'this key is a folder, and cannot be an object, too')
+    if (there === 'unreachable')
+      throw new S3Error('SlowDown', 'a parent folder of this key was moved during the upload; try again')
+    if (there?.isDir)
+      throw new S3Error('InvalidRequest', 'cannot store the object, because a folder with this name already exists')
     if (there && !there.isFile) {
-      throw new S3Error('InvalidRequest', 'this key is a symlink or a special file, which S3 does not replace')
+      throw new S3Error(
+        'InvalidRequest',
+        'this key is a symlink or a special file, which cannot be replaced through S3',
+      )
     }
     if (hasConditions) checkConditions(headers, there && describe(drive, there))
   }

@@ -65,7 +65,8 @@ export class Uploads {
 
   constructor(host: Host, onFault: OnFault) {
     this.#host = host
-    const sweep = (): void => void this.#sweep().catch((error: unknown) => onFault('removing old uploads of S3', error))
+    const sweep = (): void =>
+      void this.#sweep().catch((error: unknown) => onFault('removing expired S3 uploads', error))
     sweep()
     this.#alarm.every(SWEEP_MS, sweep)
   }
@@ -76,7 +77,10 @@ export class Uploads {
 
   async begin(wish: Omit<Upload, 'id' | 'startedMs'>): Promise<Upload> {
     if ((await this.#ids()).length >= MAX_UPLOADS)
-      throw new S3Error('SlowDown', `${MAX_UPLOADS} multipart uploads have begun and not ended; end some`)
+      throw new S3Error(
+        'SlowDown',
+        `too many unfinished multipart uploads (the limit is ${MAX_UPLOADS}); complete or abort some`,
+      )
     const drive = this.#host.drive
     const upload: Upload = { id: randomBytes(16).toString('hex'), ...wish, startedMs: Date.now() }
     await drive.mkdir(FOLDER, { recursive: true, mode: 0o700 })
@@ -99,7 +103,7 @@ export class Uploads {
     if (upload?.bucket !== bucket || upload.key !== key)
       throw new S3Error(
         'NoSuchUpload',
-        'there is no such upload, or not any more: it was completed, aborted, or silent for a week',
+        'the upload does not exist; it may have been completed or aborted, or have expired after a week of inactivity',
       )
     return upload
   }

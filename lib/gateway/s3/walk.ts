@@ -23,7 +23,8 @@ export interface Wanted {
 
 /** The drive, with direct access to its names and inodes. KEY_KIND on a device that only stores. */
 export function treeOf({ host: { drive } }: { host: Host }): PathApi & DriveApi {
-  if (!(drive instanceof PathApi)) throw fail('KEY_KIND', 'this device cannot read the drive')
+  if (!(drive instanceof PathApi))
+    throw fail('KEY_KIND', 'this is a storage device, which cannot read the files of the drive')
   return drive
 }
 

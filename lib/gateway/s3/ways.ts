@@ -57,7 +57,10 @@ async function makeWay(tree: PathApi, drive: DriveApi, bucket: string, key: stri
     } catch (error) {
       if (!isDfsError(error, 'EEXIST')) throw error
       if (objectAt(tree, path, true)) continue
-      throw new S3Error('InvalidRequest', 'a part of this key is an object or a symlink, and cannot be a folder, too')
+      throw new S3Error(
+        'InvalidRequest',
+        'cannot create a parent folder of this key, because an object or symlink with that name already exists',
+      )
     }
   }
 }

@@ -17,14 +17,14 @@ export function pathOf(request: FastifyRequest): Buffer {
   const { originalUrl } = request
   if (originalUrl.startsWith('/') && !originalUrl.includes('#')) return pathIn(originalUrl)
   const path = pathAt(request, originalUrl)
-  if (!path) throw fail('EINVAL', 'the request names another server')
+  if (!path) throw fail('EINVAL', 'the URL of the request refers to another server')
   return path
 }
 
 /** The path that an address in Destination or If names; undefined if it is not on this server. EINVAL if malformed. */
 export function pathAt({ server: { site }, headers }: FastifyRequest, address: string): Buffer | undefined {
   const [, origin, rest] = /^(https?:\/\/[^/?#]*)?(.*)$/is.exec(address)!
-  if (origin === undefined && !rest.startsWith('/')) throw fail('EINVAL', 'an address must begin with / or http')
+  if (origin === undefined && !rest.startsWith('/')) throw fail('EINVAL', 'a URL must start with / or http')
   const target = site.targetIn(address, headers)
   if (target === undefined) return undefined
   // Other paths of the proxy belong to other servers.
@@ -45,7 +45,7 @@ export async function checkUnambiguous(drive: DriveApi, request: FastifyRequest)
   if (!(await lstatIfAny(drive, top))) return
   throw fail(
     'EINVAL',
-    `the address is ambiguous, because ${top.toString()} exists in the drive; make the proxy ` +
+    `the URL is ambiguous, because ${top.toString()} exists in the drive; make the proxy ` +
       `send "X-Forwarded-Prefix: ${base}" if it removes that path, or "X-Forwarded-Prefix: /" if it does not`,
   )
 }

@@ -70,7 +70,10 @@ export function locksOn(locks: Locks, { path, entry, real }: Paths): Lock[] {
 /** Throws 412 unless If-Match and the related headers hold. `stats` is undefined if there is no file. */
 export function checkConditions({ request }: Call, stats: Stats | undefined): void {
   if (conditionOf(request.headers, stats && etagOf(stats), stats?.mtimeMs ?? 0, false)) {
-    throw new DavError(412, 'the file is not as the request expects it')
+    throw new DavError(
+      412,
+      'the file does not meet the preconditions of the request, such as If-Match or If-None-Match',
+    )
   }
 }
 
@@ -80,7 +83,7 @@ export async function checkParent({ host, drive, scope }: Call, path: Buffer): P
   const stats = await (isAbove(scope, folder) ? host.drive : drive).stat(folder).catch((error: unknown) => {
     if (!isDfsError(error, 'ENOENT') && !isDfsError(error, 'ENOTDIR')) throw error
   })
-  if (stats?.type !== 'directory') throw new DavError(409, 'the folder that it would be in does not exist')
+  if (stats?.type !== 'directory') throw new DavError(409, 'the parent folder does not exist')
 }
 
 /** Throws 412 unless one of the lists in the If header holds. */
@@ -88,7 +91,7 @@ async function checkIf({ request, host, drive, locks, scope, path }: Call, token
   const header = request.headers['if']
   if (typeof header !== 'string') return
   const lists = parseIf(header)
-  if (!lists) throw new DavError(400, 'the header If is malformed')
+  if (!lists) throw new DavError(400, 'the If header is malformed')
   let isAny = false
   for (const { resource, conditions } of lists) {
     // A resource of another server has neither an ETag nor locks here (RFC 4918, 10.4.4).
@@ -105,7 +108,7 @@ async function checkIf({ request, host, drive, locks, scope, path }: Call, token
     }
     if (isMet) isAny = true
   }
-  if (!isAny) throw new DavError(412, 'no condition of the header If holds')
+  if (!isAny) throw new DavError(412, 'none of the conditions in the If header is met')
 }
 
 /**
@@ -129,7 +132,7 @@ export function checkLocks(
     const href = hrefOf(base, Buffer.from(group[0].root ?? group[0].path, 'latin1'))
     throw new DavError(
       423,
-      'it is locked by another client',
+      'the resource is locked by another client',
       `<D:lock-token-submitted><D:href>${href}</D:href></D:lock-token-submitted>`,
     )
   }

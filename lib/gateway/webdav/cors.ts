@@ -50,7 +50,7 @@ export class Cors {
     const asProgram = { method, headers, socket: raw.socket }
     if (method === 'OPTIONS') return guard.refusePublic(asProgram)
     if (headers.authorization !== undefined) return guard.judge(asProgram)
-    return { status: 401, message: 'a page of another origin needs a token: Authorization: Bearer TOKEN' }
+    return { status: 401, message: 'cross-origin requests require a token; send it as Authorization: Bearer TOKEN' }
   }
 
   #isAllowed({ headers: { origin } }: FastifyRequest): boolean {

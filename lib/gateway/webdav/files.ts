@@ -53,7 +53,8 @@ async function fileAt(drive: DriveApi, path: Path): Promise<FileHandle | undefin
 
 export async function put(call: Call): Promise<FastifyReply> {
   const { request, reply, drive } = call
-  if (request.headers['content-range'] !== undefined) throw new DavError(400, 'a file is written as a whole')
+  if (request.headers['content-range'] !== undefined)
+    throw new DavError(400, 'partial writes are not supported; send the whole file without Content-Range')
   const time = request.headers['x-oc-mtime']
   const timeMs = time === undefined ? undefined : timeIn(String(time))
   if (time !== undefined && timeMs === undefined) throw new DavError(400, 'X-OC-Mtime must be seconds since 1970')
@@ -66,7 +67,7 @@ export async function put(call: Call): Promise<FastifyReply> {
   const location = isPlain ? { path: call.path, entry: path, real: path } : await locate(drive, call.path)
   let before: Stats | undefined
   const check = (there: Stats | undefined): void => {
-    if (there?.type === 'directory') throw new DavError(405, 'it is a folder')
+    if (there?.type === 'directory') throw new DavError(405, 'cannot replace a folder with a file')
     checkLocks(call, location, { isNamed: !there })
     checkConditions(call, there)
     before = there
@@ -107,7 +108,7 @@ export async function put(call: Call): Promise<FastifyReply> {
 export async function makeFolder(call: Call): Promise<FastifyReply> {
   const { request, reply, path, drive } = call
   if ((await bodyText(streamOf(request))).length > 0) throw new DavError(415, 'MKCOL with a body is not supported')
-  if (await lstatIfAny(drive, path)) throw new DavError(405, 'there is something of this name')
+  if (await lstatIfAny(drive, path)) throw new DavError(405, 'a file or folder with this name already exists')
   await checkParent(call, path)
   checkLocks(call, await locate(drive, path), { isNamed: true })
   await drive.mkdir(path)
@@ -137,7 +138,7 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
   const depth = String(request.headers.depth ?? 'infinity').toLowerCase()
   // Depth means nothing for a file (RFC 4918, 10.2), and some clients send 0 when they rename one.
   if (depth !== 'infinity' && (depth !== '0' || (isMove && stats.type === 'directory'))) {
-    throw new DavError(400, 'Depth wants infinity, or 0 for a copy')
+    throw new DavError(400, 'the Depth header must be infinity, or 0 for COPY')
   }
   checkConditions(call, stats)
   const [source, target] = [await locate(drive, path), await locate(drive, to)]
@@ -149,7 +150,7 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
   let isThere = false
   const check = async (): Promise<void> => {
     isThere = (await ifThere(drive.lstat(to))) !== undefined
-    if (isThere && !mayOverwrite) throw new DavError(412, 'there is something at the destination')
+    if (isThere && !mayOverwrite) throw new DavError(412, 'the destination already exists, and Overwrite is F')
     checkLocks(call, target, { isTree: true, isNamed: !isThere })
   }
   await check()
@@ -171,7 +172,7 @@ export async function copyOrMove(call: Call): Promise<FastifyReply> {
 
 async function destination({ request, host, scope }: Call, isItself: boolean): Promise<Buffer> {
   const { destination: address } = request.headers
-  if (typeof address !== 'string') throw new DavError(400, 'the header Destination is missing')
+  if (typeof address !== 'string') throw new DavError(400, 'the Destination header is missing')
   const path = pathAt(request, address)
   if (!path) throw new DavError(502, 'the destination is on another server; behind a proxy, set --public-url')
   await checkScope(host.drive, scope, path, { isItself })

@@ -155,7 +155,7 @@ export interface Change {
 /** The changes that a PROPPATCH requests, in order. Throws EINVAL unless the body is a propertyupdate. */
 export function changesIn(root: Element | undefined): Change[] {
   if (root?.space !== DAV || root.name !== 'propertyupdate')
-    throw fail('EINVAL', 'the body wants a propertyupdate of DAV:')
+    throw fail('EINVAL', 'the body must be a DAV:propertyupdate element')
   return root.children
     .filter(({ space, name }) => space === DAV && (name === 'set' || name === 'remove'))
     .flatMap(({ name, children }) =>

@@ -43,7 +43,7 @@ let quota: { atMs: number; value: Promise<Quota> } | undefined
 export async function propfind(call: Call): Promise<FastifyReply> {
   const { request, reply, path, scope, drive } = call
   const { depth = 'infinity' } = request.headers
-  if (!/^(0|1|infinity)$/i.test(String(depth))) throw new DavError(400, 'Depth wants 0, 1 or infinity')
+  if (!/^(0|1|infinity)$/i.test(String(depth))) throw new DavError(400, 'the Depth header must be 0, 1 or infinity')
   const wanted = wantedIn(await bodyText(streamOf(request), MAX_XML_BYTES))
   const stats = await (isAbove(scope, path) ? drive.lstat(path) : drive.stat(path))
   const location = await locate(drive, path)
@@ -135,7 +135,7 @@ function wantedIn(body: Buffer): Wanted {
     if (child('allprop')) return { kind: 'allprop', names: distinct(namesIn('include')) }
     if (child('propname')) return { kind: 'propname', names: [] }
   }
-  throw fail('EINVAL', 'the body wants a propfind of DAV: with prop, allprop or propname')
+  throw fail('EINVAL', 'the body must be a DAV:propfind element with prop, allprop or propname')
 }
 
 function distinct(names: readonly Name[]): Name[] {

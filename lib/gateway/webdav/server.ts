@@ -73,7 +73,7 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
     leaveBody(request, reply)
     const message =
       status === 500
-        ? 'the daemon failed at this request; its log daemon.log in the store says where'
+        ? 'internal error in the daemon; see daemon.log in the store for details'
         : (error as Error).message
     return xml(
       reply,
@@ -96,7 +96,7 @@ export async function serveWebDav(options: ListenOptions): Promise<Listening> {
       if (!verdict) return reply.header('allow', ALLOW).send()
       const { scope } = verdict
       if (!isReading(method) && method !== 'PROPFIND' && !scope.mayWrite)
-        throw new DavError(403, 'the token is for reading only')
+        throw new DavError(403, 'the token is read-only')
       await host.ready?.()
       if (app.site.base !== '') await checkUnambiguous(host.drive, request)
       const call = await callOf(host, locks, scope, request, reply)
@@ -119,7 +119,7 @@ async function lock(call: Call): Promise<FastifyReply> {
   const location = await locate(drive, path)
   if (!root) {
     const known = locksOn(locks, location).find(({ token }) => tokens.has(token))
-    if (!known) throw new DavError(412, 'to refresh a lock, name it in the header If')
+    if (!known) throw new DavError(412, 'to refresh a lock, send its token in the If header')
     locks.refresh(known, timeoutS)
     return xml(reply, 200, 'prop', `<D:lockdiscovery>${activeLock(base, known)}</D:lockdiscovery>`)
   }
@@ -139,12 +139,16 @@ async function lock(call: Call): Promise<FastifyReply> {
     !(isShared || has('lockscope', 'exclusive')) ||
     !['0', 'infinity'].includes(depth)
   ) {
-    throw new DavError(400, 'LOCK wants a lockinfo of DAV: for writing, exclusive or shared, and Depth 0 or infinity')
+    throw new DavError(
+      400,
+      'LOCK requires a DAV:lockinfo element for an exclusive or shared write lock, and Depth 0 or infinity',
+    )
   }
   const owner = Buffer.from(root.children.find(({ space, name }) => space === DAV && name === 'owner')?.outer ?? '')
   if (owner.length > MAX_OWNER_BYTES) throw new DavError(413, `a lock's owner is limited to ${MAX_OWNER_BYTES} bytes`)
   const wanted = { path: keyOf(location.real), root: keyOf(path), isDeep: depth === 'infinity', isShared }
-  if (locks.conflicts(wanted).length > 0) throw new DavError(423, 'it is locked already', '<D:no-conflicting-lock/>')
+  if (locks.conflicts(wanted).length > 0)
+    throw new DavError(423, 'the resource is already locked', '<D:no-conflicting-lock/>')
   const isNew = !(await ifThere(drive.stat(path)))
   if (isNew) {
     const real = await writtenAt(drive, path)
@@ -157,16 +161,21 @@ async function lock(call: Call): Promise<FastifyReply> {
   // Another client may have taken a lock in the meantime.
   const isTaken = locks.conflicts(wanted).length > 0
   const made = isTaken ? undefined : locks.add({ ...wanted, owner: owner.toString(), timeoutS })
-  if (!made) throw new DavError(423, 'it is locked already, or there are too many locks', '<D:no-conflicting-lock/>')
+  if (!made)
+    throw new DavError(423, 'the resource is already locked, or there are too many locks', '<D:no-conflicting-lock/>')
   reply.header('lock-token', `<${made.token}>`)
   return xml(reply, isNew ? 201 : 200, 'prop', `<D:lockdiscovery>${activeLock(base, made)}</D:lockdiscovery>`)
 }
 
 async function unlock({ request, reply, path, drive, locks }: Call): Promise<FastifyReply> {
   const token = /^<([^>]+)>$/.exec(String(request.headers['lock-token'] ?? ''))?.[1]
-  if (token === undefined) throw new DavError(400, 'the header Lock-Token is missing')
+  if (token === undefined) throw new DavError(400, 'the Lock-Token header is missing')
   if (!locksOn(locks, await locate(drive, path)).some((one) => one.token === token)) {
-    throw new DavError(409, 'there is no such lock here', '<D:lock-token-matches-request-uri/>')
+    throw new DavError(
+      409,
+      'the lock token does not match any lock on this resource',
+      '<D:lock-token-matches-request-uri/>',
+    )
   }
   locks.remove(token)
   return reply.code(204).send()

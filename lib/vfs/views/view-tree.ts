@@ -287,5 +287,5 @@ export class ViewTree {
 function check(outcome: Outcome | Promise<Outcome>): void {
   if (typeof outcome !== 'string') throw new Error('invariant: a view changes the tree while the log is held')
   if (outcome !== '')
-    throw fail(outcome, 'the version that a program has open cannot be kept beside that of another device')
+    throw fail(outcome, 'cannot save the open version of the file alongside the version from another device')
 }
