@@ -54,7 +54,7 @@ const PRESSURE_BYTES = 256 << 20
 
 /** USAGE if it is too small to be of use. */
 export function checkCacheBytes(bytes: number): number {
-  if (bytes < MIN_CACHE_BYTES) throw fail('USAGE', `a cache has at least ${MIN_CACHE_BYTES >> 20} MiB`)
+  if (bytes < MIN_CACHE_BYTES) throw fail('USAGE', `the cache size must be at least ${MIN_CACHE_BYTES >> 20} MiB`)
   return bytes
 }
 
@@ -274,9 +274,9 @@ export class Cache {
 
   /** Takes the content of a file, or of all below a directory, off this device, as far as others have it. USAGE if this device keeps everything. */
   async evict(inode: Inode, onProgress?: OnProgress): Promise<EvictReport> {
-    if (this.#limit === null) throw fail('USAGE', 'this device keeps everything; give it a cache first: dfs mount --cache SIZE, or dfs serve')
+    if (this.#limit === null) throw fail('USAGE', 'this device keeps all files, so there is nothing to evict; set a cache size first with dfs mount --cache SIZE or dfs serve --cache SIZE')
     const waitMs = this.#sinceMs + this.#graceMs - this.#clock.nowMs()
-    if (waitMs > 0) throw fail('EBUSY', `this device kept everything until a moment ago, and others may count on it; try again in ${Math.ceil(waitMs / 1000)} s`)
+    if (waitMs > 0) throw fail('EBUSY', `this device switched to a cache a moment ago, and other devices may still rely on its copies; try again in ${Math.ceil(waitMs / 1000)} s`)
     const { tree } = this.#p
     const report: EvictReport = { bytesEvicted: 0, bytesPinned: 0, bytesUnconfirmed: 0 }
     await this.pins.replaced?.evicting(inode)
@@ -344,7 +344,7 @@ export class Cache {
   #work(): void {
     if (this.#isClosed || this.#limit === null || this.#timers.nowMs() < this.#retryAtMs || (this.#limit === 0 && this.chunkUse.isEmpty && !this.#p.collector.hasInline)) return
     this.#working ??= this.#shrink().catch((e: Error) => {
-      if (!this.#isClosed && !this.#p.journal.stopped) process.emitWarning(`making the cache smaller: ${e.message}`)
+      if (!this.#isClosed && !this.#p.journal.stopped) process.emitWarning(`cannot shrink the cache: ${e.message}`)
     }).finally(() => { this.#working = null })
   }
 

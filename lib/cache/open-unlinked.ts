@@ -92,7 +92,7 @@ export class OpenUnlinked {
     const due = [...this.#files.values()].filter((f) => !f.isHere)
     if (this.#walking || (timers.nowMs() < this.#walkAtMs && due.every((f) => f.isNamed))) return
     const startMs = timers.nowMs()
-    this.#walking = this.#walk(due).catch((e: Error) => { if (!this.#isClosed) process.emitWarning(`looking for what open files lack: ${e.message}`) }).finally(() => {
+    this.#walking = this.#walk(due).catch((e: Error) => { if (!this.#isClosed) process.emitWarning(`cannot check open files for missing data: ${e.message}`) }).finally(() => {
       this.#walking = null
       this.#walkAtMs = timers.nowMs() + (timers.nowMs() - startMs) * LOOK_SHARE
     })

@@ -161,7 +161,7 @@ export class PinnedNames {
     try {
       return this.#sealer.openValue('meta', SEAL_CONTEXT, sealed).toString('latin1')
     } catch {
-      process.emitWarning('a pin is damaged and is ignored; check your pins with dfs status PATH')
+      process.emitWarning('ignoring a damaged pin; check your pins with dfs status PATH')
       return undefined
     }
   }

@@ -97,7 +97,7 @@ export class Pins {
 
   /** Pins the path of `inode`, or its name `entry`. What is created below a pinned directory stays here too. */
   async pin(inode: Inode, entry?: Entry): Promise<void> {
-    if (!inode.isDir && !inode.isFile) throw fail('EINVAL', 'only files and directories can be pinned')
+    if (!inode.isDir && !inode.isFile) throw fail('EINVAL', 'only files and folders can be pinned')
     this.#p.names.refresh()
     this.#p.names.add(this.#fileOf(inode), entry)
     await this.#pinsChanged()
@@ -221,7 +221,7 @@ export class Pins {
     this.#noteOwnOps()
     this.open.tick()
     if (this.#isStale && timers.nowMs() >= this.#scanAtMs && !this.#scanning && this.#mayHaveAny) {
-      this.#scan().catch((e: Error) => { if (!this.#isClosed) process.emitWarning(`looking for what is pinned: ${e.message}`) })
+      this.#scan().catch((e: Error) => { if (!this.#isClosed) process.emitWarning(`cannot scan pinned files: ${e.message}`) })
     }
   }
 

@@ -129,7 +129,7 @@ export class Miner {
       'message',
       (found: Found) =>
         void this.#take(found).catch((e: Error) => {
-          if (!this.#p.journal.stopped) process.emitWarning(`mining: ${e.message}`)
+          if (!this.#p.journal.stopped) process.emitWarning(`mining failed: ${e.message}`)
         }),
     )
     worker.on('error', (e) => this.#failed(e))
@@ -139,7 +139,7 @@ export class Miner {
   #failed(e: Error): void {
     this.#worker = this.#job = undefined
     this.#notBeforeMs = this.#p.timers.nowMs() + TRY_AGAIN_MS
-    process.emitWarning(`mining: ${e.message}`)
+    process.emitWarning(`mining failed: ${e.message}`)
   }
 
   async #end(): Promise<void> {

@@ -80,7 +80,8 @@ export class Notary {
       name: 'mining',
       value: this.mining ?? null,
       default: DEFAULT_MINING,
-      about: 'of this device: percent of a core that it may take to make blocks; 0: it makes none, and earns no coins',
+      about:
+        'percentage of one CPU core that this device may use to mine blocks; with 0 it mines no blocks and earns no coins',
     }
   }
 
@@ -112,14 +113,14 @@ export class Notary {
     for (let last = -1, sinceMs = timers.nowMs(); ;) {
       const place = this.placeOf(op)
       if (place && place.confirms >= confirms) return
-      if (signal?.aborted) throw fail('EINTR', 'the wait for blocks was interrupted')
+      if (signal?.aborted) throw fail('EINTR', 'interrupted while waiting for blocks')
       if (this.#isClosed) throw fail('EIO', 'the drive is being closed')
       const { height } = this.engine.chain.tip
       if (height !== last) [last, sinceMs] = [height, timers.nowMs()]
       else if (timers.nowMs() - sinceMs > patienceMs) {
         throw fail(
           'EIO',
-          `no block has come for ${Math.round(patienceMs / 1000)} s: does any device mine? (dfs config set mining 1)`,
+          `no new block for ${Math.round(patienceMs / 1000)} s; make sure that at least one device is mining (dfs config set mining 1)`,
         )
       }
       await delay(timers, POLL_MS)
@@ -146,12 +147,12 @@ export class Notary {
     // The stamp's place in the chain may have changed while the file was read.
     const row = tables.stampOf(inode.ino, version)
     if (!row || content.version !== version || tree.get(inode.ino)?.version !== version) {
-      throw fail('EBUSY', 'the file was changed meanwhile; try again')
+      throw fail('EBUSY', 'the file changed while the proof was being created; try again')
     }
     if (!this.stamper.stamp(inode.ino, content).equals(row.stamp)) {
       throw fail(
         'EIO',
-        'the stamp of this file is of another content: the device that wrote it has stamped something else',
+        'the stamp of this file does not match its contents: the device that wrote the file stamped different data',
       )
     }
     const writers = members.writers().length
@@ -168,7 +169,8 @@ export class Notary {
         blocks.push(signed)
       }
       await turn()
-      if (chain.reorganised !== reorganised) throw fail('EBUSY', 'blocks have changed meanwhile; try again')
+      if (chain.reorganised !== reorganised)
+        throw fail('EBUSY', 'the chain changed while the proof was being created; try again')
     }
     const writer = this.stamper.writerOf(version)
     signers.set(writer.toString('hex'), writer)
@@ -195,7 +197,7 @@ export class Notary {
     if (request.call === 'list') return { names: records.names().map(String) }
     const name = Buffer.from(request.name)
     if (name.length === 0 || name.length > MAX_RECORD_NAME_BYTES) {
-      throw fail('EINVAL', `the name of a record file has 1 to ${MAX_RECORD_NAME_BYTES} bytes`)
+      throw fail('EINVAL', `the name of a record file must be 1 to ${MAX_RECORD_NAME_BYTES} bytes long`)
     }
     const count = records.count(name)
     if (request.call === 'create') {
@@ -224,7 +226,8 @@ export class Notary {
       case 'append': {
         if (count >= MAX_RECORDS) throw full(request.name)
         const data = Buffer.from(request.data, 'base64')
-        if (data.length > RECORD_BYTES) throw fail('EINVAL', `a record has ${RECORD_BYTES} bytes, not ${data.length}`)
+        if (data.length > RECORD_BYTES)
+          throw fail('EINVAL', `a record can be at most ${RECORD_BYTES} bytes long, but this one has ${data.length}`)
         const number = await this.#submit(
           {
             type: 'record',
@@ -247,13 +250,13 @@ export class Notary {
       keys,
       replica: { journal },
     } = this.#p
-    if (!keys.canWrite) throw fail('EROFS', 'this device may only read the drive')
+    if (!keys.canWrite) throw fail('EROFS', 'this device has read-only access to the drive')
     if (this.engine.isHeld) {
-      throw fail('EBUSY', 'part of what this device has written is on its way back; try again in a moment')
+      throw fail('EBUSY', 'this device is recovering some of its own changes from other devices; try again in a moment')
     }
     const id = journal.newOpId()
     const outcome = this.engine.submitNow(op)
-    if (outcome !== '') throw fail('EINVAL', 'that is no record')
+    if (outcome !== '') throw fail('EINVAL', 'invalid record')
     await this.confirmed(id, confirms, signal)
     return this.engine.tables.records.resultOf(id)
   }
@@ -264,7 +267,7 @@ export class Notary {
       const data = records.read(name, number)
       if (data) return data
       if (records.count(name) === undefined) throw missing(text)
-      if (signal?.aborted) throw fail('EINTR', 'nobody waits for the record any more')
+      if (signal?.aborted) throw fail('EINTR', 'interrupted while waiting for the record')
       if (this.#isClosed) throw fail('EIO', 'the drive is being closed')
       await delay(this.#p.timers, POLL_MS)
     }
@@ -334,11 +337,11 @@ export class Notary {
 }
 
 function exists(name: string) {
-  return fail('EEXIST', `there is a record file ${JSON.stringify(name)} already`)
+  return fail('EEXIST', `the record file ${JSON.stringify(name)} already exists`)
 }
 function missing(name: string) {
-  return fail('ENOENT', `there is no record file ${JSON.stringify(name)}`)
+  return fail('ENOENT', `the record file ${JSON.stringify(name)} does not exist`)
 }
 function full(name: string) {
-  return fail('EFBIG', `the record file ${JSON.stringify(name)} has ${MAX_RECORDS} records, and takes no more`)
+  return fail('EFBIG', `the record file ${JSON.stringify(name)} is full (${MAX_RECORDS} records)`)
 }

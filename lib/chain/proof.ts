@@ -115,19 +115,19 @@ export function verifyProof(text: string, content: { size: number; hash: Buffer 
   const names = new Map<string, string>()
   for (const bytes of proof.certificates) {
     const certificate = readCertificate(Buffer.from(bytes, 'base64'), drive)
-    if (!certificate) throw wrong('a certificate in it is not signed by the drive')
+    if (!certificate) throw wrong('it contains a certificate that the drive did not sign')
     if (certificate.role === 'full') names.set(certificate.device.toString('hex'), certificate.name)
   }
   const member = (device: Buffer) => {
     const name = names.get(device.toString('hex'))
-    if (name === undefined) throw wrong('it names a device of which it has no certificate')
+    if (name === undefined) throw wrong('it refers to a device without including its certificate')
     return { device: encodeZ32(device), name }
   }
   if (content.size !== proof.size) {
-    throw wrong(`it is of a file of ${proof.size} bytes, and this one has ${content.size}`)
+    throw wrong(`it is for a file of ${proof.size} bytes, but this file has ${content.size}`)
   }
   const salt = Buffer.from(proof.salt, 'base64')
-  if (salt.length !== SALT_BYTES) throw wrong('its salt is none')
+  if (salt.length !== SALT_BYTES) throw wrong('its salt has the wrong length')
   const stamp = stampOf({ salt, device: writer, ...content })
   const headers = proof.blocks.map((signed) => {
     try {
@@ -137,17 +137,17 @@ export function verifyProof(text: string, content: { size: number; hash: Buffer 
     }
   })
   const [first] = headers
-  if (!first) throw wrong('it has no block')
+  if (!first) throw wrong('it contains no blocks')
   const way = proof.way.map(({ hash, isLeft }) => ({ hash: Buffer.from(hash, 'base64'), isLeft }))
-  if (!climb(stamp, way).equals(first.stamps)) throw wrong('it is of another content, or was changed')
+  if (!climb(stamp, way).equals(first.stamps)) throw wrong('it is for different file contents, or it was modified')
   const signers = new Map<string, Verified['signers'][0]>()
   headers.forEach((h, i) => {
     const before = headers[i - 1]
-    if (!h.drive.equals(drive)) throw wrong('a block in it is of another drive')
+    if (!h.drive.equals(drive)) throw wrong('it contains a block from another drive')
     if (before && !(h.previous.equals(before.hash) && h.height === before.height + 1 && h.timeMs > before.timeMs)) {
-      throw wrong('its blocks do not follow each other')
+      throw wrong('its blocks are not consecutive')
     }
-    if (Number.isNaN(new Date(h.timeMs).getTime())) throw wrong('a block in it has an impossible time')
+    if (Number.isNaN(new Date(h.timeMs).getTime())) throw wrong('it contains a block with an invalid time')
     const miner = h.miner.toString('hex')
     if (!signers.has(miner)) signers.set(miner, { ...member(h.miner), timeMs: h.timeMs })
   })
@@ -171,7 +171,7 @@ function makerOf(proof: Proof, maker: NonNullable<Proof['maker']>): Buffer {
   const signature = Buffer.from(maker.signature, 'base64')
   const isSigned =
     signature.length === SIGNATURE_BYTES && sodium.crypto_sign_verify_detached(signature, statementOf(proof), key)
-  if (!isSigned) throw wrong('it was changed after its maker signed it')
+  if (!isSigned) throw wrong('it was modified after it was signed')
   return key
 }
 
@@ -180,13 +180,13 @@ function parse(text: string): Proof {
   try {
     proof = JSON.parse(text) as Partial<Proof> | null
   } catch {
-    throw wrong('it is no JSON')
+    throw wrong('it is not valid JSON')
   }
-  if (proof?.format !== PROOF_FORMAT) throw wrong('it is none; dfs log PATH --proof FILE makes one')
+  if (proof?.format !== PROOF_FORMAT) throw wrong('it is not a dfs proof; create one with dfs log PATH --proof FILE')
   if (proof.version !== VERSION) {
     throw fail(
       'EINVAL',
-      `the proof has version ${String(proof.version).slice(0, 9)}, which this dfs does not know; update dfs`,
+      `the proof has format version ${String(proof.version).slice(0, 9)}, which this version of dfs does not support; upgrade dfs`,
     )
   }
   const isText = (value: unknown) => typeof value === 'string'
@@ -201,7 +201,7 @@ function parse(text: string): Proof {
     way.length <= MAX_WAY &&
     way.every((step) => isText((step as { hash?: unknown } | null)?.hash)) &&
     (maker === undefined || (isText(maker?.device) && isText(maker.signature)))
-  if (!isGood) throw wrong('something in it is missing')
+  if (!isGood) throw wrong('a field is missing or invalid')
   return proof as Proof
 }
 
@@ -212,9 +212,9 @@ function decode(id: string): Buffer {
   } catch {
     /* reported below */
   }
-  throw wrong('an id in it is none')
+  throw wrong('it contains an invalid id')
 }
 
 function wrong(why: string) {
-  return fail('EINVAL', `the proof does not hold: ${why}`)
+  return fail('EINVAL', `the proof is not valid: ${why}`)
 }

@@ -77,7 +77,7 @@ export class Stamper {
       if (this.#waiting.size > 0) {
         this.#working ??= this.#run()
           .catch((e: Error) => {
-            if (!host.replica.journal.stopped) process.emitWarning(`stamping: ${e.message}`)
+            if (!host.replica.journal.stopped) process.emitWarning(`cannot stamp files: ${e.message}`)
           })
           .finally(() => {
             this.#working = undefined
@@ -148,7 +148,7 @@ export class Stamper {
     if (!this.#p.keys.canWrite) {
       throw fail(
         'EROFS',
-        'the file has no stamp, and this device may not make one; ask for the proof on a device with the full key',
+        'the file has no stamp yet, and this device is read-only; create the proof on a device with the full key',
       )
     }
     const content = await this.hash(inode)
@@ -166,7 +166,7 @@ export class Stamper {
       }
       if (size > PIECE_BYTES) await turn()
       if (inode.version !== version || inode.size !== size) {
-        throw fail('EBUSY', 'the file was changed while it was read')
+        throw fail('EBUSY', 'the file changed while it was being read')
       }
     }
     return { size, hash: hasher.digestBuffer(), version }

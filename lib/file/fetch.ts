@@ -43,11 +43,11 @@ export class SourceSlot implements ChunkSource {
   get isKept(): boolean { return this.provider?.isKept ?? false }
 
   fetch(id: Buffer, how: { urgency: Urgency; signal: AbortSignal }): Promise<Buffer> {
-    return this.provider ? this.provider.fetch(id, how) : Promise.reject(fail('EIO', 'it is on other devices, and this one is not connected'))
+    return this.provider ? this.provider.fetch(id, how) : Promise.reject(fail('EIO', 'the data is on other devices, and this device is not connected'))
   }
 }
 
-const OVER = fail('EIO', 'nobody waits for the chunk any more')
+const OVER = fail('EIO', 'the request for the chunk was canceled')
 
 export class Fetch {
   /** The sealed bytes, verified. */
@@ -85,7 +85,7 @@ export class Fetch {
   /** Also if the source does not heed the signal. */
   giveUp(): void {
     this.#end()
-    this.#settle.reject(fail('EIO', 'nobody waits for the chunk any more'))
+    this.#settle.reject(fail('EIO', 'the request for the chunk was canceled'))
   }
 
   #ask(urgency: Urgency): void {
@@ -108,10 +108,10 @@ export class Fetch {
     try {
       sealed = await this.#source.fetch(this.#id, { urgency, signal: this.#controller.signal })
     } catch (error) {
-      throw fail('EIO', `chunk ${this.#id.toString('hex', 0, 8)} cannot be had: ${asError(error).message}`, error)
+      throw fail('EIO', `cannot fetch chunk ${this.#id.toString('hex', 0, 8)}: ${asError(error).message}`, error)
     }
     if (sealed.length !== this.#length || !(isVerified || chunkId(sealed).equals(this.#id))) {
-      throw fail('EIO', `what came for chunk ${this.#id.toString('hex', 0, 8)} is something else`)
+      throw fail('EIO', `the data received for chunk ${this.#id.toString('hex', 0, 8)} does not match that chunk`)
     }
     return sealed
   }

@@ -40,7 +40,7 @@ const STREAM_FROM = 1 << 20
 
 /** Programs of the API can ask for what no kernel lets through. */
 function checkOffset(off: number): void {
-  if (!Number.isInteger(off) || off < 0) throw fail('EINVAL', `${off} is no place in a file`)
+  if (!Number.isInteger(off) || off < 0) throw fail('EINVAL', `invalid file offset ${off}`)
 }
 
 export interface Flusher {
@@ -169,7 +169,7 @@ export class Files {
     const off = at ?? inode.size
     checkOffset(off)
     const end = off + data.length
-    if (end > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
+    if (end > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
     try { this.#space.take(data.length, this.#dirtyBytes) } catch (error) {
       const room = isDfsError(error, 'ENOSPC') ? this.#space.roomMaker.to.makeRoom(data.length) : undefined
       if (!room) throw error
@@ -196,7 +196,7 @@ export class Files {
   /** Sets the size; what is new reads as zeros. EFBIG. `isLeast`: the file is only made longer, and stays as it is where others did more. */
   truncate(inode: Inode, size: number, isLeast = false): void {
     checkOffset(size)
-    if (size > MAX_FILE_BYTES) throw fail('EFBIG', `a file may have ${MAX_FILE_BYTES} bytes`)
+    if (size > MAX_FILE_BYTES) throw fail('EFBIG', `file too large: the maximum size is ${MAX_FILE_BYTES} bytes`)
     const file = this.#change(inode, 'write')
     if (size < inode.size) {
       this.#carve(file, size, Infinity)
@@ -429,7 +429,7 @@ export class Files {
   /** Writers that wait are refused: nothing is flushed any more. */
   close(): void {
     this.#schedule.close()
-    for (const w of this.#waiters.splice(0)) w.fail(fail('EIO', 'the store was closed before the data could be kept'))
+    for (const w of this.#waiters.splice(0)) w.fail(fail('EIO', 'the store was closed before the data could be saved'))
   }
 
   // --- inside -------------------------------------------------------------
@@ -590,7 +590,7 @@ export class Files {
 
 /** What a program is told that goes on as if it had its lock. */
 export function lockLost(): DfsError {
-  return fail('EIO', 'this device was taken for dead, and others may have the lock on the file: close it, and open it again')
+  return fail('EIO', 'the lock on this file was lost because this device was unreachable, and another device may hold it now; close the file and open it again')
 }
 
 function lengthOf(flush: FileFlush): number { return flush.ranges.reduce((n, r) => n + r.len, 0) }

@@ -220,7 +220,7 @@ export class FlushEngine implements Flusher {
   overtake(file: OpenFile): void {
     const flush = file.flushes[0] as Flush | undefined
     if (!flush) {
-      if (!this.inline(file, Infinity)) throw new Error('invariant: content is owed while the engine is held')
+      if (!this.inline(file, Infinity)) throw new Error('invariant: content is still unflushed while the engine is held')
     } else if (flush !== this.#applying) {
       this.#applyNow(flush)
       flush.isOvertaken = true
@@ -229,7 +229,7 @@ export class FlushEngine implements Flusher {
 
   #applyNow(flush: Flush): void {
     const outcome = this.#apply(flush, this.#sealRanges(flush))
-    if (typeof outcome !== 'string') throw new Error('invariant: inline content with an engine that takes its time')
+    if (typeof outcome !== 'string') throw new Error('invariant: inline content with an asynchronous engine')
     if (outcome !== '' && outcome !== 'ENOENT') throw refusedWith(outcome)
   }
 
@@ -595,7 +595,7 @@ function isSmall(flush: FileFlush): boolean { return flush.ranges.reduce((n, r) 
 /** Of a flush that was just taken. */
 function predecessorOf({ file }: Flush): Flush | undefined { return file.flushes.at(-2) as Flush | undefined }
 
-function refusedWith(outcome: DfsErrorCode): Error { return fail(outcome, outcome === 'EROFS' ? NO_MAJORITY : 'the content was refused') }
+function refusedWith(outcome: DfsErrorCode): Error { return fail(outcome, outcome === 'EROFS' ? NO_MAJORITY : 'the write was rejected') }
 
 /** Lets so many in at a time; the others wait in line. */
 class Gate {

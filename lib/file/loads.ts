@@ -202,7 +202,7 @@ export class Loads {
 
   async #fetched(load: Load, { chunk, clen, h }: ReadExtent): Promise<Plain> {
     const { chunks, source, sealer, readDeadlineMs } = this.#host
-    if (!source || this.#isClosed) throw fail('EIO', `chunk ${chunk} is not here`)
+    if (!source || this.#isClosed) throw fail('EIO', `chunk ${chunk} is not on this device`)
     const known = chunks.identity(chunk)
     if (!known) throw fail('EIO', `chunk ${chunk} is not in the index; run dfs fsck`)
     const sealed = await load.through(new Fetch(source, known.id, sealedLength(clen)), readDeadlineMs)

@@ -182,7 +182,7 @@ export class ReadEngine {
         if (!x || from === end) break
         const to = Math.min(x.off + x.len, end)
         const row = this.#host.chunks.get(x.chunk)
-        if (!row) throw fail('EIO', `chunk ${x.chunk} is not in the index any more`)
+        if (!row) throw fail('EIO', `chunk ${x.chunk} is no longer in the index`)
         jobs.push(this.#chunkRange({ ...x, clen: row.len, seg: row.seg, soff: row.off, h: row.h }, x.coff + from - x.off, x.coff + to - x.off))
         at = to
       }

@@ -28,7 +28,7 @@ export class Reading {
         reject(error)
       })
     })
-    this.#timer = setTimeout(() => this.#end(fail('EIO', 'the content did not come in time')), Math.max(0, deadline - performance.now()))
+    this.#timer = setTimeout(() => this.#end(fail('EIO', 'timed out waiting for the file contents')), Math.max(0, deadline - performance.now()))
   }
 
   /** Nobody waits for it any more. `done` rejects with EINTR if it has not settled. */

@@ -274,7 +274,7 @@ export class FormerContent implements ReplacedFiles {
     }
     if (toPin.length > 0) {
       cache.pins.keep(toPin).catch((e: Error) => {
-        if (!journal.stopped) process.emitWarning(`fetching changed files: ${e.message}`)
+        if (!journal.stopped) process.emitWarning(`cannot fetch changed files: ${e.message}`)
       })
     }
     if (this.#changed.size > 0) this.#nextLook.after(4 * SLICE_MS, () => this.#look())
@@ -305,9 +305,9 @@ export class FormerContent implements ReplacedFiles {
     const author = tree.rows.author(authorOf(first)) || 'another device'
     const what =
       this.#shown.size === 1
-        ? `"${name}" has its former content`
-        : `${this.#shown.size} files, "${name}" among them, have their former content`
-    warnings.set('former', `${what} here: what replaced it is on ${author} alone, which is not connected`)
+        ? `"${name}" shows a previous version`
+        : `${this.#shown.size} files, including "${name}", show a previous version`
+    warnings.set('former', `${what} on this device: the newer data exists only on ${author}, which is not connected`)
   }
 
   #slice(ms: number): () => boolean {
@@ -555,8 +555,9 @@ export class FormerContent implements ReplacedFiles {
     const file = tree.get(of)
     const [first, ...others] = file ? namesOf(tree, file) : []
     const dir = first && tree.get(first.parent)
-    if (!keys.canWrite) throw fail('EROFS', 'the drive is read-only here')
-    if (!file || !dir || journal.isHeld) throw fail('EBUSY', 'what replaced the file is being taken in')
+    if (!keys.canWrite) throw fail('EROFS', 'the drive is read-only on this device')
+    if (!file || !dir || journal.isHeld)
+      throw fail('EBUSY', 'a newer version of the file is being applied; try again in a moment')
     const { name } = first
     const aside = conflictName(
       name,
@@ -607,5 +608,5 @@ export class FormerContent implements ReplacedFiles {
 /** Throws if a posix call returned an error code. Any remaining work of the call is done later. */
 function check(outcome: unknown): void {
   if (typeof outcome === 'string' && outcome !== '')
-    throw fail(outcome as DfsErrorCode, 'what replaced the file cannot be put beside it')
+    throw fail(outcome as DfsErrorCode, 'cannot save the newer version of the file as a conflict copy')
 }

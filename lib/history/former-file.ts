@@ -40,5 +40,5 @@ export class FormerFile implements FileHandle {
 }
 
 async function refused(): Promise<never> {
-  throw fail('EBADF', 'what was cannot be changed; restore it first')
+  throw fail('EBADF', 'a previous version is read-only; restore it first')
 }

@@ -46,7 +46,7 @@ const KEY_BYTES = 16
 interface Goal { parent: number; name: Buffer; path: Buffer }
 
 export async function restore(api: PathApi, p: RestoreParts, path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
-  if (!p.canWrite) throw fail('EROFS', 'the drive is read-only here: this device can tell what was, and not bring it back')
+  if (!p.canWrite) throw fail('EROFS', 'the drive is read-only on this device, so you can view its history but cannot restore files')
   // What programs have written so far is part of what was.
   await p.posix.sync()
   const run = new Restore(api, p, options, onProgress)
@@ -88,10 +88,10 @@ class Restore {
     const then = await this.#resolve(path)
     const { ino } = then.at(-1)!
     const names: Buffer[] = split(this.#to ?? path)
-    if (names.length === 0 && !this.#inode(ino).isDir) throw fail('EISDIR', `${text(this.#to ?? path)} is a directory`)
+    if (names.length === 0 && !this.#inode(ino).isDir) throw fail('EISDIR', `${text(this.#to ?? path)} is a folder`)
     const goal = this.#goal(names)
     const there = this.#there(goal)
-    if (this.#to && there && !this.#force) throw fail('EEXIST', `${text(this.#to)} exists already; with --force it is replaced`)
+    if (this.#to && there && !this.#force) throw fail('EEXIST', `${text(this.#to)} already exists; use --force to replace it`)
     await this.#check(ino, goal)
     const parent = await this.#parents(names, this.#to ? [] : then)
     await this.#bring(ino, { ...goal, parent })
@@ -101,13 +101,13 @@ class Restore {
   async contentAt(path: Buffer): Promise<{ inode: Inode; content: ContentThen }> {
     await this.#look()
     const inode = this.#inode((await this.#resolve(path)).at(-1)!.ino)
-    if (!inode.isFile) throw fail(inode.isDir ? 'EISDIR' : 'EOPNOTSUPP', `${text(path)} was no regular file`)
+    if (!inode.isFile) throw fail(inode.isDir ? 'EISDIR' : 'EOPNOTSUPP', `${text(path)} was not a regular file at that time`)
     return { inode, content: this.#contentOf(inode, path) }
   }
 
   #inode(ino: number): Inode {
     const inode = this.#p.tree.get(ino)
-    if (!inode) throw fail('ENOENT', `what was at ${when(this.#atMs)} has passed out of the retention meanwhile`)
+    if (!inode) throw fail('ENOENT', `the history for ${when(this.#atMs)} has just expired`)
     return inode
   }
 
@@ -118,9 +118,9 @@ class Restore {
     const { history, past, timers } = this.#p
     for (let end = timers.nowMs() + SLICE_MS; !past.sync(() => timers.nowMs() > end); end = timers.nowMs() + SLICE_MS) await turn()
     this.#sliceEnd = timers.nowMs() + SLICE_MS
-    if (!history.isOn()) throw fail('EINVAL', 'nothing is kept of what was, for the drive has no retention; dfs config set retention 30d keeps it from then on')
-    if (this.#atMs > past.untilMs) throw fail('EINVAL', `${when(this.#atMs)} is still to come`)
-    if (this.#atMs < history.fromMs) throw fail('ENOENT', `what was at ${when(this.#atMs)} is not known any more; it is from ${when(history.fromMs)} on`)
+    if (!history.isOn()) throw fail('EINVAL', 'history is off for this drive; to keep previous versions from now on, run dfs config set retention 30d')
+    if (this.#atMs > past.untilMs) throw fail('EINVAL', `${when(this.#atMs)} is in the future`)
+    if (this.#atMs < history.fromMs) throw fail('ENOENT', `there is no history for ${when(this.#atMs)}; the history starts at ${when(history.fromMs)}`)
   }
 
   /** Others get their turn now and then; what came meanwhile is taken in. */
@@ -135,8 +135,8 @@ class Restore {
 
   #interrupted(): string {
     const { files, directories } = this.#report
-    if (files + directories === 0) return 'interrupted; nothing had changed'
-    return `interrupted; files that had come back: ${files}, folders: ${directories}; the same again does the rest`
+    if (files + directories === 0) return 'interrupted; nothing was changed'
+    return `interrupted; run the same command again to finish (files restored so far: ${files}, folders: ${directories})`
   }
 
   /** What the names of a path stood for then, from the root on. */
@@ -145,10 +145,10 @@ class Restore {
     const out: { name: Buffer; ino: number }[] = [{ name: SLASH, ino: ROOT_INO }]
     for (const name of split(path)) {
       const dir = out.at(-1)!.ino
-      if (!tree.get(dir)?.isDir) throw fail('ENOTDIR', `${text(path)}: it leads through what was no directory at ${when(this.#atMs)}`)
+      if (!tree.get(dir)?.isDir) throw fail('ENOTDIR', `${text(path)}: part of this path was not a folder at ${when(this.#atMs)}`)
       const key = tree.keyOf(dir, name)
       const ino = key ? await this.#lookup(dir, Buffer.from(key)) : 0
-      if (ino === 0 || !tree.get(ino)) throw fail('ENOENT', `${text(path)}: there was no such file or directory at ${when(this.#atMs)}; dfs log tells of what there was`)
+      if (ino === 0 || !tree.get(ino)) throw fail('ENOENT', `${text(path)}: no such file or folder existed at ${when(this.#atMs)}; use dfs log to see the history`)
       out.push({ name, ino })
     }
     return out
@@ -163,7 +163,7 @@ class Restore {
       path = below(path, name)
       const ino: number = parent ? this.#p.tree.lookup(parent, name) : 0
       parent = ino === 0 ? undefined : this.#p.tree.get(ino)
-      if (parent && !parent.isDir) throw fail('ENOTDIR', `${text(path)} is not a directory; bring it back to another place with --to`)
+      if (parent && !parent.isDir) throw fail('ENOTDIR', `${text(path)} is not a folder; use --to to restore to a different path`)
     }
     const name = names.at(-1)!
     return { parent: parent?.ino ?? 0, name, path: below(path, name) }
@@ -245,19 +245,19 @@ class Restore {
     const inode = this.#inode(ino)
     const there = this.#there(goal)
     if (there && (there.mode & S_IFMT) !== (inode.mode & S_IFMT) && !this.#force) {
-      throw fail('EEXIST', `${text(goal.path)} is ${there.isDir ? 'a directory' : 'something else'} now; bring it back to another place with --to, or replace it with --force`)
+      throw fail('EEXIST', `${text(goal.path)} is now ${there.isDir ? 'a folder' : 'a different type of file'}; use --to to restore to a different path, or --force to replace it`)
     }
     this.#total++
     if (inode.isFile) this.#contentOf(inode, goal.path)
     if (!inode.isDir) return
-    this.#onProgress({ phase: 'looking', done: this.#total, total: 0, unit: 'files' })
+    this.#onProgress({ phase: 'scanning', done: this.#total, total: 0, unit: 'files' })
     const parent = there?.isDir ? there.ino : 0
     for (const { name, ino: child } of await this.#list(ino)) await this.#check(child, { parent, name, path: below(goal.path, name) })
   }
 
   #contentOf(inode: Inode, path: Buffer): ContentThen {
     const then = this.#p.past.content(inode.ino, this.#atMs)
-    if (!then) throw fail('ENOENT', `what ${text(path)} held at ${when(this.#atMs)} is not known`)
+    if (!then) throw fail('ENOENT', `the history does not have the contents of ${text(path)} at ${when(this.#atMs)}`)
     return then
   }
 
@@ -270,7 +270,7 @@ class Restore {
     for (const [i, name] of names.slice(0, -1).entries()) {
       path = below(path, name)
       const there = this.#there({ parent: dir, name, path })
-      if (there && !there.isDir) throw fail('ENOTDIR', `${text(path)} is not a directory`)
+      if (there && !there.isDir) throw fail('ENOTDIR', `${text(path)} is not a folder`)
       dir = there?.ino ?? await this.#make({ parent: dir, name, path }, then[i + 1]?.ino ?? dir)
     }
     return dir
@@ -284,7 +284,7 @@ class Restore {
     const isOther = there && (there.mode & S_IFMT) !== (inode.mode & S_IFMT)
     const isStale = there && !isOther && !inode.isDir && !inode.isFile && !this.#isAlike(inode, there)
     if (there && (isOther || isStale)) {
-      if (isOther && !this.#force) throw fail('EEXIST', `${text(goal.path)} is something else now; replace it with --force`)
+      if (isOther && !this.#force) throw fail('EEXIST', `${text(goal.path)} is now a different type of file; use --force to replace it`)
       await this.#api.rm(goal.path, { recursive: true })
       there = undefined
     }
@@ -340,7 +340,7 @@ class Restore {
     for (const op of wholeContent({ ino: to, base: () => this.#inode(to).version, size: then.size, extents: then.extents, chunk, mtime: then.mtime, ctime: clock.now() })) {
       const soon = posix.content(op)
       const outcome = typeof soon === 'string' ? soon : await soon
-      if (outcome !== '') throw fail(outcome, `${text(path)} can not be written`)
+      if (outcome !== '') throw fail(outcome, `cannot write ${text(path)}`)
     }
     posix.watchers.tell(null, (w) => w.inodeChanged(to, 0, 0, then.size < before))
     this.#report.files++
@@ -358,7 +358,7 @@ class Restore {
     const made = this.#known(await posix.make(parent, name, mode, 0, owner, { rdev: inode.rdev, ...(target && { target }) }), path)
     for (const [n, value] of attributes) {
       const outcome = await posix.setXattr(made.ino, n, value, 0, false)
-      if (outcome !== '') throw fail(outcome, `${text(path)}: its attributes can not be set`)
+      if (outcome !== '') throw fail(outcome, `cannot set the attributes of ${text(path)}`)
     }
     // What the directory above gives to what is made in it.
     if (!made.isLink && (made.mode !== mode || made.gid !== gid)) this.#known(await posix.setattr(made.ino, { mode: mode & 0o7777, ...owner }), path)
@@ -373,7 +373,7 @@ class Restore {
   }
 
   #known(result: Inode | string, path: Buffer): Inode {
-    if (typeof result === 'string') throw fail(result as 'EIO', `${text(path)} can not be made`)
+    if (typeof result === 'string') throw fail(result as 'EIO', `cannot create ${text(path)}`)
     return result
   }
 }

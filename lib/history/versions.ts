@@ -74,7 +74,7 @@ class Versions {
       const key = tree.keyOf(dir, name)
       const at: Buffer = Buffer.concat([spot?.path ?? EMPTY, SLASH, name])
       const ino: number = key ? await this.#lastUnder(dir, Buffer.from(key)) : 0
-      if (ino === 0) throw fail('ENOENT', `${text(path)}: there is no such file or directory, and nothing is known of one${history.fromMs === Infinity ? ', for nothing is kept; dfs config set retention 30d' : ''}`)
+      if (ino === 0) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention 30d' : ''}`)
       spot = { dir, key: Buffer.from(key!), path: at }
       dir = ino
     }

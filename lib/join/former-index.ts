@@ -154,5 +154,5 @@ export class FormerIndex {
 }
 
 function never(): never {
-  throw new Error('invariant: only read')
+  throw new Error('invariant: the former index is read-only')
 }

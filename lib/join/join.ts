@@ -63,13 +63,13 @@ function ownFields({ capacity, zone }: JoinOptions): [DeviceField, string][] {
 /** Makes a store for the drive that `key` belongs to. STORE_EXISTS, STORE_LOCKED, KEY_INVALID. */
 export async function prepareJoin(storeDir: string, key: string, options: JoinOptions = {}): Promise<{ drive: string; kind: string }> {
   const keys = DriveKeys.fromCapability(key)
-  if (keys.kind === 'storage' && typeof options.cacheBytes === 'number') throw fail('USAGE', 'a device with a storage key keeps everything it can: it has no cache')
+  if (keys.kind === 'storage' && typeof options.cacheBytes === 'number') throw fail('USAGE', 'a storage device keeps all the data it can, so it cannot have a cache size')
   if (typeof options.cacheBytes === 'number') checkCacheBytes(options.cacheBytes)
-  if (!keys.canWrite && (options.capacity ?? options.zone) !== undefined) throw fail('USAGE', 'a device that does not write the drive does not say what it offers: a device with the full key does, with dfs devices set')
+  if (!keys.canWrite && (options.capacity ?? options.zone) !== undefined) throw fail('USAGE', 'only a device with the full key can set a capacity or zone; join without these options, then run dfs devices set on a device with the full key')
   const own = ownFields(options)
   const deviceName = chosenDeviceName(options.deviceName)
   const dir = resolve(storeDir)
-  if (existsSync(join(dir, 'keys'))) throw fail('STORE_EXISTS', `there is already a drive in ${dir}; use another --store`)
+  if (existsSync(join(dir, 'keys'))) throw fail('STORE_EXISTS', `${dir} already contains a drive; choose a different folder with --store`)
   mkdirSync(dir, { recursive: true, mode: 0o700 })
   const lock = StoreLock.acquire(dir)
   try {
@@ -147,11 +147,11 @@ function tellWaiting(intake: SnapshotIntake, net: Net, onNotice: (text: string) 
     timer = setTimeout(() => void tell(), WAITING_MS[1])
     if (intake.isTaking) return
     const why: string[] = []
-    if (net.links.length > 0) why.push('those that are connected cannot give its metadata: they hold no full key, or have joined only now themselves')
-    for (const { address, from, lastError } of status?.dials ?? []) if (from === 'given' && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may be that of another drive' : ''}`)
-    if (status && !status.dht.isOn && !status.mdns.isOn && !status.dials.some((d) => d.from === 'given')) why.push('discovery is off and no address is known: give one with --peer HOST:PORT')
-    else if (status?.dht.isOn && !status.dht.isOnline) why.push('the DHT does not answer')
-    onNotice(`waiting for a device of the drive; is one of them running \`dfs mount\` or \`dfs serve\`?${why.length > 0 ? ` (${why.join('; ')})` : ''}`)
+    if (net.links.length > 0) why.push('the connected devices cannot send the drive metadata: they do not have the full key, or have only just joined')
+    for (const { address, from, lastError } of status?.dials ?? []) if (from === 'given' && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may belong to a different drive' : ''}`)
+    if (status && !status.dht.isOn && !status.mdns.isOn && !status.dials.some((d) => d.from === 'given')) why.push('discovery is off and no address is known: specify one with --peer HOST:PORT')
+    else if (status?.dht.isOn && !status.dht.isOnline) why.push('the DHT is not responding')
+    onNotice(`waiting for another device of this drive; make sure that one is running \`dfs mount\` or \`dfs serve\`${why.length > 0 ? ` (${why.join('; ')})` : ''}`)
   }
   timer = setTimeout(() => void tell(), WAITING_MS[0])
   return () => {

@@ -349,7 +349,7 @@ class Rebase {
     if (outcome !== '') outcome = this.#submit({ ...op, parent: ROOT_INO, name: this.#freeName(ROOT_INO, name) })
     if (outcome === '') return ino
     this.#note(was.ino, undefined)
-    process.emitWarning(`what was written here alone can not be made again (${outcome})`)
+    process.emitWarning(`cannot recreate a file or folder that existed only on this device (${outcome})`)
     return undefined
   }
 

@@ -65,9 +65,9 @@ export async function resync(p: AnewParts): Promise<void> {
     await new SnapshotIntake(p.taken, p.links, p.keys, p.timers, { signal: p.signal, onNotice: p.onNotice }).run()
     if (endsLog(p.taken, p.incarnation)) return
     // What this device has stated would go on to count.
-    p.onNotice('the metadata that came does not say that this device begins anew: asking again')
+    p.onNotice("the metadata received does not record this device's resync yet; requesting it again")
     await delay(p.timers, AGAIN_MS)
-    if (p.signal.aborted) throw fail('EINTR', 'interrupted before another device gave its metadata')
+    if (p.signal.aborted) throw fail('EINTR', 'interrupted before another device sent the drive metadata')
   }
 }
 
@@ -173,7 +173,7 @@ export class Resync {
     try {
       return new Resync(parts, createTaken(parts.dir))
     } catch (e) {
-      parts.onNotice(`the metadata of others can not be taken in: ${(e as Error).message}`)
+      parts.onNotice(`cannot apply the metadata from other devices: ${(e as Error).message}`)
       return undefined
     }
   }
@@ -185,7 +185,7 @@ export class Resync {
     this.#over = resync({ taken, links, keys, incarnation, timers, signal: this.#abort.signal, onNotice }).then(() => parts.check?.(taken)).then(() => {
       this.#isReady = true
       onReady()
-    }, (e: Error) => { if (!this.#abort.signal.aborted) onNotice(`the metadata of others can not be taken in: ${e.message}`) })
+    }, (e: Error) => { if (!this.#abort.signal.aborted) onNotice(`cannot apply the metadata from other devices: ${e.message}`) })
   }
 
   get isReady(): boolean { return this.#isReady }
@@ -235,7 +235,7 @@ export function finishResync(p: { former: FormerIndex | undefined; db: Database;
     try {
       if (before) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey, replica.mayAppend())
     } catch (e) {
-      process.emitWarning(`what this device had written alone is still in ${former!.name}: ${(e as Error).message}`)
+      process.emitWarning(`cannot reapply the changes that existed only on this device (they remain in ${former!.name}): ${(e as Error).message}`)
       return
     } finally {
       before?.close()

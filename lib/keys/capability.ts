@@ -43,7 +43,7 @@ const CHECK_CONTEXT = Buffer.from('dfs key string 1')
  */
 export function formatKey<K extends KeyKind>(kind: K, secrets: KeySecrets[K], epoch = 0): string {
   const parts = secretsOf(kind, secrets)
-  if (parts.some((s) => s.length !== 32)) throw fail('KEY_INVALID', 'a secret of a key has 32 bytes')
+  if (parts.some((s) => s.length !== 32)) throw fail('KEY_INVALID', 'each secret in a key must be 32 bytes long')
   if (!Number.isInteger(epoch) || epoch < 0 || epoch > 0xffff) throw fail('KEY_INVALID', `the key epoch ${epoch} is out of range`)
   const body = Buffer.concat([Buffer.from([(VERSION << 4) | KINDS.indexOf(kind), epoch & 0xff, epoch >> 8]), ...parts])
   return PREFIX + encodeZ32(Buffer.concat([body, checksum(body)]))
@@ -54,11 +54,11 @@ export function formatKey<K extends KeyKind>(kind: K, secrets: KeySecrets[K], ep
  * KEY_INVALID says what is wrong, without repeating the key.
  */
 export function parseKey(text: string): Capability {
-  if (text.length > MAX_TEXT_CHARS) throw fail('KEY_INVALID', 'this is too long for a key')
+  if (text.length > MAX_TEXT_CHARS) throw fail('KEY_INVALID', 'the text is too long to be a key')
   const visible = withoutInvisible(text)
   const found = keysIn(visible, LENGTHS, hasChecksum)
-  if (found.length > 1) throw fail('KEY_INVALID', `the text holds ${found.length} different keys; give the one that is meant`)
-  if (found.length === 0 && text.length > MAX_KEY_TEXT_CHARS) throw fail('KEY_INVALID', 'this is too long for a key, and holds none that is whole')
+  if (found.length > 1) throw fail('KEY_INVALID', `the text contains ${found.length} different keys; enter only one`)
+  if (found.length === 0 && text.length > MAX_KEY_TEXT_CHARS) throw fail('KEY_INVALID', 'the text is too long to be a key, and contains no complete key')
   return parseCharacters(charactersOf(found[0] ?? bareKey(visible)))
 }
 
@@ -66,13 +66,13 @@ export function parseKey(text: string): Capability {
 function charactersOf(text: string): string {
   const plain = text.toLowerCase().replace(/[\s\p{Pd}\u2212]/gu, '')
   const match = /^dfs([0-9])(.*)$/.exec(plain)
-  if (!match) throw fail('KEY_INVALID', `this is not a key: a key starts with ${PREFIX}`)
-  if (match[1] !== '1') throw fail('KEY_INVALID', `a key starts with ${PREFIX}, this with dfs${match[1]}-; a mistype, or the key of a newer dfs`)
+  if (!match) throw fail('KEY_INVALID', `this is not a valid key: keys start with ${PREFIX}`)
+  if (match[1] !== '1') throw fail('KEY_INVALID', `this key starts with dfs${match[1]}- instead of ${PREFIX}; check for a typo, or upgrade dfs if a newer version created the key`)
   const chars = match[2]!
   const stranger = [...chars].find((c) => !ALPHABET.includes(c))
-  if (stranger !== undefined) throw fail('KEY_INVALID', `the character '${stranger}' is never part of a key${hint(stranger)}`)
+  if (stranger !== undefined) throw fail('KEY_INVALID', `the key contains the invalid character '${stranger}'${hint(stranger)}`)
   if (!LENGTHS.includes(chars.length)) {
-    throw fail('KEY_INVALID', `the key has ${chars.length} characters after ${PREFIX}, but ${LENGTHS.join(' or ')} are right: something is missing or doubled`)
+    throw fail('KEY_INVALID', `the key has ${chars.length} characters after ${PREFIX} instead of ${LENGTHS.join(' or ')}; copy it again`)
   }
   return chars
 }
@@ -91,7 +91,7 @@ function checkedBytes(chars: string): Buffer {
   const bytes = decodeZ32(chars)
   const body = bodyOf(bytes)
   if (!checksum(body).equals(bytes.subarray(body.length))) {
-    throw fail('KEY_INVALID', 'a character of the key is wrong or two are swapped (the checksum does not match); copy it again')
+    throw fail('KEY_INVALID', 'the key contains a typo (its checksum does not match); copy it again')
   }
   return bytes
 }
@@ -103,7 +103,7 @@ function parseCharacters(chars: string): Capability {
   const body = bodyOf(bytes)
   const version = body[0]! >> 4
   const kind = KINDS[body[0]! & 15]
-  if (version !== VERSION || kind === undefined) throw fail('KEY_INVALID', 'the key was made by a newer dfs; update dfs')
+  if (version !== VERSION || kind === undefined) throw fail('KEY_INVALID', 'the key was created by a newer version of dfs; upgrade dfs')
   if (body.length !== HEADER_BYTES + (kind === 'full' ? 32 : 64)) throw fail('KEY_INVALID', `the key has the wrong length for a ${kind} key`)
   const epoch = body.readUInt16LE(1)
   const first = own(body.subarray(HEADER_BYTES, HEADER_BYTES + 32))
@@ -117,7 +117,7 @@ function parseCharacters(chars: string): Capability {
 function secretsOf<K extends KeyKind>(kind: K, secrets: KeySecrets[K]): Buffer[] {
   const all = secrets as Partial<KeySecrets['full'] & KeySecrets['read-only'] & KeySecrets['storage']>
   const list = kind === 'full' ? [all.root] : kind === 'read-only' ? [all.driveId, all.readSecret] : [all.driveId, all.storageSecret]
-  if (list.some((s) => s === undefined)) throw fail('KEY_INVALID', `a ${kind} key lacks one of its secrets`)
+  if (list.some((s) => s === undefined)) throw fail('KEY_INVALID', `the ${kind} key is missing one of its secrets`)
   return list as Buffer[]
 }
 
@@ -129,7 +129,7 @@ function checksum(body: Buffer): Buffer {
 
 function hint(char: string): string {
   const meant = { '0': 'o', l: '1', '2': 'z', v: 'u' }[char]
-  return meant ? ` (is it '${meant}'?)` : ''
+  return meant ? ` (did you mean '${meant}'?)` : ''
 }
 
 /** A copy with memory of its own: slices of Node's shared pool would leave secrets among other buffers. */

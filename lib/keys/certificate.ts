@@ -26,9 +26,9 @@ const FIXED_BYTES = 1 + 32 + 32 + 1 + 2 + 1
 
 /** KEY_KIND without the full key; EINVAL for a name that is too long. */
 export function certify(keys: DriveKeys, of: { device: Buffer; role: KeyKind; name: string }): Buffer {
-  if (!keys.authoritySecretKey) throw fail('KEY_KIND', 'only the full key can enrol a device')
+  if (!keys.authoritySecretKey) throw fail('KEY_KIND', 'enrolling a device requires the full key')
   const name = Buffer.from(of.name)
-  if (name.length > MAX_DEVICE_NAME_BYTES) throw fail('EINVAL', `the name of a device has at most ${MAX_DEVICE_NAME_BYTES} bytes`)
+  if (name.length > MAX_DEVICE_NAME_BYTES) throw fail('EINVAL', `a device name can be at most ${MAX_DEVICE_NAME_BYTES} bytes long`)
   const body = Buffer.concat([
     Buffer.from([VERSION]), keys.driveId, of.device, Buffer.from([ROLES.indexOf(of.role), keys.epoch & 255, keys.epoch >> 8, name.length]), name,
   ])

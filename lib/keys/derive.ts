@@ -96,9 +96,9 @@ export class DriveKeys {
   static fromCapability(key: Capability | string): DriveKeys {
     const cap = typeof key === 'string' ? parseKey(key) : key
     // From epoch 1 on the root is a new random one, and the drive's id no longer follows from it.
-    if (cap.epoch !== 0) throw fail('KEY_INVALID', 'the key belongs to a later epoch of the drive; update dfs')
+    if (cap.epoch !== 0) throw fail('KEY_INVALID', 'the key belongs to a later key epoch, which this version of dfs does not support; upgrade dfs')
     if (cap.kind === 'full') {
-      if (cap.root.length !== 32) throw fail('KEY_INVALID', 'a root secret has 32 bytes')
+      if (cap.root.length !== 32) throw fail('KEY_INVALID', 'the root secret must be 32 bytes long')
       const publicKey = Buffer.alloc(32)
       const secretKey = Buffer.alloc(64)
       const seed = subkey(cap.root, 'dfsauthr')
@@ -136,12 +136,12 @@ export class DriveKeys {
     if (kind === 'full' && root) return formatKey('full', { root }, this.epoch)
     if (kind === 'read-only' && read) return formatKey('read-only', { driveId: this.driveId, readSecret: read }, this.epoch)
     if (kind === 'storage') return formatKey('storage', { driveId: this.driveId, storageSecret: storage }, this.epoch)
-    throw fail('KEY_KIND', `this store holds the ${this.kind} key; the ${kind} key cannot be made from it`)
+    throw fail('KEY_KIND', `this store has only the ${this.kind} key, and the ${kind} key cannot be derived from it`)
   }
 
   #ofEpoch(key: Buffer | undefined, epoch: number): Buffer {
     if (!key) throw fail('KEY_KIND', 'a storage key cannot read the drive')
-    if (epoch !== this.epoch) throw fail('KEY_KIND', `this store does not hold the keys of epoch ${epoch}`)
+    if (epoch !== this.epoch) throw fail('KEY_KIND', `this store does not have the keys for epoch ${epoch}`)
     return key
   }
 }

@@ -9,7 +9,7 @@ export function chosenDeviceName(name = process.env['NODE_ID']): string {
   if (Buffer.byteLength(name) > MAX_DEVICE_NAME_BYTES) {
     throw fail(
       'USAGE',
-      `NODE_ID: the name of a device has at most ${MAX_DEVICE_NAME_BYTES} bytes, and this one has ${Buffer.byteLength(name)}`,
+      `NODE_ID: a device name can be at most ${MAX_DEVICE_NAME_BYTES} bytes long, but this one has ${Buffer.byteLength(name)}`,
     )
   }
   return name

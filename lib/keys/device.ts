@@ -32,7 +32,7 @@ export function newIncarnation(): Buffer {
 
 /** `seed`: 32 bytes, as deviceSeed gives it; `incarnation`: 16 bytes. STORE_DAMAGED for other lengths. */
 export function deviceFromSeed(seed: Uint8Array, incarnation: Buffer): Device {
-  if (seed.length !== 32 || incarnation.length !== 16) throw fail('STORE_DAMAGED', 'the stored device identity has a wrong length')
+  if (seed.length !== 32 || incarnation.length !== 16) throw fail('STORE_DAMAGED', 'the stored device identity has the wrong length')
   const publicKey = Buffer.alloc(32)
   const secretKey = Buffer.alloc(64)
   sodium.crypto_sign_seed_keypair(publicKey, secretKey, seed)

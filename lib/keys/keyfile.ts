@@ -65,7 +65,7 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
   const existing = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW).catch(() => undefined)
   if (existing) {
     await existing.close()
-    throw fail('STORE_EXISTS', `there is already a key file at ${path}`)
+    throw fail('STORE_EXISTS', `the key file ${path} already exists`)
   }
   const secrets: Secrets = { key: keys.capability(), deviceSeed: deviceSeed(device).toString('hex') }
   await writeKeyFile(path, await pack(secrets, device.incarnation, passphrase, cost))
@@ -141,7 +141,7 @@ async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>):
   const kdf = checkCost(file.kdf)
   const sealed = Buffer.from(file.sealed, 'base64')
   if (sealed.length < NONCE_BYTES + TAG_BYTES) throw damaged(path)
-  if (!ask) throw fail('PASSPHRASE_NEEDED', `the key file ${path} is sealed: give its passphrase`)
+  if (!ask) throw fail('PASSPHRASE_NEEDED', `the key file ${path} is encrypted and requires a passphrase`)
   const passphrase = await ask()
   const forms = passphraseForms(passphrase)
   sodium.sodium_memzero(passphrase)
@@ -149,7 +149,7 @@ async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>):
   try {
     let isOpen = false
     for (const form of forms) if ((isOpen = await unseal(plain, sealed, form, kdf))) break
-    if (!isOpen) throw fail('PASSPHRASE_WRONG', `the passphrase does not open the key file ${path}`)
+    if (!isOpen) throw fail('PASSPHRASE_WRONG', `wrong passphrase for the key file ${path}`)
   } finally {
     for (const form of forms) sodium.sodium_memzero(form)
   }
@@ -180,7 +180,7 @@ async function stretch(passphrase: Buffer, kdf: Kdf): Promise<Buffer> {
   try {
     await sodium.crypto_pwhash_async(key, passphrase, Buffer.from(kdf.salt, 'base64'), kdf.passes, kdf.memoryBytes, sodium.crypto_pwhash_ALG_ARGON2ID13)
   } catch (e) {
-    throw fail('STORE_DAMAGED', `the passphrase could not be stretched; is there ${Math.ceil(kdf.memoryBytes / 1048576)} MiB of free memory?`, e)
+    throw fail('STORE_DAMAGED', `cannot derive a key from the passphrase; make sure that ${Math.ceil(kdf.memoryBytes / 1048576)} MiB of memory is free`, e)
   }
   return key
 }
@@ -188,11 +188,11 @@ async function stretch(passphrase: Buffer, kdf: Kdf): Promise<Buffer> {
 /** A planted file must not make us spend all memory, or an hour. */
 function checkCost(kdf: Kdf): Kdf {
   const { algorithm, passes, memoryBytes, salt } = kdf
-  if (algorithm !== ALGORITHM) throw fail('STORE_NEWER', `the key file uses ${JSON.stringify(algorithm)}, which this dfs does not know; update dfs`)
+  if (algorithm !== ALGORITHM) throw fail('STORE_NEWER', `the key file uses ${JSON.stringify(algorithm)}, which this version of dfs does not support; upgrade dfs`)
   if (!Number.isSafeInteger(passes) || passes < 1 || passes > MAX_ARGON2_PASSES ||
       !Number.isSafeInteger(memoryBytes) || memoryBytes < sodium.crypto_pwhash_MEMLIMIT_MIN || memoryBytes > MAX_ARGON2_MEMORY_BYTES ||
       typeof salt !== 'string' || Buffer.from(salt, 'base64').length !== SALT_BYTES) {
-    throw fail('STORE_DAMAGED', 'the key file asks for more work on the passphrase than is allowed, or for none')
+    throw fail('STORE_DAMAGED', 'the key file has invalid key derivation parameters')
   }
   return { algorithm, passes, memoryBytes, salt }
 }
@@ -207,14 +207,14 @@ async function readKeyFile(path: string): Promise<KeyFile> {
     handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW)
   } catch (e) {
     const code = (e as NodeJS.ErrnoException).code
-    if (code === 'ENOENT' || code === 'ENOTDIR') throw fail('STORE_MISSING', `there is no key file at ${path}`, e)
-    throw fail('EACCES', `the key file ${path} cannot be opened (${code ?? String(e)})`, e)
+    if (code === 'ENOENT' || code === 'ENOTDIR') throw fail('STORE_MISSING', `the key file ${path} does not exist`, e)
+    throw fail('EACCES', `cannot open the key file ${path} (${code ?? String(e)})`, e)
   }
   let text: string
   try {
     const stat = await handle.stat()
     if (!stat.isFile() || stat.size > MAX_KEY_FILE_BYTES) throw damaged(path)
-    if ((stat.mode & 0o077) !== 0) throw fail('EACCES', `others may read the key file; run: chmod 600 ${path}`)
+    if ((stat.mode & 0o077) !== 0) throw fail('EACCES', `other users have access to the key file; run: chmod 600 ${path}`)
     text = await handle.readFile('utf8')
   } finally {
     await handle.close()
@@ -226,7 +226,7 @@ async function readKeyFile(path: string): Promise<KeyFile> {
     throw damaged(path, e)
   }
   if (file === null || typeof file !== 'object' || file.format !== 'dfs-key-file' || typeof file.version !== 'number') throw damaged(path)
-  if (file.version > VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, this dfs knows ${VERSION}; update dfs`)
+  if (file.version > VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, but this version of dfs supports only up to ${VERSION}; upgrade dfs`)
   if (typeof file.incarnation !== 'string' || (file.sealed !== undefined && typeof file.sealed !== 'string') || (file.kdf !== undefined && (file.kdf === null || typeof file.kdf !== 'object'))) throw damaged(path)
   if (file.another !== undefined && !(Array.isArray(file.another) && file.another.every((salt) => typeof salt === 'string'))) throw damaged(path)
   return file as KeyFile
@@ -247,7 +247,7 @@ async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
   } catch (e) {
     await rm(temporary, { force: true }).catch(() => undefined)
     const code = (e as NodeJS.ErrnoException).code
-    throw fail(code === 'ENOSPC' ? 'ENOSPC' : 'EIO', `the key file ${path} cannot be written (${code ?? String(e)})`, e)
+    throw fail(code === 'ENOSPC' ? 'ENOSPC' : 'EIO', `cannot write the key file ${path} (${code ?? String(e)})`, e)
   }
   const dir = await open(dirname(path), constants.O_RDONLY)
   try {
@@ -278,5 +278,5 @@ function hex(text: string, bytes: number, path: string): Buffer {
 }
 
 function damaged(path: string, cause?: unknown) {
-  return fail('STORE_DAMAGED', `the key file ${path} is damaged; restore it from a copy, or join the drive again`, cause)
+  return fail('STORE_DAMAGED', `the key file ${path} is damaged; restore it from a backup, or join the drive again`, cause)
 }

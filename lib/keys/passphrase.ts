@@ -34,7 +34,7 @@ export async function readPassphrase(source: PassphraseSource): Promise<Buffer> 
       second.fill(0)
       if (isSame) return first
       first.fill(0)
-      throw fail('PASSPHRASE_WRONG', 'the two passphrases differ')
+      throw fail('PASSPHRASE_WRONG', 'the passphrases do not match')
     }
   }
 }
@@ -55,7 +55,7 @@ async function fromFile(path: string): Promise<Buffer> {
       await handle.close()
     }
   } catch (e) {
-    throw fail('PASSPHRASE_NEEDED', `the passphrase file ${path} cannot be read (${codeOf(e)})`, e)
+    throw fail('PASSPHRASE_NEEDED', `cannot read the passphrase file ${path} (${codeOf(e)})`, e)
   }
 }
 
@@ -79,7 +79,7 @@ async function ask(prompt: string): Promise<Buffer> {
   try {
     input = new ReadStream(openSync('/dev/tty', 'r+'))
   } catch (e) {
-    throw fail('PASSPHRASE_NEEDED', 'there is no terminal to ask for the passphrase; give it in a file or on stdin', e)
+    throw fail('PASSPHRASE_NEEDED', 'cannot ask for the passphrase without a terminal; use --passphrase-file FILE, or --passphrase-file - for standard input', e)
   }
   process.stderr.write(prompt)
   input.setRawMode(true)
@@ -95,7 +95,7 @@ async function ask(prompt: string): Promise<Buffer> {
         else if (typed.length <= MAX_PASSPHRASE_BYTES) typed.push(byte)
       }
     }
-    throw fail('PASSPHRASE_NEEDED', 'the terminal was closed')
+    throw fail('PASSPHRASE_NEEDED', 'the terminal was closed before a passphrase was entered')
   } finally {
     typed.fill(0)
     input.setRawMode(false)
@@ -119,6 +119,6 @@ function withoutNewline(bytes: Buffer): Buffer {
 function check(bytes: Buffer): Buffer {
   // A file that was saved empty may have a byte-order mark.
   if (bytes.length < 8 && decodeText(bytes).trim() === '' && !bytes.includes(0x20)) throw fail('PASSPHRASE_NEEDED', 'the passphrase is empty')
-  if (bytes.length > MAX_PASSPHRASE_BYTES) throw fail('PASSPHRASE_WRONG', `a passphrase has at most ${MAX_PASSPHRASE_BYTES} bytes`)
+  if (bytes.length > MAX_PASSPHRASE_BYTES) throw fail('PASSPHRASE_WRONG', `a passphrase can be at most ${MAX_PASSPHRASE_BYTES} bytes long`)
   return bytes
 }

@@ -33,7 +33,7 @@ export function decodeZ32(text: string): Buffer {
   let at = 0
   for (const char of text.toLowerCase()) {
     const value = VALUES.get(char)
-    if (value === undefined) throw fail('KEY_INVALID', `the character '${char}' is never part of a key`)
+    if (value === undefined) throw fail('KEY_INVALID', `the key contains the invalid character '${char}'`)
     acc = (acc << 5) | value
     bits += 5
     if (bits >= 8) {
@@ -42,6 +42,6 @@ export function decodeZ32(text: string): Buffer {
     }
     acc &= (1 << bits) - 1
   }
-  if (bits >= 5 || acc !== 0) throw fail('KEY_INVALID', 'the key is not complete: its last character is missing or wrong')
+  if (bits >= 5 || acc !== 0) throw fail('KEY_INVALID', 'the key is incomplete: its last character is missing or wrong')
   return out
 }

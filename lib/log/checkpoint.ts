@@ -66,7 +66,7 @@ export class Checkpointer {
     this.#index.checkpoint().then(({ log, checkpointed }) => this.#done(log * FRAME_BYTES, checkpointed * FRAME_BYTES), (e: Error) => {
       this.#busy = false
       // A damaged index or a full disk shows itself at the next commit too; the log grows until then.
-      if (!this.#closed) process.emitWarning(`checkpoint: ${e.message}`)
+      if (!this.#closed) process.emitWarning(`checkpoint failed: ${e.message}`)
     })
   }
 

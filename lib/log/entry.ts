@@ -74,7 +74,7 @@ export function headerOf(signed: Buffer): EntryHeader | undefined {
 export function decodeHeader(bytes: Buffer): EntryHeader {
   const r = new Reader(bytes)
   const version = r.byte()
-  if (version !== ENTRY_VERSION) throw fail('EIO', `log entry: version ${version} is unknown`)
+  if (version !== ENTRY_VERSION) throw fail('EIO', `log entry: unknown version ${version}`)
   const drive = r.fixed(32), incarnation = r.fixed(16)
   const seq = r.uint()
   const previous = r.fixed(32)
@@ -86,7 +86,7 @@ export function decodeHeader(bytes: Buffer): EntryHeader {
   const chunks: Buffer[] = []
   for (let n = r.count(1 << 20); n > 0; n--) chunks.push(r.fixed(32))
   const opsHash = r.fixed(32)
-  if (r.left !== 0) throw fail('EIO', 'log entry: bytes after the header')
+  if (r.left !== 0) throw fail('EIO', 'log entry: unexpected bytes after the header')
   return { drive, incarnation, seq, previous, clockMs, firstOp, opCount, incarnations, context, chunks, opsHash }
 }
 

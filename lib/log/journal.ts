@@ -164,7 +164,7 @@ export class Journal {
   newIno(): number {
     if (this.#held || (this.#isFirstBatch && this.#mayBeBehind())) return this.spareIno()
     const counter = this.#nextIno++
-    if (counter >= INO_HIGH) throw fail('ENOSPC', 'this incarnation has no inode numbers left')
+    if (counter >= INO_HIGH) throw fail('ENOSPC', 'this device has run out of inode numbers for its current log')
     const ino = this.incarnation * INO_HIGH + counter
     return this.#spare.isTaken(ino) ? this.newIno() : ino
   }
@@ -432,7 +432,7 @@ export class Journal {
     if (!lost) return
     const redo = (op: Op) => {
       const outcome = apply(op, this.newOpId())
-      if (outcome !== '') throw fail('STORE_DAMAGED', `the redo file ${path} does not fit the index (${op.type}: ${outcome}); restore the store from a copy`)
+      if (outcome !== '') throw fail('STORE_DAMAGED', `the redo file ${path} does not match the index (${op.type}: ${outcome}); restore the store from a backup`)
       if (op.type === 'create' && Math.floor(op.ino / INO_HIGH) === this.incarnation && !isSpare(op.ino)) {
         this.#nextIno = Math.max(this.#nextIno, op.ino % INO_HIGH + 1)
       }

@@ -219,13 +219,13 @@ export class Log {
       const row = get.get(inc, seq) as { seq: number; hash: Buffer; header: Buffer; ops: Buffer } | undefined
       if (!row) throw fail('EIO', `log entry ${seq} is missing`)
       const { header, ops } = this.open(row.header, row.ops, device)
-      if (header.seq !== seq) throw fail('EIO', `log entry ${seq} says that it is ${header.seq}`)
-      if (previous && !header.previous.equals(previous)) throw fail('EIO', `log entry ${seq} does not follow the one before it`)
+      if (header.seq !== seq) throw fail('EIO', `log entry ${seq} has the wrong sequence number (${header.seq})`)
+      if (previous && !header.previous.equals(previous)) throw fail('EIO', `log entry ${seq} does not link to the previous entry`)
       previous = entryHash(row.header)
-      if (!previous.equals(row.hash)) throw fail('EIO', `log entry ${seq} has another hash than the index says`)
+      if (!previous.equals(row.hash)) throw fail('EIO', `the hash of log entry ${seq} does not match the index`)
       yield { header, ops, hash: previous }
     }
-    if (previous && !previous.equals(head.hash)) throw fail('EIO', 'the log does not end where the index says')
+    if (previous && !previous.equals(head.hash)) throw fail('EIO', 'the end of the log does not match the index')
   }
 
   /**
@@ -235,8 +235,8 @@ export class Log {
   openForeign(signed: Buffer, sealed: Buffer, device: Buffer, isShared = false): { header: EntryHeader; ops: Op[]; context: [inc: number, seq: number][] } {
     if (signed.length <= SIGNATURE_BYTES) throw fail('EIO', 'log entry: too short')
     const header = headerIn(signed)
-    if (!header.incarnations[0]?.equals(header.incarnation)) throw fail('EIO', `log entry ${header.seq}: its incarnations do not begin with its own`)
-    if (!isShared) for (const id of header.incarnations.slice(1)) if (this.find(id) < 0) throw fail('ENOENT', `log entry ${header.seq} refers to a log of which nothing is here`)
+    if (!header.incarnations[0]?.equals(header.incarnation)) throw fail('EIO', `log entry ${header.seq}: its own incarnation is not listed first`)
+    if (!isShared) for (const id of header.incarnations.slice(1)) if (this.find(id) < 0) throw fail('ENOENT', `log entry ${header.seq} refers to a log that this device does not have`)
     this.#verify(signed, sealed, header, device)
     for (const id of header.incarnations) this.index(id, device)
     return { header, ops: this.#decode(header, sealed), context: this.#contextOf(header) }
@@ -268,9 +268,9 @@ export class Log {
   #verify(signed: Buffer, sealed: Buffer, header: EntryHeader, device: Buffer): void {
     const bytes = signed.subarray(0, signed.length - SIGNATURE_BYTES)
     if (!this.#sealer.verify(bytes, signed.subarray(signed.length - SIGNATURE_BYTES), device)) {
-      throw fail('EIO', `log entry ${header.seq}: the signature is wrong`)
+      throw fail('EIO', `log entry ${header.seq}: invalid signature`)
     }
-    if (!hashOf(sealed).equals(header.opsHash)) throw fail('EIO', `log entry ${header.seq}: the ops are damaged`)
+    if (!hashOf(sealed).equals(header.opsHash)) throw fail('EIO', `log entry ${header.seq}: the operations are damaged`)
   }
 
   #decode(header: EntryHeader, sealed: Buffer): Op[] {
@@ -286,7 +286,7 @@ export class Log {
     }
     const ops: Op[] = []
     for (let i = 0; i < header.opCount; i++) ops.push(decodeOp(r, codec))
-    if (r.left !== 0) throw fail('EIO', `log entry ${header.seq}: bytes after the last op`)
+    if (r.left !== 0) throw fail('EIO', `log entry ${header.seq}: unexpected bytes after the last operation`)
     return ops
   }
 }

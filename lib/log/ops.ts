@@ -410,10 +410,10 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
       const flags = r.byte()
       const unnamed = (flags & 1) !== 0
       const again = appends && flags & 2 ? r.uint() : 0
-      if (again > MAX_ORIGIN) throw fail('EIO', 'log entry: what is done again is out of range')
+      if (again > MAX_ORIGIN) throw fail('EIO', 'log entry: the origin of a reapplied operation is out of range')
       const beside = flags & HAS_BESIDE ? { beside: getBeside(r, codec) } : {}
       const size = r.uint()
-      if (size > MAX_FILE_BYTES) throw fail('EIO', 'log entry: a file is too long')
+      if (size > MAX_FILE_BYTES) throw fail('EIO', 'log entry: a file size is out of range')
       const chunks: ChunkRef[] = []
       for (let n = r.count(MAX_PIECES); n > 0; n--) chunks.push({ id: r.fixed(32), h: r.fixed(32), len: chunkLength(r) })
       const pieces: Piece[] = []
@@ -450,7 +450,7 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
     case 15: return { type: 'stamp', ino: getIno(r, codec), version: getIno(r, codec), stamp: r.fixed(32) }
     case 16: {
       const action = RECORD_ACTIONS[r.byte()]
-      if (!action) throw fail('EIO', 'log entry: an unknown change of records')
+      if (!action) throw fail('EIO', 'log entry: unknown record action')
       return { type: 'record', action, name: r.bytes(MAX_RECORD_NAME_BYTES), data: r.bytes(RECORD_BYTES) }
     }
     default: throw fail('EIO', `log entry: unknown op type ${type}`)
@@ -460,13 +460,13 @@ function decodeFields(type: number, r: Reader, codec: InodeCodec): Op {
 /** What no program could have given would break whoever shows it. */
 function getName(r: Reader): Buffer {
   const name = r.bytes(MAX_NAME_BYTES)
-  if (nameFault(name)) throw fail('EIO', 'log entry: an impossible name')
+  if (nameFault(name)) throw fail('EIO', 'log entry: invalid name')
   return name
 }
 
 function getMode(r: Reader): number {
   const mode = r.uint()
-  if (!isMode(mode)) throw fail('EIO', 'log entry: an impossible mode')
+  if (!isMode(mode)) throw fail('EIO', 'log entry: invalid mode')
   return mode
 }
 
@@ -477,7 +477,7 @@ function getPermissions(r: Reader): number { return r.uint() % 0o10000 }
 
 function chunkLength(r: Reader): number {
   const len = r.uint()
-  if (len < 1 || len > MAX_CHUNK_BYTES) throw fail('EIO', 'log entry: a chunk has an impossible length')
+  if (len < 1 || len > MAX_CHUNK_BYTES) throw fail('EIO', 'log entry: invalid chunk length')
   return len
 }
 

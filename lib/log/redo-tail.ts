@@ -163,7 +163,7 @@ export class RedoTail {
       const next = nextOp + ops.length
       if (record.firstOp > next || record.number > last + 1) {
         process.emitWarning(
-          `${path}: a record before op ${record.firstOp} is damaged; what followed the last good commit is lost`,
+          `${path}: a record before operation ${record.firstOp} is damaged; changes after the last intact commit are lost`,
         )
         break
       }

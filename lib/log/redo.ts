@@ -186,7 +186,7 @@ export class RedoFile {
   /** The prepared record is durable when it returns. */
   writeNow(): void {
     const { length, at } = this.#take()
-    if (writeSync(this.#fd, this.#area, 0, length, at) !== length) throw fail('EIO', 'the redo file was not written in full')
+    if (writeSync(this.#fd, this.#area, 0, length, at) !== length) throw fail('EIO', 'incomplete write to the redo file')
     if (!this.#direct) fdatasyncSync(this.#fd)
   }
 
@@ -196,7 +196,7 @@ export class RedoFile {
     const written = new Promise<void>((resolve, reject) => {
       write(this.#fd, this.#area, 0, length, at, (e, n) => {
         if (e) reject(e)
-        else if (n !== length) reject(fail('EIO', 'the redo file was not written in full'))
+        else if (n !== length) reject(fail('EIO', 'incomplete write to the redo file'))
         else if (this.#direct) resolve()
         else fdatasync(this.#fd, (error) => (error ? reject(error) : resolve()))
       })
@@ -251,7 +251,7 @@ function isOf(record: Buffer, session: Buffer): boolean {
 function readRecord(bytes: Buffer, session: Buffer, { sealer, drive, incarnation }: RedoOwner): { record: RedoRecord; length: number } | undefined {
   if (!isOf(bytes, session)) return undefined
   const version = bytes.readUInt32LE(4)
-  if (version > VERSION) throw fail('STORE_NEWER', 'the store was last used by a later dfs; update dfs')
+  if (version > VERSION) throw fail('STORE_NEWER', 'the store was last used by a newer version of dfs; upgrade dfs')
   const firstOp = bytes.readUIntLE(24, 6)
   const number = bytes.readUInt16LE(30) * 2 ** 32 + bytes.readUInt32LE(44)
   const opCount = bytes.readUInt32LE(32)

@@ -82,7 +82,7 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   const sizes = new Map<number, number>()
   const measure = (seg: number) => { try { sizes.set(seg, store.isHere(seg) ? statSync(store.pathOf(seg)).size : store.bytesOf(seg) ?? 0) } catch { /* missing: size 0 */ } }
   // What a back end has lost is marked as damaged.
-  const away = (e: Error) => void (problems.some(({ kind }) => kind === 'backend') || problems.push({ kind: 'backend', detail: `what lies in the back end cannot be checked: ${e.message}`, mended: false }))
+  const away = (e: Error) => void (problems.some(({ kind }) => kind === 'backend') || problems.push({ kind: 'backend', detail: `cannot check the data in the back end: ${e.message}`, mended: false }))
   await drive.tiering.check().catch(away)
   for (const seg of index.segments) measure(seg)
   const chunks = index.rows.chunk
@@ -107,22 +107,22 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
       // It has grown meanwhile, maybe.
       if (r.seg > 0 && r.off + length > (sizes.get(r.seg) ?? 0)) measure(r.seg)
       if (r.seg > 0 && r.off + length > (sizes.get(r.seg) ?? 0)) {
-        bad('chunk-missing', `chunk ${r.num} should be at ${r.off} of segment ${r.seg}, which ${sizes.has(r.seg) ? 'ends before' : 'is missing'}`)
+        bad('chunk-missing', `chunk ${r.num} should be at offset ${r.off} of segment ${r.seg}, which ${sizes.has(r.seg) ? 'is too short' : 'is missing'}`)
         continue
       }
-      if (!options.data && r.refs > 0 && drive.chunks.bad.has(r.num)) bad('chunk-damaged', `chunk ${r.num} in segment ${r.seg} was found damaged before`)
+      if (!options.data && r.refs > 0 && drive.chunks.bad.has(r.num)) bad('chunk-damaged', `chunk ${r.num} in segment ${r.seg} is already known to be damaged`)
       if (!options.data || r.seg === ELSEWHERE) continue
       try {
         const sealed = r.seg === 0 ? drive.chunks.inlineData(r.num) : await readTwice(store, r)
         bytesRead += length
-        if (!sealed || !chunkId(sealed).equals(r.id)) bad('chunk-damaged', `chunk ${r.num} in segment ${r.seg} is not what was stored`)
+        if (!sealed || !chunkId(sealed).equals(r.id)) bad('chunk-damaged', `chunk ${r.num} in segment ${r.seg} does not match its hash`)
         else drive.chunks.bad.delete(r.num)
       } catch (e) {
         if (isUnreachable(e)) away(e as Error)
-        else bad('chunk-damaged', `chunk ${r.num} cannot be read: ${(e as Error).message}`)
+        else bad('chunk-damaged', `cannot read chunk ${r.num}: ${(e as Error).message}`)
       }
     }
-    onProgress?.({ phase: options.data ? 'chunks' : 'places', done: seen, total: chunks, unit: 'chunks' })
+    onProgress?.({ phase: options.data ? 'chunks' : 'chunk locations', done: seen, total: chunks, unit: 'chunks' })
     await turn()
   }
   tree.rows.flush()
@@ -162,7 +162,7 @@ function unreadableNames(problems: FsckProblem[]): (e: unknown) => [] {
   return (e) => {
     const damage = understood(e)
     if (!damage) throw e
-    problems.push({ kind: 'index', detail: `the names: ${damage.message}`, mended: false })
+    problems.push({ kind: 'index', detail: `cannot read the file names: ${damage.message}`, mended: false })
     return []
   }
 }

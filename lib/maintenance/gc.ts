@@ -233,7 +233,7 @@ export class Collector {
     const before = space.freeBytes(files.dirtyBytes)
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
     this.#running = this.#give('full', report).then(() => report).finally(() => { this.#running = null })
-    await this.#running.catch((e: Error) => { if (!journal.stopped) process.emitWarning(`making room: ${e.message}`) })
+    await this.#running.catch((e: Error) => { if (!journal.stopped) process.emitWarning(`cannot free disk space: ${e.message}`) })
     this.#futileBytes = this.#garbage.reclaimable
     if (report.segmentsDropped === 0) return false
     // Readers close the files a moment later.
@@ -251,7 +251,7 @@ export class Collector {
 
   #look(): void {
     const { journal, files } = this.#p
-    this.#refill().catch((e: Error) => process.emitWarning(`taking the reserve again: ${e.message}`))
+    this.#refill().catch((e: Error) => process.emitWarning(`cannot refill the disk space reserve: ${e.message}`))
     const now = this.#timers.nowMs()
     const op = journal.nextOpCounter
     if (op !== this.#seenOp || files.dirtyBytes > 0) {
@@ -308,7 +308,7 @@ export class Collector {
       this.#restUntilMs = this.#endedMs + (this.#endedMs - startedMs) * REST_TIMES
       this.#leftBytes = this.#garbage.bytes
     })
-    this.#running.catch((e: Error) => process.emitWarning(`gc: ${e.message}`))
+    this.#running.catch((e: Error) => process.emitWarning(`garbage collection failed: ${e.message}`))
   }
 
   async #refill(): Promise<void> {
@@ -366,7 +366,7 @@ export class Collector {
         report.chunksDropped++
       }
       if (rows.length > 0) journal.touched()
-      onProgress?.({ phase: 'dead chunks', done: report.chunksDropped, total: 0, unit: 'chunks' })
+      onProgress?.({ phase: 'removing unused chunks', done: report.chunksDropped, total: 0, unit: 'chunks' })
       if (rows.length < BATCH_ROWS) return
       await turn()
     }
@@ -400,7 +400,7 @@ export class Collector {
       })
       journal.touched()
       done += batch.length
-      onProgress?.({ phase: 'small content', done, total: 0, unit: 'chunks' })
+      onProgress?.({ phase: 'moving small chunks out of the index', done, total: 0, unit: 'chunks' })
     }
   }
 

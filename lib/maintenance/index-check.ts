@@ -36,15 +36,15 @@ export function checkIndex(sql: Db): IndexReport {
       out.problems.push({ kind: 'index', detail: `${what}: ${damage.message}`, mended: false })
     }
   }
-  reading('the index', () => {
+  reading('checking the index', () => {
     for (const r of sql.pragma('quick_check(100)') as { quick_check: string }[]) {
       if (r.quick_check !== 'ok') out.problems.push({ kind: 'index', detail: r.quick_check, mended: false })
     }
   })
-  reading('the tree', () => {
+  reading('checking the file tree', () => {
     out.findings = checkTree({ sql } as Database).map(({ mend, ...f }) => ({ ...f, isMendable: mend !== undefined }))
   })
-  reading('the places of chunks', () => {
+  reading('checking chunk locations', () => {
     out.segments = sql.prepare('SELECT DISTINCT seg FROM chunk WHERE seg > 0').pluck().all() as number[]
   })
   for (const table of ['inode', 'dentry', 'extent', 'chunk'] as const) {

@@ -75,7 +75,7 @@ export class RepairProgress {
     let aliveMs = timers.nowMs()
     let cameMs = aliveMs
     while (left > 0 && !this.#isClosed) {
-      onProgress?.({ phase: 'mending', done: Math.max(0, total - left), total, unit: 'chunks' })
+      onProgress?.({ phase: 'repairing', done: Math.max(0, total - left), total, unit: 'chunks' })
       const nowMs = timers.nowMs()
       const now = count()
       const tookMs = timers.nowMs() - nowMs

@@ -99,8 +99,8 @@ export class Repair {
 
   #tell(): void {
     const left = this.repairProgress.damaged().length
-    const rest = left === 0 ? 'all is sound again' : `${left} are damaged now: dfs repair names the files that need them`
-    this.#p.onNotice(`${this.#untold} chunks here were found damaged, and others asked for them; ${rest}`)
+    const rest = left === 0 ? 'all have been repaired' : `${left} are still damaged: run dfs repair to list the affected files`
+    this.#p.onNotice(`found ${this.#untold} damaged chunks on this device and requested them from other devices; ${rest}`)
     this.#untold = 0
   }
 

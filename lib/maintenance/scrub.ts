@@ -124,7 +124,7 @@ export class Scrubber {
 
   /** Survives. EINVAL unless it is a whole number from 0. */
   async setRate(bytesPerS: number): Promise<void> {
-    if (!isCount(bytesPerS)) throw fail('EINVAL', `a rate of ${bytesPerS} bytes a second`)
+    if (!isCount(bytesPerS)) throw fail('EINVAL', `invalid scrub rate: ${bytesPerS} bytes per second`)
     this.#rate = bytesPerS
     this.#p.db.setMeta('scrub_rate', bytesPerS)
     this.#p.journal.touched('derived')
@@ -155,7 +155,7 @@ export class Scrubber {
       if (rows.length === 0) break
       for (const { num, seg, off, len } of rows) if (seg > 0 && !store.holds(seg, off, sealedLength(len))) chunks.bad.add(num)
       from = rows[rows.length - 1]!.num
-      onProgress?.({ phase: 'places', done: from, total: 0, unit: 'chunks' })
+      onProgress?.({ phase: 'chunk locations', done: from, total: 0, unit: 'chunks' })
       await nextTurn(this.#p.timers)
     }
     await this.#lookAgain([...chunks.bad], onProgress)
@@ -180,7 +180,7 @@ export class Scrubber {
     this.#working ??= this.#run().catch((e: unknown) => {
       if (this.#isClosed || this.#p.journal.stopped) return
       this.#retryAtMs = this.#p.timers.nowMs() + RETRY_MS
-      if (this.#waiting.size === 0) process.emitWarning(`scrub: ${(e as Error).message}`)
+      if (this.#waiting.size === 0) process.emitWarning(`scrub failed: ${(e as Error).message}`)
       this.#settle((w) => w.reject(e))
     }).finally(() => {
       this.#working = null
@@ -295,7 +295,7 @@ export class Scrubber {
         bytes += row.len
       }
       for (const [num, verdict] of await this.#verify(batch)) if (verdict === 'sound' && chunks.bad.delete(num)) this.#count('found', -1)
-      onProgress?.({ phase: 'looking again', done, total: list.length, unit: 'chunks' })
+      onProgress?.({ phase: 'rechecking', done, total: list.length, unit: 'chunks' })
       await nextTurn(this.#p.timers)
     }
   }
@@ -390,7 +390,7 @@ export class Scrubber {
     this.#wake()
     await this.#p.verifier.close()
     await this.#working
-    this.#settle((w) => w.reject(fail('STORE_STOPPED', 'the store is being closed; the next scrub goes on from here')))
+    this.#settle((w) => w.reject(fail('STORE_STOPPED', 'the store is being closed; the next scrub will resume from this point')))
     this.#save()
   }
 }

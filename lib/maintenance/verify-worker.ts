@@ -12,7 +12,7 @@ serveThread<null, VerifyJob>((_, post) => ({
     try {
       answer = { token: job.token, verdicts: verify(job) }
     } catch (e) {
-      answer = { token: job.token, verdicts: new Uint8Array(), error: `a segment cannot be verified (${codeOf(e)})` }
+      answer = { token: job.token, verdicts: new Uint8Array(), error: `cannot verify a segment (${codeOf(e)})` }
     }
     post(answer)
   },

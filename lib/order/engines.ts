@@ -23,7 +23,7 @@ function makerOf(order: string) {
 
 /** USAGE unless a drive can be ordered so. */
 export function checkOrder(order: string): void {
-  if (!makerOf(order)) throw fail('USAGE', `unknown order "${order}"; there is: causal, raft, chain, or the address of an etcd cluster, as etcd://HOST:PORT/NAME`)
+  if (!makerOf(order)) throw fail('USAGE', `unknown ordering mode "${order}"; use causal, raft, chain, or the address of an etcd cluster (etcd://HOST:PORT/NAME)`)
   if (isEtcdAddress(order)) parseEtcdAddress(order)
   if (isChain(order)) parseChain(order)
 }
@@ -32,7 +32,7 @@ export function checkOrder(order: string): void {
 export function engineOf(db: Database): (host: EngineHost) => DriveEngine {
   const order = db.getMeta('order') as string
   const make = makerOf(order)
-  if (!make) throw fail('STORE_NEWER', `the drive is ordered by "${order}", which this dfs does not know; update dfs`)
+  if (!make) throw fail('STORE_NEWER', `the drive uses the ordering mode "${order}", which this version of dfs does not support; upgrade dfs`)
   return (host) => make(host, order)
 }
 

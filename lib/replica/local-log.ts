@@ -244,7 +244,7 @@ export class LocalLog {
       const outcome = this.#redo(op, inos)
       const file = op.type === 'create' && op.ino !== made ? tree.get(op.ino) : undefined
       if (file) this.renumbered.emit(made, file)
-      if (outcome !== '' && op.type !== 'unlink') process.emitWarning(`after a lost tail: a ${op.type} can not be done again (${outcome})`)
+      if (outcome !== '' && op.type !== 'unlink') process.emitWarning(`cannot reapply a ${op.type} operation after recovering lost log entries (${outcome})`)
     })
     this.#ops.goOn((op) => (isOfNothing(again(op)) ? 'ENOENT' : this.#ops.submitNow(op)))
     journal.touched()

@@ -268,8 +268,8 @@ export class Replica {
     const former = (db.getMeta('formerly') as Buffer | undefined)?.subarray(-32) ?? (db.getMeta('copy_of') as Buffer | undefined)
     if (!former || former.length === 0) return undefined
     const name = this.members.get(former)?.name ?? ''
-    const was = `this store is a copy of that of the device ${name} (${encodeZ32(former).slice(0, 8)}), or was copied from an older state: it goes on as a device of its own, ${this.deviceName}`
-    return this.isAnother ? `${was}. It has not met another device of the drive since: what it writes stays here until then` : was
+    const was = `this store is a copy or an older backup of the store of ${name} (${encodeZ32(former).slice(0, 8)}), so it continues as a separate device, ${this.deviceName}`
+    return this.isAnother ? `${was}. It has not connected to another device since then, and its changes stay on this device until it does` : was
   }
 
   /** It exchanges no entries: its history is another one than that of the device that it was copied from. */
@@ -363,12 +363,12 @@ export class Replica {
 
   /** Why this device has to take all metadata anew; undefined: it need not. */
   get mustBeginAnew(): string | undefined {
-    if (this.isAnother) return 'this store was copied, and goes on as a device of its own'
-    if (this.#predatesSharing) return 'this device was put back to a time before others took part'
+    if (this.isAnother) return 'this store was copied, and continues as a separate device'
+    if (this.#predatesSharing) return 'this store was restored to a state from before other devices joined'
     if (this.fencing.isEmpty) return undefined
-    if (this.isEnded) return 'the others go on without what this device has written, for it was away for too long, or joined while they were out of reach'
+    if (this.isEnded) return "the other devices have continued without this device's changes, because it was offline for too long or joined while they were unreachable"
     for (const inc of this.fencing.ended()) {
-      if (this.engine.applied(inc) > (this.fencing.limit(inc) ?? Infinity)) return 'this device has entries of one that the others have set aside without them'
+      if (this.engine.applied(inc) > (this.fencing.limit(inc) ?? Infinity)) return 'this device has changes from a device that the others set aside before receiving those changes'
     }
     return undefined
   }
@@ -417,7 +417,7 @@ export class Replica {
    */
   async snapshot(withChunks = false): Promise<SnapshotGift> {
     const { keys, device, db, clock } = this.#p
-    if (!keys.canWrite) throw fail('KEY_KIND', 'a snapshot is made by a device that may write')
+    if (!keys.canWrite) throw fail('KEY_KIND', 'creating a snapshot requires the full key')
     this.share()
     this.journal.commit()
     const source = new SnapshotSource(db.reader())

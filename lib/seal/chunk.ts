@@ -50,7 +50,7 @@ export interface PieceRange {
 
 /** The pieces that hold plaintext bytes from..to-1. 0 <= from < to <= plainLength, or EINVAL. */
 export function pieceRange(plainLength: number, from: number, to: number): PieceRange {
-  if (!(from >= 0 && from < to && to <= plainLength)) throw fail('EINVAL', `bytes ${from}..${to} of a chunk of ${plainLength}`)
+  if (!(from >= 0 && from < to && to <= plainLength)) throw fail('EINVAL', `invalid range ${from}..${to} in a chunk of ${plainLength} bytes`)
   const firstPiece = Math.floor(from / PIECE)
   const lastPiece = Math.floor((to - 1) / PIECE)
   const plainOffset = firstPiece * PIECE
@@ -104,9 +104,9 @@ export class ChunkSealer {
    */
   seal(plain: Buffer, h: Uint8Array, out: Buffer): number {
     const total = plain.length
-    if (total < 1 || total > MAX_CHUNK_BYTES) throw fail('EINVAL', `a chunk has 1..${MAX_CHUNK_BYTES} bytes, not ${total}`)
+    if (total < 1 || total > MAX_CHUNK_BYTES) throw fail('EINVAL', `a chunk must have 1 to ${MAX_CHUNK_BYTES} bytes, not ${total}`)
     const length = sealedLength(total)
-    if (out.length < length) throw fail('EINVAL', `no room for ${length} sealed bytes in ${out.length}`)
+    if (out.length < length) throw fail('EINVAL', `${length} encrypted bytes do not fit in a buffer of ${out.length}`)
     checkHash(h)
     this.#pieces.sealPieces(this.#key, this.#ad, h, plain, out)
     return length
@@ -134,7 +134,7 @@ export class ChunkSealer {
 }
 
 function checkHash(h: Uint8Array): void {
-  if (h.length !== 32) throw fail('EINVAL', 'a content hash has 32 bytes')
+  if (h.length !== 32) throw fail('EINVAL', 'a content hash must be 32 bytes long')
 }
 
 function damaged() {

@@ -21,7 +21,7 @@ export interface ChunkSizes { min: number; average: number; max: number }
 
 /** Bounds for an average of MIN_CHUNK_AVERAGE_BYTES..MAX_CHUNK_BYTES, rounded down to a power of two. EINVAL outside. */
 export function chunkSizes(average: number): ChunkSizes {
-  if (!(average >= MIN_CHUNK_AVERAGE_BYTES && average <= MAX_CHUNK_BYTES)) throw fail('EINVAL', `a chunk average of ${average} bytes`)
+  if (!(average >= MIN_CHUNK_AVERAGE_BYTES && average <= MAX_CHUNK_BYTES)) throw fail('EINVAL', `invalid average chunk size: ${average} bytes`)
   const power = 2 ** Math.floor(Math.log2(average))
   return { min: power / 2, average: power, max: Math.min(power * 4, MAX_CHUNK_BYTES) }
 }

@@ -28,7 +28,7 @@ export class EntrySealer {
 
   /** plain.length + 40 bytes, in `out` if it is given. E2BIG above MAX_ENTRY_OPS_BYTES. */
   sealOps(plain: Buffer, aad: Buffer, out?: Buffer): Buffer {
-    if (plain.length > MAX_ENTRY_OPS_BYTES) throw fail('E2BIG', `the ops of an entry have at most ${MAX_ENTRY_OPS_BYTES} bytes, not ${plain.length}`)
+    if (plain.length > MAX_ENTRY_OPS_BYTES) throw fail('E2BIG', `the operations of a log entry can take at most ${MAX_ENTRY_OPS_BYTES} bytes, not ${plain.length}`)
     return sealRandom(this.#key, plain, aad, out)
   }
 

@@ -42,9 +42,9 @@ export class NameSealer {
    * most 24 bytes): 16 bytes, into `out` if given. ENAMETOOLONG above 255 bytes.
    */
   hash(parentId: Uint8Array, name: Uint8Array, out: Buffer = Buffer.allocUnsafe(NAME_HASH_BYTES)): Buffer {
-    if (name.length > MAX_NAME_BYTES) throw fail('ENAMETOOLONG', `a name has at most ${MAX_NAME_BYTES} bytes`)
+    if (name.length > MAX_NAME_BYTES) throw fail('ENAMETOOLONG', `a name can be at most ${MAX_NAME_BYTES} bytes long`)
     const parentLength = parentId.length
-    if (parentLength > MAX_GLOBAL_ID_BYTES) throw fail('EINVAL', `an inode id has at most ${MAX_GLOBAL_ID_BYTES} bytes`)
+    if (parentLength > MAX_GLOBAL_ID_BYTES) throw fail('EINVAL', `an inode id can be at most ${MAX_GLOBAL_ID_BYTES} bytes long`)
     if (!this.#hashed[this.#last]!.isOf(parentId, name)) {
       this.#last = 1 - this.#last
       const other = this.#hashed[this.#last]!
@@ -78,7 +78,7 @@ export class NameSealer {
   }
 
   #setNonce(nameHash: Uint8Array): void {
-    if (nameHash.length !== NAME_HASH_BYTES) throw fail('EINVAL', 'a name hash has 16 bytes')
+    if (nameHash.length !== NAME_HASH_BYTES) throw fail('EINVAL', 'a name hash must be 16 bytes long')
     // A loop is faster than set() at this size.
     const nonce = this.#nonce
     for (let i = 0; i < NAME_HASH_BYTES; i++) nonce[i] = nameHash[i]!

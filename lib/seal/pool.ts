@@ -137,7 +137,7 @@ export class SealPool {
     if (average !== 0) chunkSizes(average)
     const limit = average === 0 ? MAX_CHUNK_BYTES : MAX_ARENA_BYTES
     const answer = await this.#submit({ type: 'cut', arena, runs: pack(arena, runs, limit), average })
-    if (!('chunks' in answer)) throw fail('EIO', 'a sealing worker gave the wrong answer')
+    if (!('chunks' in answer)) throw fail('EIO', 'unexpected reply from an encryption thread')
     const { chunks } = answer
     const h = Buffer.from(answer.h.buffer)
     const list: CutChunk[] = []
@@ -153,7 +153,7 @@ export class SealPool {
     let total = 0
     for (let i = 0; i < chunks.length; i++) {
       const chunk = chunks[i]!
-      if (chunk.h.length !== 32) throw fail('EINVAL', 'a content hash has 32 bytes')
+      if (chunk.h.length !== 32) throw fail('EINVAL', 'a content hash must be 32 bytes long')
       h.set(chunk.h, i * 32)
       const length = sealedLength(chunk.length)
       placed.push({ offset: total + gap, length, id: NO_ID })
@@ -195,7 +195,7 @@ export class SealPool {
     for (let i = 0; i < reads.length; i++) {
       const r = reads[i]!
       if (!(r.offset >= 0 && r.from >= 0 && r.from < r.to && r.to <= r.plainLength && r.plainLength <= MAX_CHUNK_BYTES) || r.h.length !== 32) {
-        throw fail('EINVAL', `bytes ${r.from}..${r.to} of a chunk of ${r.plainLength} at ${r.offset}`)
+        throw fail('EINVAL', `invalid range ${r.from}..${r.to} in a chunk of ${r.plainLength} bytes at offset ${r.offset}`)
       }
       numbers[4 * i] = r.offset
       numbers[4 * i + 1] = r.plainLength
@@ -206,7 +206,7 @@ export class SealPool {
     const answer = await this.#submit({
       type: 'open', path, reads: numbers, h, intoStart: into?.start ?? 0, room: into?.bytes.length ?? 0, ...(into ? { into: into.memory } : {}),
     })
-    if (!('plain' in answer)) throw fail('EIO', 'a sealing worker gave the wrong answer')
+    if (!('plain' in answer)) throw fail('EIO', 'unexpected reply from an encryption thread')
     const plain = answer.plain ? Buffer.from(answer.plain.buffer, answer.plain.byteOffset, answer.plain.byteLength) : into!.bytes
     return reads.map((r, i) => plain.subarray(answer.at[i]!, answer.at[i]! + r.to - r.from))
   }
@@ -224,8 +224,8 @@ export class SealPool {
   }
 
   #submit(job: NewJob): Promise<Answer> {
-    if (this.#isClosed) return Promise.reject(fail('EBADF', 'the sealing pool is closed'))
-    if (this.#urgent.length + this.#bulk.length >= MAX_POOL_JOBS) return Promise.reject(fail('EBUSY', 'too many sealing jobs wait'))
+    if (this.#isClosed) return Promise.reject(fail('EBADF', 'the encryption thread pool is closed'))
+    if (this.#urgent.length + this.#bulk.length >= MAX_POOL_JOBS) return Promise.reject(fail('EBUSY', 'too many encryption jobs are queued'))
     return new Promise((resolve, reject) => {
       const pending: Pending = { job: { ...job, id: this.#nextId++ } as Job, resolve, reject, crashes: 0 }
       this.#queueOf(pending).push(pending)
@@ -304,7 +304,7 @@ export class SealPool {
   #crashed(cause: unknown): void {
     if (this.#crashes++ === 0) return
     this.#nextStartMs = performance.now() + RESTART_MS
-    if (this.#crashes === 2) process.emitWarning(`the threads that seal content end; the main thread does their work: ${cause instanceof Error ? cause.message : String(cause)}`)
+    if (this.#crashes === 2) process.emitWarning(`the encryption threads keep exiting, so the main thread is doing their work: ${cause instanceof Error ? cause.message : String(cause)}`)
   }
 
   /** On the main thread, in a turn of its own. */
@@ -323,7 +323,7 @@ export class SealPool {
 
   async #end(): Promise<void> {
     this.#isClosed = true
-    const error = fail('EBADF', 'the sealing pool is closed')
+    const error = fail('EBADF', 'the encryption thread pool is closed')
     for (const pending of [...this.#own.splice(0), ...this.#urgent.splice(0), ...this.#bulk.splice(0)]) pending.reject(error)
     for (const slot of this.#slots) {
       for (const pending of slot.running.values()) pending.reject(error)
@@ -353,12 +353,12 @@ const NO_ID = Buffer.alloc(0)
 
 /** Ranges as start, length pairs. EINVAL unless each lies in the arena and has 1..maxLength bytes. */
 function pack(arena: SharedArrayBuffer, ranges: { start: number; length: number }[], maxLength: number): Uint32Array {
-  if (arena.byteLength > MAX_ARENA_BYTES) throw fail('EINVAL', `an arena has at most ${MAX_ARENA_BYTES} bytes`)
+  if (arena.byteLength > MAX_ARENA_BYTES) throw fail('EINVAL', `an arena can have at most ${MAX_ARENA_BYTES} bytes`)
   const packed = new Uint32Array(ranges.length * 2)
   for (let i = 0; i < ranges.length; i++) {
     const { start, length } = ranges[i]!
     if (!(start >= 0 && length >= 1 && length <= maxLength && start + length <= arena.byteLength)) {
-      throw fail('EINVAL', `bytes ${start}+${length} of an arena of ${arena.byteLength}`)
+      throw fail('EINVAL', `invalid range ${start}+${length} in an arena of ${arena.byteLength} bytes`)
     }
     packed[2 * i] = start
     packed[2 * i + 1] = length

@@ -16,7 +16,7 @@ export function sealRandom(
 
 /** Throws unless it was sealed with this key and associated data. */
 export function openRandom(key: Buffer, sealed: Buffer, ad: Buffer): Buffer {
-  if (sealed.length < RANDOM_NONCE_OVERHEAD_BYTES) throw new Error('it is too short')
+  if (sealed.length < RANDOM_NONCE_OVERHEAD_BYTES) throw new Error('the encrypted data is too short')
   const out = Buffer.allocUnsafe(sealed.length - RANDOM_NONCE_OVERHEAD_BYTES)
   sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(out, null, sealed.subarray(NONCE_BYTES), ad, sealed.subarray(0, NONCE_BYTES), key)
   return out

@@ -180,7 +180,7 @@ export class SealWork {
       fd = openSync(path, isDirect ? constants.O_RDONLY | constants.O_DIRECT : 'r')
     } catch (e) {
       if (isDirect) throw e
-      throw fail('EIO', `segment ${path} cannot be opened (${codeOf(e)})`, e)
+      throw fail('EIO', `cannot open segment ${path} (${codeOf(e)})`, e)
     }
     this.#descriptors.set(key, fd)
     return fd
@@ -205,9 +205,9 @@ function readAll(fd: number, out: Buffer, position: number, path: string): void 
     try {
       n = readSync(fd, out, done, out.length - done, position + done)
     } catch (e) {
-      throw fail('EIO', `segment ${path} cannot be read (${codeOf(e)})`, e)
+      throw fail('EIO', `cannot read segment ${path} (${codeOf(e)})`, e)
     }
-    if (n === 0) throw fail('EIO', `segment ${path} ends before the chunk`)
+    if (n === 0) throw fail('EIO', `segment ${path} is too short to contain the chunk`)
     done += n
   }
 }

@@ -116,7 +116,7 @@ export class GarbageCollector {
     const round = this.#round(true, report, onProgress)
     this.#running = round.finally(() => { this.#running = null })
     this.#running.catch(() => {})
-    if (!await round) throw fail('EBUSY', 'no device that can read the drive is connected and has what is here: it would say what nobody needs any more')
+    if (!await round) throw fail('EBUSY', 'a storage device cannot tell by itself which data is unused; connect an up-to-date device that can read the drive, and try again')
   }
 
   #tick(): void {
@@ -138,7 +138,7 @@ export class GarbageCollector {
       this.#pauseMs = Math.min(ROUND_MS, Math.max(SOON_ROUND_MS, (this.#roundMs - nowMs - this.#afterMs) * ROUND_TIMES))
       this.#seen = state
     }).catch((e: Error) => {
-      if (!this.#isClosed && !journal.stopped) process.emitWarning(`giving back what nobody needs: ${e.message}`)
+      if (!this.#isClosed && !journal.stopped) process.emitWarning(`garbage collection failed: ${e.message}`)
       this.#retryMs = timers.nowMs() + RETRY_MS
     }).finally(() => { this.#running = null })
   }
@@ -151,7 +151,7 @@ export class GarbageCollector {
     if (at === '' || nowMs - this.#stuck.sinceMs < Backoff.delayMs(STUCK_MS, MAX_STUCK_MS, this.#stuck.retries)) return
     this.#stuck = { at, sinceMs: nowMs, retries: this.#stuck.retries + 1 }
     this.#running = this.#markDead(rows, false).catch((e: Error) => {
-      if (!this.#isClosed && !journal.stopped) process.emitWarning(`asking who needs what is lacked: ${e.message}`)
+      if (!this.#isClosed && !journal.stopped) process.emitWarning(`cannot check whether missing chunks are still needed: ${e.message}`)
     }).finally(() => { this.#running = null })
   }
 
@@ -183,7 +183,7 @@ export class GarbageCollector {
       const live = rows.filter((r) => r.refs > 0)
       if (live.length === 0) continue
       if (!await this.#markDead(live, isAsked)) return false
-      onProgress?.({ phase: 'asking', done: done += live.length, total: 0, unit: 'chunks' })
+      onProgress?.({ phase: 'asking which chunks are in use', done: done += live.length, total: 0, unit: 'chunks' })
     }
     if (chunks.dead(0, 1).length > 0 && !await this.#release(isAsked, report, onProgress)) return false
     await this.#p.compact(isAsked, report, onProgress)
@@ -208,7 +208,7 @@ export class GarbageCollector {
         } else chunks.mark(r.num, false)
       }
       journal.touched()
-      onProgress?.({ phase: 'dead chunks', done: report.chunksDropped, total: 0, unit: 'chunks' })
+      onProgress?.({ phase: 'removing unused chunks', done: report.chunksDropped, total: 0, unit: 'chunks' })
     }
   }
 
@@ -218,7 +218,7 @@ export class GarbageCollector {
     const untilMs = this.#markedMs + this.#afterMs
     const marked = this.#p.chunks.deadCount
     for (let left = untilMs - timers.nowMs(); left > 0; left = untilMs - timers.nowMs()) {
-      onProgress?.({ phase: `for ${Math.ceil(left / 1000)} s somebody may still count on them:`, done: marked, total: 0, unit: 'chunks' })
+      onProgress?.({ phase: `waiting ${Math.ceil(left / 1000)} s in case a device still needs them`, done: marked, total: 0, unit: 'chunks' })
       if (!await this.#sleep(Math.min(left, 1000), isAsked)) return false
     }
     return true

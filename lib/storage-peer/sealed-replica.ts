@@ -124,7 +124,7 @@ export class SealedReplica {
   async snapshot(): Promise<SnapshotGift> {
     const reader = this.#snapshots.reader()
     const head = this.#head
-    if (!reader || !head) throw fail('ENOENT', 'no device that may write has given a snapshot yet')
+    if (!reader || !head) throw fail('ENOENT', 'no device with the full key has sent a snapshot yet')
     const signed = this.#snapshots.head!
     try {
       await this.journal.settle()
@@ -224,7 +224,7 @@ export class SealedReplica {
 
   /** EIO for one that is of no use here. */
   begin(meta: SnapshotMeta): void {
-    if (meta.head && this.#head?.id.equals(meta.head.id)) throw fail('EIO', 'the snapshot that is here')
+    if (meta.head && this.#head?.id.equals(meta.head.id)) throw fail('EIO', 'this device already has that snapshot')
     if (meta.head) this.#check(meta.head)
     this.#snapshots.begin()
     this.#coming = { meta, bytes: 0 }
@@ -234,7 +234,7 @@ export class SealedReplica {
   piece(kind: PieceKind, bytes: Buffer): void {
     const coming = this.#coming!
     coming.bytes += bytes.length
-    if (coming.meta.head && coming.bytes > coming.meta.head.totalBytes) throw fail('EIO', 'a snapshot that is longer than it says')
+    if (coming.meta.head && coming.bytes > coming.meta.head.totalBytes) throw fail('EIO', 'invalid snapshot: it is larger than its declared size')
     this.journal.check()
     this.#p.space.take(bytes.length, 0)
     this.#snapshots.add(PIECE_KINDS.indexOf(kind), bytes)
@@ -252,7 +252,7 @@ export class SealedReplica {
   complete(hash: Buffer, signed: Buffer): void {
     const { meta } = this.#coming!
     const head = meta.head ?? readHead(signed, this.#p.driveId)
-    if (!head?.id.equals(meta.id) || !head.hash.equals(hash) || head.pieces !== this.#snapshots.coming) throw fail('EIO', 'a snapshot that no device of the drive has signed')
+    if (!head?.id.equals(meta.id) || !head.hash.equals(hash) || head.pieces !== this.#snapshots.coming) throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
     this.#check(head)
     this.journal.check()
     this.#coming = null
@@ -273,17 +273,17 @@ export class SealedReplica {
     for (const l of head.logs) {
       const inc = log.find(l.incarnation)
       if (inc < 0) continue
-      if (!log.deviceOf(inc).equals(l.device)) throw fail('EIO', 'a snapshot that gives the log of one device to another')
+      if (!log.deviceOf(inc).equals(l.device)) throw fail('EIO', 'invalid snapshot: it assigns a log to the wrong device')
       const here = log.head(inc)
       const hash = here.seq === l.seq ? here.hash : log.hashAt(inc, l.seq)
-      if (hash && here.seq > 0 && !hash.equals(l.hash)) throw fail('EIO', `a snapshot of another history of ${encodeZ32(l.device).slice(0, 8)}`)
+      if (hash && here.seq > 0 && !hash.equals(l.hash)) throw fail('EIO', `the snapshot has a conflicting log for device ${encodeZ32(l.device).slice(0, 8)}`)
     }
     // Of a log that was ended nobody needs more.
     const has = new Map(head.logs.map((l) => [l.incarnation.toString('latin1'), l.isEnded ? Infinity : l.seq]))
-    for (const [name, seq] of had) if ((has.get(name) ?? 0) < seq) throw fail('EIO', 'a snapshot that is older than the one that is here')
+    for (const [name, seq] of had) if ((has.get(name) ?? 0) < seq) throw fail('EIO', 'the snapshot is older than the one on this device')
     for (const inc of log.heads().keys()) {
       const { first } = log.head(inc)
-      if (first > (has.get(log.incarnationId(inc).toString('latin1')) ?? 0) + 1) throw fail('EIO', 'a snapshot that is older than the entries that are here')
+      if (first > (has.get(log.incarnationId(inc).toString('latin1')) ?? 0) + 1) throw fail('EIO', 'the snapshot is older than the log entries on this device')
     }
   }
 

@@ -50,7 +50,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
   static over(opened: StoreDirectory, options: StoragePeerOptions = {}): Promise<StoragePeer> {
     const life = lifetimeOf(opened)
     return life.open(async () => {
-      if (opened.keys.canRead) throw fail('KEY_KIND', 'this store holds a key that reads the drive: it is no storage peer')
+      if (opened.keys.canRead) throw fail('KEY_KIND', 'this store is not a storage device: its key can read the drive')
       const peer = new StoragePeer(assembleStorage(openDisk(systemPlatform(opened.dir), opened, life), options), options)
       await peer.space.refill()
       return peer
@@ -99,7 +99,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
   async devices(): Promise<DeviceStatus[]> { return listDevices(this, await this.peers()) }
 
   async setCache(bytes: number | null): Promise<void> {
-    if (bytes !== null) throw fail('USAGE', 'a device with a storage key keeps everything it can: it has no cache')
+    if (bytes !== null) throw fail('USAGE', 'a storage device keeps all the data it can, so it cannot have a cache size')
   }
 
   setBackend(options: SetBackendOptions): Promise<void> { return this.tiering.set(options) }
@@ -119,10 +119,10 @@ export class StoragePeer extends Unreadable implements DriveApi {
     const report: FsckReport = { inodes: 0, dentries: 0, extents: 0, chunks: 0, entries: 0, bytesRead: 0, problems: [] }
     for (const inc of this.log.heads().keys()) await this.#checkLog(inc, report)
     if (data && !await this.kept.isSnapshotSound()) {
-      report.problems.push({ kind: 'snapshot-damaged', detail: 'the snapshot that devices which join begin with', mended: repair })
+      report.problems.push({ kind: 'snapshot-damaged', detail: 'the metadata snapshot for joining devices is damaged', mended: repair })
       if (repair) this.kept.forgetSnapshot()
     }
-    await this.tiering.check().catch((e: Error) => report.problems.push({ kind: 'backend', detail: `what lies in the back end cannot be checked: ${e.message}`, mended: false }))
+    await this.tiering.check().catch((e: Error) => report.problems.push({ kind: 'backend', detail: `cannot check the data in the back end: ${e.message}`, mended: false }))
     const total = (this.db.sql.prepare('SELECT count(*) AS n FROM chunk WHERE seg > 0').get() as { n: number }).n
     const next = this.db.sql.prepare('SELECT num, seg, off, len, id FROM chunk WHERE seg > 0 AND num > ? ORDER BY num LIMIT 64')
     type Row = { num: number; seg: number; off: number; len: number; id: Buffer }
@@ -166,7 +166,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
       const entries = this.log.stored(inc, seq, 1 << 20)
       const isWrong = entries.some(({ signed }, i) => !this.log.isSignedBy(signed, device) || !this.log.hashAt(inc, seq + i)?.equals(entryHash(signed)))
       if (entries.length === 0 || isWrong) {
-        report.problems.push({ kind: 'log-chain', detail: `the log of ${encodeZ32(device)} is damaged from entry ${seq} on`, mended: false })
+        report.problems.push({ kind: 'log-chain', detail: `the log of device ${encodeZ32(device)} is damaged, starting at entry ${seq}`, mended: false })
         return
       }
       seq += entries.length
@@ -180,7 +180,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
     // Of which file it is, it cannot know.
     const detail = `chunk ${id.toString('hex')} in segment ${seg}`
     if (!this.store.holds(seg, off, length)) return { kind: 'chunk-missing', detail, mended: false }
-    if (!data) return this.chunks.bad.has(num) ? { kind: 'chunk-damaged', detail: `${detail}, found before`, mended: false } : undefined
+    if (!data) return this.chunks.bad.has(num) ? { kind: 'chunk-damaged', detail: `${detail}, already known to be damaged`, mended: false } : undefined
     report.bytesRead += length
     const read = () => this.store.read(seg, off, length)
     let sealed: Buffer | undefined

@@ -70,7 +70,7 @@ export class Surplus {
       // Without any left it is looked all the same, seldom: what came before the plan did may be on its way.
       this.#atMs = timers.nowMs() + (isLeft ? retryMs : MAX_RETRY_MS)
     }).catch((e: Error) => {
-      if (!this.#isClosed && !journal.stopped) process.emitWarning(`giving back what others are to hold: ${e.message}`)
+      if (!this.#isClosed && !journal.stopped) process.emitWarning(`cannot remove surplus copies: ${e.message}`)
       this.#atMs = timers.nowMs() + MAX_RETRY_MS
     }).finally(() => { this.#running = null })
   }

@@ -4,7 +4,7 @@ import type { Call } from '../calls/call.js'
 import { DRIVE_CALLS, type MethodsWith } from '../calls/table.js'
 import { DfsError, fail } from '../errors.js'
 
-const WHY = 'this device keeps the drive for others, sealed, and its storage key reads none of it; use one that has the full or the read-only key'
+const WHY = 'this is a storage device, which holds encrypted data and cannot read it; use a device with the full or read-only key'
 
 export function unreadable(): DfsError { return fail('KEY_KIND', WHY) }
 

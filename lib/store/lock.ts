@@ -62,7 +62,7 @@ function tryLock(dir: string): Sqlite.Database | undefined {
     db = new Sqlite(join(dir, LOCK), { timeout: 0 })
   } catch (e) {
     if (!existsSync(dir)) throw fail('STORE_MISSING', `there is no store at ${dir}`, e)
-    throw fail('EIO', `the store ${dir} cannot be opened: ${(e as Error).message.split('\n', 1)[0]}`, e)
+    throw fail('EIO', `cannot open the store ${dir}: ${(e as Error).message.split('\n', 1)[0]}`, e)
   }
   try {
     db.exec('BEGIN EXCLUSIVE')
@@ -71,7 +71,7 @@ function tryLock(dir: string): Sqlite.Database | undefined {
     db.close()
     const code = (e as { code?: string }).code ?? ''
     if (code.startsWith('SQLITE_BUSY') || code.startsWith('SQLITE_LOCKED')) return undefined
-    throw fail('STORE_DAMAGED', `the lock of the store ${dir} cannot be taken (${code || String(e)})`, e)
+    throw fail('STORE_DAMAGED', `cannot lock the store ${dir} (${code || String(e)})`, e)
   }
 }
 

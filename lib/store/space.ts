@@ -242,4 +242,4 @@ export class Space {
   }
 }
 
-function diskFull(): Error { return fail('ENOSPC', 'the disk of the store is full') }
+function diskFull(): Error { return fail('ENOSPC', 'the disk that holds the store is full') }

@@ -23,7 +23,7 @@ export function rememberPeers(db: Database, addresses: readonly string[]): strin
   const known = knownPeers(db)
   const fresh = [...new Set(addresses)].filter((a) => !known.includes(a))
   if (fresh.length === 0) return []
-  if (known.length + fresh.length > MAX_KNOWN_PEERS) throw fail('USAGE', `at most ${MAX_KNOWN_PEERS} addresses are kept; take one back with dfs peers --forget HOST:PORT`)
+  if (known.length + fresh.length > MAX_KNOWN_PEERS) throw fail('USAGE', `dfs remembers at most ${MAX_KNOWN_PEERS} addresses; remove one with dfs peers --forget HOST:PORT`)
   db.setMeta('peers', JSON.stringify([...known, ...fresh]))
   return fresh
 }

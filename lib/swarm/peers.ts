@@ -52,9 +52,9 @@ const MAX_CUT_OFF_MS = 3_600_000
 const COMPARE_MS = 10_000
 /** So many of them are remembered. */
 const MAX_LIARS = 1024
-const TOO_OLD = 'its dfs is too old for the drive'
-const NO_MESSAGE = 'it sent a message that no dfs writes'
-const FALSE_CERTIFICATE = 'it sent a certificate that the drive has not signed'
+const TOO_OLD = 'its version of dfs is too old for this drive'
+const NO_MESSAGE = 'it sent an invalid message'
+const FALSE_CERTIFICATE = 'it sent a certificate that the drive did not sign'
 
 interface Connected { link: Link; hello: Hello; certificate: Certificate | undefined; giver: Giver }
 
@@ -366,9 +366,9 @@ export class Peers {
         if (this.#peers.get(peer)!.certificate?.role === 'full') this.#drive.takePlan?.(m.plan)
         return
       case 'report':
-        if (this.#drive.reports?.take(m.report, peer) === false) this.#lying(peer, 'it passed on a report that nobody has signed')
+        if (this.#drive.reports?.take(m.report, peer) === false) this.#lying(peer, 'it forwarded a report without a valid signature')
         return
-      case 'bye': link.close('the peer leaves')
+      case 'bye': link.close('the other device is shutting down')
     }
   }
 
@@ -424,7 +424,7 @@ export class Peers {
     if (!givesWay || this.#drive.replica.isAnother) return
     if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) this.#cutBack(log, seq) })
     // It can not say that this device begins anew: what it keeps is for one that is new.
-    else if (connected.hello.kind === 'storage') this.#drive.becomeAnother?.('this store was put back to an older state, or copied: a storage device has another history of it')
+    else if (connected.hello.kind === 'storage') this.#drive.becomeAnother?.('this store was copied or restored from a backup: a storage device has a different version of its log')
     else this.#anew.parted(peer, log)
   }
 
@@ -480,7 +480,7 @@ export class Peers {
 
   /** For a while, which is longer each time: it may as well have been a fault, of its or of ours. */
   #cutOff(peer: Peer, name: string | undefined, why: string): void {
-    this.onNotice(`the peer ${name ?? peer.slice(0, 16)} was cut off: ${why}`)
+    this.onNotice(`disconnected the device ${name ?? peer.slice(0, 16)}: ${why}`)
     const times = this.#liars.touch(peer)?.times ?? 0
     this.#liars.set(peer, { times: times + 1, untilMs: this.#now() + Backoff.delayMs(FIRST_CUT_OFF_MS, MAX_CUT_OFF_MS, times) })
   }
@@ -584,7 +584,7 @@ export class Peers {
   #catchUp(): void {
     const { localLog } = this.#drive.replica
     if (!localLog?.isCatchingUp) return
-    if (!this.#isBehind) this.onNotice('changes wait, 10 s at most, until what others have written since the store was copied, put back, or filled by a storage device is here')
+    if (!this.#isBehind) this.onNotice('this store was copied, restored from a backup or set up from a storage device; writes will wait up to 10 s while it catches up with the other devices')
     this.#isBehind = true
     if (this.#sync.hasCaughtUp) localLog.caughtUp()
   }
@@ -592,7 +592,7 @@ export class Peers {
   /** A newcomer whose log is not taken: it may not take ours either, and learns of it by the handshake. */
   #meetAnew(device: Buffer): void {
     const link = this.#peers.get(device.toString('hex'))?.link
-    if (link) this.#drive.journal.settle().then(() => link.close('it begins anew'), () => { /* stopped; every caller learns from check() */ })
+    if (link) this.#drive.journal.settle().then(() => link.close('the device is resyncing'), () => { /* stopped; every caller learns from check() */ })
   }
 
   /** While somebody listens, changes are made known at once. */

@@ -209,15 +209,15 @@ export class Receipts implements AckSource {
   #late(have: number, waiting: Waiting | undefined): void {
     if (!waiting) return
     const { count, waitMs } = waiting.goal
-    const text = `${have} of ${count} other devices have made durable what was to be synced, and for ${waitMs / 1000} s no more did; it is safe on this device`
+    const text = `only ${have} of ${count} other devices confirmed the changes, with no progress for ${waitMs / 1000} s; the changes are saved on this device`
     waiting.reject(fail('EIO', text))
     if (this.#now() < this.#noticeAtMs) return
     this.#noticeAtMs = this.#now() + NOTICE_MS
-    this.notices.emit(`a sync that waits for others (acks=${count}) has failed: ${text}`)
+    this.notices.emit(`a sync that waits for other devices (acks=${count}) failed: ${text}`)
   }
 
   #now(): number { return this.#host.timers.nowMs() }
 }
 
 const closed = () => fail('EIO', 'the drive is being closed')
-const interrupted = () => fail('EINTR', 'the wait for other devices was interrupted')
+const interrupted = () => fail('EINTR', 'interrupted while waiting for other devices')

@@ -34,7 +34,7 @@ export class Swarm {
     // A member looks for the others as soon as it starts. Without a port this device does not start, and says why.
     void this.net.ready().then(() => drive.voter?.begin((id, path) => this.net.listenForMember(decodeZ32(id).toString('hex'), path)), () => {})
     this.net.onTwin = () => peers.metTwin()
-    this.net.onFault = (e) => this.onNotice(`the network's thread failed and starts again: ${e.message}`)
+    this.net.onFault = (e) => this.onNotice(`the network thread failed and is restarting: ${e.message}`)
   }
 
   get chunks(): ChunkSwarm { return this.#peers.chunks }

@@ -143,7 +143,7 @@ export function decode(bytes: Buffer): Message {
   const type = NAMES.get(r.byte())
   if (type === undefined) throw wrong('its type is unknown')
   const m = decodeAs(type, r, bytes)
-  if (type !== 'chunk' && r.left !== 0) throw wrong('bytes after its end')
+  if (type !== 'chunk' && r.left !== 0) throw wrong('unexpected bytes at the end')
   return m
 }
 
@@ -166,7 +166,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
       const request = r.atLeast(1)
       const signedBytes = r.within(MIN_SIGNED_HEADER_BYTES, MAX_SIGNED_HEADER_BYTES), sealedBytes = r.within(MIN_SEALED_OPS_BYTES, MAX_SEALED_OPS_BYTES)
       const offset = r.within(0, signedBytes + sealedBytes - 1)
-      if (offset % MAX_PART_BYTES !== 0) throw wrong('a part begins where none does')
+      if (offset % MAX_PART_BYTES !== 0) throw wrong('a part has an invalid offset')
       const length = Math.min(MAX_PART_BYTES, signedBytes + sealedBytes - offset)
       return { type, request, signedBytes, sealedBytes, offset, part: r.string(length, length) }
     }
@@ -185,7 +185,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'wantChunks': case 'hurryChunks': return { type, urgency: r.oneOf(URGENCIES), ids: readIds(r) }
     case 'chunk': {
       const id = r.fixed(ID_BYTES)
-      if (r.left < MIN_SEALED_CHUNK_BYTES || r.left > MAX_SEALED_CHUNK_BYTES) throw wrong('no chunk has this length')
+      if (r.left < MIN_SEALED_CHUNK_BYTES || r.left > MAX_SEALED_CHUNK_BYTES) throw wrong('invalid chunk length')
       return { type, id, sealed: bytes.subarray(1 + ID_BYTES) }
     }
     case 'noChunks': case 'cancelChunks': return { type, ids: readIds(r) }
@@ -239,7 +239,7 @@ function readIds(r: Strict, min = 1): Buffer[] {
 
 function readCopies(r: Strict, min: number): number {
   const copies = r.byte()
-  if (copies < min || copies > MAX_COPIES) throw wrong('so many copies there cannot be')
+  if (copies < min || copies > MAX_COPIES) throw wrong('invalid number of copies')
   return copies
 }
 
@@ -250,7 +250,7 @@ function readBucket(r: Strict): { bucket: number; chunks: { id: Buffer; value: n
   const chunks = r.list(0, MAX_BUCKET_CHUNKS, ID_BYTES + 1, () => {
     const id = r.fixed(ID_BYTES), value = r.byte()
     const copies = value & 0x7f
-    if (id[0] !== bucket || (last && last.compare(id) >= 0) || copies < 1 || copies > MAX_COPIES) throw wrong('a bucket that nobody has')
+    if (id[0] !== bucket || (last && last.compare(id) >= 0) || copies < 1 || copies > MAX_COPIES) throw wrong('invalid bucket')
     last = id
     return { id, value }
   })

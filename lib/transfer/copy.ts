@@ -91,7 +91,7 @@ export class Copier {
   async copy(sources: Source[], target: Path): Promise<CopyReport> {
     for (const { source, to } of await destinations(this.#from, this.#to, sources, target)) {
       const stats = this.#options.isRecursive ? await this.#from.lstat(source) : await this.#from.stat(source)
-      if (stats.type === 'directory' && !this.#options.isRecursive) throw fail('EISDIR', `${source.toString()} is a directory; copy it with -r`)
+      if (stats.type === 'directory' && !this.#options.isRecursive) throw fail('EISDIR', `${source.toString()} is a folder; use -r to copy it`)
       await this.#one(source, stats, to)
       this.places.push(to)
     }
@@ -124,7 +124,7 @@ export class Copier {
     this.#check()
     const there = await ifThere(this.#to.lstat(to))
     if (stats.type !== 'directory') {
-      if (there?.type === 'directory') throw fail('EISDIR', `${to.toString()} is a directory, but ${source.toString()} is not; remove one of them`)
+      if (there?.type === 'directory') throw fail('EISDIR', `${to.toString()} is a folder, but ${source.toString()} is not; remove or rename one of them`)
       const key = linkKey(stats)
       const first = key && this.#links.get(key)
       // Named twice: it is there. A rename between two names of one file does nothing (rename(2)), and would leave the temporary.
@@ -142,7 +142,7 @@ export class Copier {
         this.#links = links
       }
     }
-    if (there.type !== 'directory') throw fail('ENOTDIR', `${to.toString()} is there already and no directory; remove it first`)
+    if (there.type !== 'directory') throw fail('ENOTDIR', `${to.toString()} already exists and is not a folder; remove it first`)
     for await (const entry of this.#from.opendir(source)) {
       await this.#one(join(source, checked(entry.name, source)), entry.stats, join(to, entry.name))
     }
@@ -197,7 +197,7 @@ export class Copier {
       } catch (error) {
         if (isDfsError(error, 'ENODATA')) continue // gone meanwhile
         if (!isDfsError(error) || !REFUSED.has(error.code)) throw error
-        if (!this.#isLossTold) this.#options.onXattrsLost(`${source.toString()}: ${name.toString('latin1')} cannot be kept where it goes (${error.code})`)
+        if (!this.#isLossTold) this.#options.onXattrsLost(`${source.toString()}: cannot set the extended attribute ${name.toString('latin1')} on the copy (${error.code})`)
         this.#isLossTold = true
       }
     }
@@ -305,7 +305,7 @@ export class Copier {
   }
 
   #check(): void {
-    if (this.#options.signal.aborted) throw fail('EINTR', 'interrupted; what was under way is undone')
+    if (this.#options.signal.aborted) throw fail('EINTR', 'interrupted; partly copied files and folders were removed')
     if (this.#failure) throw this.#failure.error
   }
 
@@ -325,10 +325,10 @@ export async function destinations(from: Pick<Files, 'stat'> | undefined, to: Pi
     if (!isDfsError(error, 'ENOENT')) throw error
   }
   if (isDirectory) return sources.map(({ path, name }) => ({ source: path, to: join(target, nameOf(name)) }))
-  if (sources.length > 1) throw fail('ENOTDIR', `${target.toString()} is not a directory, and several things cannot go to one name`)
+  if (sources.length > 1) throw fail('ENOTDIR', `${target.toString()} is not a folder; with several sources, the target must be a folder`)
   const [source] = sources
   if (bytesOf(target).at(-1) === 47 && (await from?.stat(source!.path))?.type !== 'directory') {
-    throw fail('ENOENT', `${target.toString()}: no such directory`)
+    throw fail('ENOENT', `${target.toString()}: no such folder`)
   }
   return [{ source: source!.path, to: withoutSlashes(target) }]
 }
@@ -350,14 +350,14 @@ function nameOf(path: Path): Buffer {
   const bytes = bytesOf(withoutSlashes(path))
   const name = bytes.subarray(bytes.lastIndexOf(47) + 1)
   const text = name.toString('latin1')
-  if (text === '' || text === '.' || text === '..') throw fail('EINVAL', `${path.toString()} has no name to keep; name the target in full, as one that does not exist`)
+  if (text === '' || text === '.' || text === '..') throw fail('EINVAL', `cannot derive a target name from ${path.toString()}; specify a full target path that does not exist yet`)
   return name
 }
 
 function checked(name: Dirent['name'], directory: Path): Buffer {
   const text = name.toString('latin1')
   if (text === '' || text === '.' || text === '..' || text.includes('/') || text.includes('\0')) {
-    throw fail('EINVAL', `${directory.toString()} holds a name that no file can have`)
+    throw fail('EINVAL', `${directory.toString()} contains an invalid file name`)
   }
   return name
 }

@@ -203,7 +203,7 @@ const XATTR_CODES: Record<number, DfsErrorCode> = {
 function took<T>(result: T | number, path: Path): T {
   if (typeof result !== 'number' || result >= 0) return result as T
   const code = XATTR_CODES[-result] ?? 'EIO'
-  throw fail(code, `${path.toString()}: extended attributes: ${code}`)
+  throw fail(code, `${path.toString()}: cannot access extended attributes (${code})`)
 }
 
 class HostFile implements FileHandle {
@@ -263,8 +263,8 @@ export function join(path: Path, name: Buffer | string): Path {
 }
 
 const WORDS: Record<string, string> = {
-  ENOENT: 'no such file or directory', EEXIST: 'it exists already', ENOTDIR: 'not a directory', EISDIR: 'it is a directory',
-  ENOTEMPTY: 'the directory is not empty', EACCES: 'permission denied', EPERM: 'not permitted', ENOSPC: 'no space left', EROFS: 'read-only',
+  ENOENT: 'no such file or directory', EEXIST: 'already exists', ENOTDIR: 'not a directory', EISDIR: 'is a directory',
+  ENOTEMPTY: 'directory not empty', EACCES: 'permission denied', EPERM: 'operation not permitted', ENOSPC: 'no space left on the disk', EROFS: 'read-only',
 }
 
 async function named<T>(path: Path, action: () => Promise<T>): Promise<T> {

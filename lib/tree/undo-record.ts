@@ -141,7 +141,7 @@ export function decodeUndo(blob: Buffer): UndoRecord[] {
         case 'conflict': record.push({ t, ino: r.uint(), old: r.byte() ? { of: r.uint(), op: r.uint() } : null }); break
         case 'names': record.push({ t, ino: r.uint(), links: r.int(), old: { mtime: r.nearestInt(), mtimeNs: r.int(), ctime: r.nearestInt(), ctimeNs: r.int() } }); break
         case 'run': record.push({ t, ino: r.uint(), op: r.uint(), old: r.byte() ? { off: r.uint(), len: r.uint(), root: r.uint(), isLoose: r.byte() === 1 } : null }); break
-        default: throw fail('STORE_DAMAGED', 'an undo record of the index is damaged')
+        default: throw fail('STORE_DAMAGED', 'an undo record in the index is damaged')
       }
     }
     records.push(record)

@@ -30,5 +30,9 @@ function load(): object {
       cause = error
     }
   }
-  throw fail('MOUNT_FAILED', `no addon for ${process.platform}-${process.arch}: run "npm run build:addon"`, cause)
+  throw fail(
+    'MOUNT_FAILED',
+    `the native addon for ${process.platform}-${process.arch} is missing; run "npm run build:addon"`,
+    cause,
+  )
 }

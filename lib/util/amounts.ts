@@ -51,7 +51,7 @@ const SHORT_SPANS: readonly [string, number][] = [
 export function readBytes(given: string, { isRate = false } = {}): Amount {
   const text = plainText(given)
   const number = numberAt(text)
-  if (!number) return { problem: 'is no size; write it as 20G or 500M' }
+  if (!number) return { problem: 'is not a valid size; use a value such as 20G or 500M' }
   if ('problem' in number) return number
   let unit = text
     .slice(number.length)
@@ -60,12 +60,14 @@ export function readBytes(given: string, { isRate = false } = {}): Amount {
   if (isRate) {
     const perSecond = /\s*(?:\/\s*s(?:ec(?:ond)?)?|(?:per|a) second)$/i
     if (/(?:bits?|bps|[kKmMgGtT]b)$/.test(unit.replace(perSecond, '')) && (perSecond.test(unit) || /bps$/.test(unit))) {
-      return { problem: 'counts bits; write bytes a second, as 20M' }
+      return { problem: 'is in bits; specify bytes per second, such as 20M' }
     }
     unit = unit.replace(perSecond, '').replace(/Bps$/, 'B')
   }
   const factor = SIZES.find(([words]) => words.test(unit))?.[1]
-  return factor === undefined ? { problem: 'is no size; write it as 20G or 500M' } : whole(number.value * factor)
+  return factor === undefined
+    ? { problem: 'is not a valid size; use a value such as 20G or 500M' }
+    : whole(number.value * factor)
 }
 
 /**
@@ -81,18 +83,18 @@ export function readSpan(given: string): Amount {
     const rest = text.slice(at)
     const one = /^(?:an?|one)\s+/i.exec(rest)
     const number = one ? { value: 1, length: one[0].length } : numberAt(rest)
-    if (!number) return { problem: 'is no span of time; write it as 90s, 2h or 30d' }
+    if (!number) return { problem: 'is not a valid duration; use a value such as 90s, 2h or 30d' }
     if ('problem' in number) return number
     const word = /^\s*(\p{L}*)\.?/u.exec(rest.slice(number.length))!
-    if (word[1] === 'M') return { problem: 'may be minutes or months; write min or months' }
-    if (word[1] === '') return { problem: 'has no unit; write it as 90s, 2h or 30d' }
+    if (word[1] === 'M') return { problem: 'may be minutes or months; write "min" or "months"' }
+    if (word[1] === '') return { problem: 'has no unit; use a value such as 90s, 2h or 30d' }
     const factor = SPANS.find(([words]) => words.test(word[1]))?.[1]
-    if (factor === undefined) return { problem: 'is no span of time; write it as 90s, 2h or 30d' }
+    if (factor === undefined) return { problem: 'is not a valid duration; use a value such as 90s, 2h or 30d' }
     ms += number.value * factor
     at += number.length + word[0].length
     at += /^(?:\s|,|and\b|&)*/i.exec(text.slice(at))![0].length
   }
-  return text === '' ? { problem: 'is no span of time; write it as 90s, 2h or 30d' } : whole(ms)
+  return text === '' ? { problem: 'is not a valid duration; use a value such as 90s, 2h or 30d' } : whole(ms)
 }
 
 /** Formats a size in the short form that units.ts parses. */
@@ -117,7 +119,7 @@ function plainText(text: string): string {
 
 function whole(value: number): Amount {
   const rounded = Math.round(value)
-  return Number.isSafeInteger(rounded) ? { value: rounded } : { problem: 'is too much' }
+  return Number.isSafeInteger(rounded) ? { value: rounded } : { problem: 'is too large' }
 }
 
 /** Parses the number at the start of `text`. Accepts English, German and French thousands and decimal separators. */
@@ -139,11 +141,11 @@ function numberAt(text: string): { value: number; length: number } | { problem: 
     // If the number also has another kind of separator, the point or comma marks the decimals.
     if (!isGrouped(tail) || /[ '\u2019_]/.test(found)) return number(`${head}.${tail[0]}`)
     const mark = marks === '.' ? 'point' : 'comma'
-    return { problem: `may be ${Number(`${head}.${tail[0]}`)} or ${head}${tail[0]}; write it without that ${mark}` }
+    return { problem: `may be ${Number(`${head}.${tail[0]}`)} or ${head}${tail[0]}; write it without the ${mark}` }
   }
   const last = marks.at(-1)!
   if (!marks.slice(0, -1).includes(last) && new Set(marks).size === 2 && isGrouped(tail.slice(0, -1)))
     return number(`${parts.slice(0, -1).join('')}.${tail.at(-1)}`)
   if (new Set(marks).size === 1 && isGrouped(tail)) return number(parts.join(''))
-  return { problem: 'holds no number that could be read' }
+  return { problem: 'is not a valid number' }
 }

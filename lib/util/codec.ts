@@ -38,7 +38,7 @@ export class Writer {
 
   /** 0 .. 2^53 - 1; anything else could not be read back, and is a fault of the caller. */
   uint(v: number): void {
-    if (!Number.isSafeInteger(v) || v < 0) throw new RangeError(`invariant: ${v} is written where an integer from 0 to 2^53 - 1 belongs`)
+    if (!Number.isSafeInteger(v) || v < 0) throw new RangeError(`invariant: ${v} is not an integer from 0 to 2^53 - 1`)
     this.#room(8)
     const buf = this.#buf
     let at = this.#at
@@ -145,5 +145,5 @@ export class Reader {
 function signed(zigzag: number): number { return compact(zigzag % 2 === 1 ? -(zigzag + 1) / 2 : zigzag / 2) }
 
 function short() {
-  return fail('EIO', 'damaged record: it ends too early')
+  return fail('EIO', 'damaged record: it is truncated')
 }

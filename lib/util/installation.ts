@@ -19,9 +19,9 @@ export function installationProblem(error: unknown, root = packageRoot()): strin
 
 export function problemIn(text: string, root = packageRoot()): string | undefined {
   if (NOT_BUILT.test(text))
-    return `parts of dfs are not built for this Node (${process.version}); run ${command('rebuild', root)}`
+    return `parts of dfs were not built for this version of Node (${process.version}); run ${command('rebuild', root)}`
   if (MISSING.test(text))
-    return `parts of dfs are missing, as after an install that was cut short; run ${command('install', root)}`
+    return `parts of dfs are missing, possibly because the installation was interrupted; run ${command('install', root)}`
   return undefined
 }
 

@@ -20,7 +20,7 @@ export interface SocketAddress {
 export function socketAddress(path: string): SocketAddress {
   if (Buffer.byteLength(path) <= MAX_ADDRESS_BYTES) return { path, release() {} }
   if (!existsSync('/proc/self/fd')) {
-    throw fail('DAEMON_FAILED', `${path} is too long for a socket (at most ${MAX_ADDRESS_BYTES} bytes); use a store with a shorter path`)
+    throw fail('DAEMON_FAILED', `the socket path ${path} is too long (the limit is ${MAX_ADDRESS_BYTES} bytes); use a store with a shorter path`)
   }
   let fd: number | undefined = openSync(dirname(path), constants.O_RDONLY | constants.O_DIRECTORY)
   return {

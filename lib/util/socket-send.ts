@@ -29,6 +29,6 @@ export async function sendExtents(
   paths: readonly string[],
 ): Promise<number> {
   const sent = await (addon() as Addon).sendExtents(socket, key, ad, extents, paths, WAIT_MS)
-  if (sent < 0) throw fail('EIO', 'the connection has ended')
+  if (sent < 0) throw fail('EIO', 'the connection is closed')
   return sent
 }

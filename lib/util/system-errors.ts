@@ -5,17 +5,20 @@ import { installationProblem, problemIn } from './installation.js'
 import { fail, understood, type DfsError, type DfsErrorCode } from '../errors.js'
 
 const REFUSALS: Record<string, [DfsErrorCode, string]> = {
-  EROFS: ['EIO', 'its disk is mounted read-only, and dfs has to write there; mount it for writing, or copy the store'],
-  EMFILE: ['EIO', 'it may not open as many files as it needs; allow more with ulimit -n 4096'],
-  ENFILE: ['EIO', 'too many files are open on this machine; end some programs, or raise fs.file-max'],
+  EROFS: [
+    'EIO',
+    'the disk is mounted read-only, but dfs needs to write to it; remount it read-write, or copy the store to a writable disk',
+  ],
+  EMFILE: ['EIO', 'too many open files; raise the limit with ulimit -n 4096'],
+  ENFILE: ['EIO', 'too many files are open on this machine; close some programs, or raise fs.file-max'],
   EACCES: ['EACCES', 'permission denied; run the command as the user who owns it'],
-  EPERM: ['EPERM', 'not permitted; run the command as the user who owns it'],
-  ENOSPC: ['ENOSPC', 'its disk is full; free some space'],
-  EDQUOT: ['ENOSPC', 'the quota of this user is used up; free some space'],
-  EIO: ['EIO', 'its disk fails; see dmesg'],
-  ENOMEM: ['EIO', 'there is not enough memory; end some programs'],
-  ENOTCONN: ['EIO', 'it lies on a mount whose daemon has ended; mount that again'],
-  ECONNABORTED: ['EIO', 'it lies on a mount whose daemon has ended; mount that again'],
+  EPERM: ['EPERM', 'operation not permitted; run the command as the user who owns it'],
+  ENOSPC: ['ENOSPC', 'the disk is full; free some space'],
+  EDQUOT: ['ENOSPC', 'disk quota exceeded; free some space'],
+  EIO: ['EIO', 'input/output error, so the disk may be failing; check dmesg'],
+  ENOMEM: ['EIO', 'out of memory; close some programs'],
+  ENOTCONN: ['EIO', 'the path is on a mount whose daemon has exited; mount it again'],
+  ECONNABORTED: ['EIO', 'the path is on a mount whose daemon has exited; mount it again'],
 }
 const SQLITE: Record<string, string> = { READONLY: 'EROFS', CANTOPEN: 'EACCES', FULL: 'ENOSPC', NOMEM: 'ENOMEM' }
 

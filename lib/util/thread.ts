@@ -20,7 +20,7 @@ export function serveThread<S, M>(
     post: (message: unknown, transfer?: ArrayBuffer[]) => void,
   ) => ThreadWork<M> | Promise<ThreadWork<M>>,
 ): void {
-  if (!parentPort) throw fail('EINVAL', 'this runs as a worker thread only')
+  if (!parentPort) throw fail('EINVAL', 'this module can run only in a worker thread')
   const port = parentPort
   const post = (message: unknown, transfer?: ArrayBuffer[]) => port.postMessage(message, transfer)
   let work: ThreadWork<M> | undefined

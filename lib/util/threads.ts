@@ -34,7 +34,7 @@ export function areThreadsKept(): boolean {
 export function startThread(script: URL, name: string, setup: unknown): Worker {
   let worker = idle.get(script.href)?.pop()
   if (!worker) {
-    if (isProgramReplaced()) throw fail('EIO', 'the program on the disk was replaced since this process started')
+    if (isProgramReplaced()) throw fail('EIO', 'the dfs program on disk was replaced after this process started')
     worker = new Worker(script, { name })
     worker.unref()
   }

@@ -285,7 +285,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
     const entry: PlacedEntry = { key: this.timeline.keyOf(e.clockMs, context), id: this.#host.incarnationId(inc), inc, seq: e.seq, first: e.first, count: e.count }
     placed.setSeen(inc, this.timeline.finalOps(inc), encodeVector(context))
     this.timeline.insert(entry)
-    if (this.timeline.tail[this.timeline.tail.length - 1] !== entry) throw new Error('invariant: an entry of our own is not the last')
+    if (this.timeline.tail[this.timeline.tail.length - 1] !== entry) throw new Error('invariant: a local entry is not the last in the timeline')
     this.#applied.set(inc, e.seq)
     this.#seen.set(inc, context)
     // Small content is in the index now, and would take many times the room of all else that is kept of an op.
@@ -363,7 +363,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
    * be applied. Ends committed. Gives what has changed.
    */
   receive(batch: Arrived[], nowMs = 0): ChangeSet {
-    if (!this.#shared) throw new Error('invariant: entries of others on a drive that is not shared')
+    if (!this.#shared) throw new Error('invariant: entries from other devices on a drive that is not shared')
     // Only our own batch: the entries themselves may be in the transaction already, and must not be committed before they are applied.
     if (this.#batch.length > 0) this.#host.commit()
     const { tree } = this.#host

@@ -139,9 +139,9 @@ export function openBlock(bytes: Buffer): Block {
   for (let n = r.count(MAX_HEADS); n > 0; n--) {
     heads.push({ incarnation: r.fixed(16), seq: r.uint(), hash: r.fixed(32) })
   }
-  if (r.left !== 0) throw fail('EIO', 'a block with bytes after it')
+  if (r.left !== 0) throw fail('EIO', 'invalid block: unexpected bytes at the end')
   if (!headsHashOf(bytes.subarray(headsAt)).equals(header.headsHash)) {
-    throw fail('EIO', 'a block with other entries than its header says')
+    throw fail('EIO', 'invalid block: its entries do not match its header')
   }
   return { ...header, heads, hash, signed: Buffer.from(signedBytes) }
 }
@@ -150,7 +150,7 @@ export function openBlock(bytes: Buffer): Block {
 export function openHeader(signed: Buffer): BlockHeader & { hash: Buffer } {
   const r = new Reader(signed)
   const { header, hash } = openSigned(r, signed)
-  if (r.left !== 0) throw fail('EIO', 'a block header with bytes after it')
+  if (r.left !== 0) throw fail('EIO', 'invalid block: unexpected bytes after the header')
   return { ...header, hash }
 }
 
@@ -160,11 +160,11 @@ function openSigned(r: Reader, bytes: Buffer): { header: BlockHeader; hash: Buff
   const signature = r.fixed(SIGNATURE_BYTES)
   const signedBytes = bytes.subarray(0, bytes.length - r.left)
   const header = decodeBlockHeader(encoded)
-  if (nonce >= 2 ** 48) throw fail('EIO', 'a block with an impossible nonce')
+  if (nonce >= 2 ** 48) throw fail('EIO', 'invalid block: the nonce is out of range')
   const hash = hashWith(sealOf(encoded), nonce)
-  if (!shows(hash, header.work)) throw fail('EIO', 'a block without the work that it claims')
+  if (!shows(hash, header.work)) throw fail('EIO', 'invalid block: insufficient proof of work')
   if (!sodium.crypto_sign_verify_detached(signature, Buffer.concat([DOMAIN, hash]), header.miner)) {
-    throw fail('EIO', 'a block whose signature is wrong')
+    throw fail('EIO', 'invalid block: wrong signature')
   }
   return { header, hash, signedBytes }
 }
@@ -173,7 +173,7 @@ function openSigned(r: Reader, bytes: Buffer): { header: BlockHeader; hash: Buff
 export function decodeBlockHeader(bytes: Buffer): BlockHeader {
   const r = new Reader(bytes)
   const version = r.byte()
-  if (version !== VERSION) throw fail('EIO', `a block of version ${version}, which is unknown`)
+  if (version !== VERSION) throw fail('EIO', `invalid block: unknown version ${version}`)
   const header: BlockHeader = {
     drive: r.fixed(32),
     previous: r.fixed(32),
@@ -186,7 +186,7 @@ export function decodeBlockHeader(bytes: Buffer): BlockHeader {
     stamps: r.fixed(32),
   }
   if (r.left !== 0 || header.work < 1 || header.work > MAX_WORK || header.height < 1) {
-    throw fail('EIO', 'a block header that is none')
+    throw fail('EIO', 'invalid block: malformed header')
   }
   return header
 }

@@ -24,7 +24,7 @@ export class ChainEngine extends CausalEngine {
 
   constructor(host: EngineHost, order: string) {
     const { chain: logs } = host
-    if (!logs) throw new Error('invariant: a chain without what it needs to know of logs')
+    if (!logs) throw new Error('invariant: a chain engine requires access to the logs')
     const tables = new ChainTables(host.db, new Records(host.db, logs.sealer))
     let chain: Chain | undefined
     super(

@@ -14,19 +14,19 @@ export const CHAIN = 'chain'
 
 /** [minimum, default, maximum, description] */
 const NUMBERS = {
-  MinedCoinsPerOpBlock: [0, 10_000, 1e9, 'coins for a block with changes'],
-  MinedCoinsPerNoOpBlock: [0, 1000, 1e9, 'coins for an empty block'],
-  NumCoinsPerFileCreate: [0, 1, 1e9, 'what a new file costs; a change of content costs 1'],
-  GenOpBlockTimeout: [
-    100,
-    10_000,
-    3_600_000,
-    'milliseconds between blocks while there are changes, which the difficulty aims at',
+  MinedCoinsPerOpBlock: [0, 10_000, 1e9, 'coins earned for a block with changes'],
+  MinedCoinsPerNoOpBlock: [0, 1000, 1e9, 'coins earned for an empty block'],
+  NumCoinsPerFileCreate: [0, 1, 1e9, 'coins charged for a new file; changing a file costs 1'],
+  GenOpBlockTimeout: [100, 10_000, 3_600_000, 'target time in milliseconds between blocks while there are changes'],
+  PowPerOpBlock: [0, 3, 9, 'minimum number of leading hexadecimal zeros in the hash of a block'],
+  PowPerNoOpBlock: [
+    0,
+    4,
+    9,
+    'minimum number of leading hexadecimal zeros in the hash of an empty block on an idle drive',
   ],
-  PowPerOpBlock: [0, 3, 9, 'zeros (hexadecimal) with which the hash of a block begins at least'],
-  PowPerNoOpBlock: [0, 4, 9, 'the same of an empty block of a drive at rest'],
-  ConfirmsPerFileCreate: [0, 2, 100, 'blocks that follow before CreateFile returns'],
-  ConfirmsPerFileAppend: [0, 3, 100, 'blocks that follow before AppendRec returns'],
+  ConfirmsPerFileCreate: [0, 2, 100, 'confirming blocks required before CreateFile returns'],
+  ConfirmsPerFileAppend: [0, 3, 100, 'confirming blocks required before AppendRec returns'],
 } as const satisfies Record<string, readonly [number, number, number, string]>
 
 export type ChainNumbers = { [K in keyof typeof NUMBERS]: number }
@@ -39,7 +39,7 @@ export const MINER_SETTINGS: Readonly<Record<string, string>> = {
   MinerID: 'the device name (NODE_ID)',
   PeerMinersAddrs: 'dfs mount --peer',
   IncomingMinersAddr: 'dfs mount --port',
-  OutgoingMinersIP: 'nothing: every interface is used',
+  OutgoingMinersIP: 'no setting (dfs uses all network interfaces)',
   IncomingClientsAddr: 'dfs http on ADDRESS',
 }
 
@@ -68,21 +68,22 @@ export function parseChain(order: string): ChainSettings {
 function checked(name: string, value: unknown): number | string {
   if (name === 'GenesisBlockHash') {
     if (typeof value === 'string' && /^[0-9a-f]{0,64}$/i.test(value)) return value.toLowerCase()
-    throw fail('USAGE', 'GenesisBlockHash is a hash in hexadecimal, of at most 64 characters')
+    throw fail('USAGE', 'GenesisBlockHash must be a hexadecimal hash of at most 64 characters')
   }
   const rule = Object.hasOwn(NUMBERS, name) ? NUMBERS[name as keyof typeof NUMBERS] : undefined
   if (!rule) {
     throw fail(
       'USAGE',
-      `a chain has no setting "${name.slice(0, 64)}"; there are: ${[...Object.keys(NUMBERS), 'GenesisBlockHash'].join(
-        ', ',
-      )}`,
+      `unknown chain setting "${name.slice(0, 64)}"; valid settings are: ${[
+        ...Object.keys(NUMBERS),
+        'GenesisBlockHash',
+      ].join(', ')}`,
     )
   }
   const [least, , greatest, about] = rule
   const number = typeof value === 'string' && /^\d{1,10}$/.test(value) ? Number(value) : value
   if (typeof number !== 'number' || !Number.isInteger(number) || number < least || number > greatest) {
-    throw fail('USAGE', `${name} is a number from ${least} to ${greatest}: ${about}`)
+    throw fail('USAGE', `${name} must be a number from ${least} to ${greatest} (${about})`)
   }
   return number
 }
@@ -96,10 +97,10 @@ export function chainOrder(json: string): { order: string; ignored: string[] } {
   try {
     file = JSON.parse(json)
   } catch (e) {
-    throw fail('USAGE', `the settings of the chain are no JSON: ${(e as Error).message}`)
+    throw fail('USAGE', `the chain settings are not valid JSON: ${(e as Error).message}`)
   }
   if (typeof file !== 'object' || file === null || Array.isArray(file)) {
-    throw fail('USAGE', 'the settings of the chain are a JSON object of names and values')
+    throw fail('USAGE', 'the chain settings must be a JSON object of names and values')
   }
   // Go's encoder may have nested the shared settings in an object of their own.
   const { Settings: shared, CommonMinerSettings: common, ...own } = file as Record<string, unknown>

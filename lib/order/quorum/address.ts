@@ -35,28 +35,35 @@ export function isEtcdAddress(text: string): boolean {
 /** Throws USAGE for an invalid address. */
 export function parseEtcdAddress(text: string): EtcdAddress {
   const [, hosts, prefix, query] = /^etcd:\/\/([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/.exec(text) ?? []
-  if (!hosts) throw fail('USAGE', `"${text}" names no etcd cluster; give it ${EXAMPLE}`)
+  if (!hosts) throw fail('USAGE', `"${text}" is not the address of an etcd cluster; write it ${EXAMPLE}`)
   const endpoints = hosts.split(',').map((host) => {
     const [, name, port = DEFAULT_PORT] = ENDPOINT.exec(host) ?? []
     const isPort = Number(port) >= 1 && Number(port) <= 65_535
-    if (!name || !isPort) throw fail('USAGE', `"${host}" is no HOST:PORT of an etcd member`)
+    if (!name || !isPort) throw fail('USAGE', `"${host}" is not a valid etcd member address; write it as HOST:PORT`)
     return `${name}:${port}`
   })
   const name = prefix?.replace(/\/+$/, '')
-  if (!name) throw fail('USAGE', `a drive needs a prefix of its own in the cluster; give one ${EXAMPLE}`)
+  if (!name)
+    throw fail(
+      'USAGE',
+      `the etcd address needs a NAME, which is the drive's own prefix in the cluster; write it ${EXAMPLE}`,
+    )
   const address: EtcdAddress = { endpoints, prefix: name }
   for (const [option, value] of new URLSearchParams(query)) {
     if (option === 'user') address.user = value
     else if (!isFile(option))
-      throw fail('USAGE', `an etcd address has no "${option}"; there is: ${FILES.join(', ')}, user`)
+      throw fail(
+        'USAGE',
+        `unknown option "${option}" in the etcd address; valid options are: ${FILES.join(', ')}, user`,
+      )
     else if (!isAbsolute(value))
-      throw fail('USAGE', `${option} is the absolute path of a file, which each device has there; not "${value}"`)
+      throw fail('USAGE', `${option} must be the absolute path of a file that exists on every device, not "${value}"`)
     else address[option] = value
   }
   if ((address.cert === undefined) !== (address.key === undefined))
-    throw fail('USAGE', 'a certificate and its key go together: cert=FILE&key=FILE')
+    throw fail('USAGE', 'a certificate and its key must be specified together: cert=FILE&key=FILE')
   if ((address.user === undefined) !== (address.password === undefined))
-    throw fail('USAGE', 'a user needs a file with the password: user=NAME&password=FILE')
+    throw fail('USAGE', 'a user and a password file must be specified together: user=NAME&password=FILE')
   return address
 }
 

@@ -6,7 +6,7 @@ import type { LinkPace } from './link-pace.js'
 import { MOVED, type Decided, type Follower } from './sequencer.js'
 
 const NEEDS_LINK =
-  'this device was away for so long that it needs a link to another one, which has what was changed meanwhile'
+  'this device was offline for too long to catch up from the cluster; connect it to another device to get the missing changes'
 
 /** All calls before the seal were applied. */
 export class Sealed extends Error {

@@ -109,7 +109,7 @@ export function openCall(
   sealer: CallSealer,
 ): Call {
   if (value.length > 0 && value[0] !== VERSION)
-    throw fail('STORE_NEWER', 'another device changes the drive with a later dfs; update dfs')
+    throw fail('STORE_NEWER', 'another device is changing the drive with a newer version of dfs; upgrade dfs')
   const r = new Reader(sealer.openOps(value.subarray(1), aadOf(drive, name.session, name.number)))
   const device = r.fixed(32)
   const clockMs = r.uint()
@@ -121,7 +121,7 @@ export function openCall(
     },
     incoming: (i) => {
       const inc = ids[i]
-      if (inc === undefined) throw fail('EIO', 'a call that refers to a number space which it does not name')
+      if (inc === undefined) throw fail('EIO', 'invalid call: it refers to an incarnation that it does not list')
       return inc
     },
   }

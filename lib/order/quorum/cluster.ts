@@ -113,7 +113,7 @@ export class Cluster {
   taken(): Error {
     return fail(
       'EEXIST',
-      `the prefix "${this.#p.prefix}" of the etcd cluster is that of another drive; give one of its own`,
+      `another drive already uses the prefix "${this.#p.prefix}" in the etcd cluster; choose a different prefix`,
     )
   }
 
@@ -130,7 +130,7 @@ export class Cluster {
     const offset = era ? era.base - found.since : 0
     const isSame =
       found.era?.id === era?.id && (id === undefined || id === found.id) && found.revision + offset >= place
-    if (!isSame) throw new Error(`the etcd cluster is not the one that has decided so far: ${PUT_BACK}`)
+    if (!isSame) throw new Error(`the etcd cluster is not the one that this drive has been using: ${PUT_BACK}`)
     this.#offset = offset
     return { id: found.id, place: found.revision + offset }
   }
@@ -168,7 +168,7 @@ export class Cluster {
       this.#p.client
         .listen<WatchResponse>('Watch/Watch', { createRequest }, ({ canceled, cancelReason, events }) => {
           if (canceled)
-            reject(new Error(`the watch of the etcd cluster ended: ${cancelReason || 'its history was compacted'}`))
+            reject(new Error(`the etcd cluster canceled the watch: ${cancelReason || 'its history was compacted'}`))
           else if (events.length > 0) onCalls(events.map(({ kv }) => this.#decided(kv))).catch(reject)
         })
         .catch(reject)

@@ -59,7 +59,7 @@ async function load() {
   const [grpc, { fromJSON }] = await packages.catch((e: unknown) => {
     throw fail(
       'USAGE',
-      'to reach an etcd cluster dfs needs the package @grpc/grpc-js: install dfs with its optional dependencies',
+      'connecting to an etcd cluster requires the package @grpc/grpc-js; install dfs with its optional dependencies',
       e,
     )
   })
@@ -123,7 +123,7 @@ export class EtcdClient {
     this.#open.add(cancel)
     return new Promise<never>((_, reject) => {
       stream.on('data', onMessage).on('error', (e: ServiceError) => reject(errorOf(e)))
-      stream.on('end', () => reject(new GrpcError(UNAVAILABLE, 'the member has ended the stream')))
+      stream.on('end', () => reject(new GrpcError(UNAVAILABLE, 'the etcd member closed the stream')))
       stream.write(request)
     }).finally(() => this.#open.delete(cancel))
   }
@@ -205,7 +205,7 @@ export class EtcdClient {
 function errorOf({ code, details }: ServiceError, answerMs = 0): GrpcError {
   // The member gets the deadline, too, and may be the first to notice it.
   const isLate = Number(code) === DEADLINE_EXCEEDED || details.includes('context deadline exceeded')
-  if (isLate) return new GrpcError(DEADLINE_EXCEEDED, `no answer within ${Number((answerMs / 1000).toFixed(2))} s`)
+  if (isLate) return new GrpcError(DEADLINE_EXCEEDED, `no response within ${Number((answerMs / 1000).toFixed(2))} s`)
   return new GrpcError(
     code,
     details.replace(/^No connection established\. Last error: (Error: )?|\.? Resolution note: $/g, ''),

@@ -85,7 +85,7 @@ interface Round {
 export class EtcdSequencer implements Sequencer {
   readonly #p: EtcdParts
   readonly #pace = new LinkPace()
-  #state: QuorumState = { isUp: false, why: 'the etcd cluster has not answered yet' }
+  #state: QuorumState = { isUp: false, why: 'the etcd cluster has not responded yet' }
   #follower: Follower | null = null
   #firstClusterId: string | undefined
   /** The connection of the current round. */
@@ -149,7 +149,7 @@ export class EtcdSequencer implements Sequencer {
     const era = this.#p.era?.()
     const { cluster, feed } = await this.#round.promise
     // The call's ops are proposed again in the next era, and would otherwise be applied twice.
-    if (cluster.era !== era) throw new Error('the call is of another era')
+    if (cluster.era !== era) throw new Error('the drive was moved while the change was in progress')
     const next = feed.givenTo + 1
     // Prepare the entry after the request has been sent, while waiting for the answer.
     if (this.#isAlone) this.#p.timers.soon(() => this.#follower?.expect({ name, value, place: next }))
@@ -167,7 +167,7 @@ export class EtcdSequencer implements Sequencer {
     } catch (e) {
       if (large && isTimeout(e)) this.#pace.tooLarge()
       const isRefused = e instanceof GrpcError && (e.code === RESOURCE_EXHAUSTED || e.code === INVALID_ARGUMENT)
-      if (isRefused) this.#refusal = `the etcd cluster takes no changes: ${e.details}`
+      if (isRefused) this.#refusal = `the etcd cluster is rejecting changes: ${e.details}`
       throw e
     } finally {
       this.#largePuts -= large
@@ -208,7 +208,7 @@ export class EtcdSequencer implements Sequencer {
   }
 
   async move({ order, isForced, next, begin }: MoveRequest): Promise<boolean> {
-    if (this.#isMoving) throw fail('EBUSY', 'the drive is being moved already')
+    if (this.#isMoving) throw fail('EBUSY', 'the drive is already being moved')
     const follower = this.#follower!
     const [old, address] = [this.#address, this.#addressOf(order)]
     const to = await this.#reach(address)
@@ -279,7 +279,7 @@ export class EtcdSequencer implements Sequencer {
     this.#timeouts = isTimeout(e) ? this.#timeouts + 1 : 0
     if (this.#timeouts > this.#members(this.#address).length) this.#pace.tooFar()
     const why =
-      e instanceof GrpcError ? `the etcd cluster does not answer: ${this.#asked?.name}: ${e.details}` : e.message
+      e instanceof GrpcError ? `the etcd cluster is not responding: ${this.#asked?.name}: ${e.details}` : e.message
     this.#set({ isUp: false, why: this.#p.explain?.() ?? why })
   }
 
@@ -388,7 +388,7 @@ export class EtcdSequencer implements Sequencer {
     const members = this.#members(this.#address)
     const preferred = this.#preferred
     this.#preferred = undefined
-    if (members.length === 0) throw new Error('no device that votes is connected')
+    if (members.length === 0) throw new Error('no voting device is connected')
     const roundOf = (member: EtcdMember) => this.#askedIn.get(member.target) ?? -1
     this.#asked = preferred ?? members.reduce((best, one) => (roundOf(one) < roundOf(best) ? one : best))
     this.#askedIn.set(this.#asked.target, this.#rounds)
@@ -419,12 +419,12 @@ export class EtcdSequencer implements Sequencer {
         reasons.push(`${member.name}: ${(e as Error).message}`)
       }
     }
-    throw fail('EIO', `the etcd cluster does not answer: ${reasons.join('; ') || 'no device that votes is connected'}`)
+    throw fail('EIO', `the etcd cluster is not responding: ${reasons.join('; ') || 'no voting device is connected'}`)
   }
 }
 
 function silenceOf(e: unknown): unknown {
-  return e instanceof GrpcError ? fail('EIO', `the etcd cluster does not take the request: ${e.details}`, e) : e
+  return e instanceof GrpcError ? fail('EIO', `the etcd cluster rejected the request: ${e.details}`, e) : e
 }
 
 /** Like Promise.withResolvers of Node 22, but a rejection need not be handled. */

@@ -43,13 +43,13 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   if (await isAhead(to, found))
     throw fail(
       'USAGE',
-      'another device has moved the drive there already, with changes that this one lacks; connect the two, and this one follows',
+      'another device has already moved the drive to that cluster, with changes that this device does not have; connect the two devices, and this one will follow',
     )
   if (!source && !p.isForced)
     throw fail(
       'USAGE',
-      'no cluster has the whole order of this drive. Connect all devices that you can, and repeat the command with --force on ' +
-        'the one with the latest changes; a device that has changes which this one lacks cannot take part afterwards',
+      'no cluster has the complete change log of this drive. Connect as many devices as you can, then repeat the command with --force on ' +
+        'the device with the latest changes; any device with changes that it lacks cannot sync afterward',
     )
   // Seal the destination first: if it is not writable, the drive stays usable in the old cluster.
   await to.seal(found.era)
@@ -61,7 +61,7 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
   if (from && source?.cluster !== from) await from.seal(to.era).catch(() => {})
   const era = { ...p.next(), cluster: found.id }
   if ((await to.begin(era, found)) || (await to.find()).era?.id === era.id) return era
-  throw fail('EBUSY', 'another device is moving the drive at the same time; see `dfs status` in a moment')
+  throw fail('EBUSY', 'another device is moving the drive at the same time; check `dfs status` in a moment')
 }
 
 /** Undefined if the cluster has another history, lacks a part of it, or does not answer. */

@@ -7,10 +7,11 @@
 import type { Era } from './era.js'
 
 /** Messages that explain why a device does not follow a cluster. */
-export const PUT_BACK = 'it was replaced, or put back to a backup. `dfs quorum move` makes the drive use it again'
+export const PUT_BACK =
+  'it was replaced or restored from a backup. Run `dfs quorum move` to make the drive use it again'
 export const MOVED =
-  'the drive is being moved to another cluster. This device follows when it is connected to the one on ' +
-  'which `dfs quorum move` ran; if that was interrupted, run it again'
+  'the drive is being moved to another cluster. This device will follow once it connects to the device on ' +
+  'which `dfs quorum move` was run; if that command was interrupted, run it again'
 
 /** A call that has its place. */
 export interface Decided {

@@ -55,7 +55,7 @@ export interface OrderOptions {
 }
 
 export const NO_LOCKS_SETTING =
-  'the setting locks is for drives with causal order or a chain; where a quorum decides, locks hold on all devices'
+  'the locks setting applies only to causal and chain drives; with strong order, locks always apply to all devices'
 
 export class OrderServices {
   /** Keeps the content of open files stable, on drives whose changes are merged. */
@@ -132,19 +132,19 @@ export class OrderServices {
     throw this.#noChain()
   }
   setVoters(_devices: string[], _onProgress?: OnProgress): Promise<void> {
-    throw this.#lacks('no device votes in it')
+    throw this.#lacks('it has no voting devices')
   }
   rebuildQuorum(): Promise<void> {
-    throw this.#lacks('no device votes in it')
+    throw this.#lacks('it has no voting devices')
   }
   move(_options: MoveOrderOptions): Promise<boolean> {
-    throw this.#lacks('it uses no cluster')
+    throw this.#lacks('it does not use an etcd cluster')
   }
 
   #noChain(): Error {
-    return this.#lacks('it has no chain; dfs create --order chain makes a drive with one')
+    return this.#lacks('it has no chain; to create a drive with one, run dfs create --order chain')
   }
   #lacks(what: string): Error {
-    return fail('USAGE', `the order of this drive is ${this.host.replica.engine.name}: ${what}`)
+    return fail('USAGE', `this drive uses the ${this.host.replica.engine.name} ordering mode, so ${what}`)
   }
 }

@@ -213,7 +213,7 @@ export class Quorum {
       if (this.#p.timers.nowMs() > untilMs) break
       await delay(this.#p.timers, AGAIN_MS)
     }
-    throw fail('EIO', 'the quorum of the drive does not answer')
+    throw fail('EIO', "the drive's quorum is not responding")
   }
 
   /** See DriveApi.moveOrder. */
@@ -225,7 +225,7 @@ export class Quorum {
     } = this.#p
     const present = this.#era?.order ?? this.#engine.name
     if (address !== undefined && !isEtcdAddress(present))
-      throw fail('USAGE', `the order of this drive is ${present}: it has no address`)
+      throw fail('USAGE', `this drive uses the ${present} ordering mode, so it has no cluster address`)
     if (address !== undefined) parseEtcdAddress(address)
     const order = address ?? present
     const isMoved = await this.#sequencer.move({
@@ -253,7 +253,7 @@ export class Quorum {
       await delay(timers, AGAIN_MS)
     ) {
       if (timers.nowMs() > untilMs)
-        throw fail('EIO', 'the drive is moved, but the cluster takes no change yet; see `dfs status`')
+        throw fail('EIO', 'the drive was moved, but the cluster is not accepting changes yet; see `dfs status`')
     }
     return isMoved
   }
@@ -268,7 +268,7 @@ export class Quorum {
       const theirs = callCounts(taken)
       if ([...own].every(([session, count]) => (theirs.get(session) ?? 0) >= count)) return
       this.parted('another device')
-      throw fail('EIO', 'it lacks changes that this device has')
+      throw fail('EIO', 'it is missing changes that this device has')
     }
   }
 
@@ -276,8 +276,8 @@ export class Quorum {
   parted(name: string): void {
     this.#p.warnings.set(
       'history',
-      `${name} and this device have different changes, because the etcd cluster was put back to a backup. ` +
-        'Both keep what they have. Choose one, run `dfs quorum move --force` on it, copy what you need from the other, and join that one again',
+      `${name} and this device have diverged because the etcd cluster was restored from a backup. ` +
+        'Both keep their data. Choose one device and run `dfs quorum move --force` on it, copy the files that you need from the other device, then join the other device to the drive again',
     )
   }
 
@@ -341,7 +341,7 @@ export class Quorum {
     const nowMs = this.#p.timers.nowMs()
     this.#downSinceMs ??= nowMs
     if (nowMs - this.#downSinceMs >= TELL_AFTER_MS)
-      this.#p.warnings.set('quorum', `the drive can be read here, and not changed: ${state.why}`)
+      this.#p.warnings.set('quorum', `the drive is read-only on this device for now: ${state.why}`)
   }
 }
 

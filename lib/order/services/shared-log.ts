@@ -110,7 +110,7 @@ export class SharedLog implements Follower {
 
   /** Call this once the quorum's calls have passed the last local one, which must be confirmed by then. */
   #checkHistory(): void {
-    if (!this.isConfirmed) throw new Error(`the etcd cluster lacks changes that this device has: ${PUT_BACK}`)
+    if (!this.isConfirmed) throw new Error(`the etcd cluster is missing changes that this device has: ${PUT_BACK}`)
   }
 
   expect({ name, value, place }: Decided): void {

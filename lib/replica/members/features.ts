@@ -30,7 +30,7 @@ import { Signal } from '../../util/signal.js'
 /** The features that this dfs knows, with descriptions. Drives store the names, so never reuse one. */
 export const FEATURES = {
   append: 'appending to one file on several devices',
-  locks: 'locks that hold among connected devices',
+  locks: 'file locks across connected devices',
   saves: 'merging files that were saved in different ways',
 } as const
 
@@ -112,8 +112,8 @@ export class Features {
       return undefined
     }
     const text =
-      `the device ${name || encodeZ32(device).slice(0, 8)} runs a dfs that is too old for this drive (${lacking.map((f) => FEATURES[f]).join(', ')}): ` +
-      'upgrade dfs there, and it takes part again; nothing of it is lost'
+      `the device ${name || encodeZ32(device).slice(0, 8)} runs a version of dfs that is too old for this drive (it lacks: ${lacking.map((f) => FEATURES[f]).join(', ')}); ` +
+      'upgrade dfs there to resume syncing. None of its data is lost'
     warnings.set(key, text)
     return text
   }

@@ -156,15 +156,22 @@ export class Roster {
 
   /** Returns false if the device is already set aside. Throws like `setAside`. */
   maySetAside(device: Buffer): boolean {
-    if (!this.#p.engine.ownLog) throw fail('EINVAL', 'nobody waits for a device of this drive: a quorum decides')
+    if (!this.#p.engine.ownLog)
+      throw fail(
+        'EINVAL',
+        'a drive with strong order never waits for absent devices, so there is no need to set one aside',
+      )
     if (!this.#p.keys.canWrite || this.#isEnded || this.#p.localLog.isHeld)
-      throw fail('EROFS', 'this device says nothing in the drive now')
+      throw fail('EROFS', 'this device cannot change the drive right now')
     if (device.equals(this.#p.device.publicKey)) throw fail('EINVAL', 'this device cannot set itself aside')
     if (this.#p.members.get(device)?.role !== 'full')
-      throw fail('EINVAL', 'nobody waits for a device that does not write the drive')
+      throw fail(
+        'EINVAL',
+        'the drive never waits for read-only or storage devices, so there is no need to set one aside',
+      )
     if (this.#p.fencing.isAway(device)) return false
     if (this.#p.clock.nowMs() - this.#p.liveness.heardMs(device) < PRESENT_MS)
-      throw fail('EBUSY', 'it was heard of a moment ago: end its dfs first, and wait for some seconds')
+      throw fail('EBUSY', 'that device was seen a moment ago; stop dfs on it, wait a few seconds, and try again')
     return true
   }
 

@@ -87,7 +87,7 @@ export function readHead(bytes: Buffer, driveId: Buffer): VerifiedHead | undefin
     for (let n = r.count(MAX_SNAPSHOT_LOGS); n > 0; n--) {
       const log: SnapshotLog = { incarnation: r.fixed(16), device: r.fixed(32), seq: r.uint(), hash: r.fixed(32), final: r.uint(), finalHash: r.fixed(32), nextOp: r.uint(), isEnded: r.byte() === 1 }
       const name = log.incarnation.toString('latin1')
-      if ((log.seq < 1 && !log.isEnded) || log.final > log.seq || log.nextOp < 1 || names.has(name)) throw fail('EIO', 'a log of a snapshot that can not be')
+      if ((log.seq < 1 && !log.isEnded) || log.final > log.seq || log.nextOp < 1 || names.has(name)) throw fail('EIO', 'invalid snapshot: malformed log description')
       names.add(name)
       head.logs.push(log)
     }

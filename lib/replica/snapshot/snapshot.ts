@@ -54,7 +54,7 @@ export function readMeta(bytes: Buffer, driveId: Buffer): SnapshotMeta {
   if (bytes[0] === MADE_NOW && bytes.length === 1 + SNAPSHOT_ID_BYTES) return { id: Buffer.from(bytes.subarray(1)) }
   const signed = Buffer.from(bytes.subarray(1))
   const head = bytes[0] === MADE_BEFORE ? readHead(signed, driveId) : undefined
-  if (!head) throw fail('EIO', 'a snapshot that no device of the drive has signed')
+  if (!head) throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
   return { id: head.id, head, signed }
 }
 
@@ -144,11 +144,11 @@ export class SnapshotReader {
   take(piece: Buffer): void {
     const plain = this.#sealer.open(this.#id, this.#n++, piece)
     const [table, goesOn] = plain
-    if (table === undefined || goesOn === undefined || goesOn > 1) throw fail('EIO', 'a piece of a snapshot without rows')
-    if (this.#parts.length > 0 && this.#parts[0]![0] !== table) throw fail('EIO', 'rows of a snapshot without their end')
+    if (table === undefined || goesOn === undefined || goesOn > 1) throw fail('EIO', 'invalid snapshot: a piece contains no rows')
+    if (this.#parts.length > 0 && this.#parts[0]![0] !== table) throw fail('EIO', 'invalid snapshot: a group of rows is incomplete')
     this.#parts.push(plain)
     this.#bytes += plain.length
-    if (this.#bytes > MAX_ROWS_BYTES) throw fail('EIO', 'rows of a snapshot that are too long')
+    if (this.#bytes > MAX_ROWS_BYTES) throw fail('EIO', 'invalid snapshot: a group of rows is too large')
     if (goesOn === 1) return
     const parts = this.#parts.map((p) => p.subarray(2))
     this.#parts = []
@@ -158,6 +158,6 @@ export class SnapshotReader {
 
   /** After the last. */
   end(): void {
-    if (this.#parts.length > 0) throw fail('EIO', 'rows of a snapshot without their end')
+    if (this.#parts.length > 0) throw fail('EIO', 'invalid snapshot: a group of rows is incomplete')
   }
 }

@@ -139,20 +139,20 @@ export class SnapshotSink {
    * full key can write what he likes.
    */
   static check(db: Database): void {
-    for (const [what, query] of NONSENSE) if (db.sql.prepare(query).get()) throw fail('EIO', `a snapshot ${what}`)
+    for (const [what, query] of NONSENSE) if (db.sql.prepare(query).get()) throw fail('EIO', `invalid snapshot: ${what}`)
   }
 
   /** EIO for what is no rows of that table. */
   take(table: number, rows: Buffer): void {
     const t = TABLES[table]
-    if (!t) throw fail('EIO', `a snapshot with a table ${table} that this dfs does not know; update dfs`)
+    if (!t) throw fail('EIO', `the snapshot contains table ${table}, which this version of dfs does not support; upgrade dfs`)
     const r = new Reader(rows)
     const insert = this.#insert[table]!
     const values: unknown[] = new Array(t.columns.length)
     while (r.left > 0) {
       for (let i = 0; i < values.length; i++) values[i] = getValue(r)
-      if (t.name === 'chunk' && (values[4] !== ELSEWHERE || values[5] !== 0)) throw fail('EIO', 'a snapshot that says where chunks lie here')
-      if (t.name === 'meta' && !META.has(values[0] as string)) throw fail('EIO', 'a snapshot with a setting that is not for others to make')
+      if (t.name === 'chunk' && (values[4] !== ELSEWHERE || values[5] !== 0)) throw fail('EIO', 'invalid snapshot: it contains local chunk locations')
+      if (t.name === 'meta' && !META.has(values[0] as string)) throw fail('EIO', 'invalid snapshot: it contains a device-local setting')
       insert.run(...values)
     }
   }
@@ -160,20 +160,20 @@ export class SnapshotSink {
 
 /** Each finds a row where something is wrong. */
 const NONSENSE: [what: string, query: string][] = [
-  ['without an order', "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM meta WHERE key = 'order' AND typeof(value) = 'text')"],
-  ['of a drive that is not shared', "SELECT 1 WHERE (SELECT count(*) FROM meta WHERE (key = 'shared' AND value = 1) OR (key = 'base_key' AND typeof(value) IN ('integer', 'real'))) < 2"],
-  ['with settings of another kind', "SELECT 1 FROM meta WHERE key IN ('creator_uid', 'creator_gid') AND typeof(value) NOT IN ('integer', 'real') OR key = 'name' AND typeof(value) != 'text'"],
-  ['whose logs have no names', "SELECT 1 FROM incarnation WHERE typeof(id) != 'blob' OR length(id) != 16 OR typeof(device) != 'blob' OR length(device) != 32"],
-  ['without a root', `SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM inode WHERE ino = ${ROOT} AND mode & ${S_IFMT} = ${S_IFDIR}) OR NOT EXISTS (SELECT 1 FROM incarnation WHERE idx = 0 AND id = zeroblob(16))`],
-  ['with numbers that are none', "SELECT 1 FROM inode WHERE typeof(mode) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer'"],
-  ['with names of nothing', "SELECT 1 FROM dentry d WHERE typeof(name) != 'blob' OR typeof(key) != 'blob' OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = d.ino)"],
-  ['with a history of nothing', "SELECT 1 FROM history_extent h WHERE typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(coff) != 'integer' OR off < 0 OR len < 0 OR coff < 0 OR (len > 0 AND NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = h.chunk)) OR NOT EXISTS (SELECT 1 FROM history s WHERE s.n = h.n AND s.what = 1)"],
-  ['with a history that is none', "SELECT 1 FROM history WHERE n < 1 OR what NOT IN (0, 1, 2) OR how NOT IN (0, 1, 2, 3, 4) OR typeof(t) != 'integer' OR typeof(since) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer' OR typeof(mtime_ns) != 'integer' OR typeof(was) != 'integer' OR (what = 2 AND (typeof(key) != 'blob' OR length(key) != 16 OR typeof(name) != 'blob'))"],
-  ['with a history without a beginning', "SELECT 1 FROM meta WHERE key IN ('history_on', 'history_first', 'history_from') AND typeof(value) NOT IN ('integer', 'real')"],
-  ['with content of nothing', "SELECT 1 FROM extent e WHERE NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = e.chunk) OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = e.ino)"],
-  ['with appended content that is none', "SELECT 1 FROM appended WHERE typeof(op) != 'integer' OR typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(root) != 'integer' OR off < 0 OR len < 1 OR root < 0"],
-  ['with chunks that are none', "SELECT 1 FROM chunk WHERE typeof(id) != 'blob' OR length(id) != 32 OR typeof(h) != 'blob' OR length(h) != 32 OR typeof(len) != 'integer' OR len < 1"],
-  ['with logs that are none', "SELECT 1 FROM log_head l WHERE typeof(seq) != 'integer' OR typeof(hash) != 'blob' OR length(hash) != 32 OR NOT EXISTS (SELECT 1 FROM incarnation i WHERE i.idx = l.inc)"],
+  ['the ordering mode is missing', "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM meta WHERE key = 'order' AND typeof(value) = 'text')"],
+  ['the drive is not marked as shared', "SELECT 1 WHERE (SELECT count(*) FROM meta WHERE (key = 'shared' AND value = 1) OR (key = 'base_key' AND typeof(value) IN ('integer', 'real'))) < 2"],
+  ['a setting has the wrong type', "SELECT 1 FROM meta WHERE key IN ('creator_uid', 'creator_gid') AND typeof(value) NOT IN ('integer', 'real') OR key = 'name' AND typeof(value) != 'text'"],
+  ['a log has an invalid id', "SELECT 1 FROM incarnation WHERE typeof(id) != 'blob' OR length(id) != 16 OR typeof(device) != 'blob' OR length(device) != 32"],
+  ['the root folder is missing', `SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM inode WHERE ino = ${ROOT} AND mode & ${S_IFMT} = ${S_IFDIR}) OR NOT EXISTS (SELECT 1 FROM incarnation WHERE idx = 0 AND id = zeroblob(16))`],
+  ['an inode has invalid attributes', "SELECT 1 FROM inode WHERE typeof(mode) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer'"],
+  ['a directory entry is malformed or refers to a missing inode', "SELECT 1 FROM dentry d WHERE typeof(name) != 'blob' OR typeof(key) != 'blob' OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = d.ino)"],
+  ['a history extent is malformed or refers to missing data', "SELECT 1 FROM history_extent h WHERE typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(coff) != 'integer' OR off < 0 OR len < 0 OR coff < 0 OR (len > 0 AND NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = h.chunk)) OR NOT EXISTS (SELECT 1 FROM history s WHERE s.n = h.n AND s.what = 1)"],
+  ['a history record is malformed', "SELECT 1 FROM history WHERE n < 1 OR what NOT IN (0, 1, 2) OR how NOT IN (0, 1, 2, 3, 4) OR typeof(t) != 'integer' OR typeof(since) != 'integer' OR typeof(size) != 'integer' OR size < 0 OR typeof(mtime) != 'integer' OR typeof(mtime_ns) != 'integer' OR typeof(was) != 'integer' OR (what = 2 AND (typeof(key) != 'blob' OR length(key) != 16 OR typeof(name) != 'blob'))"],
+  ['the start of the history is invalid', "SELECT 1 FROM meta WHERE key IN ('history_on', 'history_first', 'history_from') AND typeof(value) NOT IN ('integer', 'real')"],
+  ['an extent is malformed or refers to missing data', "SELECT 1 FROM extent e WHERE NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = e.chunk) OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = e.ino)"],
+  ['an append record is malformed', "SELECT 1 FROM appended WHERE typeof(op) != 'integer' OR typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(root) != 'integer' OR off < 0 OR len < 1 OR root < 0"],
+  ['a chunk record is malformed', "SELECT 1 FROM chunk WHERE typeof(id) != 'blob' OR length(id) != 32 OR typeof(h) != 'blob' OR length(h) != 32 OR typeof(len) != 'integer' OR len < 1"],
+  ['a log record is malformed', "SELECT 1 FROM log_head l WHERE typeof(seq) != 'integer' OR typeof(hash) != 'blob' OR length(hash) != 32 OR NOT EXISTS (SELECT 1 FROM incarnation i WHERE i.idx = l.inc)"],
 ]
 
 
@@ -190,6 +190,6 @@ function getValue(r: Reader): unknown {
     case 1: return r.int()
     case 2: return r.bytes(1 << 20).toString()
     case 3: return r.bytes(64 << 20)
-    default: throw fail('EIO', 'a snapshot with a value of an unknown kind')
+    default: throw fail('EIO', 'invalid snapshot: unknown value type')
   }
 }

@@ -72,11 +72,11 @@ async function askProviders(environment: NodeJS.ProcessEnv, profile: AwsProfile)
   const program = fileURLToPath(new URL('./aws-providers-main.js', import.meta.url))
   const asked = promisify(execFile)(process.execPath, [program], { env, timeout: PROVIDER_MS })
   const { stdout } = await asked.catch((e: Error & { stderr?: string; killed?: boolean }) => {
-    const why = e.killed ? `no answer within ${PROVIDER_MS / 1000} s` : e.stderr?.trim().slice(-500) || e.message
+    const why = e.killed ? `no response within ${PROVIDER_MS / 1000} s` : e.stderr?.trim().slice(-500) || e.message
     throw fail(
       'USAGE',
       `no access key for the back end (${why}): set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ` +
-        `or put the profile ${profile.name} into ${profile.credentialsFile}`,
+        `or add the profile ${profile.name} to ${profile.credentialsFile}`,
       e,
     )
   })
@@ -124,7 +124,7 @@ export class AccessKeys {
             this.#keys = keys
           },
           (e: Error) => {
-            throw new BackendError('denied', `the access keys were refused, and cannot be renewed: ${e.message}`, {
+            throw new BackendError('denied', `the access keys were rejected and cannot be renewed: ${e.message}`, {
               cause: e,
             })
           },

@@ -53,7 +53,7 @@ async function sections(path: string): Promise<Map<string, Section>> {
   const found = new Map<string, Section>()
   const text = await readFile(path, 'utf8').catch((e: NodeJS.ErrnoException) => {
     if (e.code === 'ENOENT') return ''
-    throw fail('USAGE', `${path} cannot be read (${e.code ?? e.message})`, e)
+    throw fail('USAGE', `cannot read ${path} (${e.code ?? e.message})`, e)
   })
   let section: Section = {}
   let parent = ''

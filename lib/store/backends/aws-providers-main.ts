@@ -15,7 +15,7 @@ try {
       ? import('@aws-sdk/credential-provider-ini').then(({ fromIni }) => fromIni)
       : import('@aws-sdk/credential-provider-node').then(({ defaultProvider }) => defaultProvider)
   ).catch(() => {
-    throw new Error('roles and credential_process need dfs installed with its optional dependencies')
+    throw new Error('roles and credential_process require dfs to be installed with its optional dependencies')
   })
   const route = routeOf(env, caBundle)
   const sts = new URL(env.AWS_ENDPOINT_URL_STS || env.AWS_ENDPOINT_URL || 'https://sts.amazonaws.com')

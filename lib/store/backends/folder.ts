@@ -31,7 +31,7 @@ export class FolderBackend implements Backend {
       await mkdir(this.#dir, { recursive: true, mode: 0o700 })
       await writeFile(
         join(this.#dir, MARKER),
-        'dfs keeps sealed segments here. Without this file it takes the folder for one that is not mounted.\n',
+        'dfs stores encrypted data in this folder. Do not delete this file: without it, dfs assumes that the folder is not mounted.\n',
       )
       await syncDirectory(this.#dir)
     })
@@ -117,7 +117,7 @@ export class FolderBackend implements Backend {
       await stat(join(this.#dir, MARKER)).catch(() => {
         throw new BackendError(
           'temporary',
-          `${this.#dir} is not mounted, or not the folder that it was: the file ${MARKER} is missing`,
+          `${this.#dir} is not mounted or has been replaced: the file ${MARKER} is missing`,
         )
       })
   }

@@ -81,7 +81,7 @@ function authoritiesOf({ caBundle, extraCas }: Route): SecureContext | undefined
     const ca = [...(caBundle ? [readFileSync(caBundle)] : rootCertificates), ...extra.map((path) => readFileSync(path))]
     return createSecureContext({ ca })
   } catch (e) {
-    throw new BackendError('refused', `the certificate authorities cannot be read: ${(e as Error).message}`, {
+    throw new BackendError('refused', `cannot read the CA certificates: ${(e as Error).message}`, {
       cause: e,
     })
   }

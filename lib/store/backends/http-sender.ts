@@ -81,11 +81,9 @@ export class HttpSender {
       let isAnswered = false
       const lost = (e: Error) =>
         reject(
-          new BackendError(
-            'temporary',
-            `${to.host} cannot be reached: ${(e as NodeJS.ErrnoException).code ?? e.message}`,
-            { cause: e },
-          ),
+          new BackendError('temporary', `cannot reach ${to.host}: ${(e as NodeJS.ErrnoException).code ?? e.message}`, {
+            cause: e,
+          }),
         )
       // A request that has no socket yet, for example behind a silent proxy, emits nothing when it is destroyed.
       const giveUp = (error: Error) => {
@@ -98,7 +96,7 @@ export class HttpSender {
         else clearTimeout(connecting)
       })
       request.on('close', () => clearTimeout(connecting))
-      request.setTimeout(timeout, () => giveUp(new Error(`no answer for ${timeout / 1000} s`)))
+      request.setTimeout(timeout, () => giveUp(new Error(`no response for ${timeout / 1000} s`)))
       request.on('error', (e: NodeJS.ErrnoException) => {
         if (isAnswered) return
         if (request.reusedSocket && e.code === 'ECONNRESET') resolve('stale')
@@ -124,7 +122,7 @@ export class HttpSender {
         })
         response.on('error', lost)
         response.on('end', () => {
-          if (!response.complete) return lost(new Error('the answer broke off'))
+          if (!response.complete) return lost(new Error('the response was cut off'))
           // A server may answer before it has the whole body. The connection cannot be reused then.
           if (!request.writableFinished) request.destroy()
           answered()

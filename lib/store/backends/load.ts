@@ -9,7 +9,7 @@ const KINDS = 's3://BUCKET/PREFIX, a folder, or plugin:PACKAGE'
 export function parseAddress(text: string): URL {
   const address = URL.canParse(text) ? new URL(text) : undefined
   if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
-    throw fail('USAGE', `'${text.slice(0, 200)}' names no back end: it is ${KINDS}`)
+    throw fail('USAGE', `'${text.slice(0, 200)}' is not a valid back end; use ${KINDS}`)
   return address
 }
 
@@ -18,15 +18,15 @@ export async function loadModule(address: URL): Promise<BackendModule> {
   if (address.protocol === 's3:') return (await import('./s3.js')).module
   if (address.protocol === 'file:') return (await import('./folder.js')).module
   const name = decodeURIComponent(address.pathname)
-  if (!PACKAGE.test(name)) throw fail('USAGE', `'${name.slice(0, 200)}' is no name of a package`)
+  if (!PACKAGE.test(name)) throw fail('USAGE', `'${name.slice(0, 200)}' is not a valid package name`)
   const found = (await import(name).catch((e: Error) => {
     throw fail(
       'USAGE',
-      `the plug-in ${name} cannot be loaded (${e.message}); install it beside dfs: npm install ${name}`,
+      `cannot load the plug-in ${name} (${e.message}); install it next to dfs: npm install ${name}`,
       e,
     )
   })) as Partial<BackendModule>
   if (typeof found.open !== 'function')
-    throw fail('USAGE', `the package ${name} is no back end: it exports no function 'open'`)
+    throw fail('USAGE', `the package ${name} is not a back end: it does not export an 'open' function`)
   return found as BackendModule
 }

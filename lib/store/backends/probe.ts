@@ -38,12 +38,13 @@ export async function tryBackend(
     await persist(() => backend.put(name, join(dir, 'probe'), bytes.length, signal))
     const found = await persist(() => backend.read(name, 16, 48, signal))
     await persist(() => backend.remove(name, signal))
-    if (!found.equals(bytes.subarray(16))) throw new Error('what it gives back is not what was stored')
+    if (!found.equals(bytes.subarray(16)))
+      throw new Error('the test data that was read back differs from the data that was written')
     return { notice: backend.notice, found: await persist(() => namesAt(backend, objects, signal)) }
   } catch (error) {
     throw fail(
       faultOf(error) === 'denied' ? 'EACCES' : 'EIO',
-      `the back end cannot be used: ${(error as Error).message}`,
+      `cannot use the back end: ${(error as Error).message}`,
       error,
     )
   } finally {

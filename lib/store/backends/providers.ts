@@ -114,7 +114,7 @@ export class Providers {
 
   async #load(id: number): Promise<Backend> {
     const known = this.#known.get(id)
-    if (!known) throw fail('EIO', 'a back end of this store is not known any more')
+    if (!known) throw fail('EIO', 'this store refers to a back end that is no longer configured')
     const address = parseAddress(known.address)
     return (await loadModule(address)).open(
       address,

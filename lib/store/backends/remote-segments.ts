@@ -152,10 +152,10 @@ export class RemoteSegments {
       )
     } catch (error) {
       if (faultOf(error) === 'missing')
-        throw fail('EIO', `the back end has lost segment ${object.segment}, or a part of it`, error)
+        throw fail('EIO', `segment ${object.segment} is missing or incomplete in the back end`, error)
       throw new Unreachable(
         'EIO',
-        `segment ${object.segment} lies in a back end that cannot be used: ${(error as Error).message}`,
+        `cannot read segment ${object.segment} from the back end: ${(error as Error).message}`,
         { cause: error },
       )
     }

@@ -53,10 +53,10 @@ export function faultIn(answer: Answer): Fault {
 
 export function failure(answer: Answer, what: string): BackendError {
   const said = [errorIn(answer, 'Code'), errorIn(answer, 'Message')].filter(Boolean).join(': ')
-  const why = said.replace(/[^\x20-\x7e]/g, '?').slice(0, 300) || 'not as S3 does'
+  const why = said.replace(/[^\x20-\x7e]/g, '?').slice(0, 300) || 'not an S3 response'
   const seconds = Number(answer.headers['retry-after'])
   const waitMs = seconds > 0 && seconds < 3600 ? seconds * 1000 : 0
-  return new BackendError(faultIn(answer), `${what}: the provider answered ${answer.status} (${why})`, { waitMs })
+  return new BackendError(faultIn(answer), `${what}: the provider returned HTTP ${answer.status} (${why})`, { waitMs })
 }
 
 /** A field of the error in a response. */

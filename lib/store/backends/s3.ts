@@ -44,7 +44,7 @@ const PLAIN = /^[A-Za-z0-9_./-]*$/
 const SETTINGS = ['endpoint', 'region', 'addressing']
 
 const VERSIONED =
-  'This bucket keeps versions, so what dfs removes stays there and is charged for. ' +
+  'This bucket has versioning enabled, so objects that dfs deletes are kept and billed. ' +
   'Add a lifecycle rule that deletes noncurrent versions.'
 
 /**
@@ -55,18 +55,19 @@ export function parseS3(address: URL, defaults: Partial<Credentials> = {}): S3Pl
   const { hostname: bucket, searchParams } = address
   const prefix = address.pathname.replace(/^\/+|\/+$/g, '')
   const usage = (why: string) =>
-    fail('USAGE', `${why}; a back end in S3 is s3://BUCKET/PREFIX?endpoint=URL&region=NAME`)
-  if (!/^[A-Za-z0-9_.-]{1,255}$/.test(bucket))
-    throw usage('the bucket is missing, or has characters that no bucket has')
-  if (!PLAIN.test(prefix) || prefix.length > 500) throw usage('the prefix has at most 500 letters, digits, and _ . / -')
-  if (address.username || address.password) throw usage('access keys do not belong into the address')
-  for (const key of searchParams.keys()) if (!SETTINGS.includes(key)) throw usage(`'${key}' is no setting of it`)
+    fail('USAGE', `${why}; write an S3 back end as s3://BUCKET/PREFIX?endpoint=URL&region=NAME`)
+  if (!/^[A-Za-z0-9_.-]{1,255}$/.test(bucket)) throw usage('the bucket name is missing or contains invalid characters')
+  if (!PLAIN.test(prefix) || prefix.length > 500)
+    throw usage('the prefix can have at most 500 characters, using only letters, digits and _ . / -')
+  if (address.username || address.password) throw usage('the address must not contain access keys')
+  for (const key of searchParams.keys()) if (!SETTINGS.includes(key)) throw usage(`unknown parameter '${key}'`)
   const [given, region, addressing] = SETTINGS.map((key) => searchParams.get(key) ?? defaults[key])
   const endpoint = given?.replace(/\/+$/, '')
   const isServer =
     endpoint === undefined || (/^https?:\/\/[^/?#@]+(\/[^?#]*)?$/.test(endpoint) && URL.canParse(endpoint))
-  if (!isServer) throw usage('the endpoint is the URL of a server, as https://s3.example.com')
-  if (![undefined, 'auto', 'path', 'virtual'].includes(addressing)) throw usage('addressing is virtual, path or auto')
+  if (!isServer) throw usage('the endpoint must be the URL of a server, such as https://s3.example.com')
+  if (![undefined, 'auto', 'path', 'virtual'].includes(addressing))
+    throw usage('addressing must be virtual, path or auto')
   return { bucket, prefix, endpoint, region, ...(addressing !== undefined && { addressing }) }
 }
 
@@ -110,7 +111,7 @@ export class S3Backend implements Backend {
   async makeBucket(signal: AbortSignal): Promise<void> {
     const answer = await this.#send('PUT', {}, signal)
     if (answer.status !== 200 && errorIn(answer, 'Code') !== 'BucketAlreadyOwnedByYou')
-      throw failure(answer, 'making a bucket')
+      throw failure(answer, 'creating a bucket')
   }
 
   async put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
@@ -143,7 +144,10 @@ export class S3Backend implements Backend {
       if (faultOf(error) !== 'missing') throw error
     }
     if (!hash.digest().equals(sha256))
-      throw new BackendError('temporary', 'storing an object: the provider answered 200, but does not have it')
+      throw new BackendError(
+        'temporary',
+        'storing an object: the provider returned HTTP 200, but does not have the object',
+      )
   }
 
   async read(name: string, offset: number, length: number, signal: AbortSignal): Promise<Buffer> {
@@ -161,12 +165,12 @@ export class S3Backend implements Backend {
     const asked = new Set<string>()
     for (let next: Record<string, string> = {}; ;) {
       if (asked.has(JSON.stringify(next)))
-        throw new BackendError('refused', 'listing objects: the provider gives the same page again')
+        throw new BackendError('refused', 'listing objects: the provider keeps returning the same page')
       asked.add(JSON.stringify(next))
       const answer = await this.#send('GET', { query: { 'list-type': '2', prefix: base + prefix, ...next } }, signal)
       let last = ''
       if (answer.status === 200 && answer.isCut)
-        throw new BackendError('refused', 'listing objects: the answer has no end')
+        throw new BackendError('refused', 'listing objects: the response is too large')
       const xml = answer.body.toString()
       if (answer.status !== 200 || !xml.includes('<ListBucketResult')) throw failure(answer, 'listing objects')
       for (const [, entry] of xml.matchAll(/<Contents>(.*?)<\/Contents>/gs)) {

@@ -240,13 +240,13 @@ export class Tiering {
     for (;;) {
       this.#work()
       if (this.#isClosed || journal.stopped)
-        throw fail('STORE_STOPPED', 'the store is closed; the rest is moved when it is opened again')
+        throw fail('STORE_STOPPED', 'the store is closed; the remaining data will be moved when it is next opened')
       const left = this.#outstanding()
       for (const segment of mine) if (!left.has(segment)) mine.delete(segment)
       const { trouble } = this.#providers
       if (mine.size === 0 && (this.#dropped.size === 0 || trouble)) break
       if (trouble && trouble.fault !== 'temporary' && this.#lanes === 0)
-        throw fail('EIO', `${trouble.why}; what is left to move stays where it is, and is tried again`)
+        throw fail('EIO', `${trouble.why}; the remaining data stays where it is, and dfs will retry`)
       onProgress?.({
         phase: trouble ? 'waiting for the back end' : 'segments',
         done: Math.max(0, total - sum([...mine].map((segment) => left.get(segment)!))),
@@ -260,7 +260,10 @@ export class Tiering {
       this.#p.db.sql.prepare('SELECT 1 FROM chunk WHERE seg = ? AND refs > 0').get(segment),
     ).length
     if (lost > 0)
-      throw fail('EIO', `the back end has lost ${lost} of its objects; dfs repair brings back what other devices have`)
+      throw fail(
+        'EIO',
+        `the back end has lost ${lost} of its objects; run dfs repair to recover the data that other devices have`,
+      )
   }
 
   /**
@@ -448,8 +451,7 @@ export class Tiering {
     }
     const fault = faultOf(error)
     this.#retryAtMs = this.#p.timers.nowMs() + (fault === 'temporary' ? backoffMs(++this.#failures, error) : STUCK_MS)
-    if (!this.#providers.trouble)
-      this.#p.warnings.set('backend', `a segment cannot be moved: ${(error as Error).message}`)
+    if (!this.#providers.trouble) this.#p.warnings.set('backend', `cannot move a segment: ${(error as Error).message}`)
   }
 
   async #upload(segment: number, backend: number): Promise<void> {
@@ -565,7 +567,7 @@ export class Tiering {
 
   async #remoteOf(segment: number): Promise<[RemoteSegments, SegmentObject]> {
     const object = this.#stored.get(segment)
-    if (!object || !this.#remote) throw fail('EIO', `segment ${segment} is not there any more`)
+    if (!object || !this.#remote) throw fail('EIO', `segment ${segment} no longer exists`)
     return [this.#remote, object]
   }
 
@@ -575,7 +577,7 @@ export class Tiering {
     if (!trouble) return warnings.clear('backend')
     warnings.set(
       'backend',
-      `the back end cannot be used: ${trouble.why}. What is written stays on this disk until it can${trouble.fault === 'denied' ? '; give it new access keys with `dfs backend set`' : ''}`,
+      `cannot use the back end: ${trouble.why}. New data stays on this disk until the back end works again${trouble.fault === 'denied' ? '; set new access keys with `dfs backend set`' : ''}`,
     )
   }
 

@@ -150,7 +150,7 @@ export class Database {
 
   /** Creates the index at `path`, empty but for its schema. */
   static create(path: string): Database {
-    if (existsSync(path)) throw fail('STORE_EXISTS', `there is already an index at ${path}`)
+    if (existsSync(path)) throw fail('STORE_EXISTS', `the index ${path} already exists`)
     overwriteInPlace(dirname(path))
     const sql = connect(path)
     sql.pragma('page_size = 4096')
@@ -198,10 +198,10 @@ export class Database {
       sql = connect(path, { fileMustExist: true })
       pragmas(sql)
       const row = sql.prepare('SELECT value FROM meta WHERE key = ?').get('index_version') as { value: number } | undefined
-      if (row === undefined) throw fail('STORE_DAMAGED', `the index ${path} has no version; restore the store from a copy`)
+      if (row === undefined) throw fail('STORE_DAMAGED', `the index ${path} has no format version; restore the store from a backup`)
       const version = row.value < 2 * WITH_BACKEND ? row.value % WITH_BACKEND : row.value
       if (version > INDEX_VERSION) {
-        throw fail('STORE_NEWER', `the index has format ${row.value}, this dfs knows ${INDEX_VERSION}; update dfs`)
+        throw fail('STORE_NEWER', `the index has format ${row.value}, but this version of dfs supports only up to ${INDEX_VERSION}; upgrade dfs`)
       }
       const db = new Database(sql, path)
       db.#openWal()
@@ -212,7 +212,7 @@ export class Database {
       sql?.close()
       if (isDfsError(e)) throw e
       const what = e instanceof Error ? e.message : String(e)
-      throw fail('STORE_DAMAGED', `the index ${path} cannot be read (${what}); restore the store from a copy`, e)
+      throw fail('STORE_DAMAGED', `cannot read the index ${path} (${what}); restore the store from a backup`, e)
     }
   }
 

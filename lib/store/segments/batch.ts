@@ -21,7 +21,7 @@ export interface RecordRun { bytes: Buffer; records: SegmentRecord[] }
 export function checkRecord(record: SegmentRecord): void {
   const { id, plainLength, sealed } = record
   if (id.length !== 32 || !(plainLength >= 1 && plainLength <= MAX_CHUNK_BYTES) || sealed.length < 1 || sealed.length > MAX_CHUNK_BYTES * 2) {
-    throw fail('EINVAL', `a record of ${plainLength} bytes, ${sealed.length} sealed`)
+    throw fail('EINVAL', `invalid record size: ${plainLength} bytes, ${sealed.length} when encrypted`)
   }
 }
 

@@ -40,7 +40,7 @@ export function isStore(dir: string): boolean { return existsSync(join(dir, 'key
 /** STORE_MISSING, STORE_LOCKED, STORE_NEWER, STORE_DAMAGED, STORE_JOINING, PASSPHRASE_NEEDED, PASSPHRASE_WRONG. Nothing is written. */
 export async function openDirectory(storeDir: string, { passphrase, unlocked }: OpenDirectoryOptions = {}): Promise<StoreDirectory> {
   const dir = resolve(storeDir)
-  if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; run dfs create, or dfs mount to make one`)
+  if (!isStore(dir)) throw fail('STORE_MISSING', `there is no drive in ${dir}; create one with dfs create or dfs mount DIR`)
   Space.rescue(dir)
   const lock = StoreLock.acquire(dir)
   let db: Database | undefined
@@ -49,7 +49,7 @@ export async function openDirectory(storeDir: string, { passphrase, unlocked }: 
     db = Database.open(join(dir, 'index.db'))
     const drive = db.getMeta('drive') as Buffer | undefined
     if (!drive?.equals(keys.driveId)) throw fail('STORE_DAMAGED', 'the key file and the index belong to different drives')
-    if (db.getMeta('joining') === 1) throw fail('STORE_JOINING', 'this store has joined a drive and has not met another of its devices yet; run dfs mount, or dfs serve, where one can be reached')
+    if (db.getMeta('joining') === 1) throw fail('STORE_JOINING', 'this device has joined a drive but has not connected to it yet; run dfs mount DIR or dfs serve, and make sure that another device is online')
     return { dir, lock, keys, device, db, store: openSegments(dir, keys.driveId, storedSegments(db)) }
   } catch (e) {
     db?.close()
@@ -77,7 +77,7 @@ export function syncPath(dir: string, first: string): void {
 export function clearUnfinished(dir: string): void {
   const path = join(dir, 'index.db')
   if (!existsSync(path)) return
-  if (isFinished(dir, path)) throw fail('STORE_EXISTS', `${dir} holds a drive whose file "keys" is missing; put it back, or use another --store`)
+  if (isFinished(dir, path)) throw fail('STORE_EXISTS', `${dir} contains a drive, but its "keys" file is missing; restore that file, or choose a different folder with --store`)
   for (const name of ['index.db', 'index.db-wal', 'index.db-shm', 'redo', 'segments', 'quorum']) rmSync(join(dir, name), { recursive: true, force: true })
 }
 

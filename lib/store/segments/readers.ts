@@ -105,5 +105,5 @@ export class SegmentReaders {
 }
 
 function unreadable(segment: number, e: unknown) {
-  return fail('EIO', `segment ${segment} cannot be read (${codeOf(e)})`, e)
+  return fail('EIO', `cannot read segment ${segment} (${codeOf(e)})`, e)
 }

@@ -41,12 +41,12 @@ export function checkHeader(path: string, number: number, driveId: Buffer): { si
   }
   switch (judgeSegmentHeader(header, number, driveId)) {
     case 'ok': return { size, state: segmentVersion(header) < SEGMENT_VERSION ? 'old' : 'ok', endsInZeros }
-    case 'newer': throw fail('STORE_NEWER', `segment ${path} has a newer format; update dfs`)
-    case 'foreign': throw fail('STORE_DAMAGED', `segment ${path} belongs to another drive or place; move it away`)
+    case 'newer': throw fail('STORE_NEWER', `segment ${path} has a newer format; upgrade dfs`)
+    case 'foreign': throw fail('STORE_DAMAGED', `segment ${path} belongs to a different drive or has been renamed; move it out of the store`)
     case 'damaged':
       for (const record of scanSegment(path, number, true)) if (record.ok) return { size, state: 'damaged', endsInZeros }
       if (header.every((b) => b === 0)) return { size, state: 'empty', endsInZeros }
-      throw fail('STORE_DAMAGED', `${path} is not a segment, or nothing in it is intact; move it away`)
+      throw fail('STORE_DAMAGED', `${path} is not a segment, or is completely damaged; move it out of the store`)
   }
 }
 
@@ -56,7 +56,7 @@ export function * scanSegment(path: string, segment: number, isVerifying: boolea
   try {
     fd = openSync(path, 'r')
   } catch (e) {
-    throw fail('EIO', `segment ${segment} cannot be opened`, e)
+    throw fail('EIO', `cannot open segment ${segment}`, e)
   }
   try {
     const size = Math.min(fstatSync(fd).size, limit)

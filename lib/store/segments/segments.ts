@@ -292,7 +292,7 @@ export class SegmentStore extends StoredSegments {
     try {
       unlinkSync(this.pathOf(s.number))
     } catch (e) {
-      if (codeOf(e) !== 'ENOENT') throw fail('EIO', `segment ${s.number} cannot be removed (${codeOf(e)})`, e)
+      if (codeOf(e) !== 'ENOENT') throw fail('EIO', `cannot remove segment ${s.number} (${codeOf(e)})`, e)
     }
   }
 
@@ -399,7 +399,7 @@ export class SegmentStore extends StoredSegments {
     if (head === 'bulk') this.#makeDirect(made)
     delete this.#heads[head]
     this.#heads[head] = made
-    if (made.size + bytes > this.#limitOf(made) && made.kept > 0) throw fail('ENOSPC', 'the disk of the store is full, and what was kept back does not suffice')
+    if (made.size + bytes > this.#limitOf(made) && made.kept > 0) throw fail('ENOSPC', 'the disk that holds the store is full, and the reserved space is not enough')
     this.#closeIdle()
     if (head === 'bulk') this.#writebackFrom = HEADER_BYTES
     return made
@@ -436,7 +436,7 @@ export class SegmentStore extends StoredSegments {
       fd = openSync(path, 'wx+', 0o600)
     } catch (e) {
       // Too many descriptors, say: nothing is written, the store can go on.
-      throw asFull(e) ?? fail('EIO', `segment ${number} cannot be made (${codeOf(e)})`, e)
+      throw asFull(e) ?? fail('EIO', `cannot create segment ${number} (${codeOf(e)})`, e)
     }
     try {
       writeAllSync(fd, [segmentHeader(number, this.#driveId)], 0)
@@ -459,9 +459,9 @@ export class SegmentStore extends StoredSegments {
     try {
       kept = this.keptBlocks?.handOver(this.pathOf(number))
     } catch (e) {
-      throw asFull(e) ?? fail('EIO', `segment ${number} cannot be made (${codeOf(e)})`, e)
+      throw asFull(e) ?? fail('EIO', `cannot create segment ${number} (${codeOf(e)})`, e)
     }
-    if (!kept) throw fail('ENOSPC', 'the disk of the store is full, and what was kept back is used up')
+    if (!kept) throw fail('ENOSPC', 'the disk that holds the store is full, and the reserved space is used up')
     this.#nextNumber++
     const segment = segmentOf(number, HEADER_BYTES, { synced: 0, fd: kept.fd, kept: kept.bytes })
     this.segments.set(number, segment)
@@ -505,11 +505,11 @@ export class SegmentStore extends StoredSegments {
         if (segment.kept === 0) ftruncateSync(segment.fd, size)
         else writeAllSync(segment.fd, [Buffer.alloc(written)], size)
       } catch (e) {
-        return this.#stop(`segment ${segment.number} has a torn tail that cannot be cut (${codeOf(e)})`, e)
+        return this.#stop(`cannot truncate an incomplete write at the end of segment ${segment.number} (${codeOf(e)})`, e)
       }
     }
     if (isDfsError(cause)) return cause
-    return asFull(cause) ?? this.#stop(`the store cannot be written (${codeOf(cause)})`, cause)
+    return asFull(cause) ?? this.#stop(`cannot write to the store (${codeOf(cause)})`, cause)
   }
 
   // --- syncing ---
@@ -540,7 +540,7 @@ export class SegmentStore extends StoredSegments {
       this.#syncSegments(dirty),
       // The kernel reports a lost page to one of two concurrent syncs: wait for both.
       this.#writingBack,
-      isDirDirty ? fsyncAsync(this.#dirFd).catch((e: unknown) => { throw this.#stop(`the store's directory cannot be synced (${codeOf(e)})`, e) }) : undefined
+      isDirDirty ? fsyncAsync(this.#dirFd).catch((e: unknown) => { throw this.#stop(`cannot flush the store folder to disk (${codeOf(e)})`, e) }) : undefined
     ])
     if (this.#stopped) throw this.#stopped
   }
@@ -552,7 +552,7 @@ export class SegmentStore extends StoredSegments {
       try {
         await fdatasyncAsync(s.fd)
       } catch (e) {
-        throw this.#stop(`segment ${s.number} cannot be synced (${codeOf(e)})`, e)
+        throw this.#stop(`cannot flush segment ${s.number} to disk (${codeOf(e)})`, e)
       }
       s.synced = Math.max(s.synced, Math.min(size, s.size))
     }))

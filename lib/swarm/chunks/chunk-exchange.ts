@@ -213,11 +213,11 @@ export class ChunkExchange {
   verified(nowMs: number, token: number, isRight: boolean): ExchangeEffect[] {
     this.#nowMs = nowMs
     const found = this.#verifying.get(token)
-    if (!found) throw new Error('invariant: nothing was to be verified')
+    if (!found) throw new Error('invariant: no verification was pending')
     const { want, peer, sealed } = found
     this.#verifying.delete(token)
     this.#verifyingBytes -= sealed.length
-    if (!isRight) this.#lies(peer, want.id, 'its bytes have another hash')
+    if (!isRight) this.#lies(peer, want.id, 'it sent a chunk that does not match its hash')
     // Given up meanwhile; another want for the same id has its own token.
     if (want.token !== token) return this.#end()
     want.token = undefined
@@ -295,7 +295,7 @@ export class ChunkExchange {
     const ask = want?.asks.get(peer)
     const wasCancelled = holder.wasCancelled(keyOf(m.id))
     if (!ask && !wasCancelled) {
-      if (!holder.sentUnasked(this.#nowMs)) this.#lies(peer, m.id, 'it sends what nobody asked for', true)
+      if (!holder.sentUnasked(this.#nowMs)) this.#lies(peer, m.id, 'it sent chunks that were not requested', true)
       return
     }
     holder.arrived(m.sealed.length, this.#nowMs)

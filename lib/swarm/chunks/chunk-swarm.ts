@@ -108,7 +108,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   fetch(id: Buffer, how: { urgency: ReadUrgency; signal: AbortSignal }): Promise<Buffer> {
     if (this.#isClosed) return Promise.reject(fail('EIO', 'the drive is being closed'))
     // Nobody could come who has it: no reason to keep a program waiting.
-    if (this.#peers.size === 0 && this.#drive.members.all().length === 0) return Promise.reject(fail('EIO', 'it is not here, and the drive has no other device'))
+    if (this.#peers.size === 0 && this.#drive.members.all().length === 0) return Promise.reject(fail('EIO', 'the data is not on this device, and the drive has no other devices'))
     const key = keyOf(id)
     return new Promise<Buffer>((resolve, reject) => {
       let waiters = this.#waiters.get(key)
@@ -124,7 +124,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
           this.#do(this.#exchange.unwant(this.#now(), id))
           if (this.#small.ended(key)) this.#hurrySmall()
         }
-        reject(fail('EIO', 'nobody waits for the chunk any more'))
+        reject(fail('EIO', 'the request for the chunk was canceled'))
       }, { once: true })
       this.#want(id, how.urgency)
     })
@@ -459,7 +459,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (this.#small.ended(keyOf(id))) this.#hurrySmall()
     const waiters = this.#waiters.get(keyOf(id)) ?? []
     this.#waiters.delete(keyOf(id))
-    const text = why === 'full' ? 'too much is being fetched' : 'no device that can be reached gave it'
+    const text = why === 'full' ? 'too many downloads are in progress' : 'no reachable device could provide it'
     for (const w of waiters) w.reject(fail('EIO', text))
   }
 

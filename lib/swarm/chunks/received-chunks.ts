@@ -87,7 +87,7 @@ export class Arrivals {
     } catch (e) {
       if (isDfsError(e, 'ENOSPC')) this.diskFull.emit()
       // A full disk is no fault, and a store that has stopped says so itself.
-      if (!isDfsError(e, 'ENOSPC') && !isDfsError(e, 'STORE_STOPPED')) process.emitWarning(`chunks that came cannot be kept: ${(e as Error).message}`)
+      if (!isDfsError(e, 'ENOSPC') && !isDfsError(e, 'STORE_STOPPED')) process.emitWarning(`cannot store received chunks: ${(e as Error).message}`)
     }
     this.#bytes -= bytes
     for (const w of batch) w.done(kept)

@@ -82,7 +82,7 @@ export class Intake {
     this.#asking.close(r, this.nowMs)
     const bytes = m.entries.reduce((n, e) => n + entryBytes(e), 0)
     if (logKey(m) !== r.log.key || m.from !== r.run.from || last > r.run.to || bytes > r.limitBytes) {
-      return this.lies(peer, r.log.name, 'it sent other entries than those asked for')
+      return this.lies(peer, r.log.name, 'it sent log entries that were not requested')
     }
     if (r.isEvidence) this.comparison.onEvidence(peer, r.log, m.from, m.entries[0]!)
     else this.#take(peer, r.log, m.from, m.entries, false)
@@ -94,7 +94,7 @@ export class Intake {
     const total = m.signedBytes + m.sealedBytes
     if (m.offset !== r.partBytes || total > r.limitBytes) {
       this.#asking.close(r, this.nowMs)
-      return this.lies(peer, r.log.name, 'parts that do not fit together')
+      return this.lies(peer, r.log.name, 'it sent parts of a log entry that do not fit together')
     }
     r.parts.push(m.part)
     r.partBytes += m.part.length
@@ -103,7 +103,7 @@ export class Intake {
     this.#asking.close(r, this.nowMs)
     const whole = Buffer.concat(r.parts)
     const entry = { signed: whole.subarray(0, m.signedBytes), sealed: whole.subarray(m.signedBytes) }
-    if (r.partBytes !== total || entry.sealed.length !== m.sealedBytes) return this.lies(peer, r.log.name, 'parts that do not fit together')
+    if (r.partBytes !== total || entry.sealed.length !== m.sealedBytes) return this.lies(peer, r.log.name, 'it sent parts of a log entry that do not fit together')
     if (r.isEvidence) this.comparison.onEvidence(peer, r.log, r.run.from, entry)
     else this.#take(peer, r.log, r.run.from, [entry], false)
   }
@@ -168,7 +168,7 @@ export class Intake {
     }
     if (verdict.then === undefined) return
     log.delivered = Math.max(log.durable, verdict.accepted)
-    if (verdict.then === 'invalid') this.lies(batch.peer, log.name, `entry ${verdict.accepted + 1} is not valid`)
+    if (verdict.then === 'invalid') this.lies(batch.peer, log.name, `it sent an invalid log entry (number ${verdict.accepted + 1})`)
     else if (verdict.then === 'forked') this.comparison.parted(batch.peer, log, verdict.accepted, batch.entries[verdict.accepted - batch.from + 1]!)
     else if (verdict.then === 'apart') this.#refuse(batch.peer, log)
     else {

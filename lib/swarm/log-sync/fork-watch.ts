@@ -69,7 +69,7 @@ export class ForkWatch {
     const two = headers.length > 1 ? headers : ours ? [ours, headers[0]!] : []
     const isSigned = (signed: Buffer, by: Buffer) => held.isSignedBy(signed, by)
     const pair = [two, two.slice().reverse()].find(([one, other]) => one && other && isForkProof(log, one, other, isSigned))
-    if (!pair) return this.#p.lied(peer, log, 'it accused a device of a fork and proved none')
+    if (!pair) return this.#p.lied(peer, log, 'it reported a forked log without valid proof')
     if (!isKnown) this.#proven(log, { type: 'forked', ...log, one: pair[0]!, other: pair[1]! })
     if (headers.length > 1 || !ours) return
     // For who does again what was written behind it: others may have dropped their entries by then.
@@ -81,7 +81,7 @@ export class ForkWatch {
 
   #proven(log: LogName, proof: Forked): void {
     const { log: held, replica, journal, members } = this.#p.drive
-    this.#p.notice(`the device ${members.get(log.device)?.name ?? ''}, ${encodeZ32(log.device)}, has written two histories (entry ${headerIn(proof.other).seq}): it was copied, or put back to an older state, or it lies`)
+    this.#p.notice(`the device ${members.get(log.device)?.name ?? ''} (${encodeZ32(log.device)}) has written two conflicting versions of its log (entry ${headerIn(proof.other).seq}): its store was copied or restored from a backup, or the device is misbehaving`)
     // Others may have taken something of it and name it, though nothing of it comes here.
     const inc = held.index(log.incarnation, log.device)
     // It outlives this session; and what is told to others is durable here.

@@ -96,7 +96,7 @@ export class LogComparison {
   /** Handles an entry `next` from the peer that does not chain onto our entry `seq`. */
   parted(peer: Peer, log: LogGaps, seq: number, next: SignedEntry): void {
     if (!this.#claims.peers.has(peer)) return
-    if (seq === 0) return this.lied.emit(peer, log.name, 'entry 1 is not valid')
+    if (seq === 0) return this.lied.emit(peer, log.name, 'it sent an invalid log entry (number 1)')
     if (this.#hashOf(log.name, seq + 1)) this.look(peer, log, seq + 1, next)
     else this.#differs(peer, log, seq)
   }
@@ -163,7 +163,7 @@ export class LogComparison {
     const previous = headerOf(entry.signed)?.previous
     if (!last || !previous) return
     if (!previous.equals(last)) this.#differs(peer, log, seq, entry.signed)
-    else if (agreed.search) this.lied.emit(peer, log.name, 'it named a hash that its own entry does not have')
+    else if (agreed.search) this.lied.emit(peer, log.name, 'it reported a hash that does not match its own log entry')
     else agreed.agree(seq - 1)
   }
 
@@ -174,7 +174,7 @@ export class LogComparison {
     const { search } = claim.agreed
     const isOurs = this.#hashOf(log.name, seq)?.equals(entryHash(entry.signed)) ?? false
     if (search && isOurs && seq >= search.hi)
-      return this.lied.emit(peer, log.name, 'it named a hash that its own entry does not have')
+      return this.lied.emit(peer, log.name, 'it reported a hash that does not match its own log entry')
     this.look(peer, log, seq, entry)
     if (claim.agreed.search) this.#pursue(peer, log, claim)
   }

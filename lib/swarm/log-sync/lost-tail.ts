@@ -74,7 +74,7 @@ export class LostTail {
     const incarnation = this.#p.drive.replica.localLog?.renew()
     if (!incarnation) return
     this.#p.onRenew(incarnation)
-    this.#p.notice('this device goes on as a new incarnation')
+    this.#p.notice('this device is starting a new log')
   }
 
   #isMistaken(peer: Peer): boolean {
@@ -92,7 +92,7 @@ export class LostTail {
   /** Nothing is written until our entries are here, of which `peer` has said that it holds them. */
   #takeBack(seq: number, peer: Peer): void {
     const { replica, timers } = this.#p.drive
-    this.#p.notice(`a peer holds entries of this device up to ${seq}, which are lost here: they are taken back first`)
+    this.#p.notice(`another device has log entries that this device wrote and then lost (up to entry ${seq}); recovering them first`)
     replica.localLog?.hold()
     const before = this.#count()
     const isGuest = this.#p.isGuest(peer)
@@ -108,7 +108,7 @@ export class LostTail {
       if (came > before || !isGuest) return this.renew()
       this.#lost = null
       if (isGuest) this.#guests.believedFromMs = timers.nowMs() + this.#guests.silence.next()
-      this.#p.notice('the lost entries did not come: going on without them')
+      this.#p.notice('the lost log entries did not arrive; continuing without them')
       replica.localLog?.resume()
     }
     this.#lost = { came: before, stop: timers.after(TAKE_BACK_MS, end) }

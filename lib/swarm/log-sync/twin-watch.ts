@@ -64,16 +64,16 @@ export class TwinWatch {
       if (!header || header.clockMs <= this.#sinceMs || header.clockMs > this.#last.wallMs + JUMP_MS) return false
       return !log.hashAt(inc, header.seq)?.equals(entryHash(signed)) && log.isSignedBy(signed, device.publicKey)
     })
-    if (isLive) this.#become('another device writes with its key')
+    if (isLive) this.#become('another device is writing with the same device key')
     return isLive
   }
 
   /** Call when a connection led to a twin. The twin keeps the key. */
   met(): void {
-    this.#become('another device has its key')
+    this.#become('another device has the same device key')
   }
 
   #become(why: string): void {
-    this.#p.drive.becomeAnother?.(`this store is a copy, or was copied: ${why}`)
+    this.#p.drive.becomeAnother?.(`this store is a copy, or has been copied: ${why}`)
   }
 }

@@ -11,7 +11,7 @@ export interface Address { host: string; port: number }
 export function parseAddress(text: string, minPort = 1): Address {
   const match = /^(?:\[([0-9a-fA-F:.]+(?:%[\w.@-]+)?)\]|([^:[\]\s/]+)):(\d{1,5})$/.exec(text.trim())
   const port = Number(match?.[3])
-  if (!match || port < minPort || port > 65535) throw fail('USAGE', `'${text}' is not an address; write HOST:PORT, with an IPv6 address in brackets`)
+  if (!match || port < minPort || port > 65535) throw fail('USAGE', `'${text}' is not a valid address; write it as HOST:PORT, with brackets around an IPv6 address`)
   return { host: match[1] ?? match[2]!, port }
 }
 

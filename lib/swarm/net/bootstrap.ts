@@ -36,8 +36,8 @@ export class Bootstrap {
 
   /** Resolves when devices can use it. USAGE for what is not an IPv4 address, or if a port is taken. */
   static async start({ port = DEFAULT_BOOTSTRAP_PORT, host = ownIPv4() }: BootstrapOptions = {}): Promise<Bootstrap> {
-    if (!isIPv4(host) || host === '0.0.0.0') throw fail('USAGE', `'${host}' is not the IPv4 address of a machine; give the one at which devices reach this machine`)
-    if (!Number.isInteger(port) || port < 1 || port + NODES - 1 > 65535) throw fail('USAGE', `the port ${port} is out of range; give one of 1 to ${65535 - NODES + 1}`)
+    if (!isIPv4(host) || host === '0.0.0.0') throw fail('USAGE', `'${host}' is not a usable IPv4 address; specify the address at which devices can reach this machine`)
+    if (!Number.isInteger(port) || port < 1 || port + NODES - 1 > 65535) throw fail('USAGE', `the port ${port} is out of range; choose one from 1 to ${65535 - NODES + 1}`)
     const bound = { firewalled: false, ephemeral: false, anyPort: false, ...(isLoopback(host) && { host }) }
     const nodes: DHT[] = []
     const bootstrap = new Bootstrap(host, port, nodes)
@@ -50,7 +50,7 @@ export class Bootstrap {
     } catch (error) {
       await bootstrap.close()
       const { code, message } = error as NodeJS.ErrnoException
-      throw fail('USAGE', `cannot use the UDP ports ${port} to ${port + NODES - 1} (${code ?? message}); choose another with --port`, error)
+      throw fail('USAGE', `cannot use UDP ports ${port} to ${port + NODES - 1} (${code ?? message}); choose different ports with --port`, error)
     }
     return bootstrap
   }

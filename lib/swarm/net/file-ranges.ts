@@ -79,7 +79,7 @@ export class FileRanges {
         const { bytesRead } = await readFile(fd, into, at, into.length - at, offset + at)
         at += bytesRead
         // A direct read must go on at a page, and ends within one only at the end of the file.
-        if (bytesRead === 0 || (isDirect && at < length && at % PAGE_BYTES !== 0)) throw fail('EIO', 'the file ends before the range does')
+        if (bytesRead === 0 || (isDirect && at < length && at % PAGE_BYTES !== 0)) throw fail('EIO', 'the range extends past the end of the file')
       }
     } finally {
       kept.users--

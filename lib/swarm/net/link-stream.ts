@@ -98,7 +98,7 @@ export class LinkStream extends Duplex {
     if (!this.#isGone && !isOver) this.#send({ type: 'streamFinish', ...this.#name, isBroken: true })
     this.#isGone = true
     this.#unread = []
-    this.#waiting?.done(new Error('the stream was given up'))
+    this.#waiting?.done(new Error('the stream was aborted'))
     this.#waiting = null
     done(e)
   }

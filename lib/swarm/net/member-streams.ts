@@ -67,7 +67,7 @@ export class MemberStreams {
     // The peer may still be sending on a stream that was closed here.
     if (!stream) return m.stream > FIRST_STREAM
     if (m.type === 'streamData' && isLent) m.bytes = Buffer.from(m.bytes)
-    if (!stream.arrived(m)) conn.close('it sent more of a stream than it may')
+    if (!stream.arrived(m)) conn.close('it exceeded the flow control limit of a stream')
     return true
   }
 

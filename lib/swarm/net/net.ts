@@ -151,7 +151,7 @@ export class Net {
       if (this.#worker === worker) for (const message of list) this.#obey(message, setup.lent)
     })
     worker.on('error', (error) => this.#fault(worker, error))
-    worker.on('exit', (code) => this.#fault(worker, new Error(`the network's thread ended with code ${code}`)))
+    worker.on('exit', (code) => this.#fault(worker, new Error(`the network thread exited with code ${code}`)))
   }
 
   #fault(worker: Worker, error: Error): void {
@@ -240,7 +240,7 @@ export class Net {
 
   #hello(): Uint8Array {
     const bytes = Uint8Array.from(this.#options.hello())
-    if (bytes.length > MAX_HELLO_BYTES) throw fail('EINVAL', `hello gave ${bytes.length} bytes; ${MAX_HELLO_BYTES} are allowed`)
+    if (bytes.length > MAX_HELLO_BYTES) throw fail('EINVAL', `the hello message has ${bytes.length} bytes, but at most ${MAX_HELLO_BYTES} are allowed`)
     return bytes
   }
 }
@@ -305,7 +305,7 @@ class NetLink implements Link {
 
   send(bytes: Uint8Array, priority: Priority): void {
     // Sent twice, a transferred buffer would be empty the second time.
-    if (bytes.length === 0 || bytes.length > MAX_MESSAGE_BYTES) throw fail('EINVAL', `a message has 1 to ${MAX_MESSAGE_BYTES} bytes, not ${bytes.length}`)
+    if (bytes.length === 0 || bytes.length > MAX_MESSAGE_BYTES) throw fail('EINVAL', `a message must have 1 to ${MAX_MESSAGE_BYTES} bytes, not ${bytes.length}`)
     if (this.#isClosed) return
     const { bytes: own, transfer } = giveable(bytes)
     this.#queued(own.length)
@@ -313,7 +313,7 @@ class NetLink implements Link {
   }
 
   sendFile(head: Uint8Array, { path, offset, length }: { path: string; offset: number; length: number }): void {
-    if (head.length + length > MAX_MESSAGE_BYTES || head.length + length === 0 || length < 0) throw fail('EINVAL', `a message has 1 to ${MAX_MESSAGE_BYTES} bytes, not ${head.length + length}`)
+    if (head.length + length > MAX_MESSAGE_BYTES || head.length + length === 0 || length < 0) throw fail('EINVAL', `a message must have 1 to ${MAX_MESSAGE_BYTES} bytes, not ${head.length + length}`)
     if (this.#isClosed) return
     this.#queued(head.length + length)
     this.#out.push({ type: 'file', link: this.#number, head: Uint8Array.from(head), path, offset, length })
@@ -384,7 +384,7 @@ class NetLink implements Link {
   #queued(bytes: number): void {
     this.#queuedBytes += bytes
     if (this.#queuedBytes > LOW_WATER_BYTES) this.#isAboveLowWater = true
-    if (this.#queuedBytes > MAX_QUEUED_BYTES) this.close('more was queued than the link may hold')
+    if (this.#queuedBytes > MAX_QUEUED_BYTES) this.close('the send queue is full')
   }
 
   #unqueued(bytes: number): void {

@@ -66,7 +66,7 @@ export function streamMessageIn(bytes: Buffer): StreamMessage | undefined {
   const r = new Strict(bytes)
   r.byte()
   const m = readStreamMessage(type, r)
-  if (r.left !== 0) throw wrong('bytes after its end')
+  if (r.left !== 0) throw wrong('unexpected bytes at the end')
   return m
 }
 

@@ -41,7 +41,7 @@ export class Strict extends Reader {
   /** `eachBytes` is the minimum size of an item, so that a count cannot ask for more data than there is. */
   list<T>(min: number, max: number, eachBytes: number, read: () => T): T[] {
     const n = this.within(min, max)
-    if (n * eachBytes > this.left) throw wrong('it ends too early')
+    if (n * eachBytes > this.left) throw wrong('it is truncated')
     const out: T[] = []
     for (let i = 0; i < n; i++) out.push(read())
     return out
@@ -49,5 +49,5 @@ export class Strict extends Reader {
 }
 
 export function wrong(why: string): DfsError {
-  return fail('EIO', `a peer's message: ${why}`)
+  return fail('EIO', `invalid message from another device: ${why}`)
 }

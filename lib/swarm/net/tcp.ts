@@ -66,7 +66,7 @@ export class Tcp {
     await new Promise<void>((resolve, reject) => {
       server.once('error', (error: NodeJS.ErrnoException) => {
         const where = host === undefined ? `port ${port}` : formatAddress({ host, port })
-        reject(fail('USAGE', `cannot listen on ${where} (${error.code}); ${error.code === 'EADDRINUSE' ? 'another program has it, choose another port' : 'choose another port or address'}`, error))
+        reject(fail('USAGE', `cannot listen on ${where} (${error.code}); ${error.code === 'EADDRINUSE' ? 'another program is using it, so choose a different port' : 'choose a different port or address'}`, error))
       })
       server.listen({ port, host, exclusive: true }, resolve)
     })

@@ -72,7 +72,7 @@ interface UdxFields extends EventEmitter {
 /** Where in a frame the stream is: bytes may have come before we look. */
 export function positionOf(stream: SecretStream): ConstructorParameters<typeof FrameGuard>[0] {
   const { _state: state, _len: length, _tmp: scale, _encrypt, _decrypt } = stream as unknown as Partial<SecretFields>
-  if (typeof state !== 'number' || typeof length !== 'number' || typeof scale !== 'number' || typeof _encrypt?.next !== 'function' || typeof _decrypt?.next !== 'function') throw new Error('this version of @hyperswarm/secret-stream is not known to dfs')
+  if (typeof state !== 'number' || typeof length !== 'number' || typeof scale !== 'number' || typeof _encrypt?.next !== 'function' || typeof _decrypt?.next !== 'function') throw new Error('dfs does not support this version of @hyperswarm/secret-stream')
   if (state === 1) return { headerBytes: LENGTH_BYTES, length, missingBytes: length - scale }
   return { headerBytes: Math.round(Math.log2(scale) / 8), length, missingBytes: 0 }
 }

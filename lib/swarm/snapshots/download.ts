@@ -137,7 +137,7 @@ export class SnapshotIntake {
     for (const e of this.#taker.cancel()) if (e.type === 'send') link?.send(encode(e.message), e.priority)
     this.#from = null
     // Once, for one that is asked again and again.
-    if (why !== this.#failure) this.#options.onNotice?.(`a device that was asked for the drive's metadata failed (${why}); asking again`)
+    if (why !== this.#failure) this.#options.onNotice?.(`cannot get the drive metadata from a device (${why}); retrying`)
     this.#failure = why
     const giver = link && this.#links.get(link)
     if (link && giver) {
@@ -154,7 +154,7 @@ export class SnapshotIntake {
   #onMessage(link: Link, bytes: Buffer): void {
     if (link !== this.#from) return
     let m: Message
-    try { m = decode(bytes) } catch { return this.#failed('it sent what no dfs writes') }
+    try { m = decode(bytes) } catch { return this.#failed('it sent an invalid message') }
     if (m.type === 'snapshotBegin' || m.type === 'snapshotPiece' || m.type === 'snapshotEnd' || m.type === 'snapshotRefused') {
       this.#do(this.#taker.message(this.#timers.nowMs(), peerOf(link), m))
     }
@@ -175,14 +175,14 @@ export class SnapshotIntake {
       } catch (error) {
         if (isDfsError(error)) this.#failed(error.message)
         // What the tables do not take.
-        else if (/^SQLITE_(CONSTRAINT|MISMATCH|TOOBIG)/.test(String((error as { code?: unknown }).code))) this.#failed('a snapshot of what no drive holds')
+        else if (/^SQLITE_(CONSTRAINT|MISMATCH|TOOBIG)/.test(String((error as { code?: unknown }).code))) this.#failed('invalid snapshot: it contains inconsistent data')
         else this.#settle.reject(error as Error)
       }
     }
   }
 
   #begin(meta: SnapshotMeta, totalBytes: number): void {
-    if (!meta.head && this.#links.get(this.#from!) !== 'full') throw fail('EIO', 'a snapshot that no device of the drive has signed')
+    if (!meta.head && this.#links.get(this.#from!) !== 'full') throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
     if (this.#db.sql.inTransaction) this.#db.sql.exec('ROLLBACK')
     this.#db.sql.exec('BEGIN')
     SnapshotSink.clear(this.#db)
@@ -194,7 +194,7 @@ export class SnapshotIntake {
 
   #piece(kind: PieceKind, bytes: Buffer): void {
     this.#bytes += bytes.length
-    if (this.#meta?.head && this.#bytes > this.#meta.head.totalBytes) throw fail('EIO', 'a snapshot that is longer than it says')
+    if (this.#meta?.head && this.#bytes > this.#meta.head.totalBytes) throw fail('EIO', 'invalid snapshot: it is larger than its declared size')
     if (kind === 'rows') {
       this.#reader!.take(bytes)
       this.#uncommitted += bytes.length
@@ -212,7 +212,7 @@ export class SnapshotIntake {
   #complete(hash: Buffer, signed: Buffer): void {
     this.#reader!.end()
     const head = this.#meta!.head ?? readHead(signed, this.#keys.driveId)
-    if (!head?.id.equals(this.#meta!.id) || !head.hash.equals(hash)) throw fail('EIO', 'a snapshot that no device of the drive has signed')
+    if (!head?.id.equals(this.#meta!.id) || !head.hash.equals(hash)) throw fail('EIO', 'invalid snapshot: it is not signed by a device of this drive')
     SnapshotSink.check(this.#db)
     this.#db.setMeta('from_keeper', this.#meta!.head ? 1 : 0)
     this.#db.sql.exec('COMMIT')
@@ -221,7 +221,7 @@ export class SnapshotIntake {
 }
 
 const WHY: Record<SnapshotFailure, string> = {
-  busy: 'it gives to others', none: 'it has none', failed: 'it cannot read it', stalled: 'it says nothing any more', disconnected: 'the connection ended', lying: 'what came is not what it sent',
+  busy: 'it is busy sending to other devices', none: 'it has no snapshot to send', failed: 'it cannot read its snapshot', stalled: 'it stopped responding', disconnected: 'the connection ended', lying: 'it sent invalid data',
 }
 
 function rank(giver: Giver): number { return giver === 'full' ? 0 : 1 }

@@ -96,7 +96,7 @@ export class AnewWatch {
     }
     const why = this.#why()
     if (why === undefined) return
-    this.#p.notice(`${why}: it takes their metadata${this.#p.drive.keys.canWrite ? ', and does again what only it had' : ''}`)
+    this.#p.notice(`${why}; this device is downloading the drive metadata again${this.#p.drive.keys.canWrite ? ', and will then reapply its unsynced changes' : ''}`)
     this.#taking = new SnapshotLinks()
     this.#sinceMs = this.#p.drive.timers.nowMs()
     this.#p.noteShared()
@@ -161,7 +161,7 @@ export class AnewWatch {
     if (apart && replica.mayGiveWay !== false) {
       const [peer, log] = apart
       const author = log.device.equals(drive.device.publicKey) ? 'this device' : drive.members.get(log.device)?.name ?? 'a device'
-      return `${this.#p.peers.get(peer)!.certificate!.name} has another history of ${author}, which was copied or put back to an older state`
+      return `${this.#p.peers.get(peer)!.certificate!.name} has a different version of the log of ${author}, whose store was copied or restored from a backup`
     }
     const word = this.#wordOfOthers(due?.log)
     if (word === undefined || !drive.mayBeginResync) return undefined
@@ -172,15 +172,15 @@ export class AnewWatch {
   /** What nothing here proves. `stuck`: a log of which what comes next is nowhere. */
   #wordOfOthers(stuck: LogName | undefined): string | undefined {
     const { replica, members, keys, timers } = this.#p.drive
-    if (stuck) return `this device was away for so long that the others have dropped what it lacks (of ${members.get(stuck.device)?.name ?? 'a device'})`
+    if (stuck) return `this device was offline for so long that the other devices have discarded changes that it still needs (from ${members.get(stuck.device)?.name ?? 'a device'})`
     for (const [peer, { link, certificate }] of this.#p.peers) {
       if (!this.#goesOnWithoutUs(peer)) continue
       if (!keys.canWrite) {
         if (timers.nowMs() - this.#apartSinceMs! < STUCK_MS) continue
-        return `${certificate!.name} goes on without those whose changes this device has followed`
+        return `${certificate!.name} has continued without devices whose changes this device has applied`
       }
       // The entry that says so would come, but what is before it may be nowhere any more.
-      return replica.roster?.hasEnded(link.peer) ? `this device and ${certificate!.name} were apart, and each goes on without the other` : `${certificate!.name} goes on without what this device has written since they met last, for it was away for too long`
+      return replica.roster?.hasEnded(link.peer) ? `this device and ${certificate!.name} were disconnected, and each has continued without the other` : `${certificate!.name} has continued without this device's recent changes, because this device was offline for too long`
     }
     return undefined
   }

@@ -108,7 +108,7 @@ export class SnapshotSender {
       const piece = gift.next()
       this.#do(piece ? this.#giver.piece(this.#now(), token, piece.kind, piece.bytes) : this.#giver.ended(token, (hash) => gift.end(hash)))
     } catch (e) {
-      process.emitWarning(`a snapshot for a peer: ${(e as Error).message}`)
+      process.emitWarning(`cannot send a snapshot to another device: ${(e as Error).message}`)
       this.#do(this.#giver.failed(token, 'failed'))
     }
   }

@@ -65,7 +65,7 @@ export class Streams {
     if (m.type === 'streamOpen') return this.#accept(peer, connected, m.stream, m.end)
     // The peer may still be sending on a stream that was closed here.
     const stream = (m.isOpener ? connected.theirs : connected.own).get(m.stream)
-    if (stream && !stream.arrived(m)) this.#p.lying(peer, 'it sent more of a stream than it may')
+    if (stream && !stream.arrived(m)) this.#p.lying(peer, 'it exceeded the flow control limit of a stream')
   }
 
   close(): void {

@@ -22,7 +22,7 @@ const ELECTION_MS = 15_000
  */
 const FAILING_MS = 8000
 const POLL_MS = 200
-const REBUILD = 'if voters are gone for good, run dfs quorum rebuild --force'
+const REBUILD = 'if those voters are permanently lost, run dfs quorum rebuild --force'
 
 export interface ChangeParts {
   readonly own: string
@@ -65,19 +65,17 @@ export async function changeVoters(p: ChangeParts): Promise<void> {
   const dead = removed.filter((id) => rank(id) === 0)
   const voting = new Set([...members.keys()].filter((id) => !isLearner(id) && !lost.includes(id)))
   const leaving = (id: string) => ({
-    what: `${p.nameOf(id)} goes`,
+    what: `removing ${p.nameOf(id)}`,
     run: async () => {
       await remove(p, members.get(id)!, voting)
       voting.delete(id)
     },
   })
   const steps = [
-    ...lost
-      .filter((id) => p.wanted.includes(id))
-      .map((id) => ({ ...leaving(id), what: `${p.nameOf(id)} begins anew` })),
+    ...lost.filter((id) => p.wanted.includes(id)).map((id) => ({ ...leaving(id), what: `resetting ${p.nameOf(id)}` })),
     ...dead.map(leaving),
     ...added.map((id) => ({
-      what: `${p.nameOf(id)} learns what was decided`,
+      what: `waiting for ${p.nameOf(id)} to catch up`,
       run: async (tell: () => void) => {
         await add(p, id, lost.includes(id) ? members.get(id) : undefined, voting, tell)
         voting.add(id)
@@ -119,13 +117,13 @@ async function check(p: ChangeParts, members: ReadonlyMap<string, Member>): Prom
     const answer = answers.get(id)
     const isNew = !voters.includes(id) || lost.includes(id)
     const problem = !answer
-      ? !members.has(id) && 'it is not connected, or its dfs is too old'
+      ? !members.has(id) && 'it is not connected, or its version of dfs is too old'
       : (answer.refused ?? (isNew && versionProblem(answer.version, oldest)))
     return problem ? [`${p.nameOf(id)} cannot vote: ${problem}`] : []
   })
   const connected = p.wanted.filter((id) => answers.has(id)).length
   if (problems.length === 0 && connected <= p.wanted.length / 2)
-    problems.push(`only ${connected} of these ${p.wanted.length} devices are connected, which is no majority`)
+    problems.push(`only ${connected} of these ${p.wanted.length} devices are connected, which is not a majority`)
   if (problems.length > 0) throw fail('USAGE', problems.join('; '))
   return lost
 }
@@ -140,9 +138,9 @@ async function oldestVersion(p: ChangeParts, voters: readonly string[]): Promise
 function versionProblem(version: string | undefined, oldest: string | undefined): string | undefined {
   if (version === undefined || oldest === undefined) return undefined
   const ahead = minorOf(version) - minorOf(oldest)
-  if (ahead < 0) return `its etcd ${version} is older than version ${oldest} of the voters; upgrade etcd there`
+  if (ahead < 0) return `its etcd ${version} is older than the voters' version ${oldest}; upgrade etcd on that device`
   if (ahead > 1)
-    return `its etcd ${version} is more than one minor version newer than ${oldest} of the voters; upgrade theirs first`
+    return `its etcd ${version} is more than one minor version newer than the voters' version ${oldest}; upgrade etcd on the voters first`
   return undefined
 }
 
@@ -205,7 +203,7 @@ async function add(
   }
   await persist(
     CATCH_UP_MS,
-    'does not catch up',
+    'did not catch up',
     async (admin) => {
       if (own(await admin.members())?.isLearner !== false) await admin.promote(member.id)
     },
@@ -218,8 +216,7 @@ async function remove(p: ChangeParts, member: Member, voting: ReadonlySet<string
   const id = idOf(member)
   const others = [...voting].filter((one) => one !== id && p.isConnected(one))
   const other = others.find((one) => p.wanted.includes(one)) ?? others[0]
-  if (other === undefined)
-    throw fail('USAGE', `${p.nameOf(id)} is the only voter that is connected; add another one first`)
+  if (other === undefined) throw fail('USAGE', `${p.nameOf(id)} is the only connected voter; add another voter first`)
   await using(p, other, async (admin) => {
     // Transfer the leadership first, or the cluster would have no leader for a second.
     const [{ leader }, members] = await Promise.all([admin.status(), admin.members()])
@@ -238,7 +235,7 @@ async function using<T>(p: ChangeParts, id: string | undefined, work: (admin: Me
     return await work(admin)
   } catch (e) {
     throw typeof (e as { details?: unknown }).details === 'string'
-      ? fail('EIO', `the quorum does not take the change: ${explain(e as Error)}`, e)
+      ? fail('EIO', `the quorum rejected the change: ${explain(e as Error)}`, e)
       : e
   } finally {
     admin.close()

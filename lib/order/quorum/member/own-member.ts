@@ -119,7 +119,7 @@ export class OwnMember {
       if (this.failure || timers.nowMs() > untilMs)
         throw fail(
           'EIO',
-          `the etcd member of this device does not begin to work: ${warnings.all.at(-1) ?? this.#process?.logPath}`,
+          `the etcd member on this device failed to start: ${warnings.all.at(-1) ?? this.#process?.logPath}`,
         )
       await delay(timers, POLL_MS)
     }

@@ -131,14 +131,14 @@ export class MemberProcess {
     this.#child = child
     const how = new Promise<string>((resolve) => {
       child.once('error', (e) => resolve(e.message))
-      child.once('exit', (code, signal) => resolve(signal ? `it was killed by ${signal}` : `exit code ${code}`))
+      child.once('exit', (code, signal) => resolve(signal ? `killed by ${signal}` : `exit code ${code}`))
     })
     this.#p.onTrouble(undefined)
     const why = await how
     // Dismiss the watchdog, because the pid may soon be reused by another process.
     lifeline.end('\n')
     this.#child = null
-    return `the etcd member of this device ended (${why}); ${this.logPath} says why`
+    return `the etcd member on this device exited (${why}); see ${this.logPath} for the cause`
   }
 
   /** Truncates the log in place, because the member has it open in append mode. */

@@ -8,7 +8,7 @@ import { fail } from '../../../errors.js'
 /** etcd 3.4 introduced learners. */
 const OLDEST = [3, 4]
 const ANSWER_MS = 10_000
-const HOW = 'install etcd 3.4 or later (the package etcd-server of Debian and Ubuntu), or name the program in DFS_ETCD'
+const HOW = 'install etcd 3.4 or later (the etcd-server package on Debian and Ubuntu), or set DFS_ETCD to its path'
 
 export interface EtcdProgram {
   path: string
@@ -23,14 +23,14 @@ export async function findEtcd({ DFS_ETCD, PATH = '' }: NodeJS.ProcessEnv = proc
       .filter(Boolean)
       .map((dir) => join(dir, 'etcd'))
       .find(isProgram)
-  if (path === undefined) throw fail('USAGE', `this device has no etcd to vote with; ${HOW}`)
+  if (path === undefined) throw fail('USAGE', `voting requires etcd, which was not found on this device; ${HOW}`)
   if (!isAbsolute(path) || !isProgram(path))
     throw fail('USAGE', `DFS_ETCD is not the absolute path of a program: ${path}; ${HOW}`)
   const said = await promisify(execFile)(path, ['--version'], { timeout: ANSWER_MS }).catch((e: Error) => {
-    throw fail('USAGE', `${path} does not run: ${e.message.trim()}; ${HOW}`, e)
+    throw fail('USAGE', `cannot run ${path}: ${e.message.trim()}; ${HOW}`, e)
   })
   const version = /etcd Version: ([\d.]+)/.exec(said.stdout)?.[1]
-  if (version === undefined) throw fail('USAGE', `${path} is no etcd; ${HOW}`)
+  if (version === undefined) throw fail('USAGE', `${path} is not etcd; ${HOW}`)
   const [major, minor] = version.split('.').map(Number)
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1]))
     throw fail('USAGE', `${path} is etcd ${version}, which is too old; ${HOW}`)

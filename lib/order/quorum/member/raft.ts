@@ -182,13 +182,16 @@ export class RaftQuorum implements StreamHost {
     const answers = await Promise.all(ids.map((id) => this.#request(id, { ask: 'able' }).catch(() => undefined)))
     const working = ids.filter((_, i) => isWorking(answers[i]))
     if (working.length > ids.length / 2)
-      throw fail('USAGE', 'a majority of the voters is connected, and can decide; dfs quorum DEVICE... chooses others')
+      throw fail(
+        'USAGE',
+        'a majority of the voters is connected, so no rebuild is needed; to change the voters, run dfs quorum DEVICE...',
+      )
     const hasMember = ids.includes(this.#id) && this.#folder.hasData && !this.#own.failure
     // A storage device cannot run this command.
     const better = hasMember
       ? undefined
       : working.map((id) => this.#links.get(id)).find((link) => link?.role === 'full')
-    if (better) throw fail('USAGE', `${better.name} still votes, and may have later changes; run the command there`)
+    if (better) throw fail('USAGE', `${better.name} is still a voter and may have newer changes; run the command there`)
     this.#isRebuilding = true
     this.#eraCluster = undefined
     try {
@@ -219,7 +222,7 @@ export class RaftQuorum implements StreamHost {
     this.#folder.dropData()
     this.#p.warnings.set(
       'voter',
-      'this store was put back to a backup, so this device does not vote any more; choose the voters again with dfs quorum',
+      'this store was restored from a backup, so this device no longer votes; choose the voters again with dfs quorum DEVICE...',
     )
   }
 
@@ -301,7 +304,7 @@ export class RaftQuorum implements StreamHost {
       const { ids, learners, leader } = this.#view
       return { voters: { ids, learners, leader } }
     }
-    if (link.role !== 'full') throw new Error('only a device with the full key says who votes')
+    if (link.role !== 'full') throw new Error('only a device with the full key can choose the voters')
     return this.#obey(request)
   }
 
@@ -356,7 +359,7 @@ export class RaftQuorum implements StreamHost {
     const voting = linked.filter((link) => ids.includes(link.id))
     return [
       ...(this.#own.isOn && ids.includes(this.#id)
-        ? [{ target: this.#target(this.#id), name: 'the member of this device', isOwn: true }]
+        ? [{ target: this.#target(this.#id), name: 'the etcd member on this device', isOwn: true }]
         : []),
       ...(ids.length > 0 ? voting : linked).map(({ id, name }) => ({ target: this.#target(id), name })),
     ]
@@ -368,7 +371,7 @@ export class RaftQuorum implements StreamHost {
     const away = ids.filter((id) => !this.isConnected(id))
     if (away.length < ids.length / 2 || ids.length === 0) return undefined
     const names = away.map((id) => this.#p.members?.get(decodeZ32(id))?.name ?? id)
-    return `no majority of the devices that vote is connected; ${names.join(', ')} ${names.length === 1 ? 'is' : 'are'} missing`
+    return `too few voting devices are connected for a majority; ${names.join(', ')} ${names.length === 1 ? 'is' : 'are'} missing`
   }
 
   #target(id: string): string {
@@ -377,9 +380,7 @@ export class RaftQuorum implements StreamHost {
 
   #admin(id?: string): Promise<MemberAdmin> {
     const target = id === undefined ? this.#reachable()[0]?.target : this.#target(id)
-    return target === undefined
-      ? Promise.reject(fail('EIO', 'no device that votes is connected'))
-      : MemberAdmin.at(target)
+    return target === undefined ? Promise.reject(fail('EIO', 'no voting device is connected')) : MemberAdmin.at(target)
   }
 
   async #look(): Promise<void> {

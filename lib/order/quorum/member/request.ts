@@ -39,7 +39,7 @@ export async function ask(link: DeviceLink, request: QuorumRequest): Promise<Quo
     stream.write(`${JSON.stringify(request)}\n`)
     return JSON.parse(await lineOf(stream)) as QuorumAnswer
   } catch (e) {
-    throw fail('EIO', `${link.name} does not answer`, e)
+    throw fail('EIO', `${link.name} is not responding`, e)
   } finally {
     clearTimeout(timer)
     stream.destroy()
@@ -65,5 +65,5 @@ async function lineOf(stream: Duplex): Promise<string> {
     if (end >= 0) return Buffer.from(text.slice(0, end), 'latin1').toString()
     if (text.length > MAX_LINE_CHARS) break
   }
-  throw new Error('no line')
+  throw new Error('no complete line was received')
 }
