@@ -1,5 +1,6 @@
 /** Builds the network layer's host interface from the layers below it. */
 import { mayBeginResync } from '../join/resync.js'
+import { filesOfChunks } from '../maintenance/affected-paths.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
 import type { SwarmHost } from '../swarm/host.js'
 import type { Parts } from './assemble.js'
@@ -35,6 +36,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     get mayBeginResync() {
       return mayBeginResync(db, clock.nowMs())
     },
+    isInFile: async (num) => (await filesOfChunks(below, new Set([num]), 0)).files > 0,
     share: () => replica.share(),
     snapshot: (withChunks) => replica.snapshot(withChunks),
     beginResync: (links, onNotice) => restarts.beginResync(links, onNotice),

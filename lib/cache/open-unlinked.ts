@@ -26,8 +26,6 @@ export interface KeptOpenParts {
   timers: Timers
   /** Files that are open and have no name; none where nobody else could drop their chunks. */
   unlinked(): Iterable<Inode>
-  /** Former versions that are kept here without a name. Others drop their chunks, too. */
-  standIns?(): Inode[]
   /** What is here may go: it is kept by name. */
   mayEvict(): boolean
   /** The chunks of a file are, and so many of them are elsewhere. */
@@ -55,18 +53,6 @@ export class OpenUnlinked {
   get inodes(): Inode[] {
     this.#look()
     return [...this.#files.values()].map((f) => f.inode)
-  }
-
-  /** Whether one of them, or a former version that is kept here, has this chunk. */
-  async has(num: number): Promise<boolean> {
-    try {
-      for (const inode of [...this.inodes, ...this.#p.standIns?.() ?? []]) {
-        for await (const e of extentsOf(this.#p.tree, inode)) if (e.chunk === num) return true
-      }
-    } catch (e) {
-      if (!this.#isClosed) throw e
-    }
-    return false
   }
 
   /** Whether something is on its way that others may have dropped once the removal is final. */

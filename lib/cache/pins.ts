@@ -29,8 +29,6 @@ export interface MissingChunk { num: number; fileBytes: number }
 
 /** Files that another device has changed, and whose former version is kept here (history/former-content.ts). */
 export interface ReplacedFiles {
-  /** The former versions. */
-  standIns(): Inode[]
   /** The former versions and the new ones that are being fetched, if a cache has to treat them as pinned. */
   kept(): Inode[]
   /** The file that `inode` stands in for, or `inode` itself. */
@@ -88,7 +86,6 @@ export class Pins {
         if (lacking > 0) this.#more()
       },
       fewer: () => this.changed(),
-      standIns: () => this.replaced?.standIns() ?? [],
     })
   }
 

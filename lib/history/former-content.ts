@@ -471,14 +471,10 @@ export class FormerContent implements ReplacedFiles {
 
   // --- with a cache ---------------------------------------------------------
 
-  standIns(): Inode[] {
-    return this.#inodes(this.#fileOf.keys())
-  }
-
   kept(): Inode[] {
     if (this.#p.cache.keepsEverything) return []
     const fetched = [...this.#fileOf.values()].filter((ino) => this.#tracked.get(ino)?.fetch === 'yes')
-    return [...this.standIns(), ...this.#inodes(fetched).filter((file) => file.nlink > 0)]
+    return [...this.#inodes(this.#fileOf.keys()), ...this.#inodes(fetched).filter((file) => file.nlink > 0)]
   }
 
   fileOf(inode: Inode): Inode {

@@ -7,7 +7,9 @@
  * still speaks of them, or never kept them, fails each time.
  *
  * What a device says may be older than the chunk, and it may know already that the chunk was removed. So a refusal
- * counts only if it is repeated after the device and this one have heard of each other's entries.
+ * counts only if it is repeated after the device and this one have heard of each other's entries, and only if a
+ * file with a name still has the chunk. Devices drop other chunks at different times: one may keep a chunk for an open
+ * file, for history, or because it has not yet learned that the change that removed it is final.
  */
 import type { Timers } from '../clock.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -39,8 +41,8 @@ export interface AuditParts {
   connected(): string[]
   /** Whether it shows that it has the chunk, which is here; undefined: not known. */
   ask(device: string, id: Buffer): Promise<'shown' | 'refused' | 'silent' | undefined>
-  /** Whether a file that is open here and has no name any more has the chunk: others need not have it. */
-  isUnlinked(num: number): Promise<boolean>
+  /** Whether a file that has a name has the chunk. This scans the index. */
+  isInFile(num: number): Promise<boolean>
   /** It has failed too often. */
   doubted(device: string): void
 }
@@ -76,9 +78,19 @@ export class Audit {
       this.#failed.delete(device)
     } else if (answer === 'silent') {
       this.#count(device, answer)
-    } else if (!await this.#p.isUnlinked(chunk.num) && !this.#isClosed) {
-      if (refused) this.#count(device, answer)
-      else this.#refused.set(device, { num: chunk.num, heads })
+    } else if (!refused) {
+      this.#refused.set(device, { num: chunk.num, heads })
+    } else if (await this.#isInFile(chunk.num)) {
+      this.#count(device, answer)
+    }
+  }
+
+  async #isInFile(num: number): Promise<boolean> {
+    try {
+      return await this.#p.isInFile(num) && !this.#isClosed
+    } catch (e) {
+      if (this.#isClosed) return false
+      throw e
     }
   }
 

@@ -13,7 +13,6 @@ import type { Members } from '../replica/members/members.js'
 import type { Replica } from '../replica/replica.js'
 import type { Fleet } from '../placement/fleet.js'
 import type { StreamHost } from '../order/quorum/member/link.js'
-import type { OpenUnlinked } from '../cache/open-unlinked.js'
 import type { Pins } from '../cache/pins.js'
 import type { OwnShare } from '../placement/own-share.js'
 import type { Reports } from '../placement/reports.js'
@@ -54,7 +53,7 @@ export interface SwarmHost {
   readonly chunks: ChunkTable
   readonly arrivals: Pick<Arrivals, 'keep' | 'kept'>
   /** Absent: everything is kept. */
-  readonly cache?: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk' | 'peerUp'> & { readonly open?: Pick<OpenUnlinked, 'has'> } }
+  readonly cache?: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk' | 'peerUp'> }
   /** What this device is to hold by the plan, and what is known of the others. Absent: there is no plan. */
   readonly ownShare?: OwnShare
   readonly reports?: Reports
@@ -62,6 +61,8 @@ export interface SwarmHost {
   readonly factors?: FactorTable
   /** Whom to tell of a device that has not what it says; absent on one that says nothing in the drive. */
   readonly fleet?: Pick<Fleet, 'doubt'>
+  /** Whether a file that has a name has this chunk. Absent on a device that cannot read the drive. */
+  isInFile?(num: number): Promise<boolean>
   /** On a device that cannot read the drive's state: one that may write has said what the plan is; empty: there is none. */
   takePlan?(plan: Buffer): void
   /** Who waits for chunks to be mended; absent: nobody. */

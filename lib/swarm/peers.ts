@@ -163,7 +163,7 @@ export class Peers {
     })
     this.#audit = drive.ownShare && drive.reports && drive.fleet && new Audit({
       chunks: drive.chunks, timers: drive.timers, ownShare: drive.ownShare, reports: drive.reports, heads: () => headsHere(drive), areHere: (logs) => areHere(drive, logs), random: drive.random ?? Math.random, connected: () => [...this.#peers.keys()],
-      ask: (peer, id) => this.chunks.audit(peer, id), isUnlinked: async (num) => (await drive.cache?.pins?.open?.has(num)) ?? false, doubted: (peer) => drive.fleet!.doubt(Buffer.from(peer, 'hex')),
+      ask: (peer, id) => this.chunks.audit(peer, id), isInFile: (num) => drive.isInFile!(num), doubted: (peer) => drive.fleet!.doubt(Buffer.from(peer, 'hex')),
     })
     this.#garbageCollector = new ReleaseLink({
       drive, peers: this.#peers, isReplaced: () => this.#anew.taking !== null, send: (peer, m) => this.#send(peer, m, 'bulk'),

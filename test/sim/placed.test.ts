@@ -24,6 +24,12 @@ test('seed 104: what is written again while others drop it is not let go of on t
   t.ok(counts['chunk let go']! > 0)
 })
 
+test('seed 20, slow: a device is not doubted for dropping a chunk before others learn that its removal is final', async (t) => {
+  t.timeout(300_000)
+  const { counts } = await runPlaced(20, { isSlow: true })
+  t.absent(counts.doubted)
+})
+
 for (const [what, sabotage] of [
   ['that lets go of chunks without asking', (d: SimDevice) => { d.s.placement!.cache.holders!.confirm = (chunks) => Promise.resolve(chunks.map(() => true)) }],
   ['that fetches nothing of what it is to hold', (d: SimDevice) => { d.s.placement!.ownShare.next = () => [] }],

@@ -36,8 +36,6 @@ test('what is elsewhere is named, and waited for until it is here', async (t) =>
   await settled()
   t.alike([...w.pinned], [1, 2, 3], 'what is here must not go')
   t.alike(w.lacking, [2])
-  t.ok(await kept.has(2))
-  t.absent(await kept.has(4))
   w.files.get(7)![1]!.seg = 4
   w.nowMs += 2000
   t.ok(kept.isAwaiting)

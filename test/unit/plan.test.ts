@@ -186,7 +186,7 @@ test('who cannot show what it has said that it holds is doubted; who can once mo
       return device === flawed && ++flaky % 3 === 0 ? 'refused' : 'shown'
     },
     // What was removed, and is open here: who is honest need not have it any more.
-    isUnlinked: async (num) => unlinked.has(num),
+    isInFile: async (num) => !unlinked.has(num),
     doubted: (device) => doubted.push(device),
   })
   const look = async (times: number) => {
