@@ -94,11 +94,10 @@ const SABOTAGE: [what: string, how: (d: SimDevice) => void, notices: RegExp, ret
 test('it is noticed: a storage peer that drops entries which its snapshot does not have', async (t) => {
   t.timeout(120_000)
   const sabotageKeeper = ({ live }: SimKeeper) => {
-    const { log } = live!.sealed
-    const truncate = log.truncate.bind(log)
-    log.truncate = (inc) => truncate(inc, 0)
+    const { sealed, timers } = live!
+    timers.every(500, () => { if (sealed.head) for (const inc of sealed.log.heads().keys()) sealed.log.truncate(inc, 0) })
   }
-  for (let seed = 3; seed < 90; seed += 3) {
+  for (let seed = 6; seed <= 180; seed += 6) {
     try {
       await run(seed, { sabotageKeeper })
     } catch (e) {
