@@ -80,7 +80,8 @@ async function hashOf(
   return contentHashes.compute(file, onProgress)
 }
 
-async function listChunks(
+/** A page of the chunks that the tree has for the file, without its hash. */
+export async function listChunks(
   p: FileChunksHost,
   file: Inode,
   from: number,
