@@ -14,7 +14,7 @@ export function parseSize(name: string, text: string, otherwise = '', isRate = f
 export function parseSpan(name: string, text: string): number {
   const span = readSpan(text)
   if ('problem' in span) throw usage(`${name}: '${text}' ${span.problem}`)
-  if (span.value <= 0) throw usage(`${name} wants a time above 0, not '${text}'`)
+  if (span.value <= 0) throw usage(`${name} expects a duration greater than 0, not '${text}'`)
   return span.value
 }
 
@@ -24,8 +24,7 @@ export function parseSeconds(name: string, text: string, least: number, most: nu
   if ('problem' in span)
     throw usage(`${name}: '${text}' ${span.problem.replace('90s, 2h or 30d', '90s, 5m, or a number of seconds')}`)
   const seconds = Math.ceil(span.value / 1000)
-  if (seconds < least || seconds > most)
-    throw usage(`${name} wants seconds, a number from ${least} to ${most}, not '${text}'`)
+  if (seconds < least || seconds > most) throw usage(`${name} expects ${least} to ${most} seconds, not '${text}'`)
   return seconds
 }
 

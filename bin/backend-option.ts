@@ -12,7 +12,7 @@ import type { Context } from './context.js'
 export function backendOption(): Option {
   return new Option(
     '--backend <address>',
-    'where content is kept: s3://BUCKET/PREFIX?endpoint=URL, or a folder on any mounted file system (see dfs backend)',
+    'store file contents in s3://BUCKET/PREFIX?endpoint=URL, or in a folder on any file system (see dfs backend)',
   )
 }
 

@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import { parseSize } from './amounts.js'
 
 export function cacheOption(): Option {
-  return new Option('--cache <size>', 'keep as much content as fits this size, as 20G or 500M, and fetch the rest when it is read; "all" keeps everything (default: as last time, everything at first)')
+  return new Option('--cache <size>', 'keep at most this much data on this device, such as 20G, and download the rest on demand; "all" keeps everything (default: the previous value, initially all)')
 }
 
 /** Undefined if the option was not given; null: everything. */

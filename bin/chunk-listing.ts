@@ -6,7 +6,7 @@ import { visible, write, writeLine } from './output.js'
 /** Returns the page that starts at the byte offset `from`. */
 export type NextPage = (from: number) => Promise<FileChunks>
 
-const UNKNOWN = 'not known: some of the content is on other devices only; --fetch gets it'
+const UNKNOWN = 'unknown, because part of the file is only on other devices; add --fetch to download it'
 /** Length of a shortened id, enough to tell the chunks of a drive apart. --json prints the full id. */
 const ID_CHARS = 16
 const COLUMNS = [14, 9, ID_CHARS] as const
@@ -15,13 +15,13 @@ export async function writeChunks(page: NextPage, nameOf: NameOf): Promise<void>
   const first = await page(0)
   await writeLine(`SHA-256:      ${first.hash ?? UNKNOWN}\n`)
   await writeLine(
-    `${'offset'.padStart(COLUMNS[0])}  ${'length'.padStart(COLUMNS[1])}  ${'chunk'.padEnd(COLUMNS[2])}  on`,
+    `${'offset'.padStart(COLUMNS[0])}  ${'length'.padStart(COLUMNS[1])}  ${'chunk'.padEnd(COLUMNS[2])}  stored on`,
   )
   const names = (holders: readonly ChunkHolder[]): string => holders.map((holder) => visible(nameOf(holder))).join(', ')
   for await (const { offset, length, id, holders, planned } of chunksFrom(first, page)) {
     const where = [
-      names(holders) || 'no device that is known',
-      ...(planned.length > 0 ? [`to come: ${names(planned)}`] : []),
+      names(holders) || 'no known device',
+      ...(planned.length > 0 ? [`still to receive: ${names(planned)}`] : []),
     ].join('; ')
     await writeLine(
       `${String(offset).padStart(COLUMNS[0])}  ${String(length).padStart(COLUMNS[1])}  ${id.slice(0, ID_CHARS)}  ${where}`,

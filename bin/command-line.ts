@@ -14,37 +14,48 @@ const { version } = JSON.parse(readFileSync(new URL('../../package.json', import
 
 restoreBytes(process.argv)
 const program = new Command('dfs')
-  .description('An encrypted drive that mounts as a folder, the same on all your devices.')
+  .description('An encrypted drive that you mount as a folder and that syncs directly between your devices.')
   .usage('COMMAND [options]')
   .version(version, '-V, --version', 'show the version')
-  .helpOption('-h, --help', 'show this help; dfs COMMAND --help says more')
+  .helpOption('-h, --help', 'show help; use dfs COMMAND --help for the details of a command')
   .helpCommand(false)
-  .option('--store <dir>', 'where the drive is kept (default: DFS_STORE, else dfs in the XDG data directory)')
-  .option('--node <url>', 'the drive of another machine, by its HTTP server (default: DFS_NODE); DFS_TOKEN holds the token')
+  .option('--store <dir>', 'the folder that holds this device\'s data (default: DFS_STORE, or ~/.local/share/dfs)')
+  .option('--node <url>', 'use a remote device through its HTTP server, with the token in DFS_TOKEN (default: DFS_NODE)')
   .option('--passphrase-file <file>', 'read the passphrase from this file, or - for standard input (default: DFS_PASSPHRASE_FILE)')
-  .option('-q, --quiet', 'say nothing but errors')
+  .option('-q, --quiet', 'print only errors and requested output')
   .configureHelp({ showGlobalOptions: true, helpWidth: Math.min(process.stdout.columns ?? 100, 100), commandDescription: (command) => flowing(command.description()) })
   .configureOutput({ outputError: (text, write) => write(usageLine(text)) })
   .exitOverride()
   .addHelpText('after', `
 Examples:
-  dfs mount /mnt/dfs          mount the drive; makes one if there is none yet
-  dfs key                     its key: whoever joins with it has the same drive
-  dfs join KEY                on another machine; then dfs mount there
-  dfs status                  what is here, and where it is mounted
-  dfs put -r photos /         copy a folder in, mounted or not
-  dfs ls -l /photos
-  dfs unmount /mnt/dfs
+  dfs mount ~/drive           create a drive if there is none, and mount it
+  dfs key                     print the key of the drive
+  dfs join KEY                on a second device: join the drive, then mount it there
+  dfs status                  check that everything is synced
+  dfs put -r photos /         copy a folder into the drive, even if it is not mounted
+  dfs ls -l /photos           list that folder
+  dfs unmount ~/drive         unmount the drive
 
-A path that lies on a mount of the drive means the file there; every other path counts from the drive's root.
+A path inside a mount of the drive refers to the file there. Any other path starts at the drive's root.
 
 ${EXIT_TEXT}
 
-Settings, also from a .env file in the current directory: DFS_STORE, DFS_PASSPHRASE_FILE, DFS_KEY_FILE (of a drive to join),
-NODE_ID (this device's name), NODE_PORT and NODE_HOST (where it listens), HTTP_PORT (for dfs serve --http), DFS_PEERS (other devices),
-DFS_DISCOVERY (dht,lan or none), DFS_BOOTSTRAP (nodes of a private DHT).
-From the environment alone: DFS_NODE (as --node), DFS_TOKEN (the token for that node) and
-DFS_FINGERPRINT (that of its certificate, if it uses --tls).`)
+Environment variables, which can also be set in a .env file in the current folder:
+  DFS_STORE             the default for --store
+  DFS_PASSPHRASE_FILE   the default for --passphrase-file
+  DFS_KEY_FILE          a file with the key of a drive to join
+  NODE_ID               the name of this device
+  NODE_HOST, NODE_PORT  the address and port on which to listen for other devices
+  HTTP_PORT             the port, or HOST:PORT, of the HTTP server
+  REPLICATION_FACTOR    the number of copies for a new drive
+  DFS_PEERS             the addresses of other devices, separated by commas
+  DFS_DISCOVERY         how to find other devices: dht, lan, dht,lan or none
+  DFS_BOOTSTRAP         the addresses of a private DHT
+
+Environment variables that are never read from a .env file:
+  DFS_NODE              the default for --node
+  DFS_TOKEN             the access token for that remote device
+  DFS_FINGERPRINT       the fingerprint of its certificate, if it uses --tls`)
 
 process.argv.splice(2, Infinity, ...asOptions((await ofMount(process.argv.slice(2))) ?? process.argv.slice(2)))
 const wanted = commandOf(process.argv.slice(2))

@@ -87,7 +87,7 @@ export class Context {
 
   /** Every path of the drive that a command is given goes through here: what it means depends on where the drive is mounted. */
   async path(argument: string, last?: Last): Promise<Path> {
-    if (hasWildcards(argument, { isCareful: true })) this.#onWildcards = 'wildcards are not taken here; write the path in full'
+    if (hasWildcards(argument, { isCareful: true })) this.#onWildcards = 'wildcards are not supported here; type the full path'
     // Nothing here is a mount of another machine's.
     if (this.config.node) return pathOf(argument)
     return (await this.#pathArguments()).resolve(pathOf(argument), last)
@@ -106,7 +106,7 @@ export class Context {
     for (const match of hasWildcards(path, { isCareful: true }) ? await matches(drive, path, { isCareful: true }) : []) {
       if ((await drive.stat(match.path)).type === 'directory') directories.push(match.path)
     }
-    if (directories.length > 1) throw usage(`${argument} matches ${directories.length} folders, and it can go to one only`)
+    if (directories.length > 1) throw usage(`${argument} matches ${directories.length} folders, but the target must be a single folder`)
     return directories[0] ?? path
   }
 
@@ -118,21 +118,21 @@ export class Context {
   /** The one path that is meant where no more can be. USAGE if wildcards match several. */
   async onePath(argument: string, last?: Last): Promise<Path> {
     const [first, ...others] = await this.#matching(argument, await this.path(argument, last), {})
-    if (others.length > 0) throw usage(`${argument} matches ${others.length + 1} names, and only one can be given here`)
+    if (others.length > 0) throw usage(`${argument} matches ${others.length + 1} paths, but this command accepts only one`)
     return first!.path
   }
 
   async #matching(argument: string, path: Path, options: MatchOptions): Promise<Named[]> {
     const shown = pathOf(argument)
     const found = await matches(await this.drive(), path, options)
-    if (this.#onWildcards !== undefined) this.#onWildcards = 'nothing matches it'
+    if (this.#onWildcards !== undefined) this.#onWildcards = 'no files match this pattern'
     return found.length === 0 ? [{ path, shown }] : found.map((match) => ({ path: match.path, shown: inPlace(shown, match) }))
   }
 
   /** As `path`, of a name that is to be removed or renamed: which '.' and '..' are not, where they are places on a mount. */
   async entry(argument: string): Promise<Path> {
     const path = await this.path(argument)
-    if (path !== pathOf(argument) && /(^|\/)\.{1,2}\/*$/.test(argument)) throw fail('EINVAL', `${argument} is no name that could be removed or renamed; write it in full`)
+    if (path !== pathOf(argument) && /(^|\/)\.{1,2}\/*$/.test(argument)) throw fail('EINVAL', `cannot delete or rename ${argument}; use the name of the folder instead of . or ..`)
     return path
   }
 
@@ -161,7 +161,7 @@ export class Context {
     const path = this.config.passphraseFile
     if (path === '-') return readPassphrase({ from: 'stdin' })
     if (path) return readPassphrase({ from: 'file', path })
-    return readPassphrase({ from: 'prompt', prompt: `Passphrase of ${this.config.store}: ` })
+    return readPassphrase({ from: 'prompt', prompt: `Passphrase for ${this.config.store}: ` })
   }
 
   /** For a new drive: undefined if none is wanted. A file given is a wish. */
@@ -295,7 +295,7 @@ export function errorLine(error: unknown, context?: Context): string {
   const known = explained(error)
   if (!known) {
     const text = error instanceof Error ? (process.env.DFS_DEBUG ? (error.stack ?? error.message) : error.message) : String(error)
-    return `dfs: this should not have happened: ${process.env.DFS_DEBUG ? text : visible(text)}; run it again with DFS_DEBUG=1 and report what it says`
+    return `dfs: internal error: ${process.env.DFS_DEBUG ? text : visible(text)}; please run the command again with DFS_DEBUG=1 and report the output as a bug`
   }
   if (context) return `dfs: ${visible(context.messageOf(known))}`
   // The command has not come so far: its settings are wrong.
@@ -320,7 +320,7 @@ function watchSignals(context: Context): Promise<never> {
       // What only tells people is no reason to stop: least of all for a daemon whose terminal has gone.
       if (!isOutputAwaited() || context.signal.aborted) return
       const isGone = error.code === 'EPIPE' || process.stdout.isTTY
-      if (!isGone) context.outputError = fail(error.code === 'ENOSPC' ? 'ENOSPC' : 'EIO', `standard output cannot be written (${error.code})`, error)
+      if (!isGone) context.outputError = fail(error.code === 'ENOSPC' ? 'ENOSPC' : 'EIO', `cannot write to standard output (${error.code})`, error)
       interrupt(isGone ? EXIT.outputGone : EXIT.failure)
     })
   })

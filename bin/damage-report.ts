@@ -7,11 +7,11 @@ import { formatBytes, visible, writeLine } from './output.js'
 /** Lists paths and chunks, and warns; nothing if nothing is left. Gives the exit code. */
 export async function tellDanger(context: Context, left: Danger): Promise<number> {
   if (isWhole(left)) return EXIT.ok
-  for (const path of left.paths) await writeLine(`in danger: ${visible(path)}`)
-  for (const id of left.unnamed) await writeLine(`in danger: chunk ${id}`)
+  for (const path of left.paths) await writeLine(`at risk: ${visible(path)}`)
+  for (const id of left.unnamed) await writeLine(`at risk: chunk ${id}`)
   const kinds = [left.damaged > 0 && `${chunks(left.damaged)} damaged`, left.missing > 0 && `${chunks(left.missing)} missing`].filter(Boolean).join(' and ')
-  context.warn(`${kinds}, ${formatBytes(left.bytes)}, and no device that is connected gave them${left.isAll ? '' : ' (not all are named)'}; ` +
-    'they are fetched when one comes that has them, or run dfs repair then')
+  context.warn(`${kinds} (${formatBytes(left.bytes)}), and no connected device has a copy${left.isAll ? '' : ' (the list above is incomplete)'}; ` +
+    'connect a device that has the data, then wait for the automatic repair or run dfs repair')
   return EXIT.damaged
 }
 

@@ -17,16 +17,16 @@ export const EXIT = {
 
 export const EXIT_TEXT = `\
 Exit codes:
-  0    done
-  1    failed; the message says why
-  2    wrong usage: unknown command or option, missing argument
-  3    not found: file, store, mount point, mount or service
-  4    busy: the store, or the mount, is in use by another program
-  5    damage found in the store, or content that no device could give
+  0    success
+  1    failure; the message gives the reason
+  2    invalid usage, such as an unknown command or option, or a missing argument
+  3    not found: a file, store, mount point, mount or service
+  4    busy: another program is using the store or the mount
+  5    the store is damaged, or no device could supply some data
   6    the key or passphrase is missing or wrong
-  7    the drive was joined, and none of its devices has been met yet
-  130  interrupted (ctrl-C), 143 terminated; nothing is left half done
-  141  whoever read the output has gone`
+  7    this device has joined a drive, but has not connected to another device yet
+  130  interrupted by Ctrl-C (143: terminated by a signal); nothing is left half done
+  141  the program reading the output has exited`
 
 const CODES: Partial<Record<DfsErrorCode, number>> = {
   USAGE: EXIT.usage,
@@ -45,13 +45,13 @@ export function exitCodeOf(code: DfsErrorCode): number {
 
 /** What to do about it, where the message does not say so itself. */
 export const ADVICE: Partial<Record<DfsErrorCode, string>> = {
-  STORE_LOCKED: 'wait for it, or end it with dfs stop',
-  MOUNTPOINT_BUSY: 'close what uses it, or see --lazy',
+  STORE_LOCKED: 'wait for it to finish, or run dfs stop',
+  MOUNTPOINT_BUSY: 'close the programs that are using it, or use --lazy',
   PASSPHRASE_WRONG: 'try again',
-  PASSPHRASE_NEEDED: 'use --passphrase-file FILE, or DFS_PASSPHRASE_FILE',
-  STORE_DAMAGED: 'restore the store from a copy',
-  STORE_STOPPED: 'see daemon.log in the store, then mount again',
+  PASSPHRASE_NEEDED: 'use --passphrase-file FILE or set DFS_PASSPHRASE_FILE',
+  STORE_DAMAGED: 'restore the store from a backup',
+  STORE_STOPPED: 'check daemon.log in the store, then mount the drive again',
   ENOSPC: 'free some space',
-  EROFS: 'this store holds a key for reading only, or no quorum answers: see dfs status',
+  EROFS: 'either this device has a read-only key or too few voters are connected, so check dfs status',
   DAEMON_UNREACHABLE: 'see dfs status',
 }

@@ -9,14 +9,17 @@ export function formerText({ former }: Pick<DriveStatus, 'former'>): string | un
   if (!former) return undefined
   const { bytes, waitsFor, retentionMs } = former
   const [first] = waitsFor
-  const kept = `${formatBytes(bytes)} of deleted and replaced content`
+  const kept = `${formatBytes(bytes)} of deleted and overwritten data`
   if (first) {
     const who = waitsFor
-      .map(({ name, lastSeenMs }) => `${visible(name)} (seen ${lastSeenMs === null ? 'never' : formatAge(lastSeenMs)})`)
+      .map(
+        ({ name, lastSeenMs }) =>
+          `${visible(name)} (${lastSeenMs === null ? 'never connected' : `last seen ${formatAge(lastSeenMs)}`})`,
+      )
       .join(', ')
-    return `${kept} stays until ${who} has seen the changes; if it does not come back: dfs devices aside ${visible(first.name)}`
+    return `${kept} is kept until ${who} ${waitsFor.length === 1 ? 'has' : 'have'} synced; if ${visible(first.name)} will not return, run dfs devices aside ${visible(first.name)}`
   }
   if (retentionMs > 0)
-    return `${kept} stays for the drive's retention of ${shortSpan(retentionMs)}; dfs config set retention changes that`
-  return `${kept} is given back soon, or by dfs gc`
+    return `${kept} is kept as history for ${shortSpan(retentionMs)}; change that with dfs config set retention`
+  return `${kept} will be freed soon; run dfs gc to free it now`
 }

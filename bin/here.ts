@@ -8,6 +8,7 @@ const HERE = new Set([
   'join',
   'mount',
   'unmount',
+  'umount',
   'key',
   'serve',
   'http',
@@ -22,6 +23,7 @@ const HERE = new Set([
   'completion',
   'cluster',
   'verify',
+  'doctor',
 ])
 /** Commands that use no drive, regardless of the environment. */
 const WITHOUT_DRIVE = new Set(['bootstrap', 'completion', 'cluster', 'verify'])
@@ -32,7 +34,7 @@ export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): vo
   if (!node || !HERE.has(name) || (node.from === 'environment' && WITHOUT_DRIVE.has(name))) return
   throw fail(
     'USAGE',
-    `dfs ${name} is about this machine, and not for a node elsewhere; ${node.from === 'option' ? 'leave out --node' : 'unset DFS_NODE, or name the store with --store'}`,
+    `dfs ${name} works only on this machine, not on a remote device; ${node.from === 'option' ? 'remove --node' : 'unset DFS_NODE, or choose a store with --store'}`,
   )
 }
 

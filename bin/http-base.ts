@@ -16,8 +16,7 @@ export interface HttpBase {
 /** Starts the server if it is off. */
 export async function httpBase(context: Context, access: AccessFile): Promise<HttpBase & { daemon: Client }> {
   const daemon = await context.daemon()
-  if (!daemon)
-    throw fail('DAEMON_UNREACHABLE', 'no daemon runs for this store; start one with dfs mount DIR, or dfs serve')
+  if (!daemon) throw fail('DAEMON_UNREACHABLE', 'the daemon is not running; start it with dfs mount DIR or dfs serve')
   const address = (await daemon.status()).http ?? (await daemon.http(httpRequest(undefined, context.config))).address!
   return { daemon, ...baseOf(address, access.read().http) }
 }
@@ -28,4 +27,5 @@ export function baseOf(address: string, settings: ServerSettings = {}): HttpBase
 }
 
 /** Explains why other machines cannot connect, and how to change that. */
-export const OPEN_NETWORK = 'only this machine is served; dfs http on 0.0.0.0:4000 --tls opens it to your network'
+export const OPEN_NETWORK =
+  'this link works only on this machine; to allow access from your network, run dfs http on 0.0.0.0:4000 --tls'

@@ -27,23 +27,26 @@ const collect = (value: string, all: string[] | undefined): string[] => [...(all
 
 export function addServerOptions(command: Command): Command {
   return command
-    .option('--allow-host <name>', 'a name by which others reach the server; may be given again', collect)
-    .option('--public-url <url>', 'the address of a proxy or tunnel in front of it; every request then needs a token')
-    .option('--tls', 'use HTTPS, with a certificate that dfs makes; its fingerprint is printed')
-    .option('--tls-cert <file>', 'use HTTPS with this certificate (PEM), which is read again when it changes')
-    .option('--tls-key <file>', 'the key of that certificate (PEM)')
+    .option('--allow-host <name>', 'a host name that clients may use to reach the server; can be repeated', collect)
+    .option(
+      '--public-url <url>',
+      'the URL of a proxy or tunnel in front of the server; every request then needs a token',
+    )
+    .option('--tls', 'use HTTPS with a self-signed certificate, and print its fingerprint')
+    .option('--tls-cert <file>', 'use HTTPS with this certificate (PEM), which is reloaded when it changes')
+    .option('--tls-key <file>', 'the private key for --tls-cert (PEM)')
 }
 
 export function corsOption(): Option {
   return new Option(
     '--cors <origin>',
-    'let web pages from this origin use WebDAV, as https://app.example; may be given again',
+    'allow web pages from this origin to use WebDAV, such as https://app.example; can be repeated',
   ).argParser(collect)
 }
 
 /** Returns only the settings that the options specify. Throws USAGE for invalid options. */
 export function serverSettings({ allowHost, publicUrl, tls, tlsCert, tlsKey, cors }: ServerOptions): ServerSettings {
-  if ((tlsCert === undefined) !== (tlsKey === undefined)) throw usage('--tls-cert and --tls-key go together')
+  if ((tlsCert === undefined) !== (tlsKey === undefined)) throw usage('--tls-cert and --tls-key must be used together')
   const files = tlsCert !== undefined && { cert: resolve(tlsCert), key: resolve(tlsKey!) }
   return {
     ...(allowHost && { allowHosts: allowHost }),
@@ -64,14 +67,14 @@ export function publicUrlIn(text: string, option: string): string {
     url.href === url.origin + url.pathname
   if (!isPlain)
     throw usage(
-      `${option} wants an address like https://nas.example or https://nas.example/dfs, without a user or a query`,
+      `${option} expects a URL such as https://nas.example or https://nas.example/dfs, without a user name or query`,
     )
   return url.href.replace(/\/$/, '')
 }
 
 function originIn(text: string): string {
   const url = publicUrlIn(text, '--cors')
-  if (url !== new URL(url).origin) throw usage('--cors wants an origin, which has no path, like https://app.example')
+  if (url !== new URL(url).origin) throw usage('--cors expects an origin without a path, such as https://app.example')
   return url
 }
 
@@ -101,6 +104,6 @@ export function gatewayRequest(
 function addressIn(text: string, what: string): string {
   const match = /^(?:(\[[\da-fA-F:.]+\]|[^:\s/[\]]+):)?(\d{1,5})$/.exec(text)
   if (!match || Number(match[2]) > 65535)
-    throw usage(`${what} wants PORT or HOST:PORT (IPv6 as [ADDRESS]:PORT), not '${text}'`)
+    throw usage(`${what} expects PORT or HOST:PORT (IPv6 as [ADDRESS]:PORT), not '${text}'`)
   return `${match[1] ?? DEFAULT_HTTP_HOST}:${match[2]}`
 }

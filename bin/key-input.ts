@@ -15,10 +15,10 @@ const REST_MS = 1000
  */
 export async function keyFromInput(context: Context): Promise<string> {
   if (context.config.passphraseFile === '-')
-    throw usage('standard input holds either the key or the passphrase; put the passphrase into a file')
+    throw usage('cannot read both the key and the passphrase from standard input; put the passphrase in a file')
   const { stdin } = process
   const { parseKey } = await import('../lib/keys/capability.js')
-  if (stdin.isTTY) process.stderr.write('Key of the drive: ')
+  if (stdin.isTTY) process.stderr.write('Drive key: ')
   let bytes = Buffer.alloc(0)
   const parts = stdin[Symbol.asyncIterator]() as AsyncIterator<Buffer | string>
   for (let wait: Promise<unknown> | undefined; ;) {
@@ -32,12 +32,15 @@ export async function keyFromInput(context: Context): Promise<string> {
     // A terminal delivers input line by line, and the last line only when Enter is pressed.
     if (!stdin.isTTY) wait = sleep(REST_MS, undefined, { ref: false })
     else if (isEmptyLine) break
-    else process.stderr.write('That is not all of a key. The rest, or an empty line: ')
+    else process.stderr.write('The key is incomplete. Enter the rest, or an empty line to cancel: ')
   }
   stdin.destroy()
   const text = decodeText(bytes).trim()
   if (text === '' || bytes.length > MAX_INPUT_BYTES)
-    throw fail('KEY_INVALID', 'standard input holds no key; it is what `dfs key` prints on a device of the drive')
+    throw fail(
+      'KEY_INVALID',
+      'no key found on standard input; get the key by running `dfs key` on a device that has the drive',
+    )
   return text
 }
 

@@ -27,9 +27,9 @@ export function addLeaveOptions(command: Command): Command {
   return command
     .option(
       '--wait <seconds>',
-      `how long connected devices may take to get what only this one has (default: ${WAIT_S})`,
+      `how long to wait for connected devices to receive changes that exist only here (default: ${WAIT_S})`,
     )
-    .option('--no-wait', 'do not wait for that, only say what it is')
+    .option('--no-wait', 'do not wait for other devices; only report such changes')
 }
 
 /** Ctrl-C cancels the wait for other devices. The work itself still completes. */
@@ -44,7 +44,7 @@ export async function leaving<T>(
   const signal = context.signal.aborted ? undefined : context.signal
   const late = new Promise<never>((_, reject) =>
     signal?.addEventListener('abort', () => {
-      void sleep(ANSWER_MS).then(() => reject(fail('EINTR', 'interrupted; the daemon goes on with it')))
+      void sleep(ANSWER_MS).then(() => reject(fail('EINTR', 'interrupted; the daemon will finish in the background')))
     }),
   )
   late.catch(() => {})
@@ -99,7 +99,7 @@ export async function endBySignal(pid: number, signal: AbortSignal): Promise<voi
   for (;;) {
     const now = processOf(pid)
     if (now === undefined || now.hasEnded || now.started !== started) return
-    if (signal.aborted) throw fail('EINTR', 'interrupted; the daemon goes on with it')
+    if (signal.aborted) throw fail('EINTR', 'interrupted; the daemon will finish in the background')
     await sleep(POLL_MS)
   }
 }
@@ -126,10 +126,10 @@ export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): 
   const what =
     files > 0
       ? `${files === 1 ? '1 file' : `${files} files`} (${formatBytes(bytes)}${names && `: ${names}${files > Math.min(3, paths.length) ? ', ...' : ''}`})`
-      : `${changes === 1 ? '1 change' : `${changes} changes`} of names or attributes`
-  const why = connected > 0 ? 'the others have not got all of it in time' : 'no other device is connected'
+      : `${changes === 1 ? '1 change' : `${changes} changes`} to names or attributes`
+  const why = connected > 0 ? 'the transfer to other devices did not finish in time' : 'no other device is connected'
   context.say(
-    `Only this device has ${what}: ${why}. Mount the drive or run dfs serve here when another device can be reached.`,
+    `Only this device has ${what}, because ${why}. To finish syncing, mount the drive again or run dfs serve. Another device must be online.`,
   )
 }
 

@@ -24,8 +24,8 @@ export class LinkServer {
       const { isOn, ...request } = http ?? { isOn: false, address: null }
       if (isOn && shares.some(isWorking)) await start(request)
     } catch (error) {
-      this.#onFault('serving the links', error)
-      this.#warning = `links do not work, because HTTP could not be started (${(error as Error).message}); see dfs http on`
+      this.#onFault('serving share links', error)
+      this.#warning = `share links do not work because the HTTP server failed to start (${(error as Error).message}); try again with dfs http on`
     }
   }
 
@@ -39,7 +39,7 @@ export class LinkServer {
         })
     } catch (error) {
       // The server is still useful when the disk is full.
-      this.#onFault('noting where HTTP is served', error)
+      this.#onFault('saving the address of the HTTP server', error)
     }
   }
 

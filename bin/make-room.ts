@@ -33,12 +33,12 @@ export async function refuseUsed(context: Context): Promise<Client | undefined> 
     throw isDfsError(error, 'PASSPHRASE_NEEDED') ? exists(store, '') : error
   }
   const { files, keyKind } = await drive.status()
-  if (files > 0) throw exists(store, `, with ${files === 1 ? 'a file' : `${files} files`} in it`)
-  if (keyKind !== 'full' || (await drive.devices()).length > 1) throw exists(store, ', which other devices have, too')
-  for await (const { name } of drive.opendir('/')) throw exists(store, `, with ${name.toString()} in it`)
+  if (files > 0) throw exists(store, ` and contains ${files === 1 ? 'a file' : `${files} files`}`)
+  if (keyKind !== 'full' || (await drive.devices()).length > 1) throw exists(store, ' and is shared with other devices')
+  for await (const { name } of drive.opendir('/')) throw exists(store, ` and contains ${name.toString()}`)
   if (!(drive instanceof Client)) return undefined
   const service = serviceOf(drive.pid)
-  if (service !== undefined) throw exists(store, `, which the service ${service} serves`)
+  if (service !== undefined) throw exists(store, ` and is in use by the service ${service}`)
   return drive
 }
 
@@ -57,15 +57,15 @@ export async function makeRoom(context: Context): Promise<Room> {
   try {
     await rename(store, aside)
   } catch (error) {
-    throw exists(store, `, which cannot be moved away (${(error as NodeJS.ErrnoException).code})`)
+    throw exists(store, ` and cannot be moved out of the way (${(error as NodeJS.ErrnoException).code})`)
   }
   return { mountpoints, aside, undo: () => rename(aside, store) }
 }
 
 function exists(store: string, what: string): DfsError {
   const beside = shellWord(Buffer.from(freeName(`${store}-2`)))
-  const choices = `dfs mount DIR mounts it, and dfs --store ${beside} join KEY joins another beside it`
-  return fail('STORE_EXISTS', `there is already a drive in ${store}${what}; ${choices}`)
+  const choices = `mount it with dfs mount DIR, or join the new drive in a separate store with dfs --store ${beside} join KEY`
+  return fail('STORE_EXISTS', `a drive already exists in ${store}${what}; ${choices}`)
 }
 
 function freeName(path: string): string {

@@ -4,13 +4,13 @@ import { Option, type Command } from 'commander'
 const collect = (value: string, all: string[] | undefined) => [...(all ?? []), value]
 
 export function peerOption(): Option {
-  return new Option('--peer <host:port>', 'where a device of the drive listens; may be given again, and is remembered').argParser(collect)
+  return new Option('--peer <host:port>', 'the address of another device; can be repeated, and is remembered').argParser(collect)
 }
 
 export function addNetworkOptions(command: Command): Command {
   return command
     .addOption(peerOption())
-    .option('--port <port>', 'the TCP port to listen on (default: NODE_PORT, else the last one, else any)')
-    .option('--discovery <ways>', 'where to look for devices: dht,lan or one of them, or none (default: DFS_DISCOVERY, else dht,lan)')
-    .option('--bootstrap <addresses>', 'nodes of a private DHT, HOST:PORT, separated by commas (default: DFS_BOOTSTRAP, else the public DHT)')
+    .option('--port <port>', 'the TCP port to listen on (default: NODE_PORT, the previous port, or any free port)')
+    .option('--discovery <methods>', 'how to find other devices: dht (internet), lan, dht,lan or none (default: DFS_DISCOVERY, or dht,lan)')
+    .option('--bootstrap <addresses>', 'the HOST:PORT addresses of a private DHT, separated by commas (default: DFS_BOOTSTRAP, or the public DHT)')
 }

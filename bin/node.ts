@@ -32,14 +32,14 @@ function keyIn(path: string): string {
   } catch (error) {
     throw fail(
       'KEY_INVALID',
-      `cannot read ${path}, which DFS_KEY_FILE names (${(error as NodeJS.ErrnoException).code}); dfs key > FILE writes it on another node`,
+      `cannot read DFS_KEY_FILE ${path} (${(error as NodeJS.ErrnoException).code}); create the file by running dfs key > FILE on another device`,
       error,
     )
   }
   if (bytes.length > MAX_KEY_FILE_BYTES)
     throw fail(
       'KEY_INVALID',
-      `${path}, which DFS_KEY_FILE names, holds no key; dfs key > FILE writes it on another node`,
+      `DFS_KEY_FILE ${path} does not contain a key; create the file by running dfs key > FILE on another device`,
     )
   return decodeText(bytes).trim()
 }
@@ -53,7 +53,9 @@ export async function tellNode(context: Context, created: boolean): Promise<void
   try {
     const status = await client.status()
     if (created)
-      context.say('Its drive was made just now. dfs key > FILE writes its key; a node with DFS_KEY_FILE=FILE joins it.')
+      context.say(
+        'Created a new drive. To add a device, save the key with dfs key > FILE, and set DFS_KEY_FILE=FILE on that device.',
+      )
     const url = status.servers?.http?.url
     if (url)
       context.say(
@@ -61,19 +63,19 @@ export async function tellNode(context: Context, created: boolean): Promise<void
       )
     if (deviceName !== undefined && deviceName !== status.deviceName)
       context.notice(
-        `this node is called ${status.deviceName}, and NODE_ID says ${deviceName}: a device keeps the name that it began with`,
+        `NODE_ID is ${deviceName}, but this device is already named ${status.deviceName}; change its name with dfs devices rename`,
       )
     const current = (await client.config()).find(({ name }) => name === 'replication')
     const copies = current?.value ?? current?.default
     if (replication !== undefined && replication !== copies)
       context.notice(
-        `replication of the drive is ${copies}, and REPLICATION_FACTOR says ${replication}; change it with dfs config set replication ${replication}`,
+        `REPLICATION_FACTOR is ${replication}, but the drive's replication is ${copies}; change it with dfs config set replication ${replication}`,
       )
     if (keyFile !== undefined && existsSync(keyFile)) {
       const { DriveKeys } = await import('../lib/keys/derive.js')
       if (DriveKeys.fromCapability(keyIn(keyFile)).driveName !== status.drive)
         context.notice(
-          `DFS_KEY_FILE holds the key of another drive than that in ${store}; join that one in another folder`,
+          `the key in DFS_KEY_FILE does not belong to the drive in ${store}; to join its drive, use a different store`,
         )
     }
   } catch (error) {

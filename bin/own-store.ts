@@ -7,13 +7,14 @@ import { shellWord } from './shell-word.js'
 /** Matches `dfs ` before a command, except in a usage message and in quotes, which name another store's mount. */
 function beforeCommand(commands: readonly string[]): RegExp {
   return new RegExp(
-    `(?<!['"\\w/-]|\\ba )dfs (?=(?:${commands.join('|')})\\b(?! (?:\\w+ )?(?:wants|takes|--help)\\b))`,
+    `(?<!['"\\w/-]|\\ba )dfs (?=(?:${commands.join('|')})\\b(?! (?:\\w+ )?(?:wants|takes|expects|requires|works only|--help)\\b))`,
     'g',
   )
 }
 
 /** Matches a clause that suggests a command for another device. */
-const ELSEWHERE = /\bthere\b(?! is\b| are\b)|\banother\b|\bon a device\b|\bon it\b|\bother machine\b/
+const ELSEWHERE =
+  /\bthere\b(?! is\b| are\b)|\banother\b|\bon (?:a|that|the other|the new|the remote) device\b|\bon it\b|\bother machine\b/
 
 /** `commands`: the commands that work on a store. `isUsage`: only the text after the first semicolon is advice. */
 export function aboutStore(text: string, store: string, commands: readonly string[], isUsage = false): string {

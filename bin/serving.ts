@@ -60,21 +60,21 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   // Until this process ends. One that a killed daemon left would have devices wait for nothing.
   const relayedTo = socketAddress(httpSocketPath(order.store)).path
   rmSync(relayedTo, { force: true })
-  const notifier = notifierOf(process.env, (error) => log.fault('telling the service manager', error)) ?? SILENT
+  const notifier = notifierOf(process.env, (error) => log.fault('notifying the service manager', error)) ?? SILENT
   const watch = (opened: Drive | StoragePeer) => {
     opened.onStop = (error) => {
       log.fault('syncing the store', error)
       void daemon.recover(error)
     }
     opened.onNotice = onNotice
-    if (opened instanceof Drive) opened.onResync = () => void daemon.renew('the metadata of the other devices is here: the store is opened again with it')
+    if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))
   let current: Drive | StoragePeer = drive
   const served = new Set<ServerKind>()
   const access = new AccessFile(order.store, drive.keys.accessKey)
   const links = new LinkServer(access, (what, error) => log.fault(what, error))
-  try { access.migrate() } catch (error) { log.fault('sealing the tokens and links', error) }
+  try { access.migrate() } catch (error) { log.fault('encrypting tokens and share links', error) }
   // From the moment on at which it has a socket, which it would leave behind.
   let signalled: string | undefined
   let stop = (signal: string): void => { signalled ??= signal }
@@ -87,12 +87,12 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
       watch(current)
       const { network } = order
       // Where the others know it.
-      await ServedNetwork.start(current, network, { onNotice, anyPort: true, httpSocket: relayedTo }).catch((error: unknown) => log.fault('connecting to the other devices again', error))
+      await ServedNetwork.start(current, network, { onNotice, anyPort: true, httpSocket: relayedTo }).catch((error: unknown) => log.fault('reconnecting to other devices', error))
       return { drive: current, mounter: mounterFor(current) }
     },
     startHttp: async (host, address, settings, kind) => {
       // What was not loaded yet would be of another version than the rest.
-      if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was updated since this daemon (process ${process.pid}) was started; run dfs stop, then dfs mount again (a service: dfs service restart)`)
+      if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was upgraded while the daemon (process ${process.pid}) was running; restart it with dfs stop and dfs mount, or with dfs service restart`)
       const options = { ...settings, host, access, address, onFault: (what: string, error: unknown) => log.fault(what, error) }
       const start = await STARTERS[kind]()
       served.add(kind)
@@ -110,15 +110,15 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   const status = () => {
     const dirs = daemon.mountpoints().map(({ dir }) => dir)
     const devices = current.network?.peers().length ?? 0
-    return `serves ${order.store}, ${dirs.length > 0 ? `mounted on ${dirs.join(', ')}` : 'not mounted'}, ${devices === 1 ? '1 device' : `${devices} devices`} connected`
+    return `serving ${order.store}, ${dirs.length > 0 ? `mounted on ${dirs.join(', ')}` : 'not mounted'}, ${devices === 1 ? '1 device' : `${devices} devices`} connected`
   }
   watch(drive)
   stop = (signal) => void daemon.shutdown(signal)
   if (signalled) stop(signalled)
-  void starter.ended?.then(() => daemon.shutdown('its command has ended'))
+  void starter.ended?.then(() => daemon.shutdown('the command that started it has exited'))
   const onFault = (error: unknown) => {
-    log.fault('the work of the daemon', error)
-    void daemon.shutdown('a fault', error)
+    log.fault('running the daemon', error)
+    void daemon.shutdown('an internal error', error)
   }
   process.on('uncaughtException', onFault)
   process.on('unhandledRejection', onFault)
@@ -136,14 +136,14 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
     setInterval(() => notifier.status(status()), STATUS_MS).unref()
   } catch (error) {
     starter.failed(error)
-    await daemon.shutdown('its start failed', error)
+    await daemon.shutdown('startup failed', error)
   }
   return daemon.closed.then(() => true, () => false).finally(() => shown?.progress.end())
 }
 
 /** A service that is shut in would mount where nobody sees it. */
 const REFUSING: Mounter = {
-  mount: () => Promise.reject(fail('MOUNT_DENIED', 'the daemon of this store was started with --no-mount; as a service, install it again with dfs service install --mount DIR')),
+  mount: () => Promise.reject(fail('MOUNT_DENIED', 'cannot mount because the daemon was started with --no-mount; restart it without that option, or reinstall its service with dfs service install --mount DIR')),
   holders: () => Promise.resolve([]),
 }
 

@@ -18,7 +18,7 @@ interface Clock { hour: number; minute: number; second: number; ms: number; isTo
  */
 export function parseTime(given: string, nowMs: number): number {
   const refuse: Refuse = (why) => {
-    throw usage(`'${given}' is no time${why ? `: ${why}` : ''}; write 2026-05-01 14:30, or how long ago: 3d, 2h, 90s`)
+    throw usage(`invalid time '${given}'${why ? `: ${why}` : ''}; use a date such as 2026-05-01 14:30, or an age such as 3d, 2h or 90s`)
   }
   const said = given.normalize('NFKC').replace(/\s+/g, ' ').trim().toLowerCase()
   if (said === 'now') return nowMs
@@ -42,7 +42,7 @@ export function parseTime(given: string, nowMs: number): number {
   let ms = at(day, clock, offset)
   // `ls -l` leaves out the year.
   if (isGuessed && ms > nowMs) ms = at({ ...day, year: day.year - 1 }, clock, offset)
-  if (ms > nowMs + AHEAD_MS) refuse('it is still to come')
+  if (ms > nowMs + AHEAD_MS) refuse('it is in the future')
   return clock?.isToSecond && ms <= nowMs ? Math.min(ms + 999, nowMs) : ms
 }
 
@@ -56,14 +56,14 @@ function clockIn(said: string, refuse: Refuse): { clock?: Clock; offset?: number
   if (!found) return { rest: plainDay(text) }
   const [all, hours, minutes = '0', seconds, fraction = '', half = found[6]] = found
   let hour = Number(hours)
-  if (half && (hour < 1 || hour > 12)) refuse(`${half}m goes with an hour from 1 to 12`)
+  if (half && (hour < 1 || hour > 12)) refuse(`${half}m requires an hour from 1 to 12`)
   if (half) hour = (hour % 12) + (half === 'p' ? 12 : 0)
   const clock: Clock = { hour, minute: Number(minutes), second: Number(seconds ?? 0), ms: Math.floor(Number(`0.${fraction || 0}`) * 1000), isToSecond: seconds !== undefined && fraction === '' }
-  if (hour > 24 || clock.minute > 59 || clock.second > 59 || (hour === 24 && clock.minute + clock.second > 0)) refuse(`a day has no ${all.replace(/^[t ,]+/, '')}`)
+  if (hour > 24 || clock.minute > 59 || clock.second > 59 || (hour === 24 && clock.minute + clock.second > 0)) refuse(`${all.replace(/^[t ,]+/, '')} is not a time of day`)
   const behind = text.slice(found.index + all.length)
   const zone = /^ ?(?:(z|utc|gmt)(?![a-z]) ?)?(?:([+-]) ?(\d\d?)(?::?(\d\d))?(?!\d))?/.exec(behind)!
   const [, name, sign, zoneHours, zoneMinutes = '0'] = zone
-  if (Number(zoneHours ?? 0) > 14 || Number(zoneMinutes) > 59) refuse('there is no such zone')
+  if (Number(zoneHours ?? 0) > 14 || Number(zoneMinutes) > 59) refuse('the time zone offset is out of range')
   const offset = sign ? (sign === '-' ? -1 : 1) * (60 * Number(zoneHours) + Number(zoneMinutes)) : name ? 0 : undefined
   const rest = `${text.slice(0, found.index)} ${behind.slice(zone[0].length)}`
   return { clock, rest: plainDay(rest), ...(offset !== undefined && { offset }) }
@@ -97,9 +97,9 @@ function dayIn(rest: string, today: Day, nowMs: number, refuse: Refuse): { day: 
   const monthFirst = /^([a-z]+)\.? (\d{1,2})(?:st|nd|rd|th)?(?: (\d{4}))?$/.exec(words)
   if (monthFirst && month(monthFirst[1])) return withYear(Number(monthFirst[2]), month(monthFirst[1]), monthFirst[3], today)
   const numbers = /^(\d{1,2})([-/])(\d{1,2})\2(\d{4})$/.exec(text)
-  if (!numbers) return refuse(/^[a-z]{3,5}$|\b[a-z]{1,2}(?:s|d)?t\b/.test(text) ? 'write the zone as +01:00' : '')
+  if (!numbers) return refuse(/^[a-z]{3,5}$|\b[a-z]{1,2}(?:s|d)?t\b/.test(text) ? 'write the time zone as an offset, such as +01:00' : '')
   const [first, second] = [Number(numbers[1]), Number(numbers[3])]
-  if (first <= 12 && second <= 12 && first !== second) refuse('day and month may be either way round')
+  if (first <= 12 && second <= 12 && first !== second) refuse('the order of day and month is ambiguous')
   return first > 12 ? withYear(first, second, numbers[4], today) : withYear(second, first, numbers[4], today)
 }
 

@@ -15,24 +15,21 @@ export function turnServer(
   options: Options,
 ): Promise<void> {
   return run(command, async (context) => {
-    if (action !== 'on' && action !== 'off') throw usage(`${kind} wants on or off, not '${action}'`)
+    if (action !== 'on' && action !== 'off') throw usage(`${kind} expects on or off, not '${action}'`)
     const settings = serverSettings(options)
     if (action === 'off' && (address !== undefined || Object.keys(settings).length > 0))
       throw usage(`${kind} off takes no address and no options`)
     const daemon = await context.daemon()
     if (!daemon)
-      throw fail(
-        'DAEMON_UNREACHABLE',
-        `no daemon runs for this store; start one with dfs serve --${kind}, or dfs mount`,
-      )
+      throw fail('DAEMON_UNREACHABLE', `the daemon is not running; start it with dfs serve --${kind} or dfs mount DIR`)
     const on =
       kind === 'http' ? httpRequest(address, context.config, settings) : gatewayRequest(kind, address, settings)
     const answer = await daemon.http(action === 'on' ? on : { address: null, kind })
     if (!answer.address) return context.say(`${SERVER_TITLES[kind]} is off.`)
     const scheme = answer.fingerprint ? 'https' : 'http'
     context.say(
-      `${SERVER_TITLES[kind]} is served on ${scheme}://${answer.address}${settings.publicUrl ? `, as ${settings.publicUrl}` : ''}`,
+      `Serving ${SERVER_TITLES[kind]} on ${scheme}://${answer.address}${settings.publicUrl ? ` (public URL: ${settings.publicUrl})` : ''}`,
     )
-    if (answer.fingerprint) context.say(`The SHA-256 fingerprint of its certificate is ${answer.fingerprint}`)
+    if (answer.fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${answer.fingerprint}`)
   })
 }

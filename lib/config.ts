@@ -18,9 +18,9 @@ export const PASSPHRASE_CREDENTIAL = 'passphrase'
 const VARIABLES = ['DFS_STORE', 'DFS_PASSPHRASE_FILE', 'DFS_BOOTSTRAP', 'DFS_DISCOVERY', 'NODE_ID', 'NODE_PORT', 'REPLICATION_FACTOR', 'HTTP_PORT', 'NODE_HOST', 'DFS_PEERS', 'DFS_KEY_FILE'] as const
 /** These from the environment alone: a `.env` file may be somebody else's, and a passphrase is never taken from either. */
 const NOT_FROM_FILE: Record<string, string> = {
-  DFS_NODE: 'it is taken from the environment alone', DFS_TOKEN: 'it is taken from the environment alone',
-  DFS_ETCD: 'it is taken from the environment alone',
-  DFS_PASSPHRASE: 'others could see it there; write it into a file that DFS_PASSPHRASE_FILE names',
+  DFS_NODE: 'it can only be set in the environment', DFS_TOKEN: 'it can only be set in the environment',
+  DFS_ETCD: 'it can only be set in the environment',
+  DFS_PASSPHRASE: 'other programs could read it; put the passphrase in a file and set DFS_PASSPHRASE_FILE',
 }
 /** The store of a folder whose `.env` names a node. */
 const FOLDER_STORE = '.dfs'
@@ -104,9 +104,9 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
     return undefined
   }
   const store = pick(options.store, 'DFS_STORE')
-  if (store?.value === '') throw fail('USAGE', 'the store directory is empty; name one with --store DIR')
+  if (store?.value === '') throw fail('USAGE', '--store requires a folder, but its value is empty')
   const passphrase = pick(options.passphraseFile, 'DFS_PASSPHRASE_FILE')
-  if (passphrase?.value === '') throw fail('USAGE', 'the passphrase file is empty; name one with --passphrase-file FILE')
+  if (passphrase?.value === '') throw fail('USAGE', '--passphrase-file requires a file name, but its value is empty')
   const node = nodeIn(options, env)
   const deviceName = pick(undefined, 'NODE_ID')
   const replication = pick(undefined, 'REPLICATION_FACTOR')
@@ -119,7 +119,7 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
   const bootstrap = pick(options.bootstrap, 'DFS_BOOTSTRAP')
   const discovery = pick(options.discovery, 'DFS_DISCOVERY')
   const ways = discovery ? discoveryIn(discovery.value, discovery.from === 'option' ? '--discovery' : 'DFS_DISCOVERY') : [...DISCOVERIES]
-  if (options.bootstrap !== undefined && !ways.includes('dht')) throw fail('USAGE', '--bootstrap names nodes of a DHT, and discovery is without dht; add --discovery dht')
+  if (options.bootstrap !== undefined && !ways.includes('dht')) throw fail('USAGE', '--bootstrap has no effect while DHT discovery is off; add --discovery dht')
   return {
     store: store ? storeAt(store.value, store.from === '.env' ? entries.get('DFS_STORE')!.literal : store.from === 'environment' ? env.DFS_STORE! : store.value, cwd, env) : folderStore ?? defaultStore(env),
     storeFrom: store?.from ?? (folderStore ? '.env' : 'default'),
@@ -144,8 +144,8 @@ export function loadConfig({ options = {}, env = process.env, cwd = process.cwd(
 
 /** Never from a `.env` file: that of a folder of somebody else would have the token sent to where it says. */
 function nodeIn({ node, store }: ConfigOptions, { DFS_NODE, DFS_TOKEN, DFS_FINGERPRINT }: NodeJS.ProcessEnv): Config['node'] {
-  if (node === '') throw fail('USAGE', 'the address of the node is empty; name one with --node http://HOST:PORT')
-  if (node !== undefined && store !== undefined) throw fail('USAGE', '--node and --store name two drives; leave one out')
+  if (node === '') throw fail('USAGE', '--node requires a URL such as http://HOST:PORT, but its value is empty')
+  if (node !== undefined && store !== undefined) throw fail('USAGE', 'use either --node or --store, not both')
   const url = node ?? (store === undefined ? DFS_NODE : undefined)
   return url ? { url, ...(DFS_TOKEN && { token: DFS_TOKEN }), ...(DFS_FINGERPRINT && { fingerprint: DFS_FINGERPRINT }), from: node === undefined ? 'environment' : 'option' } : undefined
 }
@@ -163,7 +163,7 @@ function storeOfFolder(file: EnvFile, cwd: string, env: NodeJS.ProcessEnv): stri
 }
 
 function hostIn(text: string): string {
-  if (isIP(text) === 0) throw fail('USAGE', `NODE_HOST wants an address of this machine, as 127.0.0.1, not '${text}'`)
+  if (isIP(text) === 0) throw fail('USAGE', `NODE_HOST expects an IP address of this machine, such as 127.0.0.1, not '${text}'`)
   return text
 }
 
@@ -176,14 +176,14 @@ function addressIn(text: string, name: string): string {
     // As copied from a browser, or from what a program prints.
     return formatAddress(parseAddress(text.trim().replace(/^[a-z]+:\/\//i, '').replace(/\/+$/, '')))
   } catch {
-    throw fail('USAGE', `${name} wants HOST:PORT (IPv6 as [ADDRESS]:PORT), not '${text}'`)
+    throw fail('USAGE', `${name} expects HOST:PORT (IPv6 as [ADDRESS]:PORT), not '${text}'`)
   }
 }
 
 function portIn(text: string, name: string): number {
   const digits = text.trim().replace(/^:/, '')
   const port = Number(digits)
-  if (!/^\d{1,5}$/.test(digits) || port > 65535) throw fail('USAGE', `${name} wants a port of 0 to 65535 (0: any), not '${text}'`)
+  if (!/^\d{1,5}$/.test(digits) || port > 65535) throw fail('USAGE', `${name} expects a port from 1 to 65535, or 0 for any free port, not '${text}'`)
   return port
 }
 
@@ -191,7 +191,7 @@ function discoveryIn(text: string, name: string): Discovery[] {
   const words = listIn(text.toLowerCase())
   if (words.length === 1 && (words[0] === 'none' || words[0] === 'off')) return []
   if (words.length === 0 || !words.every((word): word is Discovery => (DISCOVERIES as readonly string[]).includes(word))) {
-    throw fail('USAGE', `${name} wants dht, lan, dht,lan or none, not '${text}'`)
+    throw fail('USAGE', `${name} expects dht, lan, dht,lan or none, not '${text}'`)
   }
   return DISCOVERIES.filter((d) => words.includes(d))
 }
@@ -229,15 +229,15 @@ function readEnvFile(path: string, env: NodeJS.ProcessEnv): EnvLines {
     const { code, message } = error as NodeJS.ErrnoException
     // A command from the folder of a dead mount may be about to mend it.
     if (code === 'ENOENT' || code === 'ENOTDIR' || code === 'EISDIR' || isFromDeadMount(error)) return { entries: new Map(), notices: [] }
-    if (code === undefined) return { entries: new Map(), notices: [`not read, for ${message}`] }
-    throw fail('USAGE', `cannot read ${path} (${code}); make it readable or move it away`, error)
+    if (code === undefined) return { entries: new Map(), notices: [`ignored because ${message}`] }
+    throw fail('USAGE', `cannot read ${path} (${code}); fix its permissions, or run dfs in a different folder`, error)
   }
   return text === undefined ? { entries: new Map(), notices: [] } : parseLines(text, env)
 }
 
 export function parseLines(text: string, env: NodeJS.ProcessEnv): EnvLines {
   const { entries, notices } = parseEnvLines(text, [...VARIABLES, ...Object.keys(NOT_FROM_FILE)], env)
-  for (const [name, why] of Object.entries(NOT_FROM_FILE)) if (entries.delete(name) && !env[name]) notices.push(`${name} is not obeyed: ${why}`)
+  for (const [name, why] of Object.entries(NOT_FROM_FILE)) if (entries.delete(name) && !env[name]) notices.push(`${name} is ignored: ${why}`)
   return { entries, notices }
 }
 
@@ -245,9 +245,9 @@ export function parseLines(text: string, env: NodeJS.ProcessEnv): EnvLines {
 function mistyped(env: NodeJS.ProcessEnv): string[] {
   const names = [...VARIABLES, 'DFS_NODE', 'DFS_TOKEN', 'DFS_ETCD']
   return Object.keys(env).flatMap((name) => {
-    if (name === 'DFS_PASSPHRASE') return [`${name} is not obeyed: ${NOT_FROM_FILE[name]}`]
+    if (name === 'DFS_PASSPHRASE') return [`${name} is ignored: ${NOT_FROM_FILE[name]}`]
     const meant = names.includes(name) ? undefined : likely(name, names)
-    return meant === undefined ? [] : [`the variable ${name} is none of dfs; is it ${meant}?`]
+    return meant === undefined ? [] : [`unknown variable ${name}; did you mean ${meant}?`]
   })
 }
 

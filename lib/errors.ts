@@ -43,14 +43,14 @@ export function isDfsError(e: unknown, code?: DfsErrorCode): e is DfsError {
 }
 
 /** Why a change is refused with EROFS where a quorum decides. */
-export const NO_MAJORITY = 'no majority of the cluster answers that decides what is changed; dfs status says why'
+export const NO_MAJORITY = 'the drive is read-only because a majority of its voters is unreachable; run dfs status for details'
 
 /** What an error means to a user: a DfsError as it is, a damaged index by its name; undefined for a fault of ours. */
 export function understood(e: unknown): DfsError | undefined {
   if (e instanceof DfsError) return e
   const code = (e as { code?: unknown } | null)?.code
   if (typeof code === 'string' && /^SQLITE_(CORRUPT|NOTADB|IOERR)/.test(code)) {
-    return fail('STORE_DAMAGED', `the index of the store is damaged (${(e as Error).message}); run dfs fsck to see what it concerns`, e)
+    return fail('STORE_DAMAGED', `the store's index is damaged (${(e as Error).message}); run dfs fsck to see what is affected`, e)
   }
   return undefined
 }

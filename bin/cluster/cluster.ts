@@ -48,10 +48,11 @@ export class Cluster {
   /** Throws ENOENT if there is no such node, and USAGE if `number` is not a number. */
   node(number: string | undefined, action: string): Node {
     if (number === undefined || !/^(node)?\d+$/.test(number))
-      throw usage(`dfs cluster ${action} wants the number of a node, as 2`)
+      throw usage(`dfs cluster ${action} requires the number of a node, such as 2`)
     const all = this.some()
     const found = all.find((node) => node.number === Number(number.replace('node', '')))
-    if (!found) throw fail('ENOENT', `there is no node ${number}; there is ${all.map(({ name }) => name).join(', ')}`)
+    if (!found)
+      throw fail('ENOENT', `there is no node ${number}; the nodes are ${all.map(({ name }) => name).join(', ')}`)
     return found
   }
 
@@ -61,7 +62,7 @@ export class Cluster {
     if (nodes.length === 0)
       throw fail(
         'ENOENT',
-        `there is no cluster in ${this.dir}; make one with dfs cluster up, or name its folder with --dir`,
+        `there is no cluster in ${this.dir}; create one with dfs cluster up, or choose its folder with --dir`,
       )
     return nodes
   }
@@ -71,19 +72,19 @@ export class Cluster {
     refuseForeign(this.dir)
     const before = this.nodes
     const wanted = count ?? (before.length || 3)
-    if (wanted > MAX_NODES) throw usage(`a cluster has at most ${MAX_NODES} nodes`)
+    if (wanted > MAX_NODES) throw usage(`a cluster can have at most ${MAX_NODES} nodes`)
     if (wanted < before.length)
-      throw usage(`the cluster in ${this.dir} has ${before.length} nodes; dfs cluster remove takes one away`)
+      throw usage(`the cluster in ${this.dir} already has ${before.length} nodes; remove nodes with dfs cluster remove`)
     if (before.length > 0 && options.replication !== undefined)
       throw usage(
-        `the drive of this cluster is there already; in ${before[0].folder} run dfs config set replication ${options.replication}`,
+        `--replication applies only to a new cluster; run dfs config set replication ${options.replication} in ${before[0].folder}`,
       )
     if (before.length > 0 && options.order !== undefined)
       throw usage(
-        'the drive of this cluster is there already, and its order is fixed; dfs cluster up --dir DIR makes another cluster',
+        'cannot change the ordering mode of an existing cluster; create a new one with dfs cluster up --dir DIR',
       )
     if (wanted === before.length && options.firstPort !== undefined)
-      throw usage('--port is for nodes that are made, and all are there; the port of one is in its .env')
+      throw usage('--port applies only to new nodes; to change the port of a node, edit its .env file')
     for (const node of before) await this.start(node, options)
     const isNew = !existsSync(this.dir)
     if (isNew) mkdirSync(this.dir, { recursive: true, mode: 0o700 })
@@ -102,7 +103,7 @@ export class Cluster {
   async start(node: Node, options: StartOptions): Promise<void> {
     await startNode(this.#context, node, this.nodes, options)
     this.#context.say(
-      `${node.name} runs: http://localhost:${node.port}${options.mount ? `, mounted on ${node.mountpoint}` : ''}`,
+      `${node.name} is running: http://localhost:${node.port}${options.mount ? `, mounted on ${node.mountpoint}` : ''}`,
     )
   }
 
@@ -156,12 +157,13 @@ export class Cluster {
   async remove(node: Node): Promise<void> {
     const all = this.nodes
     const others = all.filter(({ number }) => number !== node.number)
-    if (others.length === 0) throw usage(`${node.name} is the last one; dfs cluster down --delete removes the cluster`)
+    if (others.length === 0)
+      throw usage(`${node.name} is the last node; delete the cluster with dfs cluster down --delete`)
     for (const one of all)
       if (!(await this.statusOf(one)))
         throw fail(
           'DAEMON_UNREACHABLE',
-          `${one.name} does not run, and all have to while a node leaves; run dfs cluster start ${one.number} first`,
+          `${one.name} is stopped, but all nodes must be running to remove one; run dfs cluster start ${one.number} first`,
         )
     const { device, quorum, order } = (await this.statusOf(node))!
     const drain = (isDrained: boolean) => withNode(others[0], (client) => client.setDevice(device, { isDrained }))
@@ -199,11 +201,11 @@ export class Cluster {
     try {
       for (let calm = 0; calm < CALM_LOOKS;) {
         await sleep(POLL_MS, undefined, { signal: this.#context.signal }).catch(() => {
-          throw fail('EINTR', `interrupted; ${node.name} stays`)
+          throw fail('EINTR', `interrupted; ${node.name} was not removed`)
         })
         const [own, ...rest] = await Promise.all([node, ...others].map((one) => this.statusOf(one)))
         if (!own || rest.includes(undefined))
-          throw fail('DAEMON_UNREACHABLE', `a node has ended meanwhile; ${node.name} stays`)
+          throw fail('DAEMON_UNREACHABLE', `a node stopped during the transfer; ${node.name} was not removed`)
         const owed = Math.max(
           own.onlyHere?.bytes ?? 0,
           ...rest.map((status) => status!.placement?.bytesOwed ?? status!.chunks.owedBytes),
@@ -214,7 +216,7 @@ export class Cluster {
           own.onlyHere.changes === 0 &&
           rest.every((status) => isSettled(status!))
         calm = isMoved ? calm + 1 : 0
-        progress.update({ phase: `until others have what ${node.name} holds`, done: owed, total: 0, unit: 'bytes' })
+        progress.update({ phase: `still to move from ${node.name}`, done: owed, total: 0, unit: 'bytes' })
       }
     } finally {
       progress.end()
@@ -227,7 +229,7 @@ export class Cluster {
   }
 
   async kill(node: Node): Promise<void> {
-    if (!(await killNode(node))) throw fail('NOT_MOUNTED', `${node.name} does not run`)
+    if (!(await killNode(node))) throw fail('NOT_MOUNTED', `${node.name} is not running`)
   }
 
   /** Stops all nodes. If one cannot be stopped, still stops the others and then throws its error. */

@@ -50,7 +50,7 @@ export function nodesIn(context: Context, dir: string): Node[] {
 /** Throws USAGE if the folder has files but is not a cluster. */
 export function refuseForeign(dir: string): void {
   if (!existsSync(dir) || existsSync(join(dir, KEY_FILE)) || readdirSync(dir).length === 0) return
-  throw usage(`${dir} holds other files, and no cluster; name another folder with --dir`)
+  throw usage(`${dir} is not empty and does not contain a cluster; choose a different folder with --dir`)
 }
 
 export function writeKey(dir: string, key: string): void {
@@ -88,7 +88,7 @@ export async function makeNode(
 async function freePort(from: number, others: readonly Node[]): Promise<number> {
   const taken = new Set(others.map(({ port }) => port))
   for (let port = from; port <= MAX_PORT; port++) if (!taken.has(port) && (await isFree(port))) return port
-  throw usage(`no port from ${from} on is free; name a lower one with --port`)
+  throw usage(`no free port at or above ${from}; choose a lower one with --port`)
 }
 
 function isFree(port: number): Promise<boolean> {

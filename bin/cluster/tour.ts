@@ -18,7 +18,7 @@ const FILE_BYTES = 1 << 20
 const NAME = 'tour.bin'
 
 export async function tour(context: Context, cluster: Cluster, options: ClusterOptions): Promise<void> {
-  context.say('1. Nodes of one encrypted drive, on this machine:')
+  context.say('1. Starting several nodes that share one encrypted drive:')
   const nodes = await cluster.up(undefined, options)
   try {
     const [first, second] = nodes
@@ -26,7 +26,9 @@ export async function tour(context: Context, cluster: Cluster, options: ClusterO
     await show(context, cluster, options, first, second)
   } finally {
     // The nodes keep running, even if the tour was interrupted.
-    context.say('\ndfs cluster status shows the nodes; dfs cluster down --delete removes them.')
+    context.say(
+      '\nThe nodes are still running. List them with dfs cluster status, or delete them with dfs cluster down --delete.',
+    )
   }
 }
 
@@ -40,26 +42,25 @@ async function show(
   const content = randomBytes(FILE_BYTES)
   const path = await upload(context, first, content)
   context.say(
-    `\n2. Uploaded ${formatBytes(FILE_BYTES)} to ${first.name}, as curl does: curl -F 'file=@${NAME}' http://localhost:${first.port}/upload`,
+    `\n2. Uploaded ${formatBytes(FILE_BYTES)} to ${first.name}. You can do the same with: curl -F 'file=@${NAME}' http://localhost:${first.port}/upload`,
   )
   await cluster.settled()
   context.say(
-    '   Its content was cut into chunks and encrypted. These nodes hold each (the first keeps what it has written for two more minutes):\n',
+    '   The file was split into encrypted chunks and spread over the nodes. The first node keeps its own copy for two more minutes:\n',
   )
   await showHolders(cluster.nodes, path)
 
   await cluster.kill(first)
-  context.say(`\n3. Killed ${first.name}, with kill -9.`)
+  context.say(`\n3. Killed ${first.name} with kill -9 to simulate a crash.`)
   try {
-    if (!(await ask(context, 'Do you want to download the file? (yes/y) ')))
-      return context.say('It was not downloaded.')
+    if (!(await ask(context, 'Do you want to download the file? (yes/y) '))) return context.say('Skipped the download.')
     const url = `http://localhost:${second.port}/files${path}`
     const got = await request(context, url)
     const isSame = got.equals(content)
     context.say(`\n4. Downloaded it from ${second.name}: curl ${url}`)
     context.say(`   uploaded    sha256 ${sha256(content)}\n   downloaded  sha256 ${sha256(got)}`)
-    if (!isSame) throw fail('EIO', 'what was downloaded is not what was uploaded')
-    context.say('   They are the same.')
+    if (!isSame) throw fail('EIO', 'the downloaded file differs from the uploaded file')
+    context.say('   The files are identical.')
   } finally {
     context.say('')
     await cluster.start(first, { ...options, isSeenThrough: true })
@@ -76,10 +77,10 @@ async function upload(context: Context, { port }: Node, content: Buffer): Promis
 
 async function request(context: Context, url: string, init: RequestInit = {}): Promise<Buffer> {
   const answer = await fetch(url, { ...init, signal: context.signal }).catch((error: unknown) => {
-    throw context.signal.aborted ? fail('EINTR', 'interrupted') : fail('EIO', `${url} does not answer`, error)
+    throw context.signal.aborted ? fail('EINTR', 'interrupted') : fail('EIO', `${url} is not responding`, error)
   })
   const body = Buffer.from(await answer.arrayBuffer())
-  if (!answer.ok) throw fail('EIO', `${url} answers ${answer.status}: ${body.toString().slice(0, 500)}`)
+  if (!answer.ok) throw fail('EIO', `${url} returned status ${answer.status}: ${body.toString().slice(0, 500)}`)
   return body
 }
 
@@ -100,7 +101,7 @@ async function showHolders(nodes: readonly Node[], path: string): Promise<void> 
   )
   const all = known.find(({ chunks }) => chunks.length > 0)?.chunks ?? []
   await writeTable([
-    ['   CHUNK', 'SIZE', 'HELD BY'],
+    ['   CHUNK', 'SIZE', 'STORED ON'],
     ...all.map(({ id, length }, i) => [
       `   ${id.slice(0, 12)}`,
       formatBytes(length),

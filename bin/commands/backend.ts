@@ -7,31 +7,33 @@ import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 
 type Options = GlobalOptions & { cache?: string; json?: boolean }
 
-const NO_BACKUP = 'This is not a backup: the content there cannot be read without this store. Keep a second device.'
+const NO_BACKUP = 'This is not a backup: the back end cannot be read without this store. Keep a second device.'
 
 export function define(command: Command): void {
   command
     .description(
-      `Where this device keeps the content that it holds: on the disk of its store, or, sealed, in a bucket
-of any S3 provider, in a folder of another file system, or where a plug-in puts it. The index and
-what was just written stay on the disk, with copies of what is read. Other devices notice nothing.
+      `Shows or changes where this device stores file contents. By default they are on the same disk as
+the store. A back end moves them, encrypted, to an S3 bucket, to a folder on another file system,
+or to the storage of a plug-in. The index, recently written data and a read cache stay on the
+local disk. Other devices are not affected.
 
-A back end is not a backup: its content cannot be read without this store's index.`,
+A back end is not a backup: its data cannot be read without this store's index.`,
     )
-    .option('--cache <size>', 'with set: what copies on the disk may take, as 50G (default: as before, 10G at first)')
+    .option('--cache <size>', 'with set: size of the local read cache, such as 50G (default: unchanged, initially 10G)')
     .option('--json', 'with status: print one JSON object')
     .addHelpText(
       'after',
       `
 Actions:
-  set ADDRESS   s3://BUCKET/PREFIX?endpoint=URL&region=NAME, a folder, plugin:PACKAGE, or disk, which
-                brings all back. Content moves in the background while the drive is in use
-  move          waits until all of it has moved; ctrl-C ends the waiting alone
-  status        what lies where (the default)
+  set ADDRESS   choose a back end: s3://BUCKET/PREFIX?endpoint=URL&region=NAME, a folder,
+                plugin:PACKAGE, or disk to move everything back to the local disk. The data moves
+                in the background, and you can keep using the drive
+  move          wait until all data has moved; Ctrl-C only stops the waiting
+  status        show how much data is stored where (the default)
 
-set finds access keys, the endpoint, certificate authorities and a proxy as the aws command does: in
-AWS_* variables and in the profile AWS_PROFILE. The store keeps them, sealed. Run set again when
-they change, or when the provider has a new address.
+Like the aws command, set reads the access keys, endpoint, certificate authorities and proxy from
+the AWS_* variables and from the profile that AWS_PROFILE names. It saves them, encrypted, in the
+store. Run set again when they change, or when the provider's address changes.
 
 Examples:
   AWS_PROFILE=backup dfs backend set 's3://my-bucket/laptop?region=eu-central-1'
@@ -46,16 +48,16 @@ Examples:
           throw usage(`backend ${action ?? 'status'} takes no address and no --cache`)
         if (action === 'set') {
           if (address === undefined)
-            throw usage('backend set wants an address: s3://BUCKET/PREFIX?endpoint=URL, a folder, or disk')
-          if (context.config.node) throw usage('a back end is set on the device itself')
+            throw usage('backend set requires an address: s3://BUCKET/PREFIX?endpoint=URL, a folder, or disk')
+          if (context.config.node) throw usage('cannot set the back end of a remote device; run the command there')
           const wanted = await readBackend(context, address, cache)
           const drive = await context.drive()
-          if (!drive.setBackend) throw fail('EOPNOTSUPP', 'this device has no back ends')
+          if (!drive.setBackend) throw fail('EOPNOTSUPP', 'this device does not support back ends')
           await drive.setBackend(wanted)
           return context.say(
             wanted.address === null
-              ? 'Content comes back to the disk of the store. `dfs backend move` waits for it.'
-              : `Content goes to ${visible(wanted.address)} from now on. \`dfs backend move\` waits until all is there.\n${NO_BACKUP}`,
+              ? 'Moving the data back to the local disk. Run `dfs backend move` to wait until it is done.'
+              : `Moving the data to ${visible(wanted.address)}. Run \`dfs backend move\` to wait until it is done.\n${NO_BACKUP}`,
           )
         }
         const drive = await context.drive()
@@ -63,16 +65,15 @@ Examples:
           await context.working((onProgress) => drive.moveSegments?.(onProgress) ?? Promise.resolve())
           const address = (await drive.status()).backend?.address
           return context.say(
-            address
-              ? `All content is in ${visible(address)}.\n${NO_BACKUP}`
-              : 'All content is on the disk of the store.',
+            address ? `All data is in ${visible(address)}.\n${NO_BACKUP}` : 'All data is on the local disk.',
           )
         }
         if (action !== undefined && action !== 'status')
-          throw usage(`backend wants set, move or status, not '${action}'`)
+          throw usage(`backend expects set, move or status, not '${action}'`)
         const { backend } = await drive.status()
         if (json) return writeJson(backend ?? { address: null })
-        for (const line of backend ? lines(backend) : ['Content is on the disk of the store.']) await writeLine(line)
+        for (const line of backend ? lines(backend) : ['No back end is set. All data is on the local disk.'])
+          await writeLine(line)
       }),
     )
 }
@@ -88,11 +89,11 @@ function lines({
   requests,
 }: BackendStatus): string[] {
   return [
-    ['content', address === null ? 'comes back to the disk of the store' : `goes to ${visible(address)}`],
-    ['there', `${formatBytes(storedBytes)} in ${objects} ${objects === 1 ? 'object' : 'objects'}`],
-    ['on its way', formatBytes(waitingBytes)],
-    ['copies here', `${formatBytes(copyBytes)} of at most ${formatBytes(cacheBytes)}`],
+    ['back end', address === null ? 'none; moving the data back to the local disk' : visible(address)],
+    ['stored', `${formatBytes(storedBytes)} in ${objects} ${objects === 1 ? 'object' : 'objects'}`],
+    ['to move', formatBytes(waitingBytes)],
+    ['read cache', `${formatBytes(copyBytes)} of at most ${formatBytes(cacheBytes)}`],
     ['requests', `${requests.put} put, ${requests.read} read, ${requests.list} list, ${requests.remove} remove`],
-    ...(trouble ? [['trouble', `${visible(trouble.why)}, since ${new Date(trouble.sinceMs).toISOString()}`]] : []),
+    ...(trouble ? [['problem', `${visible(trouble.why)}, since ${new Date(trouble.sinceMs).toISOString()}`]] : []),
   ].map(([label, value]) => `${`${label}:`.padEnd(14)}${value}`)
 }

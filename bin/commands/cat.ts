@@ -5,7 +5,8 @@ import { contentOf } from '../../lib/transfer/content.js'
 
 export function define(command: Command): void {
   command
-    .description('Writes files of the drive to standard output, one after the other.')
+    .description(`Prints the contents of files in the drive to standard output, one after another. The drive does
+not need to be mounted.`)
     .addHelpText('after', `
 Examples:
   dfs cat /notes.txt

@@ -13,15 +13,16 @@ interface Options extends GlobalOptions {
 export function define(command: Command): void {
   command
     .description(
-      `Shows the last blocks of a drive that was made with --order chain, the newest first, who found them, and
-how many follow each. docs/reference/chain.md says what they prove.`,
+      `Shows the latest blocks of a drive that was created with \`--order chain\`, newest first: which
+device mined each block, and how many later blocks confirm it. See docs/reference/chain.md for
+what the blocks prove.`,
     )
     .option(
       '-n <count>',
-      'so many blocks',
+      'number of blocks to show',
       (value) => {
         if (!/^\d{1,5}$/.test(value) || Number(value) === 0 || Number(value) > 10_000) {
-          throw new InvalidArgumentError('a number from 1 to 10000 is wanted')
+          throw new InvalidArgumentError('Use a number from 1 to 10000')
         }
         return Number(value)
       },
@@ -38,7 +39,7 @@ Examples:
     .action((options: Options) =>
       run(command, async (context) => {
         const drive = await context.drive()
-        if (!drive.chain) throw usage('the chain is shown on a device that can read the drive')
+        if (!drive.chain) throw usage('a storage device cannot show the chain; use a device that can read the drive')
         const chain = await drive.chain({ blocks: options.n })
         return options.json ? writeJson(chain) : show(chain)
       }),
@@ -46,10 +47,10 @@ Examples:
 }
 
 async function show({ height, final, blocks, branches, waiting, mining, refused }: ChainStatus): Promise<void> {
-  if (height === 0) await writeLine('There is no block yet.')
+  if (height === 0) await writeLine('No blocks have been mined yet.')
   else {
     await writeTable([
-      ['BLOCK', 'TIME', 'FOUND BY', 'CHANGES', 'FOLLOWED BY', 'HASH'],
+      ['BLOCK', 'TIME', 'MINED BY', 'CHANGES', 'CONFIRMATIONS', 'HASH'],
       ...blocks.map((b) => [
         `${b.height}`,
         formatTime(b.timeMs),
@@ -60,18 +61,20 @@ async function show({ height, final, blocks, branches, waiting, mining, refused 
       ]),
     ])
   }
-  if (waiting > 0) await writeLine(`Log entries in no block yet: ${waiting}.`)
+  if (waiting > 0) await writeLine(`Log entries waiting for a block: ${waiting}.`)
   for (const b of branches) {
-    await writeLine(`Another branch ends at ${b.height}, ${b.hash.slice(0, 16)}, with less work.`)
+    await writeLine(`A branch with less work ends at block ${b.height} (${b.hash.slice(0, 16)}).`)
   }
-  if (final > 0) await writeLine(`Up to block ${final} the order is final.`)
+  if (final > 0) await writeLine(`The order is final up to block ${final}.`)
   const broken = Object.values(refused).reduce((sum, n) => sum + n, 0)
   if (broken > 0) {
-    await writeLine(`${broken} blocks broke a rule, and do not count: ${Object.keys(refused).join(', ')}.`)
+    await writeLine(
+      `Rejected ${broken} invalid ${broken === 1 ? 'block' : 'blocks'}: ${Object.keys(refused).join(', ')}.`,
+    )
   }
   await writeLine(
     mining.percent === 0
-      ? 'This device makes no blocks (dfs config set mining 1).'
-      : `This device takes ${mining.percent} % of a core for blocks, and has found ${mining.found} since it was started.`,
+      ? 'This device does not mine blocks. Turn mining on with `dfs config set mining 1`.'
+      : `This device mines with ${mining.percent}% of a CPU core. Blocks mined since it started: ${mining.found}.`,
   )
 }

@@ -29,32 +29,30 @@ const OF: Record<string, readonly string[]> = {
 export function define(command: Command): void {
   command
     .description(
-      `Runs several nodes of one drive on this machine, to try what they do together. Each has a folder of its own
-with its .env, its store and its mount; they are connected with each other only, over loopback.`,
+      `Runs several devices of one drive on this machine, so that you can try out syncing, replication
+and crashes. Each of these nodes has its own folder with a .env file, a store and a mount point.
+The nodes connect only to each other, over the loopback interface.`,
     )
-    .option('--dir <dir>', 'the folder of the cluster', 'dfs-cluster')
-    .option('--port <port>', 'the first port; those in use are left out (default: 4000)')
-    .option('--replication <copies>', 'on how many nodes each chunk is, of a cluster that is made (default: 2)')
-    .option(
-      '--order <order>',
-      'who decides the order of changes, of a cluster that is made: see dfs create (default: causal)',
-    )
+    .option('--dir <dir>', 'the folder that holds the cluster', 'dfs-cluster')
+    .option('--port <port>', 'the first port to use; ports in use are skipped (default: 4000)')
+    .option('--replication <copies>', 'for a new cluster: number of copies of the data (default: 2)')
+    .option('--order <order>', 'for a new cluster: the ordering mode, as in dfs create (default: causal)')
     .option('--no-mount', 'do not mount the drive')
-    .option('--lazy', 'of down: also if programs use the mounts')
-    .option('--delete', 'of down: remove the nodes with all that is in them')
-    .option('--json', 'of status: print one JSON object')
+    .option('--lazy', 'with down: stop even if programs are using the mounts')
+    .option('--delete', 'with down: delete the nodes and all their data')
+    .option('--json', 'with status: print one JSON object')
     .addHelpText(
       'after',
       `
 Actions:
-  tour       shows in a minute what the nodes do for a file
-  up [N]     makes N nodes (3), or starts those that there are
-  status     what runs where; without an action, too
-  add        one more
-  remove I   takes a node away when others have what it holds
-  kill I     ends a node as a crash does (kill -9)
-  start I    starts it again
-  down       ends all
+  tour       run a one-minute demo: upload a file, kill a node, download the file from another
+  up [N]     create N nodes (default: 3), or start the existing ones
+  status     list the nodes (the default)
+  add        add a node
+  remove I   move the data of node I to the other nodes, then remove it
+  kill I     simulate a crash of node I (kill -9)
+  start I    start node I again
+  down       stop all nodes
 
 Examples:
   dfs cluster tour
@@ -71,13 +69,11 @@ Examples:
         (context) => {
           for (const [name, actions] of Object.entries(OF)) {
             if (command.getOptionValueSource(name) === 'cli' && !actions.includes(action ?? 'status'))
-              throw usage(`--${name === 'mount' ? 'no-mount' : name} is for dfs cluster ${actions.join(', ')}`)
+              throw usage(`--${name === 'mount' ? 'no-mount' : name} applies only to dfs cluster ${actions.join(', ')}`)
           }
           const { store, passphraseFile } = command.optsWithGlobals<GlobalOptions>()
           if (store !== undefined || passphraseFile !== undefined)
-            throw usage(
-              'the nodes of a cluster have stores of their own, without a passphrase; --dir names their folder',
-            )
+            throw usage('--store and --passphrase-file do not apply to a cluster; choose its folder with --dir')
           return act(context, action ?? 'status', number, options)
         },
         { onInterrupt: 'command' },
@@ -98,10 +94,10 @@ async function act(context: Context, action: string, number: string | undefined,
   switch (action) {
     case 'up': {
       if (number !== undefined && !/^[1-9]\d{0,3}$/.test(number))
-        throw usage(`dfs cluster up wants a number of nodes, not '${number}'`)
+        throw usage(`dfs cluster up expects a number of nodes, not '${number}'`)
       await cluster.up(number === undefined ? undefined : Number(number), wishes)
       return context.say(
-        `The key of the drive is in ${cluster.dir}/drive.key. dfs cluster status shows the nodes, dfs cluster down ends them.`,
+        `The drive's key is in ${cluster.dir}/drive.key. List the nodes with dfs cluster status, and stop them with dfs cluster down.`,
       )
     }
     case 'status':
@@ -114,33 +110,33 @@ async function act(context: Context, action: string, number: string | undefined,
     case 'remove': {
       const node = cluster.node(number, action)
       await cluster.remove(node)
-      return context.say(`${node.name} is removed. Others have what it held.`)
+      return context.say(`Removed ${node.name}. Its data is on the other nodes.`)
     }
     case 'kill': {
       const node = cluster.node(number, action)
       await cluster.kill(node)
-      return context.say(`${node.name} is dead. dfs cluster start ${node.number} starts it again.`)
+      return context.say(`Killed ${node.name}. Start it again with dfs cluster start ${node.number}.`)
     }
     case 'down':
       await cluster.down({ lazy: options.lazy ?? false, isDeleted: options.delete ?? false })
       return context.say(
         options.delete
-          ? `The cluster in ${cluster.dir} is removed.`
-          : 'All nodes have ended. dfs cluster up starts them again.',
+          ? `Deleted the cluster in ${cluster.dir}.`
+          : 'Stopped all nodes. Start them again with dfs cluster up.',
       )
     case 'tour': {
       const { tour } = await import('../cluster/tour.js')
       return tour(context, cluster, wishes)
     }
     default:
-      throw usage(`there is no 'dfs cluster ${action}'; there is up, status, add, remove, kill, start, down and tour`)
+      throw usage(`unknown action '${action}'; use up, status, add, remove, kill, start, down or tour`)
   }
 }
 
 function portIn(text: string): number {
   const port = Number(text)
   if (!/^\d{1,5}$/.test(text) || port < 1 || port > 65_535)
-    throw usage(`--port wants a port of 1 to 65535, not '${text}'`)
+    throw usage(`--port expects a port from 1 to 65535, not '${text}'`)
   return port
 }
 
@@ -148,11 +144,11 @@ async function status(cluster: Cluster, isJson: boolean): Promise<void> {
   const nodes = await cluster.rows()
   if (isJson) return writeJson({ dir: cluster.dir, nodes })
   return writeTable([
-    ['NODE', 'STATE', 'HTTP', 'CONNECTED TO', 'HOLDS', 'MOUNTED ON'],
+    ['NODE', 'STATE', 'HTTP', 'CONNECTIONS', 'STORED', 'MOUNTED ON'],
     ...nodes.map((n) =>
       n.isRunning
-        ? [n.node, 'runs', n.url, `${n.peers}`, formatBytes(n.holdsBytes), n.mountpoint ?? 'nowhere']
-        : [n.node, 'does not run', n.url, '', '', ''],
+        ? [n.node, 'running', n.url, `${n.peers}`, formatBytes(n.holdsBytes), n.mountpoint ?? 'not mounted']
+        : [n.node, 'stopped', n.url, '', '', ''],
     ),
   ])
 }

@@ -10,9 +10,10 @@ interface Options extends GlobalOptions {
 export function define(command: Command): void {
   command
     .description(
-      `Shows how many coins each device has, on a drive that was made with --order chain. A device earns them by
-finding blocks, and pays for its changes with them. Without coins it writes on; its changes wait until it has
-earned some, or until others have built on them: then it owes the coins.`,
+      `Shows each device's balance of coins on a drive that was created with \`--order chain\`. A device
+earns coins by mining blocks, and spends them on its changes. A device without coins can still
+write. Its changes enter the chain once it has earned enough, or once other devices have built on
+them, in which case its balance goes negative.`,
     )
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -24,7 +25,7 @@ Examples:
     .action((options: Options) =>
       run(command, async (context) => {
         const drive = await context.drive()
-        if (!drive.chain) throw usage('coins are shown on a device that can read the drive')
+        if (!drive.chain) throw usage('a storage device cannot show coins; use a device that can read the drive')
         const { coins, settings } = await drive.chain({ blocks: 1 })
         const { NumCoinsPerFileCreate, MinedCoinsPerOpBlock, MinedCoinsPerNoOpBlock } = settings
         if (options.json) {
@@ -38,7 +39,7 @@ Examples:
           ]),
         ])
         await writeLine(
-          `A block with changes earns ${MinedCoinsPerOpBlock}, an empty one ${MinedCoinsPerNoOpBlock}; a new file costs ${NumCoinsPerFileCreate}, a change of content 1.`,
+          `Mining a block with changes earns ${MinedCoinsPerOpBlock}, and an empty block ${MinedCoinsPerNoOpBlock}. Creating a file costs ${NumCoinsPerFileCreate}, and changing one costs 1.`,
         )
       }),
     )

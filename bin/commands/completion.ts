@@ -8,7 +8,8 @@ export function define(command: Command, all: readonly CommandEntry[]): void {
   const [shell] = command.registeredArguments as [Argument]
   shell.choices(SHELLS)
   command
-    .description('Prints a script that completes commands, options and files for bash, zsh or fish.')
+    .description(`Prints a script for bash, zsh or fish that completes the commands, options and file names of dfs.
+Save it where your shell looks for completions, as in the examples.`)
     .addHelpText('after', `
 Examples:
   dfs completion bash > /etc/bash_completion.d/dfs     (or ~/.local/share/bash-completion/completions/dfs)

@@ -8,14 +8,23 @@ interface Options extends GlobalOptions { json?: boolean; dir?: string }
 
 export function define(command: Command): void {
   command
-    .description(`Settings that all devices of the drive agree on. Without an action it lists them; \`get NAME\` prints
-one, \`set NAME VALUE\` sets it on every device, now or when they meet, and \`unset NAME\` takes that back.
-With --dir, replication is that of one directory and all below it; a directory below it can have its own.`)
-    .option('--dir <path>', 'of this directory of the drive')
+    .description(`Shows or changes the settings of the drive, which all its devices share. A change reaches
+connected devices immediately, and the others when they next connect.
+
+With --dir, the replication setting applies to one folder and everything in it. A subfolder can
+override it.`)
+    .option('--dir <path>', 'show or change the replication of this folder in the drive')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
+Actions:
+  list             list all settings with their values (the default)
+  get NAME         print the value of a setting
+  set NAME VALUE   change a setting
+  unset NAME       reset a setting to its default
+
 Examples:
   dfs config
+  dfs config set retention 30d
   dfs config set replication 3
   dfs config set replication 1 --dir /scratch
   dfs config get lost-after`)
@@ -25,33 +34,33 @@ Examples:
       if (action === undefined || action === 'list') {
         const settings = await drive.config(dir)
         if (options.json) return writeJson({ settings })
-        return writeTable([['NAME', 'VALUE', 'WHAT IT IS'], ...settings.map((s) => [s.path === undefined ? s.name : `${s.name} of ${visible(s.path)}`, s.value ?? `${s.default} (default)`, s.about])])
+        return writeTable([['NAME', 'VALUE', 'DESCRIPTION'], ...settings.map((s) => [s.path === undefined ? s.name : `${s.name} of ${visible(s.path)}`, s.value ?? `${s.default} (default)`, s.about])])
       }
-      if (name === undefined) throw usage(`dfs config ${action} wants the name of a setting; dfs config lists them`)
+      if (name === undefined) throw usage(`dfs config ${action} requires the name of a setting; list the settings with dfs config`)
       switch (action) {
         case 'get': {
           const setting = (await drive.config(dir)).find((s) => s.name === name)
-          if (!setting) throw usage(`there is no setting "${name}"; dfs config lists them`)
+          if (!setting) throw usage(`unknown setting "${name}"; list the settings with dfs config`)
           return options.json ? writeJson(setting) : writeLine(setting.value ?? setting.default)
         }
         case 'set':
-          if (value === undefined) throw usage(`dfs config set ${name} wants a value`)
+          if (value === undefined) throw usage(`dfs config set ${name} requires a value`)
           await drive.setConfig(name, settingText(name, value), dir)
           break
         case 'unset':
           await drive.setConfig(name, null, dir)
           break
         default:
-          throw usage(`there is no 'dfs config ${action}'; there is get, set, unset and list`)
+          throw usage(`unknown action '${action}'; use list, get, set or unset`)
       }
       const setting = (await drive.config(dir)).find((s) => s.name === name)!
       if (options.json) return writeJson(setting)
       const { placement } = await drive.status()
       if (name === 'replication' && placement && placement.possible < placement.wanted) {
-        context.notice(`${placement.wanted} copies are wanted, and ${placement.possible === 0 ? 'no device takes' : placement.possible === 1 ? 'only one device takes' : `only ${placement.possible} devices take`} part so far: there will be as many copies as there are devices`)
+        context.notice(`replication is ${placement.wanted}, but ${placement.possible === 0 ? 'no device' : placement.possible === 1 ? 'only one device' : `only ${placement.possible} devices`} can store data so far; dfs adds the missing copies when more devices join`)
       }
       const where = dir === undefined ? '' : ` of ${visible(dir)}`
-      if (dir !== undefined && !placement) context.notice('it counts as soon as the drive has a replication factor (dfs config set replication 2): without one everything is on every device')
+      if (dir !== undefined && !placement) context.notice('this has no effect yet, because every device stores everything; set the number of copies for the whole drive first, for example with dfs config set replication 2')
       context.say(`${name}${where} is ${setting.value ?? `${setting.default}, the default`}.`)
     }))
 }

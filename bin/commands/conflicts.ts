@@ -8,16 +8,17 @@ interface Options extends GlobalOptions { json?: boolean; keep?: Keep }
 
 export function define(command: Command): void {
   command
-    .description(`Lists what was changed on two devices at once, before they knew of each other: the later version has
-the name, and the earlier stands beside it as \`name (conflict, DEVICE, DATE).ext\`. Nothing is lost,
-and nothing has to be done: they are files like any other.
+    .description(`Lists or resolves conflicts. A conflict occurs when two devices change the same file before they
+have synced. dfs keeps both versions: the later one has the original name, and the earlier one
+becomes a conflict copy named \`name (conflict, DEVICE, DATE).ext\`. Both are ordinary files, so you
+can also leave them, or rename or delete one yourself.
 
-\`resolve\` chooses; PATH is either side. \`--keep mine\` keeps what this device wrote; where that does
-not tell them apart (both or neither are from here), what has the plain name. \`--keep theirs\` keeps
-the other. What is kept gets the plain name, the other is removed, on all devices. \`--keep both\`
-gives what stands aside a name like any other (\`name (2).ext\`). To rename or remove one of them by
-hand does as well.`)
-    .addOption(new Option('--keep <side>', 'which to keep').choices(['mine', 'theirs', 'both']))
+\`dfs conflicts resolve PATH --keep SIDE\` resolves a conflict on all devices. PATH is either of the
+two files. \`--keep mine\` keeps the version that this device wrote; if it wrote both or neither,
+that is the file with the original name. \`--keep theirs\` keeps the other version. The version that
+you keep gets the original name, and the other is deleted. \`--keep both\` renames the conflict copy
+to \`name (2).ext\`.`)
+    .addOption(new Option('--keep <side>', 'with resolve: the version to keep').choices(['mine', 'theirs', 'both']))
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -26,7 +27,7 @@ Examples:
   dfs conflicts resolve '/a (conflict, desk, 2026-05-01).txt' --keep both`)
     .action((action: string | undefined, path: string | undefined, options: Options) => run(command, async (context) => {
       if (action === undefined) {
-        if (options.keep !== undefined) throw usage('--keep is for dfs conflicts resolve PATH')
+        if (options.keep !== undefined) throw usage('--keep applies only to dfs conflicts resolve PATH')
         const drive = await context.drive()
         const conflicts = await drive.conflicts()
         if (options.json) return writeJson({ conflicts: conflicts.map((c) => ({ ...fields(c.aside), with: c.plain && fields(c.plain) })) })
@@ -35,13 +36,13 @@ Examples:
         for (const c of conflicts) await show(c, nameOf)
         return
       }
-      if (action !== 'resolve') throw usage(`there is no 'dfs conflicts ${action}'; there is dfs conflicts, and dfs conflicts resolve PATH --keep SIDE`)
-      if (path === undefined || options.keep === undefined) throw usage('dfs conflicts resolve wants a path and a side: dfs conflicts resolve PATH --keep mine|theirs|both')
+      if (action !== 'resolve') throw usage(`unknown action '${action}'; use dfs conflicts, or dfs conflicts resolve PATH --keep SIDE`)
+      if (path === undefined || options.keep === undefined) throw usage('dfs conflicts resolve requires a path and --keep: dfs conflicts resolve PATH --keep mine|theirs|both')
       const drive = await context.drive()
       const left = await drive.resolveConflict(await context.path(path), options.keep)
       await drive.sync()
       if (options.json) return writeJson({ left: left.map(pathFields) })
-      context.say(`Left: ${left.map((p) => visible(p)).join(', ')}`)
+      context.say(`Resolved. Kept ${left.map((p) => visible(p)).join(', ')}`)
     }))
 }
 
@@ -51,8 +52,8 @@ function fields({ path, mtimeMs, ...rest }: ConflictSide) {
 
 async function show({ aside, plain }: Conflict, nameOf: NameOf): Promise<void> {
   await line(aside, '', nameOf)
-  if (plain) await line(plain, '  beside ', nameOf)
-  else await writeLine('  what it stood beside is gone')
+  if (plain) await line(plain, '  conflicts with ', nameOf)
+  else await writeLine('  the file that it conflicted with no longer exists')
 }
 
 async function line(s: ConflictSide, indent: string, nameOf: NameOf): Promise<void> {

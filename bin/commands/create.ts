@@ -9,23 +9,27 @@ interface Options extends GlobalOptions { name?: string; order?: string; chain?:
 
 export function define(command: Command): void {
   command
-    .description(`Makes a new drive in the store. Everything in it is sealed: contents, names, symlink targets and
-extended attributes. Without a passphrase its key lies beside the data, so that whoever can
-read the store directory can read the drive; with one, the key is sealed too, and every
-command that opens the store asks for it.`)
-    .option('--name <name>', 'a name for people')
-    .option('--order <order>', 'who decides the order of changes: causal, raft, chain, or an etcd cluster, by its address (fixed for the life of the drive)', 'causal')
-    .option('--chain <file>', 'with --order chain: its settings, JSON with the names of the consensus file system')
-    .option('--locks <where>', 'where file locks hold: among "connected" devices (the default), or "local" to each device')
+    .description(`Creates a new drive in the store, the folder where this device keeps its data. You only need this
+command to choose options, because \`dfs mount\` creates a drive if there is none.
+
+File contents, names, symlink targets and extended attributes are encrypted. The key is saved in
+the store, so anyone who can read that folder can read the drive. With --passphrase the key is
+encrypted too, and every command that opens the store asks for the passphrase.`)
+    .option('--name <name>', 'a display name for the drive')
+    .option('--order <order>', 'the ordering mode: causal, raft, chain, or the address of an etcd cluster; cannot be changed later', 'causal')
+    .option('--chain <file>', 'with --order chain: a JSON file with the settings of the chain (see docs/reference/chain.md)')
+    .option('--locks <where>', 'scope of file locks: "connected" for all connected devices (the default), or "local" for each device separately')
     .addOption(backendOption())
-    .option('--passphrase', 'seal the key under a passphrase, asked for twice')
+    .option('--passphrase', 'encrypt the key with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
-With causal order every device writes at any time, also alone, and changes are merged. With a chain it is
-the same, and nobody can say later that a change was made earlier than it was (docs/reference/chain.md). The other two
-give all devices one truth: a name that is taken on one is taken on all, and nothing is changed while
-no majority of voters can be reached. With raft, devices of the drive vote; dfs runs the program etcd
-for that. See docs/reference/order.md.
+Ordering modes:
+  causal   every device can write at any time, even offline, and dfs merges the changes
+  chain    like causal, with proofs of when each change happened (see docs/reference/chain.md)
+  raft     strong order: all devices see the same changes in the same order. Some of the devices
+           vote on each change, using the etcd program. The drive is read-only while a majority of
+           them is unreachable (see docs/reference/order.md)
+  etcd     strong order as with raft, decided by an etcd cluster that you run
 
 Examples:
   dfs create --name family
@@ -38,11 +42,11 @@ Examples:
       const { Drive } = await import('../../lib/drive.js')
       const { fail } = await import('../../lib/errors.js')
       const { store, deviceName, replication, keyFile } = context.config
-      if (keyFile !== undefined) throw fail('USAGE', 'DFS_KEY_FILE names the key of a drive that exists; dfs serve or dfs mount joins it')
+      if (keyFile !== undefined) throw fail('USAGE', 'DFS_KEY_FILE names the key of an existing drive; join that drive with dfs mount or dfs serve, or unset DFS_KEY_FILE')
       const order = options.chain === undefined ? options.order : await chainOrderIn(context, options)
       const backend = options.backend === undefined ? undefined : await readBackend(context, options.backend)
       // Before anybody has to type.
-      if (Drive.exists(store)) throw fail('STORE_EXISTS', `there is already a drive in ${store}; use another --store`)
+      if (Drive.exists(store)) throw fail('STORE_EXISTS', `a drive already exists in ${store}; choose a different folder with --store`)
       const passphrase = await context.newPassphrase(options.passphrase ?? false)
       if (deviceName) process.env.NODE_ID = deviceName
       process.umask(0o077)
@@ -57,10 +61,10 @@ Examples:
       const status = await drive.status()
       await drive.close()
       if (options.json) return writeJson({ drive: status.drive, name: status.name, store, order: status.order, device: status.device, hasPassphrase: passphrase !== undefined })
-      context.say(`Made a drive in ${store}.`)
+      context.say(`Created a drive in ${store}.`)
       context.say(passphrase
-        ? 'Its key is sealed under the passphrase. Keep a copy of what `dfs key` shows: without either, nobody can read the drive.'
-        : 'Its key lies beside the data: whoever can read that directory can read the drive (see --passphrase). Keep a copy of what `dfs key` shows.')
+        ? 'Its key is encrypted with your passphrase. Run `dfs key` and keep a copy in a safe place: if you forget the passphrase, only the key can open the drive.'
+        : 'Its key is in that folder too, so anyone who can read the folder can read the drive (see --passphrase).\nRun `dfs key` and keep a copy of the key in a safe place.')
       context.say('Next: dfs mount DIR')
     }))
 }
@@ -68,10 +72,10 @@ Examples:
 /** USAGE. */
 async function chainOrderIn(context: Context, { order, chain }: Options): Promise<string> {
   const { CHAIN, chainOrder, MINER_SETTINGS } = await import('../../lib/order/chain/rules.js')
-  if (order !== CHAIN) throw usage('--chain is for --order chain')
+  if (order !== CHAIN) throw usage('--chain requires --order chain')
   let text: string
-  try { text = await readFile(chain!, 'utf8') } catch (e) { throw usage(`the settings of the chain cannot be read: ${(e as Error).message}`) }
+  try { text = await readFile(chain!, 'utf8') } catch (e) { throw usage(`cannot read the chain settings: ${(e as Error).message}`) }
   const { order: made, ignored } = chainOrder(text)
-  for (const name of ignored) context.notice(`${name} is of one miner, and not of the drive: use ${MINER_SETTINGS[name]}`)
+  for (const name of ignored) context.notice(`ignoring ${name}, which applies to a single miner and not to the drive; use ${MINER_SETTINGS[name]}`)
   return made
 }

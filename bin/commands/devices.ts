@@ -10,27 +10,36 @@ interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | '
 
 export function define(command: Command): void {
   command
-    .description(`Lists the devices of the drive: those that are enrolled, with their role, and guests, which are
-connected with a read-only or storage key and which no full device has enrolled. A device with
-the full key enrols itself. \`add\` enrols a guest, so that it counts and has a name; DEVICE is its
-id, or the beginning of it, and once it is enrolled its name; \`rename\` gives it another. A device that is silent for 60 days is
-set aside: the others wait for it no more; when it comes back it takes their metadata, and does
-again what it has written.
-With a replication factor (dfs config set replication 3) each chunk is on so many devices: \`set\` says how
-much one offers and where it stands, for copies never share a zone where there are enough; \`drain\`
-moves all that one holds to others, before it leaves. \`aside\` sets one aside now that is gone, or will be
-away for long: what was removed meanwhile can only then be given back to the disks. Its key still opens
-the drive, and when it comes back it is one of them again. \`drain\` and \`aside\` refuse, and name the files,
-if the device may have their last copy.`)
-    .addOption(new Option('--role <role>', 'what an added device is').choices(['read-only', 'storage']))
-    .option('--name <name>', 'what an added device is called (default: the name that it gives itself)')
-    .option('--capacity <size>', 'what a device offers, as 500G; 0: nothing; "disk": what its disk has')
-    .option('--zone <zone>', 'what may fail together: a house, a rack; "" for none')
-    .option('--trust', 'count on a device again that could not show what it holds')
-    .option('--undo', 'of drain: it stays after all')
-    .option('--force', 'of drain and aside: also if the device may have the last copy of a file')
+    .description(`Lists or manages the devices of the drive. A device that joins with the full key enrolls itself. A
+device that joins with a read-only or storage key is listed as a guest until you enroll it with
+\`dfs devices add\`. DEVICE is the name of an enrolled device, its id, or at least the first 4
+characters of the id.
+
+If you set a number of copies (\`dfs config set replication 3\`), dfs spreads the data over the
+devices according to their capacity. It puts the copies in different zones whenever there are
+enough zones.
+
+Deleted data takes up space until every device has seen the deletion. A device that has not
+connected for 60 days is therefore set aside: the others stop waiting for it. Its key still works.
+When it returns, it catches up with the others and reapplies its own changes.
+
+drain and aside refuse, and list the files, if the device may have the last copy of a file.`)
+    .addOption(new Option('--role <role>', 'with add: the role of the device').choices(['read-only', 'storage']))
+    .option('--name <name>', 'with add: a name for the device (default: the name that it reports)')
+    .option('--capacity <size>', 'with set: the space that the device offers, such as 500G; 0 for none, or "disk" for what its disk allows')
+    .option('--zone <zone>', 'with set: a name for devices that could fail together, such as a house or a rack; "" for none')
+    .option('--trust', 'with set: trust a device again after it failed to prove that it has its data')
+    .option('--undo', 'with drain: cancel draining')
+    .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
+Actions:
+  add DEVICE           enroll a guest, with --role
+  rename DEVICE NAME   change the name of a device
+  set DEVICE           change its --capacity or --zone, or --trust it again
+  drain DEVICE         move its data to other devices before you retire it
+  aside DEVICE         stop waiting for a device that is gone, or will be away for a long time
+
 Examples:
   dfs devices
   dfs devices add 8ykqj5zb --role read-only --name tv
@@ -48,9 +57,9 @@ Examples:
       }
       if (action === 'set' || action === 'drain') return change(context, action, device, options)
       if (action === 'aside') return setAside(context, device, options)
-      if (action !== 'add') throw usage(`there is no 'dfs devices ${action}'; there is add, rename, set, drain and aside, and dfs devices alone lists them`)
+      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain or aside, or no action to list the devices`)
       refuse(options, ['role', 'name'])
-      if (device === undefined || options.role === undefined) throw usage('dfs devices add wants a device and a role: dfs devices add DEVICE --role read-only|storage')
+      if (device === undefined || options.role === undefined) throw usage('dfs devices add requires a device and a role: dfs devices add DEVICE --role read-only|storage')
       const drive = await context.drive()
       const { id, name: own } = await findDevice(drive, device)
       await drive.addDevice(id, options.role, options.name ?? own)
@@ -61,29 +70,29 @@ Examples:
 
 async function rename(context: Context, device: string | undefined, name: string | undefined, options: Options): Promise<void> {
   refuse(options, [])
-  if (device === undefined || name === undefined) throw usage('dfs devices rename wants a device and its new name: dfs devices rename DEVICE NAME')
+  if (device === undefined || name === undefined) throw usage('dfs devices rename requires a device and its new name: dfs devices rename DEVICE NAME')
   const drive = await context.drive()
   const { id, name: former } = await findDevice(drive, device)
   const other = (await drive.devices()).find((d) => d.device !== id && d.name === name)
-  if (other) throw usage(`another device is called ${name} already (${other.device.slice(0, SHOWN_CHARS)}); choose another name`)
+  if (other) throw usage(`the device ${other.device.slice(0, SHOWN_CHARS)} is already named ${other.name}; choose a different name`)
   await drive.setDevice(id, { name })
   if (options.json) return writeJson({ device: id, name })
-  context.say(`${former} is called ${name} now, on all devices.`)
+  context.say(`Renamed ${former} to ${name}.`)
 }
 
 const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside' }
 
 function refuse(options: Options, but: string[]): void {
   for (const [name, action] of Object.entries(OF)) {
-    if (!but.includes(name) && options[name as keyof Options] !== undefined) throw usage(`--${name} is for dfs devices ${action} DEVICE`)
+    if (!but.includes(name) && options[name as keyof Options] !== undefined) throw usage(`--${name} applies only to dfs devices ${action} DEVICE`)
   }
 }
 
 async function change(context: Context, action: 'set' | 'drain', device: string | undefined, options: Options): Promise<void> {
   refuse(options, action === 'set' ? ['capacity', 'zone', 'trust'] : ['undo', 'force'])
-  if (device === undefined) throw usage(`dfs devices ${action} wants a device: its name, its id, or the beginning of that`)
+  if (device === undefined) throw usage(`dfs devices ${action} requires the name or id of a device`)
   const { capacity, zone, trust, undo } = options
-  if (action === 'set' && capacity === undefined && zone === undefined && !trust) throw usage('dfs devices set wants --capacity SIZE, --zone ZONE or --trust')
+  if (action === 'set' && capacity === undefined && zone === undefined && !trust) throw usage('dfs devices set requires --capacity SIZE, --zone ZONE or --trust')
   const drive = await context.drive()
   const { id, name } = await findDevice(drive, device)
   await drive.setDevice(id, action === 'drain' ? { isDrained: !undo, ...forced(options) } : { ...(capacity !== undefined && { capacity: capacity.toLowerCase() === 'disk' ? null : String(parseSize('--capacity', capacity, ', or "disk"')) }), ...(zone !== undefined && { zone }), ...(trust && { isTrusted: true as const }) })
@@ -93,27 +102,27 @@ async function change(context: Context, action: 'set' | 'drain', device: string 
   const { placement } = await drive.status()
   const problem = placement && !undo ? tooFew(devices, placement.wanted) : undefined
   if (problem !== undefined) context.notice(problem)
-  if (placement === null) context.notice('nothing is placed yet: every device keeps everything until a replication factor is set (dfs config set replication N)')
-  if (action === 'drain') context.say(undo ? `${name} stays.` : `${name} is drained: others take what it holds${problem === undefined ? '' : ', as far as they can'}. dfs devices shows how far that is; dfs sync --wait on ${name} waits for it. When it has left: dfs devices aside ${name}`)
-  else context.say(`${name} offers ${now?.placement?.capacityBytes == null ? 'what its disk has, which it has not said yet' : formatBytes(now.placement.capacityBytes)}${now?.placement?.zone ? `, in the zone ${now.placement.zone}` : ''}.`)
+  if (placement === null) context.notice('this has no effect yet: every device stores everything until you set a number of copies with dfs config set replication N')
+  if (action === 'drain') context.say(undo ? `${name} is no longer being drained.` : `Draining ${name}: its data is moving to other devices${problem === undefined ? '' : ', as far as they can take it'}. Check the progress with dfs devices, or run dfs sync --wait on that device.\nAfter you have turned it off, run dfs devices aside ${name}`)
+  else context.say(`${name} offers ${now?.placement?.capacityBytes == null ? 'the space on its disk (size not reported yet)' : formatBytes(now.placement.capacityBytes)}${now?.placement?.zone ? ` in zone ${now.placement.zone}` : ''}.`)
 }
 
 /** Why the drive cannot have as many copies as it wants. The plan itself follows a change a moment later. */
 export function tooFew(devices: readonly DeviceStatus[], wanted: number): string | undefined {
   const left = devices.filter(({ placement: p }) => p && !p.isLeaving && !p.isLost && p.capacityBytes !== 0).length
   if (left >= wanted) return undefined
-  const who = left === 0 ? 'no device is left that keeps any' : `only ${left === 1 ? 'one device is' : `${left} devices are`} left that can keep them`
-  return `${wanted} copies of each chunk are wanted, and ${who}; add a device first, or set fewer: dfs config set replication ${Math.max(1, left)}`
+  const who = left === 0 ? 'no remaining device' : `only ${left === 1 ? 'one remaining device' : `${left} remaining devices`}`
+  return `replication is ${wanted}, but ${who} can store data; add a device, or keep fewer copies with dfs config set replication ${Math.max(1, left)}`
 }
 
 async function setAside(context: Context, device: string | undefined, options: Options): Promise<void> {
   refuse(options, ['force'])
-  if (device === undefined) throw usage('dfs devices aside wants a device: its name, its id, or the beginning of that')
+  if (device === undefined) throw usage('dfs devices aside requires the name or id of a device')
   const drive = await context.drive()
   const { id, name } = await findDevice(drive, device)
   await drive.setDevice(id, { isAside: true, ...forced(options) })
   if (options.json) return writeJson({ device: id, isAway: true })
-  context.say(`${name} is set aside: the others wait for it no more.`)
+  context.say(`${name} is set aside. The other devices no longer wait for it.`)
 }
 
 function forced({ force }: Options): { isForced?: true } { return force ? { isForced: true } : {} }
@@ -125,7 +134,7 @@ function fields({ lastSeenMs, ...rest }: DeviceStatus) {
 async function list(devices: DeviceStatus[]): Promise<void> {
   const isPlaced = devices.some((d) => d.placement?.share != null)
   await writeTable([
-    ['ID', 'NAME', 'ROLE', 'SEEN', ...(isPlaced ? ['CAPACITY', 'ZONE', 'SHARE', 'HOLDS', 'LACKS'] : [])],
+    ['ID', 'NAME', 'ROLE', 'LAST SEEN', ...(isPlaced ? ['CAPACITY', 'ZONE', 'SHARE', 'STORED', 'TO RECEIVE'] : [])],
     ...devices.map((d) => [
       d.device.slice(0, SHOWN_CHARS), d.name, d.role,
       `${seen(d)}${d.isAway ? ', set aside' : ''}${state(d)}`,
@@ -135,14 +144,14 @@ async function list(devices: DeviceStatus[]): Promise<void> {
 }
 
 function state({ placement: p }: DeviceStatus): string {
-  return p ? `${p.isLeaving ? ', leaves' : ''}${p.isLost ? ', lost' : ''}${p.isDoubted ? ', doubted' : ''}${p.isFull ? ', full' : ''}` : ''
+  return p ? `${p.isLeaving ? ', draining' : ''}${p.isLost ? ', lost' : ''}${p.isDoubted ? ', not trusted' : ''}${p.isFull ? ', full' : ''}` : ''
 }
 
 function placement({ placement: p }: DeviceStatus): string[] {
   if (!p) return ['', '', '', '', '']
   const bytes = (n: number | null) => (n === null ? '?' : formatBytes(n))
   return [
-    p.capacityBytes === null ? 'not said yet' : formatBytes(p.capacityBytes), p.zone, p.share === null ? '' : `${(100 * p.share).toFixed(0)} %`,
+    p.capacityBytes === null ? 'unknown' : formatBytes(p.capacityBytes), p.zone, p.share === null ? '' : `${(100 * p.share).toFixed(0)} %`,
     bytes(p.heldBytes), p.lacksBytes === null ? '?' : p.lacksChunks === 0 ? 'nothing' : bytes(p.lacksBytes),
   ]
 }

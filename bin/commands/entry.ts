@@ -11,9 +11,11 @@ export interface CommandEntry {
 }
 
 export const GROUPS = {
-  drive: 'The drive:',
-  devices: 'Its devices:',
-  files: 'Files, mounted or not:',
-  care: 'Care:',
-  service: 'Service:',
+  everyday: 'Everyday commands:',
+  files: 'Files, with or without a mount:',
+  settings: 'Settings and storage:',
+  maintenance: 'Maintenance:',
+  service: 'Daemon and servers:',
+  order: 'Strong order and proofs:',
+  other: 'Other commands and aliases:',
 } as const

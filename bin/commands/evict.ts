@@ -6,9 +6,10 @@ type Options = GlobalOptions & { json?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Takes the content of files, or of all below a folder, off this device; it is fetched again when it is
-read. Only what a connected device that keeps everything has just shown that it has goes; what is
-pinned stays. For a device with a cache: see --cache of dfs mount.`)
+    .description(`Frees disk space by removing the local copy of files, or of everything in a folder. The files stay
+in the drive, and are downloaded again when you read them. dfs only removes data after a connected
+device that stores everything has proved that it has a copy. Pinned files are kept. This command
+is for devices with a limited cache (see --cache in \`dfs mount\`).`)
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -26,8 +27,8 @@ Examples:
           progress.end()
         }
         const { bytesEvicted, bytesPinned, bytesUnconfirmed } = reports.at(-1)!
-        if (!options.json) context.say(`${visible(meant)}: ${formatBytes(bytesEvicted)} evicted${bytesPinned > 0 ? `, ${formatBytes(bytesPinned)} are pinned` : ''}`)
-        if (bytesUnconfirmed > 0) context.warn(`${meant.toString()}: ${formatBytes(bytesUnconfirmed)} stay, since no connected device that keeps everything has shown that it has them`)
+        if (!options.json) context.say(`${visible(meant)}: ${formatBytes(bytesEvicted)} evicted${bytesPinned > 0 ? `, ${formatBytes(bytesPinned)} kept because it is pinned` : ''}`)
+        if (bytesUnconfirmed > 0) context.warn(`${meant.toString()}: kept ${formatBytes(bytesUnconfirmed)} because no other copy could be confirmed; connect a device that stores everything and try again`)
       }
       if (options.json) await writeJson(reports)
     }))

@@ -8,11 +8,11 @@ type Options = GlobalOptions & { data?: boolean; repair?: boolean; json?: boolea
 
 export function define(command: Command): void {
   command
-    .description(`Checks that the drive is sound: the tree, the log, and that every chunk is where the index says.
-Names the files that are damaged. Works while the drive is mounted. Ends with 5 if it finds
-damage that it did not mend.`)
-    .option('--data', 'read and verify every byte too')
-    .option('--repair', 'mend what can be mended')
+    .description(`Checks this device's store for damage: the folder tree, the log of changes, and that all data is
+where the index says it is. Lists the damaged files. You can run it while the drive is mounted.
+Exits with code 5 if it finds damage that it has not repaired.`)
+    .option('--data', 'also read and verify all file contents')
+    .option('--repair', 'repair the problems that can be repaired')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -35,11 +35,11 @@ Examples:
       if (json) await writeJson(report)
       else {
         for (const { kind, path, detail, mended } of report.problems) {
-          await writeLine(`${kind}: ${path === undefined ? '' : `${visible(path)}: `}${visible(detail)}${mended ? ' (mended)' : ''}`)
+          await writeLine(`${kind}: ${path === undefined ? '' : `${visible(path)}: `}${visible(detail)}${mended ? ' (repaired)' : ''}`)
         }
         const { inodes, chunks, entries, bytesRead } = report
-        context.say(`${inodes} inodes, ${chunks} chunks, ${entries} log entries${data ? `, ${formatBytes(bytesRead)} read` : ''}: ` +
-          (report.problems.length === 0 ? 'sound' : `${report.problems.length} problems, ${report.problems.length - left} mended`))
+        context.say(`Checked ${inodes} inodes, ${chunks} chunks, ${entries} log entries${data ? `, ${formatBytes(bytesRead)} read` : ''}: ` +
+          (report.problems.length === 0 ? 'no problems found' : `${report.problems.length} ${report.problems.length === 1 ? 'problem' : 'problems'} found, ${report.problems.length - left} repaired`))
       }
       return left > 0 ? EXIT.damaged : EXIT.ok
     }))

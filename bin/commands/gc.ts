@@ -8,8 +8,9 @@ type Options = GlobalOptions & { json?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Gives the space of deleted and replaced data back to the disk. The daemon does so by itself when
-it is idle; this does it now, and all of it.`)
+    .description(`Frees the disk space of deleted and overwritten data (garbage collection). The daemon does this
+automatically when it is idle; this command frees all that it can right now. Data that is still
+needed for history, or by a device that has not seen the deletion yet, is kept.`)
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -24,7 +25,7 @@ Examples:
         progress.end()
       }
       if (options.json) return writeJson(report)
-      context.say(`${formatBytes(report.bytesFreed)} freed: ${report.chunksDropped} chunks, ${report.segmentsDropped} segments dropped, ${report.segmentsRewritten} rewritten`)
+      context.say(`Freed ${formatBytes(report.bytesFreed)}: removed ${report.chunksDropped} chunks and ${report.segmentsDropped} segments, and rewrote ${report.segmentsRewritten} segments.`)
       const kept = formerText(await drive.status())
       if (kept !== undefined) context.say(kept)
     }))

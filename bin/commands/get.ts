@@ -14,12 +14,15 @@ type Options = GlobalOptions & { recursive?: boolean; json?: boolean }
 export function define(command: Command): void {
   command
     .usage('[options] SOURCE... TARGET')
-    .description(`Copies files and folders of the drive to TARGET on this machine: into it if it is a folder, else
-under that name. Keeps modes (but not set-user-id and set-group-id), times, ACLs and extended
-attributes (those of users: user.*), symlinks, hard links and holes; as root owners too. Each file
-(a folder that is not there yet: as a whole) appears when it is complete; ctrl-C leaves nothing half.`)
-    .option('-r, --recursive', 'folders with all that is below')
-    .option('--json', 'print one JSON object with what was copied')
+    .description(`Copies files and folders from the drive to this machine. If TARGET is an existing folder, the
+sources are copied into it; otherwise the copy is named TARGET. Use - as TARGET to write to
+standard output. The drive does not need to be mounted.
+
+Preserves permissions (except set-user-ID and set-group-ID), times, ACLs, user.* extended
+attributes, symlinks, hard links and sparse files, and also owners when run as root. Each file or
+new folder appears only when it is complete, so Ctrl-C leaves no partial files.`)
+    .option('-r, --recursive', 'copy folders and their contents')
+    .option('--json', 'print a summary as one JSON object')
     .addHelpText('after', `
 Examples:
   dfs get /report.pdf .
@@ -28,10 +31,10 @@ Examples:
     .action((args: string[], options: Options) => run(command, async (context) => {
       const target = args.at(-1)!
       const sources = args.slice(0, -1)
-      if (sources.length === 0) throw usage(`${command.name()} wants a source and a target; see dfs ${command.name()} --help`)
+      if (sources.length === 0) throw usage(`${command.name()} requires a source and a target; see dfs ${command.name()} --help`)
       const drive = await context.drive()
       if (target === '-') {
-        if (options.json) throw usage('standard output is taken by the file; leave --json away')
+        if (options.json) throw usage('cannot use --json when the file is written to standard output')
         for await (const { path } of context.paths(sources, 'followed')) {
           for await (const block of contentOf(drive, path)) {
             context.signal.throwIfAborted()
@@ -44,8 +47,8 @@ Examples:
       const copier: Copier = new Copier(drive, new HostFiles(hostXattrs()), {
         // A drive may be shared: others must not be able to place programs that run as root.
         isRecursive: options.recursive ?? false, keepOwners: process.geteuid?.() === 0, modeMask: 0o1777,
-        signal: context.signal, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; left out`),
-        keepsXattr: getsXattr, onXattrsLost: (why) => context.notice(`${why}; it and others like it are left out`),
+        signal: context.signal, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
+        keepsXattr: getsXattr, onXattrsLost: (why) => context.notice(`${why}; skipping this attribute and others like it`),
       })
       let onProgress = progress.update
       try {

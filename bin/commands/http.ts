@@ -5,10 +5,12 @@ import { turnServer, type Options } from '../turn-server.js'
 export function define(command: Command): void {
   addServerOptions(command)
     .description(
-      `Turns the HTTP server of the running daemon on or off. It serves files, uploads, metrics, and what the
-commands do, on 127.0.0.1:4000 if no address is given; programs of other users and machines need a
-token. dfs serve --http starts it with the daemon. So does any daemon while links exist, until dfs
-http off.`,
+      `Turns the daemon's HTTP server on or off. The server provides the web page, share links, downloads
+and uploads, metrics, and an API. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by default
+127.0.0.1:4000. Other users and other machines need a token (see \`dfs token\`).
+
+To start the server together with the daemon, use \`dfs serve --http\`. While share links exist, the
+daemon also starts it automatically, until you run \`dfs http off\`.`,
     )
     .addHelpText(
       'after',

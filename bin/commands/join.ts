@@ -10,29 +10,32 @@ import { keyFromInput } from '../key-input.js'
 interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; json?: boolean }
 
 const MEANING = {
-  full: 'This device will read and write it, and enrols itself.',
-  'read-only': 'The key is one for reading: nothing can be changed here.',
-  storage: 'The key is one for storage: this device keeps sealed data for the others, and reads none of it.',
+  full: 'This device can read and write it.',
+  'read-only': 'The key is read-only, so this device cannot change any files.',
+  storage: 'This is a storage device: it holds encrypted data for the others and cannot read it.',
 }
 
 export function define(command: Command): void {
   command
-    .description(`Makes a store for a drive that other devices have. KEY is what \`dfs key\` shows on one of them, or -
-to read it from standard input, where no other user of this machine can see it. What is in the
-drive comes with the first \`dfs mount\` or \`dfs serve\`, while another of its devices runs; from
-then on this one is as good as any. With the key of \`dfs key --read-only\` it reads and never
-changes the drive; with that of \`dfs key --storage\` it keeps sealed data under \`dfs serve\`, for the
-others, and cannot be mounted.`)
+    .description(`Adds this device to an existing drive. KEY is the output of \`dfs key\` on one of the drive's
+devices. Use - to read the key from standard input, which hides it from other users of this
+machine. Then run \`dfs mount\` or \`dfs serve\` while one of the other devices is online, and the
+files start to sync.
+
+The key determines what this device can do. With the full key, it can read and write like any
+other device. With a key from \`dfs key --read-only\`, it can only read. With a key from \`dfs key
+--storage\`, it becomes a storage device: it holds encrypted data for the others while \`dfs serve\`
+runs, and cannot read or mount the drive.`)
     .addOption(peerOption())
     .addOption(cacheOption())
     .addOption(backendOption())
-    .option('--capacity <size>', 'with a replication factor: what it offers of its disk, as 500G')
-    .option('--zone <zone>', 'with a replication factor: where it stands; copies are in different zones')
-    .option('--passphrase', 'seal the key under a passphrase, asked for twice')
+    .option('--capacity <size>', 'if the drive has a replication setting: the space that this device offers, such as 500G')
+    .option('--zone <zone>', 'if the drive has a replication setting: where this device is; copies go to different zones')
+    .option('--passphrase', 'encrypt the key on this device with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
-Devices find each other over the public DHT and on the local network; --peer is for where neither
-works. In a closed network see dfs bootstrap.
+Devices find each other on the local network and through a public directory on the internet (the
+DHT). If neither works, give an address with --peer, or run your own DHT with dfs bootstrap.
 
 Examples:
   dfs join dfs1-...
@@ -68,8 +71,8 @@ Examples:
       })
       if (options.json) return writeJson({ drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined })
       context.say(`Joined the drive ${drive} in ${store}. ${MEANING[kind as keyof typeof MEANING]}`)
-      if (room) context.say(`The empty drive that was there is now in ${room.aside}; remove it if nobody has its key.`)
-      if (kind === 'storage') context.say('Next: dfs serve, for as long as it shall keep and give')
-      else context.say(`Next: dfs mount ${room?.mountpoints[0] ?? 'DIR'}, while another of its devices runs \`dfs mount\` or \`dfs serve\``)
+      if (room) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`)
+      if (kind === 'storage') context.say('Next: run `dfs serve` and leave it running.')
+      else context.say(`Next: run \`dfs mount ${room?.mountpoints[0] ?? 'DIR'}\`. The first time, another device must be online with \`dfs mount\` or \`dfs serve\`.`)
     }))
 }

@@ -5,17 +5,18 @@ import { writeJson, writeLine } from '../output.js'
 interface Options extends GlobalOptions { readOnly?: boolean; storage?: boolean; json?: boolean }
 
 const MEANING = {
-  full: 'Whoever has this key can read and change everything in the drive.',
-  'read-only': 'Whoever has this key can read everything in the drive.',
-  storage: 'Whoever has this key can keep and serve the sealed data, and read none of it.',
+  full: 'Anyone with this key can read and change everything in the drive.',
+  'read-only': 'Anyone with this key can read everything in the drive.',
+  storage: 'Anyone with this key can store and serve the encrypted data, but cannot read it.',
 }
 
 export function define(command: Command): void {
   command
-    .description(`Prints the key of the drive. It opens the drive on its own: keep a copy in a safe place, and
-give it only to those whom you trust with everything in the drive, or give a weaker one.`)
-    .option('--read-only', 'the key that reads and cannot change')
-    .option('--storage', 'the key that keeps sealed data and cannot read')
+    .description(`Prints the key of the drive, which other devices need for \`dfs join\`. The key alone gives full
+access to the drive and cannot be revoked. Keep a copy in a safe place, and share it only with
+people you trust with all your files. For less access, share the read-only key or the storage key.`)
+    .option('--read-only', 'print a key that can read files but not change them')
+    .option('--storage', 'print a key for a storage device, which holds encrypted data and cannot read it')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -23,7 +24,7 @@ Examples:
   dfs key --read-only
   dfs key > /media/usb/drive.key`)
     .action((options: Options) => run(command, async (context) => {
-      if (options.readOnly && options.storage) throw usage('choose one of --read-only and --storage')
+      if (options.readOnly && options.storage) throw usage('use either --read-only or --storage, not both')
       const kind = options.readOnly ? 'read-only' : options.storage ? 'storage' : 'full'
       const key = await (await context.drive()).key(kind)
       if (options.json) return writeJson({ kind, key })

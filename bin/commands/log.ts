@@ -11,15 +11,17 @@ interface Options extends GlobalOptions { json?: boolean; n: number; proof?: str
 
 export function define(command: Command): void {
   command
-    .description(`Shows what happened to a file, the last first: when it was made, written, renamed and deleted, and on
-which device. Of a directory: what was made, renamed and deleted in it. Also of what is there no more.
-It goes back as far as the drive's retention (\`dfs config set retention 30d\`); \`dfs restore\` brings
-back what was.`)
-    .option('-n <count>', 'at most so many', (value) => {
-      if (!/^\d{1,9}$/.test(value) || Number(value) === 0) throw new InvalidArgumentError('a number from 1 is wanted')
+    .description(`Shows the history of a file, newest first: when it was created, written, renamed and deleted, and
+on which device. For a folder, shows what was created, renamed and deleted in it. PATH may be a
+file or folder that has been deleted. Use \`dfs restore\` to get a previous version back.
+
+History is off by default. The retention setting turns it on and determines how far back it goes,
+for example \`dfs config set retention 30d\`.`)
+    .option('-n <count>', 'maximum number of events to show', (value) => {
+      if (!/^\d{1,9}$/.test(value) || Number(value) === 0) throw new InvalidArgumentError('Use a number of at least 1')
       return Number(value)
     }, 100)
-    .option('--proof <file>', 'on a drive with a chain: write a proof that the content which the file has now stood there')
+    .option('--proof <file>', 'with --order chain: write a proof of when the file\'s current contents were in the drive')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -37,8 +39,8 @@ Examples:
       }
       const nameOf = await namesIn(drive)
       for (const e of log.events) await line(e, nameOf)
-      if (log.fromMs === null) context.notice('nothing is kept of what was, for the drive has no retention; dfs config set retention 30d')
-      else if (log.events.length === 0) context.say(`Nothing has happened since ${formatTime(log.fromMs)}; what was before is not known (retention ${formatSpan(log.retentionMs)}).`)
+      if (log.fromMs === null) context.notice('history is off; turn it on with dfs config set retention 30d')
+      else if (log.events.length === 0) context.say(`No changes since ${formatTime(log.fromMs)}. The history does not go back further (retention is ${formatSpan(log.retentionMs)}).`)
     }))
 }
 
@@ -53,7 +55,7 @@ function fields({ path, from, timeMs, ...rest }: VersionEvent) {
 
 async function line(e: VersionEvent, nameOf: NameOf): Promise<void> {
   const who = `${visible(nameOf({ device: e.device, name: e.deviceName }) || 'an unknown device')}${e.isThisDevice ? ' (this device)' : ''}`
-  const place = e.block === undefined ? '' : e.block ? `  block ${e.block.height}, ${e.block.confirms} follow` : '  in no block yet'
+  const place = e.block === undefined ? '' : e.block ? `  block ${e.block.height}, confirmations: ${e.block.confirms}` : '  not in a block yet'
   const size = e.size === null ? '' : `  ${formatBytes(e.size)}`
   const from = e.from ? [Buffer.from('  from '), Buffer.from(printable(e.from))] : []
   await write(Buffer.concat([Buffer.from(`${formatTime(e.timeMs)}  ${WORDS[e.what].padEnd(8)}  `), Buffer.from(printable(e.path)), ...from, Buffer.from(`${size}  ${who}${place}\n`)]))
@@ -61,10 +63,10 @@ async function line(e: VersionEvent, nameOf: NameOf): Promise<void> {
 
 /** Waits for the block that has it, if it is new. */
 async function prove(context: Context, drive: DriveApi, path: string, out: string): Promise<void> {
-  if (!drive.prove) throw usage('a proof is made on a device that can read the drive')
+  if (!drive.prove) throw usage('a storage device cannot create proofs; use a device that can read the drive')
   const proof = await drive.prove(await context.onePath(path, 'followed'))
   await writeFile(out, proof)
-  context.say(`Wrote ${out}. Whoever has the file and this proof can check it with dfs verify, without the drive.`)
+  context.say(`Wrote ${out}. Anyone with the file and this proof can check it with dfs verify, without access to the drive.`)
 }
 
-const WORDS: Record<VersionEvent['what'], string> = { created: 'created', written: 'written', renamed: 'renamed', linked: 'linked', deleted: 'deleted', aside: 'put aside' }
+const WORDS: Record<VersionEvent['what'], string> = { created: 'created', written: 'written', renamed: 'renamed', linked: 'linked', deleted: 'deleted', aside: 'conflict' }

@@ -6,11 +6,12 @@ type Options = GlobalOptions & { long?: boolean; recursive?: boolean; json?: boo
 
 export function define(command: Command): void {
   command
-    .description(`Lists files of the drive; without a path, its root, or the current folder if that lies on its mount.
-Names are sorted, but for folders of more than 10,000, which are listed as they come.`)
-    .option('-l, --long', 'with type, mode, links, owner, size and time')
-    .option('-R, --recursive', 'with all that is below')
-    .option('--json', 'print one JSON object a line')
+    .description(`Lists files in the drive, which does not need to be mounted. Without a path, lists the current
+folder if it is inside a mount of the drive, and otherwise the drive's root. Names are sorted,
+except in folders with more than 10,000 entries.`)
+    .option('-l, --long', 'show type, permissions, link count, owner, size and modification time')
+    .option('-R, --recursive', 'list subfolders too')
+    .option('--json', 'print one JSON object per line')
     .addHelpText('after', `
 Examples:
   dfs ls

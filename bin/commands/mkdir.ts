@@ -5,8 +5,8 @@ type Options = GlobalOptions & { parents?: boolean }
 
 export function define(command: Command): void {
   command
-    .description('Makes folders in the drive.')
-    .option('-p, --parents', 'with those above it; one that is there is no error')
+    .description('Creates folders in the drive, which does not need to be mounted.')
+    .option('-p, --parents', 'create missing parent folders, and do not fail if the folder exists')
     .addHelpText('after', `
 Examples:
   dfs mkdir /photos

@@ -6,9 +6,9 @@ type Options = GlobalOptions & { json?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Keeps the content of files on this device, whatever the size of its cache: what is elsewhere is
-fetched, and nothing of it is evicted. Of a folder, that holds for all below it, and for what is
-created there later. Remembered until dfs unpin.`)
+    .description(`Keeps files on this device so that they are available offline, regardless of the cache size. dfs
+downloads any missing data and never evicts it. Pinning a folder applies to everything in it,
+including files that are added later. A pin lasts until you run \`dfs unpin\`.`)
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -20,7 +20,7 @@ Examples:
       for await (const { path: meant } of context.paths(paths, 'followed')) {
         const locality = await drive.pin(meant)
         pinned.push({ ...pathFields(meant), ...locality })
-        if (!options.json) context.say(`${visible(meant)} is pinned: ${formatBytes(locality.bytesHere)} are here, ${formatBytes(locality.bytesElsewhere)} are still to be fetched`)
+        if (!options.json) context.say(`Pinned ${visible(meant)}: ${formatBytes(locality.bytesHere)} on this device, ${formatBytes(locality.bytesElsewhere)} still to download.`)
       }
       if (options.json) await writeJson(pinned)
     }))

@@ -19,13 +19,16 @@ const MAX_SHOWN = 10
 export function define(command: Command): void {
   command
     .usage('[options] SOURCE... TARGET')
-    .description(`Copies files and folders of this machine to TARGET in the drive: into it if it is a folder, else
-under that name. Keeps modes, times, ACLs and extended attributes, symlinks, hard links and holes;
-as root owners too. Each file (a folder that is not there yet: as a whole) appears when it is
-complete; ctrl-C leaves nothing half. When it returns, everything survives a power cut. On a terminal
-it ends with the command that gets the files back.`)
-    .option('-r, --recursive', 'folders with all that is below')
-    .option('--json', 'print one JSON object with what was copied')
+    .description(`Copies files and folders from this machine into the drive. If TARGET is an existing folder, the
+sources are copied into it; otherwise the copy is named TARGET. Use - as SOURCE to read standard
+input. The drive does not need to be mounted.
+
+Preserves permissions, times, ACLs, extended attributes, symlinks, hard links and sparse files,
+and also owners when run as root. Each file or new folder appears only when it is complete, so
+Ctrl-C leaves no partial files. When the command returns, the data is safely on this device's
+disk. On a terminal, it then prints the command that copies the files back.`)
+    .option('-r, --recursive', 'copy folders and their contents')
+    .option('--json', 'print a summary as one JSON object')
     .addHelpText('after', `
 Examples:
   dfs put report.pdf /
@@ -33,16 +36,16 @@ Examples:
   tar c src | dfs put - /backup.tar`)
     .action((args: string[], options: Options) => run(command, async (context) => {
       const sources = args.slice(0, -1)
-      if (sources.length === 0) throw usage(`${command.name()} wants a source and a target; see dfs ${command.name()} --help`)
-      if (sources.includes('-') && sources.length > 1) throw usage('standard input goes to a file of its own; give - alone')
+      if (sources.length === 0) throw usage(`${command.name()} requires a source and a target; see dfs ${command.name()} --help`)
+      if (sources.includes('-') && sources.length > 1) throw usage('cannot combine standard input (-) with other sources')
       const drive = await context.drive()
       const target = await context.target(args.at(-1)!)
       const progress = progressLine(context.quiet)
       const host = new HostFiles(hostXattrs())
       const copier: Copier = new Copier(host, drive, {
         isRecursive: options.recursive ?? false, keepOwners: process.geteuid?.() === 0, modeMask: 0o7777,
-        signal: context.signal, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; left out`),
-        keepsXattr: putsXattr, onXattrsLost: (why) => context.notice(`${why}; it and others like it are left out`),
+        signal: context.signal, onProgress: (p) => onProgress(p), onSkip: (path, why) => context.warn(`${path.toString()} ${why}; skipped`),
+        keepsXattr: putsXattr, onXattrsLost: (why) => context.notice(`${why}; skipping this attribute and others like it`),
       })
       // Only who sees it needs to know how much there is.
       const onProgress = progress.isShown && sources[0] !== '-' ? ofWhole(measure(host, sources.map(pathOf), context.signal), copier.report, progress.update) : progress.update

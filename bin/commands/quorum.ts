@@ -13,22 +13,25 @@ interface Options extends GlobalOptions {
 export function define(command: Command): void {
   command
     .description(
-      `Shows which devices decide what is changed, in a drive with --order raft, and how many of them may be
-lost. With devices: these decide from now on. They are named by name or id, as in dfs devices; all must be
-connected, and have the program etcd. The drive stays in use meanwhile.
+      `Shows or chooses the voters of a drive that was created with \`--order raft\`. Voters are the
+devices that agree on the order of changes. Without arguments, lists them and says how many can
+fail. With device names or ids, makes those devices the voters. They must all be connected and
+have etcd installed. You can keep using the drive during the change.
 
-A majority of them must be connected for anything to be changed: three may lose one, five may lose two.
-Two are no better than one. Good ones are always on; a device with a storage key will do.
+The drive accepts changes only while a majority of the voters is connected. Three voters tolerate
+one failure, and five tolerate two; two are no safer than one. Choose devices that are always on.
+Storage devices can vote too.
 
-\`rebuild\` is for when half of the voters or more are gone for good: the device on which it runs decides alone
-from then on. Changes of the last moment before the loss may be missing. Voters that come back after all do not
-vote any more.
+\`dfs quorum rebuild --force\` recovers the drive after half or more of the voters are permanently
+lost. This device becomes the only voter. The last changes before the loss may be missing, and old
+voters that return no longer vote.
 
-\`move [ADDRESS]\` makes a drive with --order etcd://... use another cluster or a new address. Without an address it
-makes any drive use its cluster again after that was restored or replaced. Run it on one device; the others follow
-when they connect to it. No files are copied.`,
+\`dfs quorum move ADDRESS\` switches a drive that was created with \`--order etcd://...\` to a
+different etcd cluster or a new address. Without an address, it makes a raft or etcd drive use its
+cluster again after that cluster was restored or replaced. Run it on one device; the others follow
+when they connect to that device. No files are copied.`,
     )
-    .option('--force', 'with rebuild or move: give up changes that this device lacks')
+    .option('--force', 'with rebuild or move: discard changes that have not reached this device')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
@@ -44,15 +47,15 @@ Examples:
         const drive = await context.drive()
         const isRebuilt = names.length === 1 && names[0] === 'rebuild'
         if (await isMove(drive, names)) return move(context, drive, names[1], options)
-        if (options.force && !isRebuilt) throw usage('--force is for dfs quorum rebuild and dfs quorum move')
+        if (options.force && !isRebuilt) throw usage('--force applies only to dfs quorum rebuild and dfs quorum move')
         if (isRebuilt) await rebuild(drive, options.force ?? false)
         else if (names.length > 0) await change(context, drive, names)
         const { quorum, order } = await drive.status()
         if (!quorum)
           throw usage(
             order === ''
-              ? 'this device does not vote, and cannot read who does'
-              : `the order of this drive is ${order}: no device votes in it`,
+              ? 'this storage device is not a voter and cannot list the voters'
+              : `this drive has no voters, because its ordering mode is ${order} and not raft`,
           )
         return options.json ? writeJson(quorum) : show(quorum)
       }),
@@ -74,24 +77,24 @@ async function move(
   address: string | undefined,
   { force, json }: Options,
 ): Promise<void> {
-  if (!drive.moveOrder) throw usage('a drive is moved on a device with the full key')
+  if (!drive.moveOrder) throw usage('moving the drive requires a device with the full key')
   const isMoved = await drive.moveOrder({ address, force })
   const { order } = await drive.status()
   if (json) return writeJson({ order, isMoved })
   return context.say(
     isMoved
-      ? `The drive uses ${visible(order)} from now on. Other devices follow when they connect to this one.`
-      : 'The cluster has all changes of this device. Nothing was moved.',
+      ? `The drive now uses ${visible(order)}. Other devices will switch when they connect to this one.`
+      : 'Nothing to move: the cluster already has all changes from this device.',
   )
 }
 
 async function rebuild(drive: DriveApi, isForced: boolean): Promise<void> {
   if (!isForced)
     throw usage(
-      'voters that are only away come back by themselves. If most are gone for good, say dfs quorum rebuild --force: ' +
-        'changes of the last moment may be missing then',
+      'rebuilding may lose the most recent changes, and is not needed if the voters are only offline; ' +
+        'if half or more are permanently lost, run dfs quorum rebuild --force',
     )
-  if (!drive.rebuildQuorum) throw usage('a quorum is rebuilt on a device with the full key')
+  if (!drive.rebuildQuorum) throw usage('rebuilding the quorum requires a device with the full key')
   await drive.rebuildQuorum()
 }
 
@@ -99,11 +102,11 @@ async function change(context: Context, drive: DriveApi, names: readonly string[
   const found = []
   for (const name of names) found.push(await findDevice(drive, name))
   const ids = [...new Set(found.map(({ id }) => id))]
-  if (!drive.setVoters) throw usage('who votes is chosen on a device with the full key')
+  if (!drive.setVoters) throw usage('choosing the voters requires a device with the full key')
   await context.working((onProgress) => drive.setVoters!(ids, onProgress))
   if (ids.length % 2 === 0)
     context.notice(
-      `an even number of voters is no safer than one fewer: ${ids.length - 1} or ${ids.length + 1} are better`,
+      `${ids.length} voters tolerate no more failures than ${ids.length - 1}; use an odd number, such as ${ids.length - 1} or ${ids.length + 1}`,
     )
 }
 
@@ -112,14 +115,14 @@ async function show({ voters, mayLose }: QuorumStatus): Promise<void> {
     ['VOTER', 'STATE'],
     ...voters.map(({ name, isConnected, isLeader, isLearning }) => [
       visible(name),
-      isLeader ? 'leads' : isLearning ? 'is catching up' : isConnected ? 'connected' : 'not connected',
+      isLeader ? 'leader' : isLearning ? 'catching up' : isConnected ? 'connected' : 'not connected',
     ]),
   ])
   await writeLine(lossText(mayLose))
 }
 
 function lossText(mayLose: number | null): string {
-  if (mayLose === null) return 'No majority is connected: the drive can be read, and not changed.'
-  if (mayLose === 0) return 'None may be lost: nothing could be changed then.'
-  return `${mayLose === 1 ? 'One of them' : `${mayLose} of them`} may be lost.`
+  if (mayLose === null) return 'The drive is read-only until a majority of the voters is connected.'
+  if (mayLose === 0) return 'If one more voter fails, the drive becomes read-only.'
+  return `The drive stays writable if ${mayLose === 1 ? 'one voter fails' : `up to ${mayLose} voters fail`}.`
 }

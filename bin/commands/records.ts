@@ -12,21 +12,23 @@ interface Options extends GlobalOptions {
 export function define(command: Command): void {
   command
     .description(
-      `Record files of a drive that was made with --order chain: one flat list of files, each of up to 65,535 records
-of 512 bytes, which are appended and never changed. A name is made once, however many devices ask for it.
-create, append and delete return when enough blocks follow.`,
+      `Manages the record files of a drive that was created with \`--order chain\`. Record files are
+append-only and have no folders. Each holds up to 65,535 records of 512 bytes. If several devices
+create the same name, only one succeeds. create, append and delete return once enough blocks have
+confirmed the change.`,
     )
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
       `
 Actions:
-  list                 the files
-  create NAME          a new one
-  count NAME           how many records it has
-  read NAME [NUMBER]   prints all records, a line each; or one, from 0 on, and waits until it is there
-  append NAME TEXT     adds a record, and prints its number; with - it is read from standard input
-  delete NAME          removes the file
+  list                 list the record files
+  create NAME          create a record file
+  count NAME           print the number of records
+  read NAME [NUMBER]   print all records, one per line; or wait for record NUMBER (the first is 0)
+                       and print it
+  append NAME TEXT     add a record and print its number; use - to read it from standard input
+  delete NAME          delete a record file
 
 Examples:
   dfs records create visits
@@ -37,7 +39,7 @@ Examples:
       run(command, async (context) => {
         const request = await requestOf(action, name, value)
         const drive = await context.drive()
-        if (!drive.record) throw usage('records are for a device that can read the drive')
+        if (!drive.record) throw usage('a storage device cannot access records; use a device that can read the drive')
         if (request.call === 'read' && value === undefined) return all(drive, request.name, options)
         const answer = await drive.record(request)
         return options.json ? writeJson(answer) : show(answer)
@@ -48,17 +50,18 @@ Examples:
 async function requestOf(action: string, name: string | undefined, value: string | undefined): Promise<RecordRequest> {
   if (action === 'list') return { call: 'list' }
   if (!['create', 'count', 'read', 'append', 'delete'].includes(action)) {
-    throw usage(`there is no 'dfs records ${action}'; there is list, create, count, read, append and delete`)
+    throw usage(`unknown action '${action}'; use list, create, count, read, append or delete`)
   }
-  if (name === undefined) throw usage(`dfs records ${action} wants the name of a file`)
+  if (name === undefined) throw usage(`dfs records ${action} requires the name of a file`)
   if (action === 'read') {
-    if (value !== undefined && !/^\d{1,5}$/.test(value)) throw usage('a record has a number, from 0 on')
+    if (value !== undefined && !/^\d{1,5}$/.test(value))
+      throw usage(`invalid record number '${value}'; the first record is 0`)
     return { call: 'read', name, number: Number(value ?? 0) }
   }
   if (action !== 'append') return { call: action as 'create' | 'count' | 'delete', name }
-  if (value === undefined) throw usage('dfs records append wants a text, or - for standard input')
+  if (value === undefined) throw usage('dfs records append requires the text of the record, or - for standard input')
   const data = value === '-' ? await readFile('/dev/stdin') : Buffer.from(value)
-  if (data.length > RECORD_BYTES) throw usage(`a record has at most ${RECORD_BYTES} bytes, not ${data.length}`)
+  if (data.length > RECORD_BYTES) throw usage(`the record has ${data.length} bytes, but the limit is ${RECORD_BYTES}`)
   return { call: 'append', name, data: data.toString('base64') }
 }
 

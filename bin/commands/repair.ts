@@ -9,10 +9,10 @@ type Options = GlobalOptions & { json?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Brings back from other devices what is damaged on this one, or missing and should be here, and waits
-for it as long as any of it comes. What is known to be damaged is looked at again; dfs scrub finds
-what is not known yet. Ends with 5, naming the files in danger, if something could not be had.
-ctrl-C stops the wait; the daemon goes on.`)
+    .description(`Replaces damaged or missing data on this device with copies from other devices, and waits as long
+as data keeps arriving. It rechecks only damage that is already known; use \`dfs scrub\` to search
+for more. If some data cannot be recovered, it lists the affected files and exits with code 5.
+Ctrl-C stops the waiting, and the daemon continues the repair.`)
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -26,9 +26,9 @@ Examples:
         return isWhole(report.left) ? EXIT.ok : EXIT.damaged
       }
       const { damaged, missing, mended, fetched } = report
-      context.say(damaged + missing === 0 ? 'Nothing is damaged or missing.' : `${chunks(damaged)} damaged, ${mended} mended; ${chunks(missing)} missing, ${fetched} fetched.`)
+      context.say(damaged + missing === 0 ? 'Nothing is damaged or missing.' : `${chunks(damaged)} damaged, ${mended} repaired; ${chunks(missing)} missing, ${fetched} downloaded.`)
       const code = await tellDanger(context, report.left)
-      if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('no daemon runs, so no other device was asked: run dfs mount or dfs serve first')
+      if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('the daemon is not running, so no other device was contacted; run dfs mount or dfs serve, then try again')
       return code
     }))
 }

@@ -8,16 +8,20 @@ interface Options extends GlobalOptions { json?: boolean; at: string; to?: strin
 
 export function define(command: Command): void {
   command
-    .description(`Brings a file back as it was at a time, or a directory with all that was in it, within the drive's
-retention (\`dfs config set retention 30d\`). A file that was deleted comes back under its name; one that
-is there gets its former content as its next version, which the log keeps like any other. Of a directory,
-what was made in it since stays. No content is copied, nor has it to be on this device. Ctrl-C ends it
-between two files, and says how many had come back.
+    .description(`Restores a file, or a folder with its contents, to its state at an earlier time. This requires
+history, which is off by default (\`dfs config set retention 30d\` turns it on). Use \`dfs log\` to
+see the available versions.
 
-TIME is a date, with or without a time of day, or how long ago: '3 days ago', 2h, 90s.`)
-    .requiredOption('--at <time>', 'when it was as it shall be')
-    .option('--to <path>', 'put it there, and leave alone what is at its place')
-    .option('--force', 'remove what stands in the way: a directory where a file was, or what is at --to')
+A deleted file returns under its old name. For an existing file, the restored contents become a
+new version, so you can undo the restore. Files that were added to a folder since then are kept.
+No data is copied, and the data does not need to be on this device. Ctrl-C stops after the current
+file and reports how many files were restored.
+
+TIME is a date with an optional time of day, such as '2026-05-01 14:30', or an age, such as '3
+days ago', 2h or 90s. The unit m means minutes; write mo for months.`)
+    .requiredOption('--at <time>', 'the point in time to restore')
+    .option('--to <path>', 'restore to this path in the drive, and leave the original as it is')
+    .option('--force', 'replace anything in the way: a folder where the file used to be, or an existing --to path')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -39,9 +43,9 @@ Examples:
       await drive.sync()
       if (options.json) return writeJson(report)
       const where = visible(to ?? from)
-      if (report.files + report.directories === 0) return context.say(`${where} is as it was at ${formatTime(atMs)}`)
+      if (report.files + report.directories === 0) return context.say(`Nothing to restore: ${where} is the same as at ${formatTime(atMs)}`)
       const parts = [`${count(report.files, 'file')}`, ...(report.directories ? [count(report.directories, 'folder')] : []), ...(report.unchanged ? [`${report.unchanged} unchanged`] : [])]
-      context.say(`${where} as it was at ${formatTime(atMs)}: ${parts.join(', ')}, ${formatBytes(report.bytes)}`)
+      context.say(`Restored ${where} as it was at ${formatTime(atMs)}: ${parts.join(', ')}, ${formatBytes(report.bytes)}`)
     }, { onInterrupt: 'command' }))
 }
 

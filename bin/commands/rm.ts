@@ -6,9 +6,10 @@ type Options = GlobalOptions & { recursive?: boolean; force?: boolean }
 
 export function define(command: Command): void {
   command
-    .description('Removes files of the drive, and with -r folders with all that is in them.')
-    .option('-r, --recursive', 'folders too')
-    .option('-f, --force', 'what is not there is no error')
+    .description(`Deletes files from the drive, on all its devices. With -r, also deletes folders and their
+contents. The drive does not need to be mounted.`)
+    .option('-r, --recursive', 'delete folders and their contents')
+    .option('-f, --force', 'ignore paths that do not exist')
     .addHelpText('after', `
 Examples:
   dfs rm /old.txt
@@ -17,7 +18,7 @@ Examples:
       const drive = await context.drive()
       for await (const { path, shown } of context.entries(paths, { isExact: force })) {
         await drive.rm(path, { recursive, force }).catch((error: unknown) => {
-          throw isDfsError(error, 'EISDIR') ? fail('EISDIR', `${shown.toString()} is a directory; remove it with -r`) : error
+          throw isDfsError(error, 'EISDIR') ? fail('EISDIR', `${shown.toString()} is a folder; use -r to delete it`) : error
         })
       }
       await drive.sync()

@@ -5,9 +5,12 @@ import { turnServer, type Options } from '../turn-server.js'
 export function define(command: Command): void {
   addServerOptions(command)
     .description(
-      `Turns the S3 gateway of the running daemon on or off: programs that speak S3 read and write the drive.
-Folders at its top are buckets. It listens on 127.0.0.1:4001 if no address is given, and ends with
-the daemon; dfs serve --s3 begins with it. Clients need a key: dfs token create --s3.`,
+      `Turns the daemon's S3 gateway on or off. The gateway lets S3 clients read and write the drive,
+with each top-level folder as a bucket. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by
+default 127.0.0.1:4001. Clients need an access key from \`dfs token create --s3\`.
+
+The gateway stops when the daemon exits. To start it together with the daemon, use \`dfs serve
+--s3\`.`,
     )
     .addHelpText(
       'after',

@@ -10,12 +10,14 @@ type Options = GlobalOptions & { rate?: string; restart?: boolean; json?: boolea
 
 export function define(command: Command): void {
   command
-    .description(`Reads all that this device holds and compares it with what was stored. What the disk has spoilt is
-fetched from other devices; what none of them has is named, and the command ends with 5. Works while
-the drive is mounted. ctrl-C stops it, and the next one goes on from there.
-The daemon does the same in the background every 30 days, slowly: --rate.`)
-    .option('--rate <size>', 'bytes a second for the background, as 20M, remembered for this device; 0 turns it off. Starts nothing')
-    .option('--restart', 'begin anew, not where the last one stopped')
+    .description(`Reads all data on this device and verifies its checksums. Damaged data is replaced with copies
+from other devices. If no device can supply a copy, the command lists the affected files and exits
+with code 5. You can run it while the drive is mounted. Ctrl-C stops it, and the next scrub
+resumes from that point.
+
+The daemon also runs a slow scrub in the background every 30 days. --rate sets its speed.`)
+    .option('--rate <size>', 'only set the speed of background scrubs on this device, in bytes per second, such as 20M; 0 turns them off')
+    .option('--restart', 'start from the beginning instead of resuming')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -24,11 +26,11 @@ Examples:
   dfs scrub --json | jq -r '.left.paths[]'`)
     .action(({ rate, restart = false, json = false }: Options) => run(command, async (context) => {
       if (rate !== undefined) {
-        if (restart) throw usage('--rate starts no scrub; leave out --restart')
+        if (restart) throw usage('--rate does not start a scrub, so it cannot be combined with --restart')
         const bytesPerS = parseSize('--rate', rate, ', or 0', true)
         await (await context.drive()).setScrubRate(bytesPerS)
         if (json) return writeJson({ rate: bytesPerS })
-        return context.say(bytesPerS === 0 ? 'The scrub in the background is off.' : `The scrub in the background reads ${formatBytes(bytesPerS)}/s.`)
+        return context.say(bytesPerS === 0 ? 'Background scrubbing is off.' : `Background scrubbing now reads ${formatBytes(bytesPerS)}/s.`)
       }
       const drive = await context.drive()
       const report = await context.working((onProgress) => drive.scrub({ restart }, onProgress))
@@ -36,9 +38,9 @@ Examples:
         await writeJson(report)
         return isWhole(report.left) ? EXIT.ok : EXIT.damaged
       }
-      context.say(`${chunks(report.chunks)} verified, ${formatBytes(report.bytes)}: ${report.found === 0 ? 'sound' : `${report.found} found bad, ${report.mended} mended`}`)
+      context.say(`Verified ${chunks(report.chunks)} (${formatBytes(report.bytes)}): ${report.found === 0 ? 'no damage found' : `${report.found} damaged, ${report.mended} repaired`}`)
       const code = await tellDanger(context, report.left)
-      if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('no daemon runs, so no other device was asked: run dfs mount or dfs serve, then dfs repair')
+      if (code !== EXIT.ok && !(drive instanceof Client)) context.notice('the daemon is not running, so no other device was contacted; run dfs mount or dfs serve, then dfs repair')
       return code
     }))
 }

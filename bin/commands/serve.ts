@@ -15,28 +15,28 @@ import { addNetworkOptions } from '../network-options.js'
 interface Options extends GlobalOptions, ServerOptions { cache?: string; mount?: string | false; options?: string[]; fork: boolean; http?: string | true; s3?: string | true; webdav?: string | true; s3PublicUrl?: string; webdavPublicUrl?: string }
 
 export function mountOption(): Option {
-  return new Option('-o, --options <options>', 'its mount options, as those of dfs mount').argParser((value, all: string[] | undefined) => [...(all ?? []), ...value.split(',').filter(Boolean)])
+  return new Option('-o, --options <options>', 'with --mount: mount options, as in dfs mount').argParser((value, all: string[] | undefined) => [...(all ?? []), ...value.split(',').filter(Boolean)])
 }
 
 export function define(command: Command): void {
   addServerOptions(addNetworkOptions(command))
-    .description(`Runs the daemon in the foreground until ctrl-C, SIGTERM or dfs stop. It stays when nothing is
-mounted; dfs mount and the other commands use it, and the other devices of the drive reach this
-one. For service managers (dfs service install writes systemd's unit), and for a device that keeps
-the drive for others.`)
+    .description(`Runs the daemon in the foreground until Ctrl-C, SIGTERM or \`dfs stop\`. The daemon is the process
+that syncs with other devices and serves mounts and other commands. Unlike the daemon that \`dfs
+mount\` starts, it keeps running when nothing is mounted. Use it on a storage device or server, or
+under a service manager. For systemd, \`dfs service install\` sets this up for you.`)
     .addOption(cacheOption())
-    .option('--mount <dir>', 'mount the drive there; when that is unmounted the daemon stays')
-    .option('--no-mount', 'mount nothing, whoever asks')
+    .option('--mount <dir>', 'also mount the drive on this folder; the daemon keeps running if it is unmounted')
+    .option('--no-mount', 'refuse all requests to mount the drive')
     .addOption(mountOption())
-    .option('--http [host:port]', 'serve HTTP there, too (default: HTTP_PORT, else 127.0.0.1:4000); see dfs http --help')
-    .option('--s3 [host:port]', 'serve S3 there (default: 127.0.0.1:4001); see dfs s3 --help')
-    .option('--webdav [host:port]', 'serve WebDAV there (default: 127.0.0.1:4002); see dfs webdav --help')
-    .option('--s3-public-url <url>', 'as --public-url, for S3 beside other servers')
-    .option('--webdav-public-url <url>', 'as --public-url, for WebDAV beside other servers')
+    .option('--http [host:port]', 'also serve HTTP (default: HTTP_PORT, or 127.0.0.1:4000); see dfs http --help')
+    .option('--s3 [host:port]', 'also serve S3 (default: 127.0.0.1:4001); see dfs s3 --help')
+    .option('--webdav [host:port]', 'also serve WebDAV (default: 127.0.0.1:4002); see dfs webdav --help')
+    .option('--s3-public-url <url>', 'like --public-url, for the S3 gateway only')
+    .option('--webdav-public-url <url>', 'like --public-url, for the WebDAV server only')
     .addOption(corsOption())
     // V8's flags and libuv's thread pool are fixed when a process starts, so `dfs serve` starts the daemon as another
     // process. A systemd unit sets both itself, which saves the waiting process and its 55 MB.
-    .option('--no-fork', 'be the daemon, not its parent; it then tells systemd how it goes, if that has started it')
+    .option('--no-fork', 'run the daemon in this process instead of a child process, and report its status to systemd')
     .addHelpText('after', `
 Examples:
   dfs serve
@@ -49,7 +49,7 @@ Examples:
 
 async function serve(context: Context, options: Options): Promise<number> {
   const { config } = context
-  if (config.isDefaultKept) context.notice(`the drive in ${config.store} is served, which was there before this folder's .env; for a node with a drive of its own add DFS_STORE=.dfs to .env`)
+  if (config.isDefaultKept) context.notice(`serving the existing drive in ${config.store}; to give this folder its own drive, add DFS_STORE=.dfs to .env`)
   const running = await Client.connect(config.store).catch(() => undefined)
   await running?.close()
   if (running) throw runsAlready(config.store, running.pid)
@@ -63,7 +63,7 @@ async function serve(context: Context, options: Options): Promise<number> {
       await reached.client.close()
       throw runsAlready(config.store, reached.client.pid)
     }
-    context.say(`The daemon of ${config.store} runs (process ${reached.pid}).`)
+    context.say(`The daemon for ${config.store} is running (process ${reached.pid}).`)
     await tellNode(context, reached.created)
     if (options.tls) await tellFingerprint(context)
     return await waitForForeground(context, reached.child)
@@ -77,7 +77,7 @@ async function tellFingerprint(context: Context): Promise<void> {
   const client = await Client.connect(context.config.store)
   const { servers = {} } = await client?.status().finally(() => client.close()) ?? {}
   const [{ fingerprint } = {}] = Object.values(servers)
-  if (fingerprint) context.say(`The SHA-256 fingerprint of its certificate is ${fingerprint}`)
+  if (fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${fingerprint}`)
 }
 
 function serversOf(options: Options, config: Context['config']): { http?: HttpRequest; gateways: HttpRequest[] } {
@@ -85,9 +85,9 @@ function serversOf(options: Options, config: Context['config']): { http?: HttpRe
   const wantsHttp = options.http !== undefined || config.http !== undefined || config.isNode
   const kinds = (['s3', 'webdav'] as const).filter((kind) => options[kind] !== undefined)
   const count = kinds.length + Number(wantsHttp)
-  if (count === 0 && Object.keys(settings).length > 0) throw usage('--allow-host, --public-url and --tls are about the HTTP servers; add --http, --s3 or --webdav')
-  if (!kinds.includes('webdav') && (corsOrigins || options.webdavPublicUrl !== undefined)) throw usage('--cors and --webdav-public-url are about WebDAV; add --webdav')
-  if (!kinds.includes('s3') && options.s3PublicUrl !== undefined) throw usage('--s3-public-url is about S3; add --s3')
+  if (count === 0 && Object.keys(settings).length > 0) throw usage('--allow-host, --public-url and --tls require --http, --s3 or --webdav')
+  if (!kinds.includes('webdav') && (corsOrigins || options.webdavPublicUrl !== undefined)) throw usage('--cors and --webdav-public-url require --webdav')
+  if (!kinds.includes('s3') && options.s3PublicUrl !== undefined) throw usage('--s3-public-url requires --s3')
   const gateways = kinds.map((kind) => {
     const own = options[`${kind}PublicUrl`]
     // One path cannot be that of several servers, but none of them may trust the local user.
@@ -101,7 +101,7 @@ function serversOf(options: Options, config: Context['config']): { http?: HttpRe
 
 async function requestOf({ mount, options }: Options): Promise<{ request: MountRequest; isNewFolder: boolean } | undefined> {
   if (typeof mount !== 'string') {
-    if (options) throw usage('-o is about a mount; add --mount DIR')
+    if (options) throw usage('-o requires --mount DIR')
     return undefined
   }
   const dir = await canonicalDir(mount)

@@ -32,72 +32,76 @@ interface InstallWords extends Which {
 
 export function define(command: Command): void {
   command.helpCommand(false)
-    .description(`The daemon of the store as a service of systemd: it runs from boot (or login) on, comes back when
-it fails, and ends in order. Each store has a service of its own. docs/reference/service.md says more.`)
+    .description(`Runs the daemon as a systemd service, which starts at boot or login, restarts after a failure, and
+shuts down cleanly. Each store has its own service. See docs/reference/service.md for details.`)
     .addHelpText('after', `
 Examples:
-  dfs service install                            of your own: while you are logged in, or lingering
+  dfs service install                            a user service: runs while you are logged in
   dfs service install --mount ~/drive
-  sudo dfs --store /srv/dfs service install      of the system: from boot to shutdown
+  sudo dfs --store /srv/dfs service install      a system service: runs from boot to shutdown
   dfs service install --print
   dfs service status
   dfs service logs -f
   dfs service uninstall`)
 
   addNetworkOptions(which(command.command('install')))
-    .summary('write its unit, and run it now and from each boot on')
-    .description(`Writes the unit of the store's service, enables and starts it. Done again it changes what is given
-otherwise, and restarts the service only for that. A system service runs as the user who owns the
-store.`)
-    .option('--mount <dir>', 'mount the drive there, as long as the service runs')
-    .option('--no-mount', 'nothing is ever mounted here: the service is shut in, and has its store alone (always so with a storage key)')
+    .summary('install the service, start it, and enable it for future boots')
+    .description(`Writes a systemd unit for the store, then enables and starts it. Run it again to change the
+options; the service restarts only if something has changed. A system service runs as the user who
+owns the store.`)
+    .option('--mount <dir>', 'keep the drive mounted on this folder while the service runs')
+    .option('--no-mount', 'never mount the drive, and restrict the service to its store (always the case on a storage device)')
     .addOption(mountOption())
     .addOption(cacheOption())
-    .option('--passphrase-credential <file>', 'the passphrase, encrypted by systemd-creds as "passphrase"')
-    .option('--memory-max <size>', 'end and restart it rather than let it take more memory, as 512M')
-    .option('--cpu-weight <n>', 'its share of a busy processor, 1 to 10000; others have 100')
-    .option('--io-weight <n>', 'its share of a busy disk, 1 to 10000; others have 100')
-    .option('--nice <n>', 'its priority, -20 to 19 (least)')
-    .option('--print', 'print the unit, and do nothing')
+    .option('--passphrase-credential <file>', 'a file with the passphrase, encrypted by systemd-creds under the name "passphrase"')
+    .option('--memory-max <size>', 'restart the service if it uses more memory than this, such as 512M')
+    .option('--cpu-weight <n>', 'its share of CPU time under load, from 1 to 10000; other services have 100')
+    .option('--io-weight <n>', 'its share of disk time under load, from 1 to 10000; other services have 100')
+    .option('--nice <n>', 'its scheduling priority, from -20 (highest) to 19 (lowest)')
+    .option('--print', 'print the unit without installing it')
     .action((_: unknown, own: Command) => run(own, (context) => doInstall(context, own.optsWithGlobals<InstallWords>())))
 
-  which(command.command('uninstall')).summary('end it and remove its unit').description('Ends the service, flushed and unmounted, and removes its unit. The store stays as it is.')
+  which(command.command('uninstall')).summary('stop the service and remove it').description(`Stops the service, after saving pending writes and unmounting the drive, and removes its unit. The
+store and your files are kept.`)
     .action(on(async (context, unit) => {
       await uninstall(unit)
-      context.say(`Removed ${unit.path}. The store ${unit.store} is as it was; nothing serves it now.`)
+      context.say(`Removed ${unit.path}. The store ${unit.store} is unchanged, and its daemon is no longer running.`)
     }))
-  which(command.command('status')).summary('how it does').description('How the service does, in the words of systemd, and what the daemon says of itself.')
+  which(command.command('status')).summary('show the state of the service').description('Shows the state of the service according to systemd, and the status that the daemon reports.')
     .option('--json', 'print one JSON object')
     .action(on((_, unit, options) => status(unit, options.json ?? false)))
-  which(command.command('logs')).summary('what it has said').description('What the service has said, from the journal. The last weeks of it are in daemon.log in the store, too.')
-    .option('-f, --follow', 'go on as more comes')
-    .option('-n, --lines <n>', 'the last so many lines', '50')
+  which(command.command('logs')).summary('show the messages of the service').description(`Shows the messages of the service from the systemd journal. Recent messages are also in daemon.log
+in the store.`)
+    .option('-f, --follow', 'keep printing new messages')
+    .option('-n, --lines <n>', 'number of recent lines to show', '50')
     .action(on(async (context, unit, { lines = '50', follow }) => {
-      if (!/^\d{1,9}$/.test(lines)) throw usage(`--lines wants a number, not '${lines}'`)
+      if (!/^\d{1,9}$/.test(lines)) throw usage(`--lines expects a number, not '${lines}'`)
       const code = await (await Systemd.reach(unit.scope, { toChange: false })).journal(unit.name, [`--lines=${lines}`, ...(follow ? ['--follow'] : ['--no-pager'])], context.signal)
-      if (code !== 0 && !context.signal.aborted) throw fail('EACCES', `the journal cannot be read; what the daemon has said is in ${logPath(unit.store!)} too`)
+      if (code !== 0 && !context.signal.aborted) throw fail('EACCES', `cannot read the systemd journal; the daemon's messages are also in ${logPath(unit.store!)}`)
       return code
     }))
   for (const verb of ['start', 'restart'] as const) {
-    which(command.command(verb)).summary(verb === 'start' ? 'run it now' : 'end it and run it anew')
+    which(command.command(verb)).summary(verb === 'start' ? 'start the service' : 'restart the service')
+      .description(verb === 'start' ? 'Starts the service and waits until it is running.' : 'Stops the service and starts it again, for example after you have upgraded dfs.')
       .action(on(async (context, unit) => {
         const systemd = await Systemd.reach(unit.scope, { toChange: true })
         await systemd.start(unit.name, verb)
         tellState(context, unit, await systemd.settled(unit.name, PATIENCE_MS))
       }))
   }
-  which(command.command('stop')).summary('end it; it comes back with the next boot')
+  which(command.command('stop')).summary('stop the service until the next boot or login')
+    .description('Stops the service, after saving pending writes and unmounting the drive. It starts again at the next boot or login.')
     .action(on(async (context, unit) => {
       await (await Systemd.reach(unit.scope, { toChange: true })).stop(unit.name)
-      context.say(`Stopped ${unit.name}. dfs service start runs it again, and so does the next ${unit.scope === 'system' ? 'boot' : 'login'}.`)
+      context.say(`Stopped ${unit.name}. It starts again at the next ${unit.scope === 'system' ? 'boot' : 'login'}, or when you run dfs service start.`)
     }))
 }
 
 function which(command: Command): Command {
   return command
-    .addOption(new Option('--user', 'a service of your own').conflicts('system'))
-    .addOption(new Option('--system', 'a service of the system (default for root)').conflicts('user'))
-    .option('--name <name>', 'of the service, after "dfs-" (default: dfs, or made from the path of --store)')
+    .addOption(new Option('--user', 'use a service of your own user').conflicts('system'))
+    .addOption(new Option('--system', 'use a system service (the default for root)').conflicts('user'))
+    .option('--name <name>', 'name the service dfs-NAME (default: dfs, or a name derived from --store)')
 }
 
 function scopeOf({ user, system }: Which): Scope | undefined {
@@ -116,10 +120,10 @@ function on(work: (context: Context, unit: Unit, options: Words) => Promise<numb
 
 async function doInstall(context: Context, options: InstallWords): Promise<void> {
   parseCache(options.cache)
-  if (options.options && typeof options.mount !== 'string') throw usage('-o is about a mount; add --mount DIR')
+  if (options.options && typeof options.mount !== 'string') throw usage('-o requires --mount DIR')
   if (options.options) (await import('../../mount/options.js')).parseMountOptions(options.options)
   const number = (name: string, text: string | undefined) => {
-    if (text !== undefined && !/^-?\d{1,9}$/.test(text)) throw usage(`${name} wants a number, not '${text}'`)
+    if (text !== undefined && !/^-?\d{1,9}$/.test(text)) throw usage(`${name} expects a number, not '${text}'`)
     return text === undefined ? undefined : Number(text)
   }
   const [cpuWeight, ioWeight, nice] = [number('--cpu-weight', options.cpuWeight), number('--io-weight', options.ioWeight), number('--nice', options.nice)]
@@ -141,19 +145,19 @@ async function doInstall(context: Context, options: InstallWords): Promise<void>
 }
 
 function tellInstalled(context: Context, plan: Plan, { path, change, state, lingers, timeToEnd }: Installed): void {
-  const whose = plan.scope === 'system' ? `system service, as ${plan.user ?? 'root'}` : 'service of your own'
-  context.say({ written: `Wrote ${path} (${whose}).`, replaced: `Replaced ${path} (${whose}).`, none: `${path} is as it should be (${whose}).` }[change])
+  const whose = plan.scope === 'system' ? `system service, running as ${plan.user ?? 'root'}` : 'user service'
+  context.say({ written: `Wrote ${path} (${whose}).`, replaced: `Replaced ${path} (${whose}).`, none: `${path} is already up to date (${whose}).` }[change])
   tellState(context, plan, state)
-  if (plan.kind === 'shut') context.say('It mounts nothing: it sees its store alone.')
-  if (!lingers) context.say(`It runs while you are logged in. To have it run from boot on, without a login: loginctl enable-linger ${userInfo().username}`)
-  if (timeToEnd) context.say(`At logout and shutdown systemd gives all services of yours ${timeToEnd} to end; docs/reference/service.md says how to give them more.`)
+  if (plan.kind === 'shut') context.say('The service does not mount the drive, and can only access its store.')
+  if (!lingers) context.say(`The service runs only while you are logged in. To start it at boot instead, run: loginctl enable-linger ${userInfo().username}`)
+  if (timeToEnd) context.say(`At logout and shutdown, systemd gives your services only ${timeToEnd} to stop. See docs/reference/service.md for how to allow more time.`)
 }
 
 /** Says how it does. SERVICE_FAILED if badly. */
 function tellState(context: Context, { name }: { name: string }, state: UnitState): void {
-  if (state.active === 'active') return context.say(`${name} runs (process ${state.pid}): ${state.status}.`)
-  if (state.active === 'activating' && state.sub !== 'auto-restart') return context.say(`${name} is still starting; dfs service logs says what it waits for.`)
-  throw fail('SERVICE_FAILED', `${name} does not run (${state.active}: ${state.result}, exit code ${state.exitStatus}); dfs service logs says why`)
+  if (state.active === 'active') return context.say(`${name} is running (process ${state.pid}): ${state.status}.`)
+  if (state.active === 'activating' && state.sub !== 'auto-restart') return context.say(`${name} is still starting. Run dfs service logs to see what it is waiting for.`)
+  throw fail('SERVICE_FAILED', `${name} is not running (${state.active}: ${state.result}, exit code ${state.exitStatus}); run dfs service logs to see why`)
 }
 
 async function status(unit: Unit, asJson: boolean): Promise<void> {
@@ -164,11 +168,11 @@ async function status(unit: Unit, asJson: boolean): Promise<void> {
     ['service', `${unit.name} (${unit.scope}), ${unit.path}`],
     ['store', unit.store ?? ''],
     ['state', `${state.active}${state.sub === state.active ? '' : ` (${state.sub})`}${state.since ? `, since ${state.since}` : ''}`],
-    ...(state.status && state.active === 'active' ? [['says', state.status]] : []),
+    ...(state.status && state.active === 'active' ? [['status', state.status]] : []),
     ...(state.pid === null ? [] : [['process', `${state.pid}${state.memoryBytes === null ? '' : `, ${formatBytes(state.memoryBytes)} of memory`}`]]),
-    ...(state.result === 'success' ? [] : [['ended', `${state.result}, exit code ${state.exitStatus}`]]),
+    ...(state.result === 'success' ? [] : [['result', `${state.result}, exit code ${state.exitStatus}`]]),
     ['restarts', String(state.restarts)],
-    ['from', `${unit.scope === 'system' || lingers ? 'boot' : 'login'}: ${state.enabled}`],
+    ['starts', `at ${unit.scope === 'system' || lingers ? 'boot' : 'login'} (${state.enabled})`],
   ]
   for (const [name, text] of lines) await writeLine(`${name!.padEnd(9)} ${text}`)
 }

@@ -24,15 +24,19 @@ type Options = GlobalOptions & {
 export function define(command: Command): void {
   command
     .description(
-      `Shares a file or folder by a link: whoever has it can look at it in a browser and download it, and
-change nothing. The link leads to this device, which has to be on. Its address is printed, on a
-terminal as a QR code, too. It ends when the file or folder is removed or renamed.`,
+      `Creates a share link for a file or folder. Anyone with the link can view and download it in a
+browser, but cannot change anything. This device serves the link, so it must be online with the
+daemon running. The link stops working when it expires, or when the file or folder is deleted or
+renamed.
+
+By default, links work only on this machine. To use them from other machines, first run \`dfs http
+on 0.0.0.0:4000 --tls\`. On a terminal, the link is then also shown as a QR code.`,
     )
-    .option('--expires <time>', 'it works for so long: 30m, 12h, 7d, 4w, or never', '7d')
-    .option('--password', 'whoever opens it has to give a password, which is asked for')
-    .option('--password-file <file>', 'the same, from a file; - is standard input')
-    .option('--list', 'show the links, and whether they work')
-    .option('--end <id>', 'end a link; --list shows the ids')
+    .option('--expires <time>', 'how long the link works, such as 30min, 12h, 7d, 4w or never', '7d')
+    .option('--password', 'protect the link with a password, which you type twice')
+    .option('--password-file <file>', 'read that password from a file, or - for standard input')
+    .option('--list', 'list the share links and whether they work')
+    .option('--end <id>', 'revoke a link; --list shows the ids')
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
@@ -46,12 +50,12 @@ Examples:
     .action((path: string | undefined, options: Options) =>
       run(command, async (context) => {
         if ([path, options.list, options.end].filter((one) => one !== undefined).length !== 1)
-          throw usage('share wants one path, --list, or --end ID')
+          throw usage('share requires exactly one of PATH, --list and --end ID')
         const access = await openAccess(context)
         const shares = new Shares(access)
         if (options.list) return list(context, access, options)
         if (options.end !== undefined)
-          return context.say(`The link to ${visible(shares.end(options.end).path)} does not work any more.`)
+          return context.say(`Revoked the link to ${visible(shares.end(options.end).path)}.`)
         const { daemon, local, outer } = await httpBase(context, access)
         const meant = rooted(await context.path(path!, 'followed'))
         const { type } = await daemon.stat(meant)
@@ -83,13 +87,13 @@ async function list(context: Context, access: AccessFile, { json }: Options): Pr
     isServed: Boolean(served),
   }))
   if (!served && rows.some(({ endedMs }) => endedMs === null))
-    context.notice('HTTP is off, so no link works; dfs http on starts it')
+    context.notice('share links do not work while the HTTP server is off; start it with dfs http on')
   if (json) return writeJson(rows)
   if (rows.length === 0) return context.say('Nothing is shared.')
   await writeTable([
-    ['ID', 'PATH', 'ENDS', 'ADDRESS'],
+    ['ID', 'PATH', 'EXPIRES', 'LINK'],
     ...rows.map(({ id, path, url, expiresMs, endedMs }) => {
-      if (endedMs !== null) return [id, visible(path), 'ended', 'what was shared has been removed or renamed']
+      if (endedMs !== null) return [id, visible(path), 'ended', 'the file or folder was deleted or renamed']
       return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), url]
     }),
   ])
@@ -105,6 +109,6 @@ async function passwordOf({ password, passwordFile }: Options): Promise<string |
       await readPassphrase(passwordFile === '-' ? { from: 'stdin' } : { from: 'file', path: passwordFile })
     ).toString()
   return password
-    ? (await readPassphrase({ from: 'prompt', prompt: 'Password of the link: ', confirm: true })).toString()
+    ? (await readPassphrase({ from: 'prompt', prompt: 'Password for the link: ', confirm: true })).toString()
     : undefined
 }

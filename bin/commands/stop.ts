@@ -10,9 +10,10 @@ interface Options extends GlobalOptions, LeaveFlags { lazy?: boolean; json?: boo
 
 export function define(command: Command): void {
   addLeaveOptions(command)
-    .description(`Unmounts everything that the daemon of the store has mounted, flushes, and ends it. Connected devices
-first get what only this one has, and what they did not get is told; ctrl-C ends that, not the rest.`)
-    .option('--lazy', 'also if programs still use a mount; they get errors on the files they have open')
+    .description(`Unmounts all mounts of the drive, saves pending writes, and stops the daemon. If some changes
+exist only on this device, it first waits for connected devices to receive them, and reports any
+that are left. Ctrl-C skips that wait; the daemon still stops.`)
+    .option('--lazy', 'stop even if programs are using a mount; they get errors on their open files')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -28,13 +29,13 @@ Examples:
         await endBySignal(daemon.pid, context.signal)
         return options.json ? writeJson({ store }) : context.say('Stopped.')
       }
-      if (!daemon) throw fail('NOT_MOUNTED', `no daemon runs for ${store}; there is nothing to stop`)
+      if (!daemon) throw fail('NOT_MOUNTED', `the daemon for ${store} is not running; there is nothing to stop`)
       const service = serviceOf(daemon.pid)
       const end = ended(daemon, REAP_MS)
       const { onlyHere } = await leaving(context, options, (leave) => daemon.stop({ lazy: options.lazy ?? false, ...leave }))
       await end
       if (options.json) return writeJson({ store, ...(service !== undefined && { service }), ...onlyHereFields(onlyHere) })
-      context.say(service === undefined ? 'Stopped.' : `Stopped. It was the service ${service}: dfs service start runs it again, and so does its next boot or login.`)
+      context.say(service === undefined ? 'Stopped.' : `Stopped the service ${service}. It starts again at the next boot or login, or when you run dfs service start.`)
       tellOnlyHere(context, onlyHere)
     }, { onInterrupt: 'command' }))
 }

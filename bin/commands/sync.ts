@@ -8,16 +8,20 @@ type Options = GlobalOptions & { wait?: boolean; force?: boolean; acks?: string;
 
 export function define(command: Command): void {
   command
-    .description(`Returns when everything that was written to the drive so far survives a power cut. With --wait, when it
-is also on all devices that are to hold it: as many as the replication factor asks for, or without
-one all that keep everything. Ctrl-C stops waiting, and nothing else. With --acks N, or where a mount
-has -o acks=N, when N other devices have made durable what this one has written; it fails when they
-do not say so in time. --wait fails, and names the files, if no device has their content, or only
-devices that are being drained.`)
-    .option('--wait', 'wait for the other devices too')
-    .option('--force', 'with --wait: only warn of such files')
-    .addOption(new Option('--acks <n>', 'wait until so many others have what was written here').default(undefined, 'as the mounts'))
-    .addOption(new Option('--timeout <seconds>', 'with --acks: fail when for so long none of it came to them').default(String(READ_DEADLINE_MS / 1000)))
+    .description(`Waits until everything written to the drive so far is safely on this device's disk. Devices sync
+with each other automatically, so you only need this command to be sure that they have finished.
+
+With --wait, it also waits until the data has reached every device that should store it: as many
+as the replication setting requires, or by default all devices that store everything. It fails,
+and lists the files, if their contents are on no device or only on devices that are being drained.
+
+With --acks N, or if a mount has -o acks=N, it waits until N other devices have saved this
+device's changes to disk, and fails if they do not confirm that in time. Ctrl-C only stops the
+waiting.`)
+    .option('--wait', 'also wait until the other devices have the data')
+    .option('--force', 'with --wait: warn about files without a lasting copy instead of failing')
+    .addOption(new Option('--acks <n>', 'wait until this many other devices have saved this device\'s changes').default(undefined, 'the acks option of the mounts'))
+    .addOption(new Option('--timeout <seconds>', 'with --acks: fail after this long without progress').default(String(READ_DEADLINE_MS / 1000)))
     .addHelpText('after', `
 Examples:
   dfs sync
@@ -26,7 +30,7 @@ Examples:
     .action((options: Options) => run(command, async (context) => {
       const acks = options.acks === undefined ? 'mounts' as const : number('--acks', options.acks, 0, MAX_ACKS)
       const timeoutMs = parseSeconds('--timeout', options.timeout, 1, 86_400) * 1000
-      if (options.force && !options.wait) throw usage('--force goes with --wait')
+      if (options.force && !options.wait) throw usage('--force requires --wait')
       const drive = await context.drive()
       if (!options.wait || acks !== 'mounts') await drive.sync({ acks, timeoutMs })
       if (!options.wait) return
@@ -38,6 +42,6 @@ Examples:
 }
 
 function number(name: string, text: string, least: number, most: number): number {
-  if (!/^\d{1,6}$/.test(text) || Number(text) < least || Number(text) > most) throw usage(`${name} wants a number from ${least} to ${most}`)
+  if (!/^\d{1,6}$/.test(text) || Number(text) < least || Number(text) > most) throw usage(`${name} expects a number from ${least} to ${most}, not '${text}'`)
   return Number(text)
 }

@@ -11,19 +11,26 @@ type Options = GlobalOptions & { write?: boolean; folder?: string; expires?: str
 export function define(command: Command): void {
   command
     .description(
-      `Makes, lists and revokes tokens for the HTTP server of this device. A token lets programs of other users
-and machines in: to read, or with --write to change too; everything, or one folder; for ever, or
-until it expires. It is shown once. A request carries it as Authorization: Bearer TOKEN, and WebDAV
-clients send it as the password. With --s3 it is a pair of keys for the S3 gateway.`,
+      `Creates, lists and revokes access tokens for this device's HTTP, WebDAV and S3 servers. Other
+users and other machines need a token to connect. By default, a token can read the whole drive and
+never expires. It is shown only once, when you create it.
+
+HTTP clients send the token in the header \`Authorization: Bearer TOKEN\`, and WebDAV clients use it
+as the password. With --s3, you get an access key pair for the S3 gateway instead.`,
     )
-    .option('--write', 'create: it may write, too')
-    .option('--folder <path>', 'create: only this folder of the drive, and what is in it')
-    .option('--expires <time>', 'create: not valid any more after so long: 30m, 12h, 7d, 4w')
-    .option('--s3', 'create: keys for clients of S3; prints them as the lines of an environment file')
+    .option('--write', 'with create: also allow changes')
+    .option('--folder <path>', 'with create: limit access to this folder of the drive')
+    .option('--expires <time>', 'with create: how long the token is valid, such as 30min, 12h, 7d or 4w')
+    .option('--s3', 'with create: create S3 access keys, and print them as environment variables')
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
       `
+Actions:
+  create [NAME]   create a token and print it
+  list            list the tokens
+  revoke NAME     revoke a token, given by its name or id
+
 Examples:
   dfs token create phone --folder /photos --write --expires 4w
   curl -H "Authorization: Bearer $TOKEN" http://nas.local:4000/files/photos/
@@ -39,7 +46,7 @@ Examples:
           !isCreating &&
           (options.write || options.folder !== undefined || options.expires !== undefined || options.s3)
         )
-          throw usage('--write, --folder, --expires and --s3 go with create')
+          throw usage('--write, --folder, --expires and --s3 apply only to dfs token create')
         if (isCreating) {
           const expiresMs = options.expires === undefined ? null : Date.now() + parseSpan('--expires', options.expires)
           const { token, secret } = createToken(access, {
@@ -60,14 +67,14 @@ Examples:
           const tokens = listTokens(access)
           if (options.json) return writeJson(tokens)
           return tokens.length > 0
-            ? writeTable([['ID', 'NAME', 'MAY', 'FOLDER', 'EXPIRES'], ...tokens.map(row)])
+            ? writeTable([['ID', 'NAME', 'ACCESS', 'FOLDER', 'EXPIRES'], ...tokens.map(row)])
             : context.say('There are no tokens.')
         }
-        if (action !== 'revoke') throw usage(`token wants create, list or revoke, not '${action}'`)
-        if (name === undefined) throw usage('token revoke wants the id or the name of a token')
+        if (action !== 'revoke') throw usage(`token expects create, list or revoke, not '${action}'`)
+        if (name === undefined) throw usage('token revoke requires the name or id of a token')
         const token = revokeToken(access, name)
         context.say(
-          `${token.name || token.id} is not valid any more, and neither are the links and logins that were made with it.`,
+          `Revoked ${token.name || token.id}, along with any share links and logins that were created with it.`,
         )
       }),
     )

@@ -12,11 +12,13 @@ interface Options extends GlobalOptions, LeaveFlags { lazy?: boolean; json?: boo
 
 export function define(command: Command): void {
   addLeaveOptions(command)
-    .description(`Unmounts the folder DIR, and returns when all that was written to it is safe on the disk. If
-programs still use it, it says which. The daemon that dfs mount started ends with its last mount:
-connected devices first get what only this one has, and what they did not get is told. Ctrl-C ends
-that, not the unmounting.`)
-    .option('--lazy', 'take the folder away now, although programs use it; they may go on with the files they have open')
+    .description(`Unmounts the drive from the folder DIR, and returns once all writes are safely on disk. If
+programs are still using the folder, it lists them and fails.
+
+If \`dfs mount\` started the daemon, the daemon exits with its last mount, and this device stops
+syncing. Before that, it waits for connected devices to receive any changes that exist only here,
+and reports any that are left. Ctrl-C skips that wait; the drive is still unmounted.`)
+    .option('--lazy', 'detach the folder even if programs are using it; their open files keep working')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
@@ -36,15 +38,15 @@ async function unmount(context: Context, path: string, options: Options): Promis
     return undefined
   })
   if (answer) return tell(context, daemon, dir, answer, options.json ?? false)
-  if (!(await clearDeadMount(dir))) throw fail('NOT_MOUNTED', `the drive in ${context.config.store} is not mounted on ${dir}; name its store with --store, or see dfs status`)
+  if (!(await clearDeadMount(dir))) throw fail('NOT_MOUNTED', `the drive in ${context.config.store} is not mounted on ${dir}; check the mount point with dfs status, or choose the right store with --store`)
   if (options.json) return writeJson({ dir, ended: false, wasDead: true })
-  context.say(`Cleared away the mount on ${dir}, whose daemon had died.`)
+  context.say(`Removed the stale mount on ${dir}. Its daemon was no longer running.`)
 }
 
 async function tell(context: Context, daemon: Client, dir: string, { ended: isOver, heldBy, onlyHere }: UnmountAnswer, json: boolean): Promise<void> {
   // The store is free then, for a mount or a copy right after this.
   if (isOver) await ended(daemon)
   if (json) return writeJson({ dir, ended: isOver, ...(heldBy && { heldBy }), ...onlyHereFields(onlyHere) })
-  context.say(`Unmounted ${dir}.${heldBy ? ` The daemon goes on: ${heldText(heldBy)}.` : ''}`)
+  context.say(`Unmounted ${dir}.${heldBy ? ` The daemon keeps running: ${heldText(heldBy)}.` : ''}`)
   tellOnlyHere(context, onlyHere)
 }

@@ -4,7 +4,8 @@ import { visible } from '../output.js'
 
 export function define(command: Command): void {
   command
-    .description(`Takes dfs pin back. What is here stays until the cache needs its room; dfs evict takes it off at once.`)
+    .description(`Removes a pin that was set with \`dfs pin\`. The data stays on this device until the cache needs the
+space. To free the space immediately, use \`dfs evict\`.`)
     .addHelpText('after', `
 Examples:
   dfs unpin /projects`)
@@ -12,7 +13,7 @@ Examples:
       const drive = await context.drive()
       for await (const { path: meant } of context.paths(paths, 'followed')) {
         await drive.unpin(meant)
-        context.say(`${visible(meant)} is not pinned any more`)
+        context.say(`Unpinned ${visible(meant)}.`)
       }
     }))
 }

@@ -15,12 +15,14 @@ interface Options extends GlobalOptions {
 export function define(command: Command): void {
   command
     .description(
-      `Checks that a file is the one that a proof of \`dfs log PATH --proof\` is about, and says since when it stood in
-the drive, and who has signed that. It needs neither the drive nor a network. Exit code 1: the proof does not hold.
+      `Checks a file against a proof from \`dfs log PATH --proof\`. It shows by what time the file was in
+the drive, and which devices have signed that. It needs neither the drive nor a network
+connection. Exits with code 1 if the proof is invalid.
 
-Whoever has a drive's full key can make devices of it. So ask people whom you trust for the id of their drive.`,
+Anyone with a drive's full key can add devices that sign proofs. Get the id of the drive from
+someone you trust, and pass it with --drive.`,
     )
-    .option('--drive <id>', 'it must be this drive, by its id in dfs status')
+    .option('--drive <id>', 'require that the proof comes from the drive with this id')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
@@ -31,7 +33,7 @@ Examples:
     .action((file: string, proof: string, options: Options) =>
       run(command, async () => {
         const text = await readFile(proof, 'utf8').catch((e: Error) => {
-          throw usage(`the proof cannot be read: ${e.message}`)
+          throw usage(`cannot read the proof: ${e.message}`)
         })
         const hasher = new blake.Blake3Hasher()
         let size = 0
@@ -41,24 +43,24 @@ Examples:
             size += part.length
           }
         } catch (e) {
-          throw usage(`the file cannot be read: ${(e as Error).message}`)
+          throw usage(`cannot read the file: ${(e as Error).message}`)
         }
         const found = verifyProof(text, { size, hash: hasher.digestBuffer() })
         if (options.drive !== undefined && options.drive !== found.drive) {
-          throw usage(`the proof is of the drive ${found.drive}`)
+          throw usage(`the proof comes from a different drive, ${found.drive}`)
         }
         if (options.json) return writeJson({ ...found, time: new Date(found.timeMs).toISOString() })
-        await writeLine(`This content stood in the drive ${found.drive} by ${formatTime(found.timeMs)}.`)
-        await writeLine(`Block ${found.height} has it, and ${found.confirms} follow.`)
+        await writeLine(`This file was in the drive ${found.drive} no later than ${formatTime(found.timeMs)}.`)
+        await writeLine(`It is recorded in block ${found.height}. Confirmations: ${found.confirms}.`)
         for (const { name, timeMs } of found.signers)
-          await writeLine(`Signed by ${visible(name)}, at ${formatTime(timeMs)} by its clock.`)
+          await writeLine(`Signed by ${visible(name)} at ${formatTime(timeMs)}, according to its clock.`)
         await writeLine(makersWord(found))
       }),
     )
 }
 
 function makersWord({ maker, writer, isMajority }: Verified): string {
-  if (!maker) return 'Nobody has signed who wrote the content, or how many devices the drive has.'
-  const share = `${isMajority ? '' : 'not '}more than half of the ${maker.writers} that could write the drive`
-  return `${visible(maker.name)} made this proof, and states that ${visible(writer.name)} wrote it and that the signers are ${share}.`
+  if (!maker) return 'The proof has no signed statement of who wrote the file, or of how many devices the drive has.'
+  const share = `${isMajority ? '' : 'not '}more than half of the ${maker.writers} devices with write access`
+  return `${visible(maker.name)} created this proof. It states that ${visible(writer.name)} wrote the file, and that the signers are ${share}.`
 }

@@ -11,11 +11,12 @@ type Options = GlobalOptions & { open: boolean; json?: boolean }
 export function define(command: Command): void {
   command
     .description(
-      `Opens the page of this device in a browser: files with previews and former versions, conflicts,
-links, and whether everything is safe. The address that is printed logs a browser in, once, within
-ten minutes. Turns the HTTP server of the daemon on if it is off.`,
+      `Opens this device's web page in a browser. There you can browse and preview files, restore
+previous versions, resolve conflicts, manage share links, and check that the drive is in sync. The
+command prints a login link that works once, within ten minutes. The daemon must be running; its
+HTTP server is turned on if necessary.`,
     )
-    .option('--no-open', 'print the address alone')
+    .option('--no-open', 'only print the link')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',

@@ -5,10 +5,13 @@ import { turnServer, type Options } from '../turn-server.js'
 export function define(command: Command): void {
   addServerOptions(command)
     .description(
-      `Turns the WebDAV server of the running daemon on or off: file managers and phones open the drive as a
-network folder. It listens on 127.0.0.1:4002 if no address is given, and ends with the daemon; dfs
-serve --webdav begins with it. Other users and machines log in with any name, and a token as the
-password: dfs token create.`,
+      `Turns the daemon's WebDAV server on or off. The server lets file managers and phones open the
+drive as a network folder. ACTION is on or off. ADDRESS is PORT or HOST:PORT, by default
+127.0.0.1:4002. Other users and other machines log in with any user name, and with a token from
+\`dfs token create\` as the password.
+
+The server stops when the daemon exits. To start it together with the daemon, use \`dfs serve
+--webdav\`.`,
     )
     .addOption(corsOption())
     .addHelpText(

@@ -82,7 +82,7 @@ export class Client implements DriveApi, TakesFiles {
     socket.on('data', (bytes) => this.#receive(bytes))
     socket.on('error', () => socket.destroy())
     this.closed = new Promise((resolve) => socket.on('close', () => {
-      this.#fail(fail('DAEMON_UNREACHABLE', node === undefined ? 'the daemon ended before it answered; its log daemon.log in the store may say why' : `the connection to ${node} has ended; try again`))
+      this.#fail(fail('DAEMON_UNREACHABLE', node === undefined ? 'the daemon exited before it responded; check daemon.log in the store' : `the connection to ${node} was closed; try again`))
       resolve()
     }))
     socket.resume()
@@ -189,7 +189,7 @@ export class Client implements DriveApi, TakesFiles {
   async #call(call: CallName, { args, payload, onProgress, onNotice, signal }: Outgoing): Promise<{ value: unknown; payload: Buffer }> {
     while (this.#waiting.size >= MAX_CALLS && !this.#end) await new Promise<void>((resolve) => this.#queue.push(resolve))
     if (this.#end) throw this.#end
-    if (signal?.aborted) throw fail('EINTR', 'interrupted before it had begun')
+    if (signal?.aborted) throw fail('EINTR', 'interrupted before the operation started')
     if (!isUnderstood(call, args, this.#calls)) throw tooOld(this.pid, this.#node)
     const id = this.#nextId++
     const answer = new Promise<{ value: unknown; payload: Buffer }>((resolve, reject) => {
@@ -213,7 +213,7 @@ export class Client implements DriveApi, TakesFiles {
     try {
       for (const frame of this.#reader.push(bytes)) this.#take(frame)
     } catch (error) {
-      this.#fail(fail('DAEMON_UNREACHABLE', 'what answers at the control socket is no daemon of this version; stop it and start it again', error))
+      this.#fail(fail('DAEMON_UNREACHABLE', 'invalid response from the daemon, which may be a different version of dfs; stop it and start it again', error))
       this.#socket.destroy()
     }
   }
@@ -227,7 +227,7 @@ export class Client implements DriveApi, TakesFiles {
     if (header.more || header.json) {
       waiting.pieces.push(payload)
       waiting.piecesBytes += payload.length
-      if (waiting.piecesBytes > MAX_VALUE_BYTES) return this.#settle(id, () => waiting.reject(fail('E2BIG', 'the answer of the daemon is too large')))
+      if (waiting.piecesBytes > MAX_VALUE_BYTES) return this.#settle(id, () => waiting.reject(fail('E2BIG', 'the response from the daemon is too large')))
       if (header.more) return
       const value: unknown = JSON.parse(Buffer.concat(waiting.pieces).toString())
       return this.#settle(id, () => waiting.resolve({ value, payload: Buffer.alloc(0) }))

@@ -41,7 +41,7 @@ export async function connect(
       ...(fingerprint !== undefined && { fingerprint }),
     })
   if ((token ?? fingerprint) !== undefined)
-    throw fail('USAGE', 'a token or a fingerprint is for the address of a node, http://HOST:PORT')
+    throw fail('USAGE', 'a token or fingerprint requires the URL of a remote device, such as http://HOST:PORT')
   const { store, node } = where === undefined ? loadConfig() : { store: where }
   return node ? Client.connectNode(node) : connectStore(store, passphrase)
 }

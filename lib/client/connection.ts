@@ -9,7 +9,7 @@ import { socketAddress } from '../util/socket-address.js'
 /** A daemon that is busy with a large commit answers late; one that is stopped (SIGSTOP) never. */
 const GREETING_TIMEOUT_MS = 10_000
 
-function stranger(): DfsError { return fail('DAEMON_UNREACHABLE', 'what answers at the control socket is no daemon of dfs') }
+function stranger(): DfsError { return fail('DAEMON_UNREACHABLE', 'the program on the control socket is not a dfs daemon') }
 
 export interface Connection {
   /** Paused: nothing is lost until it is read. */
@@ -27,7 +27,7 @@ const LEAVING_MS = 5000
 const LEAVING_POLL_MS = 50
 
 class Left extends DfsError {
-  constructor() { super('DAEMON_UNREACHABLE', 'the daemon ended the connection; it may be stopping: try again') }
+  constructor() { super('DAEMON_UNREACHABLE', 'the daemon closed the connection and may be shutting down; try again') }
 }
 
 /** Undefined if nobody listens at `path`. DAEMON_UNREACHABLE if who does is no daemon of this version, or silent. */
@@ -96,7 +96,7 @@ export function greeting(socket: Socket, node?: string): Promise<Pick<Connection
           const { hello, pid, calls } = header
           if (!Number.isSafeInteger(hello) || !Number.isSafeInteger(pid) || (pid as number) <= 1) break
           if (hello !== PROTOCOL_VERSION) return refuse(node === undefined ? new OtherProtocol(pid as number)
-            : fail('DAEMON_UNREACHABLE', `the node at ${node} is of another version of dfs; update the older of the two`))
+            : fail('DAEMON_UNREACHABLE', `the device at ${node} runs an incompatible version of dfs; upgrade the older of the two`))
           stop()
           return resolve({ pid: pid as number, calls: Number.isSafeInteger(calls) ? calls as number : 0 })
         }
@@ -105,7 +105,7 @@ export function greeting(socket: Socket, node?: string): Promise<Pick<Connection
         refuse(stranger())
       }
     }
-    const timer = setTimeout(() => refuse(fail('DAEMON_UNREACHABLE', `the daemon does not answer within ${GREETING_TIMEOUT_MS / 1000} s`)), GREETING_TIMEOUT_MS)
+    const timer = setTimeout(() => refuse(fail('DAEMON_UNREACHABLE', `the daemon did not respond within ${GREETING_TIMEOUT_MS / 1000} s`)), GREETING_TIMEOUT_MS)
     socket.on('data', receive).on('close', gone).on('error', gone)
   })
 }

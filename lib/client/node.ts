@@ -39,11 +39,14 @@ export function parseNodeUrl(text: string): URL {
   } catch {
     throw fail(
       'USAGE',
-      `the address of a node looks like http://nas.local:4000, not '${text.replace(/\/\/[^/]*@/, '//')}'`,
+      `expected the URL of a remote device, such as http://nas.local:4000, not '${text.replace(/\/\/[^/]*@/, '//')}'`,
     )
   }
   if (url.username || url.password || url.search || url.hash)
-    throw fail('USAGE', 'the address of a node has no user, password or query; the token comes from DFS_TOKEN')
+    throw fail(
+      'USAGE',
+      'the URL of a remote device cannot contain a user name, password or query; put the token in DFS_TOKEN',
+    )
   return url
 }
 
@@ -51,7 +54,7 @@ export function parseNodeUrl(text: string): URL {
 export async function connectNode({ url: text, token, fingerprint, localAddress }: NodeAddress): Promise<Connection> {
   const url = parseNodeUrl(text)
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
-    throw fail('USAGE', 'the token is none: it is one word, as dfs token create has printed it')
+    throw fail('USAGE', 'invalid token: it must be a single word, exactly as dfs token create printed it')
   // Imported lazily, because every command loads this file at startup.
   const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'))
   const headers = {
@@ -78,7 +81,7 @@ export async function connectNode({ url: text, token, fingerprint, localAddress 
       resolve(upgraded)
     })
     sent.on('response', (answer) => void refusal(answer, url).then(reject, reject))
-    sent.on('timeout', () => sent.destroy(new Error(`no answer within ${ANSWER_TIMEOUT_MS / 1000} s`)))
+    sent.on('timeout', () => sent.destroy(new Error(`no response within ${ANSWER_TIMEOUT_MS / 1000} s`)))
     sent.on('error', (error: NodeJS.ErrnoException) => reject(unreachable(url, error)))
     sent.end()
   })
@@ -97,7 +100,7 @@ async function refusal(answer: IncomingMessage, { origin }: URL): Promise<DfsErr
   if (typeof message !== 'string' || answer.statusCode === 404)
     return fail(
       'DAEMON_UNREACHABLE',
-      `what answers at ${origin} (status ${answer.statusCode}) is no node of dfs of this version; check the address`,
+      `the server at ${origin} (status ${answer.statusCode}) is not a compatible dfs device; check the address`,
     )
   return fail([401, 403, 421].includes(answer.statusCode!) ? 'EACCES' : 'DAEMON_UNREACHABLE', `${origin}: ${message}`)
 }

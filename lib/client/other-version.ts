@@ -24,10 +24,13 @@ export function isUnknownCall({ code, message }: DfsError): boolean {
 /** `node`: the address, if the daemon is a remote node. */
 export function tooOld(pid: number, node: string | undefined): DfsError {
   if (node !== undefined)
-    return fail('EOPNOTSUPP', `the node at ${node} is older than this command and cannot do that; update dfs there`)
+    return fail(
+      'EOPNOTSUPP',
+      `the device at ${node} runs an older version of dfs that does not support this; upgrade dfs there`,
+    )
   return fail(
     'EOPNOTSUPP',
-    `the daemon (process ${pid}) is older than this command and cannot do that; run dfs stop, then dfs mount again (a service: dfs service restart)`,
+    `the daemon (process ${pid}) runs an older version of dfs that does not support this; restart it with dfs stop and dfs mount, or with dfs service restart`,
   )
 }
 
@@ -38,7 +41,7 @@ export class OtherProtocol extends DfsError {
   constructor(pid: number) {
     super(
       'DAEMON_UNREACHABLE',
-      `the daemon (process ${pid}) is of another version of dfs, which this command cannot talk to; run dfs stop, then dfs mount again`,
+      `the daemon (process ${pid}) runs an incompatible version of dfs; run dfs stop, then dfs mount again`,
     )
     this.pid = pid
   }

@@ -129,7 +129,7 @@ export class PathArguments {
       if (mount.root !== '/' && !(await this.#isBoundTo(mount))) {
         throw fail(
           'USAGE',
-          `${shown(argument)} lies on ${decoded(mount.path)}, a bind mount of a folder that was moved or removed since; write the path from the drive's root`,
+          `${shown(argument)} is on ${decoded(mount.path)}, a bind mount of a folder that has since been moved or deleted; give the path from the drive's root`,
         )
       }
       return fromLatin1(inside(mount, at))
@@ -137,7 +137,7 @@ export class PathArguments {
     if (wasOn)
       throw fail(
         'USAGE',
-        `${shown(argument)} leads from the mount on ${decoded(wasOn.path)} to ${decoded(at)}, which is not in the drive; for a path from the drive's root begin with /`,
+        `${shown(argument)} leads from the mount on ${decoded(wasOn.path)} to ${decoded(at)}, which is not in the drive; start with / for a path from the drive's root`,
       )
     return undefined
   }
@@ -192,7 +192,7 @@ export class PathArguments {
     const refused = (why: string) =>
       fail(
         'USAGE',
-        `${shown(argument)} is meant from the current folder, ${why}; cd to it again, or begin with / for a path from the drive's root`,
+        `${shown(argument)} is relative to the current folder, ${why}; cd into it again, or start with / for a path from the drive's root`,
       )
     try {
       const cwd = process.cwd()
@@ -206,9 +206,9 @@ export class PathArguments {
       const named = await fs.stat(Buffer.from(at, 'latin1'))
       if (named.dev === here.dev && named.ino === here.ino) return at
     } catch (error) {
-      if (isFromDeadMount(error)) throw refused('on a mount whose daemon has ended')
+      if (isFromDeadMount(error)) throw refused('which is on a mount whose daemon has exited')
     }
-    throw refused('which is not there any more')
+    throw refused('which no longer exists')
   }
 
   /** Warns if the literal path exists in the drive too, because it has folders named like the mount point. */
@@ -223,9 +223,11 @@ export class PathArguments {
       return
     const mount = mountOf((await this.#table()).table, latin1(argument))
     const through =
-      mount?.type === DFS && mount.root === '/' ? `; that is ${decoded(mount.path)}${shown(argument)}` : ''
+      mount?.type === DFS && mount.root === '/'
+        ? `; to use that one, write ${decoded(mount.path)}${shown(argument)}`
+        : ''
     this.#options.onNotice(
-      `${shown(argument)} is taken for what is mounted there, ${shown(found)} of the drive, which also has a ${shown(argument)} of its own${through}`,
+      `${shown(argument)} is inside a mount, so it refers to ${shown(found)} in the drive, but the drive also contains a path ${shown(argument)}${through}`,
     )
   }
 
@@ -234,7 +236,7 @@ export class PathArguments {
     const why = daemon ? `which is not a mount of the drive in ${store}` : `but the drive in ${store} is not mounted`
     return fail(
       'USAGE',
-      `${shown(argument)} lies on ${decoded(mount.path)}, ${why}; name the store of that mount with --store, or mount it again if its daemon has ended`,
+      `${shown(argument)} is on ${decoded(mount.path)}, ${why}; choose the store of that mount with --store, or mount it again if its daemon has exited`,
     )
   }
 

@@ -15,9 +15,11 @@ export async function connectPinned(
 ): Promise<TLSSocket> {
   const wanted = digitsOf(fingerprint)
   if (!/^[\da-f]{64}$/.test(wanted))
-    throw fail('USAGE', 'a fingerprint has 32 pairs of hexadecimal digits, as dfs status shows it on the node')
-  if (url.protocol !== 'https:')
-    throw fail('USAGE', 'a fingerprint is for a node with TLS; begin its address with https://')
+    throw fail(
+      'USAGE',
+      'invalid fingerprint: expected 32 pairs of hexadecimal digits, as shown by dfs status on the remote device',
+    )
+  if (url.protocol !== 'https:') throw fail('USAGE', 'a fingerprint requires TLS; use a URL that starts with https://')
   const host = url.hostname.replace(/^\[|\]$/g, '')
   const socket = connect({
     ...options,
@@ -27,7 +29,7 @@ export async function connectPinned(
     ...(!isIP(host) && { servername: host }),
   })
   await new Promise<void>((resolve, reject) => {
-    const giveUp = (): void => void socket.destroy(new Error(`no answer within ${options.timeout / 1000} s`))
+    const giveUp = (): void => void socket.destroy(new Error(`no response within ${options.timeout / 1000} s`))
     socket
       .once('timeout', giveUp)
       .once('error', (error: Error) => reject(unreachable(url, error)))
@@ -41,7 +43,7 @@ export async function connectPinned(
   socket.destroy()
   throw fail(
     'EACCES',
-    `${url.origin} has another certificate (${found}); compare it with what dfs status shows on the node`,
+    `the certificate of ${url.origin} has a different fingerprint (${found}); compare it with dfs status on that device`,
   )
 }
 

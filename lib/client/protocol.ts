@@ -139,12 +139,12 @@ export function unpackFiles(files: unknown, payload: Buffer): SmallFile[] {
   const found = (Array.isArray(files) ? files : []).map((file: unknown): SmallFile => {
     const [name, ...numbers] = (Array.isArray(file) ? file : []) as [string, ...number[]]
     const isFile = typeof name === 'string' && (numbers.length === 4 || numbers.length === 6) && numbers.every((n) => Number.isFinite(n))
-    if (!isFile || !/^(?!\.{1,2}$)[^/\0]+$/.test(name) || !Number.isSafeInteger(numbers[3]) || numbers[3] < 0) throw fail('EINVAL', 'a file of a call is none')
+    if (!isFile || !/^(?!\.{1,2}$)[^/\0]+$/.test(name) || !Number.isSafeInteger(numbers[3]) || numbers[3] < 0) throw fail('EINVAL', 'makeFiles: malformed file entry')
     const [mode, atimeMs, mtimeMs, bytes, uid, gid] = numbers as [number, number, number, number, number?, number?]
     const data = payload.subarray(at, (at += bytes))
     return { name: Buffer.from(name, 'latin1'), mode, atimeMs, mtimeMs, data, ...(uid !== undefined && gid !== undefined && { owner: { uid, gid } }) }
   })
-  if (at !== payload.length) throw fail('EINVAL', 'the files of a call do not have its bytes')
+  if (at !== payload.length) throw fail('EINVAL', 'makeFiles: the file sizes do not match the payload')
   return found
 }
 
@@ -152,7 +152,7 @@ export function unpackFiles(files: unknown, payload: Buffer): SmallFile[] {
 export function packError(id: number, error: unknown): Answer {
   const known = understood(error)
   if (known) return { id, code: known.code, message: known.message.slice(0, 8192) }
-  return { id, code: 'DAEMON_FAILED', message: 'the daemon failed at this call; its log daemon.log in the store says where' }
+  return { id, code: 'DAEMON_FAILED', message: 'internal error in the daemon; see daemon.log in the store for details' }
 }
 
 export function unpackError(code: string, message: string): DfsError {

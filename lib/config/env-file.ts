@@ -50,7 +50,7 @@ export function readEnvText(path: string): string | undefined {
       }
       // A pipe also reports end of file before a writer has opened it.
       if (bytes === 0 && (!stat.isFIFO() || length > 0)) return decodeText(Buffer.concat(parts))
-      if (performance.now() > untilMs) throw new Error('it is a named pipe, and nobody writes to it')
+      if (performance.now() > untilMs) throw new Error('it is a named pipe that no program is writing to')
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PIPE_POLL_MS)
     }
   } finally {
@@ -102,7 +102,7 @@ export function parseEnvLines(text: string, names: readonly string[], env: NodeJ
     const name = given === undefined ? undefined : nameOf(given, names)
     if (given === undefined || raw === undefined || name === undefined) {
       const near = likely(given ?? /^\W*(\w+)/.exec(line)?.[1] ?? '', names)
-      if (near !== undefined) notices.push(`line ${i + 1} is not understood; a setting is written ${near}=VALUE`)
+      if (near !== undefined) notices.push(`cannot parse line ${i + 1}; did you mean ${near}=VALUE?`)
       if (given !== undefined) set[given] = valueOf(raw, { ...env, ...set }).value
       continue
     }
@@ -155,7 +155,7 @@ function valueOf(raw: string, env: NodeJS.ProcessEnv): { value: string; problem?
   while (CLOSING[rest[0]] !== undefined) {
     const [open] = rest
     const length = closingAt(rest, CLOSING[open], open === '"')
-    if (length < 0) return { value: raw, problem: `the quote ${open} has no end` }
+    if (length < 0) return { value: raw, problem: `the quote ${open} is not closed` }
     const inner = rest.slice(1, length)
     if (open === "'" || open === '`') value += inner
     else {
@@ -196,8 +196,8 @@ function expand(text: string, env: NodeJS.ProcessEnv): { value: string; problem?
       const found = env[name] || standard || (command ? undefined : ofMachine(name))
       if (found === undefined)
         problem ??= command
-          ? 'commands are not run here'
-          : `${name} is not set; write the value itself, or put it into single quotes`
+          ? 'command substitution is not supported'
+          : `${name} is not set; write the value itself, or put it in single quotes`
       return found ?? all
     },
   )

@@ -18,23 +18,23 @@ const KEY_BYTES = 32
 
 /** By key, whatever the order was. EINVAL for what no drive's state can say. */
 export function inOrder<T extends PlacedDevice>(devices: readonly T[]): T[] {
-  if (devices.length > MAX_PLACED_DEVICES) throw fail('EINVAL', `chunks can be placed on ${MAX_PLACED_DEVICES} devices at most, not on ${devices.length}`)
+  if (devices.length > MAX_PLACED_DEVICES) throw fail('EINVAL', `replication supports at most ${MAX_PLACED_DEVICES} devices, but the drive has ${devices.length}`)
   for (const d of devices) {
-    if (!Buffer.isBuffer(d.key) || d.key.length !== KEY_BYTES) throw fail('EINVAL', `the key of a device has ${KEY_BYTES} bytes`)
+    if (!Buffer.isBuffer(d.key) || d.key.length !== KEY_BYTES) throw fail('EINVAL', `a device key must have ${KEY_BYTES} bytes`)
     const name = nameOf(d)
-    if (!Number.isSafeInteger(d.capacityBytes) || d.capacityBytes < 0) throw fail('EINVAL', `the capacity of device ${name} is a whole number of bytes from 0 to 2^53 - 1, not ${d.capacityBytes}`)
-    if (typeof d.zone !== 'string' || Buffer.byteLength(d.zone) > MAX_ZONE_BYTES) throw fail('EINVAL', `the zone of device ${name} is a name of at most ${MAX_ZONE_BYTES} bytes`)
-    if (typeof d.isDrained !== 'boolean') throw fail('EINVAL', `device ${name} is either drained or not`)
+    if (!Number.isSafeInteger(d.capacityBytes) || d.capacityBytes < 0) throw fail('EINVAL', `the capacity of device ${name} must be a whole number of bytes from 0 to 2^53 - 1, not ${d.capacityBytes}`)
+    if (typeof d.zone !== 'string' || Buffer.byteLength(d.zone) > MAX_ZONE_BYTES) throw fail('EINVAL', `the zone of device ${name} must be a name of at most ${MAX_ZONE_BYTES} bytes`)
+    if (typeof d.isDrained !== 'boolean') throw fail('EINVAL', `isDrained of device ${name} must be a boolean`)
   }
   const sorted = [...devices].sort((a, b) => a.key.compare(b.key))
   for (let i = 1; i < sorted.length; i++) {
-    if (sorted[i]!.key.equals(sorted[i - 1]!.key)) throw fail('EINVAL', `device ${nameOf(sorted[i]!)} is there twice`)
+    if (sorted[i]!.key.equals(sorted[i - 1]!.key)) throw fail('EINVAL', `device ${nameOf(sorted[i]!)} is listed twice`)
   }
   return sorted
 }
 
 export function checkCopies(copies: number): void {
-  if (!Number.isInteger(copies) || copies < 1 || copies > MAX_COPIES) throw fail('EINVAL', `the replication factor is a whole number from 1 to ${MAX_COPIES}, not ${copies}`)
+  if (!Number.isInteger(copies) || copies < 1 || copies > MAX_COPIES) throw fail('EINVAL', `the replication factor must be a whole number from 1 to ${MAX_COPIES}, not ${copies}`)
 }
 
 /** Indices into `devices` of those that take part, by zone; zones in the order of their first device. */

@@ -184,7 +184,7 @@ export class TreeFactors implements Follower {
     if (!this.#isStale || this.#isClosed) return
     this.#scanning = this.#scan().catch((e: Error) => {
       this.#isStale = true
-      if (!this.#isClosed && !this.#p.isStopped()) process.emitWarning(`looking for what directories want: ${e.message}`)
+      if (!this.#isClosed && !this.#p.isStopped()) process.emitWarning(`scanning the replication settings of folders: ${e.message}`)
     }).finally(() => { this.#scanning = null })
     await this.#scanning
   }

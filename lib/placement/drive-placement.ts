@@ -161,7 +161,7 @@ export class DrivePlacement {
     const ofDrive = Object.entries(SETTINGS).map(([name, rule]) => ({ name, value: this.settings.get(name as SettingName) ?? null, default: rule.default, about: rule.about }))
     const { tree } = this.#p.replica
     const below = [...this.dirs.dirs].map(([ino, copies]) => ({ path: tree.dirPath(tree.get(ino)!), copies })).sort((a, b) => (a.path < b.path ? -1 : 1))
-    const wanting = below.map(({ path, copies }) => ({ name: 'replication', path, value: String(copies), default: 'as above it', about: 'copies of each chunk of what is below this directory' }))
+    const wanting = below.map(({ path, copies }) => ({ name: 'replication', path, value: String(copies), default: 'as above it', about: 'number of copies of the data in this folder and its subfolders' }))
     if (!dir) return [...ofDrive, ...wanting]
     const nearest = this.dirs.nearest(dir.ino)
     const path = nearest === undefined ? undefined : tree.dirPath(tree.get(nearest)!)
@@ -171,11 +171,11 @@ export class DrivePlacement {
 
   /** As DriveApi.setConfig. */
   async setConfig(name: string, value: string | null, dir?: Inode): Promise<void> {
-    if (!isSetting(name)) throw fail('USAGE', `there is no setting "${name}"; there is: ${Object.keys(SETTINGS).join(', ')}`)
+    if (!isSetting(name)) throw fail('USAGE', `unknown setting "${name}"; the settings are ${Object.keys(SETTINGS).join(', ')}`)
     this.#check()
     if (dir && dir.ino !== ROOT_INO) {
-      if (name !== 'replication') throw fail('USAGE', `${name} is of the whole drive; of a directory there is replication`)
-      if (!dir.isDir) throw fail('ENOTDIR', 'replication is of the drive, or of a directory and all below it')
+      if (name !== 'replication') throw fail('USAGE', `${name} applies to the whole drive; only replication can be set for a folder`)
+      if (!dir.isDir) throw fail('ENOTDIR', 'replication can be set for the drive or for a folder, but not for a file')
       this.#checkFactors(dir, value)
       this.settings.setBelow(dir, value)
       await this.dirs.scan()
@@ -189,7 +189,7 @@ export class DrivePlacement {
   /** As DriveApi.setDevice. */
   async setDevice(device: string, { name, capacity, zone, isDrained, isTrusted, isAside, isForced }: DeviceChange): Promise<void> {
     const key = deviceKey(device)
-    if (!key.equals(this.#p.device.publicKey) && !this.#p.replica.members.get(key)) throw fail('ENOENT', `no device of the drive has the id ${device}; dfs devices lists them, dfs devices add enrolls one`)
+    if (!key.equals(this.#p.device.publicKey) && !this.#p.replica.members.get(key)) throw fail('ENOENT', `no device of the drive has the id ${device}; list the devices with dfs devices, or enroll this one with dfs devices add`)
     this.#check()
     if (!isForced && (isAside || isDrained)) await this.#checkLeaving(key, isAside === true)
     if (name !== undefined) this.settings.setOfDevice(key, 'name', name)
@@ -216,12 +216,12 @@ export class DrivePlacement {
   #checkFactors(dir: Inode, value: string | null): void {
     const others = [...this.dirs.dirs].filter(([ino]) => ino !== dir.ino).map(([, copies]) => copies)
     const all = new Set([...others, ...(value === null ? [] : [Number(value)])].filter((copies) => copies !== this.settings.replication))
-    if (all.size >= MAX_FACTORS) throw fail('USAGE', `directories can want ${MAX_FACTORS - 1} different numbers of copies besides the drive's, and there are ${[...new Set(others)].sort((a, b) => a - b).join(', ')} already`)
+    if (all.size >= MAX_FACTORS) throw fail('USAGE', `folders can use at most ${MAX_FACTORS - 1} different replication values besides the drive's; choose one that is already in use: ${[...new Set(others)].sort((a, b) => a - b).join(', ')}`)
   }
 
   #check(): void {
     this.#p.replica.journal.check()
-    if (!this.#p.keys.canWrite) throw fail('EROFS', 'the drive is read-only here: its key does not write')
+    if (!this.#p.keys.canWrite) throw fail('EROFS', 'this device has a read-only key; make the change on a device with the full key')
   }
 
   // --- how far it is met ------------------------------------------------------
@@ -268,7 +268,7 @@ export class DrivePlacement {
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
       const names = awaited.map((peer) => `${this.#nameOf(peer)}${this.reports.of(peer)?.isFull ? ' (full)' : ''}`)
-      onProgress?.({ phase: `waiting for ${names.join(', ')}; owed`, done: owed, total: 0, unit: 'bytes' })
+      onProgress?.({ phase: `still to copy; waiting for ${names.join(', ')}`, done: owed, total: 0, unit: 'bytes' })
       await delay(timers, WAIT_MS)
     }
     if (lost.files > 0) throw lostError(lost)
@@ -293,7 +293,7 @@ export class DrivePlacement {
 
 /** EINVAL for what is no device's id. */
 export function deviceKey(device: string): Buffer {
-  const what = `'${device}' is not the id of a device; dfs devices lists those that are connected`
+  const what = `'${device}' is not a valid device id; list the devices with dfs devices`
   let key: Buffer
   try {
     key = decodeZ32(device)

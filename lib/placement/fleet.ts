@@ -142,7 +142,7 @@ export class Fleet {
     if (silent.length === 0 || (others.length - silent.length + 1) * 2 <= others.length + 1) return
     for (const { key } of silent) {
       settings.setOfDevice(key, 'lost', 'yes')
-      onNotice(`the device ${members.get(key)?.name ?? key.toString('hex').slice(0, 16)} counts as lost: what it held is copied to others`)
+      onNotice(`the device ${members.get(key)?.name ?? key.toString('hex').slice(0, 16)} has been offline for too long and counts as lost; recreating its copies on other devices`)
     }
   }
 
@@ -159,7 +159,7 @@ export class Fleet {
     const { settings, members, onNotice, canSpeak } = this.#p
     if (!canSpeak() || settings.ofDevice(device, 'doubted') !== undefined) return
     settings.setOfDevice(device, 'doubted', 'yes')
-    onNotice(`the device ${members.get(device)?.name ?? device.toString('hex').slice(0, 16)} does not have what it says: what it is to hold is copied to others, until it is told otherwise (dfs devices set ID --trust)`)
+    onNotice(`the device ${members.get(device)?.name ?? device.toString('hex').slice(0, 16)} failed to prove that it has the data that it reported; recreating its copies on other devices. To trust it again, run dfs devices set ID --trust`)
   }
 
   #welcome(): void {
@@ -176,7 +176,7 @@ export class Fleet {
       if (nowMs() - since < BACK_MS) continue
       this.#back.delete(name)
       settings.setOfDevice(key, 'lost', null)
-      onNotice(`the device ${members.get(key)?.name ?? name.slice(0, 16)} is back`)
+      onNotice(`the device ${members.get(key)?.name ?? name.slice(0, 16)} is back online`)
     }
   }
 }

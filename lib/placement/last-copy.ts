@@ -6,7 +6,7 @@ import type { KnownCopies } from './known-copies.js'
 /** Maximum number of paths in a message. */
 const MAX_LISTED = 10
 
-const ADD_KEEPER = 'Join another device first, or let one keep everything (dfs mount --cache all)'
+const ADD_KEEPER = 'Join another device first, or let one store everything (dfs mount --cache all)'
 
 /** For example '2 files (/a, /b)'. */
 export function listFiles({ files, paths }: NamedFiles): string {
@@ -39,14 +39,14 @@ export async function checkAside(copies: KnownCopies, device: Buffer, name: stri
   throw fail(
     'LAST_COPY',
     `${name} was not set aside: no other device is known to have ${listFiles(missing)}. ` +
-      `Start ${name} again and run dfs sync --wait there. If it is gone for good, use --force`,
+      `Start ${name} again and run dfs sync --wait there. If it is permanently lost, use --force`,
   )
 }
 
 export function lostError(lost: NamedFiles): Error {
   return fail(
     'CONTENT_LOST',
-    `no device of the drive has the content of ${listFiles(lost)}. ` +
+    `no device has the contents of ${listFiles(lost)}. ` +
       'Connect a device or backup that has it, or replace or delete the files',
   )
 }

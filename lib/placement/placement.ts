@@ -31,7 +31,7 @@ const UNKNOWN = 0xffff
 
 /** The group of a chunk: the first 16 bits of its id, which is a hash. */
 export function groupOf(chunk: Buffer): number {
-  if (chunk.length !== CHUNK_ID_BYTES) throw fail('EINVAL', `a chunk id has ${CHUNK_ID_BYTES} bytes, not ${chunk.length}`)
+  if (chunk.length !== CHUNK_ID_BYTES) throw fail('EINVAL', `a chunk id must have ${CHUNK_ID_BYTES} bytes, not ${chunk.length}`)
   return chunk.readUInt16BE(0)
 }
 
@@ -96,7 +96,7 @@ export class Placement<T extends PlacedDevice = PlacedDevice> {
 
   /** Indices of the group's holders, ascending: `copies` of them. The order says nothing. */
   holders(group: number): number[] {
-    if (!Number.isInteger(group) || group < 0 || group >= PLACEMENT_GROUPS) throw fail('EINVAL', `a placement group is a whole number below ${PLACEMENT_GROUPS}, not ${group}`)
+    if (!Number.isInteger(group) || group < 0 || group >= PLACEMENT_GROUPS) throw fail('EINVAL', `a placement group must be a whole number below ${PLACEMENT_GROUPS}, not ${group}`)
     if (this.copies === 0) return []
     const at = group * this.copies
     if (this.#table[at] === UNKNOWN) this.#compute(group, at)

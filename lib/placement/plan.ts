@@ -68,7 +68,7 @@ export class Plan {
   /** EIO for what no plan is encoded as. */
   static decode(bytes: Buffer, self: Buffer, factors?: PlanParts['factors']): Plan {
     const r = new Reader(bytes)
-    if (r.byte() !== VERSION) throw fail('EIO', 'a plan of another version')
+    if (r.byte() !== VERSION) throw fail('EIO', 'unsupported placement plan version')
     const copies: number[] = []
     for (let n = r.count(MAX_FACTORS); n > 0; n--) copies.push(r.byte())
     const devices: PlacedDevice[] = []
@@ -76,9 +76,9 @@ export class Plan {
       devices.push({ key: r.fixed(KEY_BYTES), capacityBytes: r.uint(), zone: r.bytes(MAX_ZONE_BYTES).toString(), isDrained: r.byte() === 1 })
     }
     const [wanted, ...others] = copies
-    if (r.left !== 0 || wanted === undefined || copies.some((n) => n < 1 || n > MAX_COPIES) || !inOrder(devices).every((d, i) => d === devices[i])) throw fail('EIO', 'a plan that nobody has made')
+    if (r.left !== 0 || wanted === undefined || copies.some((n) => n < 1 || n > MAX_COPIES) || !inOrder(devices).every((d, i) => d === devices[i])) throw fail('EIO', 'malformed placement plan')
     const plan = new Plan({ devices, wanted, others, self, ...(factors && { factors }) })
-    if (!plan.bytes.equals(bytes)) throw fail('EIO', 'a plan that nobody has made')
+    if (!plan.bytes.equals(bytes)) throw fail('EIO', 'malformed placement plan')
     return plan
   }
 

@@ -119,24 +119,24 @@ export function writeReport(r: Report, driveId: Buffer, secretKey: Buffer): Buff
 
 /** EIO for what no device has signed. */
 export function readReport(bytes: Buffer, driveId: Buffer): Report {
-  if (bytes.length > MAX_REPORT_BYTES || bytes.length <= SIGNATURE_BYTES) throw fail('EIO', 'a report of an impossible length')
+  if (bytes.length > MAX_REPORT_BYTES || bytes.length <= SIGNATURE_BYTES) throw fail('EIO', 'holding report has an invalid length')
   const body = bytes.subarray(0, bytes.length - SIGNATURE_BYTES)
   const r = new Reader(body)
   const device = r.fixed(32)
-  if (!sodium.crypto_sign_verify_detached(bytes.subarray(body.length), Buffer.concat([CONTEXT, driveId, body]), device)) throw fail('EIO', 'a report that its device has not signed')
+  if (!sodium.crypto_sign_verify_detached(bytes.subarray(body.length), Buffer.concat([CONTEXT, driveId, body]), device)) throw fail('EIO', 'holding report has an invalid signature')
   const clockMs = r.uint(), plan = r.fixed(32), isFull = r.byte() === 1, heldBytes = r.uint(), usedBytes = r.uint()
   const logs = new Map<string, number>()
   for (let n = r.count(MAX_LOGS); n > 0; n--) logs.set(r.fixed(INCARNATION_BYTES).toString('latin1'), r.uint())
   const factors = r.byte()
-  if (factors < 1 || factors > MAX_FACTORS) throw fail('EIO', 'a report of as many factors as there cannot be')
+  if (factors < 1 || factors > MAX_FACTORS) throw fail('EIO', 'holding report has an invalid number of replication factors')
   const whole = Buffer.concat(Array.from({ length: factors }, () => readBits(r)))
   const lacks = new Map<number, Lack>()
   for (let n = r.count(MAX_LACKS), group = -1; n > 0; n--) {
     group += r.uint() + 1
-    if (group >= factors * PLACEMENT_GROUPS) throw fail('EIO', 'a report of a group that there is not')
+    if (group >= factors * PLACEMENT_GROUPS) throw fail('EIO', 'holding report names an invalid group')
     lacks.set(group, { chunks: r.uint(), bytes: r.uint() })
   }
-  if (r.left !== 0) throw fail('EIO', 'a report with bytes behind its end')
+  if (r.left !== 0) throw fail('EIO', 'holding report has trailing bytes')
   return { device, clockMs, plan, isFull, heldBytes, usedBytes, logs, whole, lacks }
 }
 
@@ -149,6 +149,6 @@ function writeBits(w: Writer, bits: Buffer): void {
 
 function readBits(r: Reader): Buffer {
   const kind = r.byte()
-  if (kind > 2) throw fail('EIO', 'a report with groups of an unknown kind')
+  if (kind > 2) throw fail('EIO', 'holding report has an unknown group encoding')
   return kind === 2 ? r.fixed(BITMAP_BYTES) : Buffer.alloc(BITMAP_BYTES, kind === 1 ? 255 : 0)
 }

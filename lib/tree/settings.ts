@@ -42,44 +42,44 @@ const MAX_RETENTION_MS = 3650 * DAY_MS
 /** Of the drive; `dfs config`. */
 export const SETTINGS = {
   replication: {
-    about: `copies of each chunk, on devices chosen by their capacity and zone: 1 to ${MAX_COPIES}, or "all" for a copy on every device that keeps everything`,
+    about: `number of copies of the data, spread over devices by capacity and zone: 1 to ${MAX_COPIES}, or "all" for a copy on every device without a cache limit`,
     default: 'all',
-    normal: (text) => (text === 'all' ? text : String(whole(text, 1, MAX_COPIES, `replication is a number of copies from 1 to ${MAX_COPIES}, or "all"`))),
+    normal: (text) => (text === 'all' ? text : String(whole(text, 1, MAX_COPIES, `replication expects a number of copies from 1 to ${MAX_COPIES}, or "all"`))),
   },
   'lost-after': {
-    about: 'a device that is silent for so long counts as lost, and what it held is copied to others: 1s to 60d, or "never"',
+    about: 'how long a device can be offline before its copies are recreated on other devices: 1s to 60d, or "never"',
     default: '1h',
     normal: (text) => {
       if (text === 'never') return text
       const ms = parseDuration(text)
-      if (ms === undefined || ms < 1000 || ms > 60 * DAY_MS) throw fail('USAGE', `lost-after is a time from 1s to 60d, or "never"; not "${text}"`)
+      if (ms === undefined || ms < 1000 || ms > 60 * DAY_MS) throw fail('USAGE', `lost-after expects a duration from 1s to 60d, or "never", not "${text}"`)
       return text
     },
   },
   'repair-rate': {
-    about: 'bytes a second at which a device fetches what it is to hold after a change, as 20M; new chunks are not held up; or "unlimited"',
+    about: 'speed limit for recreating or moving copies, in bytes per second for each device, such as 20M, or "unlimited"; does not slow down newly written data',
     default: 'unlimited',
     normal: (text) => {
       if (text === 'unlimited') return text
       const bytes = parseBytes(text)
-      if (bytes === undefined || bytes < MIN_RATE_BYTES) throw fail('USAGE', `repair-rate is a size for each second of at least 64K, as 20M, or "unlimited"; not "${text}"`)
+      if (bytes === undefined || bytes < MIN_RATE_BYTES) throw fail('USAGE', `repair-rate expects at least 64K bytes per second, such as 20M, or "unlimited", not "${text}"`)
       return text
     },
   },
   retention: {
-    about: 'how long what was deleted or replaced can be had back (dfs log, dfs restore): 1s to 10y, or 0: not at all',
+    about: 'how long previous versions and deleted files are kept for dfs log and dfs restore: 1s to 10y, or 0 to turn history off',
     default: '0',
     normal: (text) => {
       const ms = text === 'off' ? 0 : parseDuration(text)
-      if (ms === undefined || (ms !== 0 && ms < 1000) || ms > MAX_RETENTION_MS) throw fail('USAGE', `retention is a time from 1s to 10y, such as 30d, or 0; not "${text}"`)
+      if (ms === undefined || (ms !== 0 && ms < 1000) || ms > MAX_RETENTION_MS) throw fail('USAGE', `retention expects a duration from 1s to 10y, such as 30d, or 0, not "${text}"`)
       return ms === 0 ? '0' : text
     },
   },
   locks: {
-    about: 'where file locks exclude each other: "connected" for all connected devices, or "local" for each device alone',
+    about: 'scope of file locks: "connected" for all connected devices, or "local" for each device separately',
     default: 'local',
     normal: (text) => {
-      if (text !== 'connected' && text !== 'local') throw fail('USAGE', `locks is "connected" or "local"; not "${text}"`)
+      if (text !== 'connected' && text !== 'local') throw fail('USAGE', `locks expects "connected" or "local", not "${text}"`)
       return text
     },
   },
@@ -94,18 +94,18 @@ export const DEVICE_FIELDS = {
   /** Bytes that it has offered by itself, of the disk that it found. */
   disk: (text: string) => String(bytesOf(text)),
   zone: (text: string) => {
-    if (Buffer.byteLength(text) > MAX_ZONE_BYTES || /[\u0000-\u001f\u007f]/.test(text)) throw fail('USAGE', `a zone is a name of at most ${MAX_ZONE_BYTES} bytes`)
+    if (Buffer.byteLength(text) > MAX_ZONE_BYTES || /[\u0000-\u001f\u007f]/.test(text)) throw fail('USAGE', `a zone name can have at most ${MAX_ZONE_BYTES} bytes, and no control characters`)
     return text
   },
   /** What people call it, in place of the name that it began with. */
   name: (text) => {
-    if (text.trim() === '' || Buffer.byteLength(text) > MAX_DEVICE_NAME_BYTES || /[\u0000-\u001f\u007f]/.test(text)) throw fail('USAGE', `the name of a device has 1 to ${MAX_DEVICE_NAME_BYTES} bytes`)
+    if (text.trim() === '' || Buffer.byteLength(text) > MAX_DEVICE_NAME_BYTES || /[\u0000-\u001f\u007f]/.test(text)) throw fail('USAGE', `a device name must have 1 to ${MAX_DEVICE_NAME_BYTES} bytes, and no control characters`)
     return text
   },
   /** On a drive with a chain: how much of a core it may take for blocks, percent. */
   mining: (text: string) => {
     const percent = Number(text.replace(/%$/, ''))
-    if (!/^\d{1,3}(\.\d{1,3})?%?$/.test(text) || percent > 100) throw fail('USAGE', `mining is a share of a core, from 0 (none) to 100%; not "${text}"`)
+    if (!/^\d{1,3}(\.\d{1,3})?%?$/.test(text) || percent > 100) throw fail('USAGE', `mining expects a percentage of one CPU core, from 0 (off) to 100%, not "${text}"`)
     return String(percent)
   },
   /** It is to hold nothing: it leaves. */
@@ -205,7 +205,7 @@ export class Settings {
   /** null: as the directory above it. USAGE for what it does not take. */
   setBelow(dir: Inode, value: string | null): void {
     const text = value === null ? null : SETTINGS.replication.normal(value)
-    if (text === 'all') throw fail('USAGE', `of a directory replication is a number of copies from 1 to ${MAX_COPIES}; "all" is of the whole drive`)
+    if (text === 'all') throw fail('USAGE', `the replication of a folder must be a number from 1 to ${MAX_COPIES}; "all" applies only to the whole drive`)
     const { clock } = this.#p
     this.#submit({ type: 'xattr', ino: dir.ino, name: Settings.REPLICATION, value: text === null ? null : Buffer.from(text), ctime: clock.now() })
   }
@@ -233,7 +233,7 @@ export class Settings {
 
   #put(name: string, value: string | null): void {
     if (this.#all().get(name) === (value ?? undefined)) return
-    if (value !== null && Buffer.byteLength(value) > MAX_SETTING_BYTES) throw fail('USAGE', `a setting has at most ${MAX_SETTING_BYTES} bytes`)
+    if (value !== null && Buffer.byteLength(value) > MAX_SETTING_BYTES) throw fail('USAGE', `a setting can have at most ${MAX_SETTING_BYTES} bytes`)
     const { clock } = this.#p
     this.#submit({ type: 'xattr', ino: ROOT_INO, name: Buffer.concat([RESERVED, Buffer.from(name)]), value: value === null ? null : Buffer.from(value), ctime: clock.now() })
   }
@@ -273,17 +273,17 @@ function checked(normal: (text: string) => string, text: string | undefined): st
 
 function whole(text: string, min: number, max: number, wants: string): number {
   const n = /^\d{1,9}$/.test(text) ? Number(text) : NaN
-  if (!(n >= min && n <= max)) throw fail('USAGE', `${wants}; not "${text}"`)
+  if (!(n >= min && n <= max)) throw fail('USAGE', `${wants}, not "${text}"`)
   return n
 }
 
 function bytesOf(text: string): number {
   const bytes = parseBytes(text)
-  if (bytes === undefined) throw fail('USAGE', `a capacity is a size such as 500G or 2T, or 0; not "${text}"`)
+  if (bytes === undefined) throw fail('USAGE', `capacity expects a size such as 500G or 2T, or 0, not "${text}"`)
   return bytes
 }
 
 function flagOf(text: string): string {
-  if (text !== 'yes') throw fail('USAGE', `"yes", not "${text}"`)
+  if (text !== 'yes') throw fail('USAGE', `expected "yes", not "${text}"`)
   return text
 }
