@@ -90,7 +90,28 @@ export interface UnnamedFile extends FileHandle {
 /** All of a small file. `mtimeMs`: whole milliseconds. */
 export interface WholeFile { data: Buffer; mtimeMs: number; xattrs: [name: Buffer, value: Buffer][] }
 
+/** One statement about the state of a drive. The texts are for people, and may change between versions. */
+export interface Finding {
+  /** 'safe': all files are on at least two devices. 'busy': dfs is working on it. The other two need the user. */
+  level: 'safe' | 'busy' | 'warning' | 'danger'
+  /** Later versions may add codes. */
+  code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost'
+  /** A few words. */
+  title: string
+  text: string
+  /** What to do, with commands in backticks. */
+  advice?: string
+}
+
+/** The most serious finding. `others`: the remaining ones, the most serious first. */
+export interface Verdict extends Finding { others: Finding[] }
+
 export interface DriveStatus {
+  /** Whether the files are safe and up to date, and what to do if not. Absent from an older daemon. */
+  verdict?: Verdict
+  /** The number of conflict copies. Absent on a storage device, and from an older daemon. */
+  conflicts?: number
   pid: number
   /** The drive's id (z-base-32 of its authority's public key) and name. */
   drive: string
@@ -235,6 +256,10 @@ export interface DeviceStatus {
   lastSeenMs: number | null
   /** It was silent for so long that nobody waits for it; when it comes back it begins anew. */
   isAway: boolean
+  /** Its dfs compared with this one, by the features that each supports. Absent: not known. */
+  version?: 'same' | 'older' | 'newer'
+  /** Its clock was seen to be at least this far ahead of ours, or behind if negative. Absent: by less than two minutes, if at all. */
+  clockSkewMs?: number
   /** What it offers (null: it has not said), where it stands, what part of everything it is to hold (null: without a plan), and what it has said of that. */
   placement?: {
     capacityBytes: number | null; zone: string; isLeaving: boolean; isLost: boolean; isDoubted: boolean; isFull: boolean
@@ -371,6 +396,15 @@ export interface Locality {
 export interface HashedFile { path: Buffer; open(): Promise<FileHandle> }
 
 export interface ChunkHolder { device: string; name: string }
+/** Where the contents of a file are, according to the last report of each device. */
+export interface FileCopies {
+  /** Every part of the file is on at least this many devices. A cache counts only if it has the only copy. Null: the file holds no data. */
+  copies: number | null
+  /** Some or all of the file is on this device and, as far as is known, on no other. */
+  isOnlyHere: boolean
+  /** The devices that keep all of the file. With a replication factor, its parts may be spread over others. */
+  devices: ChunkHolder[]
+}
 /** A piece of a file, and the chunk that holds its bytes. */
 export interface FileChunk {
   /** Bytes, in the file. */
@@ -577,6 +611,8 @@ export interface DriveApi {
   /** Takes content off this device, as far as others have it. USAGE if this device keeps everything. */
   evict(path: Path, onProgress?: OnProgress): Promise<EvictReport>
   locality(path: Path): Promise<Locality>
+  /** How many devices have the contents of a file. Reads no contents. EISDIR, EOPNOTSUPP for anything else than a regular file. */
+  copiesOf(path: Path): Promise<FileCopies>
   /** The chunks of a file, and who has them. EISDIR, EOPNOTSUPP for what is no file; EBUSY if it changes all the time. `onProgress` ends it by a throw. */
   chunksOf(path: Path, options?: FileChunksOptions, onProgress?: OnProgress): Promise<FileChunks>
   /**

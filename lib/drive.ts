@@ -5,7 +5,7 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileHandle, FsckReport, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -20,7 +20,8 @@ import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
 import { deviceKey } from './placement/drive-placement.js'
 import { chunksOfFile } from './placement/file-chunks.js'
 import type { SnapshotGift } from './replica/snapshot/snapshot.js'
-import { driveStatus, listDevices, placedDevices } from './status.js'
+import { driveStatus, fileCopies, listDevices, placedDevices } from './status.js'
+import { comparedDevices } from './status/compared-devices.js'
 import { unreadable } from './storage-peer/unreadable.js'
 import { Database } from './store/index/database.js'
 import { keepNearestTimes } from './store/index/times.js'
@@ -135,7 +136,10 @@ export class Drive extends PathApi implements DriveApi {
 
   async forgetPeer(address: string): Promise<boolean> { return forgetPeer(this, address) }
 
-  async devices(): Promise<DeviceStatus[]> { return placedDevices(this, listDevices(this, await this.peers())) }
+  async devices(): Promise<DeviceStatus[]> {
+    const peers = await this.peers()
+    return comparedDevices(this, placedDevices(this, listDevices(this, peers)), peers)
+  }
 
   async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {
     const key = deviceKey(device)
@@ -150,6 +154,8 @@ export class Drive extends PathApi implements DriveApi {
   setDevice(device: string, change: DeviceChange): Promise<void> { return this.placement.setDevice(device, change) }
 
   async chunksOf(path: Path, options: FileChunksOptions = {}, onProgress?: OnProgress): Promise<FileChunks> { return chunksOfFile(this, this.fileAt(path), options, onProgress) }
+
+  async copiesOf(path: Path): Promise<FileCopies> { return fileCopies(this, this.fileAt(path)) }
 
   waitPlaced(onProgress?: OnProgress): Promise<void> { return this.placement.wait(onProgress) }
 

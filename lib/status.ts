@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DeviceStatus, PeerStatus, DriveStatus, QuorumStatus } from './api.js'
+import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus } from './api.js'
 import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
@@ -33,6 +33,11 @@ import { countAll, type Counts } from './store/counts.js'
 import { countMissing } from './maintenance/missing-chunks.js'
 import type { Journal } from './log/journal.js'
 import type { OrderServices, Voter } from './order/services/order-services.js'
+import type { FileChunksHost } from './placement/file-chunks.js'
+import { copiesOfFile } from './status/file-copies.js'
+import { verdictOf } from './status/verdict.js'
+import type { Inode } from './tree/inode.js'
+import { listConflicts } from './vfs/conflicts.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -100,13 +105,13 @@ interface StatusHost extends DeviceList {
   readonly store: SegmentStore
   readonly space: Space
   readonly files: { readonly dirtyBytes: number }
-  readonly repair: Pick<Repair, 'status'>
+  readonly repair: Pick<Repair, 'status' | 'repairProgress'>
   readonly warnings: Warnings
   readonly tiering: Pick<Tiering, 'status'>
 }
 
 export interface DriveStatusHost extends StatusHost {
-  readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog'>
+  readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
   readonly settings: { readonly retentionMs: number; get(name: 'locks'): string | undefined }
   readonly timers: Timers
@@ -114,9 +119,12 @@ export interface DriveStatusHost extends StatusHost {
   readonly replica: Replica
   readonly mountpoints: readonly { dir: string; driver: string }[]
   readonly cache: Pick<Cache, 'limitBytes' | 'usedBytes' | 'pins'>
-  readonly placement: Pick<DrivePlacement, 'status' | 'safety'>
+  readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
   readonly soles: Pick<SoleCopies, 'status'>
   readonly features: Pick<Features, 'begun'>
+  readonly fleet: Fleet
+  readonly ownShare: OwnShare
+  readonly reports: Reports
 }
 
 /** Voters that are frozen answer late, if at all: then it is told what was known before. */
@@ -138,7 +146,7 @@ async function quorumStatus({ members, device, deviceName }: StatusHost, voter: 
   return { voters, mayLose: leader === '' ? null : Math.max(0, up - majority) }
 }
 
-const DISK_FULL = 'the disk of the store is full: changes from other devices wait until you free some space on it'
+const DISK_FULL = 'the disk of the store is full; changes from other devices cannot be saved until you free some space on it'
 
 /** What a drive and a storage peer have in common. */
 async function commonStatus(d: StatusHost, voter: Voter | undefined) {
@@ -166,30 +174,36 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
   }
 }
 
-const SUGGEST_LOCKS = 'file locks hold on one device only; run `dfs config set locks connected` to protect databases that several ' +
-  'devices use, or `dfs config set locks local` to keep it that way'
+const SUGGEST_LOCKS = 'file locks apply on one device only; run `dfs config set locks connected` to protect databases that several ' +
+  'devices use, or `dfs config set locks local` to keep local locks and hide this suggestion'
 
 function suggestionsFor(d: DriveStatusHost): string[] {
   const hasOtherWriters = d.keys.canWrite && d.engine.ownLog && d.replica.members.writers().length > 1
   return hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []
 }
 
-const NOT_REAPPLIED = 'changes that only this device had are not reapplied yet, and no space is freed until they are; if this lasts, see daemon.log in the store'
+const NOT_REAPPLIED = 'local changes from before the last resync have not been reapplied yet, and no space is freed until they are; if this persists, see daemon.log in the store'
 
 /** The status waits this long for the disk, or for a quorum. */
 const DURABLE_MS = 1000
 
 /** Commits what has been flushed and makes it durable. Gives the bytes that a crash could still take; at least 1 for any change. */
-async function unsafeBytes({ journal, files, engine, timers }: DriveStatusHost): Promise<number> {
+async function unsafeBytes(d: DriveStatusHost): Promise<number> {
+  const { journal, files } = d
   // What programs are making just now is not to be cut in two by somebody who looks.
   return journal.whole(async () => {
-    journal.end()
+    const committed = commit(d)
     // In the same turn: a flush that ends later is not in this commit, and a later commit could cut the next file.
     const unflushed = files.dirtyBytes || (files.dirtyFiles().next().done ? 0 : 1)
-    const entered = engine.settled()?.then(() => journal.entered()) ?? journal.entered()
-    const isEntered = await within(DURABLE_MS, entered.then(() => true, () => false), timers)
-    return isEntered ? unflushed : Math.max(1, unflushed)
+    return await committed ? unflushed : Math.max(1, unflushed)
   })
+}
+
+/** Ends the transaction. Resolves to whether its changes became durable log entries in time. */
+async function commit({ journal, engine, timers }: DriveStatusHost): Promise<boolean> {
+  journal.end()
+  const entered = engine.settled()?.then(() => journal.entered()) ?? journal.entered()
+  return await within(DURABLE_MS, entered.then(() => true, () => false), timers) ?? false
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
@@ -197,9 +211,13 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const counts = await countAll(d.db)
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
-  return {
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])]
+  // This note stays for good, so it does not count as a problem.
+  const { copyNote } = d.replica
+  const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
-    warnings: [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems],
+    conflicts: countConflicts(d),
     suggestions: suggestionsFor(d),
     order: d.order.name,
     mountpoints: d.mountpoints.map((m) => ({ ...m })),
@@ -210,6 +228,28 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
     features: d.features.begun,
   }
+  const { copies } = d.placement
+  const verdict = verdictOf({
+    status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
+    keepers: new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key))),
+    isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon, hasProblem: problems.length > 0 || d.replica.isAnother,
+  })
+  return { verdict, ...status }
+}
+
+/** Above this number, finding the path of each conflict copy takes too long, and those in deleted folders count too. */
+const MAX_CHECKED_CONFLICTS = 1000
+
+function countConflicts({ replica: { tree }, log, device }: DriveStatusHost): number {
+  const { size } = tree.rows.conflicts
+  return size > MAX_CHECKED_CONFLICTS ? size : listConflicts({ tree, log, device }).length
+}
+
+/** As DriveApi.copiesOf. */
+export async function fileCopies(d: DriveStatusHost & FileChunksHost, file: Inode): Promise<FileCopies> {
+  const written = d.files.find(file.ino)
+  if (written?.isDirty) await d.files.flush(written)
+  return copiesOfFile(d, file, await d.journal.whole(() => commit(d)))
 }
 
 /** Less than this is not worth a word. */
@@ -236,7 +276,7 @@ export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter 
     log.bytes += bytes
   }
   const common = await commonStatus(d, d.voter)
-  return {
+  const status: DriveStatus = {
     ...common,
     order: '',
     mountpoints: [],
@@ -247,4 +287,9 @@ export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter 
     log,
     snapshot: head ? { device: encodeZ32(head.by.device), name: head.by.name, madeMs: head.clockMs, bytes: head.totalBytes } : null,
   }
+  const verdict = verdictOf({
+    status, devices: listDevices(d, status.peers), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
+    isShortOfRoom: d.journal.isShortOfRoom, hasProblem: common.warnings.length > 0, missingBytes: owed === 0 ? 0 : d.repair.repairProgress.missing().bytes,
+  })
+  return { verdict, ...status }
 }

@@ -9,27 +9,26 @@ import { writeTable } from '../table.js'
 
 interface Options extends GlobalOptions { json?: boolean; forget?: string }
 
-const VIA = { lan: 'TCP, local network', tcp: 'TCP', holepunched: 'UDP, direct', relayed: 'UDP, relayed' }
+export const VIA = { lan: 'TCP, local network', tcp: 'TCP', holepunched: 'UDP, direct', relayed: 'UDP, relayed' }
 
 export function define(command: Command): void {
   command
-    .description(`Shows which devices of the drive are connected now: how (over TCP in the local network or beyond, or
-over UDP through NATs, directly or relayed by another device), at which address, how long a round trip takes, how many
-log entries each side still owes the other, and how much came and went. What content is still to
-come is in \`dfs status\`. Without a daemon nobody is connected.`)
-    .option('--forget <host:port>', 'do not try this address any more, once the daemon is started again')
-    .option('--json', 'print one JSON object')
+    .description(`Lists the devices that are connected now: the kind of connection, the address, the latency, the number of
+changes that are still to send and to receive, and the traffic since the connection was opened. \`dfs status\` says
+whether file contents are up to date, and \`dfs doctor\` helps if a device does not connect.`)
+    .option('--forget <host:port>', 'remove a saved address; takes effect when the daemon restarts')
+    .option('--json', 'print the result as JSON')
     .addHelpText('after', `
 Examples:
   dfs peers
   dfs peers --json | jq -r '.peers[].name'
-  dfs mount --peer 192.168.1.5:4977 /mnt/dfs       adds an address, also while the daemon runs`)
+  dfs mount --peer 192.168.1.5:4977 /mnt/dfs       add an address, even while the daemon is running`)
     .action((options: Options) => run(command, async (context) => {
       const drive = await context.drive()
       if (options.forget !== undefined) {
-        if (!(await drive.forgetPeer(options.forget))) throw fail('ENOENT', `${options.forget} is not among the addresses that are kept; dfs peers lists them`)
+        if (!(await drive.forgetPeer(options.forget))) throw fail('ENOENT', `${options.forget} is not a saved address; dfs peers lists the saved addresses`)
         await drive.sync()
-        context.say(`${options.forget} is forgotten.`)
+        context.say(`Removed the address ${options.forget}.`)
         return
       }
       const status = await drive.status()
@@ -37,14 +36,14 @@ Examples:
       const { peers, network, knownPeers } = status
       if (options.json) return writeJson({ peers, network, knownPeers, daemon: isRunning })
       if (peers.length > 0) await list(peers, await namesIn(drive))
-      else await writeLine(isRunning ? 'No other device is connected.' : 'No daemon runs for this store, so no device is connected: see dfs mount and dfs serve.')
+      else await writeLine(isRunning ? 'No other device is connected.' : 'No device is connected, because the daemon is not running. Start it with `dfs mount DIR` or `dfs serve`.')
       await explain(status, network)
     }))
 }
 
 async function list(peers: PeerStatus[], nameOf: NameOf): Promise<void> {
   await writeTable([
-    ['NAME', 'ROLE', 'VIA', 'ADDRESS', 'ROUND TRIP', 'OWED TO IT', 'BY IT', 'IN', 'OUT'],
+    ['NAME', 'ROLE', 'CONNECTION', 'ADDRESS', 'LATENCY', 'TO SEND', 'TO RECEIVE', 'RECEIVED', 'SENT'],
     ...peers.map((p) => [
       nameOf(p), p.role, VIA[p.via], p.address, `${p.rttMs.toFixed(p.rttMs < 10 ? 1 : 0)} ms`, String(p.owedToPeer), String(p.owedFromPeer), formatBytes(p.bytesIn), formatBytes(p.bytesOut),
     ]),
@@ -53,21 +52,19 @@ async function list(peers: PeerStatus[], nameOf: NameOf): Promise<void> {
 
 /** Where it looks, and what came of the addresses that were given and lead nowhere. */
 async function explain({ knownPeers }: DriveStatus, network: NetworkStatus | null): Promise<void> {
-  if (!network) {
-    if (knownPeers.length > 0) await writeLine(`Addresses that will be tried: ${knownPeers.map(visible).join(', ')}`)
-    return
-  }
+  if (knownPeers.length > 0) await writeLine(`Saved addresses: ${knownPeers.map(visible).join(', ')}`)
+  if (!network) return
   await writeLine(`Listening on TCP port ${network.port}; ${discovery(network)}.`)
   for (const d of network.dials) {
-    if (d.from === 'given' && d.lastError && d.state !== 'connected' && d.state !== 'resting') await writeLine(`${visible(d.address)}: ${visible(d.lastError)}; tried again`)
+    if (d.from === 'given' && d.lastError && d.state !== 'connected' && d.state !== 'resting') await writeLine(`Cannot connect to ${visible(d.address)} (${visible(d.lastError)}); still trying.`)
   }
 }
 
 export function discovery({ dht, lan }: NetworkStatus): string {
   const where = dht.bootstrap ? `the private DHT at ${dht.bootstrap.map(visible).join(', ')}` : 'the public DHT'
   const ways = [
-    ...(dht.isOn ? [`${where} (${dht.isOnline ? `${dht.nodes} nodes` : 'which does not answer'})`] : []),
+    ...(dht.isOn ? [`${where} (${dht.isOnline ? `${dht.nodes} nodes` : 'not reachable'})`] : []),
     ...(lan.isOn ? ['the local network'] : []),
   ]
-  return ways.length > 0 ? `looking for devices over ${ways.join(' and ')}` : 'discovery is off'
+  return ways.length > 0 ? `looking for devices on ${ways.join(' and ')}` : 'discovery is off'
 }

@@ -60,7 +60,7 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
 
 /** Call it after crash recovery. */
 export function startMetadata(parts: Disk & Metadata): void {
-  const { platform, db, replaced, warnings, replica, journal, features } = parts
+  const { platform, db, replaced, replica, journal, features } = parts
   replica.start(
     replaced &&
       (() => {
@@ -69,6 +69,5 @@ export function startMetadata(parts: Disk & Metadata): void {
       }),
   )
   finishResync({ ...parts, former: platform.formerIndex(db) })
-  if (replica.copyNote) warnings.set('copy', replica.copyNote)
   features.start()
 }

@@ -166,6 +166,11 @@ export const DRIVE_CALLS = {
 
   // Content on this device
   locality: { access: 'read-folder', params: [path], rest: { summary: 'How much of it is on this device' } },
+  copiesOf: {
+    access: 'read-folder',
+    params: [path],
+    rest: { name: 'copies', summary: 'Count the devices that have the contents of a file' },
+  },
   chunksOf: {
     access: 'read-folder',
     params: [

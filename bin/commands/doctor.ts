@@ -1,0 +1,78 @@
+import type { Command } from 'commander'
+import { readFileSync } from 'node:fs'
+import { release } from 'node:os'
+import { join } from 'node:path'
+import { plural } from '../../lib/status/wording.js'
+import { packageRoot } from '../../lib/util/installation.js'
+import { run, type GlobalOptions } from '../context.js'
+import { runChecks, type Check, type CheckName } from '../doctor/checks.js'
+import { EXIT } from '../exit-codes.js'
+import { visible, writeJson, writeLine } from '../output.js'
+
+interface Options extends GlobalOptions {
+  json?: boolean
+}
+
+const TITLES: Record<CheckName, string> = {
+  fuse: 'FUSE',
+  store: 'Store',
+  daemon: 'Daemon',
+  clock: 'Clock',
+  port: 'Port',
+  dht: 'DHT',
+  devices: 'Devices',
+  versions: 'Versions',
+}
+const RESULTS: Record<Check['result'], string> = { ok: 'ok', warning: 'warning', failed: 'FAILED', skipped: 'skipped' }
+const COLUMN = 10
+
+export function define(command: Command): void {
+  command
+    .description(
+      `Checks for common problems and says how to fix them: FUSE and its permissions, the disk of the store, the
+daemon, the clock, the listening port, whether the DHT and the other devices can be reached, and their versions of dfs.
+It changes nothing, and works without a drive or a daemon.
+
+The output contains no keys and no file names, so you can attach it to a bug report. It may contain the names and
+network addresses of your devices. The exit code is 1 if a check failed, and 0 if there are only warnings.`,
+    )
+    .option('--json', 'print the results as JSON')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  dfs doctor
+  dfs doctor --json | jq '.checks[] | select(.result == "failed")'`,
+    )
+    .action((options: Options) =>
+      run(command, async ({ config }) => {
+        const checks = await runChecks(config)
+        const { version } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8')) as { version: string }
+        const system = {
+          dfs: version,
+          node: process.versions.node,
+          os: `${process.platform} ${release()}`,
+          arch: process.arch,
+        }
+        const isOk = checks.every(({ result }) => result !== 'failed')
+        if (options.json) await writeJson({ isOk, system, checks })
+        else {
+          const heading = `dfs ${system.dfs}, Node ${system.node}, ${system.os}, ${system.arch}`
+          await writeLine([heading, '', ...checks.flatMap(linesOf), '', summaryOf(checks)].join('\n'))
+        }
+        return isOk ? EXIT.ok : EXIT.failure
+      }),
+    )
+}
+
+function linesOf({ name, result, text, fix }: Check): string[] {
+  const line = RESULTS[result].padEnd(COLUMN) + TITLES[name].padEnd(COLUMN) + visible(text)
+  return fix === undefined ? [line] : [line, `${' '.repeat(2 * COLUMN)}Fix: ${fix}`]
+}
+
+function summaryOf(checks: readonly Check[]): string {
+  const count = (wanted: Check['result']): number => checks.filter(({ result }) => result === wanted).length
+  const [failures, warnings] = [count('failed'), count('warning')]
+  if (failures + warnings === 0) return 'No problems found.'
+  return `${failures === 0 ? 'No check' : plural(failures, 'check')} failed${warnings > 0 ? `; ${plural(warnings, 'warning')}` : ''}.`
+}

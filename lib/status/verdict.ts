@@ -1,0 +1,392 @@
+/**
+ * Summarizes the state of a drive in the sentence with which `dfs status` and the web page begin.
+ *
+ * The level is 'safe' only if every file is known to be on at least two devices, and on as many as the drive asks for.
+ * Anything unknown counts against it. "Up to date" also requires a connection to another device: without one, this
+ * device cannot know what it is missing.
+ */
+import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
+import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
+
+export interface VerdictFacts {
+  status: DriveStatus
+  devices: readonly DeviceStatus[]
+  nowMs: number
+  /** 'older': the status comes from a daemon that gives no verdict, and whose figures may be incomplete. */
+  daemon: 'running' | 'stopped' | 'older'
+  /** Ids of the devices that are meant to keep file contents, as opposed to a cache. By default, all that could. */
+  keepers?: ReadonlySet<string>
+  /** Changes from other devices are waiting for disk space. */
+  isShortOfRoom?: boolean
+  /** The drive has strong order, and no majority answers. */
+  lacksQuorum?: boolean
+  /** One of the warnings in the status is about a problem that still exists. */
+  hasProblem?: boolean
+  /** On a storage device: the bytes that it is meant to hold and does not have. */
+  missingBytes?: number
+}
+
+/** The facts, and the other enrolled devices that the drive still counts on. */
+interface Situation extends VerdictFacts {
+  self: DeviceStatus | undefined
+  others: DeviceStatus[]
+  connected: DeviceStatus[]
+  /** The other devices that keep file contents. */
+  holders: DeviceStatus[]
+}
+
+const LEVELS: readonly Finding['level'][] = ['danger', 'warning', 'busy', 'safe']
+/** With less free space than this, ordinary writes fail. */
+const FULL_BYTES = 1 << 20
+/** Enough of an id for `dfs devices add`. */
+const ID_CHARS = 12
+const MAX_NAMED_GUESTS = 3
+
+/** Returns the most serious finding, with the rest in `others`. */
+export function verdictOf(facts: VerdictFacts): Verdict {
+  const { status, devices, keepers } = facts
+  const others = devices.filter((d) => !d.isThisDevice && d.role !== 'guest' && (d.isConnected || !d.isAway))
+  const situation: Situation = {
+    ...facts,
+    self: devices.find((d) => d.isThisDevice),
+    others,
+    connected: others.filter((d) => d.isConnected),
+    holders: others.filter((d) => (keepers ? keepers.has(d.device) : d.role !== 'read-only')),
+  }
+  const findings = [
+    ...faults(situation),
+    ...(status.keyKind === 'storage' ? storing(situation) : [redundancy(situation), arrival(situation)]),
+    ...chores(situation),
+  ].filter((finding) => finding !== undefined)
+  findings.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level))
+  const [first, ...rest] = findings
+  if (first.level === 'safe' && facts.hasProblem)
+    return {
+      ...finding('warning', 'attention', 'Needs attention', 'Needs attention: see the warning below.'),
+      others: findings,
+    }
+  return { ...(first.level === 'safe' ? allClear(first, situation) : first), others: rest }
+}
+
+function finding(
+  level: Finding['level'],
+  code: Finding['code'],
+  title: string,
+  text: string,
+  advice?: string,
+): Finding {
+  return { level, code, title, text, ...(advice !== undefined && { advice }) }
+}
+
+/** Adds "Up to date", which may be said only if there is no other finding. */
+function allClear(safe: Finding, { connected }: Situation): Finding {
+  return connected.length > 0
+    ? { ...safe, code: 'up-to-date', title: 'Up to date', text: `Up to date. ${safe.text}` }
+    : { ...safe, code: 'offline', title: 'Offline', text: `Offline. ${safe.text}` }
+}
+
+/** Lost or damaged data, and parts that have stopped working. */
+function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum }: Situation): Generator<Finding> {
+  const { lost, damaged, disk, backend, quorum } = status
+  if (lost)
+    yield finding(
+      'danger',
+      'lost',
+      'Data is lost',
+      `No device has the contents of ${plural(lost.files, 'file')}: ${listOf(lost.paths, lost.files)}.`,
+      `Connect a device or a backup that has the data, or replace or delete the ${lost.files === 1 ? 'file' : 'files'}.`,
+    )
+  if (damaged > 0)
+    yield finding(
+      'danger',
+      'damaged',
+      'Damaged data',
+      'Some data on this device is damaged.',
+      connected.length > 0
+        ? 'Run `dfs repair` to fetch it from other devices and list the files that cannot be repaired.'
+        : `Run \`dfs repair\` to list the affected files, and ${others.length > 0 ? 'connect a device that has a copy' : 'restore them from a backup'}.`,
+    )
+  if (isShortOfRoom || disk.freeBytes < FULL_BYTES)
+    yield finding(
+      'danger',
+      'disk-full',
+      'Disk full',
+      'The disk of the store is full, so new data cannot be saved or received.',
+      'Free some space on it. `dfs gc` releases the space of deleted files.',
+    )
+  if (backend?.trouble)
+    yield finding(
+      backend.storedBytes > 0 ? 'danger' : 'warning',
+      'backend',
+      'Back end unavailable',
+      `The back end is unavailable${backend.storedBytes > 0 ? `; it holds ${formatSize(backend.storedBytes)} of this device's data` : ''}.`,
+      'Run `dfs backend` for the details.',
+    )
+  if (daemon !== 'stopped' && (lacksQuorum || quorum?.mayLose === null))
+    yield finding(
+      'danger',
+      'no-quorum',
+      'No quorum',
+      'The drive cannot be changed and may be out of date, because it has no quorum.',
+      quorum
+        ? 'Start more of the voting devices; `dfs quorum` lists them.'
+        : 'Run `dfs quorum`, and check that a majority of the members is running.',
+    )
+}
+
+/** Whether the data of the drive would survive the loss of a device. */
+function redundancy(situation: Situation): Finding {
+  const { status, others, holders, nowMs, daemon } = situation
+  const { files, onlyHere, placement, copies, dirtyBytes } = status
+  if (others.length === 0) return lone(situation)
+  if (onlyHere && onlyHere.files > 0) {
+    const text = `${plural(onlyHere.files, 'file')} (${formatSize(onlyHere.bytes)}) ${onlyHere.files === 1 ? 'exists' : 'exist'} only on this device`
+    return shortfall(situation, 'only-here', 'Only on this device', text, 'danger')
+  }
+  if (onlyHere && onlyHere.changes > 0) {
+    const text = 'Recent changes exist only on this device'
+    return situation.connected.length > 0
+      ? finding('busy', 'syncing', 'Syncing', `Syncing. ${text}.`)
+      : finding(
+          'danger',
+          'only-here',
+          'Only on this device',
+          `${text}; ${lastSeenText(others, nowMs)}.`,
+          connectAdvice(situation, others),
+        )
+  }
+  if (daemon === 'older')
+    return finding(
+      'warning',
+      'older-daemon',
+      'Restart dfs',
+      'The daemon runs an older version of dfs, which cannot tell whether all files are on other devices.',
+      'Run `dfs stop` and mount the drive again, or run `dfs service restart` for a service.',
+    )
+  if (dirtyBytes > 0) return finding('busy', 'saving', 'Saving', 'Saving. The latest changes are not on disk yet.')
+  const known = copies ?? 0
+  if (known < 2) {
+    if (files === 0)
+      return finding(
+        'warning',
+        'few-copies',
+        'No second copy',
+        'The drive is empty, and no second device is known to keep its files.',
+      )
+    const text =
+      known === 0 ? 'Some files are not known to be on any device' : 'Some files are only known to be on one device'
+    return shortfall(situation, 'few-copies', 'No second copy', text, 'danger')
+  }
+  const held = files === 0 ? `The drive has no files, and is on ${known} devices` : `All files are on ${known} devices`
+  if (placement && (known < placement.wanted || placement.copiesOwed > 0)) {
+    const text =
+      known < placement.wanted
+        ? `${held}, but the drive asks for ${placement.wanted} copies`
+        : `${held}, but ${formatSize(placement.bytesOwed)} of further copies are missing`
+    return shortfall(situation, 'few-copies', 'Too few copies', text, 'warning')
+  }
+  if (!onlyHere) return finding('busy', 'checking', 'Checking', 'Checking whether other devices have all files.')
+  const behind = lagging(situation)
+  if (behind.length > 0) return finding('busy', 'syncing', 'Syncing', `Syncing with ${namesOf(behind)}. ${held}.`)
+  const absent = (situation.connected.length > 0 ? holders : others).filter((d) => !d.isConnected)
+  return finding(
+    'safe',
+    'replicated',
+    'Replicated',
+    `${held}${absent.length > 0 ? `; ${lastSeenText(absent, nowMs)}` : ''}.`,
+  )
+}
+
+/** A drive without other devices. */
+function lone({ status, devices }: Situation): Finding {
+  const { files, logicalBytes, chunks, backend } = status
+  const hasGuest = devices.some((d) => d.role === 'guest' && !d.isThisDevice)
+  const advice = hasGuest ? undefined : 'To add a device, run `dfs key` here and `dfs join KEY` on the other machine.'
+  const alone = `The drive has no other ${hasGuest ? 'enrolled ' : devices.length > 1 ? 'active ' : ''}devices.`
+  if (files === 0) return finding('warning', 'lone', 'No other devices', `No files yet. ${alone}`, advice)
+  if (chunks.owed > 0)
+    return finding(
+      'danger',
+      'lone',
+      'Data is missing',
+      `${formatSize(chunks.owedBytes)} of data is not on this device. ${alone}`,
+      'Run `dfs repair` to list the affected files.',
+    )
+  const what = `${plural(files, 'file')} (${formatSize(logicalBytes)}) ${files === 1 ? 'exists' : 'exist'}`
+  const where = backend?.storedBytes ? 'this device and its back end' : 'this device'
+  return finding('danger', 'lone', 'Only on this device', `${what} only on ${where}. ${alone}`, advice)
+}
+
+/** Completes `text`, which says that copies are missing, with the reason. It is 'busy' only if they are being made. */
+function shortfall(
+  situation: Situation,
+  code: Finding['code'],
+  title: string,
+  text: string,
+  level: 'danger' | 'warning',
+): Finding {
+  const { status, holders, self, nowMs } = situation
+  const { placement, cache, copies = 0 } = status
+  const stuck = (reason: string, advice?: string, how = level): Finding =>
+    finding(how, code, title, `${text}; ${reason}.`, advice)
+  const addDevice = 'Add a device, or give one more room with `dfs devices set DEVICE --capacity SIZE`.'
+  if (
+    holders.length === 0 ||
+    (holders.length === 1 && !placement && cache.limitBytes !== null && code === 'few-copies' && copies === 1)
+  )
+    return stuck(
+      'no second device keeps all files, and a cache does not count',
+      'Add a device that joins without --cache.',
+    )
+  const absent = holders.filter((d) => !d.isConnected)
+  const full = holders.filter((d) => d.placement?.isFull)
+  const taking = holders.filter((d) => d.isConnected && !d.placement?.isFull)
+  if (placement) {
+    if (placement.wanted < 2)
+      return stuck('the drive is set to keep one copy', 'Run `dfs config set replication 2` to keep two.')
+    if (placement.possible < placement.wanted && placement.copiesOwed === 0)
+      return stuck(`only ${plural(placement.possible, 'device')} can keep a copy`, addDevice, 'danger')
+    if (placement.isFull && self) full.push(self)
+    if (placement.copiesOwed === 0 && placement.silent.length === 0 && copies < 2 && absent.length === 0)
+      return stuck('no further copies are planned', 'Run `dfs config` to see whether a folder is set to keep one copy.')
+  }
+  // Under a replication factor each device has its own share, so any absent or full device may be the cause.
+  if (placement || taking.length === 0) {
+    if (full.length > 0)
+      return stuck(
+        `${namesOf(full)} ${full.length === 1 ? 'is' : 'are'} full`,
+        'Free some space there, or add a device.',
+      )
+    if (absent.length > 0) return stuck(lastSeenText(absent, nowMs), connectAdvice(situation, absent))
+  }
+  const left = placement?.secondsLeft ? ` Time left: ${formatSpan(placement.secondsLeft * 1000)}.` : ''
+  return finding('busy', 'syncing', 'Syncing', `Syncing with ${namesOf(taking)}. ${text}.${left}`)
+}
+
+/** The connected devices that do not have everything yet. */
+function lagging({ status, connected, holders, self, keepers }: Situation): DeviceStatus[] {
+  const { peers, placement, copies = 0, cache } = status
+  const behind = connected.filter((d) => peers.some((p) => p.device === d.device && p.owedToPeer > 0))
+  if (behind.length > 0 || placement) return behind
+  const taking = holders.filter((d) => d.isConnected)
+  const isKeeper = self && keepers ? keepers.has(self.device) : cache.limitBytes === null
+  return copies < taking.length + Number(isKeeper) ? taking : []
+}
+
+/** Whether this device has everything that it is meant to have. */
+function arrival(situation: Situation): Finding | undefined {
+  const { status, others, connected } = situation
+  const { chunks, cache, placement, network, lost, peers } = status
+  if (others.length === 0 || lost) return undefined
+  if (!placement && cache.limitBytes === null && chunks.owed > 0)
+    return receiving(situation, `${formatSize(chunks.owedBytes)} of data`)
+  if (placement?.lacking) return receiving(situation, 'Some data')
+  if (network?.wanted.pins) return receiving(situation, 'Some pinned data')
+  const ahead = connected.filter((d) => peers.some((p) => p.device === d.device && p.owedFromPeer > 0))
+  return ahead.length > 0
+    ? finding('busy', 'syncing', 'Syncing', `Syncing. Receiving changes from ${namesOf(ahead)}.`)
+    : undefined
+}
+
+function receiving(situation: Situation, what: string): Finding {
+  const { status, others, connected, nowMs } = situation
+  const absent = others.filter((d) => !d.isConnected)
+  const text = `${what} has not reached this device yet`
+  const isWaiting = absent.length > 0 && (connected.length === 0 || Boolean(status.network?.wanted.nowhere))
+  return isWaiting
+    ? finding(
+        'warning',
+        'incomplete',
+        'Incomplete',
+        `${text}; ${lastSeenText(absent, nowMs)}.`,
+        connectAdvice(situation, absent),
+      )
+    : finding('busy', 'syncing', 'Syncing', `Syncing. ${text}.`)
+}
+
+/** A storage device cannot read the drive, so it speaks only of what it holds itself. */
+function storing(situation: Situation): Finding[] {
+  const { status, self, others, connected, daemon, nowMs, missingBytes = status.chunks.owedBytes } = situation
+  const { peers, chunks, snapshot, device } = status
+  if (others.length === 0)
+    return [
+      finding(
+        'warning',
+        'incomplete',
+        'Not synced yet',
+        'This storage device has not reached another device of the drive yet.',
+        daemon === 'stopped'
+          ? 'Run `dfs serve` while another device is running.'
+          : 'Run `dfs doctor` to check the connection.',
+      ),
+    ]
+  if (self?.role === 'guest')
+    return [
+      finding(
+        'warning',
+        'not-enrolled',
+        'Not enrolled',
+        'This storage device is not enrolled yet, so its copies do not count.',
+        `On a device with the full key run ${enrollCommand(device, 'storage')}.`,
+      ),
+    ]
+  if (missingBytes > 0) return [receiving(situation, `${formatSize(missingBytes)} of data`)]
+  if (!snapshot || peers.some((p) => p.role !== 'guest' && p.owedFromPeer > 0))
+    return [receiving(situation, 'Some metadata')]
+  const held = `This storage device holds ${formatSize(chunks.hereBytes)} of encrypted data`
+  if (daemon === 'older')
+    return [finding('warning', 'older-daemon', 'Restart dfs', `${held}. The daemon runs an older version of dfs.`)]
+  return [
+    finding(
+      'safe',
+      'replicated',
+      'Replicated',
+      `${held}${connected.length > 0 ? '' : `; ${lastSeenText(others, nowMs)}`}.`,
+    ),
+  ]
+}
+
+/** Things that the user has to do, although no data is at risk because of them. */
+function* chores({ status, daemon, others }: Situation): Generator<Finding> {
+  const { conflicts, peers, keyKind } = status
+  if (daemon === 'stopped' && others.length > 0)
+    yield finding(
+      'warning',
+      'stopped',
+      'Not syncing',
+      'Not syncing: the daemon is not running.',
+      `Run ${keyKind === 'storage' ? '' : '`dfs mount DIR` or '}\`dfs serve\` to start it.`,
+    )
+  // An older daemon does not say which key a guest holds.
+  const guests = peers.filter((p) => p.role === 'guest' && (p.keyKind ?? 'storage') === 'storage')
+  for (const { name, device, keyKind: kind } of guests.slice(0, MAX_NAMED_GUESTS))
+    yield finding(
+      'warning',
+      'not-enrolled',
+      'Device not enrolled',
+      `The ${kind ? 'storage device' : 'device'} ${name} has joined but is not enrolled, so its copies do not count.`,
+      `${keyKind === 'full' ? 'If it is yours, run' : 'On a device with the full key run'} ${enrollCommand(device, kind ?? 'storage|read-only')}.`,
+    )
+  if (conflicts)
+    yield finding(
+      'warning',
+      'conflicts',
+      'Conflicts',
+      `${plural(conflicts, 'conflict copy', 'conflict copies')} ${conflicts === 1 ? 'was' : 'were'} created, because files were changed on two devices at once.`,
+      'Run `dfs conflicts` to review them.',
+    )
+}
+
+/** Without a daemon, the advice to start it comes with its own finding. */
+function connectAdvice({ daemon }: Situation, absent: readonly DeviceStatus[]): string | undefined {
+  if (daemon === 'stopped') return undefined
+  return `Start dfs on ${absent.length === 1 ? absent[0].name : 'those devices'}. If it is already running, run \`dfs doctor\`.`
+}
+
+function enrollCommand(device: string, role: string): string {
+  return `\`dfs devices add ${device.slice(0, ID_CHARS)} --role ${role}\``
+}
+
+function namesOf(devices: readonly DeviceStatus[]): string {
+  return listOf(devices.map(({ name }) => name))
+}
