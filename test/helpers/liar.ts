@@ -86,7 +86,8 @@ export class Liar {
     const liar = new Liar(key, to, name, options)
     t.teardown(() => liar.close(), { force: true })
     await liar.#net.ready()
-    if (to !== undefined) await liar.until('is linked', () => liar.link !== undefined)
+    // One that lies in the handshake may be cut off between two checks.
+    if (to !== undefined) await liar.until('is linked', () => liar.link !== undefined || liar.cuts > 0)
     return liar
   }
 

@@ -228,8 +228,8 @@ test('who lies is told of and cut off, and the others are served', LONG, async (
   await probe.close()
 
   for (const [i, { what, cut, told, tell, options }] of LIES.entries()) {
-    const liar = await Liar.meet(t, key, a.address, `liar-${i}`, options)
     const logged = a.log.length
+    const liar = await Liar.meet(t, key, a.address, `liar-${i}`, options)
     if (!cut || !options) await liar.until(`is told of the logs (${what})`, () => liar.held.size >= 2)
     const start = performance.now()
     await tell(liar, { a: aKey, b: bKey })
