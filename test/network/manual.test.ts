@@ -1,0 +1,94 @@
+/**
+ * Runs the commands of the README and the getting-started page as they are written there. A block that starts with
+ * `# On the NAME` runs on that machine. The machines find each other through a private DHT.
+ */
+import test, { type Assert } from 'brittle'
+import { spawn } from 'node:child_process'
+import { accessSync, constants, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { DFS, dhtOf } from '../helpers/cli.js'
+import { freePort, freePorts } from '../helpers/ports.js'
+import { REPOSITORY, run, sleep } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
+
+const LONG = { timeout: 180_000 }
+/** These install packages and run this suite. `npm run test:package` tries them in a fresh Debian system. */
+const INSTALLERS = /^\.ci\/(install|run)\b( && )?/gm
+
+interface Block {
+  machine: string | undefined
+  script: string
+}
+
+function blocksOf(page: string): Block[] {
+  const text = readFileSync(join(REPOSITORY, page), 'utf8')
+  return [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, script]) => ({
+    machine: /^# On the (.+)/.exec(script)?.[1],
+    script,
+  }))
+}
+
+/** Runs the blocks in order, and returns each one's output. Blocks that name no machine run on `first`. */
+async function follow(t: Assert, page: string, first: string) {
+  const dir = scratchDir(t)
+  const [dhtPort] = await freePorts(4)
+  const dht = spawn(process.execPath, [DFS, 'bootstrap', '--host', '127.0.0.1', '--port', String(dhtPort)])
+  t.teardown(() => dht.kill('SIGKILL'), { force: true, order: 2 })
+  const shared = {
+    PATH: `${dir}:${process.env.PATH}`,
+    TEST_RUN: process.env.TEST_RUN,
+    NODE_HOST: '127.0.0.1',
+    DFS_DISCOVERY: 'dht',
+    DFS_BOOTSTRAP: await dhtOf(dht),
+  }
+  writeFileSync(join(dir, 'dfs'), `#!/bin/sh\nexec '${process.execPath}' '${DFS}' "$@"\n`, { mode: 0o755 })
+
+  const machines = new Map<string, NodeJS.ProcessEnv>()
+  const outputs: (Block & { output: string })[] = []
+  let key = ''
+  for (const { machine = first, script } of blocksOf(page)) {
+    for (const [, name] of script.matchAll(INSTALLERS)) accessSync(join(REPOSITORY, '.ci', name), constants.X_OK)
+    if (!machines.has(machine)) {
+      const env = { ...shared, HOME: join(dir, `home-${machines.size}`), HTTP_PORT: String(await freePort()) }
+      mkdirSync(env.HOME)
+      machines.set(machine, env)
+      t.teardown(() => run('dfs', ['stop'], { env }), { force: true, order: 1 })
+    }
+    // `date` drops fractions of a second, and nobody types the next command within one.
+    if (script.includes('$(date)')) await sleep(1000)
+    const env = machines.get(machine)!
+    const { code, stdout, stderr } = await run('bash', ['-ec', script.replace(INSTALLERS, '')], {
+      env,
+      cwd: env.HOME,
+      input: key,
+      timeoutMs: 90_000,
+    })
+    t.is(
+      code,
+      0,
+      `${machine}: ${script
+        .replace(/^#.*\n/, '')
+        .trim()
+        .replaceAll('\n', '; ')}`,
+    )
+    if (code !== 0) throw new Error(stdout + stderr)
+    key ||= /^dfs1-\S+\n/m.exec(stdout)?.[0] ?? ''
+    outputs.push({ machine, script, output: stdout })
+  }
+  return (command: string) => outputs.find(({ script }) => script.includes(command))!.output
+}
+
+test('the commands of the README work as typed', LONG, async (t) => {
+  const outputOf = await follow(t, 'README.md', 'first device')
+  t.ok(/Created a new drive/.test(outputOf('.ci/install')))
+  t.absent(/Created a new drive/.test(outputOf('dfs join')), 'the second device mounts the same drive')
+})
+
+test('the commands of the getting-started page work as typed, and do what it says', LONG, async (t) => {
+  const outputOf = await follow(t, 'docs/guide/getting-started.md', 'desktop')
+  t.ok(/only on this device/.test(outputOf('Call the plumber')), outputOf('Call the plumber'))
+  t.ok(outputOf('dfs join').endsWith('Call the plumber\n'))
+  t.ok(/^Up to date/m.test(outputOf('dfs sync --wait')), outputOf('dfs sync --wait'))
+  t.ok(outputOf('dfs restore').endsWith('Call the plumber\nWater the plants\n'))
+  t.ok(/^http:\/\/127\.0\.0\.1:\d+\/#login=/.test(outputOf('dfs web')))
+})
