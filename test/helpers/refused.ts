@@ -5,7 +5,7 @@ import type { Ran } from './run.js'
 export function refused({ code, stdout, stderr }: Ran): [code: number, message: string] {
   const said = `exit code ${code}\n${stdout}${stderr}`
   if (code === 0 || stdout !== '' || !/^dfs: [^\n]+\n$/.test(stderr)) throw new Error(`not one line of error: ${said}`)
-  if (/\bat .*:\d+:\d+|this should not have happened|\[object|undefined/.test(stderr)) throw new Error(`no error for people: ${said}`)
+  if (/\bat .*:\d+:\d+|internal error:|\[object|undefined/.test(stderr)) throw new Error(`no error for people: ${said}`)
   return [code, stderr.slice(5, -1)]
 }
 
