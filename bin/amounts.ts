@@ -1,7 +1,7 @@
 /** Parses the sizes and durations of options and settings. Throws USAGE for invalid or ambiguous input. */
 import { readBytes, readSpan, shortSize, shortSpan } from '../lib/util/amounts.js'
 import { parseBytes, parseDuration } from '../lib/util/units.js'
-import { usage } from './context.js'
+import { usage, type Context } from './context.js'
 
 /** `isRate`: the size may be a rate, in bytes per second. */
 export function parseSize(name: string, text: string, otherwise = '', isRate = false): number {
@@ -11,11 +11,19 @@ export function parseSize(name: string, text: string, otherwise = '', isRate = f
 }
 
 /** Returns milliseconds. */
-export function parseSpan(name: string, text: string): number {
+function parseSpan(name: string, text: string): number {
   const span = readSpan(text)
   if ('problem' in span) throw usage(`${name}: '${text}' ${span.problem}`)
   if (span.value <= 0) throw usage(`${name} expects a duration greater than 0, not '${text}'`)
   return span.value
+}
+
+/** Parses the value of `--expires`. Returns the time of expiry, or null for "never". */
+export function parseExpiry(context: Pick<Context, 'notice' | 'quiet'>, text: string): number | null {
+  if (text.trim().toLowerCase() === 'never') return null
+  const spanMs = parseSpan('--expires', text)
+  noteMinutes(context, '--expires', text)
+  return Date.now() + spanMs
 }
 
 /** Parses the value of `--wait` and `--timeout`. A plain number means seconds. */
@@ -39,4 +47,15 @@ export function settingText(name: string, given: string): string {
   if ('problem' in amount) throw usage(`${name}: '${given}' ${amount.problem}`)
   const isShort = (kind === 'span' ? parseDuration(text) : parseBytes(text)) === amount.value
   return isShort ? text : kind === 'span' ? shortSpan(amount.value) : shortSize(amount.value)
+}
+
+/**
+ * Prints a notice if `text` is a number of minutes that may have been meant as months, as `6m` is in restic and borg.
+ * From 30m on, minutes are far more likely.
+ */
+export function noteMinutes(context: Pick<Context, 'notice' | 'quiet'>, name: string, text: string): void {
+  const count = Number(/^(\d+) ?m(?: ago)?$/.exec(text.normalize('NFKC').trim())?.[1] ?? 0)
+  if (context.quiet || count === 0 || count >= 30) return
+  const minutes = count === 1 ? '1 minute' : `${count} minutes`
+  context.notice(`${name} ${count}m means ${minutes}; write ${count}mo for months, or ${count}min to avoid this notice`)
 }

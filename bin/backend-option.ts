@@ -8,6 +8,7 @@ import { Option } from 'commander'
 import type { SetBackendOptions } from '../lib/api.js'
 import { parseSize } from './amounts.js'
 import type { Context } from './context.js'
+import { localPath } from './home-options.js'
 
 export function backendOption(): Option {
   return new Option(
@@ -19,10 +20,11 @@ export function backendOption(): Option {
 /** Accepts a path, 'disk', or a URL. Throws USAGE if the address is invalid or the access keys are missing. */
 export async function readBackend(
   context: Pick<Context, 'notice'>,
-  text: string,
+  given: string,
   cache?: string,
 ): Promise<SetBackendOptions> {
-  const cacheBytes = cache === undefined ? {} : { cacheBytes: parseSize('--cache', cache, '', true) }
+  const text = localPath(given)
+  const cacheBytes = cache === undefined ? {} : { cacheBytes: parseSize('--cache', cache) }
   if (text === 'disk') return { address: null, ...cacheBytes }
   const { tryBackend } = await import('../lib/store/backends/probe.js')
   const { loadModule, parseAddress } = await import('../lib/store/backends/load.js')

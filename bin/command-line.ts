@@ -9,6 +9,7 @@ import { restoreBytes } from './arguments.js'
 import { COMMANDS } from './commands/index.js'
 import { GROUPS } from './commands/entry.js'
 import { EXIT, EXIT_TEXT } from './exit-codes.js'
+import { expandHomeOptions } from './home-options.js'
 
 const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
 
@@ -26,6 +27,7 @@ const program = new Command('dfs')
   .configureHelp({ showGlobalOptions: true, helpWidth: Math.min(process.stdout.columns ?? 100, 100), commandDescription: (command) => flowing(command.description()) })
   .configureOutput({ outputError: (text, write) => write(usageLine(text)) })
   .exitOverride()
+  .hook('preAction', (_, command) => expandHomeOptions(command, process.argv))
   .addHelpText('after', `
 Examples:
   dfs mount ~/drive           create a drive if there is none, and mount it

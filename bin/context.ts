@@ -12,10 +12,11 @@ import { explained } from '../lib/util/system-errors.js'
 import { onlooker } from '../lib/service/onlooker.js'
 import { pathOf } from './arguments.js'
 import { exit } from './exit.js'
-import { refuseNode, storeCommands } from './here.js'
+import { checkStore, refuseNode, storeCommands } from './here.js'
 import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
 import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
+import { pathError } from './path-errors.js'
 
 /** For what is still in the pipe when a command has to end. */
 const LAST_WORDS_MS = 500
@@ -187,7 +188,7 @@ export class Context {
 
   /** The work goes on; the command ends with the code of the first failure. */
   warn(problem: unknown): void {
-    if (this.#exitCode === EXIT.ok) this.#exitCode = exitOf(problem)
+    if (this.#exitCode === EXIT.ok) this.#exitCode = exitOf(problem, this)
     process.stderr.write(`${typeof problem === 'string' ? `dfs: ${visible(problem)}` : errorLine(problem, this)}\n`)
   }
 
@@ -244,6 +245,7 @@ export async function run(command: Command, work: (context: Context) => Promise<
     context = new Context(command.optsWithGlobals<GlobalOptions>(), storeCommands(command))
     if (!context.quiet) context.config.notices.forEach((text) => context!.notice(text))
     refuseNode(command, context.config)
+    checkStore(command, context.config)
     if (command.name() === 'serve' || command.opts<{ foreground?: boolean }>().foreground) context.stays()
     const interrupted = watchSignals(context)
     interrupted.catch(() => {}) // a command that watches the signal itself does not wait for it
@@ -282,17 +284,17 @@ function report(error: unknown, context: Context | undefined): number {
     return code
   }
   process.stderr.write(`${errorLine(error, context)}\n`)
-  return exitOf(error)
+  return exitOf(error, context)
 }
 
-function exitOf(error: unknown): number {
-  const known = explained(error)
+function exitOf(error: unknown, context: Context | undefined): number {
+  const known = explained(error) ?? pathError(error, context?.config.store)
   return known ? exitCodeOf(known.code) : EXIT.failure
 }
 
 /** `dfs: what happened; what to do` */
 export function errorLine(error: unknown, context?: Context): string {
-  const known = explained(error)
+  const known = explained(error) ?? pathError(error, context?.config.store)
   if (!known) {
     const text = error instanceof Error ? (process.env.DFS_DEBUG ? (error.stack ?? error.message) : error.message) : String(error)
     return `dfs: internal error: ${process.env.DFS_DEBUG ? text : visible(text)}; please run the command again with DFS_DEBUG=1 and report the output as a bug`

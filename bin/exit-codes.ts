@@ -46,7 +46,7 @@ export function exitCodeOf(code: DfsErrorCode): number {
 /** What to do about it, where the message does not say so itself. */
 export const ADVICE: Partial<Record<DfsErrorCode, string>> = {
   STORE_LOCKED: 'wait for it to finish, or run dfs stop',
-  MOUNTPOINT_BUSY: 'close the programs that are using it, or use --lazy',
+  MOUNTPOINT_BUSY: 'close the programs that are using it (in a shell, cd out of it), or use --lazy',
   PASSPHRASE_WRONG: 'try again',
   PASSPHRASE_NEEDED: 'use --passphrase-file FILE or set DFS_PASSPHRASE_FILE',
   STORE_DAMAGED: 'restore the store from a backup',

@@ -2,6 +2,7 @@
 import type { Command } from 'commander'
 import type { Config } from '../lib/config.js'
 import { fail } from '../lib/errors.js'
+import { checkStorePath } from './path-errors.js'
 
 const HERE = new Set([
   'create',
@@ -27,6 +28,10 @@ const HERE = new Set([
 ])
 /** Commands that use no drive, regardless of the environment. */
 const WITHOUT_DRIVE = new Set(['bootstrap', 'completion', 'cluster', 'verify'])
+/** Commands that are useful even if the store is gone, for example because its disk was unplugged. */
+const WITH_ANY_STORE = new Set(['doctor', 'unmount', 'umount', 'service'])
+/** Commands that create a store if there is none. */
+const CREATING = new Set(['create', 'join', 'mount'])
 
 /** Throws USAGE if a local-only command is directed at a remote node. */
 export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): void {
@@ -36,6 +41,13 @@ export function refuseNode(command: Command, { node }: Pick<Config, 'node'>): vo
     'USAGE',
     `dfs ${name} works only on this machine, not on a remote device; ${node.from === 'option' ? 'remove --node' : 'unset DFS_NODE, or choose a store with --store'}`,
   )
+}
+
+/** Throws if the command needs a store, and the store's path cannot be a folder. */
+export function checkStore(command: Command, { node, store }: Pick<Config, 'node' | 'store'>): void {
+  const name = nameOf(command)
+  if (node || WITHOUT_DRIVE.has(name) || WITH_ANY_STORE.has(name)) return
+  checkStorePath(store, CREATING.has(name) ? 'ENOTDIR' : 'STORE_MISSING')
 }
 
 /** The names of all commands that work on a store. `command` is any command of the program. */

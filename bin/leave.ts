@@ -32,6 +32,11 @@ export function addLeaveOptions(command: Command): Command {
     .option('--no-wait', 'do not wait for other devices; only report such changes')
 }
 
+/** Call it before unmounting, once all paths are absolute: a process keeps the mount of its current folder busy. */
+export function leaveCurrentFolder(): void {
+  process.chdir('/')
+}
+
 /** Ctrl-C cancels the wait for other devices. The work itself still completes. */
 export async function leaving<T>(
   context: Context,
@@ -39,6 +44,7 @@ export async function leaving<T>(
   work: (options: LeaveOptions) => Promise<T>,
 ): Promise<T> {
   const waitMs = wait === false ? 0 : 1000 * (wait === undefined ? WAIT_S : parseSeconds('--wait', wait, 0, 999_999))
+  leaveCurrentFolder()
   const progress = leaveProgress(context.quiet)
   // Ignore a signal that has already fired: it is the reason for leaving. A second one ends the process.
   const signal = context.signal.aborted ? undefined : context.signal

@@ -27,7 +27,7 @@ export function parseTime(given: string, nowMs: number): number {
   const span = /^last (hour|day|week|month|year)$/.exec(said)
   const ago = readSpan(span ? `1 ${span[1]}` : given.replace(/\s+(ago|before|earlier|back)\s*$/i, ''))
   if ('value' in ago && said !== '0') return nowMs - ago.value
-  if ('problem' in ago && ago.problem.startsWith('may be')) refuse(ago.problem)
+  if ('problem' in ago && ago.problem.startsWith('may be')) refuse(`it ${ago.problem}`)
   if (/^@\d{1,11}$/.test(said)) return Number(said.slice(1)) * 1000
   // As `timeMs` in what --json prints.
   if (/^\d{13}$/.test(said)) return Number(said)

@@ -210,7 +210,7 @@ function defaultStore(env: NodeJS.ProcessEnv): string {
 }
 
 /** A shell does not expand ~ inside a `.env` file, nor after `--store=`; and $HOME not in single quotes. */
-function expandHome(path: string, env: NodeJS.ProcessEnv): string {
+export function expandHome(path: string, env: NodeJS.ProcessEnv = process.env): string {
   return path.replace(/^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/, () => env.HOME || homedir())
 }
 

@@ -8,6 +8,7 @@ import { httpRequest } from '../http-options.js'
 import { startDaemon } from '../launch.js'
 import { clearDeadMount, freeFolder, freeStore } from '../recover.js'
 import { addressOf, type Node } from './folder.js'
+import { leaveCurrentFolder } from '../leave.js'
 
 const POLL_MS = 50
 
@@ -56,6 +57,7 @@ export async function startNode(
  * the data that only this one has.
  */
 export async function stopNode(node: Node, { lazy, waitMs }: { lazy: boolean; waitMs: number }): Promise<boolean> {
+  leaveCurrentFolder()
   const client = await Client.connect(node.store)
   try {
     await client?.stop({ lazy, waitMs })

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { settingText } from '../amounts.js'
+import { noteMinutes, settingText } from '../amounts.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
@@ -10,6 +10,8 @@ export function define(command: Command): void {
   command
     .description(`Shows or changes the settings of the drive, which all its devices share. A change reaches
 connected devices immediately, and the others when they next connect.
+
+In durations, m and min mean minutes, and mo means months of 30 days.
 
 With --dir, the replication setting applies to one folder and everything in it. A subfolder can
 override it.`)
@@ -46,6 +48,7 @@ Examples:
         case 'set':
           if (value === undefined) throw usage(`dfs config set ${name} requires a value`)
           await drive.setConfig(name, settingText(name, value), dir)
+          if (name === 'retention' || name === 'lost-after') noteMinutes(context, name, value)
           break
         case 'unset':
           await drive.setConfig(name, null, dir)

@@ -4,6 +4,7 @@ import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { backendOption, readBackend } from '../backend-option.js'
 import { defaultLocks } from '../default-locks.js'
 import { writeJson } from '../output.js'
+import { decodeText } from '../../lib/util/text.js'
 
 interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; passphrase?: boolean; backend?: string; json?: boolean }
 
@@ -74,7 +75,7 @@ async function chainOrderIn(context: Context, { order, chain }: Options): Promis
   const { CHAIN, chainOrder, MINER_SETTINGS } = await import('../../lib/order/chain/rules.js')
   if (order !== CHAIN) throw usage('--chain requires --order chain')
   let text: string
-  try { text = await readFile(chain!, 'utf8') } catch (e) { throw usage(`cannot read the chain settings: ${(e as Error).message}`) }
+  try { text = decodeText(await readFile(chain!)) } catch (e) { throw usage(`cannot read the chain settings: ${(e as Error).message}`) }
   const { order: made, ignored } = chainOrder(text)
   for (const name of ignored) context.notice(`ignoring ${name}, which applies to a single miner and not to the drive; use ${MINER_SETTINGS[name]}`)
   return made

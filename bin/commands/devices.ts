@@ -5,6 +5,8 @@ import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { formatBytes, writeJson } from '../output.js'
 import { findDevice, seen, SHOWN_CHARS } from '../find-device.js'
 import { writeTable } from '../table.js'
+import { isSameName } from '../../lib/util/typed-name.js'
+import { similarZones } from '../../lib/placement/zones.js'
 
 interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean }
 
@@ -53,7 +55,10 @@ Examples:
       if (action === undefined) {
         refuse(options, [])
         const devices = await (await context.drive()).devices()
-        return options.json ? writeJson({ devices: devices.map(fields) }) : list(devices)
+        if (options.json) return writeJson({ devices: devices.map(fields) })
+        const similar = similarZones(devices.map((d) => d.placement?.zone ?? ''))
+        if (similar) context.notice(`the similar zones '${similar[0]}' and '${similar[1]}' count as two zones; if they are one place, give its devices the same spelling with dfs devices set DEVICE --zone ZONE`)
+        return list(devices)
       }
       if (action === 'set' || action === 'drain') return change(context, action, device, options)
       if (action === 'aside') return setAside(context, device, options)
@@ -73,7 +78,7 @@ async function rename(context: Context, device: string | undefined, name: string
   if (device === undefined || name === undefined) throw usage('dfs devices rename requires a device and its new name: dfs devices rename DEVICE NAME')
   const drive = await context.drive()
   const { id, name: former } = await findDevice(drive, device)
-  const other = (await drive.devices()).find((d) => d.device !== id && d.name === name)
+  const other = (await drive.devices()).find((d) => d.device !== id && isSameName(d.name, name))
   if (other) throw usage(`the device ${other.device.slice(0, SHOWN_CHARS)} is already named ${other.name}; choose a different name`)
   await drive.setDevice(id, { name })
   if (options.json) return writeJson({ device: id, name })

@@ -3,6 +3,7 @@ import type { RestoreReport } from '../../lib/api.js'
 import { run, type GlobalOptions } from '../context.js'
 import { formatBytes, progressLine, visible, writeJson } from '../output.js'
 import { formatTime, parseTime } from '../time.js'
+import { noteMinutes } from '../amounts.js'
 
 interface Options extends GlobalOptions { json?: boolean; at: string; to?: string; force?: boolean }
 
@@ -30,6 +31,7 @@ Examples:
   dfs restore /photos --at 3d --to /photos-before`)
     .action((path: string, options: Options) => run(command, async (context) => {
       const atMs = parseTime(options.at, Date.now())
+      noteMinutes(context, '--at', options.at)
       const drive = await context.drive()
       const from = await context.path(path)
       const to = options.to === undefined ? undefined : await context.path(options.to)

@@ -6,7 +6,7 @@ import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { rooted } from '../../lib/node-fs/paths.js'
 import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
-import { parseSpan } from '../amounts.js'
+import { parseExpiry } from '../amounts.js'
 import { baseOf, httpBase, OPEN_NETWORK } from '../http-base.js'
 import { httpRequest } from '../http-options.js'
 import { visible, writeJson, writeLine } from '../output.js'
@@ -61,7 +61,7 @@ Examples:
         const { type } = await daemon.stat(meant)
         if (type !== 'file' && type !== 'directory')
           throw fail('EOPNOTSUPP', `${path} is a ${type}, which cannot be shared`)
-        const expiresMs = options.expires === 'never' ? null : Date.now() + parseSpan('--expires', options.expires)
+        const expiresMs = parseExpiry(context, options.expires)
         const password = await passwordOf(options)
         const share = await shares.create(meant, { expiresMs, ...(password !== undefined && { password }) })
         const url = addressOf(share, outer ?? local)

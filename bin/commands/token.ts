@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { createToken, listTokens, revokeToken, type Token } from '../../lib/gateway/tokens.js'
 import { openAccess } from '../access.js'
 import { run, usage, type GlobalOptions } from '../context.js'
-import { parseSpan } from '../amounts.js'
+import { parseExpiry } from '../amounts.js'
 import { writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
@@ -20,7 +20,7 @@ as the password. With --s3, you get an access key pair for the S3 gateway instea
     )
     .option('--write', 'with create: also allow changes')
     .option('--folder <path>', 'with create: limit access to this folder of the drive')
-    .option('--expires <time>', 'with create: how long the token is valid, such as 30min, 12h, 7d or 4w')
+    .option('--expires <time>', 'with create: how long the token is valid, such as 30min, 12h, 7d, 4w or never')
     .option('--s3', 'with create: create S3 access keys, and print them as environment variables')
     .option('--json', 'print JSON')
     .addHelpText(
@@ -48,7 +48,7 @@ Examples:
         )
           throw usage('--write, --folder, --expires and --s3 apply only to dfs token create')
         if (isCreating) {
-          const expiresMs = options.expires === undefined ? null : Date.now() + parseSpan('--expires', options.expires)
+          const expiresMs = parseExpiry(context, options.expires ?? 'never')
           const { token, secret } = createToken(access, {
             name: name ?? '',
             mayWrite: options.write ?? false,

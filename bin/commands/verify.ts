@@ -6,6 +6,7 @@ import { verifyProof, type Verified } from '../../lib/chain/proof.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { formatTime } from '../time.js'
+import { decodeText } from '../../lib/util/text.js'
 
 interface Options extends GlobalOptions {
   json?: boolean
@@ -32,7 +33,7 @@ Examples:
     )
     .action((file: string, proof: string, options: Options) =>
       run(command, async () => {
-        const text = await readFile(proof, 'utf8').catch((e: Error) => {
+        const text = await readFile(proof).then(decodeText, (e: Error) => {
           throw usage(`cannot read the proof: ${e.message}`)
         })
         const hasher = new blake.Blake3Hasher()
@@ -46,7 +47,7 @@ Examples:
           throw usage(`cannot read the file: ${(e as Error).message}`)
         }
         const found = verifyProof(text, { size, hash: hasher.digestBuffer() })
-        if (options.drive !== undefined && options.drive !== found.drive) {
+        if (options.drive !== undefined && options.drive.trim().toLowerCase() !== found.drive) {
           throw usage(`the proof comes from a different drive, ${found.drive}`)
         }
         if (options.json) return writeJson({ ...found, time: new Date(found.timeMs).toISOString() })

@@ -29,6 +29,7 @@ import { Lacking } from './fetch-queue.js'
 import { ReportTable } from './report-table.js'
 import { TreeFactors } from './directory-factors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { zoneSpelling } from './zones.js'
 
 /** How often it is looked who is lost, and what this device offers. */
 const FLEET_MS = 2000
@@ -133,7 +134,8 @@ export class DrivePlacement {
     for (const field of OWN_FIELDS) {
       const value = db.getMeta(ownMeta(field))
       if (typeof value !== 'string' || value === '') continue
-      this.settings.setOfDevice(device.publicKey, field, value)
+      if (field === 'zone') this.#setZone(device.publicKey, value)
+      else this.settings.setOfDevice(device.publicKey, field, value)
       db.setMeta(ownMeta(field), '')
       replica.journal.touched()
     }
@@ -194,12 +196,17 @@ export class DrivePlacement {
     if (!isForced && (isAside || isDrained)) await this.#checkLeaving(key, isAside === true)
     if (name !== undefined) this.settings.setOfDevice(key, 'name', name)
     if (capacity !== undefined) this.settings.setOfDevice(key, 'capacity', capacity)
-    if (zone !== undefined) this.settings.setOfDevice(key, 'zone', zone === '' ? null : zone)
+    if (zone !== undefined) this.#setZone(key, zone)
     if (isAside) this.#p.replica.roster.setAside(key)
     if (isTrusted) this.settings.setOfDevice(key, 'doubted', null)
     if (isDrained !== undefined) this.settings.setOfDevice(key, 'drained', isDrained ? 'yes' : null)
     this.#changed()
     await this.#p.sync()
+  }
+
+  #setZone(device: Buffer, typed: string): void {
+    const others = this.fleet.devices().filter(({ key }) => !key.equals(device))
+    this.settings.setOfDevice(device, 'zone', zoneSpelling(typed, others.map(({ zone }) => zone)) || null)
   }
 
   /** Throws LAST_COPY, or what setting aside would throw in any case. */
@@ -296,7 +303,7 @@ export function deviceKey(device: string): Buffer {
   const what = `'${device}' is not a valid device id; list the devices with dfs devices`
   let key: Buffer
   try {
-    key = decodeZ32(device)
+    key = decodeZ32(device.trim().toLowerCase())
   } catch (e) {
     throw fail('EINVAL', what, e)
   }
