@@ -13,6 +13,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'log', arguments: '<path>', group: 'everyday', summary: 'show the history of a file or folder', load: () => import('./log.js') },
   { name: 'restore', arguments: '<path>', group: 'everyday', summary: 'restore a previous version or a deleted file', load: () => import('./restore.js') },
   { name: 'conflicts', arguments: '[action] [path]', group: 'everyday', summary: 'list and resolve conflicting changes', load: () => import('./conflicts.js') },
+  { name: 'doctor', arguments: '', group: 'everyday', summary: 'check this machine and its network for common problems', load: () => import('./doctor.js') },
   { name: 'ls', arguments: '[paths...]', group: 'files', summary: 'list files', load: () => import('./ls.js') },
   { name: 'cat', arguments: '<paths...>', group: 'files', summary: 'print the contents of files', load: () => import('./cat.js') },
   { name: 'put', arguments: '<sources...>', group: 'files', summary: 'copy files into the drive', load: () => import('./put.js') },
