@@ -101,8 +101,9 @@ export function conditionOf(
       ? undefined
       : String(value)
           .split(',')
-          .map((tag) => tag.trim().replace(/^W\//, ''))
+          .map((tag) => tag.trim())
   const has = (tags: string[]): boolean => etag !== undefined && (tags.includes('*') || tags.includes(etag))
+  // If-Match compares strongly, so a weak tag never matches. If-None-Match compares weakly (RFC 9110, 8.8.3.2).
   const wanted = names(headers['if-match'])
   if (wanted && !has(wanted)) return 412
   if (
@@ -111,7 +112,7 @@ export function conditionOf(
     Math.floor(mtimeMs / 1000) * 1000 > Date.parse(String(headers['if-unmodified-since'] ?? ''))
   )
     return 412
-  const known = names(headers['if-none-match'])
+  const known = names(headers['if-none-match'])?.map((tag) => tag.replace(/^W\//, ''))
   if (known) return has(known) ? (isReading ? 304 : 412) : undefined
   const since = Date.parse(String(headers['if-modified-since'] ?? ''))
   return isReading && etag !== undefined && Math.floor(mtimeMs / 1000) * 1000 <= since ? 304 : undefined

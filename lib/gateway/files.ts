@@ -125,6 +125,8 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
       if (request.headers['content-range'] !== undefined)
         throw fail('EINVAL', 'partial writes are not supported; send the whole file without Content-Range')
       const isFolder = /\/$/.test(request.originalUrl.split(/[?#]/, 1)[0])
+      // A request that fails its condition must not leave new folders behind.
+      if (request.headers['if-match'] !== undefined && !(await ifThere(drive().stat(path)))) throw new Changed(path)
       const parent = parentOf(path)
       if (request.query.parents && !isAbove(request.scope, parent)) await drive().mkdir(parent, { recursive: true })
       if (isFolder) {

@@ -68,7 +68,7 @@ export async function getObject(call: Call, bucket: string, key: string): Promis
     if (part) {
       request.headers.range = `bytes=${part.offset}-${part.offset + part.size - 1}`
       delete request.headers['if-range']
-    } else if (!refusal && rangeIn(headers.range, stats.size) === 'none') {
+    } else if (!refusal && (headers['if-range'] ?? tag) === tag && rangeIn(headers.range, stats.size) === 'none') {
       throw new S3Error('InvalidRange', `the requested range is outside the object, which has ${stats.size} bytes`, {
         ActualObjectSize: String(stats.size),
       })

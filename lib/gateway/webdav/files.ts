@@ -110,6 +110,7 @@ export async function makeFolder(call: Call): Promise<FastifyReply> {
   if ((await bodyText(streamOf(request))).length > 0) throw new DavError(415, 'MKCOL with a body is not supported')
   if (await lstatIfAny(drive, path)) throw new DavError(405, 'a file or folder with this name already exists')
   await checkParent(call, path)
+  checkConditions(call, undefined)
   checkLocks(call, await locate(drive, path), { isNamed: true })
   await drive.mkdir(path)
   await settle(call.host.drive, 'names')

@@ -21,7 +21,7 @@ import { TokenBook } from '../tokens.js'
 import { settle } from '../settle.js'
 import { bodyText, escapeXml, parseXml } from '../xml.js'
 import { checkUnambiguous } from './addresses.js'
-import { callOf, checkLocks, checkParent, DavError, keyOf, locksOn, xml, type Call } from './call.js'
+import { callOf, checkConditions, checkLocks, checkParent, DavError, keyOf, locksOn, xml, type Call } from './call.js'
 import { Cors } from './cors.js'
 import { copyOrMove, get, makeFolder, put, remove } from './files.js'
 import { Locks, timeoutIn } from './locks.js'
@@ -149,7 +149,9 @@ async function lock(call: Call): Promise<FastifyReply> {
   const wanted = { path: keyOf(location.real), root: keyOf(path), isDeep: depth === 'infinity', isShared }
   if (locks.conflicts(wanted).length > 0)
     throw new DavError(423, 'the resource is already locked', '<D:no-conflicting-lock/>')
-  const isNew = !(await ifThere(drive.stat(path)))
+  const stats = await ifThere(drive.stat(path))
+  checkConditions(call, stats)
+  const isNew = !stats
   if (isNew) {
     const real = await writtenAt(drive, path)
     await checkParent(call, real)
