@@ -82,7 +82,16 @@ interface Writing {
 }
 
 export function fsOf(drive: DriveApi): DriveFs {
+  /** The first scans of watchers that are starting. Calls wait for them, or a scan could take a change for old state. */
+  const scans = new Set<Promise<unknown>>()
+  const holdCallsFor = (scan: Promise<unknown>): void => {
+    scans.add(scan)
+    const release = (): boolean => scans.delete(scan)
+    scan.then(release, release)
+  }
+
   const open = async (path: PathLike, flags?: string | number, mode?: Mode): Promise<OpenFile> => {
+    if (scans.size > 0) await Promise.allSettled(scans)
     try {
       return await openFile(drive, pathOf(path), flags, modeOf(mode))
     } catch (error) {
@@ -131,6 +140,7 @@ export function fsOf(drive: DriveApi): DriveFs {
   }
 
   const mkdtemp = async (prefix: string, options?: Options<object>): Promise<Buffer | string> => {
+    if (scans.size > 0) await Promise.allSettled(scans)
     for (let n = 0; ; n++) {
       const path =
         prefix + Array.from({ length: 6 }, () => LETTERS[Math.floor(Math.random() * LETTERS.length)]).join('')
@@ -231,7 +241,7 @@ export function fsOf(drive: DriveApi): DriveFs {
     },
   }
   const functions = {
-    ...describing(calls),
+    ...describing(calls, scans),
     constants,
     writeFile: put('w'),
     appendFile: put('a'),
@@ -249,7 +259,7 @@ export function fsOf(drive: DriveApi): DriveFs {
       throw nodeError('ERR_METHOD_NOT_IMPLEMENTED', 'The lchmod() method is not implemented')
     },
     watch: (path: PathLike, options?: Options<object>) =>
-      watchPath(drive, Buffer.from(pathOf(path)), optionsOf(options)),
+      watchPath(drive, Buffer.from(pathOf(path)), optionsOf(options), holdCallsFor),
     open,
     createReadStream: (path: PathLike, options?: ReadStreamOptions) =>
       readStream(() => open(path, options?.flags), options),
@@ -270,12 +280,16 @@ const SYSCALLS: Record<string, string> = {
 }
 const OF_TWO_PATHS = ['rename', 'link', 'symlink', 'copyFile']
 
-/** Wraps the functions so that their errors have the same fields as Node's. */
-function describing<T extends Record<string, (...args: never[]) => Promise<unknown>>>(calls: T): T {
+/** Wraps the functions so that they wait for `scans`, and their errors have the same fields as Node's. */
+function describing<T extends Record<string, (...args: never[]) => Promise<unknown>>>(
+  calls: T,
+  scans: ReadonlySet<Promise<unknown>>,
+): T {
   return Object.fromEntries(
     Object.entries(calls).map(([name, call]) => [
       name,
       async (...args: never[]) => {
+        if (scans.size > 0) await Promise.allSettled(scans)
         try {
           return await call(...args)
         } catch (error) {
