@@ -87,10 +87,10 @@ static napi_value seal_pieces(napi_env env, napi_callback_info info) {
   const uint8_t *key, *h;
   uint8_t ad[AD], nonce[NONCE];
   napi_get_cb_info(env, info, &count, arguments, NULL, (void **)&own);
-  if (count != 5 || !secrets(env, arguments, &key, ad, &h)) return fail(env, "sealPieces: wrong arguments");
+  if (count != 5 || !secrets(env, arguments, &key, ad, &h)) return fail(env, "sealPieces: invalid arguments");
   const uint8_t *plain = bytes(env, arguments[3], &left);
   uint8_t *start = bytes(env, arguments[4], &room), *out = start;
-  if (left == 0 || room < left + (left + PIECE - 1) / PIECE * TAG) return fail(env, "sealPieces: no room");
+  if (left == 0 || room < left + (left + PIECE - 1) / PIECE * TAG) return fail(env, "sealPieces: empty input, or output buffer too small");
   bool good = begin(own->sealing, key, h, 1);
   for (uint32_t piece = 0; good && left > 0; piece++) {
     int size = left < PIECE ? (int)left : PIECE, n;
@@ -140,10 +140,10 @@ static napi_value open_pieces(napi_env env, napi_callback_info info) {
   uint32_t plain_length, piece;
   napi_get_cb_info(env, info, &count, arguments, NULL, (void **)&own);
   if (count != 7 || !secrets(env, arguments, &key, ad, &h) || napi_get_value_uint32(env, arguments[3], &plain_length) != napi_ok
-    || napi_get_value_uint32(env, arguments[4], &piece) != napi_ok) return fail(env, "openPieces: wrong arguments");
+    || napi_get_value_uint32(env, arguments[4], &piece) != napi_ok) return fail(env, "openPieces: invalid arguments");
   const uint8_t *sealed = bytes(env, arguments[5], &left);
   uint8_t *out = bytes(env, arguments[6], &room);
-  if (left != room + (room + PIECE - 1) / PIECE * TAG) return fail(env, "openPieces: wrong lengths");
+  if (left != room + (room + PIECE - 1) / PIECE * TAG) return fail(env, "openPieces: the input and output lengths do not match");
   napi_get_boolean(env, open_run(own->opening, key, ad, h, plain_length, piece, sealed, left, out), &result);
   return result;
 }

@@ -152,7 +152,7 @@ static napi_value send_extents(napi_env env, napi_callback_info info) {
   bool good = argc == 6 && napi_get_value_int32(env, argv[0], &socket) == napi_ok && napi_get_value_int32(env, argv[5], &wait_ms) == napi_ok
     && napi_get_array_length(env, argv[4], &paths) == napi_ok && key_length == KEY && ad_length == AD;
   sending *s = good ? calloc(1, sizeof *s + length + paths * sizeof(int)) : NULL;
-  if (s == NULL) return fail(env, "sendExtents(socket, key, ad, extents, paths, waitMs)");
+  if (s == NULL) return fail(env, "sendExtents: invalid arguments, or out of memory");
   memcpy(s->key, key, KEY);
   memcpy(s->ad, ad, AD);
   memcpy(s->extents, extents, length);

@@ -486,7 +486,7 @@ static napi_value session_start(napi_env env, napi_callback_info info) {
       napi_create_reference(env, argv[5], 1, &s->on_end) != napi_ok ||
       napi_get_uv_event_loop(env, &loop) != napi_ok) {
     free(s);
-    return fail(env, "start(fd, request, reply, spinUs, onRequest, onEnd)");
+    return fail(env, "invalid arguments; expected start(fd, request, reply, spinUs, onRequest, onEnd)");
   }
   s->env = env;
   s->fd = fd;

@@ -13,14 +13,9 @@
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/xattr.h>
 #include <unistd.h>
-
-#ifndef RWF_NOWAIT
-#define RWF_NOWAIT 8
-#endif
 
 static napi_value outcome(napi_env env, long result) { return number(env, result < 0 ? -errno : (double)result); }
 
@@ -31,7 +26,7 @@ static bool numbers(napi_env env, napi_callback_info info, size_t count, double 
   napi_get_cb_info(env, info, &argc, argv, NULL, NULL);
   for (size_t i = 0; i < count; i++) {
     if (i >= argc || napi_get_value_double(env, argv[i], &out[i]) != napi_ok) {
-      fail(env, "numbers expected");
+      fail(env, "expected numeric arguments");
       return false;
     }
   }
@@ -46,12 +41,6 @@ static napi_value close_fd(napi_env env, napi_callback_info info) {
 static napi_value fallocate_fd(napi_env env, napi_callback_info info) {
   double a[4];
   return numbers(env, info, 4, a) ? outcome(env, fallocate((int)a[0], (int)a[1], (off_t)a[2], (off_t)a[3])) : NULL;
-}
-
-static napi_value sync_range(napi_env env, napi_callback_info info) {
-  double a[4];
-  return numbers(env, info, 4, a)
-    ? outcome(env, sync_file_range((int)a[0], (off_t)a[1], (off_t)a[2], (unsigned)a[3])) : NULL;
 }
 
 /* willNeed(fd, offset, length): starts to read these bytes into the page cache. */
@@ -80,7 +69,7 @@ static bool bytes_of(napi_env env, napi_callback_info info, uintptr_t *from, uin
  */
 static napi_value use_huge_pages(napi_env env, napi_callback_info info) {
   uintptr_t data, end;
-  if (!bytes_of(env, info, &data, &end)) return fail(env, "useHugePages: wrong arguments");
+  if (!bytes_of(env, info, &data, &end)) return fail(env, "useHugePages: invalid arguments");
   uintptr_t from = (data + HUGE_PAGE_BYTES - 1) & ~(HUGE_PAGE_BYTES - 1), to = end & ~(HUGE_PAGE_BYTES - 1);
   return to > from && madvise((void *)from, to - from, MADV_HUGEPAGE) == 0 ? number(env, (double)(from - data)) : number(env, -1);
 }
@@ -88,7 +77,7 @@ static napi_value use_huge_pages(napi_env env, napi_callback_info info) {
 /* discard(bytes): returns the whole pages in `bytes` (private memory) to the system. They then read as zeros. */
 static napi_value discard(napi_env env, napi_callback_info info) {
   uintptr_t data, end, page = (uintptr_t)sysconf(_SC_PAGESIZE);
-  if (!bytes_of(env, info, &data, &end)) return fail(env, "discard: wrong arguments");
+  if (!bytes_of(env, info, &data, &end)) return fail(env, "discard: invalid arguments");
   uintptr_t from = (data + page - 1) & ~(page - 1), to = end & ~(page - 1);
   return outcome(env, to > from ? madvise((void *)from, to - from, MADV_DONTNEED) : 0);
 }
@@ -98,7 +87,7 @@ static napi_value detach(napi_env env, napi_callback_info info) {
   napi_value argv[1], buffer;
   size_t argc = 1;
   napi_get_cb_info(env, info, &argc, argv, NULL, NULL);
-  if (argc != 1 || napi_get_typedarray_info(env, argv[0], NULL, NULL, NULL, &buffer, NULL) != napi_ok) return fail(env, "detach: wrong arguments");
+  if (argc != 1 || napi_get_typedarray_info(env, argv[0], NULL, NULL, NULL, &buffer, NULL) != napi_ok) return fail(env, "detach: invalid arguments");
   napi_detach_arraybuffer(env, buffer);
   return NULL;
 }
@@ -107,22 +96,6 @@ static napi_value detach(napi_env env, napi_callback_info info) {
 static napi_value lock_fd(napi_env env, napi_callback_info info) {
   double a[1];
   return numbers(env, info, 1, a) ? outcome(env, flock((int)a[0], LOCK_EX | LOCK_NB)) : NULL;
-}
-
-/* preadNoWait(fd, buffer, offset): -EAGAIN when the bytes are not in the page cache. */
-static napi_value pread_no_wait(napi_env env, napi_callback_info info) {
-  napi_value argv[3];
-  size_t argc = 3, length;
-  int32_t fd;
-  int64_t offset;
-  void *data;
-  napi_get_cb_info(env, info, &argc, argv, NULL, NULL);
-  if (argc < 3 || napi_get_value_int32(env, argv[0], &fd) != napi_ok ||
-      napi_get_typedarray_info(env, argv[1], NULL, &length, &data, NULL, NULL) != napi_ok ||
-      napi_get_value_int64(env, argv[2], &offset) != napi_ok) return fail(env, "preadNoWait(fd, buffer, offset)");
-  struct iovec io = { data, length };
-  /* A raw system call, because the C library of the oldest supported systems has no wrapper for it. */
-  return outcome(env, syscall(SYS_preadv2, (long)fd, &io, 1L, (unsigned long)offset, 0UL, (long)RWF_NOWAIT));
 }
 
 /* socketPair(): two connected descriptors, [ours, the child's]; for fusermount3. */
@@ -209,7 +182,7 @@ static napi_value mount_call(napi_env env, napi_callback_info info) {
   napi_get_cb_info(env, info, &argc, argv, NULL, NULL);
   if (w == NULL || argc < 5) {
     free(w);
-    return fail(env, "mount(source, target, type, flags, data)");
+    return fail(env, "invalid arguments; expected mount(source, target, type, flags, data)");
   }
   w->source = text(env, argv[0]);
   w->target = text(env, argv[1]);
@@ -229,7 +202,7 @@ static napi_value unmount_call(napi_env env, napi_callback_info info) {
   napi_get_cb_info(env, info, &argc, argv, NULL, NULL);
   if (w == NULL || argc < 2) {
     free(w);
-    return fail(env, "unmount(target, flags)");
+    return fail(env, "invalid arguments; expected unmount(target, flags)");
   }
   w->unmount = true;
   w->target = text(env, argv[0]);
@@ -252,7 +225,7 @@ static bool byte_arguments(napi_env env, napi_callback_info info, size_t count, 
     size_t length = 0;
     if (i >= argc || napi_get_typedarray_info(env, argv[i], NULL, &length, &data, NULL, NULL) != napi_ok) {
       for (size_t j = 0; j < texts; j++) free(text[j]);
-      fail(env, "bytes expected");
+      fail(env, "expected a typed array");
       return false;
     }
     if (i >= texts) {
@@ -333,9 +306,9 @@ static napi_value trim_heap(napi_env env, napi_callback_info info) {
 void system_init(napi_env env, napi_value exports) {
   const struct { const char *name; napi_callback function; } functions[] = {
     { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
-    { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "syncFileRange", sync_range }, { "useHugePages", use_huge_pages },
+    { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "useHugePages", use_huge_pages },
     { "detach", detach }, { "discard", discard }, { "trimHeap", trim_heap }, { "willNeed", will_need },
-    { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "preadNoWait", pread_no_wait },
+    { "duplicate", duplicate_fd }, { "lock", lock_fd },
     { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr },
   };
   for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
