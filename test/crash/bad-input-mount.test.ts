@@ -54,7 +54,7 @@ test('root without the right to mount', LONG, async (t) => {
   const { scratch, store, dir } = place(t)
   const [code, message] = refused(await run('setpriv', ['--bounding-set=-sys_admin', process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch }))
   t.is(code, 1)
-  t.is(message, `not allowed to mount on ${dir}; a container needs CAP_SYS_ADMIN`)
+  t.is(message, `no permission to mount on ${dir}; if this is a container, give it the capability CAP_SYS_ADMIN`)
   await noneLeft(t, store)
 })
 
@@ -67,7 +67,7 @@ test('an ordinary user: without fusermount3, and where the folder is not his', L
   t.alike(lacking, [1, 'fusermount3 not found; install the package fuse3, or mount as root'])
   const [code, message] = refused(await mount(process.env.PATH!))
   t.is(code, 1)
-  t.ok(/write access.*; choose a directory of your own$/.test(message), message)
+  t.ok(/write access.*; choose a folder that you own$/.test(message), message)
   await noneLeft(t, store)
 })
 
@@ -87,9 +87,9 @@ test('a mount point that is missing, a file, or below a file', LONG, async (t) =
   const { scratch, store, mount } = place(t)
   writeFileSync(join(scratch, 'file'), 'mine')
   const cases: [dir: string, code: number, message: RegExp][] = [
-    ['no/such/folder', 3, /no\/such\/folder does not exist; make it with "mkdir -p/],
-    ['file', 4, /file is not a directory; /],
-    ['file/below', 3, /does not exist; make it/],
+    ['no/such/folder', 3, /no\/such\/folder does not exist; create it with "mkdir -p/],
+    ['file', 4, /file is not a folder; /],
+    ['file/below', 3, /does not exist; create it/],
   ]
   for (const [dir, wanted, pattern] of cases) {
     const [code, message] = refused(await mount(dir))
@@ -115,7 +115,7 @@ test('a mount point where another drive is mounted; its own is no error', LONG, 
   const { store, mount } = place(t)
   const [code, message] = refused(await mount(first.dir))
   t.is(code, 4)
-  t.is(message, `${first.dir} is a dfs mount already; unmount it with "dfs unmount ${first.dir}"`)
+  t.is(message, `${first.dir} is already a dfs mount point; unmount it with "dfs unmount ${first.dir}"`)
   await noneLeft(t, store)
   const again = await first.dfs('mount', first.dir)
   t.is(again.code, 0, again.stderr)
@@ -156,7 +156,7 @@ test('create, twice', LONG, async (t) => {
   const before = readdirSync(store).sort()
   const key = (await dfs(['--store', store, 'key'])).stdout
   const [code, message] = refused(await dfs(['--store', store, 'create']))
-  t.alike([code, message], [1, `there is already a drive in ${store}; use another --store`])
+  t.alike([code, message], [1, `a drive already exists in ${store}; choose a different folder with --store`])
   t.alike(readdirSync(store).sort(), before)
   t.is((await dfs(['--store', store, 'key'])).stdout, key)
 })

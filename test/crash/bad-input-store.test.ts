@@ -174,7 +174,7 @@ for (const [what, bump, commands] of [
     for (const command of commands) {
       const [code, message] = refused(await m.dfs(command, ...(command === 'mount' ? [m.dir] : [])))
       t.is(code, 1, command)
-      t.ok(/; update dfs$/.test(message), message)
+      t.ok(/; upgrade dfs$/.test(message), message)
     }
     const [code] = refused(await m.dfs('create'))
     t.is(code, 1)
@@ -230,7 +230,7 @@ test('an index with a damaged page somewhere: fsck says so, unmount works', LONG
   overwrite(path, (pageno - 1) * 4096, pageno * 4096)
   const checked = await m.dfs('fsck')
   t.is(checked.code, 5, checked.stdout + checked.stderr)
-  t.absent(/should not have happened/.test(checked.stderr), checked.stderr)
+  t.absent(/internal error:/.test(checked.stderr), checked.stderr)
   const [code, message] = refused(await m.dfs('ls', '/'))
   t.is(code, 5, message)
   await m.mount()

@@ -88,7 +88,7 @@ test('dfs backend set tries again, says why it fails, and states what a bucket c
   }
   const set = await a.dfs(['backend', 'set', 's3://drive/one'])
   t.is(set.code, 0)
-  for (const words of [provider.address, 'not a backup', 'keeps versions'])
+  for (const words of [provider.address, 'not a backup', 'has versioning enabled'])
     t.ok((set.stdout + set.stderr).includes(words), words)
   const failed = await a.dfs(['backend', 'set', 's3://drive/one?endpoint=http://127.0.0.1:1'])
   t.is(failed.code, 1)

@@ -29,7 +29,7 @@ test('devices that know nothing but its address meet, and go over to TCP', LONG,
   const cli = makeCli(t)
   const [code, message] = await cli.fails('bootstrap', '--host', HOST, '--port', String(port + 1))
   t.is(code, 2, message)
-  t.ok(message.includes('choose another with --port'), message)
+  t.ok(message.includes('choose different ports with --port'), message)
   t.is((await cli.fails('bootstrap', '--host', 'nowhere'))[0], 2)
   t.is((await cli.fails('bootstrap', '--port', 'x'))[0], 2)
 

@@ -139,6 +139,6 @@ test('a hash that needs content from elsewhere is told when that may be fetched'
     return now.chunks.every(({ holders }) => holders.map(({ name }) => name).join() === 'anna') && now
   })
   t.is(before.hash, null)
-  t.ok((await b.ok('status', '/film', '--chunks')).includes('--fetch gets it'))
+  t.ok((await b.ok('status', '/film', '--chunks')).includes('add --fetch to download it'))
   t.is((await shown('--fetch')).hash, createHash('sha256').update(data).digest('hex'))
 })

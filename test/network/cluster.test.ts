@@ -118,7 +118,7 @@ test('three nodes: one dies and comes back, one leaves, all end', LONG, async (t
       .json<DeviceStatus[]>()
       .some(({ placement }) => placement?.isLeaving)
   const { code, output } = await interrupted(cluster, ['remove', '1'], isLeaving)
-  t.alike([code, output.includes('node1 stays')], [130, true], output)
+  t.alike([code, output.includes('node1 was not removed')], [130, true], output)
   t.absent(await isLeaving(), 'it is as before')
   t.is((await cluster.rows()).length, 3)
 

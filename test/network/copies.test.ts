@@ -107,6 +107,6 @@ test(
     await log(b, 'other', 'also after')
     await a.mount()
     await untilEqual([a, b], ['before', 'since', 'also since', 'after', 'also after'])
-    t.absent(/was cut off/.test(a.log + b.log), 'nobody is accused')
+    t.absent(/disconnected the device/.test(a.log + b.log), 'nobody is accused')
   },
 )

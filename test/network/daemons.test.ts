@@ -92,7 +92,7 @@ test('join by key and mount: files both ways, a folder moved, a file followed, w
   t.is(status.chunks.owedBytes, 0)
   t.is(status.peers[0]!.name, 'anna')
   t.ok(status.network!.port > 0)
-  t.ok((await b.ok('status')).includes('anna (lan)'))
+  t.ok((await b.ok('status', '--verbose')).includes('anna (TCP, local network)'))
 
   await a.unmount()
   await until('the other device sees it go', async () => (await b.status()).peers.length === 0)
@@ -135,13 +135,13 @@ test('written on both while apart: the same on both after, both versions there, 
   t.is(one.with!.deviceName, 'bert')
   t.absent(one.with!.isThisDevice)
   t.is(await fs.readFile(a.path(one.path.slice(1)), 'utf8'), 'from anna: mine.txt')
-  t.ok((await a.ok('conflicts')).includes('beside /mine.txt'))
+  t.ok((await a.ok('conflicts')).includes('conflicts with /mine.txt'))
 
   t.is((await a.dfs(['conflicts', 'resolve', '/calm.txt', '--keep', 'mine'])).code, 3, 'no conflict there')
   t.is((await a.dfs(['conflicts', 'resolve', '/mine.txt'])).code, 2, 'no side named')
   await a.ok('conflicts', 'resolve', '/mine.txt', '--keep', 'mine')
   await a.ok('conflicts', 'resolve', conflicted.find((c) => c.with?.path === '/theirs.txt')!.path, '--keep', 'theirs')
-  t.is(await a.ok('conflicts', 'resolve', '/both.txt', '--keep', 'both'), 'Left: /both.txt, /both (2).txt\n')
+  t.is(await a.ok('conflicts', 'resolve', '/both.txt', '--keep', 'both'), 'Resolved. Kept /both.txt, /both (2).txt\n')
   await fs.rm(a.path((await fs.readdir(a.dir)).find((n) => n.startsWith('plain (conflict'))!))
   await until('it is settled on both', async () => {
     const list = await Promise.all([a, b].map(async (d) => (await d.json<ConflictsJson>('conflicts')).conflicts.length))
@@ -194,7 +194,7 @@ test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later 
   t.is((await b.dfs(['ls'])).code, 7, 'files of a drive that has not come yet')
   for (const command of [['mount', b.dir], ['serve']]) {
     const waiting = b.start(...command)
-    await until('it says so', () => waiting.said().includes('waiting for a device of the drive; is one of them running'))
+    await until('it says so', () => waiting.said().includes('waiting for another device of this drive; make sure that one is running'))
     t.ok(waiting.said().includes('ECONNREFUSED'), waiting.said())
     waiting.child.kill('SIGINT')
     t.is(await waiting.ended, 130)
@@ -207,7 +207,7 @@ test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later 
   await a.mount()
   t.is(await waiting.ended, 0, waiting.said())
   t.is(await fs.readFile(b.path('file'), 'utf8'), 'content')
-  t.ok((await b.dfs(['join', '-'], { input: await a.ok('key') })).stderr.includes('already a drive'))
+  t.ok((await b.dfs(['join', '-'], { input: await a.ok('key') })).stderr.includes('a drive already exists'))
 
   const c = new TestDevice(t, 'carl')
   t.is((await c.dfs(['join', 'dfs1-nonsense'])).code, 6)
@@ -219,8 +219,8 @@ test('nobody there: it says what it waits for, ctrl-C leaves nothing, and later 
   const joined = await c.dfs(['join', '-', '--peer', await a.address()], { input: await d.ok('key') })
   t.is(joined.code, 0, 'the key of another drive is a key')
   const wrong = c.start('mount', c.dir)
-  await until('it says so', () => wrong.said().includes('waiting for a device of the drive'))
-  t.ok(wrong.said().includes('the key may be that of another drive'), wrong.said())
+  await until('it says so', () => wrong.said().includes('waiting for another device of this drive'))
+  t.ok(wrong.said().includes('the key may belong to a different drive'), wrong.said())
   wrong.child.kill('SIGINT')
   t.is(await wrong.ended, 130)
 })

@@ -25,6 +25,6 @@ test(
     t.is(former.waitsFor[0].name, 'bert')
     t.ok(former.bytes > 8_000_000 && former.bytes < 11_000_000)
     for (const command of ['status', 'gc'])
-      t.ok(/stays until bert .*devices aside bert/.test(await anna.ok(command)), command)
+      t.ok(/is kept until bert .*devices aside bert/.test(await anna.ok(command)), command)
   },
 )

@@ -97,14 +97,14 @@ test('what ordinary programs did to files is told, and comes back to the byte', 
   for (const at of [made, appended]) await d.ok('restore', '/folder/notes', '--at', at)
   t.is(readFileSync(d.path('folder/notes'), 'utf8'), 'first line\nappended\n')
 
-  t.ok((await fails(d, 'restore', '/folder', '--at', before)).includes('is not known any more; it is from'))
-  t.ok((await fails(d, 'restore', '/nothing', '--at', made)).includes('there was no such file or directory'))
-  t.ok((await fails(d, 'log', '/nothing')).includes('nothing is known of one'))
+  t.ok((await fails(d, 'restore', '/folder', '--at', before)).includes('; the history starts at'))
+  t.ok((await fails(d, 'restore', '/nothing', '--at', made)).includes('no such file or folder existed at'))
+  t.ok((await fails(d, 'log', '/nothing')).includes('no history for this path'))
   mkdirSync(d.path('folder/renamed/inside'), { recursive: true })
-  t.ok((await fails(d, 'restore', '/folder/notes', '--at', cut, '--to', '/folder/renamed')).includes('exists already'))
+  t.ok((await fails(d, 'restore', '/folder/notes', '--at', cut, '--to', '/folder/renamed')).includes('already exists'))
   await fs.rm(d.path('folder/notes'))
   mkdirSync(d.path('folder/notes/inside'), { recursive: true })
-  t.ok((await fails(d, 'restore', '/folder', '--at', cut)).includes('/folder/notes is a directory now'))
+  t.ok((await fails(d, 'restore', '/folder', '--at', cut)).includes('/folder/notes is now a folder'))
   t.ok(existsSync(d.path('folder/notes/inside')))
   t.ok(existsSync(d.path('folder/renamed/inside')), 'and nothing has changed')
   t.is((await d.dfs(['fsck', '--data'])).code, 0)
@@ -124,7 +124,7 @@ test('who interrupts a restore finds each file as it was, or not at all; the sam
     await when()
     child.kill('SIGINT')
     const code = await ended
-    return { to, code, back: Number(/interrupted; files that had come back: (\d+)/.exec(said())?.[1] ?? (code === 0 ? MANY : 0)) }
+    return { to, code, back: Number(/interrupted; .*files restored so far: (\d+)/.exec(said())?.[1] ?? (code === 0 ? MANY : 0)) }
   }
   const served = await interrupted('/again', () => until('it has begun', () => existsSync(d.path('again'))))
   t.is(served.code, 130)

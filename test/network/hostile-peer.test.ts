@@ -85,14 +85,14 @@ interface Lie {
 const create = (name: string, counter: number): Op => ({ type: 'create', parent: INO_HIGH + 99, name: Buffer.from(name), ino: counter, mode: 0o100644, uid: 0, gid: 0, rdev: 0, time: { sec: 1, nsec: 0 } })
 
 const LIES: Lie[] = [
-  { what: 'an entry with a wrong signature', cut: /entry 1 is not valid/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { flip: 'signature' })]) },
-  { what: 'an entry whose ops are others', cut: /entry 1 is not valid/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { flip: 'ops' })]) },
-  { what: 'an entry of another drive', cut: /entry 1 is not valid/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { drive: randomBytes(32) })]) },
-  { what: 'ops that are no ops', cut: /entry 1 is not valid/, tell: (x) => x.push(1, [x.entry(1, ZERO, randomBytes(200))]) },
-  { what: 'more ops than there are', cut: /entry 1 is not valid/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { opCount: 2 ** 40 })]) },
-  { what: 'an entry whose ids begin elsewhere', cut: /entry 1 is not valid/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { firstOp: 1000 })]) },
+  { what: 'an entry with a wrong signature', cut: /invalid log entry \(number 1\)/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { flip: 'signature' })]) },
+  { what: 'an entry whose ops are others', cut: /invalid log entry \(number 1\)/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { flip: 'ops' })]) },
+  { what: 'an entry of another drive', cut: /invalid log entry \(number 1\)/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { drive: randomBytes(32) })]) },
+  { what: 'ops that are no ops', cut: /invalid log entry \(number 1\)/, tell: (x) => x.push(1, [x.entry(1, ZERO, randomBytes(200))]) },
+  { what: 'more ops than there are', cut: /invalid log entry \(number 1\)/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { opCount: 2 ** 40 })]) },
+  { what: 'an entry whose ids begin elsewhere', cut: /invalid log entry \(number 1\)/, tell: (x) => x.push(1, [x.entry(1, ZERO, [], { firstOp: 1000 })]) },
   {
-    what: 'two histories of its own', told: /has written two histories/,
+    what: 'two histories of its own', told: /has written two conflicting versions of its log/,
     tell: (x) => {
       const first = x.entry(1, ZERO, [], x.seen())
       x.push(1, [first])
@@ -100,14 +100,14 @@ const LIES: Lie[] = [
     },
   },
   {
-    what: 'an entry in the name of another device', cut: /entry \d+ is not valid/,
+    what: 'an entry in the name of another device', cut: /invalid log entry \(number \d+\)/,
     tell: (x, { b }) => {
       const log = x.held.get(b.toString('hex'))!
       x.push(log.seq + 1, [x.entry(log.seq + 1, log.hash, [], { incarnation: log.incarnation })], log)
     },
   },
   {
-    what: 'an entry in the incarnation of another', cut: /entry \d+ is not valid/,
+    what: 'an entry in the incarnation of another', cut: /invalid log entry \(number \d+\)/,
     tell: (x, { b }) => {
       const { incarnation } = x.held.get(b.toString('hex'))!
       x.push(1, [x.entry(1, ZERO, [], { incarnation })], { incarnation, device: x.device.publicKey })
@@ -125,7 +125,7 @@ const LIES: Lie[] = [
     },
   },
   {
-    what: 'entries of another at another place', cut: /not valid|fork/,
+    what: 'entries of another at another place', cut: /invalid log entry|fork/,
     tell: async (x, { b }) => {
       const log = x.held.get(b.toString('hex'))!
       const { entries } = await x.entriesOf(b)
@@ -133,16 +133,16 @@ const LIES: Lie[] = [
     },
   },
   {
-    what: 'ids of a log that it does not name', cut: /entry 1 is not valid/,
+    what: 'ids of a log that it does not name', cut: /invalid log entry \(number 1\)/,
     tell: (x) => x.push(1, [x.entry(1, ZERO, [create('in the void', 1)])]),
   },
   {
     what: 'names in a directory that there is not', 
     tell: (x) => x.push(1, [x.entry(1, ZERO, [create('in the void', 1)], x.seen(Buffer.alloc(16)))]),
   },
-  { what: 'garbage', cut: /no dfs writes/, tell: (x) => x.raw(Buffer.concat([Buffer.of(200), randomBytes(1000)])) },
-  { what: 'an empty list of a billion', cut: /no dfs writes/, tell: (x) => x.raw(Buffer.from([1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f])) },
-  { what: 'a million random bytes', cut: /no dfs writes/, tell: (x) => x.raw(Buffer.concat([Buffer.of(3), randomBytes(1_000_000)]), 'bulk') },
+  { what: 'garbage', cut: /sent an invalid message/, tell: (x) => x.raw(Buffer.concat([Buffer.of(200), randomBytes(1000)])) },
+  { what: 'an empty list of a billion', cut: /sent an invalid message/, tell: (x) => x.raw(Buffer.from([1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f])) },
+  { what: 'a million random bytes', cut: /sent an invalid message/, tell: (x) => x.raw(Buffer.concat([Buffer.of(3), randomBytes(1_000_000)]), 'bulk') },
   {
     what: 'a snapshot that nobody asked for',
     tell: async (x) => {
@@ -151,28 +151,28 @@ const LIES: Lie[] = [
       x.send({ type: 'snapshotEnd', hash: randomBytes(32), head: Buffer.alloc(0) })
     },
   },
-  { what: 'a certificate that nobody has signed', cut: /certificate that the drive has not signed/, tell: (x) => x.send({ type: 'certificates', certificates: [randomBytes(200)] }) },
+  { what: 'a certificate that nobody has signed', cut: /certificate that the drive did not sign/, tell: (x) => x.send({ type: 'certificates', certificates: [randomBytes(200)] }) },
   {
-    what: 'certificates of another drive', cut: /certificate that the drive has not signed/,
+    what: 'certificates of another drive', cut: /certificate that the drive did not sign/,
     tell: (x) => {
       const other = DriveKeys.create()
       x.send({ type: 'certificates', certificates: ids(256).map((device) => certify(other, { device, role: 'full', name: 'x' })) })
     },
   },
   {
-    what: 'a certificate of another drive in the handshake', cut: /certificate that the drive has not signed/,
+    what: 'a certificate of another drive in the handshake', cut: /certificate that the drive did not sign/,
     options: { certificate: (_, { publicKey }) => certify(DriveKeys.create(), { device: publicKey, role: 'full', name: 'x' }) },
     tell: () => {},
   },
   {
-    what: 'a fork of another that is none', cut: /accused a device of a fork and proved none/,
+    what: 'a fork of another that is none', cut: /reported a forked log without valid proof/,
     tell: async (x, { b }) => {
       const { entries, incarnation, device } = await x.entriesOf(b)
       x.send({ type: 'forked', incarnation, device, one: entries[0]!.signed, other: entries[entries.length - 1]!.signed })
     },
   },
   {
-    what: 'a fork of another by its own hand', cut: /accused a device of a fork and proved none/,
+    what: 'a fork of another by its own hand', cut: /reported a forked log without valid proof/,
     tell: (x, { b }) => {
       const { incarnation, device } = x.held.get(b.toString('hex'))!
       x.send({ type: 'forked', incarnation, device, one: x.entry(1, ZERO, [], { incarnation }).signed, other: x.entry(1, ZERO, [], { incarnation, clockMs: 1 }).signed })
@@ -202,7 +202,7 @@ const LIES: Lie[] = [
     what: 'that it has all chunks', 
     tell: (x) => x.flood(500, () => encode({ type: 'haveChunks', copies: 0, ids: ids(1024) })),
   },
-  { what: 'chunks that nobody asked for', cut: /what nobody asked for/, tell: (x) => x.flood(300, () => encode({ type: 'chunk', id: randomBytes(32), sealed: randomBytes(100_000) })) },
+  { what: 'chunks that nobody asked for', cut: /chunks that were not requested/, tell: (x) => x.flood(300, () => encode({ type: 'chunk', id: randomBytes(32), sealed: randomBytes(100_000) })) },
   { what: 'wants without end', tell: (x) => x.flood(400, () => encode({ type: 'wantChunks', urgency: 'reader', ids: ids(1024) })) },
   { what: 'questions without end', tell: (x) => x.flood(200, () => encode({ type: 'askChunks', copies: 0, ids: ids(1024) })) },
   { what: 'challenges without end', tell: (x) => x.flood(10_000, () => encode({ type: 'challenge', id: randomBytes(32), nonce: ZERO })) },
@@ -241,7 +241,7 @@ test('who lies is told of and cut off, and the others are served', LONG, async (
     if (told) await until(`told of ${what}`, () => told.test(a.log.slice(logged)))
     // What is cut off at its first message can do little: looked after a few of them.
     if (!cut || i % 6 === 0) await works(t, a, b, pid, what)
-    if (!cut) t.absent(/was cut off/.test(a.log.slice(logged)), `${what}: nobody is accused`)
+    if (!cut) t.absent(/disconnected the device/.test(a.log.slice(logged)), `${what}: nobody is accused`)
     await liar.close()
   }
   t.is(a.pid, (await a.status()).pid)
@@ -256,7 +256,7 @@ test('who comes back with the same lie again and again is not listened to for ev
   const { a, b, key } = await pair(t)
   const garbage = () => Buffer.of(255, 1, 2, 3)
   const liar = await Liar.meet(t, key, a.address, 'again')
-  const notices = () => a.log.split('\n').filter((l) => l.includes('again was cut off')).length
+  const notices = () => a.log.split('\n').filter((l) => l.includes('disconnected the device again:')).length
   liar.raw(garbage())
   await until('cut off', () => notices() === 1)
   // It tries again at once, and again, and is not listened to.
@@ -346,7 +346,7 @@ test('wrong chunks: the liar is cut off, the reader gets the right ones', LONG, 
   await until('c has both files', async () => (await c.status()).chunks.owed === 0 && (await readFile(c.at('more')).catch(() => Buffer.alloc(0))).equals(more))
   t.ok((await readFile(c.at('file'))).equals(content))
   t.comment(`the liar was asked for ${asked} chunks`)
-  if (asked > 20) t.ok(/wrong-chunks was cut off/.test(c.log))
+  if (asked > 20) t.ok(/disconnected the device wrong-chunks:/.test(c.log))
   await works(t, a, b, a.pid, 'wrong chunks')
 })
 

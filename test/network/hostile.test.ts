@@ -286,7 +286,7 @@ test('a device does not link with itself', LONG, async (t) => {
 test('a port that another program has is an error at ready, and says what to do', LONG, async (t) => {
   const here = await place(t, 'tcp')
   const a = await here.node({ device: proudDevice() })
-  await t.exception(here.node({ port: a.net.port }), /EADDRINUSE.*choose another port/)
+  await t.exception(here.node({ port: a.net.port }), /EADDRINUSE.*choose a different port/)
   await t.exception(here.node({ peers: ['nowhere'] }), /HOST:PORT/)
 })
 

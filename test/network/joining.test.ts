@@ -35,7 +35,7 @@ test('a device without a certificate of its own for the full role is not asked f
       network: { host: '127.0.0.1', dht: false, mdns: false }, signal: over.signal,
       onNotice: (text) => {
         notices.push(text)
-        if (text.includes('cannot give')) over.abort()
+        if (text.includes('cannot send the drive metadata')) over.abort()
       },
     }))
     t.is(end, 'EINTR', what)

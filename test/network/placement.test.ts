@@ -89,7 +89,7 @@ test('three copies on five devices; two die and are wiped: no read fails, all co
   const whole = (await a.status()).chunks
   t.ok(await hereBytes(g) > 0.4 * (whole.hereBytes + whole.owedBytes), 'the new one has its share')
 
-  t.ok((await a.ok('devices', 'drain', 'c')).includes('c is drained'), 'by its name')
+  t.ok((await a.ok('devices', 'drain', 'c')).includes('Draining c:'), 'by its name')
   await settled([a, b, f, g], 3)
   await until('it is empty', async () => (await hereBytes(c)) === 0)
   await sameTree(a, b, c, f, g)
@@ -100,7 +100,7 @@ test('more copies than devices, a capacity of 0, zones, a size that is none, a d
   const [a, b, c] = await fleet(t, ['a', 'b', 'c'], '5') as [TestDevice, TestDevice, TestDevice]
   await until('all offer', async () => (await placement(a)).possible === 3)
   t.is((await placement(a)).wanted, 5)
-  t.ok((await a.ok('status')).includes('only 3 can be'), 'it says that it is not met')
+  t.ok((await a.ok('status', '--verbose')).includes('only enough devices for 3'), 'it says that it is not met')
   await write(a, 'files', 40, 100_000)
   await a.ok('sync', '--wait')
   await sameTree(a, b, c)
@@ -108,9 +108,9 @@ test('more copies than devices, a capacity of 0, zones, a size that is none, a d
 
   const ids = await Promise.all([a, b, c].map(idOf))
   for (const [args, word] of [
-    [['config', 'set', 'replication', '0'], 'replication'], [['config', 'set', 'replication', 'many'], 'replication'], [['config', 'set', 'nothing', '1'], 'no setting'],
-    [['config', 'set', 'lost-after', '3'], 'lost-after'], [['devices', 'set', ids[1]!, '--capacity', 'lots'], 'capacity'], [['devices', 'set', ids[1]!], 'wants'],
-    [['devices', 'set', ids[1]!, '--zone', 'x'.repeat(65)], 'zone'], [['devices', 'drain'], 'wants'], [['devices', 'leave', ids[1]!], 'there is'],
+    [['config', 'set', 'replication', '0'], 'replication'], [['config', 'set', 'replication', 'many'], 'replication'], [['config', 'set', 'nothing', '1'], 'unknown setting'],
+    [['config', 'set', 'lost-after', '3'], 'lost-after'], [['devices', 'set', ids[1]!, '--capacity', 'lots'], 'capacity'], [['devices', 'set', ids[1]!], 'requires'],
+    [['devices', 'set', ids[1]!, '--zone', 'x'.repeat(65)], 'zone'], [['devices', 'drain'], 'requires'], [['devices', 'leave', ids[1]!], 'unknown action'],
   ] as [string[], string][]) {
     const { code, stderr } = await a.dfs(args)
     t.ok(code === 2 && stderr.includes(word) && !stderr.includes('    at '), `${args.join(' ')}: ${stderr.trim()}`)

@@ -154,7 +154,7 @@ test(`a proof of ${RELEASE} holds for its file alone`, async (t) => {
   }
   writeFileSync(file, NUMBERS)
   const { stdout } = await dfs(['verify', file, fixtureOf(RELEASE, 'numbers.proof')])
-  t.ok(stdout.includes('Nobody has signed who wrote the content'), stdout)
+  t.ok(stdout.includes('no signed statement of who wrote the file'), stdout)
 })
 
 /**

@@ -113,7 +113,7 @@ for (const release of RELEASES) {
       const { code, stderr } = await updated.dfs(['devices', 'rename', 'before', 'former'])
       t.is(code, 1, 'what the older one would ignore is not asked of it')
       t.ok(
-        /^dfs: the daemon .* is older than this command and cannot do that; run dfs --store \S+ stop, then .*\n$/.test(
+        /^dfs: the daemon .* runs an older version of dfs that does not support this; restart it with dfs --store \S+ stop and .*\n$/.test(
           stderr,
         ),
         stderr,

@@ -85,7 +85,7 @@ test('after half of everything is removed its segments shrink; who then joins fr
   const phases = new Set<string>()
   const report = await s.drive.gc((p) => phases.add(p.phase))
   t.ok(report.chunksDropped >= all - left, `${report.chunksDropped} chunks went, of ${all}`)
-  t.ok(phases.has('asking') && phases.has('dead chunks'))
+  t.ok(phases.has('asking which chunks are in use') && phases.has('removing unused chunks'))
   const now = live(a.drive)
   t.is(knownTo(s), now.chunks, 'what is left is what is needed')
   const after = await segmentBytes(s)

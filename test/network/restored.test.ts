@@ -21,7 +21,7 @@ async function pair(t: Assert): Promise<[Member, Member]> {
   return [a, b]
 }
 
-test('a store from a backup: programs wait until what was written since is back, and the device goes on as a new incarnation', LONG, async (t) => {
+test('a store from a backup: programs wait until what was written since is back, and the device is starting a new log', LONG, async (t) => {
   const [a, b] = await pair(t)
   await writeFile(b.at('before'), 'before')
   await until('a has it', async () => (await readFile(a.at('before'), 'utf8').catch(() => '')) === 'before')
@@ -43,8 +43,8 @@ test('a store from a backup: programs wait until what was written since is back,
   t.is(await readFile(b.at('before'), 'utf8'), 'changed since', 'it was written after what has come back')
   t.ok((await readFile(b.at('since'))).equals(since))
   await until('a has what was written after', async () => (await readFile(a.at('after'), 'utf8').catch(() => '')) === 'after')
-  t.ok(b.log.includes('goes on as a new incarnation'))
-  t.absent(a.log.includes('two histories') || b.log.includes('two histories'), 'there is one history')
+  t.ok(b.log.includes('is starting a new log'))
+  t.absent(a.log.includes('two conflicting versions') || b.log.includes('two conflicting versions'), 'there is one history')
   t.is(await a.listing(), await b.listing())
   await b.unmount()
   await b.mount()

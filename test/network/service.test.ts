@@ -73,7 +73,7 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   t.is(await machine.must(['systemctl', 'show', '--property=MemoryMax,MemoryHigh,CPUWeight,IOWeight,Nice,LimitNOFILE', '--value', 'dfs-box']).then((text) => text.split('\n').filter(Boolean).sort().join(' ')),
     '469762048 5 50 536870912 60 65536')
 
-  t.ok((await ok('service', 'install', '--name', 'box', '--mount', mnt, '-o', 'noatime', '--memory-max', '512M', '--cpu-weight', '50', '--io-weight', '60', '--nice', '5')).includes('as it should be'))
+  t.ok((await ok('service', 'install', '--name', 'box', '--mount', mnt, '-o', 'noatime', '--memory-max', '512M', '--cpu-weight', '50', '--io-weight', '60', '--nice', '5')).includes('already up to date'))
   t.is((await state()).pid, first.pid, 'the same again changes nothing')
   t.is((await dfs('service', 'install', '--name', 'other')).code, 2, 'one service to a store')
   t.ok((await ok('service', 'install', '--name', 'box', '--mount', mnt)).includes('Replaced'))
@@ -101,7 +101,7 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   await ok('service', 'restart')
   t.ok(await isMounted())
   const logs = await ok('service', 'logs', '-n', '200')
-  for (const line of ['the daemon runs', `mounted at ${mnt}`, 'the daemon stops: SIGTERM', 'the daemon has ended']) t.ok(logs.includes(line), line)
+  for (const line of ['daemon started', `mounted at ${mnt}`, 'daemon stopping: SIGTERM', 'daemon stopped']) t.ok(logs.includes(line), line)
 
   t.ok((await ok('service', 'uninstall')).includes('Removed /etc/systemd/system/dfs-box.service'))
   t.absent(await isMounted())
@@ -137,7 +137,7 @@ test('a service without a mount: mounts come and go, and only dfs stop ends it; 
 test('a service that mounts nothing is shut in, and serves', OPTIONS, async (t) => {
   const { machine, store, mnt, dfs, ok, state } = await makeBox(t)
   await ok('create')
-  t.ok((await ok('service', 'install', '--name', 'box', '--no-mount')).includes('its store alone'))
+  t.ok((await ok('service', 'install', '--name', 'box', '--no-mount')).includes('can only access its store'))
   const { pid } = await state()
   writeFileSync(join(machine.dir, 'file'), 'content')
   await ok('put', join(machine.dir, 'file'), '/file')
@@ -158,7 +158,7 @@ test('a device that only stores is shut in without being asked, and cannot be to
   await ok('join', DriveKeys.create().capability('storage'))
   const refused = await dfs('service', 'install', '--name', 'box', '--mount', mnt)
   t.is(refused.code, 6)
-  t.ok((await ok('service', 'install', '--name', 'box')).includes('its store alone'))
+  t.ok((await ok('service', 'install', '--name', 'box')).includes('can only access its store'))
   t.is((await state()).active, 'active')
   t.is(await machine.must(['systemctl', 'show', '--property=ProtectSystem', '--value', 'dfs-box']), 'strict\n')
 })

@@ -99,7 +99,7 @@ test('no entry that is not signed by its device is taken, nor is anybody taken f
       // In its own name it is a stranger, of whom nothing is taken; in that of another it is found out.
       if (i === 0) {
         await liar.until('is cut off', () => liar.cuts > 0)
-        await until('it is said why', () => victim.notices.some((n) => n.includes(`forger ${i}`) || /was cut off: entry \d+ is not valid/.test(n)))
+        await until('it is said why', () => victim.notices.some((n) => n.includes(`forger ${i}`) || /disconnected the device .*: it sent an invalid log entry \(number \d+\)/.test(n)))
       } else {
         liar.push(1, [liar.entry(1, ZERO, [])])
         await liar.until('is answered', () => liar.counts.has('status'))
@@ -212,7 +212,7 @@ test('a snapshot that was forged, cut short, mixed up or made longer is not take
   const joining = finishJoin(dir, { network: LOCAL, signal: over.signal, onNotice: (text) => why.push(text) })
   joining.catch(() => {})
   await until('it has told its lies, and is asked for the next', () => rounds > 0 && (liar.counts.get('wantSnapshot') ?? 0) > some.length)
-  t.ok(why.some((text) => text.includes('that no device of the drive has signed')))
+  t.ok(why.some((text) => text.includes('it is not signed by a device of this drive')))
   over.abort()
   t.is(await codeOf(() => joining), 'EINTR')
   t.is(await codeOf(() => Drive.open(dir)), 'STORE_JOINING')
@@ -291,8 +291,8 @@ test('floods: claims, wants, pieces that nobody asked for, at a device that writ
   t.ok(process.memoryUsage.rss() - before < 200 << 20)
   t.is(s.drive.kept.head, head, 'no snapshot was fetched for it')
   // That it holds what this device has lost is looked into once, for a while; it can come as another, and is not believed again.
-  const alarms = () => a.notices.filter((n) => n.includes('taken back first')).length
-  await until('the device goes on', () => a.notices.some((n) => n.includes('going on without them')))
+  const alarms = () => a.notices.filter((n) => n.includes('recovering them first')).length
+  await until('the device goes on', () => a.notices.some((n) => n.includes('continuing without them')))
   t.is(alarms(), 1)
   await flooded(t, key, a)
   t.is(alarms(), 1)

@@ -211,7 +211,7 @@ test('from one storage peer to another, and from there to a new device; with ent
   t.is((await read(c.drive, '/file')).length, 700_000)
   t.alike((await c.drive.fsck({ data: true })).problems, [])
   t.alike([...s.notices, ...s2.notices], [])
-  t.alike(c.notices.map((n) => n.slice(0, 12)), ['changes wait'])
+  t.alike(c.notices.map((n) => /writes will wait/.exec(n)?.[0] ?? n), ['writes will wait'])
 })
 
 async function other(t: Assert): Promise<Drive> {
@@ -301,14 +301,14 @@ test('by the command line: join with the storage key and serve; what needs to re
   const refused = async (...args: string[]) => {
     const { code, stderr } = await s.dfs(args)
     t.is(code, 6, `dfs ${args[0]}: ${stderr}`)
-    t.ok(/^dfs: this device keeps the drive for others, sealed, .*\n$/.test(stderr), stderr)
+    t.ok(/^dfs: this is a storage device, which holds encrypted data .*\n$/.test(stderr), stderr)
   }
   const reading = [['ls'], ['cat', '/file'], ['mount', s.dir], ['mount', join(s.scratch, 'new')], ['mkdir', '/x'], ['conflicts'], ['pin', '/'], ['get', '/file', '.'], ['status', '/file']]
   for (const args of reading) await refused(...args)
   t.absent(existsSync(join(s.scratch, 'new')))
   t.is((await s.status()).daemon, false, 'status without a daemon')
   t.is((await s.json<{ devices: DeviceStatus[] }>('devices')).devices[0]!.role, 'guest')
-  t.ok((await s.dfs(['gc'])).stderr.includes('no device that can read the drive is connected'))
+  t.ok((await s.dfs(['gc'])).stderr.includes('connect an up-to-date device that can read the drive'))
 
   const served = s.start('serve', '--peer', await a.address())
   const status = await until('nothing is owed', async () => {
@@ -319,12 +319,12 @@ test('by the command line: join with the storage key and serve; what needs to re
   t.ok(status.chunks.hereBytes >= 400_000)
   for (const args of reading) await refused(...args)
   t.is((await s.json<{ peers: PeerStatus[] }>('peers')).peers[0]!.name, 'anna')
-  t.ok((await s.ok('status')).includes('not known: they are sealed'))
+  t.ok((await s.ok('status')).includes('unknown: a storage device cannot read them'))
   t.ok((await s.ok('fsck', '--data')).length > 0)
   await a.ok('devices', 'add', status.device, '--role', 'storage', '--name', 'shed')
   await until('it is enrolled', async () => (await s.json<{ devices: DeviceStatus[] }>('devices')).devices[0]!.role === 'storage')
   t.is((await a.json<{ peers: PeerStatus[] }>('peers')).peers[0]!.role, 'storage')
-  t.ok((await s.ok('gc')).includes('0 chunks'), 'all of it is needed')
+  t.ok((await s.ok('gc')).includes('removed 0 chunks'), 'all of it is needed')
   await s.ok('stop')
   t.is(await served.ended, 0)
 })

@@ -170,7 +170,7 @@ test('two devices are wiped, and a new one gets every byte back from the storage
   await until('the entries since the snapshot have come', async () => await names(c).catch(() => '') === was[0])
   same(t, await all(c), was)
   await until('every chunk is here', async () => (await c.status()).chunks.owed === 0)
-  t.ok(/\b0 problems|no problems|sound/i.test(await c.dfs('fsck', '--data')), 'and sound')
+  t.ok(/no problems found/.test(await c.dfs('fsck', '--data')), 'and sound')
   // It is a member like any other.
   await writeFile(c.at('by c'), randomBytes(700_000))
   await rm(c.at('last'))

@@ -139,7 +139,7 @@ test(
     await cluster.kill(0)
     await cluster.kill(1)
     await until('it says why', async () =>
-      (await a.ok('status')).includes('not changed: the etcd cluster does not answer'),
+      (await a.ok('status')).includes('for now: the etcd cluster is not responding'),
     )
     t.is(
       errnoOf(() => mkdirSync(a.path('new'))),
@@ -148,7 +148,7 @@ test(
     t.is(readFileSync(a.path('note'), 'utf8'), 'as it was')
     cluster.run(0)
     t.ok(await until('changes go on', () => errnoOf(() => mkdirSync(a.path('new'))) === 'none'))
-    t.absent((await a.ok('status')).includes('not changed'))
+    t.absent((await a.ok('status')).includes('read-only'))
   },
 )
 

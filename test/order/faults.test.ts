@@ -248,6 +248,6 @@ test(
       )
       t.ok(pause < 10_000, 'the others went on')
     }
-    for (const m of members) t.ok((await m.dfs('fsck')).includes('sound'))
+    for (const m of members) t.ok((await m.dfs('fsck')).includes('no problems found'))
   },
 )

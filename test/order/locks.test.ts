@@ -193,5 +193,5 @@ test('SQLite and git on three mounts at once', { skip: !HAS_ETCD || !IS_LONG, ti
     t.is(await git(device, 'git fsck --full --strict 2>&1'), '')
     t.is(await git(device, 'git log --oneline | wc -l; git status --porcelain'), `${3 * commits}\n`)
   }
-  for (const device of devices) t.ok((await device.ok('fsck')).includes('sound'))
+  for (const device of devices) t.ok((await device.ok('fsck')).includes('no problems found'))
 })

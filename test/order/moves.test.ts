@@ -35,7 +35,7 @@ test(
     await b.mount()
     await a.mount('--peer', await b.address())
     // The second device notices the restore only when it receives the first device's entries.
-    await Promise.all([says(a, 'put back'), says(b, 'put back')])
+    await Promise.all([says(a, 'restored from a backup'), says(b, 'restored from a backup')])
     await t.exception(() => mkdirSync(b.path('refused')), /EROFS/)
     t.is((await b.dfs(['quorum', 'move'])).code, 2, 'not without --force')
     await b.ok('quorum', 'move', '--force')
@@ -97,7 +97,7 @@ test('devices that went on differently after a restore both keep what they have'
   await b.mount()
   await makes(b, 'of bert')
   await a.mount('--peer', await b.address())
-  await Promise.all([says(a, 'different changes'), says(b, 'different changes')])
+  await Promise.all([says(a, 'have diverged'), says(b, 'have diverged')])
   await a.ok('quorum', 'move', '--force')
   await makes(a, 'after')
   await says(b, 'being moved')

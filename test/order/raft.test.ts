@@ -99,5 +99,5 @@ test('without etcd it says which package has it', async (t) => {
   const a = new TestDevice(t, 'anna', { DFS_ETCD: '/nowhere/etcd' })
   const { code, stderr } = await a.dfs(['create', '--order', 'raft'])
   t.is(code, 2)
-  t.ok(stderr.includes('the package etcd-server'), stderr)
+  t.ok(stderr.includes('the etcd-server package'), stderr)
 })

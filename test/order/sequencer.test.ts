@@ -143,7 +143,7 @@ test('a call that waits for a connection does not get into the next era', WITH_E
   late.follow(follower)
   const waiting = late.put('of the first era', Buffer.alloc(1))
   known = era
-  await t.exception(waiting, /another era/)
+  await t.exception(waiting, /moved while the change was in progress/)
 })
 
 test('a slow link carries a backlog, and calls that take longer than a member may be silent', WITH_ETCD, async (t) => {

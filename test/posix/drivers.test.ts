@@ -416,7 +416,7 @@ test('fuse-native: options that it lacks are refused', async t => {
   const { store, dir } = scratch(t)
   for (const options of ['writeback', 'spin=10']) {
     const said = message(await ServedMount.start(t, { store, dir, driver: 'fuse-native', options }).catch((e: unknown) => e))
-    t.ok(said.startsWith('USAGE') && said.includes('needs the driver kernel'), said)
+    t.ok(said.startsWith('USAGE') && said.includes('requires --driver kernel'), said)
   }
 })
 

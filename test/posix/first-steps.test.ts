@@ -39,7 +39,10 @@ test('mount, then join: the empty drive makes room, one with files stays', LONG,
   await ok(...other, 'mkdir', '/photos')
   const [code, message] = await fails(...other, 'join', key)
   t.is(code, 1)
-  t.ok(message.includes('already a drive') && message.includes(`dfs --store ${join(dir, 'other-2')} join KEY`), message)
+  t.ok(
+    message.includes('a drive already exists') && message.includes(`dfs --store ${join(dir, 'other-2')} join KEY`),
+    message,
+  )
   t.alike(
     readdirSync(dir).filter((name) => name.startsWith('other')),
     ['other'],

@@ -142,7 +142,7 @@ test('a command ends with its reader, and says what it could not write', LONG, a
   t.is(await sh('"$0" "$1" rm /none 2>&1 >/dev/null | true; echo ${PIPESTATUS[0]}'), '3', 'nobody is told why')
   t.is(
     await sh('"$0" "$1" ls / 2>&1 >/dev/full'),
-    'dfs: standard output cannot be written (ENOSPC); free some space',
+    'dfs: cannot write to standard output (ENOSPC); free some space',
     'never silently cut short',
   )
   t.is(await sh('"$0" "$1" ls / >/dev/full 2>&1; echo $?'), '1')

@@ -135,7 +135,7 @@ test('through symlinks, bind mounts and odd names', LONG, async (t) => {
       await at(dir, 'mv', '/photos', '/moved')
       await at(dir, 'mkdir', '/photos')
       writeFileSync(join(mnt, 'photos/a'), 'another')
-      t.ok((await refused(bound, 'cat', 'a')).includes('not there any more'), 'never what has the former name')
+      t.ok((await refused(bound, 'cat', 'a')).includes('no longer exists'), 'never what has the former name')
       t.is(await at(bound, 'cat', '/photos/a'), 'another', 'all else works there')
       await at(dir, 'rm', '-r', '/photos')
       await at(dir, 'mv', '/moved', '/photos')
@@ -176,7 +176,7 @@ test('what would be another file is refused', LONG, async (t) => {
   mkdirSync(photos)
   t.is(await at(join(mnt, 'pics'), 'cat', 'a'), 'photo')
   for (const path of ['.', '..', 'deep/..'])
-    t.ok((await refused(join(mnt, 'pics'), 'rm', '-r', path)).includes('in full'), path)
+    t.ok((await refused(join(mnt, 'pics'), 'rm', '-r', path)).includes('use the name of the folder'), path)
   t.is((await refused(join(mnt, 'pics'), 'rm', '-r', mnt)).slice(0, 2), '4 ')
 
   // The drive contains a folder with the same path as the mount point.

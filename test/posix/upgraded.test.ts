@@ -70,7 +70,7 @@ test('a daemon goes on without its program, and says when another is installed',
   t.is(rest.length, 0)
   const http = await dfs(away, 'http', 'on')
   t.ok(
-    http.code === 1 && /was updated since .*; run dfs .*stop, then dfs .*mount again/.test(http.stderr),
+    http.code === 1 && /was upgraded while .*; restart it with dfs .*stop and dfs .*mount/.test(http.stderr),
     `half of the new one is not loaded: ${http.stderr}`,
   )
 })
