@@ -146,6 +146,12 @@ export class Copier {
     for await (const entry of this.#from.opendir(source)) {
       await this.#one(join(source, checked(entry.name, source)), entry.stats, join(to, entry.name))
     }
+    // Bits that are not copied stay as they are, such as set-group-id on a shared folder.
+    const ownBits = there.mode & 0o7777 & ~this.#options.modeMask
+    await this.#attributes(source, stats, to, ownBits).catch((error: unknown) => {
+      // A folder that belongs to another user can be writable, although its attributes are not.
+      if (!isDfsError(error, 'EPERM')) throw error
+    })
   }
 
   /** At a path that does not exist. False if it is of a kind that cannot be copied. */
@@ -180,13 +186,18 @@ export class Copier {
         this.#options.onSkip(source, `is a ${stats.type}`)
         return false
     }
+    await this.#attributes(source, stats, to)
+    return true
+  }
+
+  /** Gives `to` the owner, extended attributes, mode and times of `source`. `ownBits` are added to the mode. */
+  async #attributes(source: Path, stats: Stats, to: Path, ownBits = 0): Promise<void> {
     if (this.#options.keepOwners) await this.#to.chown(to, stats.uid, stats.gid)
     // While it may be written, and before chmod, which must have the last word where an ACL says something of the mode.
     if (stats.type !== 'symlink' && stats.hasXattrs !== false) await this.#xattrs(source, to)
     // After chown, which clears bits. A symlink has no mode of its own.
-    if (stats.type !== 'symlink') await this.#to.chmod(to, stats.mode & this.#options.modeMask)
+    if (stats.type !== 'symlink') await this.#to.chmod(to, (stats.mode & this.#options.modeMask) | ownBits)
     await this.#to.utimes(to, stats.atimeMs, stats.mtimeMs)
-    return true
   }
 
   async #xattrs(source: Path, to: Path): Promise<void> {
