@@ -50,6 +50,7 @@ export class ServedNetwork implements DriveNetwork {
     this.#swarm = swarm
     this.#config = config
     this.#alarm.every(NOTE_MS, () => this.#note())
+    swarm.left.on((device) => this.#note([device]))
   }
 
   /**
@@ -109,9 +110,8 @@ export class ServedNetwork implements DriveNetwork {
     return this.#swarm.close()
   }
 
-  #note(): void {
+  #note(devices = this.peers().map((p) => p.device)): void {
     const { db, journal, clock } = this.#drive
-    const devices = this.peers().map((p) => p.device)
     if (devices.length === 0 || journal.stopped) return
     noteSeen(db, devices, clock.nowMs())
     journal.touched('derived')

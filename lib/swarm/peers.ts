@@ -40,6 +40,7 @@ import { ReleaseLink } from './unreferenced-query.js'
 import { Streams } from './streams/streams.js'
 import { Ticker } from '../util/ticker.js'
 import { TwinWatch } from './log-sync/twin-watch.js'
+import { Signal } from '../util/signal.js'
 
 /** The step machines are asked for what is due so often; seldom while nothing comes, goes, or is waited for. */
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
@@ -92,6 +93,8 @@ export class Peers {
   readonly #stops: ((() => void) | undefined)[] = []
   /** What a person should know: a lying peer, a fork. */
   onNotice: (text: string) => void = () => {}
+  /** The connection to a device (its id) has ended. */
+  readonly left = new Signal<[device: string]>()
 
   constructor(drive: SwarmHost) {
     this.#drive = drive
@@ -294,6 +297,7 @@ export class Peers {
     this.#garbageCollector.down(peer)
     this.#factors.down(peer)
     if (link) this.#anew.down(link, reason)
+    if (link && !this.#isClosed) this.left.emit(encodeZ32(link.peer))
     this.#do(this.#sync.peerDown(this.#now(), peer))
     this.#hush()
     this.#drive.receipts?.down(peer)

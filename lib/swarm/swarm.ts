@@ -21,11 +21,13 @@ export class Swarm {
   onNotice: (text: string) => void = () => {}
   /** A device (its public key in hex) is linked, and where it may be reached another time. */
   onReached: (device: string, addresses: string[]) => void = () => {}
+  readonly left: Peers['left']
 
   constructor(drive: SwarmHost, options: SwarmOptions = {}) {
     const { keys, device } = drive
     const peers = this.#peers = new Peers(drive)
     peers.onNotice = (text) => this.onNotice(text)
+    this.left = peers.left
     this.net = new Net({ ...options, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter })
     this.net.onLink = (link) => {
       peers.up(link)
