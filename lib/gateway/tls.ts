@@ -9,6 +9,7 @@ import type { TlsSettings } from '../client/http-request.js'
 import { fail } from '../errors.js'
 import { ownAddresses } from '../swarm/net/address.js'
 import type { AccessFile } from './access-file.js'
+import { decodeText } from '../util/text.js'
 
 /** Written to the store, for clients such as `curl --cacert`. */
 export const CERTIFICATE_FILE = 'tls-cert.pem'
@@ -78,7 +79,7 @@ function stampOf({ cert, key }: Pem): string {
 
 function readPem(files: Pem): Pem {
   try {
-    const pem = { cert: readFileSync(files.cert, 'utf8'), key: readFileSync(files.key, 'utf8') }
+    const pem = { cert: decodeText(readFileSync(files.cert)), key: decodeText(readFileSync(files.key)) }
     createSecureContext(pem)
     // An empty file passes the check above.
     new X509Certificate(pem.cert)

@@ -8,6 +8,7 @@ import type { MethodDefinition } from '@grpc/proto-loader'
 import { fail } from '../../errors.js'
 import type { EtcdAddress } from './address.js'
 import { ETCD_API } from './etcd-api.js'
+import { decodeText } from '../../util/text.js'
 
 /** gRPC's status codes. */
 export const CANCELLED = 1,
@@ -160,7 +161,7 @@ export class EtcdClient {
 
   #authenticated(answerMs: number): Promise<string | undefined> {
     return (this.#token ??= (async () => {
-      const user = { name: this.#access.user, password: readFileSync(this.#access.password!, 'utf8').trimEnd() }
+      const user = { name: this.#access.user, password: decodeText(readFileSync(this.#access.password!)).trimEnd() }
       return (await this.#call<{ token: string }>('Auth/Authenticate', user, answerMs)).token
     })().catch((e: unknown) => {
       if (e instanceof GrpcError && e.details.includes(AUTH_IS_OFF)) return undefined

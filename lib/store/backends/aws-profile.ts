@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { fail } from '../../errors.js'
+import { decodeText } from '../../util/text.js'
 
 /** A nested setting has the key `parent.child`. */
 type Section = Record<string, string | undefined>
@@ -51,13 +52,13 @@ export async function readProfile(environment: NodeJS.ProcessEnv): Promise<AwsPr
 /** The sections of an INI file as the AWS programs write it; none if the file does not exist. */
 async function sections(path: string): Promise<Map<string, Section>> {
   const found = new Map<string, Section>()
-  const text = await readFile(path, 'utf8').catch((e: NodeJS.ErrnoException) => {
+  const text = await readFile(path).then(decodeText, (e: NodeJS.ErrnoException) => {
     if (e.code === 'ENOENT') return ''
     throw fail('USAGE', `cannot read ${path} (${e.code ?? e.message})`, e)
   })
   let section: Section = {}
   let parent = ''
-  for (const line of text.replace(/^\uFEFF/, '').split(/\r?\n/)) {
+  for (const line of text.split(/\r?\n/)) {
     const head = /^\s*\[(.+?)\]/.exec(line)?.[1].trim()
     const [, indent, key, value] = /^(\s*)(\w+)\s*=(.*)$/.exec(line) ?? []
     if (head) {
