@@ -29,16 +29,16 @@ if (Number(process.versions.node.split('.')[0]) < 20) {
 if (!fs.existsSync(program)) {
   quit(
     fs.existsSync(path.join(root, 'lib', 'drive.ts'))
-      ? 'it is not built yet; run npm ci --prefix ' + root
-      : 'the package was installed without being built, as npm install --ignore-scripts does from git; run ' +
-          'npm install without --ignore-scripts, or install what npm pack makes of a clone',
+      ? 'this clone has not been built yet; run npm ci --prefix ' + root
+      : 'the package was installed from git without being built; run npm install without --ignore-scripts, ' +
+          'or run npm pack in a clone and install the resulting file',
   )
 }
 // Make the program appear to be started directly: it reads its arguments, and starts daemons from its own folder.
 process.argv[1] = program
 import(require('url').pathToFileURL(program).href).catch(function (error) {
   if (error && /MODULE_NOT_FOUND|DLOPEN/.test(String(error.code))) {
-    quit('parts of it are missing, as after an install that was cut short; run ' + npm('install'))
+    quit('the installation is incomplete, perhaps because it was interrupted; run ' + npm('install'))
   }
   throw error
 })

@@ -2,13 +2,13 @@
  * Installs the addon: uses the committed build for this system if it loads, and compiles one otherwise. npm runs this
  * script after an install.
  *
- *   (no option)     use prebuilds/linux-<arch>/dfs.node, or compile
+ *   (no option)     use prebuilds/linux-<arch>/dfs.node, or compile; a failure is only a warning
  *   --from-source   always compile; the loader prefers that build
  *   --sanitize      the same with AddressSanitizer, for .ci/asan
  *   --prebuilds     compile both committed builds (arm64 with the cross compiler
  *                   of Debian's crossbuild-essential-arm64)
  */
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -24,10 +24,8 @@ const output = join(here, 'build', 'Release', 'dfs.node')
 const isSanitized = process.argv.includes('--sanitize')
 const require = createRequire(import.meta.url)
 
-function quit(message) {
-  console.error(`dfs: ${message}`)
-  process.exit(1)
-}
+/** A failure with a message for the user. */
+class BuildError extends Error {}
 
 function loads(file) {
   try {
@@ -49,7 +47,7 @@ function headers() {
 
 function compileDirectly(compiler, output) {
   mkdirSync(dirname(output), { recursive: true })
-  execFileSync(
+  const run = spawnSync(
     compiler,
     [
       '-std=gnu11',
@@ -69,14 +67,14 @@ function compileDirectly(compiler, output) {
     ],
     { stdio: 'inherit' },
   )
+  if (run.error) throw new BuildError(`cannot run ${compiler} (${run.error.code}); install it`)
+  if (run.status !== 0) throw new BuildError('compiling the native addon failed; see the errors above')
 }
 
 function compile() {
   const compiler = process.env.CC || 'cc'
   if (spawnSync(compiler, ['--version']).status !== 0) {
-    quit(
-      `there is no build of the addon for ${process.platform}-${process.arch}, and no C compiler to make one; install gcc and python3 and make`,
-    )
+    throw new BuildError('cannot compile the native addon without a C compiler; install gcc, make and python3')
   }
   if (headers()) {
     compileDirectly(compiler, output)
@@ -86,13 +84,13 @@ function compile() {
     const run = gyp
       ? spawnSync(process.execPath, [gyp, 'rebuild'], { cwd: here, stdio: 'inherit' })
       : spawnSync('node-gyp', ['rebuild'], { cwd: here, stdio: 'inherit' })
-    if (run.status !== 0) quit('compiling the addon failed; see above')
+    if (run.status !== 0) throw new BuildError('compiling the native addon failed; see the errors above')
   }
-  if (!loads(output)) quit(`the addon was compiled but does not load: ${output}`)
+  if (!loads(output)) throw new BuildError(`the native addon was compiled but does not load: ${output}`)
 }
 
 function prebuild() {
-  if (!headers()) quit('the headers of node are needed to make the committed builds')
+  if (!headers()) throw new BuildError("--prebuilds requires Node's header files; set npm_config_nodedir")
   for (const [arch, compiler] of [
     ['x64', 'x86_64-linux-gnu-gcc'],
     ['arm64', 'aarch64-linux-gnu-gcc'],
@@ -107,10 +105,17 @@ function removeOutdated() {
   if (files.some((file) => statSync(join(here, file)).mtimeMs > builtMs)) rmSync(output)
 }
 
-if (process.platform === 'linux') {
-  removeOutdated()
-  if (process.argv.includes('--prebuilds')) prebuild()
-  else if (isSanitized) compileDirectly(process.env.CC || 'cc', output)
-  else if (process.argv.includes('--from-source')) compile()
-  else if (!loads(join(root, 'prebuilds', `linux-${process.arch}`, 'dfs.node'))) compile()
+try {
+  if (process.platform === 'linux') {
+    removeOutdated()
+    if (process.argv.includes('--prebuilds')) prebuild()
+    else if (isSanitized) compileDirectly(process.env.CC || 'cc', output)
+    else if (process.argv.includes('--from-source')) compile()
+    else if (!loads(join(root, 'prebuilds', `linux-${process.arch}`, 'dfs.node'))) compile()
+  }
+} catch (error) {
+  if (!(error instanceof BuildError)) throw error
+  console.error(`dfs: ${error.message}`)
+  if (process.argv.length > 2) process.exit(1)
+  console.error('dfs: everything but mounting works without the addon; to compile it later, run npm run build:addon')
 }

@@ -6,10 +6,11 @@ import test from 'brittle'
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { Drive } from '../../lib/drive.js'
-import { must } from '../helpers/run.js'
+import { must, run, type Ran } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
+const PACKAGE_IMPORT = /(?:^(?:import|export) .*from |^import |\bimport\()'(?!node:)((?:@[^/']+\/)?[^./'][^/']*)/gm
 
 /** Each program, and what it prints. */
 function programs(): { code: string; output: string }[] {
@@ -101,6 +102,38 @@ test('the package has what runs, and nothing else', (t) => {
     [],
     'nothing without a source',
   )
+})
+
+test('every package that the program imports is a dependency', (t) => {
+  const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>
+  const declared = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })
+  const imported = packed()
+    .filter((name) => /^dist\/(?!packed|lib\/gateway\/page\/).*\.js$/.test(name))
+    .flatMap((name) => [...readFileSync(join(ROOT, name), 'utf8').matchAll(PACKAGE_IMPORT)])
+    .map(([, name]) => name)
+  t.ok(imported.includes('commander'))
+  t.alike([...new Set(imported.filter((name) => !declared.includes(name)))], [])
+})
+
+test('no dependency warns about its Node version on Node 20', (t) => {
+  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as {
+    packages: Record<string, { engines?: { node?: string } }>
+  }
+  const oldestMajor = (range: string): number => Math.min(...range.split('||').map((one) => Number(/\d+/.exec(one))))
+  t.alike(
+    Object.keys(packages).filter((dir) => oldestMajor(packages[dir].engines?.node ?? '0') > 20),
+    [],
+  )
+})
+
+test('npx does not build a clone that is already built', async (t) => {
+  const dir = scratchDir(t)
+  const prepare = (): Promise<Ran> =>
+    run(process.execPath, [join(ROOT, '.ci/prepare.mjs')], { cwd: dir, env: { npm_command: 'exec' } })
+  t.ok((await prepare()).stderr.includes('run npm ci'), 'without a build, it tries to build')
+  mkdirSync(join(dir, 'dist/bin'), { recursive: true })
+  writeFileSync(join(dir, 'dist/bin/dfs.js'), '')
+  t.alike(await prepare(), { code: 0, signal: null, stdout: '', stderr: '' })
 })
 
 test('a build removes what was compiled from a source that is gone', async (t) => {

@@ -1,0 +1,66 @@
+/**
+ * The `prepare` script, which builds dfs. npm runs it after `npm ci`, before `npm pack`, when it installs from a git
+ * URL, and whenever `npx dfs` links the clone into its cache.
+ */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, lstatSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs'
+import { join } from 'node:path'
+
+/** Whether this is the temporary clone that npm creates for a git URL. */
+const isFetched = /[\\/]git-clone[^\\/]*$/.test(process.cwd())
+
+function quit(message) {
+  console.error(`dfs: ${message}`)
+  process.exit(1)
+}
+
+function succeeds(program, ...args) {
+  return spawnSync(program, args, { stdio: 'inherit' }).status === 0
+}
+
+function git(...args) {
+  try {
+    return execFileSync('git', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
+  } catch {
+    return ''
+  }
+}
+
+/**
+ * The repository's URL in a form that npm accepts. npm treats git@host:path as a path, and https://... as a tarball.
+ */
+function address() {
+  const origin = git('config', 'remote.origin.url').replace(/^([^/:]+@[^/:]+):(?!\/\/)/, 'ssh://$1/')
+  return origin === '' ? 'ADDRESS' : `${origin.replace(/^(?!git[+:])/, 'git+')}#${git('rev-parse', 'HEAD')}`
+}
+
+function quitWithHint() {
+  quit(`this npm cannot build a package from git with -g; run npm install -g "$(npm pack --silent '${address()}')"`)
+}
+
+/** `npm install -g` passes -g on to the npm that prepares the clone, which then installs no development dependencies. */
+function installBuildTools() {
+  if (!isFetched) quit(`the build tools are missing; run npm ci --prefix ${process.cwd()}`)
+  const local = ['--global=false', '--location=project', '--prefix', process.cwd()]
+  if (!succeeds('npm', 'ci', ...local, '--include=dev', '--ignore-scripts')) quitWithHint()
+}
+
+/**
+ * Because of the same -g, the inner npm replaces the package's global folder by a link to the temporary clone, which
+ * is deleted afterwards. Restores the folder once the inner npm has finished.
+ */
+function restoreGlobalFolder() {
+  const isInnerNpm = Boolean(process.env._PACOTE_NO_PREPARE_)
+  const prefix = process.env.npm_config_global_prefix
+  if (!isFetched || isInnerNpm || !prefix) return
+  const folder = join(prefix, 'lib', 'node_modules', 'dfs')
+  if (existsSync(folder) && lstatSync(folder).isSymbolicLink() && realpathSync(folder) === realpathSync('.')) {
+    unlinkSync(folder)
+    mkdirSync(folder)
+  }
+}
+
+if (process.env.npm_command === 'exec' && existsSync('dist/bin/dfs.js')) process.exit(0)
+if (!existsSync('node_modules/typescript')) installBuildTools()
+restoreGlobalFolder()
+if (!succeeds(process.execPath, 'mount/native/install.mjs') || !succeeds('npm', 'run', 'build')) process.exit(1)
