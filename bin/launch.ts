@@ -11,6 +11,7 @@ import { Client } from '../lib/client/client.js'
 import { isKeyFileSealed } from '../lib/keys/keyfile.js'
 import { fail, isDfsError } from '../lib/errors.js'
 import { usage, type Context, type GlobalOptions } from './context.js'
+import { checkFirstMount, refuseUncreatable, requireMountSupport } from './mount-checks.js'
 import { joinByKeyFile, tellNode } from './node.js'
 import { progressLine } from './output.js'
 
@@ -19,7 +20,7 @@ const SCRIPT = fileURLToPath(new URL('./daemon.js', import.meta.url))
 type Wishes = Pick<LaunchOptions, 'create' | 'lifetime' | 'mount' | 'foreground' | 'refuseMounts' | 'http' | 'gateways'> & { wantsPassphrase: boolean; cache: number | null | undefined }
 
 export async function startDaemon(context: Context, options: GlobalOptions, { wantsPassphrase, cache, ...wishes }: Wishes): Promise<Reached> {
-  await joinByKeyFile(context)
+  const isCreating = await prepareStart(context, wishes)
   const { store, deviceName, network, replication } = context.config
   if (deviceName) process.env.NODE_ID = deviceName
   return reachDaemon({
@@ -31,14 +32,37 @@ export async function startDaemon(context: Context, options: GlobalOptions, { wa
     finishJoin: () => finishJoin(context),
     passphrase: () => context.passphrase(),
     newPassphrase: () => context.newPassphrase(wantsPassphrase),
+  }).catch((error: unknown) => {
+    if (isCreating) tellIfCreated(context)
+    throw error
   })
+}
+
+/** Checks the mount, and joins the drive of DFS_KEY_FILE. Returns whether the daemon is going to create a drive. */
+async function prepareStart(context: Context, { create, mount }: Pick<Wishes, 'create' | 'mount'>): Promise<boolean> {
+  if (mount) {
+    requireMountSupport(mount.driver)
+    await refuseUncreatable(mount.dir)
+    if (create && !hasDrive(context)) await checkFirstMount(mount)
+  }
+  await joinByKeyFile(context)
+  return create && !hasDrive(context)
+}
+
+function hasDrive(context: Context): boolean {
+  return existsSync(join(context.config.store, 'keys'))
+}
+
+/** After a failed start. The drive is not removed, because another command may already be using it. */
+function tellIfCreated(context: Context): void {
+  if (hasDrive(context)) context.notice(`a new drive was created in ${context.config.store} before the error below; dfs key prints its key, so keep a copy of that`)
 }
 
 /** A passphrase seals the key of a drive that is made; on one that has none already it would be taken for sealed. USAGE. */
 export async function refuseLatePassphrase(store: string): Promise<void> {
   const keys = join(store, 'keys')
   if (!existsSync(keys) || (await isKeyFileSealed(keys))) return
-  throw usage(`the drive in ${store} was made without a passphrase, and --passphrase is for one that is made now; leave it out`)
+  throw usage(`the drive in ${store} was created without a passphrase, and --passphrase applies only to a new drive; leave it out`)
 }
 
 /**
@@ -47,7 +71,7 @@ export async function refuseLatePassphrase(store: string): Promise<void> {
  */
 export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' | 'mount' | 'refuseMounts' | 'cache' | 'http' | 'gateways'>): Promise<boolean> {
   const { store, network, deviceName, replication } = context.config
-  await joinByKeyFile(context)
+  const isCreating = await prepareStart(context, wishes)
   if (deviceName) process.env.NODE_ID = deviceName
   // Until the daemon has handlers of its own, a signal ends this process at once: there is nothing to flush.
   context.leaveSignals()
@@ -71,7 +95,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
       let failure: { error: unknown } | undefined
       const isWell = await serve(order, {
         started: ({ created }) => {
-          context.say(`The daemon of ${store} runs (process ${process.pid}).`)
+          context.say(`The daemon for ${store} is running (process ${process.pid}).`)
           void tellNode(context, created)
         },
         failed: (error) => (failure = { error }),
@@ -83,6 +107,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
         await finishJoin(context)
         deadlineMs = performance.now() + LOCKED_TIMEOUT_MS
       } else if (!isDfsError(error, 'STORE_LOCKED') || performance.now() > deadlineMs) {
+        if (isCreating) tellIfCreated(context)
         throw error
       } else {
         await sleep(RETRY_INTERVAL_MS)
@@ -92,13 +117,13 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
 }
 
 export function runsAlready(store: string, pid: number): Error {
-  return fail('STORE_LOCKED', `the daemon of ${store} runs already (process ${pid}); end it with dfs stop`)
+  return fail('STORE_LOCKED', `the daemon for ${store} is already running (process ${pid}); stop it with dfs stop`)
 }
 
 /** New addresses reach a daemon that runs; the rest of its network is as it was started. */
 async function tellRunning(client: Client, { peer = [], port, bootstrap, discovery }: GlobalOptions): Promise<void> {
   const fixed = Object.entries({ port, bootstrap, discovery }).find(([, value]) => value !== undefined)
-  if (fixed) throw usage(`the daemon (process ${client.pid}) runs already, and --${fixed[0]} is settled when it starts; end it with dfs stop first`)
+  if (fixed) throw usage(`the daemon (process ${client.pid}) is already running, and --${fixed[0]} can only be set when it starts; run dfs stop first`)
   if (peer.length > 0) await client.addPeers(peer)
 }
 

@@ -16,6 +16,7 @@ import { lackingOptions, parseMountOptions } from '../mount/options.js'
 import { copiesOf, placeOf } from '../mount/place.js'
 import { mounts } from '../mount/table.js'
 import { mountOf } from '../lib/util/mount-table.js'
+import { requireMountSupport } from './mount-checks.js'
 
 export const DRIVERS = ['kernel', 'fuse-native'] as const
 
@@ -25,6 +26,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
   const devices = new Set<string>()
   return {
     async mount(request: MountRequest): Promise<Mounted> {
+      requireMountSupport(request.driver)
       const options = parseMountOptions(request.options)
       await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
@@ -67,7 +69,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
 async function refuseItself(dir: string, devices: ReadonlySet<string>): Promise<void> {
   if (devices.size === 0) return
   const around = mountOf(await mounts(), dir)
-  if (around && devices.has(around.device)) throw fail('USAGE', `${dir} is a folder of this very drive, which is mounted on ${around.path}; mount on a folder outside of it`)
+  if (around && devices.has(around.device)) throw fail('USAGE', `${dir} is inside this drive, which is mounted on ${around.path}; choose a folder outside the drive`)
 }
 
 /** A session cannot be ended while the kernel has users for it; what it is asked can be refused. */
@@ -94,6 +96,6 @@ async function mountWith({ dir, driver }: MountRequest, below: (path: string) =>
       return mountFuseNative({ dir, below, operations, options })
     }
     default:
-      throw fail('USAGE', `there is no mount driver '${driver}'; choose one of ${DRIVERS.join(', ')}`)
+      throw fail('USAGE', `unknown mount driver '${driver}'; choose one of ${DRIVERS.join(', ')}`)
   }
 }

@@ -39,7 +39,7 @@ const OTHER_TIER = new Set([
   // System tier: they start processes or mounts.
   ...within('unit', 'aws-settings backends cli completion copy env-file etcd-client examples file-commands grown'),
   ...within('unit', 'journaled-writes launch-command other-version package path-argument private-interfaces'),
-  ...within('unit', 'runner segments service'),
+  ...within('unit', 'commands-page runner segments service without-addon'),
   // Quick tier.
   ...within('order', 'address chain linearizable lock-table proposer submission-order'),
   ...within('sim', 'agreement chain fork own-log snapshot'),

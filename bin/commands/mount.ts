@@ -14,6 +14,7 @@ import { run, type Context, type GlobalOptions } from '../context.js'
 import { refuseLatePassphrase, startDaemon, waitForForeground } from '../launch.js'
 import { leaving, tellOnlyHere } from '../leave.js'
 import { cacheOption, parseCache } from '../cache-option.js'
+import { requireMountSupport } from '../mount-checks.js'
 import { addNetworkOptions } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { freeFolder, freeStore } from '../recover.js'
@@ -22,38 +23,41 @@ interface Options extends GlobalOptions { foreground?: boolean; options: string[
 
 export function define(command: Command): void {
   addNetworkOptions(command)
-    .description(`Mounts the drive of the store on the folder DIR. Makes a drive if the store has none, starts the
-daemon if none runs (it ends with its last mount), makes the folder if it is missing, and clears
-away a mount whose daemon died. Mounting where the drive is mounted already is no error, unless that
-mount lacks an option that is given. Files that the folder has of its own are hidden, and named. While the
-daemon runs the other devices of the drive can reach this one, and what is written on one is on
-all. After \`dfs join\` the first mount takes in what the drive is, from a device that has it.`)
+    .description(`Mounts the drive on the folder DIR, which is created if it is missing. If the store has no drive
+yet, a new one is created. The command starts the daemon if necessary, and that daemon syncs with
+your other devices until its last mount is unmounted. After \`dfs join\`, the first mount downloads
+the drive's metadata, so one of the other devices must be online.
+
+Files that are already in DIR are hidden while the drive is mounted, and the command lists them.
+A mount left behind by a crashed daemon is replaced. If the drive is already mounted on DIR with
+the given options, the command succeeds and changes nothing.`)
     .addOption(cacheOption())
-    .option('-f, --foreground', 'stay; ctrl-C unmounts')
-    .addOption(new Option('-o, --options <options>', 'mount options, separated by commas (below)').argParser((value, all: string[]) => [...all, ...value.split(',').filter(Boolean)]).default([], 'none'))
-    .addOption(new Option('--driver <driver>', 'how to speak to the kernel').choices(['kernel', 'fuse-native']).default('kernel'))
-    .option('--passphrase', 'a drive that is made now gets a passphrase, asked for twice')
+    .option('-f, --foreground', 'stay in the foreground; press Ctrl-C to unmount')
+    .addOption(new Option('-o, --options <options>', 'comma-separated mount options (listed below)').argParser((value, all: string[]) => [...all, ...value.split(',').filter(Boolean)]).default([], 'none'))
+    .addOption(new Option('--driver <driver>', 'the FUSE driver to use').choices(['kernel', 'fuse-native']).default('kernel'))
+    .option('--passphrase', 'if a new drive is created, ask for a passphrase to encrypt its key')
     .option('--json', 'print one JSON object')
     .addHelpText('after', () => `
 Mount options:
 ${mountOptionTable.map(({ name, meaning, default: standard }) => `  ${name.padEnd(14)} ${meaning} (default: ${standard})`).join('\n')}
-  remount        change ro, suid, dev and exec of the mount that is there, as root
+  remount        change ro, suid, dev or exec on an existing mount (root only)
 
 Examples:
-  dfs mount /mnt/dfs
+  dfs mount ~/drive
   dfs mount -o ro,noexec ~/drive
-  dfs mount -o remount,rw ~/drive
-  dfs mount --peer 192.168.1.5:4977 /mnt/dfs
-  dfs --store /srv/second mount -f /mnt/second`)
+  sudo dfs mount -o remount,rw /mnt/dfs
+  dfs mount --peer 192.168.1.5:4977 ~/drive
+  dfs --store ~/.dfs-work mount -f ~/work`)
     .action((dir: string, options: Options) => run(command, (context) => mount(command, context, dir, options), { onInterrupt: 'command' }))
 }
 
 async function mount(command: Command, context: Context, path: string, options: Options): Promise<number | void> {
+  requireMountSupport(options.driver)
   if (options.options.includes('remount')) {
     const { remount } = await import('../../mount/kernel/remount.js')
     const changes = options.options.filter((option) => option !== 'remount')
     await remount(path, changes)
-    return context.say(`The mount on ${path} is changed: ${changes.join(', ') || 'nothing was asked for'}.`)
+    return context.say(changes.length > 0 ? `Remounted ${path} with ${changes.join(', ')}.` : `Remounted ${path} with no changes.`)
   }
   await freeFolder(path)
   const isDriverMeant = command.getOptionValueSource('driver') === 'cli'
@@ -88,10 +92,10 @@ async function look(context: Context, request: MountRequest, reached: Reached): 
   if (process.platform === 'linux' && !(await isSeen(dir, answer?.device))) {
     const client = await context.daemon()
     if (client && !already) await client.unmount(dir, { waitMs: 0 })
-    throw fail('MOUNT_FAILED', `the daemon${client ? ` (process ${client.pid})` : ''} ${already ? 'has the drive' : 'mounted the drive'} on ${dir}, but it is not to be seen here: it runs in a mount namespace of its own, as of a container or a service, or is older than this command. End it with dfs stop, then mount again`)
+    throw fail('MOUNT_FAILED', `the daemon${client ? ` (process ${client.pid})` : ''} mounted the drive on ${dir}, but the mount is not visible here: the daemon runs in a separate mount namespace (a container or a service), or is an older version; run dfs stop, then mount again`)
   }
   if (already && request.options.length > 0 && answer?.device === undefined && process.platform === 'linux') {
-    throw fail('MOUNTPOINT_BUSY', `the drive is mounted on ${dir} already, by a daemon that is older than this command and cannot say with which options; unmount it first: dfs unmount ${dir}`)
+    throw fail('MOUNTPOINT_BUSY', `the drive is already mounted on ${dir} by an older version of the daemon, which cannot report its mount options; run dfs unmount ${dir} first`)
   }
   return { dir, ...answer, already }
 }
@@ -104,9 +108,9 @@ async function warnOfAcks(context: Context, options: string[]): Promise<void> {
   if (!daemon) return
   const [devices, { placement }] = await Promise.all([daemon.devices(), daemon.status()])
   const others = devices.filter((d) => !d.isThisDevice && d.role !== 'guest').length
-  if (others < acks) context.notice(`with acks=${acks} a sync waits for ${acks} other devices, and the drive has ${others}: until there are enough it fails after ${timeout} s`)
+  if (others < acks) context.notice(`with acks=${acks}, fsync waits for ${acks} other ${acks === 1 ? 'device' : 'devices'}, but the drive has ${others}; it will fail after ${timeout} s until more devices join`)
   else if (placement && placement.wanted <= acks) {
-    context.notice(`with acks=${acks} a sync waits for ${acks} other devices, and each chunk is on ${placement.wanted} devices, this one often among them: where it is, it fails after ${timeout} s`)
+    context.notice(`with acks=${acks}, fsync waits for ${acks} other ${acks === 1 ? 'device' : 'devices'}, but replication is ${placement.wanted}, so it fails after ${timeout} s whenever this device holds one of the copies; lower acks or raise replication`)
   }
 }
 
@@ -117,10 +121,14 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
     if (!already) await warnOfAcks(context, options)
     return writeJson({ dir, driver, store, created, already, ...(hidden && { hidden }) })
   }
-  context.say(already ? `The drive is mounted on ${dir} already.` : `Mounted on ${dir}.`)
-  context.say(`It is kept in ${store}${created ? ', made just now' : ''}; \`dfs unmount ${dir}\` unmounts.`)
+  if (created) context.say(`Created a new drive in ${store}.`)
+  context.say(already ? `The drive is already mounted on ${dir}.` : `Mounted on ${dir}.`)
   if (!already) await warnOfAcks(context, options)
-  if (created) context.say('Share it: `dfs key` here shows its key, `dfs join KEY` and `dfs mount DIR` there make it the same drive, and `dfs key` there shows the same key. The key opens all of it: keep a copy, in a safe place.')
+  if (!created) return
+  context.say('')
+  context.say('Run `dfs key` to see the key of the drive, and keep a copy in a safe place.')
+  context.say('Anyone who has the key can read and change all your files.')
+  context.say('To add a device, run `dfs join KEY` and then `dfs mount DIR` on the other machine.')
 }
 
 /** The daemon was there before us and stays after us. */

@@ -9,7 +9,10 @@ import { isIPv6, type Socket } from 'node:net'
 const coming = new Map<string, Promise<string>>()
 const latest = new Map<string, Promise<unknown>>()
 
-/** Returns the peer's uid, or undefined if the peer is not on this machine or has closed its socket. */
+/**
+ * Returns the peer's uid, or undefined if the peer is not on this machine or has closed its socket. Without /proc the
+ * user is always unknown.
+ */
 export async function userAt(
   socket: Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>,
 ): Promise<number | undefined> {
@@ -35,7 +38,10 @@ function tableFromNow(path: string): Promise<string> {
   if (known) return known
   const next = Promise.resolve(latest.get(path)).then(() => {
     coming.delete(path)
-    return readFile(path, 'latin1')
+    return readFile(path, 'latin1').catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT' || error.code === 'EACCES') return ''
+      throw error
+    })
   })
   coming.set(path, next)
   latest.set(

@@ -169,7 +169,7 @@ export async function orderOf(options: Omit<LaunchOptions, 'script' | 'signal' |
 }
 
 export function storeMissing(store: string): DfsError {
-  return fail('STORE_MISSING', `there is no drive in ${store}; make one with dfs create or dfs mount, or join one with dfs join KEY`)
+  return fail('STORE_MISSING', `there is no drive in ${store}; create one with dfs mount DIR or dfs create, or join an existing drive with dfs join KEY`)
 }
 
 /** Faults that end the process before it can log them go there too. */
@@ -179,7 +179,7 @@ function openLog(store: string): number {
     return openSync(logPath(store), 'a', 0o600)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    throw explained(error) ?? fail(code === 'ENOTDIR' ? code : 'DAEMON_FAILED', `the store ${store} cannot be used: ${message}`, error)
+    throw explained(error) ?? fail(code === 'ENOTDIR' ? code : 'DAEMON_FAILED', `cannot use the store ${store}: ${message}`, error)
   }
 }
 
@@ -195,7 +195,7 @@ async function answerOf(child: ChildProcess, store: string, saidBefore: number |
   } catch {
     const how = await ended
     const why = saidBefore === undefined ? undefined : explainedText(saidSince(logPath(store), saidBefore))
-    return { ok: false, code: 'DAEMON_FAILED', message: why === undefined ? `the daemon ended while it started (${how}); ${logPath(store)} may say why` : `the daemon could not start: ${why}` }
+    return { ok: false, code: 'DAEMON_FAILED', message: why === undefined ? `the daemon exited during startup (${how}); see ${logPath(store)}` : `the daemon could not start: ${why}` }
   }
 }
 
@@ -221,9 +221,9 @@ export async function readOrder(input: Readable): Promise<{ order: Order; ended:
     input.on('data', (part: string) => {
       text += part
       if (text.includes('\n')) resolve()
-      else if (text.length > MAX_ORDER_BYTES) reject(fail('USAGE', 'the order to the daemon is too long'))
+      else if (text.length > MAX_ORDER_BYTES) reject(fail('USAGE', 'the startup request for the daemon is too long'))
     })
-    input.once('end', () => reject(fail('USAGE', 'this program is started by dfs mount and dfs serve, not by hand')))
+    input.once('end', () => reject(fail('USAGE', 'the daemon cannot be started directly; use dfs mount or dfs serve')))
   })
   return { order: JSON.parse(text.slice(0, text.indexOf('\n'))) as Order, ended }
 }

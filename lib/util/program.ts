@@ -9,8 +9,9 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** dist/lib, the code shared by a daemon, its threads and the command line. */
-const CODE = fileURLToPath(new URL('..', import.meta.url))
+/** dist/, and its folders with the code of the daemon, its threads and the command line. */
+const CODE = fileURLToPath(new URL('../..', import.meta.url))
+const FOLDERS = ['bin', 'lib', 'mount']
 /** The id of a packed program. .ci/pack.mjs embeds it in the code and writes it to a file next to the code. */
 declare const PACKED_PROGRAM: string | undefined
 const PACKED = typeof PACKED_PROGRAM === 'string' ? PACKED_PROGRAM : undefined
@@ -61,11 +62,13 @@ export async function compareProgram<S extends { warnings?: string[] }>(status: 
 }
 
 const OTHER_PROGRAM =
-  'the daemon runs another version of dfs than this command: it was started before dfs was updated, and goes on as it was. ' +
-  'To renew it, run dfs stop, then dfs mount again; of a service, dfs service restart'
+  'the daemon is running a different version of dfs than this command; ' +
+  'to restart it, run dfs stop and then dfs mount again, or dfs service restart if it is a service'
 
 function names(): string[] {
-  return readdirSync(CODE, { recursive: true, encoding: 'utf8' })
+  return FOLDERS.flatMap((folder) =>
+    readdirSync(join(CODE, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+  )
     .filter((name) => name.endsWith('.js'))
     .sort()
 }

@@ -55,10 +55,10 @@ export async function planInstall(options: InstallOptions): Promise<Plan> {
   const passphrase = await passphraseOf(options, keys)
   // What only stores can not be mounted. An encrypted passphrase is systemd's to open.
   const stores = !passphrase?.isEncrypted && (await openKeyFile(keys, { passphrase: options.passphrase })).keys.kind === 'storage'
-  if (stores && options.mount) throw fail('KEY_KIND', 'this device only stores: it has the storage key, and cannot be mounted; install it without --mount')
+  if (stores && options.mount) throw fail('KEY_KIND', 'this is a storage device, which cannot mount the drive; install the service without --mount')
   const kind = stores || options.neverMounts ? 'shut' : 'open'
   const owner = statSync(store).uid
-  if (scope === 'user' && owner !== process.geteuid!()) throw fail('EACCES', `the store ${store} is of another user; install the service as ${await nameOfUser(owner)}`)
+  if (scope === 'user' && owner !== process.geteuid!()) throw fail('EACCES', `the store ${store} belongs to a different user; install the service as ${await nameOfUser(owner)}`)
   const user = scope === 'system' && owner !== 0 ? await nameOfUser(owner) : undefined
   const mount = options.mount && (await canonicalDir(options.mount.dir))
   const text = unitText({
@@ -92,17 +92,17 @@ function serveArguments({ config, mount: wish, cache }: InstallOptions, mount: s
 async function passphraseOf({ config, scope, encryptedPassphrase }: InstallOptions, keys: string): Promise<Passphrase | undefined> {
   const { passphraseFile } = config
   if (!(await isKeyFileSealed(keys))) {
-    if (encryptedPassphrase !== undefined) throw fail('USAGE', 'the drive of this store has no passphrase; leave out --passphrase-credential')
+    if (encryptedPassphrase !== undefined) throw fail('USAGE', 'this store has no passphrase; leave out --passphrase-credential')
     return undefined
   }
   if (encryptedPassphrase !== undefined) {
-    if (scope === 'user') throw fail('USAGE', '--passphrase-credential is for services of the system; give --passphrase-file FILE')
+    if (scope === 'user') throw fail('USAGE', '--passphrase-credential works only for a system service; use --passphrase-file FILE')
     const file = resolve(encryptedPassphrase)
-    if (!existsSync(file)) throw fail('PASSPHRASE_NEEDED', `there is no file ${file}; make it with: systemd-creds encrypt --name=passphrase - ${file}`)
+    if (!existsSync(file)) throw fail('PASSPHRASE_NEEDED', `${file} does not exist; create it with systemd-creds encrypt --name=passphrase - ${file}`)
     return { file, isEncrypted: true }
   }
   if (passphraseFile === undefined || passphraseFile === '-') {
-    throw fail('PASSPHRASE_NEEDED', `the drive has a passphrase, and nobody is there to type it when the service starts; put it into a file of your own (chmod 600) and give --passphrase-file FILE${scope === 'system' ? ', or --passphrase-credential FILE of systemd-creds' : ''}`)
+    throw fail('PASSPHRASE_NEEDED', `the drive has a passphrase, and a service cannot prompt for it; save it in a file that only you can read (chmod 600) and use --passphrase-file FILE${scope === 'system' ? ', or encrypt it with systemd-creds and use --passphrase-credential FILE' : ''}`)
   }
   return { file: passphraseFile, isEncrypted: false }
 }
@@ -112,9 +112,9 @@ const MIN_MEMORY_BYTES = 128 * 2 ** 20
 
 function checkLimits({ memoryMaxBytes, cpuWeight, ioWeight, nice }: Limits, scope: Scope): void {
   const within = (name: string, value: number | undefined, least: number, most: number) => {
-    if (value !== undefined && !(Number.isInteger(value) && value >= least && value <= most)) throw fail('USAGE', `${name} wants a number from ${least} to ${most}`)
+    if (value !== undefined && !(Number.isInteger(value) && value >= least && value <= most)) throw fail('USAGE', `${name} expects a number from ${least} to ${most}`)
   }
-  if (memoryMaxBytes !== undefined && memoryMaxBytes < MIN_MEMORY_BYTES) throw fail('USAGE', '--memory-max wants 128M or more: with less it would be ended again and again')
+  if (memoryMaxBytes !== undefined && memoryMaxBytes < MIN_MEMORY_BYTES) throw fail('USAGE', '--memory-max must be at least 128M, or the daemon would be killed repeatedly')
   within('--cpu-weight', cpuWeight, 1, 10_000)
   within('--io-weight', ioWeight, 1, 10_000)
   within('--nice', nice, scope === 'user' ? 0 : -20, 19)
@@ -131,13 +131,13 @@ export async function install({ scope, store, name, text }: Plan): Promise<Insta
   const systemd = await Systemd.reach(scope, { toChange: true })
   const units = [...unitsIn('user'), ...unitsIn('system')]
   const other = units.find((u) => u.store === store && (u.scope !== scope || u.name !== name))
-  if (other) throw fail('USAGE', `the store ${store} has a service already: ${other.name} (${other.path}); take it away first, with dfs service uninstall --${other.scope} --name ${other.name}`)
+  if (other) throw fail('USAGE', `the store ${store} already has the service ${other.name} (${other.path}); remove it first with dfs service uninstall --${other.scope} --name ${other.name}`)
   const present = units.find((u) => u.scope === scope && u.name === name)
-  if (present && present.store !== store) throw fail('USAGE', `${present.path} is ${present.store === undefined ? 'not of dfs service install' : `the service of ${present.store}`}; choose another --name`)
+  if (present && present.store !== store) throw fail('USAGE', `${present.path} already exists and ${present.store === undefined ? 'was not written by dfs' : `belongs to the store ${present.store}`}; choose a different --name`)
   const before = await systemd.state(name)
   const client = await Client.connect(store).catch(() => undefined)
   await client?.close()
-  if (client && client.pid !== before.pid) throw fail('STORE_LOCKED', `a daemon of ${store} runs already (process ${client.pid}), and not as this service; end it with dfs stop, then install`)
+  if (client && client.pid !== before.pid) throw fail('STORE_LOCKED', `a daemon for ${store} is already running outside this service (process ${client.pid}); run dfs stop, then install the service again`)
   const change = !present ? 'written' : present.text !== text ? 'replaced' : 'none'
   const path = change === 'none' ? present!.path : writeUnit(scope, name, text)
   await systemd.reload()
@@ -162,7 +162,7 @@ export function findUnit({ store, name, scope }: { store: string; name?: string;
   const found = all.find((u) => (name === undefined ? u.store === own : u.name === name || u.name === `dfs-${name}`))
   if (found) return found
   const others = all.map((u) => `${u.name} (${u.store})`).join(', ')
-  throw fail('SERVICE_MISSING', `there is no service ${name === undefined ? `of the store ${own}` : `named ${name}`}; ${others ? `there are: ${others}; name one with --name, or its store with --store` : 'dfs service install makes one'}`)
+  throw fail('SERVICE_MISSING', `there is no service ${name === undefined ? `for the store ${own}` : `named ${name}`}; ${others ? `use --name or --store to choose one of these: ${others}` : 'create one with dfs service install'}`)
 }
 
 function unitsHere(scope: Scope): Unit[] {

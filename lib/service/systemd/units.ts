@@ -78,7 +78,7 @@ export function writeUnit(scope: Scope, name: string, text: string): string {
     writeFileSync(`${path}.new`, text, { mode: 0o644 })
     renameSync(`${path}.new`, path)
   } catch (error) {
-    throw fail('EACCES', `${path} cannot be written (${(error as NodeJS.ErrnoException).code}); ${scope === 'system' ? 'run it as root' : 'is the folder yours?'}`, error)
+    throw fail('EACCES', `cannot write ${path} (${(error as NodeJS.ErrnoException).code}); ${scope === 'system' ? 'run the command as root' : 'check the permissions of its folder'}`, error)
   }
   return path
 }
@@ -94,8 +94,8 @@ export class Systemd {
 
   /** SYSTEMD_MISSING if there is none to talk to; EACCES if it is not ours to change. */
   static async reach(scope: Scope, { toChange }: { toChange: boolean }): Promise<Systemd> {
-    if (!existsSync('/run/systemd/system')) throw fail('SYSTEMD_MISSING', 'this machine was not started by systemd; let another service manager run dfs serve (docs/reference/service.md)')
-    if (scope === 'system' && toChange && process.geteuid!() !== 0) throw fail('EACCES', 'services of the system are root\'s; run it with sudo, or with --user for one of your own')
+    if (!existsSync('/run/systemd/system')) throw fail('SYSTEMD_MISSING', 'systemd is not running on this machine; have your service manager run dfs serve instead (see docs/reference/service.md)')
+    if (scope === 'system' && toChange && process.geteuid!() !== 0) throw fail('EACCES', 'only root can change a system service; run the command with sudo, or use --user for a user service')
     const env = { ...process.env }
     if (scope === 'user') {
       const own = `/run/user/${process.geteuid!()}`
@@ -105,10 +105,10 @@ export class Systemd {
     const { code, stderr } = await systemd.#run('systemctl', ['show', '--property=Version'])
     if (code !== 0) {
       throw fail('SYSTEMD_MISSING', scope === 'user'
-        ? `there is no systemd of user ${userName()} to talk to (${lastLine(stderr)}); log in as that user (not by su or sudo), or: loginctl enable-linger ${userName()}`
-        : `systemd cannot be reached (${lastLine(stderr)})`)
+        ? `cannot connect to the systemd user instance of ${userName()} (${lastLine(stderr)}); log in as that user without su or sudo, or run loginctl enable-linger ${userName()}`
+        : `cannot connect to systemd (${lastLine(stderr)})`)
     }
-    if (toChange && (await systemd.#run('systemd-notify', ['--version'])).code !== 0) throw fail('SYSTEMD_MISSING', 'systemd-notify, by which the daemon tells that it runs, cannot be run')
+    if (toChange && (await systemd.#run('systemd-notify', ['--version'])).code !== 0) throw fail('SYSTEMD_MISSING', 'cannot run systemd-notify, which the service requires; check that it is installed and on the PATH')
     return systemd
   }
 
@@ -149,7 +149,7 @@ export class Systemd {
   async state(name: string): Promise<UnitState> {
     const wanted = ['ActiveState', 'SubState', 'UnitFileState', 'Result', 'ExecMainStatus', 'MainPID', 'NRestarts', 'MemoryCurrent', 'StatusText', 'StateChangeTimestamp', 'Job']
     const { code, stdout, stderr } = await this.#run('systemctl', ['show', `--property=${wanted.join(',')}`, unit(name)])
-    if (code !== 0) throw fail('SERVICE_FAILED', `systemd does not tell of ${name}: ${lastLine(stderr)}`)
+    if (code !== 0) throw fail('SERVICE_FAILED', `cannot get the state of ${name} from systemd: ${lastLine(stderr)}`)
     const said = new Map(stdout.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]))
     const text = (key: string) => said.get(key) ?? ''
     const memory = /^\d{1,15}$/.test(text('MemoryCurrent')) ? Number(text('MemoryCurrent')) : null
@@ -177,7 +177,7 @@ export class Systemd {
     const abort = () => child.kill('SIGTERM')
     signal.addEventListener('abort', abort)
     return new Promise((resolve, reject) => {
-      child.once('error', (error) => reject(fail('SYSTEMD_MISSING', `journalctl cannot be run (${(error as NodeJS.ErrnoException).code})`, error)))
+      child.once('error', (error) => reject(fail('SYSTEMD_MISSING', `cannot run journalctl (${(error as NodeJS.ErrnoException).code})`, error)))
       child.once('exit', (code) => resolve(signal.aborted ? signal.reason as number : code ?? 1))
     })
   }
@@ -249,6 +249,6 @@ export function removeUnit(unit: Unit): void {
   try {
     rmSync(unit.path)
   } catch (error) {
-    throw fail('EACCES', `${unit.path} cannot be removed (${(error as NodeJS.ErrnoException).code})`, error)
+    throw fail('EACCES', `cannot remove ${unit.path} (${(error as NodeJS.ErrnoException).code})`, error)
   }
 }
