@@ -1,4 +1,4 @@
-/** What a command ends with. docs/reference/commands.md has this table too. */
+/** What a command ends with. docs/reference/command-line.md has this table too. */
 import type { DfsErrorCode } from '../lib/errors.js'
 
 export const EXIT = {

@@ -1,6 +1,6 @@
 /** The requests that commands send to the daemon to control its HTTP servers. */
 
-/** The server of docs/reference/http.md, and the gateways of docs/reference/gateways.md. */
+/** The server of docs/reference/http.md, and the gateways of s3.md and webdav.md beside it. */
 export const SERVERS = ['http', 's3', 'webdav'] as const
 export type ServerKind = (typeof SERVERS)[number]
 export const SERVER_TITLES: Record<ServerKind, string> = { http: 'HTTP', s3: 'S3', webdav: 'WebDAV' }

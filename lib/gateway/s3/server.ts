@@ -1,6 +1,6 @@
 /**
  * The drive as S3 clients see it: folders at the top are buckets, and the files in them are objects. operations.ts
- * lists what is offered, and docs/reference/gateways.md is the manual.
+ * lists what is offered, and docs/reference/s3.md is the manual.
  */
 import { randomUUID } from 'node:crypto'
 import type { FastifyReply, FastifyRequest } from 'fastify'

@@ -1,6 +1,6 @@
 /**
  * Serves the drive as a network folder for file managers, phones and programs: WebDAV classes 1 and 2 (RFC 4918). The
- * manual is docs/reference/gateways.md.
+ * manual is docs/reference/webdav.md.
  */
 import type { FastifyReply } from 'fastify'
 import { checkScope, isAbove } from '../address.js'
