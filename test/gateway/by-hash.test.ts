@@ -93,7 +93,7 @@ test('a file that changes while it is sent breaks off', async (t) => {
     await writeFile(drive, '/a', randomBytes(300_000))
     await t.exception(file.read(1000, 1000), /changed/)
     await file.close()
-    await t.exception(open(), /other content/)
+    await t.exception(open(), /no longer has this hash/)
   }
 })
 

@@ -32,7 +32,7 @@ test('the commands on files work on the drive of a node, with a token', LONG, as
   t.is(readFileSync(join(cli.dir, 'back.txt'), 'utf8'), 'first\n')
   await far('rm', '-r', '/backup/photos')
   t.is((JSON.parse(await far('status', '--json')) as { drive: string }).drive, (await node.drive.status()).drive)
-  t.ok((await far('fsck')).includes('sound'))
+  t.ok((await far('fsck')).includes('no problems found'))
   t.is(await cli.ok('--node', url, 'ls'), 'backup\n', 'the option does the same, here as the same user')
   t.alike(node.faults, [])
 })
@@ -96,7 +96,7 @@ test('commands about this machine refuse a node, and all others take one', LONG,
     if (refusing.includes(name)) continue
     const [code, message] = await cli.fails('--node', 'http://127.0.0.1:1', name, ...(reading[name] ?? []))
     t.is(code, 1, name)
-    t.ok(message.startsWith('no node answers at http://127.0.0.1:1 (ECONNREFUSED); '), `${name}: ${message}`)
+    t.ok(message.startsWith('cannot connect to http://127.0.0.1:1 (ECONNREFUSED); '), `${name}: ${message}`)
   }
 })
 
@@ -113,7 +113,7 @@ test('a token that may not, an address that is none', LONG, async (t) => {
   t.is(refused.stderr, 'dfs: the token is for another folder\n')
   t.alike(await cli.fails('--node', 'nas:4000', 'ls'), [
     2,
-    "the address of a node looks like http://nas.local:4000, not 'nas:4000'",
+    "expected the URL of a remote device, such as http://nas.local:4000, not 'nas:4000'",
   ])
   t.is((await cli.fails('--node', 'http://127.0.0.1:1', '--store', 'x', 'ls'))[0], 2)
   const { stderr } = await cli.dfs(['stop'], { env })

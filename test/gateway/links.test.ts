@@ -192,13 +192,13 @@ test('links work after a restart, until HTTP is turned off', { timeout: 120_000 
   t.teardown(() => void other.close(), { force: true })
   await cli.serve()
   await until('the status warns that the port is taken', async () =>
-    (await status()).warnings.some((text) => text.startsWith('links do not work')),
+    (await status()).warnings.some((text) => text.startsWith('share links do not work')),
   )
   other.close()
 
   await cli.ok('http', 'off')
   await restart()
   const { stdout, stderr } = await cli.dfs(['share', '--list'])
-  t.ok(stdout.includes(url) && stderr.includes('HTTP is off'))
+  t.ok(stdout.includes(url) && stderr.includes('the HTTP server is off'))
   t.is((await status()).http, null)
 })

@@ -179,7 +179,7 @@ test('dfs share makes, lists and ends links', async (t) => {
   await cli.ok('mkdir', '/photos')
   const made = await cli.dfs(['share', '/photos', '--expires', '2d'])
   t.is(made.code, 0)
-  t.ok(made.stderr.includes('only this machine is served'))
+  t.ok(made.stderr.includes('this link works only on this machine'))
   const url = made.stdout.trim()
   t.is((await fetch(url)).status, 200)
   const [{ id, path, expiresMs }] = JSON.parse(await cli.ok('share', '--list', '--json')) as {

@@ -94,7 +94,7 @@ for (const [name, make] of Object.entries(engines)) {
         if (logged.length < order.length) throw new Error('an applied op is not in the log')
         if (replay(b).some((outcome) => outcome !== '')) throw new Error('the order does not replay')
         if (a.dump() !== b.dump()) throw new Error('the tree is not what its order gives')
-        const findings = a.findings().filter((f) => !/references/.test(f))
+        const findings = a.findings().filter((f) => !/reference count/.test(f))
         if (findings.length) throw new Error(findings[0])
       } finally {
         a.close()

@@ -132,7 +132,7 @@ test('two that have set each other aside: the side of fewer begins anew, once, a
     t.ok(ada.s.replica.fencing.isAway(cyd.publicKey) && cyd.s.replica.fencing.isAway(ada.publicKey), 'each side has set the other aside')
     world.net.heal()
     await wait(120_000)
-    t.alike(devices.map((d) => d.notices.filter((n) => n.includes('it takes their metadata')).length), [0, 0, 1])
+    t.alike(devices.map((d) => d.notices.filter((n) => n.includes('is downloading the drive metadata again')).length), [0, 0, 1])
     t.alike(dump(bob), dump(ada))
     t.alike(dump(cyd), dump(ada))
     t.ok(ada.lookup(ROOT_INO, 'only cyd') > 0)
@@ -165,13 +165,13 @@ test('who only reads, and has followed the side that has begun anew, follows the
       t.ok(cyd.s.replica.fencing.isAway(ada.publicKey) && tv.s.replica.fencing.isAway(ada.publicKey), 'the reader knows it from one side')
       world.net.partition([['ada', 'bob', 'cyd'], ['tv']])
       await wait(120_000)
-      t.is(cyd.notices.filter((n) => n.includes('it takes their metadata')).length, 1)
+      t.is(cyd.notices.filter((n) => n.includes('is downloading the drive metadata again')).length, 1)
       world.net.partition([['ada', 'bob', 'cyd'].filter((name) => name !== met), [met, 'tv']])
       await wait(60_000)
       create(ada, 'after')
       world.net.heal()
       await wait(60_000)
-      t.is(tv.notices.filter((n) => n.includes('it takes their metadata')).length, 1, `it has met ${met}`)
+      t.is(tv.notices.filter((n) => n.includes('is downloading the drive metadata again')).length, 1, `it has met ${met}`)
       t.alike(dump(tv), dump(ada))
     } finally {
       world.close()
@@ -193,7 +193,7 @@ test('what a device that may not write claims to hold does not make another begi
       world.net.partition([['ada', liar.name], ['tv', 'bob'].filter((name) => name !== liar.name)])
       create(ada, `while ${liar.name} lies`)
       await wait(40_000)
-      t.is(ada.notices.filter((n) => n.includes('it takes their metadata')).length, liar === tv ? 0 : 1, `${liar.name} lies`)
+      t.is(ada.notices.filter((n) => n.includes('is downloading the drive metadata again')).length, liar === tv ? 0 : 1, `${liar.name} lies`)
     }
     t.ok(ada.lookup(ROOT_INO, 'while tv lies') > 0 && ada.lookup(ROOT_INO, 'while bob lies') > 0)
   } finally {

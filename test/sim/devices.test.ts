@@ -88,7 +88,7 @@ const SABOTAGE: [what: string, how: (d: SimDevice) => void, notices: RegExp, ret
     const { history } = d.s.replica
     const note = history.note.bind(history)
     history.note = (op, id, record, key) => (op.type === 'content' && op.size % 3 === 0 ? undefined : note(op, id, record, key))
-  }, /can not be told|references/, 1e8],
+  }, /can not be told|references|reference count/, 1e8],
 ]
 
 test('it is noticed: a storage peer that drops entries which its snapshot does not have', async (t) => {

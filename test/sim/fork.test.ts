@@ -53,7 +53,7 @@ test('a fork is proven, kept over a restart, told to whoever comes, and holds up
     await world.run(world.net.nowMs + 30_000)
     for (const d of [ada, bob, cyd]) {
       t.is(d.s.replica.forks.all().length, 1, `${d.name} has the proof`)
-      t.ok(d.notices.some((n) => n.includes('has written two histories')), `${d.name} says so`)
+      t.ok(d.notices.some((n) => n.includes('has written two conflicting versions of its log')), `${d.name} says so`)
     }
     cyd.crash(0)
     cyd.boot()

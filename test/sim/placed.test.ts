@@ -40,7 +40,7 @@ for (const [what, sabotage] of [
       try {
         await runPlaced(seed, { sabotage })
       } catch (e) {
-        t.ok(/lets go of|lacks|after everything was healed|does not have/.test((e as Error).message), (e as Error).message.slice(0, 200))
+        t.ok(/lets go of|lacks|after everything was healed|failed to prove/.test((e as Error).message), (e as Error).message.slice(0, 200))
         return
       }
     }

@@ -122,15 +122,15 @@ test('a day that does not exist, is still to come, or may be two is refused', as
     ['2025-02-29', /February 2025/],
     ['31.4.2026', /April 2026 has 30 days/],
     ['2026-13-01', /no month 13/],
-    ['2026-05-01 24:30', /a day has no/],
-    ['01/02/2026', /either way round/],
-    ['2027-12-18', /still to come/],
-    ['18:00', /still to come/],
-    ['2026-12-18 09:30 CET', /write the zone as/],
+    ['2026-05-01 24:30', /is not a time of day/],
+    ['01/02/2026', /order of day and month is ambiguous/],
+    ['2027-12-18', /in the future/],
+    ['18:00', /in the future/],
+    ['2026-12-18 09:30 CET', /write the time zone as/],
     ['2M', /minutes or months/],
-    ['3', /is no time/],
-    ['3 days later', /is no time/],
-    ['', /is no time/],
+    ['3', /invalid time/],
+    ['3 days later', /invalid time/],
+    ['', /invalid time/],
   ]
   for (const [text, why] of wrong) await t.exception(() => parseTime(text, NOW), why, text)
 })

@@ -70,7 +70,7 @@ test('create: once, with a name, for its user alone', LONG, async (t) => {
   t.is(code, 1)
   t.ok(message.includes('already'), message)
   const { stdout } = await cli.dfs(['--store', join(cli.dir, 'second'), 'create'], { env: { NODE_ID: 'laptop' } })
-  t.ok(stdout.includes('whoever can read that directory can read the drive'), 'says where the key lies')
+  t.ok(stdout.includes('anyone who can read the folder can read the drive'), 'says where the key lies')
   const status = JSON.parse(await cli.ok('--store', join(cli.dir, 'second'), 'status', '--json')) as { deviceName: string }
   t.is(status.deviceName, 'laptop')
 })
@@ -99,8 +99,8 @@ test('status and key, for people and for programs', LONG, async (t) => {
   const status = JSON.parse(await cli.ok('status', '--json')) as Record<string, unknown>
   for (const field of ['pid', 'drive', 'device', 'store', 'mountpoints', 'peers', 'chunks', 'disk', 'dirtyBytes', 'daemon']) t.ok(field in status, field)
   t.alike([status.store, status.daemon, status.mountpoints], [cli.store, false, []])
-  const text = await cli.ok('status')
-  t.ok(text.includes(`store:        ${cli.store}`) && text.includes('not running'), text)
+  const text = await cli.ok('status', '--verbose')
+  t.ok(text.includes(`Store:        ${cli.store}`) && text.includes('not running'), text)
   const root = JSON.parse(await cli.ok('status', '--json', '/')) as Record<string, unknown>
   t.alike([root.path, root.type, root.mode], ['/', 'directory', '0755'])
   const key = (await cli.ok('key')).trim()

@@ -158,8 +158,8 @@ test('its log says what happened, and nothing of what is in the drive', async (t
   await codeOf(() => client.stat('/secret/name'))
   await daemon.shutdown('SIGTERM')
   const text = readFileSync(logPath(store), 'utf8')
-  t.ok(text.includes('the daemon stops: SIGTERM'))
-  t.ok(text.includes('fault during a test: Error'))
+  t.ok(text.includes('daemon stopping: SIGTERM'))
+  t.ok(text.includes('unexpected error (a test): Error'))
   t.absent(text.includes('secret'))
 })
 
@@ -293,7 +293,7 @@ test('a store that has to stop again soon after ends the daemon; one that ran fo
   own.nowMs += 1000
   await stop(next)
   await t.exception(daemon.closed, /EIO/)
-  t.ok(readFileSync(logPath(store), 'utf8').includes('so soon after it was reopened'))
+  t.ok(readFileSync(logPath(store), 'utf8').includes('failed again shortly after it was reopened'))
   await (await Drive.open(store)).close()
 })
 
@@ -303,7 +303,7 @@ test('a store that cannot be opened again ends the daemon with what stopped it',
   await client.mkdir('/x')
   await breakDisk(own.drive)
   await t.exception(daemon.closed, /EIO/)
-  t.ok(readFileSync(logPath(store), 'utf8').includes('the store cannot be opened again'))
+  t.ok(readFileSync(logPath(store), 'utf8').includes('cannot reopen the store'))
 })
 
 test('a daemon whose last mount goes while its store is opened again ends, too', { timeout: 30_000 }, async (t) => {

@@ -37,8 +37,8 @@ test('draining below the replication factor is told', (t) => {
     {} as DeviceStatus,
   ]
   t.is(tooFew(devices, 2), undefined)
-  t.ok(/3 copies.*only 2 devices.*dfs config set replication 2/.test(tooFew(devices, 3)!))
-  t.ok(/no device is left/.test(tooFew([], 1)!))
+  t.ok(/replication is 3.*only 2 remaining devices.*dfs config set replication 2/.test(tooFew(devices, 3)!))
+  t.ok(/no remaining device/.test(tooFew([], 1)!))
 })
 
 test('a device gets another name, which it keeps', async (t) => {

@@ -91,7 +91,7 @@ test('what is refused, or may have to wait, is not answered early', async (t) =>
     [p.create('a'), p.rename('a', 'folder'), p.rename('a', 'folder', RENAME_NOREPLACE), p.rename('gone', 'b')],
     [E.EEXIST, E.EISDIR, E.EEXIST, E.ENOENT],
   )
-  await t.exception(() => p.write(made, Number.MAX_SAFE_INTEGER - 1, name('xx')), /a file may have/)
+  await t.exception(() => p.write(made, Number.MAX_SAFE_INTEGER - 1, name('xx')), /file too large: the maximum size/)
   t.is(p.write(made, 0, Buffer.alloc(1 << 20)), 0)
   t.alike(p.answers, [])
 })

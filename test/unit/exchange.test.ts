@@ -27,7 +27,7 @@ test('who sent wrong bytes is not asked for that chunk again, and after three fo
   for (const [i, chunk] of ids(3).entries()) {
     t.alike(kinds(x.want(0, { id: chunk }, 'reader', Infinity)), ['send'])
     const effects = x.verified(1, token(x.message(1, 'p', { type: 'chunk', id: chunk, sealed: Buffer.alloc(100) })), false)
-    t.alike(effects, [{ type: 'lying', peer: 'p', id: chunk, why: 'its bytes have another hash', isAvoided: i === 2 }])
+    t.alike(effects, [{ type: 'lying', peer: 'p', id: chunk, why: 'it sent a chunk that does not match its hash', isAvoided: i === 2 }])
   }
   t.alike(kinds(x.want(2, { id }, 'reader', Infinity)), [])
   x.peerDown(3, 'p')

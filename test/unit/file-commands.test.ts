@@ -19,7 +19,7 @@ test('upload, list, download and delete are put, ls, get and rm', LONG, async (t
   t.is(readFileSync(join(cli.dir, 'c'), 'utf8'), 'text')
   await cli.ok('delete', '/b')
   t.is(await cli.ok('ls', '/'), '')
-  t.ok((await cli.ok('upload', '--help')).includes('Copies files and folders of this machine'))
+  t.ok((await cli.ok('upload', '--help')).includes('Copies files and folders from this machine'))
   const [code, message] = await cli.fails('download')
   t.is(code, 2)
   t.ok(message.includes('dfs download --help'), message)

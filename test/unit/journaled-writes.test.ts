@@ -201,7 +201,7 @@ test('a store that was killed with a redo file of version 2 opens whole; one of 
   writeFileSync(join(later, 'redo'), redo)
   await t.exception(async () => {
     await Drive.open(later)
-  }, /update dfs/)
+  }, /upgrade dfs/)
 
   const d = await Drive.open(join(dir, 'store'))
   t.teardown(() => d.close(), { force: true, order: -1 })

@@ -57,7 +57,7 @@ test('a daemon that a command cannot talk to can be stopped by dfs stop, and eac
     t.is(code, 1)
     t.is(
       stderr,
-      `dfs: the daemon (process ${child.pid}) is of another version of dfs, which this command cannot talk to; run dfs --store ${store} stop, then dfs --store ${store} mount again\n`,
+      `dfs: the daemon (process ${child.pid}) runs an incompatible version of dfs; run dfs --store ${store} stop, then dfs --store ${store} mount again\n`,
     )
   }
   const { code, stdout } = await dfs(['--store', store, 'stop'])
@@ -72,7 +72,7 @@ test('an older daemon is not asked for what it would pass over in silence', asyn
   for (const work of [client.setDevice('x', { name: 'laptop' }), client.rm('/folder', { isEmptyDirectory: true })]) {
     const { code, message } = await failure(work)
     t.is(code, 'EOPNOTSUPP')
-    t.ok(/is older than this command .*; run dfs stop, then dfs mount again/.test(message), message)
+    t.ok(/runs an older version of dfs .*; restart it with dfs stop and dfs mount/.test(message), message)
   }
   t.is(await client.makeFiles('/', []), false, 'files are made one by one')
   t.is(await client.rm('/file', { force: true }), undefined)
@@ -89,10 +89,10 @@ test('a call that a daemon does not know is explained', async (t) => {
   )
   const client = (await Client.connect(store))!
   t.teardown(() => client.close(), { force: true })
-  t.ok(/then dfs mount again/.test((await failure(client.http({ address: null }))).message))
+  t.ok(/restart it with dfs stop and dfs mount/.test((await failure(client.http({ address: null }))).message))
 })
 
 test('what is no daemon at all is refused at once', async (t) => {
   const { store } = await daemonThatSays(t, { hello: 'there' })
-  t.is((await failure(Client.connect(store))).message, 'what answers at the control socket is no daemon of dfs')
+  t.is((await failure(Client.connect(store))).message, 'the program on the control socket is not a dfs daemon')
 })

@@ -75,7 +75,7 @@ test('a group is the first 16 bits of a chunk id', (t) => {
   id[0] = 0x12
   id[1] = 0x34
   t.is(groupOf(id), 0x1234)
-  t.exception(() => groupOf(Buffer.alloc(31)), /a chunk id has 32 bytes, not 31/)
+  t.exception(() => groupOf(Buffer.alloc(31)), /a chunk id must have 32 bytes, not 31/)
 })
 
 test('with fewer devices than copies all hold everything, and it is said', (t) => {
@@ -138,14 +138,14 @@ test('moves name who gains and who loses', (t) => {
 
 test('bad input is refused with what is wrong', (t) => {
   const device = placed(1, GB)
-  for (const copies of [0, -1, 1.5, NaN, Infinity, MAX_COPIES + 1]) t.exception(() => new Placement([device], copies), /the replication factor is a whole number from 1 to 16, not /)
-  for (const capacityBytes of [-1, 0.5, NaN, Infinity, 2 ** 53]) t.exception(() => new Placement([{ ...device, capacityBytes }], 1), /the capacity of device [a-z0-9]{8} is a whole number of bytes/)
-  t.exception(() => new Placement([{ ...device, zone: 'z'.repeat(65) }], 1), /the zone of device [a-z0-9]{8} is a name of at most 64 bytes/)
+  for (const copies of [0, -1, 1.5, NaN, Infinity, MAX_COPIES + 1]) t.exception(() => new Placement([device], copies), /the replication factor must be a whole number from 1 to 16, not /)
+  for (const capacityBytes of [-1, 0.5, NaN, Infinity, 2 ** 53]) t.exception(() => new Placement([{ ...device, capacityBytes }], 1), /the capacity of device [a-z0-9]{8} must be a whole number of bytes/)
+  t.exception(() => new Placement([{ ...device, zone: 'z'.repeat(65) }], 1), /the zone of device [a-z0-9]{8} must be a name of at most 64 bytes/)
   t.exception(() => new Placement([{ ...device, zone: undefined as unknown as string }], 1), /the zone of device/)
-  t.exception(() => new Placement([{ ...device, isDrained: undefined as unknown as boolean }], 1), /is either drained or not/)
-  t.exception(() => new Placement([{ ...device, key: Buffer.alloc(31) }], 1), /the key of a device has 32 bytes/)
-  t.exception(() => new Placement([device, device], 1), /device [a-z0-9]{8} is there twice/)
-  for (const group of [-1, 0.5, PLACEMENT_GROUPS]) t.exception(() => new Placement([device], 1).holders(group), /a placement group is a whole number below 65536/)
+  t.exception(() => new Placement([{ ...device, isDrained: undefined as unknown as boolean }], 1), /isDrained of device [a-z0-9]{8} must be a boolean/)
+  t.exception(() => new Placement([{ ...device, key: Buffer.alloc(31) }], 1), /a device key must have 32 bytes/)
+  t.exception(() => new Placement([device, device], 1), /device [a-z0-9]{8} is listed twice/)
+  for (const group of [-1, 0.5, PLACEMENT_GROUPS]) t.exception(() => new Placement([device], 1).holders(group), /a placement group must be a whole number below 65536/)
 })
 
 /** Chance of each to be among the first `count` of successive draws by weight without replacement, by all orders. */

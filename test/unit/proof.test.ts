@@ -112,5 +112,5 @@ test("without its maker's signature a proof shows no majority", (t) => {
 })
 
 test('a block with a time that is no date is refused', async (t) => {
-  await t.exception(() => verifyProof(proofOf([[ada, 2 ** 53 - 1]], ada), CONTENT), /impossible time/)
+  await t.exception(() => verifyProof(proofOf([[ada, 2 ** 53 - 1]], ada), CONTENT), /invalid time/)
 })

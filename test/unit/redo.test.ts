@@ -144,7 +144,7 @@ test('an index of version 1 is taken over; one of a later version is refused', a
   again.db.setMeta('index_version', INDEX_VERSION + 1)
   again.journal.touched()
   await again.close()
-  await t.exception(async () => { await Drive.open(store) }, /update dfs/)
+  await t.exception(async () => { await Drive.open(store) }, /upgrade dfs/)
 })
 
 test('nothing in the redo file is readable', async (t) => {

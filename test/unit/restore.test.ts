@@ -285,5 +285,5 @@ test('times as people give them', (t) => {
   t.is(parseTime('2026-05-01T14:30:00.5Z', now), Date.UTC(2026, 4, 1, 14, 30, 0, 500))
   t.is(parseTime('2026-05-01 14:30:07+02:00', now), Date.UTC(2026, 4, 1, 12, 30, 7, 999), 'the end of that second')
   t.is(parseTime('2026-05-01', now), new Date(2026, 4, 1).getTime(), 'midnight here')
-  for (const bad of ['', 'soon', '3', '2026-13-01', '2026-05-01T25:00', '3 days later']) t.exception(() => parseTime(bad, now), /is no time/)
+  for (const bad of ['', 'soon', '3', '2026-13-01', '2026-05-01T25:00', '3 days later']) t.exception(() => parseTime(bad, now), /invalid time/)
 })

@@ -26,9 +26,9 @@ test('a disk, a limit and a right are named, with what to do', (t) => {
   for (const [code, cause] of Object.entries(causes)) {
     const line = errorLine(refused(code))
     t.ok(line.startsWith('dfs: /disk/a/lock.pid: ') && line.includes(cause) && line.includes(';'), line)
-    t.absent(line.includes('should not have happened'))
+    t.absent(line.includes('internal error'))
   }
-  t.ok(errorLine(new TypeError('x is not a function')).includes('should not have happened'))
+  t.ok(errorLine(new TypeError('x is not a function')).includes('internal error'))
   try {
     openSync('/proc/self/none/x', 'r')
   } catch (error) {
@@ -62,7 +62,7 @@ test('an installation that lacks something names the command that repairs it', (
     t.ok(installationProblem(error, '/home/u/dfs')?.endsWith(`${npm} rebuild --prefix /home/u/dfs`))
   }
   t.ok(installationProblem(cutShort, '/home/u/dfs')?.endsWith(`${npm} ci --prefix /home/u/dfs`))
-  t.ok(errorLine(bindings).startsWith('dfs: parts of dfs are not built'), errorLine(bindings))
+  t.ok(errorLine(bindings).startsWith('dfs: parts of dfs were not built'), errorLine(bindings))
   t.is(installationProblem(new Error('another')), undefined)
 })
 

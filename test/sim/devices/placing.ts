@@ -46,7 +46,7 @@ export class SimPlacing implements Placed {
       receipts: { peers: [], poll: async () => ({ held: new Set(), lacked: new Set() }) },
       onNotice: (text) => {
         device.world.count(text.includes('lost') ? 'called lost' : text.includes('back') ? 'called back' : 'doubted')
-        if (text.includes('does not have')) device.world.broken(device, new Error(text))
+        if (text.includes('failed to prove')) device.world.broken(device, new Error(text))
       },
     }))
     ;({ settings: this.settings, ownShare: this.ownShare, fleet: this.fleet, reports: this.reports, factors: this.factors } = placement)

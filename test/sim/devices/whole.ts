@@ -22,7 +22,7 @@ export class SimDrive extends PathApi {
     this.files.unlinked = () => this.#noted([...unlinked()]).values()
     parts.notices.on((text) => {
       device.world.trace(`${device.name} notices: ${text}`)
-      if (text.includes('does not have')) device.world.broken(device, new Error(text))
+      if (text.includes('failed to prove')) device.world.broken(device, new Error(text))
     })
   }
 

@@ -197,12 +197,12 @@ export class World {
 
   noticed(d: SimNode, text: string): void {
     this.trace(`${d.name} notices: ${text}`)
-    if (text.includes('new incarnation')) {
+    if (text.includes('is starting a new log')) {
       this.count('renewed')
       if (d instanceof SimDevice) d.isRestored = false
     }
-    if ([...this.liars.keys()].some((o) => text.includes(`the peer ${o.name} `))) this.count('liar caught')
-    const isOfHonest = [...this.honest, ...this.keepers].some((o) => text.includes(`the peer ${o.name} `)) && !this.isLiar(d)
+    if ([...this.liars.keys()].some((o) => text.includes(`disconnected the device ${o.name}: `))) this.count('liar caught')
+    const isOfHonest = [...this.honest, ...this.keepers].some((o) => text.includes(`disconnected the device ${o.name}: `)) && !this.isLiar(d)
     if (isOfHonest) this.fail(`${d.name} takes an honest device for a liar: ${text}`)
   }
 
