@@ -43,6 +43,7 @@ test('commands about this machine refuse a node, and all others take one', LONG,
     join: ['dfs1-x'],
     mount: ['x'],
     unmount: ['x'],
+    umount: ['x'],
     http: ['on'],
     s3: ['on'],
     webdav: ['on'],
@@ -56,6 +57,7 @@ test('commands about this machine refuse a node, and all others take one', LONG,
     'join',
     'mount',
     'unmount',
+    'umount',
     'key',
     'serve',
     'http',
@@ -70,10 +72,11 @@ test('commands about this machine refuse a node, and all others take one', LONG,
     'bootstrap',
     'completion',
     'cluster',
+    'doctor',
   ]
   for (const name of refusing) {
     const [code, message] = await cli.fails('--node', 'http://127.0.0.1:1', name, ...(args[name] ?? []))
-    t.alike([code, message], [2, `dfs ${name} is about this machine, and not for a node elsewhere; leave out --node`])
+    t.alike([code, message], [2, `dfs ${name} works only on this machine, not on a remote device; remove --node`])
   }
   const reading: Record<string, string[]> = {
     cat: ['/a'],
@@ -110,7 +113,7 @@ test('a token that may not, an address that is none', LONG, async (t) => {
   }
   const refused = await cli.dfs(['ls', '/'], { env })
   t.is(refused.code, 1)
-  t.is(refused.stderr, 'dfs: the token is for another folder\n')
+  t.is(refused.stderr, 'dfs: the token does not grant access to this path\n')
   t.alike(await cli.fails('--node', 'nas:4000', 'ls'), [
     2,
     "expected the URL of a remote device, such as http://nas.local:4000, not 'nas:4000'",

@@ -69,10 +69,10 @@ test('every swap of two characters, omission and doubling is noticed', async (t)
 
 test('what is wrong with a key is said, without the key', async (t) => {
   const key = DriveKeys.fromRoot(ROOT).capability('full')
-  await t.exception(() => parseKey('hello'), /starts with dfs1-/)
+  await t.exception(() => parseKey('hello'), /keys start with dfs1-/)
   await t.exception(() => parseKey(key.replace('dfs1', 'dfs2')), /newer/)
   await t.exception(() => parseKey(key.slice(0, -1)), /63 characters/)
-  await t.exception(() => parseKey(key.slice(0, -1) + '0'), /invalid character '0' \(is it 'o'\?\)/)
+  await t.exception(() => parseKey(key.slice(0, -1) + '0'), /invalid character '0' \(did you mean 'o'\?\)/)
   await t.exception(() => parseKey(key.slice(0, 20) + (key[20] === 'y' ? 'b' : 'y') + key.slice(21)), /checksum/)
   await t.exception(() => parseKey(key.repeat(10)), /too long/)
 })
