@@ -44,7 +44,7 @@ async function move(from: string, to: string): Promise<void> {
     await ask('MOVE', urlOf(from), undefined, { destination: urlOf(to), overwrite: 'F' })
   } catch (error) {
     if ((error as { status?: number }).status === 412)
-      throw new Error(`“${nameOf(to)}” is there already; choose another name`)
+      throw new Error(`“${nameOf(to)}” already exists. Choose another name.`)
     throw error
   }
 }

@@ -47,7 +47,19 @@ export interface Peer {
   address: string
   rttMs: number
 }
+export interface Finding {
+  level: 'safe' | 'busy' | 'warning' | 'danger'
+  title: string
+  text: string
+  /** Commands are in backticks. */
+  advice?: string
+}
+export interface Verdict extends Finding {
+  others: Finding[]
+}
 export interface Status {
+  verdict?: Verdict | undefined
+  conflicts?: number
   name: string
   order?: string
   deviceName: string
@@ -56,26 +68,12 @@ export interface Status {
   keyKind: string
   files: number
   logicalBytes: number
-  damaged: number
   warnings?: string[]
-  dirtyBytes: number
   peers: Peer[]
   mountpoints: { dir: string }[]
   chunks: { hereBytes: number; owed: number; owedBytes: number }
   cache: { limitBytes: number | null; usedBytes: number; pins: number }
   disk: { freeBytes: number }
-  placement?: {
-    wanted: number
-    possible: number
-    chunksUnder: number
-    copiesOwed: number
-    bytesOwed: number
-    secondsLeft: number | null
-    isFull: boolean
-  } | null
-  onlyHere?: { files: number; bytes: number; changes: number }
-  copies?: number
-  lost?: { files: number; paths: string[] }
   scrub: {
     last: { endedMs: number; found: number; mended: number } | null
     running: { bytes: number; totalBytes: number } | null
@@ -196,7 +194,7 @@ export async function ask(
       ...(body !== undefined && { body: isJson ? JSON.stringify(body) : body }),
     })
   } catch {
-    throw new ApiError(0, 'OFFLINE', 'dfs does not answer. Does its daemon run, and is this device connected?')
+    throw new ApiError(0, 'OFFLINE', 'Cannot reach dfs. Check that the daemon is running and that you are connected.')
   }
   if (answer.ok) return answer
   const said = (await answer.json().catch(() => ({}))) as { code?: string; message?: string }
@@ -239,7 +237,7 @@ export async function work(
     if (event === 'failed') throw new ApiError(500, value.code, value.message)
     if (event === 'done') return value
   }
-  throw new ApiError(0, 'OFFLINE', 'dfs ended before the work was done')
+  throw new ApiError(0, 'OFFLINE', 'The connection to dfs was closed before the task finished.')
 }
 
 export async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {

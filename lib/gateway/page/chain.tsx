@@ -28,8 +28,8 @@ export function Chain(): JSX.Element {
       <h2>Chain</h2>
       <p class="facts quiet">
         {plural(chain.height, 'block')}
-        {chain.waiting > 0 && `; in none yet: ${plural(chain.waiting, 'log entry', 'log entries')}`}
-        {chain.branches.length > 0 && `; other branches: ${number(chain.branches.length)}`}.
+        {chain.waiting > 0 && `; ${plural(chain.waiting, 'log entry', 'log entries')} waiting for a block`}
+        {chain.branches.length > 0 && `; ${plural(chain.branches.length, 'other branch', 'other branches')}`}.
       </p>
       <ul class="cards">
         {chain.blocks.map((block) => (
@@ -38,10 +38,10 @@ export function Chain(): JSX.Element {
             <div>
               <strong>{number(block.height)}</strong>
               <span class="quiet">
-                {plural(block.changes, 'change')}, found by {name(block.miner)} {ago(block.timeMs)}
+                {plural(block.changes, 'change')}, mined by {name(block.miner)} {ago(block.timeMs)}
               </span>
             </div>
-            <span class="quiet">{number(block.confirms)} follow</span>
+            <span class="quiet">{plural(block.confirms, 'confirmation')}</span>
           </li>
         ))}
       </ul>

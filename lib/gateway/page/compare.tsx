@@ -68,7 +68,7 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
   }, [left.file.url, right?.file.url])
   if (right && parts && parts.some(({ added, removed }) => added || removed)) {
     return (
-      <div class="preview text difference" tabIndex={0} role="region" aria-label="What differs">
+      <div class="preview text difference" tabIndex={0} role="region" aria-label="Differences">
         <p class="quiet">
           <del>Only in: {left.title}</del> <ins>Only in: {right.title}</ins>
         </p>
@@ -105,6 +105,6 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
 function shortened(text: string): string {
   const lines = text.split('\n')
   return lines.length > 12
-    ? [...lines.slice(0, 4), `   … ${lines.length - 8} lines are the same …`, ...lines.slice(-4)].join('\n')
+    ? [...lines.slice(0, 4), `   … ${lines.length - 8} unchanged lines …`, ...lines.slice(-4)].join('\n')
     : text
 }

@@ -35,7 +35,8 @@ export function Conflicts({ session, onChanged }: { session: Session; onChanged(
       {all?.length === 0 && (
         <p class="nothing quiet">
           <Icon name="check" size={44} />
-          There are none. When a file is changed on two devices at once, both versions are kept, and you choose here.
+          No conflicts. When a file is changed on two devices at once, dfs keeps both versions, and you can choose
+          between them here.
         </p>
       )}
       {all?.map((conflict) => (
@@ -60,7 +61,7 @@ function Choice({
   const sides = [plain, aside].filter((side) => side !== null)
   const settle = (keep: 'both' | 'mine' | 'theirs', said: string): void =>
     attempt(async () => {
-      if (keep !== 'both' && !(await mayLose('Let go of the other'))) return
+      if (keep !== 'both' && !(await mayLose('Delete the other version'))) return
       const atMs = Date.now()
       await call('resolveConflict', { ...pathArg(placeOfPath(aside)), keep })
       onChanged()
@@ -75,7 +76,7 @@ function Choice({
   // "Mine" is the side that this device wrote, or else the side with the plain name.
   const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : (plain ?? aside)
   const keepOnly = (side: Side): void =>
-    settle(side === mine ? 'mine' : 'theirs', `“${name}” is what ${by(side)} wrote.`)
+    settle(side === mine ? 'mine' : 'theirs', `Kept the version of “${name}” from ${by(side)}.`)
   const half = (side: Side): Half => ({
     title: `${by(side)}, ${exactly(side.mtimeMs)}`,
     file: { name, size: side.size, url: urlOf(placeOfPath(side)) },
@@ -99,7 +100,7 @@ function Choice({
             </span>
             {session.mayWrite && plain && (
               <button type="button" onClick={() => keepOnly(side)}>
-                Keep only this
+                Keep this version
               </button>
             )}
           </li>
@@ -110,13 +111,13 @@ function Choice({
       )}
       <p class="actions">
         {session.mayWrite && (
-          <button type="button" class="primary" onClick={() => settle('both', `Both versions of “${name}” are kept.`)}>
+          <button type="button" class="primary" onClick={() => settle('both', `Kept both versions of “${name}”.`)}>
             Keep both
           </button>
         )}
         {plain?.type === 'file' && (
           <button type="button" aria-expanded={isOpen} onClick={() => open(!isOpen)}>
-            {isOpen ? 'Hide what they hold' : 'Compare'}
+            {isOpen ? 'Hide comparison' : 'Compare'}
           </button>
         )}
       </p>

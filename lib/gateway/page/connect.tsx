@@ -21,19 +21,20 @@ export function Connect({ session }: { session: Session }): JSX.Element {
       <h1>Connect a device</h1>
       <section class="card">
         <h2>
-          <Icon name="phone" />A phone, or any browser
+          <Icon name="phone" />
+          Phone or other browser
         </h2>
-        <p>It opens this page, and may do what you may.</p>
+        <p>Open this page on another device, with the same permissions that you have.</p>
         {!invitation &&
           (session.mayWrite ? (
             <p class="actions">
               <button type="button" class="primary" onClick={invite}>
-                Show the address
+                Show login link
               </button>
             </p>
           ) : (
             <p class="quiet">
-              Log in first: <code>dfs web</code>
+              You need write access for this. Run <code>dfs web</code> to log in.
             </p>
           ))}
         {invitation && !url && <OpenNetwork />}
@@ -41,18 +42,22 @@ export function Connect({ session }: { session: Session }): JSX.Element {
           <>
             <Qr text={url} />
             <Address url={url} />
-            <p class="quiet">It works once, until {time(invitation!.expiresMs)}.</p>
+            <p class="quiet">The link can be used once, and expires at {time(invitation!.expiresMs)}.</p>
           </>
         )}
       </section>
       <section class="card">
         <h2>
-          <Icon name="here" />A computer, with the drive as a folder
+          <Icon name="here" />
+          Another computer
         </h2>
-        <p>It keeps its own copy, works without a network, and makes everything safer. On this computer, type:</p>
+        <p>
+          A computer that joins the drive mounts it as a folder, keeps its own copy of your files, and works offline. On
+          the computer that serves this page, show the key:
+        </p>
         <pre>dfs key</pre>
-        <p>Install dfs on the other one, and type there, with that key:</p>
-        <pre>dfs join KEY{'\n'}dfs mount ~/dfs</pre>
+        <p>Then install dfs on the other computer, and run these commands there with that key:</p>
+        <pre>dfs join KEY{'\n'}dfs mount ~/drive</pre>
       </section>
     </main>
   )

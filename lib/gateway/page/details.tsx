@@ -51,7 +51,7 @@ export function Details({ item, session, keepsAll, onClose, onShare, onView, onC
             <dd>{bytes(item.size)}</dd>
           </>
         )}
-        <dt>{isGone ? 'Deleted' : 'Changed'}</dt>
+        <dt>{isGone ? 'Deleted' : 'Modified'}</dt>
         <dd>{exactly(item.mtimeMs)}</dd>
       </dl>
       {!isGone && session.mayWrite && (
@@ -112,22 +112,22 @@ function Place({
     bytesElsewhere === 0
       ? 'On this device.'
       : bytesHere === 0
-        ? 'On other devices; it is fetched when it is opened.'
-        : `${bytes(bytesHere)} on this device, ${bytes(bytesElsewhere)} on others.`
+        ? 'Not on this device. It is downloaded when you open it.'
+        : `${bytes(bytesHere)} of ${bytes(bytesHere + bytesElsewhere)} on this device.`
   return (
     <section>
-      <h3>Where it is</h3>
+      <h3>Availability</h3>
       <p class="where">
         <Icon name={bytesElsewhere === 0 ? 'here' : 'cloud'} />
         {where}
-        {pinned === 'itself' && ' Always kept here.'}
-        {pinned === 'below' && ' Kept here with its folder.'}
+        {pinned === 'itself' && ' Pinned.'}
+        {pinned === 'below' && ' Pinned through its folder.'}
       </p>
       {keepsAll && bytesElsewhere === 0 && (
         <p class="quiet">
-          This device keeps everything.{' '}
+          This device keeps all files.{' '}
           <a class="link" href="#status">
-            Change that
+            Set a limit
           </a>
         </p>
       )}
@@ -137,20 +137,20 @@ function Place({
             <button
               type="button"
               disabled={doing !== ''}
-              onClick={() => run('Fetching…', () => call('pin', pathArg(item.place)))}
+              onClick={() => run('Downloading…', () => call('pin', pathArg(item.place)))}
             >
               <Icon name="pin" />
-              Keep on this device
+              Pin to this device
             </button>
           )}
           {pinned === 'itself' && (
             <button
               type="button"
               disabled={doing !== ''}
-              onClick={() => run('…', () => call('unpin', pathArg(item.place)))}
+              onClick={() => run('Unpinning…', () => call('unpin', pathArg(item.place)))}
             >
               <Icon name="pin" />
-              No need to keep
+              Unpin
             </button>
           )}
           {pinned === 'no' && bytesHere > 0 && !keepsAll && (
@@ -177,9 +177,9 @@ async function free(item: Item): Promise<void> {
   }
   notify(
     bytesEvicted > 0
-      ? `${bytes(bytesEvicted)} are free again; the content is on other devices.`
+      ? `Freed ${bytes(bytesEvicted)}. The data is still on other devices.`
       : bytesUnconfirmed > 0
-        ? 'It stays here: no other device has all of it yet.'
+        ? 'No space was freed, because no other device has a complete copy yet.'
         : 'There was nothing to free.',
   )
 }
@@ -206,11 +206,11 @@ function told(events: readonly Version[]): Version[] {
 const SAID: Record<string, string> = {
   created: 'Created',
   saved: 'Saved',
-  written: 'Changed',
+  written: 'Modified',
   renamed: 'Renamed',
   linked: 'Linked',
   deleted: 'Deleted',
-  aside: 'Set aside in a conflict',
+  aside: 'Saved as a conflict copy',
 }
 
 function Versions({
@@ -251,7 +251,7 @@ function Versions({
       await bringBack([item], event.what === 'deleted' ? event.timeMs - 1 : event.timeMs)
       onChanged()
       notify(
-        item.deletedMs === undefined ? `“${item.name}” is as it was then.` : `“${item.name}” is back.`,
+        item.deletedMs === undefined ? `Restored a previous version of “${item.name}”.` : `Restored “${item.name}”.`,
         item.deletedMs === undefined ? () => bringBack([item], nowMs) : undefined,
       )
     })
@@ -259,13 +259,13 @@ function Versions({
     <section>
       <h3>Versions</h3>
       {log.fromMs === null && (
-        <p class="quiet">This drive keeps no former versions. Its settings have how long they should be kept.</p>
+        <p class="quiet">History is off. To keep previous versions, set “retention” on the Status page.</p>
       )}
       {item.deletedMs !== undefined && events[0] && session.mayWrite && (
         <p class="actions">
           <button type="button" class="primary" onClick={() => restore(events[0])}>
             <Icon name="undo" />
-            Bring back
+            Restore deleted {isFile ? 'file' : 'item'}
           </button>
         </p>
       )}

@@ -149,7 +149,7 @@ export function Files({
       </div>
       {chosen.length > 0 ? (
         <div class="tools selection" role="toolbar" aria-label="Selected files">
-          <button type="button" class="icon-only" aria-label="Select nothing" onClick={() => select(new Set())}>
+          <button type="button" class="icon-only" aria-label="Clear selection" onClick={() => select(new Set())}>
             <Icon name="close" />
           </button>
           <strong>{plural(chosen.length, 'item')}</strong>
@@ -160,7 +160,7 @@ export function Files({
               onClick={() => {
                 const url = downloadUrl(alive)
                 if (url.length > 60_000)
-                  complain(new Error('these are too many for one download; take the whole folder'))
+                  complain(new Error('Too many items for one download. Download the whole folder instead.'))
                 else download(url, alive.length === 1 ? alive[0].name : '')
               }}
             />
@@ -199,7 +199,7 @@ export function Files({
             <button
               type="button"
               class="icon-only"
-              aria-label="As a list"
+              aria-label="List view"
               aria-pressed={!isGrid}
               onClick={() => setView(false)}
             >
@@ -208,7 +208,7 @@ export function Files({
             <button
               type="button"
               class="icon-only"
-              aria-label="As pictures"
+              aria-label="Grid view"
               aria-pressed={isGrid}
               onClick={() => setView(true)}
             >
@@ -219,8 +219,8 @@ export function Files({
       )}
       {found && (
         <p class="quiet found" role="status">
-          {found.isWhole ? `${plural(found.items.length, 'file')} found` : 'Searching…'} in “
-          {nameOf(place) || 'all files'}” and its folders
+          {found.isWhole ? `${plural(found.items.length, 'item')} found` : 'Searching…'} in “
+          {nameOf(place) || 'all files'}” and its subfolders
         </p>
       )}
       <div class="content">
@@ -284,7 +284,7 @@ export function Files({
           title="New folder"
           label="Name"
           value=""
-          action="Make it"
+          action="Create"
           onClose={() => ask(undefined)}
           onDone={(name) => {
             ask(undefined)
@@ -352,7 +352,7 @@ function Upload({ folder }: { folder: string }): JSX.Element {
       </button>
       <button type="button" class="wide-only" onClick={() => whole.current!.click()}>
         <Icon name="folder" />
-        <span>Upload a folder</span>
+        <span>Upload folder</span>
       </button>
       <input
         ref={files}
@@ -424,7 +424,7 @@ function Nothing({ error, isSearch, mayWrite }: { error: unknown; isSearch: bool
         <Icon name="alert" size={44} />
         <p>{(error as Error).message}</p>
         <a class="button" href="#/">
-          To all files
+          Back to all files
         </a>
       </div>
     )
@@ -432,7 +432,7 @@ function Nothing({ error, isSearch, mayWrite }: { error: unknown; isSearch: bool
     return (
       <div class="nothing">
         <Icon name="search" size={44} />
-        <p>No file or folder has such a name.</p>
+        <p>No files or folders match your search.</p>
       </div>
     )
   return (

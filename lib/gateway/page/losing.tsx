@@ -41,23 +41,23 @@ export function Losing(): JSX.Element | null {
     )
   const mayKeep = homePlace() === ''
   return (
-    <Dialog title="This could not be undone" onClose={() => answer(false)}>
+    <Dialog title="This cannot be undone" onClose={() => answer(false)}>
       {mayKeep ? (
         <p>
-          The drive keeps nothing of what is deleted or replaced. It can do so from now on, for 30 days: then you get
-          back what you need. That takes space until they are over.
+          History is off, so deleted and replaced files cannot be restored. If you turn it on, dfs keeps them for 30
+          days, and they use disk space during that time.
         </p>
       ) : (
-        <p>You are logged in for one folder, so you cannot restore anything from here.</p>
+        <p>Your login is limited to one folder, so you cannot restore files from this page.</p>
       )}
       <footer class="stack">
         {mayKeep && (
           <button type="button" class="primary" onClick={keep}>
-            Keep such things for 30 days, and go on
+            Turn on history and continue
           </button>
         )}
         <button type="button" onClick={() => answer(true)}>
-          {question.action} for good
+          {question.action} permanently
         </button>
         <button type="button" onClick={() => answer(false)}>
           Cancel

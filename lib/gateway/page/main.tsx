@@ -9,7 +9,6 @@ import {
   homePlace,
   routeOf,
   setHome,
-  type Conflict,
   type Device,
   type Session,
   type Status,
@@ -104,10 +103,10 @@ function Login({ why, onEnter }: { why: string; onEnter(secret: string): Promise
         }
       >
         <Icon name="shield" size={40} />
-        <h1>Who is there?</h1>
+        <h1>Log in to dfs</h1>
         <p>
-          On the computer that this page comes from, <code>dfs web</code> opens it logged in. Or give a token, which{' '}
-          <code>dfs token create</code> makes.
+          Run <code>dfs web</code> on the computer that serves this page to log in automatically, or enter a token from{' '}
+          <code>dfs token create</code>.
         </p>
         <label>
           Token
@@ -125,24 +124,23 @@ function Login({ why, onEnter }: { why: string; onEnter(secret: string): Promise
 function Frame({ hash, place, session }: { hash: string; place: string; session: Session }): JSX.Element {
   const [status, setStatus] = useState<Status>()
   const [devices, setDevices] = useState<Device[]>([])
-  const [conflicts, setConflicts] = useState(0)
   const [isAway, setAway] = useState(false)
   const isWhole = session.folder === '/'
   const look = useCallback(async () => {
     if (document.hidden) return
     try {
       if (isWhole) {
-        const [now, all, open] = await Promise.all([
+        const [now, all] = await Promise.all([
           get<Status>(addressOf('/api/status')),
           get<Device[]>(addressOf('/api/devices')),
-          get<Conflict[]>(addressOf('/api/conflicts')),
         ])
         setStatus(now)
         setDevices(all)
-        setConflicts(open.length)
       } else await get(addressOf('/session'))
       setAway(false)
     } catch (error) {
+      // A verdict that cannot be refreshed must not go on saying that all is well.
+      setStatus((last) => last && { ...last, verdict: undefined })
       setAway(error instanceof ApiError && error.status === 0)
     }
   }, [isWhole])
@@ -160,7 +158,7 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
       clearTimeout(timer)
     }
   }, [look])
-  const safety = status && safetyOf(status, devices)
+  const safety = status && safetyOf(status)
   const link = (to: string, icon: IconName, text: string, count = 0): JSX.Element => {
     const isHere = to.startsWith('#/') ? !/^#[a-z]/.test(hash) : hash === to
     return (
@@ -182,14 +180,14 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
         {isAway ? (
           <span class="safety danger" role="status">
             <i />
-            dfs does not answer; this page goes on when it does
+            Cannot reach dfs. Reconnecting…
           </span>
         ) : (
           safety && (
             <a class={`safety ${safety.level}`} href="#status">
               <i />
               <span class="wide-only">{safety.text}</span>
-              <span class="narrow-only">{safety.short}</span>
+              <span class="narrow-only">{safety.title}</span>
             </a>
           )
         )}
@@ -197,14 +195,14 @@ function Frame({ hash, place, session }: { hash: string; place: string; session:
       <nav class="side" aria-label="Views">
         <ul>
           {link('#/', 'folder', 'Files')}
-          {isWhole && link('#conflicts', 'fork', 'Conflicts', conflicts)}
-          {link('#links', 'link', 'Links')}
-          {isWhole && link('#status', 'shield', 'Safety')}
+          {isWhole && link('#conflicts', 'fork', 'Conflicts', status?.conflicts)}
+          {link('#links', 'link', 'Share links')}
+          {isWhole && link('#status', 'shield', 'Status')}
           {isWhole && link('#connect', 'phone', 'Connect')}
         </ul>
         {!session.mayWrite && (
           <p class="quiet wide-only">
-            You may look, and change nothing. <code>dfs web</code> opens the page so that you may.
+            You have read-only access. Run <code>dfs web</code> to log in with write access.
           </p>
         )}
       </nav>

@@ -33,7 +33,7 @@ export function PickFolder({
     <Dialog title="Move to" onClose={onClose}>
       <p class="where">
         {place !== homePlace() && (
-          <button type="button" class="icon-only" aria-label="To the folder above" onClick={() => go(parentOf(place))}>
+          <button type="button" class="icon-only" aria-label="Parent folder" onClick={() => go(parentOf(place))}>
             <Icon name="back" />
           </button>
         )}
@@ -49,7 +49,7 @@ export function PickFolder({
             </button>
           </li>
         ))}
-        {isWhole && folders.length === 0 && <li class="quiet">There are no folders in it.</li>}
+        {isWhole && folders.length === 0 && <li class="quiet">No subfolders.</li>}
       </ul>
       <footer>
         <button type="button" onClick={onClose}>

@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { addressOf, get, type Sample } from './api.js'
-import { bytes, plural } from './format.js'
+import { bytes } from './format.js'
 
 interface Recent {
   everyMs: number
@@ -43,17 +43,17 @@ export default function Plots(): JSX.Element {
     {
       title: 'Traffic',
       text: (value) => `${bytes(value)}/s`,
-      about: (all) => `${bytes(sum(all, 'in'))} came, ${bytes(sum(all, 'out'))} went`,
+      about: (all) => `${bytes(sum(all, 'in'))} received, ${bytes(sum(all, 'out'))} sent`,
       curves: [
-        { label: 'from other devices', color: '--one', value: (s) => perSecond(s.in) },
-        { label: 'to other devices', color: '--two', value: (s) => perSecond(s.out) },
+        { label: 'received', color: '--one', value: (s) => perSecond(s.in) },
+        { label: 'sent', color: '--two', value: (s) => perSecond(s.out) },
       ],
     },
     {
       title: 'Storage',
       text: bytes,
-      about: (all) => `${bytes(all.at(-1)?.usedBytes ?? 0)} of content here, ${bytes(all.at(-1)?.freeBytes ?? 0)} free`,
-      curves: [{ label: 'content here', color: '--one', value: (s) => s.usedBytes }],
+      about: (all) => `${bytes(all.at(-1)?.usedBytes ?? 0)} used, ${bytes(all.at(-1)?.freeBytes ?? 0)} free`,
+      curves: [{ label: 'used', color: '--one', value: (s) => s.usedBytes }],
     },
     {
       title: 'Latency',
@@ -67,7 +67,7 @@ export default function Plots(): JSX.Element {
   ]
   return (
     <>
-      <p class="views" role="group" aria-label="Time">
+      <p class="views" role="group" aria-label="Time range">
         {(['hour', 'day'] as const).map((one) => (
           <button type="button" aria-pressed={span === one} onClick={() => setSpan(one)} key={one}>
             Last {one}
@@ -77,8 +77,8 @@ export default function Plots(): JSX.Element {
       {samples.length < 2 ? (
         <p class="quiet">
           {span === 'hour'
-            ? 'There is something to see in a few seconds.'
-            : `There is something to see after ${plural(10, 'minute')}.`}
+            ? 'Collecting data. The charts appear in a few seconds.'
+            : 'Collecting data. The charts appear after 10 minutes.'}
         </p>
       ) : (
         <div class="plots">

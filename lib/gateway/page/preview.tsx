@@ -85,13 +85,17 @@ function Text({ file }: { file: Shown }): JSX.Element {
     return (
       <p class="quiet nothing">
         <Icon name="file" size={44} />
-        There is no preview of this kind of file.
+        No preview is available for this type of file.
       </p>
     )
   return (
     <div class="preview text" tabIndex={0} role="region" aria-label={file.name}>
       <pre>{text || '(empty)'}</pre>
-      {file.size > MAX_TEXT_BYTES && <p class="quiet">This is the beginning; the file has {bytes(file.size)}.</p>}
+      {file.size > MAX_TEXT_BYTES && (
+        <p class="quiet">
+          Showing the first {bytes(MAX_TEXT_BYTES)} of {bytes(file.size)}.
+        </p>
+      )}
     </div>
   )
 }

@@ -185,7 +185,7 @@ function Heads({ order, onOrder }: Pick<RowsProps, 'order' | 'onOrder'>): JSX.El
     <div class="heads" role="group" aria-label="Sort by">
       {head('name', 'Name')}
       {head('size', 'Size')}
-      {head('mtimeMs', 'Changed')}
+      {head('mtimeMs', 'Modified')}
     </div>
   )
 }
@@ -288,16 +288,16 @@ function State({ item }: { item: Item }): JSX.Element | null {
   if (item.deletedMs !== undefined) return <span class="badge">Deleted</span>
   if (item.elsewhere)
     return (
-      <span class="mark" title="On other devices; fetched when it is opened">
+      <span class="mark" title="Not on this device; downloaded when you open it">
         <Icon name="cloud" size={16} />
-        <span class="unseen">on other devices</span>
+        <span class="unseen">not on this device</span>
       </span>
     )
   if (item.pinned && item.pinned !== 'no')
     return (
-      <span class="mark" title="Always kept on this device">
+      <span class="mark" title="Pinned to this device">
         <Icon name="pin" size={16} />
-        <span class="unseen">always kept on this device</span>
+        <span class="unseen">pinned to this device</span>
       </span>
     )
   return null

@@ -9,11 +9,11 @@ import { attempt, notify } from './notices.js'
 
 const DAY_MS = 86_400_000
 const TIMES: [string, number | null][] = [
-  ['a day', DAY_MS],
-  ['a week', 7 * DAY_MS],
-  ['a month', 30 * DAY_MS],
-  ['a year', 365 * DAY_MS],
-  ['for ever', null],
+  ['1 day', DAY_MS],
+  ['1 week', 7 * DAY_MS],
+  ['1 month', 30 * DAY_MS],
+  ['1 year', 365 * DAY_MS],
+  ['Never', null],
 ]
 
 export function ShareDialog({ place, onClose }: { place: string; onClose(): void }): JSX.Element {
@@ -39,9 +39,9 @@ export function ShareDialog({ place, onClose }: { place: string; onClose(): void
         <Shown share={share} />
       ) : (
         <form onSubmit={make}>
-          <p>Whoever has the link can look at it and download it, and change nothing.</p>
+          <p>Anyone with the link can view and download this item, but cannot change it.</p>
           <label>
-            The link works for
+            Expires after
             <select name="time">
               {TIMES.map(([text], i) => (
                 <option value={i} selected={i === 1} key={text}>
@@ -51,7 +51,7 @@ export function ShareDialog({ place, onClose }: { place: string; onClose(): void
             </select>
           </label>
           <label>
-            Password (if you like)
+            Password (optional)
             <input name="password" type="password" autocomplete="new-password" maxLength={200} />
           </label>
           <footer>
@@ -60,7 +60,7 @@ export function ShareDialog({ place, onClose }: { place: string; onClose(): void
             </button>
             <button class="primary">
               <Icon name="link" />
-              Make a link
+              Create link
             </button>
           </footer>
         </form>
@@ -78,8 +78,8 @@ function Shown({ share }: { share: Share }): JSX.Element {
       {isLocal ? <OpenNetwork /> : <Qr text={url} />}
       <p class="quiet">
         {share.expiresMs === null
-          ? 'It works until you end it under Links.'
-          : `It works until ${exactly(share.expiresMs)}.`}
+          ? 'The link works until you revoke it under “Share links”.'
+          : `The link expires on ${exactly(share.expiresMs)}.`}
       </p>
     </>
   )
@@ -91,13 +91,13 @@ export function OpenNetwork(): JSX.Element {
       <Icon name="info" />
       <div>
         <p>
-          Only this computer is served so far, so the address leads nowhere on other devices. To open it to your
-          network, type here:
+          dfs accepts connections only from this computer, so this address does not work on other devices. To allow
+          access from your network, run:
         </p>
         <pre>dfs http on 0.0.0.0:{location.port || '80'} --tls</pre>
         <p>
-          Browsers then ask once whether to trust its certificate. Without <code>--tls</code>, nothing is encrypted on
-          its way.
+          Browsers will ask once whether to trust the certificate. Without <code>--tls</code>, the connection is not
+          encrypted.
         </p>
       </div>
     </div>
@@ -133,8 +133,8 @@ export function Qr({ text }: { text: string }): JSX.Element | null {
 }
 
 function endOf({ endedMs, expiresMs }: Share): string {
-  if (endedMs !== null) return `ended ${ago(endedMs)}, because what was shared was removed or renamed`
-  return expiresMs === null ? 'works for ever' : `ends ${ago(expiresMs)}`
+  if (endedMs !== null) return `stopped working ${ago(endedMs)}, because the item was deleted or renamed`
+  return expiresMs === null ? 'never expires' : `expires ${ago(expiresMs)}`
 }
 
 export function Links(): JSX.Element {
@@ -144,16 +144,16 @@ export function Links(): JSX.Element {
   const end = ({ id, path }: Share): void =>
     attempt(async () => {
       await ask('DELETE', addressOf(`/shares/${id}`))
-      notify(`The link to “${nameOf(placeOfPath({ path })) || 'all files'}” does not work any more.`)
+      notify(`Revoked the link to “${nameOf(placeOfPath({ path })) || 'all files'}”.`)
       load()
     })
   return (
     <main class="sheet">
-      <h1>Links</h1>
+      <h1>Share links</h1>
       {shares?.length === 0 && (
         <p class="nothing quiet">
           <Icon name="link" size={44} />
-          Nothing is shared. Select a file, then “Share”.
+          No share links yet. Select a file or folder, then choose “Share”.
         </p>
       )}
       <ul class="cards">
@@ -164,7 +164,7 @@ export function Links(): JSX.Element {
                 <a href={`#/${placeOfPath(share)}`}>{share.path}</a>
               </strong>
               <span class="quiet">
-                Made {when(share.createdMs)}
+                Created {when(share.createdMs)}
                 {share.hasPassword ? ', with a password' : ''}; {endOf(share)}
               </span>
               {share.address && share.endedMs === null && (
@@ -172,7 +172,7 @@ export function Links(): JSX.Element {
               )}
             </div>
             <button type="button" onClick={() => end(share)}>
-              {share.endedMs === null ? 'End' : 'Remove'}
+              {share.endedMs === null ? 'Revoke' : 'Remove'}
             </button>
           </li>
         ))}

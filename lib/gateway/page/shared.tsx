@@ -41,7 +41,7 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
       <main class="gate">
         <form onSubmit={unlock}>
           <Icon name="link" size={40} />
-          <h1>This link has a password</h1>
+          <h1>This link requires a password</h1>
           <label>
             Password
             <input name="password" type="password" required autoFocus />
@@ -59,7 +59,7 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
       <main class="gate">
         <div>
           <Icon name="alert" size={40} />
-          <h1>There is nothing here</h1>
+          <h1>This link is not available</h1>
           <p>{why}</p>
         </div>
       </main>
@@ -70,7 +70,7 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
         <p class="quiet">Loading…</p>
       </main>
     )
-  const until = about.expiresMs === null ? '' : `until ${exactly(about.expiresMs)}`
+  const until = about.expiresMs === null ? '' : `· expires on ${exactly(about.expiresMs)}`
   if (about.type === 'directory') return <Folder about={about} base={base} place={place} until={until} />
   const file = { name: about.name, size: about.size, url: `${base}/files` }
   return (

@@ -7,6 +7,7 @@ import {
   get,
   work,
   type Device,
+  type Finding,
   type Progress,
   type Session,
   type Setting,
@@ -14,7 +15,7 @@ import {
 } from './api.js'
 import { Chain } from './chain.js'
 import { typed } from './dialog.js'
-import { ago, bytes, number } from './format.js'
+import { ago, bytes, number, plural } from './format.js'
 import { Icon } from './icons.js'
 import { attempt, notify } from './notices.js'
 import { safetyOf } from './safety.js'
@@ -25,6 +26,10 @@ const LINKS: Record<string, string> = {
   holepunched: 'internet, direct',
   relayed: 'internet, relayed',
 }
+
+const ICONS = { safe: 'shield', busy: 'time', warning: 'alert', danger: 'alert' } as const
+
+const ROLES: Record<string, string> = { 'read-only': 'read-only', storage: 'storage device', guest: 'not enrolled' }
 
 export function StatusView({
   status,
@@ -42,27 +47,35 @@ export function StatusView({
   if (!status)
     return (
       <main class="sheet">
-        <h1>Is everything safe?</h1>
+        <h1>Status</h1>
         <p class="quiet">Loading…</p>
       </main>
     )
-  const safety = safetyOf(status, devices)
+  const safety = safetyOf(status)
   return (
     <main class="sheet">
-      <h1>Is everything safe?</h1>
+      <h1>Status</h1>
       <p class={`verdict ${safety.level}`}>
-        <Icon name={safety.level === 'danger' ? 'alert' : 'shield'} size={28} />
-        {safety.text}
+        <Icon name={ICONS[safety.level]} size={28} />
+        <Statement finding={safety} />
       </p>
+      {safety.others.map((finding) => (
+        <p class="hint" key={finding.text}>
+          <Icon name={ICONS[finding.level]} />
+          <Statement finding={finding} />
+        </p>
+      ))}
       {status.warnings?.map((text) => (
         <p class="hint" key={text}>
           <Icon name="alert" />
-          {text.charAt(0).toUpperCase() + text.slice(1)}
+          <span>
+            <WithCommands text={text.charAt(0).toUpperCase() + text.slice(1)} />
+          </span>
         </p>
       ))}
       <p class="facts quiet">
-        {number(status.files)} files, {bytes(status.logicalBytes)} in all; {bytes(status.cache.usedBytes)} are on this
-        device, which has {bytes(status.disk.freeBytes)} free.
+        The drive has {plural(status.files, 'file')} ({bytes(status.logicalBytes)}). This device stores{' '}
+        {bytes(status.cache.usedBytes)} and has {bytes(status.disk.freeBytes)} free.
       </p>
       <h2>Devices</h2>
       <ul class="cards devices">
@@ -71,17 +84,35 @@ export function StatusView({
         ))}
       </ul>
       {status.order === 'chain' && <Chain />}
-      <h2>Lately</h2>
+      <h2>Recent activity</h2>
       {Plots ? <Plots /> : <p class="quiet">Loading…</p>}
       {session.mayWrite && (
         <>
           <Space status={status} />
-          <Care status={status} />
+          <Maintenance status={status} />
           <Settings />
         </>
       )}
     </main>
   )
+}
+
+function Statement({ finding: { text, advice } }: { finding: Finding }): JSX.Element {
+  return (
+    <span>
+      {text}
+      {advice && (
+        <small class="advice">
+          <WithCommands text={advice} />
+        </small>
+      )}
+    </span>
+  )
+}
+
+/** Shows the parts of a text that are in backticks as code. */
+function WithCommands({ text }: { text: string }): JSX.Element {
+  return <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}</>
 }
 
 function DeviceCard({ device, status }: { device: Device; status: Status }): JSX.Element {
@@ -92,7 +123,7 @@ function DeviceCard({ device, status }: { device: Device; status: Status }): JSX
     : peer
       ? `connected: ${LINKS[peer.via] ?? peer.via}, ${Math.round(peer.rttMs * 10) / 10} ms`
       : device.isAway
-        ? 'away for long; not waited for'
+        ? 'set aside; other devices no longer wait for it'
         : device.lastSeenMs
           ? `not connected; last seen ${ago(device.lastSeenMs)}`
           : 'not connected'
@@ -104,9 +135,9 @@ function DeviceCard({ device, status }: { device: Device; status: Status }): JSX
         <span class="quiet">{link}</span>
       </div>
       <span class="quiet">
-        {held != null ? `holds ${bytes(held)}` : ''}
-        {device.role !== 'full' && ` ${device.role}`}
-        {device.placement?.isLeaving && ' is leaving'}
+        {[ROLES[device.role], held != null && `stores ${bytes(held)}`, device.placement?.isLeaving && 'being drained']
+          .filter(Boolean)
+          .join(', ')}
       </span>
     </li>
   )
@@ -124,8 +155,8 @@ function Space({ status }: { status: Status }): JSX.Element {
       await call('setCache', { bytes: limit })
       notify(
         limit === null
-          ? 'This device keeps everything.'
-          : `This device keeps at most ${bytes(limit)}; the rest is fetched when it is opened.`,
+          ? 'This device now keeps all files.'
+          : `This device now keeps at most ${bytes(limit)}. Other files are downloaded when you open them.`,
         () => call('setCache', { bytes: limitBytes }),
       )
     })
@@ -137,14 +168,15 @@ function Space({ status }: { status: Status }): JSX.Element {
         <li>
           <form onSubmit={save}>
             <label>
-              <strong>Gigabytes of content that are kept here at most</strong>
+              <strong>Cache size in gigabytes</strong>
               <span class="quiet">
-                Empty: everything. Names are always here, and what is elsewhere is fetched when it is opened.
+                Leave this empty to keep all files. With a limit, you still see every file, and files that are not on
+                this device are downloaded when you open them.
               </span>
               <input
                 name="limit"
                 inputMode="decimal"
-                placeholder="everything"
+                placeholder="no limit"
                 defaultValue={limitBytes === null ? '' : String(limitBytes / GB)}
               />
             </label>
@@ -156,43 +188,46 @@ function Space({ status }: { status: Status }): JSX.Element {
   )
 }
 
-const CARE: { name: string; text: string; about: string; said(report: Record<string, number>): string }[] = [
+/** The fields of the reports of scrub, mend and gc. Each report has some of them. */
+type Report = Record<'found' | 'mended' | 'chunks' | 'fetched' | 'bytesFreed', number> & {
+  left?: { damaged: number; missing: number }
+}
+
+const TASKS: { name: string; text: string; about: string; said(report: Report): string }[] = [
   {
     name: 'scrub',
-    text: 'Check everything',
-    about: 'Reads all content on this device, and replaces what is damaged.',
+    text: 'Verify data',
+    about: 'Reads all data on this device and replaces damaged data with copies from other devices.',
     said: (r) =>
       r.found
-        ? `${number(r.found)} damaged pieces were found, ${number(r.mended)} are mended.`
-        : `All ${number(r.chunks)} pieces of content are sound.`,
+        ? `Found ${plural(r.found, 'damaged chunk')} and repaired ${number(r.mended)}.`
+        : `Verified ${plural(r.chunks, 'chunk')} and found no damage.`,
   },
   {
     name: 'mend',
     text: 'Repair',
-    about: 'Brings back what is damaged or missing here.',
-    said: (r) => `${number(r.mended + r.fetched)} pieces came back.`,
+    about: 'Downloads damaged or missing data from other devices.',
+    said: (r) =>
+      `Recovered ${plural(r.mended + r.fetched, 'chunk')}.${r.left?.damaged || r.left?.missing ? ' Some data is still damaged or missing.' : ''}`,
   },
   {
     name: 'gc',
     text: 'Free space',
-    about: 'Gives back the space of what was deleted and is past its time.',
-    said: (r) => `${bytes(r.bytesFreed)} are free again.`,
+    about: 'Releases the space of deleted files that the history no longer keeps.',
+    said: (r) => `Freed ${bytes(r.bytesFreed)}.`,
   },
 ]
 
-function Care({ status }: { status: Status }): JSX.Element {
+function Maintenance({ status }: { status: Status }): JSX.Element {
   const [running, set] = useState<{ name: string; progress?: Progress; stop: AbortController }>()
-  const begin = (care: (typeof CARE)[number]): void =>
+  const begin = (task: (typeof TASKS)[number]): void =>
     attempt(async () => {
       const stop = new AbortController()
-      set({ name: care.name, stop })
+      set({ name: task.name, stop })
       try {
         notify(
-          care.said(
-            (await work(care.name, {}, (progress) => set({ name: care.name, progress, stop }), stop.signal)) as Record<
-              string,
-              number
-            >,
+          task.said(
+            (await work(task.name, {}, (progress) => set({ name: task.name, progress, stop }), stop.signal)) as Report,
           ),
         )
       } catch (error) {
@@ -204,22 +239,22 @@ function Care({ status }: { status: Status }): JSX.Element {
   const { last } = status.scrub
   return (
     <>
-      <h2>Care</h2>
+      <h2>Maintenance</h2>
       <p class="quiet">
-        dfs does all this by itself in the background{last ? `; all content here was checked ${ago(last.endedMs)}` : ''}
-        .
+        dfs runs these tasks automatically in the background.
+        {last && ` All data on this device was last verified ${ago(last.endedMs)}.`}
       </p>
       <ul class="cards">
-        {CARE.map((care) => {
-          const now = running?.name === care.name ? running : undefined
+        {TASKS.map((task) => {
+          const now = running?.name === task.name ? running : undefined
           return (
-            <li key={care.name}>
+            <li key={task.name}>
               <div>
-                <strong>{care.text}</strong>
-                <span class="quiet">{care.about}</span>
+                <strong>{task.text}</strong>
+                <span class="quiet">{task.about}</span>
                 {now && (
                   <progress
-                    aria-label={care.text}
+                    aria-label={task.text}
                     {...(now.progress?.total && { max: now.progress.total, value: now.progress.done })}
                   />
                 )}
@@ -229,8 +264,8 @@ function Care({ status }: { status: Status }): JSX.Element {
                   Stop
                 </button>
               ) : (
-                <button type="button" disabled={running !== undefined} onClick={() => begin(care)}>
-                  Begin
+                <button type="button" disabled={running !== undefined} onClick={() => begin(task)}>
+                  Start
                 </button>
               )}
             </li>
@@ -250,7 +285,7 @@ function Settings(): JSX.Element {
     attempt(async () => {
       await call('setConfig', { name: setting.name, value: value === '' ? null : value })
       await load()
-      notify(`${setting.name} is ${value || `${setting.default} again`}.`, async () => {
+      notify(value ? `Set ${setting.name} to ${value}.` : `Reset ${setting.name} to ${setting.default}.`, async () => {
         await call('setConfig', { name: setting.name, value: setting.value })
         await load()
       })
@@ -258,8 +293,8 @@ function Settings(): JSX.Element {
   }
   return (
     <>
-      <h2>Settings of the drive</h2>
-      <p class="quiet">All devices go by them.</p>
+      <h2>Drive settings</h2>
+      <p class="quiet">These settings apply to all devices.</p>
       <ul class="cards settings">
         {all
           .filter(({ path }) => path === undefined)

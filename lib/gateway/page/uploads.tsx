@@ -105,7 +105,7 @@ async function send(task: Task): Promise<void> {
     })
     task.abort = () => {
       void one.abort(true)
-      reject(new Error('stopped'))
+      reject(new Error('the upload was canceled'))
     }
     // Resume an earlier upload of the same file, even one from another day.
     void one.findPreviousUploads().then(([before]) => {
@@ -127,7 +127,7 @@ function reasonOf(error: Error): string {
   try {
     return (JSON.parse((error as Answered).originalResponse!.getBody()) as { message: string }).message
   } catch {
-    return 'dfs does not answer'
+    return 'cannot reach dfs'
   }
 }
 
@@ -176,7 +176,7 @@ export function Uploads(): JSX.Element | null {
   const stop = (): void => {
     for (const task of open) {
       if (task.state === 'waiting') task.state = 'failed'
-      task.why ??= 'stopped'
+      task.why ??= 'the upload was canceled'
       task.abort?.()
     }
     tell()
@@ -194,7 +194,7 @@ export function Uploads(): JSX.Element | null {
         </small>
       </div>
       <button type="button" onClick={stop}>
-        Stop
+        Cancel
       </button>
     </section>
   )
