@@ -143,7 +143,7 @@ export class Drive extends PathApi implements DriveApi {
 
   async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {
     const key = deviceKey(device)
-    if (this.members.get(key)) throw fail('EEXIST', `the device ${this.members.get(key)!.name} is enrolled already`)
+    if (this.members.get(key)) throw fail('EEXIST', `the device ${this.members.get(key)!.name} is already enrolled`)
     const certificate = certify(this.keys, { device: key, role, name })
     this.share()
     if (this.network) this.network.announce(certificate)
@@ -165,7 +165,7 @@ export class Drive extends PathApi implements DriveApi {
 
   async config(dir?: Path): Promise<SettingStatus[]> {
     const inode = dir === undefined ? undefined : this.inodeAt(dir)
-    if (inode && !inode.isDir) throw fail('ENOTDIR', `${text(dir!)} is not a directory`)
+    if (inode && !inode.isDir) throw fail('ENOTDIR', `${text(dir!)} is not a folder`)
     return this.order.settings(this.placement.config(inode), inode !== undefined)
   }
 
@@ -185,7 +185,7 @@ export class Drive extends PathApi implements DriveApi {
   async rebuildQuorum(): Promise<void> { return this.order.rebuildQuorum() }
 
   async moveOrder(options: MoveOrderOptions = {}): Promise<boolean> {
-    if (!this.keys.canWrite) throw fail('KEY_KIND', 'a drive is moved on a device with the full key')
+    if (!this.keys.canWrite) throw fail('KEY_KIND', 'moving the drive to another etcd cluster requires a device with the full key')
     return this.order.move(options)
   }
 

@@ -56,7 +56,7 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
   )
   const deviceName = chosenDeviceName()
   const dir = resolve(storeDir)
-  if (isStore(dir)) throw fail('STORE_EXISTS', `there is already a drive in ${dir}; use another --store`)
+  if (isStore(dir)) throw fail('STORE_EXISTS', `a drive already exists in ${dir}; choose a different folder with --store`)
   syncPath(dir, mkdirSync(dir, { recursive: true, mode: 0o700 }) ?? dir)
   const lock = StoreLock.acquire(dir)
   const life = new Lifetime()

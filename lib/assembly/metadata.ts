@@ -51,7 +51,7 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
     noting = Promise.all([noting, journal.settle()])
       .then(() => platform.noteIncarnation(id))
       .catch((error: Error) => {
-        if (!journal.stopped) process.emitWarning(`the key file: ${error.message}`)
+        if (!journal.stopped) process.emitWarning(`cannot update the key file: ${error.message}`)
       })
   })
   life.defer('disk', () => noting)

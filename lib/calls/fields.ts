@@ -65,7 +65,7 @@ export const text = checked('a string', isText, { type: 'string', minLength: 1 }
 export const textOrEmpty = checked('a string', isText, { type: 'string' })
 export const textMap = checked('an object of strings', isTextMap)
 export const number = checked('a number', isNumber, { type: 'number' })
-export const count = checked('a whole number from 0', isCount, { type: 'integer', minimum: 0 })
+export const count = checked('a non-negative integer', isCount, { type: 'integer', minimum: 0 })
 export const boolean = checked('true or false', isBoolean, { type: 'boolean' })
 export const flag = withDefault(boolean, false)
 
@@ -129,7 +129,7 @@ export function unpackPath(value: unknown): Path {
   if (typeof value === 'object' && value !== null && 'latin1' in value && isText(value.latin1)) {
     return Buffer.from(value.latin1, 'latin1')
   }
-  throw fail('EINVAL', 'a path is missing in a call')
+  throw fail('EINVAL', 'the call requires a path')
 }
 
 /** A path that the call stores without looking it up. */

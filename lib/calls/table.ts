@@ -84,7 +84,7 @@ export const DRIVE_CALLS = {
     // Resolving a path, as realpath does, looks at each folder above the token's own.
     access: 'read-folder',
     params: [arg('path', drivePath('allowed', 'above'))],
-    rest: { name: 'stat', summary: 'What a path is' },
+    rest: { name: 'stat', summary: 'Get the type and attributes of a path' },
   },
   opendir: { access: 'read-folder', params: [path, options({ after: since(1, withDefault(count, 0)) })] },
   open: {
@@ -96,20 +96,20 @@ export const DRIVE_CALLS = {
     access: 'write-folder',
     changesTree: true,
     params: [arg('path', notSymlink), options({ recursive: flag, mode: optional(count) })],
-    rest: { summary: 'Make a folder', renames: { recursive: 'parents' }, omits: ['mode'] },
+    rest: { summary: 'Create a folder', renames: { recursive: 'parents' }, omits: ['mode'] },
   },
   rm: {
     access: 'write-folder',
     changesTree: true,
     params: [entry, options({ recursive: flag, force: flag, isEmptyDirectory: since(1, flag) })],
-    rest: { name: 'remove', summary: 'Remove a file, or a folder', omits: ['force', 'isEmptyDirectory'] },
+    rest: { name: 'remove', summary: 'Remove a file or folder', omits: ['force', 'isEmptyDirectory'] },
   },
   // A symlink that is created, moved or linked could lead out of the token's folder.
   rename: {
     access: 'write-folder',
     changesTree: true,
     params: [arg('from', notSymlink), arg('to', drivePath('allowed'))],
-    rest: { summary: 'Rename or move; a file that is there is replaced' },
+    rest: { summary: 'Rename or move a file or folder, replacing an existing file' },
   },
   link: { access: 'write-folder', changesTree: true, params: [arg('existing', notSymlink), arg('path', notSymlink)] },
   symlink: { access: 'write-drive', changesTree: true, params: [arg('target', linkTarget), entry] },
@@ -134,7 +134,10 @@ export const DRIVE_CALLS = {
     access: 'write-folder',
     isKeyless: true,
     params: [syncOptions],
-    rest: { summary: 'Make sure that everything survives a power cut', omits: ['timeoutMs', 'confirms'] },
+    rest: {
+      summary: 'Write all changes to disk, so that they survive a power failure',
+      omits: ['timeoutMs', 'confirms'],
+    },
   },
 
   // History and conflicts. They need the whole drive, because a file may have moved into or out of a token's folder.
@@ -142,30 +145,34 @@ export const DRIVE_CALLS = {
     access: 'read-drive',
     params: [path, options({ limit: optional(count) })],
     result: results.versionLog,
-    rest: { summary: 'What happened to a file, or in a folder' },
+    rest: { summary: 'List the history of a file or folder' },
   },
   restore: {
     access: 'write-drive',
     changesTree: true,
     params: [path, options({ to: optional(followed), atMs: number, force: flag, signal }), progress],
-    rest: { summary: 'Bring back what was there at a time (milliseconds since 1970)' },
+    rest: { summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970)' },
   },
   conflicts: {
     access: 'read-drive',
     params: [],
     result: results.conflicts,
-    rest: { summary: 'What was changed on two devices at once' },
+    rest: { summary: 'List conflict copies' },
   },
   resolveConflict: {
     access: 'write-drive',
     changesTree: true,
     params: [path, arg('keep', oneOf('mine', 'theirs', 'both'))],
     result: results.names,
-    rest: { summary: 'Choose between the two sides' },
+    rest: { summary: 'Resolve a conflict by keeping one or both versions' },
   },
 
   // Content on this device
-  locality: { access: 'read-folder', params: [path], rest: { summary: 'How much of it is on this device' } },
+  locality: {
+    access: 'read-folder',
+    params: [path],
+    rest: { summary: 'Get how much of a file or folder is on this device' },
+  },
   copiesOf: {
     access: 'read-folder',
     params: [path],
@@ -176,33 +183,40 @@ export const DRIVE_CALLS = {
     params: [
       path,
       options({
-        from: optional(described(count, { description: 'a byte of the file: `next` of the page before' })),
+        from: optional(described(count, { description: 'byte offset in the file; use `next` from the previous page' })),
         limit: optional(described(count, { minimum: 1, maximum: MAX_FILE_CHUNKS, default: 1000 })),
-        fetch: described(flag, { description: 'get what the hash needs from other devices' }),
+        fetch: described(flag, { description: 'download missing data to compute the hash' }),
       }),
-      cancelling('hashing was cancelled'),
+      cancelling('hashing was canceled'),
     ],
-    rest: { name: 'chunks', summary: 'SHA-256 and chunks of a file, and the devices that have each' },
+    rest: {
+      name: 'chunks',
+      summary: 'List the SHA-256 and the chunks of a file, and the devices that have each chunk',
+    },
   },
-  pin: { access: 'write-folder', params: [path], rest: { summary: 'Fetch it, and keep it on this device' } },
-  unpin: { access: 'write-folder', params: [path], rest: { summary: 'Take a pin back' } },
+  pin: {
+    access: 'write-folder',
+    params: [path],
+    rest: { summary: 'Download a file or folder and keep it on this device' },
+  },
+  unpin: { access: 'write-folder', params: [path], rest: { summary: 'Remove a pin' } },
   evict: {
     access: 'write-folder',
     params: [path, progress],
-    rest: { summary: 'Take content off this device that others have' },
+    rest: { summary: 'Remove the local copy of data that other devices have' },
   },
   setCache: {
     access: 'write-drive',
     isKeyless: true,
     params: [arg('bytes', nullable(count))],
-    rest: { summary: 'Bytes that this device keeps at most; null: everything' },
+    rest: { summary: 'Set the cache size in bytes; null keeps all data' },
   },
   setBackend: {
     access: 'owner',
     isKeyless: true,
     params: [options({ address: nullable(text), credentials: withDefault(textMap, {}), cacheBytes: optional(count) })],
   },
-  moveSegments: { access: 'owner', isKeyless: true, params: [cancelling('waiting was cancelled')] },
+  moveSegments: { access: 'owner', isKeyless: true, params: [cancelling('waiting was canceled')] },
 
   // Devices and settings
   status: {
@@ -210,7 +224,7 @@ export const DRIVE_CALLS = {
     isKeyless: true,
     survivesReopen: true,
     params: [],
-    rest: { summary: 'The drive and this device' },
+    rest: { summary: 'Get the status of the drive and this device' },
   },
   key: { access: 'owner', isKeyless: true, params: [arg('kind', oneOf('full', 'read-only', 'storage'))] },
   peers: {
@@ -218,34 +232,34 @@ export const DRIVE_CALLS = {
     isKeyless: true,
     survivesReopen: true,
     params: [],
-    rest: { summary: 'Who is connected' },
+    rest: { summary: 'List the connected devices' },
   },
   addPeers: {
     access: 'write-drive',
     isKeyless: true,
     survivesReopen: true,
     params: [arg('addresses', described(addresses, { maxItems: 100 }))],
-    rest: { summary: 'Addresses of devices, HOST:PORT' },
+    rest: { summary: 'Add addresses of devices, as HOST:PORT' },
   },
   forgetPeer: {
     access: 'write-drive',
     isKeyless: true,
     survivesReopen: true,
     params: [arg('address', text)],
-    rest: { summary: 'Forget an address' },
+    rest: { summary: 'Remove a saved address' },
   },
   devices: {
     access: 'read-drive',
     isKeyless: true,
     survivesReopen: true,
     params: [],
-    rest: { summary: 'The devices of the drive' },
+    rest: { summary: 'List the devices of the drive' },
   },
   addDevice: {
     access: 'write-drive',
     survivesReopen: true,
     params: [arg('device', text), arg('role', oneOf('read-only', 'storage')), arg('name', text)],
-    rest: { summary: 'Enrol a device that holds a weaker key' },
+    rest: { summary: 'Enroll a read-only or storage device' },
   },
   setDevice: {
     access: 'write-drive',
@@ -262,25 +276,25 @@ export const DRIVE_CALLS = {
         isForced: optional(boolean),
       }),
     ],
-    rest: { summary: 'What a device offers, where it stands, whether it leaves' },
+    rest: { summary: 'Rename a device, set its capacity or zone, drain it, or set it aside' },
   },
   config: {
     access: 'read-drive',
     survivesReopen: true,
     params: [dir],
-    rest: { summary: 'The settings of the drive', omits: ['dir'] },
+    rest: { summary: 'List the settings of the drive', omits: ['dir'] },
   },
   setConfig: {
     access: 'write-drive',
     survivesReopen: true,
     params: [arg('name', text), arg('value', nullable(textOrEmpty)), dir],
-    rest: { summary: 'Change a setting; null: as if it had never been set', omits: ['dir'] },
+    rest: { summary: 'Change a setting; null restores the default', omits: ['dir'] },
   },
   waitPlaced: {
     access: 'write-drive',
     survivesReopen: true,
-    params: [cancelling('nobody waits any more')],
-    rest: { summary: 'Wait until everything is on all devices that are to hold it' },
+    params: [cancelling('waiting was canceled')],
+    rest: { summary: 'Wait until all data is on every device that should store it' },
   },
 
   // Maintenance
@@ -289,52 +303,52 @@ export const DRIVE_CALLS = {
     isKeyless: true,
     params: [
       options({ data: flag, repair: flag }),
-      cancelling('the check was cancelled', (args) => args.repair === true),
+      cancelling('the check was canceled', (args) => args.repair === true),
     ],
-    rest: { summary: 'Check the drive' },
+    rest: { summary: 'Check the consistency of the drive' },
   },
   scrub: {
     access: 'write-drive',
     isKeyless: true,
-    params: [options({ restart: flag }), cancelling('the scrub was cancelled')],
-    rest: { summary: 'Verify all that this device holds, and mend it' },
+    params: [options({ restart: flag }), cancelling('the scrub was canceled')],
+    rest: { summary: 'Verify all data on this device and repair damage' },
   },
   setScrubRate: {
     access: 'write-drive',
     isKeyless: true,
     params: [arg('bytesPerS', count)],
-    rest: { summary: 'Bytes a second that are verified in the background' },
+    rest: { summary: 'Set the rate of the background scrub in bytes per second' },
   },
   mend: {
     access: 'write-drive',
     isKeyless: true,
-    params: [cancelling('the repair was cancelled')],
-    rest: { summary: 'Bring back what is damaged or missing here' },
+    params: [cancelling('the repair was canceled')],
+    rest: { summary: 'Download damaged or missing data from other devices' },
   },
   gc: {
     access: 'write-drive',
     isKeyless: true,
     params: [progress],
-    rest: { summary: 'Give the space of deleted data back now' },
+    rest: { summary: 'Free the space of deleted data now' },
   },
 
   // Drives with a quorum or a chain
   setVoters: {
     access: 'write-drive',
     survivesReopen: true,
-    ifAbsent: 'who votes is chosen on a device with the full key',
-    params: [arg('devices', texts()), cancelling('nobody waits any more')],
+    ifAbsent: 'choosing the voters requires a device with the full key',
+    params: [arg('devices', texts()), cancelling('waiting was canceled')],
   },
   rebuildQuorum: {
     access: 'owner',
     survivesReopen: true,
-    ifAbsent: 'a quorum is rebuilt on a device with the full key',
+    ifAbsent: 'rebuilding the quorum requires a device with the full key',
     params: [],
   },
   moveOrder: {
     access: 'owner',
     survivesReopen: true,
-    ifAbsent: 'a drive is moved on a device with the full key',
+    ifAbsent: 'moving the drive to another etcd cluster requires a device with the full key',
     params: [options({ address: optional(text), force: flag })],
   },
   chain: {
@@ -342,7 +356,7 @@ export const DRIVE_CALLS = {
     survivesReopen: true,
     ifAbsent: CANNOT_READ,
     params: [options({ blocks: optional(described(capped(MAX_SHOWN_BLOCKS), { maximum: 1000 })) })],
-    rest: { summary: 'The chain of a drive with --order chain: blocks, coins, branches' },
+    rest: { summary: 'Get the blocks, coins and branches of a drive with --order chain' },
   },
   prove: { access: 'write-folder', ifAbsent: CANNOT_READ, params: [path, abortSignal] },
   record: {
@@ -350,7 +364,7 @@ export const DRIVE_CALLS = {
     ifAbsent: CANNOT_READ,
     params: [record, abortSignal],
     rest: {
-      summary: 'Record files: list, create, count, read, append or delete; changes answer when they are confirmed',
+      summary: 'List, create, count, read, append to or delete record files; a change returns once it is confirmed',
     },
   },
 
@@ -403,7 +417,7 @@ export const OTHER_CALLS = {
   copy: {
     access: 'write-folder',
     params: [arg('from', followed), arg('to', followed), abortSignal],
-    rest: { summary: 'Copy a file, or a folder with all that is in it', isOnlyWay: true },
+    rest: { summary: 'Copy a file, or a folder with its contents', isOnlyWay: true },
   },
 
   // The daemon itself
