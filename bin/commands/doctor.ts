@@ -66,8 +66,21 @@ Examples:
 }
 
 function linesOf({ name, result, text, fix }: Check): string[] {
-  const line = RESULTS[result].padEnd(COLUMN) + TITLES[name].padEnd(COLUMN) + visible(text)
-  return fix === undefined ? [line] : [line, `${' '.repeat(2 * COLUMN)}Fix: ${fix}`]
+  const lines = [visible(text), ...(fix === undefined ? [] : [`Fix: ${fix}`])].flatMap(wrapped)
+  const label = RESULTS[result].padEnd(COLUMN) + TITLES[name]
+  return lines.map((line, i) => (i === 0 ? label : '').padEnd(2 * COLUMN) + line)
+}
+
+/** Breaks a text to fit beside the labels on a terminal, but never within a command in backticks. */
+function wrapped(text: string): string[] {
+  const width = (process.stdout.columns || Infinity) - 2 * COLUMN
+  const lines: string[] = []
+  for (const word of text.match(/(?:`[^`]*`|\S)+/g) ?? []) {
+    const last = lines.at(-1)
+    if (last !== undefined && last.length + 1 + word.length <= width) lines[lines.length - 1] = `${last} ${word}`
+    else lines.push(word)
+  }
+  return lines
 }
 
 function summaryOf(checks: readonly Check[]): string {

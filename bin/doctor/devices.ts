@@ -55,6 +55,6 @@ export function checkVersions({ verdict, network }: DriveStatus, devices: readon
     )
   if (newer.length > 0)
     return warning(`A newer version of dfs runs on ${listOf(newer)}.`, 'Upgrade dfs on this device.')
-  if (same.length === 0) return skipped('No other device has reported its version.')
+  if (same.length === 0) return skipped('The versions of other devices are not known here.')
   return ok(`dfs on ${listOf(same)} supports the same features as here.`)
 }

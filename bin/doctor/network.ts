@@ -84,9 +84,9 @@ export function checkDevices(devices: readonly DeviceStatus[], network: NetworkS
     return failing.length > 0
       ? warning(`No other device has been reached yet.${attempts}`, REACH)
       : skipped('The drive has no other devices.')
-  const connected = `${others.length - absent.length} of ${others.length} connected.`
-  if (absent.length === 0) return ok(connected)
-  return warning(`${connected} ${lastSeenText(absent, nowMs)}.${attempts}`, REACH)
+  const connected = `${others.length - absent.length} of ${others.length} connected`
+  if (absent.length === 0) return ok(`${connected}.`)
+  return warning(`${connected}; ${lastSeenText(absent, nowMs)}.${attempts}`, REACH)
 }
 
 /** Opens a TCP connection to each known address, and closes it again without sending anything. */

@@ -79,6 +79,8 @@ export function assembleStorage(
   replaced?.()
   const share = new SealedShare({ ...below, isFull })
   const { ownShare, reports, factors } = share
+  // Other devices ignore the reports of a guest, so repeat ours in case this device has just been enrolled.
+  members.added.on(() => reports.changed())
   if (db.getMeta('finished') !== 1) {
     db.setMeta('finished', 1)
     journal.touched()

@@ -55,7 +55,7 @@ export function verdictOf(facts: VerdictFacts): Verdict {
   }
   const findings = [
     ...faults(situation),
-    ...(status.keyKind === 'storage' ? storing(situation) : [redundancy(situation), arrival(situation)]),
+    ...(status.keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]),
     ...chores(situation),
   ].filter((finding) => finding !== undefined)
   findings.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level))
@@ -65,7 +65,7 @@ export function verdictOf(facts: VerdictFacts): Verdict {
       ...finding('warning', 'attention', 'Needs attention', 'Needs attention: see the warning below.'),
       others: findings,
     }
-  return { ...(first.level === 'safe' ? allClear(first, situation) : first), others: rest }
+  return { ...headline(first, situation), others: rest }
 }
 
 function finding(
@@ -78,11 +78,17 @@ function finding(
   return { level, code, title, text, ...(advice !== undefined && { advice }) }
 }
 
-/** Adds "Up to date", which may be said only if there is no other finding. */
-function allClear(safe: Finding, { connected }: Situation): Finding {
-  return connected.length > 0
-    ? { ...safe, code: 'up-to-date', title: 'Up to date', text: `Up to date. ${safe.text}` }
-    : { ...safe, code: 'offline', title: 'Offline', text: `Offline. ${safe.text}` }
+/** Adds the words that describe the drive as a whole, which only the most serious finding may claim. */
+function headline(first: Finding, { connected }: Situation): Finding {
+  const titled = (code: Finding['code'], title: string): Finding => ({
+    ...first,
+    code,
+    title,
+    text: `${title}. ${first.text}`,
+  })
+  if (first.level === 'safe')
+    return connected.length > 0 ? titled('up-to-date', 'Up to date') : titled('offline', 'Offline')
+  return first.code === 'syncing' ? titled('syncing', 'Syncing') : first
 }
 
 /** Lost or damaged data, and parts that have stopped working. */
@@ -146,7 +152,7 @@ function redundancy(situation: Situation): Finding {
   if (onlyHere && onlyHere.changes > 0) {
     const text = 'Recent changes exist only on this device'
     return situation.connected.length > 0
-      ? finding('busy', 'syncing', 'Syncing', `Syncing. ${text}.`)
+      ? finding('busy', 'syncing', 'Syncing', `${text}.`)
       : finding(
           'danger',
           'only-here',
@@ -187,7 +193,7 @@ function redundancy(situation: Situation): Finding {
   }
   if (!onlyHere) return finding('busy', 'checking', 'Checking', 'Checking whether other devices have all files.')
   const behind = lagging(situation)
-  if (behind.length > 0) return finding('busy', 'syncing', 'Syncing', `Syncing with ${namesOf(behind)}. ${held}.`)
+  if (behind.length > 0) return finding('busy', 'syncing', 'Syncing', `${held}; still sending to ${namesOf(behind)}.`)
   const absent = (situation.connected.length > 0 ? holders : others).filter((d) => !d.isConnected)
   return finding(
     'safe',
@@ -260,7 +266,7 @@ function shortfall(
     if (absent.length > 0) return stuck(lastSeenText(absent, nowMs), connectAdvice(situation, absent))
   }
   const left = placement?.secondsLeft ? ` Time left: ${formatSpan(placement.secondsLeft * 1000)}.` : ''
-  return finding('busy', 'syncing', 'Syncing', `Syncing with ${namesOf(taking)}. ${text}.${left}`)
+  return finding('busy', 'syncing', 'Syncing', `${text}; exchanging data with ${namesOf(taking)}.${left}`)
 }
 
 /** The connected devices that do not have everything yet. */
@@ -270,7 +276,9 @@ function lagging({ status, connected, holders, self, keepers }: Situation): Devi
   if (behind.length > 0 || placement) return behind
   const taking = holders.filter((d) => d.isConnected)
   const isKeeper = self && keepers ? keepers.has(self.device) : cache.limitBytes === null
-  return copies < taking.length + Number(isKeeper) ? taking : []
+  if (copies >= taking.length + Number(isKeeper) || (status.chunks.owed > 0 && isKeeper)) return []
+  const lacking = taking.filter((d) => d.placement?.lacksChunks !== 0)
+  return lacking.length > 0 ? lacking : taking
 }
 
 /** Whether this device has everything that it is meant to have. */
@@ -284,7 +292,7 @@ function arrival(situation: Situation): Finding | undefined {
   if (network?.wanted.pins) return receiving(situation, 'Some pinned data')
   const ahead = connected.filter((d) => peers.some((p) => p.device === d.device && p.owedFromPeer > 0))
   return ahead.length > 0
-    ? finding('busy', 'syncing', 'Syncing', `Syncing. Receiving changes from ${namesOf(ahead)}.`)
+    ? finding('busy', 'syncing', 'Syncing', `Receiving changes from ${namesOf(ahead)}.`)
     : undefined
 }
 
@@ -301,7 +309,7 @@ function receiving(situation: Situation, what: string): Finding {
         `${text}; ${lastSeenText(absent, nowMs)}.`,
         connectAdvice(situation, absent),
       )
-    : finding('busy', 'syncing', 'Syncing', `Syncing. ${text}.`)
+    : finding('busy', 'syncing', 'Syncing', `${text}.`)
 }
 
 /** A storage device cannot read the drive, so it speaks only of what it holds itself. */
@@ -380,7 +388,7 @@ function* chores({ status, daemon, others }: Situation): Generator<Finding> {
 /** Without a daemon, the advice to start it comes with its own finding. */
 function connectAdvice({ daemon }: Situation, absent: readonly DeviceStatus[]): string | undefined {
   if (daemon === 'stopped') return undefined
-  return `Start dfs on ${absent.length === 1 ? absent[0].name : 'those devices'}. If it is already running, run \`dfs doctor\`.`
+  return `Start dfs on ${absent.length === 1 ? absent[0].name : 'one of them'}. If it is already running, run \`dfs doctor\`.`
 }
 
 function enrollCommand(device: string, role: string): string {

@@ -1,0 +1,62 @@
+/** The checks of `dfs doctor`, on facts that this machine cannot be made to have. */
+import test from 'brittle'
+import { checkClock, checkVersions } from '../../bin/doctor/devices.js'
+import { checkDisk } from '../../bin/doctor/disk.js'
+import { checkFuse, type FuseFacts } from '../../bin/doctor/fuse.js'
+import type { DeviceStatus, DriveStatus } from '../../lib/api.js'
+
+const NOW_MS = Date.UTC(2027, 0, 1)
+const HOUR_MS = 3_600_000
+
+test('each obstacle to mounting has its own fix', (t) => {
+  const user: FuseFacts = {
+    platform: 'linux',
+    hasAddon: true,
+    isRoot: false,
+    process: 'NoNewPrivs:\t0\n',
+    deviceError: undefined,
+    helper: 'setuid',
+  }
+  const root: FuseFacts = { ...user, isRoot: true, helper: 'missing', process: 'CapEff:\t000001ffffffffff\n' }
+  t.alike([checkFuse(user).result, checkFuse(root).result], ['ok', 'ok'])
+  const cases: [FuseFacts, string][] = [
+    [{ ...user, platform: 'darwin' }, 'dfs webdav on'],
+    [{ ...user, hasAddon: false }, 'build:addon'],
+    [{ ...user, process: undefined }, 'mount -t proc'],
+    [{ ...user, deviceError: 'ENOENT' }, 'modprobe fuse'],
+    [{ ...user, deviceError: 'EACCES' }, 'chmod 666'],
+    [{ ...user, helper: 'missing' }, 'apt install fuse3'],
+    [{ ...user, helper: 'plain' }, 'fuse3 again'],
+    [{ ...user, process: 'NoNewPrivs:\t1\n' }, 'NoNewPrivileges'],
+    [{ ...root, process: 'CapEff:\t00000000a80425fb\n' }, '--cap-add SYS_ADMIN'],
+  ]
+  for (const [facts, advice] of cases) {
+    const { result, fix } = checkFuse(facts)
+    t.ok(result === 'failed' && fix?.includes(advice), advice)
+  }
+})
+
+test('a full disk fails, and a small or unsuitable one is a warning', (t) => {
+  const disk = (type: number, freeMiB: number): string =>
+    checkDisk({ type, bsize: 1 << 20, blocks: 100_000, bavail: freeMiB }).result
+  const [ext4, tmpfs, nfs, unknown] = [0xef53, 0x01021994, 0x6969, 0x1234]
+  t.alike([disk(ext4, 5000), disk(unknown, 5000), disk(ext4, 500), disk(ext4, 5)], ['ok', 'ok', 'warning', 'failed'])
+  t.alike([disk(tmpfs, 5000), disk(nfs, 5000)], ['warning', 'warning'])
+})
+
+test('the clock is compared with the calendar, the store and the other devices', (t) => {
+  t.is(checkClock(NOW_MS, NOW_MS - HOUR_MS).result, 'ok')
+  t.is(checkClock(HOUR_MS, undefined).result, 'failed')
+  t.is(checkClock(NOW_MS, NOW_MS + HOUR_MS).result, 'warning')
+  const { text } = checkClock(NOW_MS, undefined, [{ name: 'desk', clockSkewMs: -3 * HOUR_MS } as DeviceStatus])
+  t.ok(text.includes('desk was at least 3 hours behind'), text)
+})
+
+test('another version is a warning, and another protocol a failure', (t) => {
+  const check = (version: DeviceStatus['version'], refused = {}): string =>
+    checkVersions({ verdict: {}, network: { refused, dials: [] } } as unknown as DriveStatus, [
+      { name: 'desk', version } as DeviceStatus,
+    ]).result
+  t.alike([check('same'), check('older'), check('newer'), check(undefined)], ['ok', 'warning', 'warning', 'skipped'])
+  t.is(check('same', { 'it speaks another version of the protocol': 1 }), 'failed')
+})

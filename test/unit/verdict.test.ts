@@ -1,0 +1,242 @@
+/** The verdict with which `dfs status` and the web page begin. */
+import test from 'brittle'
+import fc from 'fast-check'
+import type { DeviceStatus, DriveStatus, PeerStatus, Verdict } from '../../lib/api.js'
+import { verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
+import { formatSize, lastSeenText, listOf, plural } from '../../lib/status/wording.js'
+
+const NOW_MS = 1_800_000_000_000
+const HOUR_MS = 3_600_000
+const MIB = 1 << 20
+
+function device(name: string, more: Partial<DeviceStatus> = {}): DeviceStatus {
+  return {
+    device: name.padEnd(52, 'y'),
+    name,
+    role: 'full',
+    isThisDevice: false,
+    isConnected: true,
+    isAway: false,
+    lastSeenMs: NOW_MS,
+    ...more,
+  }
+}
+
+const LAPTOP = device('laptop', { isThisDevice: true, isConnected: false })
+const DESK = device('desk')
+const DESK_OFF = device('desk', { isConnected: false, lastSeenMs: NOW_MS - 2.5 * HOUR_MS })
+const BOX = device('box', { role: 'storage' })
+const GUEST = device('box', { role: 'guest' })
+
+const peer = ({ device: id, name, role }: DeviceStatus, more: Partial<PeerStatus> = {}): PeerStatus =>
+  ({ device: id, name, role, owedToPeer: 0, owedFromPeer: 0, ...more }) as PeerStatus
+
+const HEALTHY = {
+  device: LAPTOP.device,
+  keyKind: 'full',
+  files: 100,
+  logicalBytes: 500 * MIB,
+  chunks: { here: 100, hereBytes: 500 * MIB, owed: 0, owedBytes: 0 },
+  cache: { limitBytes: null },
+  disk: { freeBytes: 9000 * MIB },
+  peers: [] as PeerStatus[],
+  damaged: 0,
+  dirtyBytes: 0,
+  conflicts: 0,
+  copies: 2,
+  placement: null,
+  onlyHere: { files: 0, bytes: 0, changes: 0 },
+} as DriveStatus
+
+const TWELVE = { copies: 1, onlyHere: { files: 12, bytes: 340 * MIB, changes: 0 } }
+const OWED = { chunks: { ...HEALTHY.chunks, owed: 3, owedBytes: 3 * MIB } }
+const CACHE = { cache: { limitBytes: 100 * MIB, usedBytes: 0, pins: 0 }, ...OWED }
+const STORAGE = { keyKind: 'storage', snapshot: { device: DESK.device, name: 'desk', madeMs: 1, bytes: 1 } } as const
+const placed = (more: Partial<NonNullable<DriveStatus['placement']>>): Partial<DriveStatus> => ({
+  placement: {
+    wanted: 2,
+    possible: 2,
+    chunksUnder: 0,
+    copiesOwed: 0,
+    bytesOwed: 0,
+    secondsLeft: 0,
+    usableBytes: 0,
+    isFull: false,
+    lacking: 0,
+    heldBytes: 0,
+    silent: [],
+    ...more,
+  },
+})
+const troubled = (storedBytes: number): Partial<DriveStatus> => ({
+  backend: { storedBytes, trouble: { fault: 'denied', why: 'denied', sinceMs: 1 } } as NonNullable<
+    DriveStatus['backend']
+  >,
+})
+
+function verdict(
+  others: DeviceStatus[],
+  status: Partial<DriveStatus> = {},
+  facts: Partial<VerdictFacts> = {},
+): Verdict {
+  return verdictOf({
+    status: { ...HEALTHY, ...status },
+    devices: [LAPTOP, ...others],
+    nowMs: NOW_MS,
+    daemon: 'running',
+    ...facts,
+  })
+}
+
+test('the everyday verdicts', (t) => {
+  t.is(verdict([DESK, BOX], { copies: 3 }).text, 'Up to date. All files are on 3 devices.')
+  t.is(
+    verdict([DESK_OFF], TWELVE).text,
+    '12 files (340 MiB) exist only on this device; desk was last seen 2 hours ago.',
+  )
+  t.is(
+    verdict([DESK], TWELVE).text,
+    'Syncing. 12 files (340 MiB) exist only on this device; exchanging data with desk.',
+  )
+  t.is(
+    verdict([], { copies: 1 }).text,
+    '100 files (500 MiB) exist only on this device. The drive has no other devices.',
+  )
+  t.is(verdict([DESK_OFF]).text, 'Offline. All files are on 2 devices; desk was last seen 2 hours ago.')
+})
+
+test('each situation has its level and its code', (t) => {
+  const full = { ...DESK, placement: { isFull: true } as NonNullable<DeviceStatus['placement']> }
+  const onlyLaptop = { keepers: new Set([LAPTOP.device]) }
+  const cases: [string, Verdict, string][] = [
+    ['an empty drive', verdict([], { files: 0 }), 'warning lone'],
+    ['the only other device is set aside', verdict([{ ...DESK_OFF, isAway: true }]), 'danger lone'],
+    ['a guest is no copy', verdict([GUEST]), 'danger lone'],
+    [
+      'a rename is only here',
+      verdict([DESK_OFF], { onlyHere: { files: 0, bytes: 0, changes: 1 } }),
+      'danger only-here',
+    ],
+    ['the connected device has only a cache', verdict([DESK], TWELVE, onlyLaptop), 'danger only-here'],
+    ['the connected device is full', verdict([full], TWELVE), 'danger only-here'],
+    ['a cache and one full copy', verdict([DESK], { ...CACHE, copies: 1 }), 'danger few-copies'],
+    ['a cache and two full copies', verdict([DESK, BOX], CACHE), 'safe up-to-date'],
+    [
+      'pinned files are on their way',
+      verdict([DESK, BOX], { ...CACHE, network: { wanted: { pins: 1 } } as DriveStatus['network'] }),
+      'busy syncing',
+    ],
+    ['replication 1', verdict([DESK], { ...placed({ wanted: 1, possible: 1 }), copies: 1 }), 'danger few-copies'],
+    ['a folder with one copy', verdict([DESK], { ...placed({}), copies: 1 }), 'danger few-copies'],
+    ['replication 3 on two devices', verdict([DESK], placed({ wanted: 3 })), 'danger few-copies'],
+    ['copies are being made', verdict([DESK], placed({ copiesOwed: 1 })), 'busy syncing'],
+    [
+      'the third holder is off',
+      verdict([DESK_OFF, BOX], placed({ wanted: 3, possible: 3, copiesOwed: 1 })),
+      'warning few-copies',
+    ],
+    ['a share is complete', verdict([DESK, BOX], { ...placed({}), ...OWED }), 'safe up-to-date'],
+    ['a third device is catching up', verdict([DESK, BOX]), 'busy syncing'],
+    ['changes are on their way out', verdict([DESK], { peers: [peer(DESK, { owedToPeer: 1 })] }), 'busy syncing'],
+    ['changes are on their way in', verdict([DESK], { peers: [peer(DESK, { owedFromPeer: 1 })] }), 'busy syncing'],
+    ['just joined', verdict([DESK], { ...OWED, copies: 1 }), 'busy syncing'],
+    [
+      'joined, and the others have left',
+      verdict([DESK_OFF, { ...BOX, isConnected: false }], OWED),
+      'warning incomplete',
+    ],
+    ['unsaved writes', verdict([DESK], { dirtyBytes: 1 }), 'busy saving'],
+    ['not counted yet', verdict([DESK], { onlyHere: undefined }), 'busy checking'],
+    ['no daemon', verdict([DESK_OFF], {}, { daemon: 'stopped' }), 'warning stopped'],
+    ['no daemon, and unsent files', verdict([DESK_OFF], TWELVE, { daemon: 'stopped' }), 'danger only-here'],
+    ['an older daemon', verdict([DESK], {}, { daemon: 'older' }), 'warning older-daemon'],
+    ['no quorum', verdict([DESK], {}, { lacksQuorum: true }), 'danger no-quorum'],
+    ['no leader', verdict([DESK], { quorum: { voters: [], mayLose: null } }), 'danger no-quorum'],
+    ['damage', verdict([DESK], { damaged: 1 }), 'danger damaged'],
+    ['loss', verdict([DESK], { lost: { files: 1, paths: ['/a'] }, copies: 0 }), 'danger lost'],
+    ['a full disk', verdict([DESK], { disk: { ...HEALTHY.disk, freeBytes: 0 } }), 'danger disk-full'],
+    ['no room for changes', verdict([DESK], {}, { isShortOfRoom: true }), 'danger disk-full'],
+    ['a back end with data fails', verdict([DESK], troubled(MIB)), 'danger backend'],
+    ['an empty back end fails', verdict([DESK], troubled(0)), 'warning backend'],
+    ['conflicts', verdict([DESK], { conflicts: 2 }), 'warning conflicts'],
+    ['a warning', verdict([DESK], {}, { hasProblem: true }), 'warning attention'],
+    ['a storage device', verdict([DESK], STORAGE), 'safe up-to-date'],
+    [
+      'a storage device with its share',
+      verdict([DESK], { ...STORAGE, ...OWED }, { missingBytes: 0 }),
+      'safe up-to-date',
+    ],
+    ['a storage device that is receiving', verdict([DESK], { ...STORAGE, ...OWED }), 'busy syncing'],
+    ['a storage device without a snapshot', verdict([DESK], { ...STORAGE, snapshot: null }), 'busy syncing'],
+    ['a storage device that has met nobody', verdict([], STORAGE), 'warning incomplete'],
+  ]
+  for (const [name, { level, code }, expected] of cases) t.is(`${level} ${code}`, expected, name)
+})
+
+test('a storage device that is not enrolled is named with the command, also beside a worse finding', (t) => {
+  const command = '`dfs devices add boxyyyyyyyyy --role storage`'
+  const { code, others } = verdict([GUEST], { peers: [peer(GUEST, { keyKind: 'storage' })] })
+  t.is(code, 'lone')
+  t.ok(others[0].advice?.includes(command))
+  const own = verdict([], { ...STORAGE, device: GUEST.device }, { devices: [{ ...GUEST, isThisDevice: true }, DESK] })
+  t.ok(own.advice?.includes(command), 'on the storage device itself')
+  t.is(
+    verdict([DESK, GUEST], { peers: [peer(GUEST, { keyKind: 'read-only' })] }).code,
+    'up-to-date',
+    'a reader need not be',
+  )
+})
+
+test('no combination of facts is safe unless each of them is', (t) => {
+  const harmless: Partial<DriveStatus>[] = [
+    {},
+    { copies: 3 },
+    { files: 0 },
+    CACHE,
+    placed({}),
+    { keyKind: 'read-only' },
+  ]
+  const harmful: [Partial<DriveStatus>, Partial<VerdictFacts>?][] = [
+    [TWELVE],
+    [{ copies: 1 }],
+    [{ copies: 0 }],
+    [{ onlyHere: undefined }],
+    [{ onlyHere: { files: 0, bytes: 0, changes: 1 } }],
+    [{ dirtyBytes: 1 }],
+    [{ damaged: 1 }],
+    [{ conflicts: 1 }],
+    [{ lost: { files: 1, paths: ['/a'] } }],
+    [troubled(1)],
+    [placed({ wanted: 4 })],
+    [placed({ copiesOwed: 1 })],
+    [placed({ lacking: 1 })],
+    [{}, { daemon: 'stopped' }],
+    [{}, { daemon: 'older' }],
+    [{}, { lacksQuorum: true }],
+    [{}, { isShortOfRoom: true }],
+    [{}, { hasProblem: true }],
+  ]
+  const situations = fc.tuple(
+    fc.subarray([DESK_OFF, BOX, device('tv', { role: 'read-only' })]),
+    fc.subarray(harmless),
+    fc.shuffledSubarray(harmful, { maxLength: 3 }),
+  )
+  const check = fc.property(situations, ([others, base, harms]) => {
+    const status = Object.assign({}, ...base, ...harms.map(([part]) => part)) as Partial<DriveStatus>
+    const found = verdict(others, status, Object.assign({}, ...harms.map(([, part]) => part)) as Partial<VerdictFacts>)
+    const texts = [found, ...found.others].map(({ text }) => text).join(' ')
+    if (/undefined|NaN|null| [.;]/.test(texts)) return false
+    if (texts.includes('Up to date') && (found.level !== 'safe' || !others.some((d) => d.isConnected))) return false
+    return found.level !== 'safe' || (harms.length === 0 && others.length > 0)
+  })
+  t.execution(() => fc.assert(check, { numRuns: 3000 }))
+})
+
+test('numbers and lists', (t) => {
+  t.alike([plural(1, 'file'), plural(1_234_567, 'file')], ['1 file', '1,234,567 files'])
+  t.alike([0, 1023, 1024, 340 * MIB].map(formatSize), ['0 B', '1023 B', '1.0 KiB', '340 MiB'])
+  t.alike([listOf(['a']), listOf(['a', 'b']), listOf(['a', 'b', 'c', 'd'], 9)], ['a', 'a and b', 'a, b, c and 6 more'])
+  const never = { name: 'box', lastSeenMs: null }
+  t.is(lastSeenText([never], NOW_MS), 'box has not connected to this device yet')
+  t.is(lastSeenText([never, DESK_OFF], NOW_MS), 'box and desk are not connected (desk was last seen 2 hours ago)')
+})
