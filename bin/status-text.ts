@@ -120,7 +120,7 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
     ['Voters', quorum && votersText(quorum)],
     ['Disk', `${formatBytes(disk.segments + disk.index + disk.wal)} used, ${formatBytes(disk.freeBytes)} free`],
     [
-      'Cache',
+      s.placement ? 'Capacity' : 'Cache',
       cache.limitBytes !== null &&
         `${formatBytes(cache.usedBytes)} of ${formatBytes(cache.limitBytes)} used${cache.pins > 0 ? `, ${plural(cache.pins, 'pin')}` : ''}`,
     ],
@@ -181,7 +181,11 @@ function storage(s: DriveStatus): Row[] {
   return [
     [
       'Keeps',
-      cache.limitBytes !== null ? 'recently used and pinned files' : placement ? 'its share of the data' : 'all data',
+      placement
+        ? 'its share of the data, and recently used and pinned files'
+        : cache.limitBytes === null
+          ? 'all data'
+          : 'recently used and pinned files',
     ],
     ['Stored here', amount(chunks.here, chunks.hereBytes)],
     ['Not here', amount(chunks.owed, chunks.owedBytes)],

@@ -68,6 +68,21 @@ export function verdictOf(facts: VerdictFacts): Verdict {
   return { ...headline(first, situation), others: rest }
 }
 
+/** A drive without a network assumes that no daemon is running. A daemon that is still starting corrects that. */
+export function verdictInDaemon({ others, ...first }: Verdict): Verdict {
+  const corrected = (one: Finding): Finding =>
+    one.code === 'stopped'
+      ? finding(
+          'warning',
+          'incomplete',
+          'Not syncing',
+          'Not syncing: the daemon has not started its network yet.',
+          'If this persists, see daemon.log in the store.',
+        )
+      : one
+  return { ...corrected(first), others: others.map(corrected) }
+}
+
 function finding(
   level: Finding['level'],
   code: Finding['code'],
@@ -251,7 +266,11 @@ function shortfall(
     if (placement.wanted < 2)
       return stuck('the drive is set to keep one copy', 'Run `dfs config set replication 2` to keep two.')
     if (placement.possible < placement.wanted && placement.copiesOwed === 0)
-      return stuck(`only ${plural(placement.possible, 'device')} can keep a copy`, addDevice, 'danger')
+      return stuck(
+        `only ${plural(Math.max(placement.possible, copies), 'device')} can keep a copy`,
+        addDevice,
+        'danger',
+      )
     if (placement.isFull && self) full.push(self)
     if (placement.copiesOwed === 0 && placement.silent.length === 0 && copies < 2 && absent.length === 0)
       return stuck('no further copies are planned', 'Run `dfs config` to see whether a folder is set to keep one copy.')

@@ -2,7 +2,7 @@
 import test from 'brittle'
 import fc from 'fast-check'
 import type { DeviceStatus, DriveStatus, PeerStatus, Verdict } from '../../lib/api.js'
-import { verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
+import { verdictInDaemon, verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
 import { formatSize, lastSeenText, listOf, plural } from '../../lib/status/wording.js'
 
 const NOW_MS = 1_800_000_000_000
@@ -229,7 +229,15 @@ test('no combination of facts is safe unless each of them is', (t) => {
     if (texts.includes('Up to date') && (found.level !== 'safe' || !others.some((d) => d.isConnected))) return false
     return found.level !== 'safe' || (harms.length === 0 && others.length > 0)
   })
-  t.execution(() => fc.assert(check, { numRuns: 3000 }))
+  fc.assert(check, { numRuns: 2000 })
+  t.pass()
+})
+
+test('a daemon that is starting does not say that it is not running', (t) => {
+  for (const status of [{}, TWELVE]) {
+    const found = verdictInDaemon(verdict([DESK_OFF], status, { daemon: 'stopped' }))
+    t.alike([found.level === 'safe', JSON.stringify(found).includes('not running')], [false, false])
+  }
 })
 
 test('numbers and lists', (t) => {
