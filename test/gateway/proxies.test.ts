@@ -139,7 +139,7 @@ test(
     await page.getByRole('dialog').getByRole('button', { name: 'Rename' }).click()
     await row('note.txt').locator('.pick').click()
     await button('Share').click()
-    await button('Make a link').click()
+    await button('Create link').click()
     const link = await page.getByLabel('Address').inputValue()
     await page.keyboard.press('Escape')
     await row('large').locator('.pick').click()

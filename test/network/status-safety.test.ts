@@ -1,10 +1,9 @@
 /** The status, the metrics and the web page report data as safe only when it is. */
 import test from 'brittle'
-import { build } from 'esbuild'
 import { randomBytes } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import type { Verdict } from '../../lib/api.js'
 import { turn } from '../../lib/clock.js'
 import { Drive } from '../../lib/drive.js'
 import { Metrics } from '../../lib/gateway/metrics.js'
@@ -15,27 +14,11 @@ import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
 
-interface Verdict {
-  level: string
-  text: string
-}
-
-/** The web page is built separately, for browsers, so bundle its module here. */
-const page = build({
-  entryPoints: [fileURLToPath(new URL('../../../lib/gateway/page/safety.ts', import.meta.url))],
-  bundle: true,
-  format: 'esm',
-  write: false,
-}).then(
-  ({ outputFiles: [{ text }] }) =>
-    import(`data:text/javascript,${encodeURIComponent(text)}`) as Promise<{
-      safetyOf: (status: unknown, devices: unknown) => Verdict
-    }>,
-)
-
-async function verdictOf({ drive }: Device): Promise<Verdict> {
-  const { safetyOf } = await page
-  return safetyOf(await drive.status(), await drive.devices())
+/** These devices have no daemon, so show their connections to the status as a daemon would. */
+async function verdictOf({ drive, swarm }: Device): Promise<Verdict> {
+  const network = { peers: () => swarm.peers(), status: async () => undefined, close: async () => {} }
+  drive.network ??= network as unknown as Drive['network']
+  return (await drive.status()).verdict!
 }
 
 const safe = (device: Device): Promise<Verdict> =>
@@ -97,7 +80,7 @@ test('a file written a moment after everything was safe counts as only here', LO
   const desk = await home.add('desk')
   const box = await home.add('box')
   await write(desk.drive, '/old', randomBytes(50_000))
-  t.is((await safe(desk)).text, 'Everything is safe: all files are on two devices.')
+  t.is((await safe(desk)).text, 'Up to date. All files are on 2 devices.')
   await home.leave(box)
   await safe(desk)
   await write(desk.drive, '/new', randomBytes(50_000))
@@ -119,7 +102,7 @@ test('a cache is no second copy, and the page counts the copies that exist', LON
   t.not((await verdictOf(lap)).level, 'safe')
   t.ok(/^dfs_known_copies 1$/m.test(await new Metrics().text(await lap.drive.status())))
   await home.add('box')
-  t.is((await safe(lap)).text, 'Everything is safe: all files are on two devices.', 'not three')
+  t.is((await safe(lap)).text, 'Up to date. All files are on 2 devices.', 'not three')
 })
 
 test('a factor that cannot be met is not safe, and a doubted device holds no copy', LONG, async (t) => {
