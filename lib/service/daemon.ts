@@ -13,6 +13,7 @@
  */
 import type { DriveApi, DriveStatus, OnProgress } from '../api.js'
 import { fail } from '../errors.js'
+import { verdictInDaemon } from '../status/verdict.js'
 import { within } from '../util/wait.js'
 import type { ServiceApi } from './calls.js'
 import { SERVER_TITLES, type HttpAnswer, type HttpRequest, type ServerKind, type ServerSettings } from '../client/http-request.js'
@@ -135,7 +136,7 @@ export class Daemon implements ServiceApi {
     const servers = Object.fromEntries([...this.#servers].map(([kind, { address, publicUrl, fingerprint }]) => {
       return [kind, { url: `${fingerprint ? 'https' : 'http'}://${address}`, publicUrl, fingerprint }]
     }))
-    return { ...status, program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
+    return { ...status, verdict: status.verdict && verdictInDaemon(status.verdict), program, servers, http: this.#servers.get('http')?.address ?? null, s3: this.#servers.get('s3')?.address ?? null, webdav: this.#servers.get('webdav')?.address ?? null, mountpoints: this.mountpoints(), warnings } as DriveStatus
   }
 
   /** A server that runs already is replaced when the new one does. */
