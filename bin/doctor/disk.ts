@@ -5,9 +5,9 @@ import { dirname, join } from 'node:path'
 import { formatBytes } from '../output.js'
 import { codeOf, failed, ok, warning, type Outcome } from './check.js'
 
-/** dfs refuses writes at about this much free space (lib/store/space.ts). */
-const FULL_BYTES = 32 << 20
-const FULL_SHARE = 0.08
+/** dfs refuses writes below about this much free space: its margin and its reserve (lib/store/space.ts). */
+const FULL_BYTES = 64 << 20
+const FULL_SHARE = 0.14
 const LOW_BYTES = 1 << 30
 const CHOOSE = 'Choose a folder on a local disk with --store or DFS_STORE.'
 
