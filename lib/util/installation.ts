@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isProgramReplaced } from './program.js'
 
 const NOT_BUILT = /Could not locate the bindings file|NODE_MODULE_VERSION|ERR_DLOPEN_FAILED|invalid ELF header/
 const MISSING = /ERR_MODULE_NOT_FOUND|MODULE_NOT_FOUND|Cannot find (?:module|package|native binding)/
@@ -18,11 +19,14 @@ export function installationProblem(error: unknown, root = packageRoot()): strin
 }
 
 export function problemIn(text: string, root = packageRoot()): string | undefined {
+  if (!NOT_BUILT.test(text) && !MISSING.test(text)) return undefined
+  if (isProgramReplaced())
+    return 'dfs was upgraded while the daemon was running; restart it with dfs stop and dfs mount, or with dfs service restart'
+  // The .deb and the tarball bring their own Node, and no npm.
+  if (dirname(process.execPath) === root) return 'parts of dfs are missing or damaged; install the package again'
   if (NOT_BUILT.test(text))
     return `parts of dfs were not built for this version of Node (${process.version}); run ${command('rebuild', root)}`
-  if (MISSING.test(text))
-    return `parts of dfs are missing, possibly because the installation was interrupted; run ${command('install', root)}`
-  return undefined
+  return `parts of dfs are missing, possibly because the installation was interrupted; run ${command('install', root)}`
 }
 
 /** Returns the npm command for the folder in which dfs was installed. */
