@@ -43,15 +43,15 @@ test('what is elsewhere is fetched once, and kept', async (t) => {
   const { chunks } = await drive.status()
   t.is(chunks.here, 0)
   t.alike((await drive.fsck({ data: true })).problems, [], 'not being here is no damage')
-  t.alike(await readAll(drive), content)
-  t.alike(await readAll(drive), content)
+  t.ok((await readAll(drive)).equals(content))
+  t.ok((await readAll(drive)).equals(content))
   t.is(new Set(source.wanted.map((w) => w.id)).size, source.wanted.length, 'no chunk was asked for twice')
   await drive.close()
 
   const alone = await Drive.open(dir)
   t.teardown(() => alone.close(), { force: true })
   t.is(elsewhere(alone), 0)
-  t.alike(await readAll(alone), content, 'it is here now')
+  t.ok((await readAll(alone)).equals(content), 'it is here now')
   t.alike((await alone.fsck({ data: true })).problems, [])
 })
 
