@@ -9,7 +9,7 @@ export interface Outcome {
   fix?: string
 }
 
-/** How long a check waits for a disk, the daemon or the network. */
+/** How long a check waits for a disk or the network. */
 export const WAIT_MS = 3000
 
 export const ok = (text: string): Outcome => ({ result: 'ok', text })

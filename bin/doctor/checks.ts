@@ -19,6 +19,8 @@ type Daemon =
   | { state: 'stopped' }
   | { state: 'broken'; outcome: Outcome }
 
+/** The status of a large drive, or of one without a quorum, takes a few seconds. */
+const DAEMON_WAIT_MS = 6000
 const RESTART = 'Run `dfs stop` and mount the drive again, or run `dfs service restart` for a service.'
 
 export async function runChecks({ store, network: config }: Config): Promise<Check[]> {
@@ -66,8 +68,11 @@ async function askDaemon(store: string): Promise<Daemon> {
   const seeLog = 'See daemon.log in the store.'
   try {
     return (
-      (await within(WAIT_MS, ask())) ??
-      broken(`The daemon did not answer within ${WAIT_MS / 1000} seconds.`, `It may be busy, so try again. ${seeLog}`)
+      (await within(DAEMON_WAIT_MS, ask())) ??
+      broken(
+        `The daemon did not answer within ${DAEMON_WAIT_MS / 1000} seconds.`,
+        `It may be busy, so try again. ${seeLog}`,
+      )
     )
   } catch (error) {
     if (error instanceof OtherProtocol) return broken('The daemon runs an incompatible version of dfs.', RESTART)
