@@ -78,6 +78,13 @@ function peakOf(pid: number): number {
   return Number(line?.[1] ?? 0) * 1024
 }
 
+/** `syncthing serve` starts a small monitor process, even with --no-restart. Its only child does the syncing. */
+function syncingProcess(monitor: number): number {
+  const children = readdirSync('/proc').filter((pid) => readText(`/proc/${pid}/status`).includes(`\nPPid:\t${monitor}\n`))
+  if (children.length !== 1) throw new Error(`expected one child of syncthing's monitor process, found ${children.length}`)
+  return Number(children[0])
+}
+
 function readText(path: string): string {
   try { return readFileSync(path, 'utf8') } catch { return '' }
 }
@@ -139,7 +146,7 @@ ${sides.map((o) => `<device id="${o.id}" name="${o.home.slice(-6, -5)}" compress
 <gui enabled="true" tls="false"><address>127.0.0.1:${s.gui}</address><apikey>bench</apikey></gui>
 <options><listenAddress>tcp://127.0.0.1:${s.port}</listenAddress><globalAnnounceEnabled>false</globalAnnounceEnabled><localAnnounceEnabled>false</localAnnounceEnabled>
 <relaysEnabled>false</relaysEnabled><natEnabled>false</natEnabled><urAccepted>-1</urAccepted><startBrowser>false</startBrowser><crashReportingEnabled>false</crashReportingEnabled>
-<setLowPriority>false</setLowPriority><reconnectionIntervalS>5</reconnectionIntervalS></options></configuration>`)
+<autoUpgradeIntervalH>0</autoUpgradeIntervalH><setLowPriority>false</setLowPriority><reconnectionIntervalS>5</reconnectionIntervalS></options></configuration>`)
       children.push(spawn('syncthing', ['serve', `--home=${s.home}`, '--no-browser', '--no-restart', '--no-upgrade', '--logfile=-'], { stdio: 'ignore' }))
     }
     // Connected, and the first scans are over, when a file has come across.
@@ -152,7 +159,7 @@ ${sides.map((o) => `<device id="${o.id}" name="${o.home.slice(-6, -5)}" compress
   return {
     name: 'syncthing', a: sides[0]!.dir, b: sides[1]!.dir,
     isComplete: async () => true, // a file has its name when it is complete
-    peaks: () => children.map((c) => peakOf(c.pid!)),
+    peaks: () => children.map((c) => peakOf(syncingProcess(c.pid!))),
     close,
   }
 }
