@@ -1,4 +1,4 @@
-# A node of a drive, without a mount. From the root of the repository:
+# Runs a dfs node without a mount. Build it from the root of the repository:
 #   docker build -t dfs -f docs/examples/Dockerfile .
 FROM node:22-bookworm
 WORKDIR /opt/dfs
@@ -11,5 +11,5 @@ USER node
 ENV DFS_STORE=/data UV_THREADPOOL_SIZE=8
 VOLUME /data
 EXPOSE 4000
-# It gets docker's signals itself, and flushes before it ends.
+# With --no-fork, the daemon receives Docker's signals directly and flushes its data before it exits.
 CMD ["dfs", "serve", "--no-fork"]

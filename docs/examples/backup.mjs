@@ -1,4 +1,4 @@
-// Copies a folder of this machine into the drive, and later only what has changed:
+// Copies a local folder into the drive. Later runs copy only the files that have changed.
 //   node backup.mjs ~/documents /backup/documents
 import { connect } from 'dfs'
 import { createReadStream } from 'node:fs'

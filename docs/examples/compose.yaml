@@ -1,7 +1,8 @@
-# Three nodes of one drive, each chunk on two of them:
+# Runs three nodes that share one drive and keep two copies of all data:
 #   docker compose -f docs/examples/compose.yaml up --build
 #   docker compose -f docs/examples/compose.yaml exec node1 curl -F 'file=@/etc/hostname' http://localhost:4000/upload
-# From the host, http://localhost:4000 to 4002 want a token: exec node1 dfs token create host --write
+# The host reaches the nodes on localhost, ports 4000 to 4002. Each requires a token of its own:
+#   docker compose -f docs/examples/compose.yaml exec node1 dfs token create host --write
 name: dfs
 
 x-node: &node
@@ -13,7 +14,7 @@ x-node: &node
       condition: service_completed_successfully
 
 services:
-  # Makes the drive in the store of node1, once, and gives the others its key.
+  # Creates the drive in node1's store on the first run, and saves its key for the other nodes.
   key:
     image: dfs
     build:

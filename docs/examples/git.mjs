@@ -1,6 +1,7 @@
-// Keeps a folder of the drive in git, without a mount and without git: commits what has changed, and shows the last commits.
+// Commits the changes in a folder of the drive to git, and prints the latest commits.
+// It needs neither a mount nor the git program.
 //   npm install isomorphic-git
-//   node git.mjs /notes 'what has changed'
+//   node git.mjs /notes 'commit message'
 import { connect } from 'dfs'
 import git from 'isomorphic-git'
 

@@ -1,4 +1,4 @@
-// Puts each file that appears in a folder of this machine into the drive, until ctrl-C:
+// Watches a local folder and copies each new file into the drive, until you press Ctrl-C.
 //   node watch.mjs ~/camera /photos
 import { connect } from 'dfs'
 import { createReadStream, watch } from 'node:fs'
@@ -17,7 +17,7 @@ const pending = new Set()
 /** @param {string} name */
 async function upload(name) {
   const path = join(from, name)
-  // Whoever writes the file has ended when it is the same for a second.
+  // Assume that the file is complete once its size has not changed for a second.
   for (let size = -1; ;) {
     const source = await stat(path).catch(() => undefined)
     if (!source?.isFile()) return
@@ -25,7 +25,8 @@ async function upload(name) {
     size = source.size
     await sleep(1000)
   }
-  // Under its name it appears as a whole. What is left under the other one is removed when this program ends.
+  // Write under a temporary name, so that the file appears only when it is complete.
+  // dfs removes leftover temporary files when this program exits.
   const temporary = await drive.temporary(join(to, name))
   await pipeline(createReadStream(path), drive.fs.createWriteStream(/** @type {Buffer} */ (temporary), { flush: true }))
   await drive.rename(temporary, join(to, name))

@@ -1,12 +1,13 @@
-// A back end for dfs that keeps segments in one SQLite file: dfs backend set 'plugin:dfs-backend-sqlite?file=/mnt/usb/drive.db'
-// docs/reference/backends.md says what each function promises.
+// A dfs back end that stores segments in one SQLite file:
+//   dfs backend set 'plugin:dfs-backend-sqlite?file=/mnt/usb/drive.db'
+// docs/reference/backends.md describes what each method must guarantee.
 import { readFile } from 'node:fs/promises'
 import Sqlite from 'better-sqlite3'
 
-/** `address` is what a person gave to `dfs backend set`, as a URL. */
+/** `address` is the argument of `dfs backend set`, parsed as a URL. */
 export async function open(address) {
   const file = address.searchParams.get('file')
-  if (!file) throw new Error('say which file: plugin:dfs-backend-sqlite?file=PATH')
+  if (!file) throw new Error('no database file given; use plugin:dfs-backend-sqlite?file=PATH')
   return new SqliteBackend(file)
 }
 
@@ -16,7 +17,7 @@ class SqliteBackend {
   constructor(file) {
     this.#db = new Sqlite(file)
     this.#db.pragma('journal_mode = WAL')
-    // A transaction that has ended survives a power cut.
+    // Make committed transactions survive a power cut.
     this.#db.pragma('synchronous = FULL')
     this.#db.exec('CREATE TABLE IF NOT EXISTS object(name TEXT PRIMARY KEY, data BLOB NOT NULL)')
   }
@@ -32,7 +33,7 @@ class SqliteBackend {
       .pluck()
       .get(offset + 1, length, name)
     if (data?.length !== length)
-      throw Object.assign(new Error(`${name} is not there, or shorter`), { fault: 'missing' })
+      throw Object.assign(new Error(`${name} is missing or too short`), { fault: 'missing' })
     return data
   }
 
