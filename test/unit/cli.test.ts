@@ -188,7 +188,7 @@ test('the daemon: one of each store, stopped by command', LONG, async (t) => {
   await cli.serve()
   const [code, message] = await cli.fails('serve')
   t.is(code, 4)
-  t.ok(message.includes('runs already'), message)
+  t.ok(message.includes('is already running'), message)
   t.is(statSync(join(cli.store, 'control.sock')).mode & 0o777, 0o600)
   await cli.ok('stop')
   t.absent(existsSync(join(cli.store, 'control.sock')))
