@@ -25,6 +25,11 @@ async function gone(pid: number): Promise<void> {
   for (let i = 0; i < 400 && existsSync(`/proc/${pid}`) && !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '); i++) await sleep(10)
 }
 
+/** A first mount is checked by the command. Once the drive exists, it is the daemon that fails. */
+async function createDrive(store: string): Promise<void> {
+  await must(process.execPath, [DFS, '--store', store, 'create'])
+}
+
 /** A daemon that could not mount says so, and then ends. */
 async function noneLeft(t: Assert, store: string): Promise<void> {
   for (let i = 0; i < 400 && processesOf(store).length > 0; i++) await sleep(25)
@@ -44,7 +49,10 @@ test('no /dev/fuse', LONG, async (t) => {
   mkdirSync(dev)
   await shell(`for d in null zero random urandom; do cp -a /dev/$d ${dev}/; done`)
   const hidden = ['--mount', 'sh', '-c', `${LET_GO}; mount --bind "$1" /dev; shift; exec "$@"`, 'sh', dev]
-  const [code, message] = refused(await run('unshare', [...hidden, process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch }))
+  const mount = () => run('unshare', [...hidden, process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch })
+  t.alike(refused(await mount()), [1, '/dev/fuse does not exist; load the kernel module with "modprobe fuse", or give the container access to the device'])
+  await createDrive(store)
+  const [code, message] = refused(await mount())
   t.is(code, 1)
   t.is(message, 'cannot open /dev/fuse; load the kernel module with "modprobe fuse"')
   await noneLeft(t, store)
@@ -52,6 +60,7 @@ test('no /dev/fuse', LONG, async (t) => {
 
 test('root without the right to mount', LONG, async (t) => {
   const { scratch, store, dir } = place(t)
+  await createDrive(store)
   const [code, message] = refused(await run('setpriv', ['--bounding-set=-sys_admin', process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch }))
   t.is(code, 1)
   t.is(message, `no permission to mount on ${dir}; if this is a container, give it the capability CAP_SYS_ADMIN`)
@@ -63,6 +72,8 @@ test('an ordinary user: without fusermount3, and where the folder is not his', L
   await chown(scratch, 65534, 65534)
   const nobody = await asNobody(t)
   const mount = (path: string) => run(nobody[0]!, [...nobody.slice(1), 'env', `PATH=${path}`, `HOME=${scratch}`, process.execPath, DFS, '--store', store, 'mount', dir], { cwd: scratch })
+  t.alike(refused(await mount(process.env.PATH!)), [1, `cannot mount on ${dir}: you have no write permission for it; choose a folder of your own, such as ~/drive`])
+  await must(nobody[0]!, [...nobody.slice(1), process.execPath, DFS, '--store', store, 'create'])
   const lacking = refused(await mount('/nonexistent'))
   t.alike(lacking, [1, 'fusermount3 not found; install the package fuse3, or mount as root'])
   const [code, message] = refused(await mount(process.env.PATH!))
@@ -85,6 +96,7 @@ test('a store of another user', LONG, async (t) => {
 
 test('a mount point that is missing, a file, or below a file', LONG, async (t) => {
   const { scratch, store, mount } = place(t)
+  await createDrive(store)
   writeFileSync(join(scratch, 'file'), 'mine')
   const cases: [dir: string, code: number, message: RegExp][] = [
     ['no/such/folder', 3, /no\/such\/folder does not exist; create it with "mkdir -p/],
@@ -102,6 +114,7 @@ test('a mount point that is missing, a file, or below a file', LONG, async (t) =
 
 test('a folder is made for the mount, and taken away if the mount fails', LONG, async (t) => {
   const { scratch, dir, store, mount } = place(t)
+  await createDrive(store)
   refused(await mount('-o', 'nonsense', join(scratch, 'new')))
   t.absent(existsSync(join(scratch, 'new')))
   rmSync(dir, { recursive: true })
@@ -113,7 +126,10 @@ test('a folder is made for the mount, and taken away if the mount fails', LONG, 
 test('a mount point where another drive is mounted; its own is no error', LONG, async (t) => {
   const first = await withMount(t)
   const { store, mount } = place(t)
+  const withoutDrive = refused(await mount(first.dir))
+  await createDrive(store)
   const [code, message] = refused(await mount(first.dir))
+  t.alike(withoutDrive, [code, message])
   t.is(code, 4)
   t.is(message, `${first.dir} is already a dfs mount point; unmount it with "dfs unmount ${first.dir}"`)
   await noneLeft(t, store)

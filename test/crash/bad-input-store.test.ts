@@ -292,7 +292,7 @@ test('a create or a join that was cut short before anything was in the index can
   const m = withStore(t, mkdtempSync(join(from.scratch, 'cut-')))
   writeFileSync(join(m.store!, 'index.db'), '')
   mkdirSync(join(m.store!, 'segments'))
-  t.ok(/damaged|cannot be read/.test(refused(await m.dfs('create'))[1]), 'what has content is not thrown away')
+  t.ok(/damaged|cannot read the index/.test(refused(await m.dfs('create'))[1]), 'what has content is not thrown away')
 })
 
 test('a key file that is gone, or not one', LONG, async (t) => {

@@ -58,7 +58,7 @@ test('with nobody there a sync fails in time and in one line, and nothing else d
   const second = join(a.scratch, 'second')
   const { code, stderr } = await a.dfs(['mount', '-o', 'acks=1,timeout=1', a.dir])
   t.is(code, 0)
-  t.alike(stderr.trim().split('\n'), ['dfs: with acks=1 a sync waits for 1 other devices, and the drive has 0: until there are enough it fails after 1 s'])
+  t.alike(stderr.trim().split('\n'), ['dfs: with acks=1, fsync waits for 1 other device, but the drive has 0; it will fail after 1 s until more devices join'])
   await a.ok('mount', second)
   t.teardown(() => a.dfs(['unmount', '--lazy', second]), { force: true })
   const start = performance.now()

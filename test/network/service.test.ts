@@ -115,7 +115,7 @@ test('a service without a mount: mounts come and go, and only dfs stop ends it; 
   await ok('mount', mnt)
   const refused = await dfs('service', 'install', '--name', 'box')
   t.is(refused.code, 4)
-  t.ok(/runs already \(process \d+\).*dfs stop/.test(refused.stderr), refused.stderr)
+  t.ok(/already running outside this service \(process \d+\).*dfs stop/.test(refused.stderr), refused.stderr)
   t.is((await dfs('service', 'status')).code, 3, 'nothing was written')
   await ok('unmount', mnt)
 
