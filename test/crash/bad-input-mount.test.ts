@@ -83,9 +83,10 @@ test('an ordinary user: without fusermount3, and where the folder is not his', L
 })
 
 test('a store of another user', LONG, async (t) => {
-  const { scratch, store } = place(t)
+  const { scratch, store, dir } = place(t)
   await must(process.execPath, [DFS, '--store', store, 'create'])
   await chown(scratch, 65534, 65534)
+  await chown(dir, 65534, 65534)
   const nobody = await asNobody(t)
   for (const args of [['ls'], ['mount', join(scratch, 'mnt')], ['create']]) {
     const [code, message] = refused(await run(nobody[0]!, [...nobody.slice(1), process.execPath, DFS, '--store', store, ...args], { cwd: scratch }))
