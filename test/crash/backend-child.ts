@@ -1,12 +1,12 @@
 /**
  * Writes files while the drive keeps moving its segments from one location to the next, until it is killed.
- * node backend-child.js STORE ADDRESS...   prints 'N' when file N is durable
+ * node backend-child.js STORE S3_KEYS_AS_JSON ADDRESS...   prints 'N' when file N is durable
  */
 import { contentOf, FILE_BYTES } from '../helpers/numbered.js'
 import { Drive } from '../../lib/drive.js'
-import { KEYS } from '../helpers/s3.js'
 
-const [dir, ...addresses] = process.argv.slice(2)
+const [dir, json, ...addresses] = process.argv.slice(2)
+const keys = JSON.parse(json) as Record<string, string>
 const drive = await Drive.open(dir)
 drive.store.segmentBytes = 1 << 20
 let next = 0
@@ -28,7 +28,7 @@ async function write(): Promise<void> {
 async function move(): Promise<void> {
   for (let i = Math.floor(Math.random() * 10); ; i++) {
     const address = addresses[i % (addresses.length + 1)] ?? null
-    await drive.setBackend({ address, credentials: address?.startsWith('s3:') ? KEYS : {}, cacheBytes: 2 * FILE_BYTES })
+    await drive.setBackend({ address, credentials: address?.startsWith('s3:') ? keys : {}, cacheBytes: 2 * FILE_BYTES })
     if (Math.random() < 0.7) await drive.moveSegments()
   }
 }

@@ -82,9 +82,8 @@ test('kill -9 at any moment of a move loses nothing', { timeout: KILLS * 20_000 
   ]
   const durable = new Set<number>()
   for (let kill = 0; kill < KILLS; kill++) {
-    const child = spawn(process.execPath, [join(REPOSITORY, 'dist/test/crash/backend-child.js'), dir, ...addresses], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
+    const args = [join(REPOSITORY, 'dist/test/crash/backend-child.js'), dir, JSON.stringify(KEYS), ...addresses]
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
     const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))
     t.teardown(() => void child.kill('SIGKILL'), { force: true })
     let said = ''
