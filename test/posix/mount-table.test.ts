@@ -122,7 +122,10 @@ test('unmount says who has the drive mounted elsewhere, and does not wait for ev
   await must('mount', ['--bind', mnt, bound])
   const notices: string[] = []
   const answer = await client.unmount(mnt, { waitMs: 0, onNotice: (text) => notices.push(text) })
-  t.alike(answer, { ended: false, heldBy: [{ path: bound }] })
+  // Another test that creates a mount namespace at this moment gets a copy of the bind mount, and is reported too.
+  const ours = [undefined, pid, process.pid, container.pid]
+  const heldBy = answer.heldBy?.filter((copy) => ours.includes(copy.pid))
+  t.alike({ ...answer, heldBy }, { ended: false, heldBy: [{ path: bound }] })
   t.is(notices.length, 1)
   await must('umount', [bound])
   container.kill()
