@@ -8,7 +8,7 @@ import { accessSync, constants, mkdirSync, readFileSync, writeFileSync } from 'n
 import { join } from 'node:path'
 import { DFS, dhtOf } from '../helpers/cli.js'
 import { freePort, freePorts } from '../helpers/ports.js'
-import { REPOSITORY, run, sleep } from '../helpers/run.js'
+import { REPOSITORY, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 180_000 }
@@ -54,24 +54,15 @@ async function follow(t: Assert, page: string, first: string) {
       machines.set(machine, env)
       t.teardown(() => run('dfs', ['stop'], { env }), { force: true, order: 1 })
     }
-    // `date` drops fractions of a second, and nobody types the next command within one.
-    if (script.includes('$(date)')) await sleep(1000)
     const env = machines.get(machine)!
-    const { code, stdout, stderr } = await run('bash', ['-ec', script.replace(INSTALLERS, '')], {
+    const commands = script.replace(INSTALLERS, '')
+    const { code, stdout, stderr } = await run('bash', ['-ec', commands], {
       env,
       cwd: env.HOME,
       input: key,
       timeoutMs: 90_000,
     })
-    t.is(
-      code,
-      0,
-      `${machine}: ${script
-        .replace(/^#.*\n/, '')
-        .trim()
-        .replaceAll('\n', '; ')}`,
-    )
-    if (code !== 0) throw new Error(stdout + stderr)
+    if (code !== 0) throw new Error(`on the ${machine}:\n${commands}${stdout}${stderr}`)
     key ||= /^dfs1-\S+\n/m.exec(stdout)?.[0] ?? ''
     outputs.push({ machine, script, output: stdout })
   }
