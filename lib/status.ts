@@ -206,9 +206,17 @@ async function commit({ journal, engine, timers }: DriveStatusHost): Promise<boo
   return await within(DURABLE_MS, entered.then(() => true, () => false), timers) ?? false
 }
 
+/** How much larger files are than the index says, because of writes that are still in memory. */
+function unflushedGrowth({ files }: DriveStatusHost): number {
+  let bytes = 0
+  for (const { inode } of files.dirtyFiles()) if (inode.pending && inode.nlink > 0) bytes += inode.size - inode.pending.size
+  return bytes
+}
+
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const dirtyBytes = await unsafeBytes(d)
   const counts = await countAll(d.db)
+  counts.logicalBytes = Math.max(0, counts.logicalBytes + unflushedGrowth(d))
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])]

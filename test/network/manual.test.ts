@@ -77,9 +77,9 @@ test('the commands of the README work as typed', LONG, async (t) => {
 
 test('the commands of the getting-started page work as typed, and do what it says', LONG, async (t) => {
   const outputOf = await follow(t, 'docs/guide/getting-started.md', 'desktop')
-  t.ok(/only on this device/.test(outputOf('Call the plumber')), outputOf('Call the plumber'))
+  t.ok(/^1 file \(17 B\) exists only on this device/m.test(outputOf('Call the plumber')))
   t.ok(outputOf('dfs join').endsWith('Call the plumber\n'))
-  t.ok(/^Up to date/m.test(outputOf('dfs sync --wait')), outputOf('dfs sync --wait'))
+  t.ok(/^Up to date/m.test(outputOf('dfs sync --wait')))
   t.ok(outputOf('dfs restore').endsWith('Call the plumber\nWater the plants\n'))
-  t.ok(/^http:\/\/127\.0\.0\.1:\d+\/#login=/.test(outputOf('dfs web')))
+  t.ok(/^http:\/\/localhost:\d+\/#login=/.test(outputOf('dfs web')))
 })
