@@ -46,10 +46,10 @@ test('from a lone device to three, and back to an only copy', LONG, async (t) =>
     laptop.ok('doctor'),
     laptop.ok('key'),
   ])
-  t.ok(text.startsWith('Up to date. All files are on 3 devices.\n\n'), text)
+  t.ok(text.startsWith('Up to date. All files are on 3 devices.\n\n'), JSON.stringify(text))
   t.alike([/chunk/.test(text), /chunk/.test(verbose)], [false, true], 'internals are in --verbose')
-  t.ok(/^Copies: +3, on laptop, /m.test(file), file)
-  t.ok(/^ok +Devices +2 of 2 connected/m.test(doctor) && /^ok +Versions/m.test(doctor), doctor)
+  t.ok(/^Copies: +3, on laptop, /m.test(file), JSON.stringify(file))
+  t.ok(/^ok +Devices +2 of 2 connected/m.test(doctor) && /^ok +Versions/m.test(doctor), JSON.stringify(doctor))
   for (const secret of [key.trim().slice(5, 25), (await laptop.status()).drive, 'tax-return', laptop.scratch])
     t.absent(doctor.includes(secret), 'doctor prints no key, id, file name or path')
 
@@ -81,9 +81,9 @@ test('a daemon of an older release is never called safe, and other devices notic
     desk.ok('doctor'),
   ])
   t.not(verdict.level, 'safe')
-  t.ok(/^Copies: +unknown/m.test(file), file)
-  t.ok(/^warning +Daemon +.*older version/m.test(own), own)
-  t.ok(/^warning +Versions +An older version of dfs runs on laptop/m.test(other), other)
+  t.ok(/^Copies: +unknown/m.test(file), JSON.stringify(file))
+  t.ok(/^warning +Daemon +.*older version/m.test(own), JSON.stringify(own))
+  t.ok(/^warning +Versions +An older version of dfs runs on laptop/m.test(other), JSON.stringify(other))
 })
 
 test('a cached copy counts only while it is the only one, and a write counts at once', LONG, async (t) => {
