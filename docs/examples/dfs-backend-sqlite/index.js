@@ -32,8 +32,7 @@ class SqliteBackend {
       .prepare('SELECT substr(data, ?, ?) FROM object WHERE name = ?')
       .pluck()
       .get(offset + 1, length, name)
-    if (data?.length !== length)
-      throw Object.assign(new Error(`${name} is missing or too short`), { fault: 'missing' })
+    if (data?.length !== length) throw Object.assign(new Error(`${name} is missing or too short`), { fault: 'missing' })
     return data
   }
 
