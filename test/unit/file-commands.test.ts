@@ -8,6 +8,15 @@ import { need } from '../helpers/programs.js'
 import { must } from '../helpers/run.js'
 
 const LONG = { timeout: 120_000 }
+const ERASE_LINE = '\r\u001b[K'
+
+/** Removes the progress lines that a slow copy draws and erases again. A line with an escape or a newline stays. */
+function withoutProgress(output: string): string {
+  const parts = output.split(ERASE_LINE)
+  const isProgress = (part: string, i: number): boolean =>
+    i > 0 && i < parts.length - 1 && !part.includes('\n') && !part.includes('\u001b')
+  return parts.filter((part, i) => !isProgress(part, i)).join('')
+}
 
 test('upload, list, download and delete are put, ls, get and rm', LONG, async (t) => {
   const cli = makeCli(t)
@@ -34,12 +43,12 @@ test('on a terminal put ends with the command that gets the files back', LONG, a
   mkdirSync(join(cli.dir, 'folder'))
   const env = { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' }
   const onTerminal = async (...args: string[]): Promise<string> =>
-    (
+    withoutProgress(
       await must(
         'script',
         ['-qec', [process.execPath, DFS, ...args].map((word) => shellWord(Buffer.from(word))).join(' '), '/dev/null'],
         { cwd: cli.dir, env: { ...env, SHELL: '/bin/bash' } },
-      )
+      ),
     ).replaceAll('\r\n', '\n')
   t.is(await onTerminal('put', 'plain.txt', '/'), 'dfs get /plain.txt .\n')
   t.is(await onTerminal('put', '-r', 'folder', '/new'), 'dfs get -r /new .\n')
