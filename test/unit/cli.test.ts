@@ -32,10 +32,11 @@ test('help teaches: every command has examples', LONG, async (t) => {
   t.is((await cli.ok('--version')).trim(), (JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')) as { version: string }).version)
 })
 
-test('docs/reference/commands.md names every command and exit code', (t) => {
+test('the reference names every command and exit code', (t) => {
   const page = readFileSync(join(REPOSITORY, 'docs/reference/commands.md'), 'utf8')
   for (const { name } of COMMANDS) t.ok(page.includes(`dfs ${name}`), name)
-  for (const [, code] of EXIT_TEXT.matchAll(/^ {2}(\d+) /gm)) t.ok(page.includes(`| ${code} |`), `exit code ${code}`)
+  const table = readFileSync(join(REPOSITORY, 'docs/reference/command-line.md'), 'utf8')
+  for (const [, code] of EXIT_TEXT.matchAll(/^ {2}(\d+) /gm)) t.ok(table.includes(`| ${code} |`), `exit code ${code}`)
 })
 
 test('wrong usage is one line and exit code 2', LONG, async (t) => {
