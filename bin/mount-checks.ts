@@ -70,7 +70,10 @@ export async function checkFirstMount({ dir, driver, options }: MountRequest): P
     throw fail('FUSE_MISSING', 'fusermount3 not found; install the package fuse3, or mount as root')
   await checkFuseDevice()
   if (isRoot && !(await mayMount()))
-    throw fail('MOUNT_DENIED', `not allowed to mount on ${dir}; a container needs the capability CAP_SYS_ADMIN`)
+    throw fail(
+      'MOUNT_DENIED',
+      `no permission to mount on ${dir}; if this is a container, give it the capability CAP_SYS_ADMIN`,
+    )
 }
 
 async function checkFuseDevice(): Promise<void> {

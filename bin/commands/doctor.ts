@@ -7,7 +7,9 @@ import { packageRoot } from '../../lib/util/installation.js'
 import { run, type GlobalOptions } from '../context.js'
 import { runChecks, type Check, type CheckName } from '../doctor/checks.js'
 import { EXIT } from '../exit-codes.js'
+import { storeCommands } from '../here.js'
 import { visible, writeJson, writeLine } from '../output.js'
+import { aboutStore } from '../own-store.js'
 
 interface Options extends GlobalOptions {
   json?: boolean
@@ -47,6 +49,9 @@ Examples:
     .action((options: Options) =>
       run(command, async ({ config }) => {
         const checks = await runChecks(config)
+        // The placeholder keeps the store's path out of bug reports.
+        if (config.storeFrom === 'option')
+          for (const check of checks) check.fix &&= aboutStore(check.fix, 'STORE', storeCommands(command))
         const { version } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8')) as { version: string }
         const system = {
           dfs: version,

@@ -18,6 +18,7 @@ import { requireMountSupport } from '../mount-checks.js'
 import { addNetworkOptions } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { freeFolder, freeStore } from '../recover.js'
+import { shellWord } from '../shell-word.js'
 
 interface Options extends GlobalOptions { foreground?: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean }
 
@@ -123,6 +124,7 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
   }
   if (created) context.say(`Created a new drive in ${store}.`)
   context.say(already ? `The drive is already mounted on ${dir}.` : `Mounted on ${dir}.`)
+  if (created) context.say(`To unmount it, run \`dfs unmount ${shellWord(Buffer.from(dir))}\`.`)
   if (!already) await warnOfAcks(context, options)
   if (!created) return
   context.say('')

@@ -100,7 +100,7 @@ function checkStopped(stored: Stored | 'none' | 'unreadable'): Outcome {
       'This device has joined a drive, but has not synced yet.',
       stored.isInUse
         ? 'It is waiting for another device. Run `dfs mount DIR` or `dfs serve` on that device.'
-        : 'Run `dfs mount DIR` while another device of the drive is running.',
+        : 'Make sure that another device is running, then run `dfs mount DIR`.',
     )
   if (stored.devices < 2) return skipped('The daemon is not running.')
   return warning('The daemon is not running, so this device does not sync.', 'Run `dfs mount DIR` or `dfs serve`.')

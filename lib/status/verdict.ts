@@ -222,7 +222,9 @@ function redundancy(situation: Situation): Finding {
 function lone({ status, devices }: Situation): Finding {
   const { files, logicalBytes, chunks, backend } = status
   const hasGuest = devices.some((d) => d.role === 'guest' && !d.isThisDevice)
-  const advice = hasGuest ? undefined : 'To add a device, run `dfs key` here and `dfs join KEY` on the other machine.'
+  const advice = hasGuest
+    ? undefined
+    : 'To add a device, run `dfs key` here, then run `dfs join KEY` on the other machine.'
   const alone = `The drive has no other ${hasGuest ? 'enrolled ' : devices.length > 1 ? 'active ' : ''}devices.`
   if (files === 0) return finding('warning', 'lone', 'No other devices', `No files yet. ${alone}`, advice)
   if (chunks.owed > 0)
@@ -343,7 +345,7 @@ function storing(situation: Situation): Finding[] {
         'Not synced yet',
         'This storage device has not reached another device of the drive yet.',
         daemon === 'stopped'
-          ? 'Run `dfs serve` while another device is running.'
+          ? 'Make sure that another device is running, then run `dfs serve`.'
           : 'Run `dfs doctor` to check the connection.',
       ),
     ]

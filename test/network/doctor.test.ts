@@ -60,6 +60,8 @@ test('a device that has joined: no passphrase is needed, and the store stays as 
   t.ok(daemon.text.includes('has not synced yet'))
   t.alike([devices.result, devices.text.includes(`${closed}: nothing is listening`)], ['failed', true])
   t.alike(snapshot(cli.store), before)
+  const { stdout } = await cli.dfs(['--store', cli.store, 'doctor'], { env: { NODE_HOST: '127.0.0.1' } })
+  t.ok(stdout.includes('dfs --store STORE mount DIR') && !stdout.includes(cli.store), 'advice names the option')
   chmodSync(join(cli.store, 'keys'), 0o644)
   const later = await doctor(t, cli, { DFS_PEERS: `127.0.0.1:${await listening(t)}` })
   t.alike([later.devices.result, later.store.result], ['ok', 'failed'])
