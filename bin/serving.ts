@@ -9,6 +9,8 @@ import type { ServerKind } from '../lib/client/http-request.js'
 import { AccessFile } from '../lib/gateway/access-file.js'
 import type { HttpOptions } from '../lib/gateway/server.js'
 import { ASIDE_UP_MS } from '../lib/limits.js'
+import { CATCH_UP_MS } from '../lib/replica/local-log.js'
+import { within } from '../lib/util/wait.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { openStore } from '../lib/open-store.js'
 import { busyWatch } from '../lib/service/busy.js'
@@ -130,7 +132,7 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
       for (const request of [...(order.http ? [order.http] : []), ...order.gateways ?? []]) await daemon.http(request)
       if (!order.http) await links.resume((request) => daemon.http(request))
     })
-    await Promise.all([servers, order.mount && daemon.mount(order.mount)])
+    await Promise.all([servers, order.mount && caughtUp(drive, network).then(() => daemon.mount(order.mount!))])
     starter.started({ created })
     notifier.ready(status())
     setInterval(() => notifier.status(status()), STATUS_MS).unref()
@@ -139,6 +141,13 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
     await daemon.shutdown('startup failed', error)
   }
   return daemon.closed.then(() => true, () => false).finally(() => shown?.progress.end())
+}
+
+/** The snapshot of a storage device may be old. Waits for the later changes, so that the first mount does not look empty. */
+async function caughtUp(drive: Drive | StoragePeer, network: Promise<unknown>): Promise<void> {
+  if (!(drive instanceof Drive) || drive.db.getMeta('from_keeper') !== 1) return
+  const { localLog } = drive.replica
+  if (localLog.isCatchingUp) await within(CATCH_UP_MS, network.then(() => new Promise<void>((resolve) => localLog.whenReady(resolve))))
 }
 
 /** A service that is shut in would mount where nobody sees it. */

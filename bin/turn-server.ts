@@ -31,5 +31,7 @@ export function turnServer(
       `Serving ${SERVER_TITLES[kind]} on ${scheme}://${answer.address}${settings.publicUrl ? ` (public URL: ${settings.publicUrl})` : ''}`,
     )
     if (answer.fingerprint) context.say(`The SHA-256 fingerprint of the TLS certificate is ${answer.fingerprint}`)
+    if (kind !== 'http')
+      context.say(`It stays on until the daemon stops. \`dfs serve --${kind}\` starts both together.`)
   })
 }

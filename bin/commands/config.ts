@@ -60,7 +60,7 @@ Examples:
       if (options.json) return writeJson(setting)
       const { placement } = await drive.status()
       if (name === 'replication' && placement && placement.possible < placement.wanted) {
-        context.notice(`replication is ${placement.wanted}, but ${placement.possible === 0 ? 'no device' : placement.possible === 1 ? 'only one device' : `only ${placement.possible} devices`} can store data so far; dfs adds the missing copies when more devices join`)
+        context.notice(`replication is ${placement.wanted}, but ${placement.possible === 0 ? 'no device' : placement.possible === 1 ? 'only one device' : `only ${placement.possible} devices`} can store data so far; add a device, or offer the space of a storage device with dfs devices set DEVICE --capacity SIZE`)
       }
       const where = dir === undefined ? '' : ` of ${visible(dir)}`
       if (dir !== undefined && !placement) context.notice('this has no effect yet, because every device stores everything; set the number of copies for the whole drive first, for example with dfs config set replication 2')

@@ -107,7 +107,8 @@ async function change(context: Context, action: 'set' | 'drain', device: string 
   const { placement } = await drive.status()
   const problem = placement && !undo ? tooFew(devices, placement.wanted) : undefined
   if (problem !== undefined) context.notice(problem)
-  if (placement === null) context.notice('this has no effect yet: every device stores everything until you set a number of copies with dfs config set replication N')
+  if (placement === null && action === 'drain' && !undo) return context.say(`Draining ${name}. Run dfs sync --wait there to make sure that the other devices have all its data.`)
+  if (placement === null && action !== 'drain') context.notice('this has no effect yet: every device stores everything until you set a number of copies with dfs config set replication N')
   if (action === 'drain') context.say(undo ? `${name} is no longer being drained.` : `Draining ${name}: its data is moving to other devices${problem === undefined ? '' : ', as far as they can take it'}. Check the progress with dfs devices, or run dfs sync --wait on that device.\nAfter you have turned it off, run dfs devices aside ${name}`)
   else context.say(`${name} offers ${now?.placement?.capacityBytes == null ? 'the space on its disk (size not reported yet)' : formatBytes(now.placement.capacityBytes)}${now?.placement?.zone ? ` in zone ${now.placement.zone}` : ''}.`)
 }

@@ -41,6 +41,7 @@ Examples:
         context.say(`Checked ${inodes} inodes, ${chunks} chunks, ${entries} log entries${data ? `, ${formatBytes(bytesRead)} read` : ''}: ` +
           (report.problems.length === 0 ? 'no problems found' : `${report.problems.length} ${report.problems.length === 1 ? 'problem' : 'problems'} found, ${report.problems.length - left} repaired`))
       }
+      if (left > 0 && repair && !json) context.say('Other devices may still have a good copy of damaged data. Connect them, then run `dfs repair`.')
       return left > 0 ? EXIT.damaged : EXIT.ok
     }))
 }

@@ -79,6 +79,7 @@ async function mount(command: Command, context: Context, path: string, options: 
   const answer = await look(context, request, reached)
   const created = reached.state === 'started' && reached.created
   await tell(context, request, answer, { created, json: options.json ?? false })
+  if (answer.already && !options.json && (options.cache !== undefined || options.peer?.length)) context.say('The new settings have been applied.')
   if (!foreground) return reached.state === 'running' ? reached.client.close() : undefined
   if (reached.state === 'started') return waitForForeground(context, reached.child)
   return waitForUnmount(context, reached.client, request.dir)

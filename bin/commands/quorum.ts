@@ -123,6 +123,6 @@ async function show({ voters, mayLose }: QuorumStatus): Promise<void> {
 
 function lossText(mayLose: number | null): string {
   if (mayLose === null) return 'The drive is read-only until a majority of the voters is connected.'
-  if (mayLose === 0) return 'If one more voter fails, the drive becomes read-only.'
+  if (mayLose === 0) return 'If a connected voter fails, the drive becomes read-only.'
   return `The drive stays writable if ${mayLose === 1 ? 'one voter fails' : `up to ${mayLose} voters fail`}.`
 }

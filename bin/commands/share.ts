@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { fail } from '../../lib/errors.js'
+import { fail, isDfsError } from '../../lib/errors.js'
 import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { idOf, Shares, type Share } from '../../lib/gateway/shares.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
@@ -108,7 +108,11 @@ async function passwordOf({ password, passwordFile }: Options): Promise<string |
     return (
       await readPassphrase(passwordFile === '-' ? { from: 'stdin' } : { from: 'file', path: passwordFile })
     ).toString()
-  return password
-    ? (await readPassphrase({ from: 'prompt', prompt: 'Password for the link: ', confirm: true })).toString()
-    : undefined
+  if (!password) return undefined
+  try {
+    return (await readPassphrase({ from: 'prompt', prompt: 'Password for the link: ', confirm: true })).toString()
+  } catch (error) {
+    if (!isDfsError(error, 'PASSPHRASE_NEEDED') || process.stdin.isTTY) throw error
+    throw fail('PASSPHRASE_NEEDED', 'cannot ask for the password without a terminal; use --password-file FILE', error)
+  }
 }

@@ -33,7 +33,7 @@ import type { DriveEngine, LocalOps } from '../order/engine.js'
 import { Signal } from '../util/signal.js'
 
 /** What others have written is waited for so long at most, by a device that knows it lacks something. */
-const CATCH_UP_MS = 10_000
+export const CATCH_UP_MS = 10_000
 
 export interface LocalLogParts {
   db: Database

@@ -71,6 +71,8 @@ const GRACE_MS = 3000
 /** A store that has to stop so soon after it was reopened is not opened again: the disk is not well. */
 const REOPEN_AGAIN_MS = 60_000
 
+function portOf(address: string): string { return address.slice(address.lastIndexOf(':') + 1) }
+
 export class Daemon implements ServiceApi {
   #drive: DriveApi
   /** Resolves when all is flushed and the store is free; rejects with what went wrong on the way. */
@@ -146,12 +148,13 @@ export class Daemon implements ServiceApi {
       const { startHttp, log } = this.#options
       const before = this.#servers.get(kind)
       if (address !== null && !startHttp) throw fail('EOPNOTSUPP', 'this daemon does not support serving HTTP')
-      // The same address is free only then.
-      if (before && (address === null || before.address === address)) await this.#endHttp(kind)
+      // Addresses with the same port may overlap, as 127.0.0.1 and 0.0.0.0 do.
+      const endsFirst = before !== undefined && (address === null || portOf(before.address) === portOf(address))
+      if (endsFirst) await this.#endHttp(kind)
       if (address !== null) {
         const server = await startHttp!(this, address, settings, kind)
         this.#servers.set(kind, server)
-        if (before && before.address !== address) await before.close()
+        if (!endsFirst) await before?.close()
         log.line(`${SERVER_TITLES[kind]} server listening on ${server.address}`)
       } else this.#options.onHttpOff?.(kind)
       const { address: served = null, fingerprint } = this.#servers.get(kind) ?? {}

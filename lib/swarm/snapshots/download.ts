@@ -64,8 +64,8 @@ export class SnapshotIntake {
     this.#options = options
   }
 
-  /** Somebody gives, or was asked. */
-  get isTaking(): boolean { return this.#from !== null }
+  /** A device is sending the metadata, has been asked for it, or is about to be asked. */
+  get isTaking(): boolean { return this.#from !== null || Math.abs(this.#timers.nowMs() - this.#keepersFromMs) <= KEEPERS_AFTER_MS }
 
   async run(): Promise<void> {
     const { signal } = this.#options
