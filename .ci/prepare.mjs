@@ -48,6 +48,9 @@ function installBuildTools() {
 /**
  * Because of the same -g, the inner npm replaces the package's global folder by a link to the temporary clone, which
  * is deleted afterwards. Restores the folder once the inner npm has finished.
+ *
+ * The dependencies must not be unpacked through that link meanwhile. This is why package.json bundles one small
+ * dependency: npm unpacks a package that has a bundle before it starts on the others.
  */
 function restoreGlobalFolder() {
   const isInnerNpm = Boolean(process.env._PACOTE_NO_PREPARE_)
