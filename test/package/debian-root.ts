@@ -4,7 +4,7 @@
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { hasProgram } from '../helpers/programs.js'
@@ -35,6 +35,9 @@ export class DebianRoot {
     const own = (await shell('. /etc/os-release; echo "$VERSION_CODENAME"')).trim()
     const mirror = process.env.DEBIAN_MIRROR ?? (await mirrorOf(own))
     chmodSync(this.dir, 0o755)
+    // The system is thrown away, so dpkg need not wait for the disk.
+    mkdirSync(join(this.dir, 'etc/dpkg/dpkg.cfg.d'), { recursive: true })
+    writeFileSync(join(this.dir, 'etc/dpkg/dpkg.cfg.d/unsafe-io'), 'force-unsafe-io\n')
     const bootstrap = ['debootstrap', '--variant=minbase', process.env.DEBIAN_SUITE ?? own, this.dir, mirror]
     // In namespaces of its own, so that an interrupted run leaves nothing mounted.
     await must('unshare', ['--mount', '--pid', '--fork', '--kill-child', ...bootstrap])
@@ -70,7 +73,7 @@ export class DebianRoot {
   run(account: Account, script: string): Promise<Ran> {
     const enter = [`--target=${this.#init}`, '--mount', '--pid', '--uts', '--ipc', '--net', '--cgroup', '--']
     const become = ['setpriv', `--reuid=${account}`, `--regid=${account}`, '--init-groups', '--']
-    return run('nsenter', [...enter, ...become, 'bash', '-euc', `cd; ${script}`], {
+    return run('nsenter', [...enter, ...become, 'bash', '--norc', '-euc', `cd; ${script}`], {
       env: { ...ENVIRONMENT, HOME: account === 'root' ? '/root' : `/home/${account}` },
       timeoutMs: COMMAND_TIMEOUT_MS,
     })

@@ -14,7 +14,7 @@ const PACKAGES = join(REPOSITORY, 'dist/packages')
 const SLOW = { timeout: 1_200_000 }
 const APT = 'apt-get -y -q --no-install-recommends'
 /** Downloaded before the boot, but installed late, so that they cannot hide a missing dependency. */
-const EXTRAS = "man-db bash-completion zsh fish '?name(^libfuse2(t64)?$)'"
+const EXTRAS = 'man-db bash-completion zsh fish libfuse2'
 const SERVICE = 'dfs --store /srv/service'
 
 const system = new DebianRoot()
@@ -159,7 +159,7 @@ await step('the man pages, the completions and the second driver work', async (t
   await system.must('root', `${APT} install ${EXTRAS}`)
   for (const page of ['dfs', 'mount.dfs']) {
     const { stdout, stderr } = await system.run(USER, `LC_ALL=C.UTF-8 MANWIDTH=80 man --warnings ${page}`)
-    t.ok(stdout.includes('dfs mount'), page)
+    t.ok(/dfs\s+mount/.test(stdout), page)
     t.is(stderr, '')
   }
   const bash = '. /usr/share/bash-completion/bash_completion; _completion_loader dfs; complete -p dfs'

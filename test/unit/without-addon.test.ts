@@ -46,7 +46,7 @@ test('mounting names what is missing, points to WebDAV, and creates nothing', as
 })
 
 async function serve(t: Assert, command: string[], store: string, env: NodeJS.ProcessEnv): Promise<Client> {
-  const child = spawn(process.execPath, [...command, '--store', store], { env, stdio: ['ignore', 'ignore', 'inherit'] })
+  const child = spawn(process.execPath, [...command, '--store', store], { env, stdio: 'ignore' })
   const ended = once(child, 'exit')
   t.teardown(() => (child.kill('SIGTERM'), ended), { force: true })
   const client = await until('the daemon', () => Client.connect(store))
