@@ -64,6 +64,8 @@ function restoreGlobalFolder() {
 }
 
 if (process.env.npm_command === 'exec' && existsSync('dist/bin/dfs.js')) process.exit(0)
+// npm accepts --allow-scripts only together with -g, and the commands below run in the clone.
+delete process.env.npm_config_allow_scripts
 if (!existsSync('node_modules/typescript')) installBuildTools()
 restoreGlobalFolder()
 if (!succeeds(process.execPath, 'mount/native/install.mjs') || !succeeds('npm', 'run', 'build')) process.exit(1)

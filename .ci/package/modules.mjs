@@ -8,7 +8,7 @@ const UNUSED = [
   /^node_modules\//,
   /^(tests?|examples?|docs?|benchmarks?|coverage)\//,
   /(^|\/)\./,
-  /\.([cm]?ts|map|md|markdown|c|cc|cpp|h|hpp|gypi?|sh|bare)$/i,
+  /\.([cm]?ts|map|md|markdown|html|c|cc|cpp|h|hpp|gypi?|sh|bare)$/i,
   // The texts are in the copyright file.
   /^(licen[sc]e|notice|copying)([.-]\w+)?$/i,
 ]

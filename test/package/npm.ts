@@ -5,24 +5,29 @@ import { pathToFileURL } from 'node:url'
 import { must, REPOSITORY, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
-test('npm install -g of a git URL works, and prints no warning', { timeout: 1_200_000 }, async (t) => {
-  const dir = scratchDir(t)
-  const commit = (await must('git', ['rev-parse', 'HEAD'], { cwd: REPOSITORY })).trim()
-  const url = `git+${pathToFileURL(REPOSITORY).href}#${commit}`
-  // Without the variables that `npm run` sets for this clone.
-  const env = Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/^npm_(?!config_(nodedir|registry))/.test(name)),
-  )
-  const { code, stderr } = await run('npm', ['install', '-g', '--prefix', dir, url], { cwd: dir, env })
-  t.is(code, 0, stderr)
-  t.alike(
-    stderr.split('\n').filter((line) => /^npm warn/i.test(line)),
-    [],
-  )
+test(
+  'npm install -g of a git URL works, and prints no warning that we can prevent',
+  { timeout: 1_200_000 },
+  async (t) => {
+    const dir = scratchDir(t)
+    const commit = (await must('git', ['rev-parse', 'HEAD'], { cwd: REPOSITORY })).trim()
+    const url = `git+${pathToFileURL(REPOSITORY).href}#${commit}`
+    // Without the variables that `npm run` sets for this clone.
+    const env = Object.fromEntries(
+      Object.entries(process.env).filter(([name]) => !/^npm_(?!config_(nodedir|registry))/.test(name)),
+    )
+    const { code, stderr } = await run('npm', ['install', '-g', '--prefix', dir, url], { cwd: dir, env })
+    t.is(code, 0, stderr)
+    // A global package cannot approve its own install scripts, so that warning cannot be prevented.
+    t.alike(
+      stderr.split('\n').filter((line) => /^npm warn (?!install-scripts)/i.test(line)),
+      [],
+    )
 
-  const options = { cwd: dir, env: { PATH: process.env.PATH, HOME: dir, DFS_DISCOVERY: 'none' } }
-  const dfs = (...args: string[]): Promise<string> => must(join(dir, 'bin/dfs'), args, options)
-  await dfs('create')
-  await dfs('put', join(REPOSITORY, 'LICENSE'), '/')
-  t.ok((await dfs('cat', '/LICENSE')).includes('MIT'))
-})
+    const options = { cwd: dir, env: { PATH: process.env.PATH, HOME: dir, DFS_DISCOVERY: 'none' } }
+    const dfs = (...args: string[]): Promise<string> => must(join(dir, 'bin/dfs'), args, options)
+    await dfs('create')
+    await dfs('put', join(REPOSITORY, 'LICENSE'), '/')
+    t.ok((await dfs('cat', '/LICENSE')).includes('MIT'))
+  },
+)
