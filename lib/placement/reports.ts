@@ -40,6 +40,8 @@ export interface ReportsHost {
   keepsEverything(): boolean
   /** It can take no more. */
   isFull(): boolean
+  /** This device is going to offer space. Until then it has no share, and a report would make it look like a cache. */
+  isAboutToOffer?(): boolean
   usedBytes(): number
   /** What is in the index now is durable. */
   settle(): Promise<void>
@@ -116,7 +118,7 @@ export class Reports {
     const { clock, timers, ownShare } = this.#p
     const nowMs = timers.nowMs()
     if (nowMs >= this.#flushAtMs) this.flush()
-    if (this.#making || nowMs < this.#nextAtMs || (ownShare.plan && !ownShare.isLaid)) return
+    if (this.#making || nowMs < this.#nextAtMs || (ownShare.plan && (!ownShare.isLaid || this.#p.isAboutToOffer?.()))) return
     const state = this.#stateNow()
     const logs = [...this.#p.logs()].join(' ')
     this.#pauseAfter(nowMs)

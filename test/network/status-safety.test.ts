@@ -105,6 +105,24 @@ test('a cache is no second copy, and the page counts the copies that exist', LON
   t.is((await safe(lap)).text, 'Up to date. All files are on 2 devices.', 'not three')
 })
 
+test('waiting covers a device whose offer of space is delayed', LONG, async (t) => {
+  const home = new Household(t)
+  const desk = await home.add('desk')
+  const box = await home.add('box')
+  const { fleet } = box.drive
+  const tick = fleet.tick.bind(fleet)
+  fleet.tick = () => {}
+  await desk.drive.setConfig('replication', '2')
+  await write(desk.drive, '/photo', randomBytes(500_000))
+  let rounds = 0
+  await desk.drive.waitPlaced(() => {
+    // The box has had time to report by now.
+    if (++rounds === 20) fleet.tick = tick
+  })
+  t.ok(rounds >= 20, 'it did not end before the offer')
+  t.is((await box.drive.locality('/photo')).bytesElsewhere, 0)
+})
+
 test('a factor that cannot be met is not safe, and a doubted device holds no copy', LONG, async (t) => {
   const home = new Household(t)
   const desk = await home.add('desk')
