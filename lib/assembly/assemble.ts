@@ -33,6 +33,7 @@ export function start(parts: Parts): void {
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()
   parts.clearLeftovers().catch((error: Error) => {
-    if (!journal.stopped) process.emitWarning(`cannot remove the temporary files of an interrupted copy: ${error.message}`)
+    if (!journal.stopped)
+      process.emitWarning(`cannot remove the temporary files of an interrupted copy: ${error.message}`)
   })
 }

@@ -211,7 +211,10 @@ test('who is not let in hears why', async (t) => {
   const error: unknown = await connect(`http://127.0.0.1:${(other.address() as AddressInfo).port}`).catch(
     (e: unknown) => e,
   )
-  t.ok(isDfsError(error, 'DAEMON_UNREACHABLE') && error.message.includes('is not a compatible dfs device'), 'another program')
+  t.ok(
+    isDfsError(error, 'DAEMON_UNREACHABLE') && error.message.includes('is not a compatible dfs device'),
+    'another program',
+  )
 })
 
 test('programs that offer HTTP/2 are answered as ever, with and without a body', async (t) => {

@@ -54,7 +54,9 @@ async function servers(t: Assert) {
 }
 
 function manual(language: string): string {
-  return readFileSync(join(REPOSITORY, 'docs/reference/proxy.md'), 'utf8').split(`\`\`\`${language}\n`)[1].split('```')[0]
+  return readFileSync(join(REPOSITORY, 'docs/reference/proxy.md'), 'utf8')
+    .split(`\`\`\`${language}\n`)[1]
+    .split('```')[0]
 }
 
 for (const proxy of ['nginx', 'Caddy']) {
