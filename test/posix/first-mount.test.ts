@@ -2,17 +2,23 @@
 import test from 'brittle'
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, chownSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { DFS, makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { run } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
 
 const NOBODY = 65534
 const isRoot = process.geteuid!() === 0
 /** False if the clone or Node is in a private folder, such as /root. */
 const canRunAsUser = isRoot && spawnSync(process.execPath, [DFS, '-V'], { uid: NOBODY, gid: NOBODY }).status === 0
+
+function isDaemonAlive(store: string): boolean {
+  const file = join(store, 'lock.pid')
+  return existsSync(file) && existsSync(`/proc/${readFileSync(file, 'utf8').trim()}/exe`)
+}
 
 test('an unusable mount point or option is refused before a drive is created', async (t) => {
   const cli = makeCli(t)
@@ -68,4 +74,5 @@ test('a failure after the drive was created says so, and mentions the key', asyn
     first.stderr,
   )
   t.absent((await cli.dfs(args, options)).stderr.includes('new drive'), 'only the first time')
+  await until('the failed daemon to exit', () => !isDaemonAlive(cli.store))
 })
