@@ -103,7 +103,7 @@ test('a file that was made without a name gets one with all that was written to 
 
 test('a signal ends the wait for a lock, also before the request has been sent', async (t) => {
   const [a, b] = (await orderedDrives(t, 2)) as [Drive, Drive]
-  const request = { ino: a.rootIno, owner: 'one', isFlock: true, start: 0, end: Infinity, pid: 1 }
+  const request = { ino: a.rootIno, owner: '01'.repeat(8), isFlock: true, start: 0, end: Infinity, pid: 1 }
   t.is(await a.order.strictLocks!.lock(request, 'write', true), '')
   t.is(await b.order.strictLocks!.lock(request, 'write', true, (stop) => queueMicrotask(stop)), 'EINTR')
 })
