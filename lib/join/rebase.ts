@@ -19,19 +19,17 @@ import { reapplyAppends, type Append } from './reapply-appends.js'
 import { MAX_NAME_BYTES } from '../limits.js'
 import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
-import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { conflictName, plainName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import type { Extent } from '../tree/rows.js'
 import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { FormerIndex } from './former-index.js'
 import { keepGuarding } from './guarded-databases.js'
+import { ReadableContent, type Content } from './readable-content.js'
 import { UnsharedChanges } from './unshared-changes.js'
 
-interface Content { size: number; extents: Extent[] }
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
 
@@ -299,42 +297,17 @@ class Rebase {
     const made = this.#made.get(was.ino)
     if (made?.isWhole) return made.ino
     const begun = made && this.#m.tree.get(made.ino)
-    const lines = this.#linesAlone(was)
+    const touched = this.#changes.touched.get(was.ino)
+    const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined
     // A part of the file must not pass for all of it.
-    const called = lines ? this.#conflictName(parent, name) : this.#freeName(parent, name)
+    const called = copy?.isPart ? this.#conflictName(parent, name) : this.#freeName(parent, name)
     const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(was, parent, called)
     if (ino === undefined) return undefined
     const inode = this.#m.tree.get(ino)!
     for (const n of was.flags & HAS_XATTRS ? this.#old.tree.xattrNames(was) : []) this.#xattr(was, inode, n)
-    if (lines) this.#write(was, ino, lines)
-    else if (was.isFile && !this.#old.isEqual(was, inode)) this.#write(was, ino)
+    if (copy && !this.#old.isEqual(was, inode)) this.#write(was, ino, copy.content)
     this.#note(was.ino, ino, true)
     return ino
-  }
-
-  /**
-   * What was appended here to a file whose earlier content this device never had, and others have dropped since: a copy
-   * of all of it could not be read. Undefined for any other file.
-   */
-  #linesAlone(was: Inode): Content | undefined {
-    const touched = this.#changes.touched.get(was.ino)
-    if (!was.isFile || !touched?.isAppended || touched.appended.length === 0) return undefined
-    const { chunks: now } = this.#m.tree.rows
-    const isGone = ({ chunk }: Extent): boolean => {
-      const { seg, h } = this.#old.chunks.get(chunk)!
-      return seg === ELSEWHERE && (now.identity(now.findByHash(h))?.refs ?? 0) <= 0
-    }
-    if (!this.#old.tree.rows.allExtents(was.ino).some(isGone)) return undefined
-    const lines: Content = { size: 0, extents: [] }
-    for (const { op } of touched.appended) {
-      for (const { off, len, chunk, coff } of op.pieces.filter((piece) => piece.chunk >= 0)) {
-        const num = this.#old.chunks.findByHash(op.chunks[chunk]!.h)
-        if (num === 0) return undefined
-        lines.extents.push({ off: lines.size + off, len, chunk: num, coff } as Extent)
-      }
-      lines.size += op.size
-    }
-    return lines
   }
 
   #create(was: Inode, parent: number, name: Buffer): number | undefined {

@@ -30,6 +30,16 @@ async function relay(from: Drive, to: Drive): Promise<void> {
   await to.inbox.deliver(log, next, from.log.stored(inc, next, 1 << 20))
 }
 
+/** Waits until the desk has the laptop's changes with their content. Until then it may show former versions. */
+async function arrive(laptop: Drive, desk: Drive): Promise<void> {
+  await writeFile(laptop, '/returned', 'yes')
+  await laptop.waitPlaced()
+  await until('the desk has the changes', () => readFile(desk, '/returned'))
+  for (const name of await namesIn({ drive: desk })) {
+    await until(`the desk shows the new ${name}`, async () => !desk.former.isShown((await desk.stat(name)).ino))
+  }
+}
+
 test('a journal that the returning device has finished goes, also if others have moved it', LONG, async (t) => {
   const household = new Household(t)
   const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
@@ -65,12 +75,11 @@ test('a version of the others that won a merge on the returning device is not co
   laptop.peers = []
   await laptop.start()
   await relay(desk.drive, laptop.drive)
-  t.is((await laptop.drive.stat('/a.db')).size, 'half written'.length, 'the laptop has merged')
+  t.is((await laptop.drive.conflicts()).length, 1, 'the laptop has merged')
   await laptop.stop()
   await save(desk.drive, { 'a.db': 'desk' })
   await household.comeBack(laptop, { resyncs: true })
-  await writeFile(laptop.drive, '/returned', 'yes')
-  await until('the changes have arrived', () => readFile(desk.drive, '/returned'))
+  await arrive(laptop.drive, desk.drive)
   const sizes = await Promise.all((await namesIn(desk)).map(async (name) => (await desk.drive.stat(name)).size))
   t.alike(
     sizes,
@@ -102,19 +111,21 @@ test('a merge on the returning device loses no text, line or journal', LONG, asy
   laptop.peers = []
   await laptop.start()
   await relay(desk.drive, laptop.drive)
-  t.is((await laptop.drive.stat('/log')).size, 'laptop\ndesk\n'.length, 'the laptop has merged')
+  t.ok((await laptop.drive.conflicts()).length > 0, 'the laptop has merged')
   t.is(String(await readFile(laptop.drive, '/notes')), 'laptop')
   await laptop.drive.rm('/notes')
   await save(laptop.drive, { next: 'next\n' })
   await laptop.drive.rename('/next', '/memo')
   await laptop.stop()
   await household.comeBack(laptop, { resyncs: true })
-  await writeFile(laptop.drive, '/returned', 'yes')
-  await until('the changes have arrived', () => readFile(desk.drive, '/returned'))
+  await arrive(laptop.drive, desk.drive)
 
   const files: Record<string, string> = {}
   for (const name of await namesIn(desk)) {
-    files[name.replace(/\(conflict, .*\)/, 'COPY')] = String(await readFile(desk.drive, name))
+    const text = String(await readFile(desk.drive, name))
+    // The laptop lacked this text. If it showed the former version instead, replacing that has made a conflict copy.
+    if (name.startsWith('memo (conflict') && text === 'desk\n') continue
+    files[name.replace(/\(conflict, .*\)/, 'COPY')] = text
   }
   const { memo, 'memo COPY': copy, ...rest } = files
   t.is(memo, 'next\n')
@@ -137,4 +148,30 @@ test('a merge on the returning device loses no text, line or journal', LONG, asy
     'c COPY.db': 'laptop',
     log: 'desk\nlaptop\n',
   })
+})
+
+test('a copy omits lines that their writer has removed before their content arrived', LONG, async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await save(desk.drive, { memo: 'base\n' })
+  await desk.drive.waitPlaced()
+  const id = await household.leave(laptop)
+  await desk.drive.setDevice(id, { isAside: true })
+  await household.leave(desk)
+  await household.comeBack(laptop)
+  await save(laptop.drive, { memo: 'laptop\n' })
+  await household.leave(laptop)
+  await household.comeBack(desk)
+  await append(desk.drive, 'memo', 'line\n')
+  await save(desk.drive, { memo: 'desk\n' })
+  laptop.peers = []
+  await laptop.start()
+  await relay(desk.drive, laptop.drive)
+  await laptop.stop()
+  await until("the desk's changes are final", () => desk.drive.engine.unsettled(0) === undefined)
+  await desk.drive.gc()
+  await household.comeBack(laptop, { resyncs: true })
+  await arrive(laptop.drive, desk.drive)
+  const texts = await Promise.all((await namesIn(desk)).map(async (name) => String(await readFile(desk.drive, name))))
+  t.alike(texts, ['desk\n', 'laptop\n', 'yes'])
 })
