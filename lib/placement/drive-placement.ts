@@ -269,6 +269,8 @@ export class DrivePlacement {
       if (awaited.length === 0) {
         // That answer may rest on an earlier one, which a device that has connected since makes wrong.
         lost = await this.copies.lost()
+        // An offer that has just arrived changes the plan only in the next turn.
+        this.fleet.replan()
         if (waiting.devices(lost.byGroup).length === 0) break
         continue
       }
