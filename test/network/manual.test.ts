@@ -12,7 +12,7 @@ import { REPOSITORY, run } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 180_000 }
-/** These install packages and run this suite. `npm run test:package` tries them in a fresh Debian system. */
+/** These install system packages and run this suite, so the test leaves them out. */
 const INSTALLERS = /^\.ci\/(install|run)\b( && )?/gm
 
 interface Block {
