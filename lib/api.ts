@@ -10,7 +10,9 @@
  * would have (ENOENT, EEXIST, ...), and a message naming the path.
  */
 
-export type Path = string | Buffer
+import type { OnProgress, Path } from './api/basics.js'
+
+export type * from './api/basics.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
 export interface Stats {
@@ -304,10 +306,6 @@ export interface NetworkStatus {
   /** Chunks that are wanted now, and by whom: programs that wait, read-ahead, pins, the background; those that nobody who is connected has; bytes asked for, and not taken over yet. */
   wanted: { readers: number; ahead: number; pins: number; background: number; nowhere: number; askedBytes: number; heldBytes: number }
 }
-
-/** What long work reports; `total` is 0 while unknown. */
-export interface Progress { phase: string; done: number; total: number; unit: 'bytes' | 'files' | 'chunks' | 'rows' | 'devices' }
-export type OnProgress = (p: Progress) => void
 
 export interface FsckProblem {
   /** Stable word: 'chunk-damaged', 'chunk-missing', 'nlink', 'orphan', 'cycle', 'refs', 'extent', 'history', 'log-chain', 'index', 'snapshot-damaged'. */

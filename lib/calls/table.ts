@@ -11,7 +11,6 @@ import { arg, options, type Call, type CallOf, type Param } from './call.js'
 import {
   boolean,
   bytes,
-  cancellingProgress,
   capped,
   count,
   described,
@@ -36,6 +35,7 @@ import {
   type Args,
   type Field,
 } from './fields.js'
+import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
 
@@ -44,17 +44,8 @@ const MAX_ADDRESS_CHARS = 300
 const MAX_SHOWN_BLOCKS = 10_000
 const CANNOT_READ = 'this device cannot read the drive'
 
-const followed = drivePath('followed')
-const path = arg('path', followed)
-/** The path of a call that works on a symlink itself. */
-const entry = arg('path', drivePath('allowed'))
 const notSymlink = drivePath('refused')
-const dir = arg('dir', optional(followed))
 const addresses = texts(MAX_ADDRESS_CHARS)
-const abortSignal = arg('signal', signal)
-const progress = arg('onProgress', onProgress)
-const cancelling = (message: string, mustFinish?: (args: Args) => boolean) =>
-  arg('onProgress', cancellingProgress(message, mustFinish))
 
 const acks: Field<number | 'mounts'> = {
   unpack: (value, ...rest) => (value === 'mounts' ? value : count.unpack(value, ...rest)),
