@@ -16,6 +16,8 @@ import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Past } from '../tree/past.js'
 import type { ContentStep, NameStep, Step } from '../tree/steps.js'
 import type { Tree } from '../tree/tree.js'
+import { readChanges, type Change, type FeedHost } from './change-feed.js'
+import { Folders } from './folders.js'
 
 export interface VersionParts {
   tree: Tree
@@ -47,6 +49,11 @@ export function listVersions(parts: VersionParts, path: Buffer, limit = DEFAULT_
   return new Versions(parts, limit).list(path)
 }
 
+/** Like `listVersions`, but for a folder it lists everything that happened below it, including writes. */
+export function listVersionsBelow(parts: VersionParts & FeedHost, path: Buffer, limit = DEFAULT_LIMIT): Promise<VersionLog> {
+  return new Versions(parts, limit).listBelow(path, readChanges(parts, 'all'))
+}
+
 class Versions {
   readonly #p: VersionParts
   readonly #limit: number
@@ -58,6 +65,10 @@ class Versions {
   readonly #told = new Set<string>()
   /** Sizes of a file after each time that it was written, the last first. */
   readonly #sizes = new Map<number, { tMs: number; size: number }[]>()
+  /** Set while a whole subtree is listed. */
+  #folders: Folders | undefined
+  /** Something has happened inside the folder that is listed. */
+  #isFolderSeen = false
 
   constructor(parts: VersionParts, limit: number) {
     this.#p = parts
@@ -80,6 +91,59 @@ class Versions {
     }
     if (spot) await this.#placeEvents(spot)
     if (tree.get(dir)?.isDir) await this.#directoryEvents(dir, spot?.path ?? EMPTY)
+    return this.#log()
+  }
+
+  async listBelow(path: Buffer, changes: AsyncIterable<Change>): Promise<VersionLog> {
+    const folders = this.#folders = new Folders(this.#p.tree, path)
+    if (folders.target?.isDir === false) return this.list(path)
+    /** What each name stood for after the step that comes next. */
+    const later = new Map<string, number>()
+    let oldestMs = Infinity
+    for await (const change of changes) {
+      if (this.#events.length >= this.#limit && change.tMs < oldestMs) break
+      const before = this.#events.length
+      await (change.what === 'name' ? this.#nameBelow(folders, change, later) : this.#fileBelow(folders, change))
+      if (this.#events.length > before) oldestMs = Math.min(oldestMs, change.tMs)
+    }
+    // A path that was a file, or that was renamed away, has only the history of its own name.
+    return folders.target || this.#isFolderSeen ? this.#log() : this.list(path)
+  }
+
+  /** The path of a name, if that is the folder that is listed or lies below it. */
+  async #pathBelow(folders: Folders, dir: number, nameOf: () => Promise<Buffer> | Buffer): Promise<Buffer | undefined> {
+    const folder = folders.get(dir)
+    if (!folder || !(folders.isInScope(folder) || folders.isParentOfScope(folder))) return undefined
+    const name = await nameOf()
+    if (folders.isInScope(folder)) this.#isFolderSeen = true
+    else if (!name.equals(folders.names.at(-1)!)) return undefined
+    return folders.pathOf(folder, name)
+  }
+
+  async #nameBelow(folders: Folders, s: NameStep, later: Map<string, number>): Promise<void> {
+    const folder = folders.get(s.ino)
+    if (folder && folders.isParentOfScope(folder) && !this.#p.tree.keyOf(s.ino, folders.names.at(-1)!)?.equals(s.key)) return
+    const id = `${s.ino} ${s.key.toString('latin1')}`
+    const path = await this.#pathBelow(folders, s.ino, () => this.#nameOf(s))
+    if (!path) return
+    await this.#nameEvents({ dir: s.ino, key: s.key, path }, s, later.get(id) ?? this.#p.tree.rows.dentry(s.ino, s.key), false)
+    later.set(id, s.was)
+  }
+
+  /** A creation or a write, under the file's latest path. */
+  async #fileBelow(folders: Folders, { what, ino, op, tMs }: Change): Promise<void> {
+    const inode = this.#p.tree.get(ino)
+    const folder = inode && folders.folderOf(inode)
+    if (!inode || !folder || !(folders.isInScope(folder) || (inode.isDir && folders.isParentOfScope(folder)))) return
+    const place = await folders.locate(inode.ino)
+    const path = place && await this.#pathBelow(folders, place.parent, () => place.name)
+    if (!path) return
+    if (what === 'birth') await this.#birthEvent(inode, path)
+    else this.#tell({ timeMs: tMs, what: 'written', path, from: null, type: 'file', size: await this.#sizeAt(inode, tMs), op })
+  }
+
+  #log(): VersionLog {
+    const { history } = this.#p
     this.#cut()
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
   }
@@ -260,6 +324,8 @@ class Versions {
     const { tree } = this.#p
     const name = s.ino === spot.dir && s.key.equals(spot.key) ? spot.path.subarray(spot.path.lastIndexOf(47) + 1) : await this.#nameOf(s)
     if (s.ino === spot.dir) return Buffer.concat([spot.path.subarray(0, spot.path.lastIndexOf(47) + 1), name])
+    const folder = this.#folders?.get(s.ino)
+    if (folder) return this.#folders!.pathOf(folder, name)
     const dir = tree.get(s.ino)
     const above = dir && dir.nlink > 0 ? pathOf(tree, dir) : undefined
     return Buffer.concat([above ?? Buffer.from('...'), SLASH, name])
