@@ -14,6 +14,7 @@ import { formatSpan, listOf, plural } from '../lib/status/wording.js'
 import { discovery, VIA } from './commands/peers.js'
 import { distinctNames, type NameOf } from './device-names.js'
 import { formerText } from './former.js'
+import { historyText } from './history-text.js'
 import { formatBytes, visible } from './output.js'
 import { formatAge } from './table.js'
 
@@ -129,6 +130,7 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
       backend &&
         `${backend.address ?? 'moving data back to this disk'}; ${formatBytes(backend.storedBytes)} stored, ${formatBytes(backend.waitingBytes)} still to move`,
     ],
+    ['History', s.history && historyText(s.history)],
     ['Old data', former && hint(former)],
   ]
 }

@@ -11,8 +11,10 @@
  */
 
 import type { OnProgress, Path } from './api/basics.js'
+import type { GcOptions, HistoryStatus } from './api/history.js'
 
 export type * from './api/basics.js'
+export type * from './api/history.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
 export interface Stats {
@@ -179,6 +181,8 @@ export interface DriveStatus {
    * drive's retention is over. Absent: little, or not known.
    */
   former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
+  /** Absent while history is off. */
+  history?: HistoryStatus | undefined
   rssBytes: number
   /** What a person should know and do something about, a sentence each; absent from a daemon that is older than this. */
   warnings?: string[]
@@ -601,7 +605,8 @@ export interface DriveApi {
   setScrubRate(bytesPerS: number): Promise<void>
   /** Brings back from other devices what is damaged here, or missing and should be here, as long as there is any to be had. */
   mend(onProgress?: OnProgress): Promise<MendReport>
-  gc(onProgress?: OnProgress): Promise<GcReport>
+  /** Frees the space of deleted data, and by default this device's automatic history too. */
+  gc(onProgress?: OnProgress, options?: GcOptions): Promise<GcReport>
   /** The content of a file, or of all that is and will be below a directory, is fetched and stays here. */
   pin(path: Path): Promise<Locality>
   /** EINVAL if it is not pinned itself. */

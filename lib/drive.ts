@@ -5,7 +5,7 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, GcOptions, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -217,9 +217,14 @@ export class Drive extends PathApi implements DriveApi {
 
   moveSegments(onProgress?: OnProgress): Promise<void> { return this.tiering.move(onProgress) }
 
-  async gc(onProgress?: OnProgress): Promise<GcReport> {
+  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcReport> {
+    if (keepHistory && purgeHistory) throw fail('USAGE', 'the history cannot be both kept and purged')
     await this.clearLeftovers()
+    // Files that were deleted a moment ago may still have unflushed writes.
+    if (this.keys.canWrite) await this.posix.sync()
+    if (purgeHistory) await this.retention.purge()
     await this.retention.sweep()
+    if (!keepHistory) await this.historyBudget.free()
     return this.collector.run(onProgress)
   }
 

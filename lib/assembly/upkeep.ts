@@ -1,6 +1,7 @@
 /** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
 import { Cache } from '../cache/cache.js'
 import { FormerContent } from '../history/former-content.js'
+import { HistoryBudget } from '../history/history-budget.js'
 import { Retention } from '../history/retention.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
@@ -10,6 +11,7 @@ import { DrivePlacement } from '../placement/drive-placement.js'
 import { HandOver } from '../placement/hand-over.js'
 import { SoleCopies } from '../placement/sole-copies.js'
 import { Tiering } from '../store/backends/tiering.js'
+import { firstToMakeRoom } from '../store/room-maker.js'
 import { PathApi } from '../vfs/path-api.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import type { Content } from './content.js'
@@ -34,6 +36,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly wishes: SyncWishes
   readonly paths: PathApi
   readonly retention: Retention
+  readonly historyBudget: HistoryBudget
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -105,10 +108,13 @@ export function openUpkeep(
   }
   life.defer('intake', () => clearing?.catch(() => {}))
   const retention = life.own('intake', new Retention({ ...below, collector, paths }))
+  const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
 
   space.roomMaker.bind({
+    // History goes last: the others give up nothing that cannot be fetched again.
     makeRoom: (bytes) =>
-      tiering.makeRoom()?.then((isMade) => isMade || (cache.makeRoomFor(bytes) ?? false)) ?? cache.makeRoomFor(bytes),
+      firstToMakeRoom([() => tiering.makeRoom(), () => cache.makeRoomFor(bytes), () => historyBudget.makeRoom(bytes)]),
+    historyBytes: () => historyBudget.spareBytes,
     reclaimableBytes: () => collector.reclaimableBytes(),
     droppableBytes: () => tiering.droppableBytes,
     mayKeep: (chunk, bytes) => cache.mayKeep(chunk, bytes),
@@ -122,6 +128,7 @@ export function openUpkeep(
   if (engine.rules.mergesContent) posix.standIns = former
   reader.chunkUsed.on((chunk) => cache.used(chunk))
   arrivals.diskFull.on(() => cache.full())
+  arrivals.diskFull.on(() => historyBudget.look())
   return {
     tiering,
     collector,
@@ -138,6 +145,7 @@ export function openUpkeep(
     wishes,
     paths,
     retention,
+    historyBudget,
     owed,
     clearLeftovers,
   }

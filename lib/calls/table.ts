@@ -319,8 +319,8 @@ export const DRIVE_CALLS = {
   gc: {
     access: 'write-drive',
     isKeyless: true,
-    params: [progress],
-    rest: { summary: 'Free the space of deleted data now' },
+    params: [progress, options({ keepHistory: since(3, flag), purgeHistory: since(3, flag) })],
+    rest: { summary: 'Free the space of deleted data now, including the automatic history of this device' },
   },
 
   // Drives with a quorum or a chain

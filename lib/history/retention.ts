@@ -4,9 +4,11 @@
  */
 import type { FileHandle, OnProgress, RestoreOptions, RestoreReport, VersionLog, Place } from '../api.js'
 import { turn, type Clock, type Timers } from '../clock.js'
+import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Device } from '../keys/device.js'
+import type { Features } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
 import { Alarm } from '../util/alarm.js'
 import type { PathApi } from '../vfs/path-api.js'
@@ -37,6 +39,7 @@ export interface RetentionHost {
   timers: Timers
   device: Device
   keys: { readonly canWrite: boolean }
+  features: Pick<Features, 'require'>
 }
 
 export class Retention {
@@ -72,6 +75,19 @@ export class Retention {
     const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, reader } = this.#p
     const found = await contentAt(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, atMs)
     return new FormerFile(found, reader)
+  }
+
+  /** Makes all devices drop their history. `sweep` frees it here. Throws EROFS without the full key. */
+  async purge(): Promise<void> {
+    const { replica: { settings, history }, posix, clock, keys } = this.#p
+    if (!keys.canWrite) throw fail('EROFS', 'purging the history requires a device with the full key')
+    // An older dfs keeps history with a fixed retention, and would ignore the purge.
+    if (history.isOn() && !history.isAuto) this.#p.features.require('history')
+    const before = settings.purgeMark
+    settings.purgeHistory(clock.nowMs())
+    await posix.sync()
+    if (settings.purgeMark === before) throw fail('EROFS', 'cannot purge the history, because the drive cannot be changed at the moment')
+    history.isOn()
   }
 
   /** What is past the retention goes, all of it. */

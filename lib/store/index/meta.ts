@@ -50,6 +50,13 @@ export interface Meta {
   history_on: number
   history_first: number
   history_from: number
+  /** The time (ms) of the newest change that was cut from the automatic history: for any reason, and for lack of space. */
+  history_cut: number
+  history_cut_for_space: number
+  /** The largest size of the drive on each recent day, JSON. */
+  history_peaks: string
+  /** On a storage device: how much history the other devices have, JSON. */
+  history_keepers: string
 
   /** Configured peer addresses, JSON, and the TCP port that was used last. */
   peers: string

@@ -174,8 +174,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const { chunks, cache, ownShare, journal, timers } = this.#drive
     const mayLack = ownShare?.plan ? ownShare.size > 0 : cache?.keepsEverything ?? true
     const rows = mayLack && !this.#isClosed && !journal.stopped ? chunks.elsewhere(after, SCAN_ROWS) : []
-    for (const { id, len, refs } of rows) {
-      if (refs > 0 && len > 0 && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
+    for (const { id, len, isNeeded } of rows) {
+      if (isNeeded && len > 0 && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
     }
     if (rows.length > 0) this.#hurrySmall()
     this.#isScanning = rows.length === SCAN_ROWS
