@@ -12,9 +12,11 @@
 
 import type { OnProgress, Path } from './api/basics.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
+import type { SnapshotsApi } from './api/snapshots.js'
 
 export type * from './api/basics.js'
 export type * from './api/history.js'
+export type * from './api/snapshots.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
 export interface Stats {
@@ -508,7 +510,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi {
+export interface DriveApi extends SnapshotsApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>
@@ -589,6 +591,8 @@ export interface DriveApi {
   versions(path: Path, options?: { limit?: number }): Promise<VersionLog>
   /** A file as it was, for reading alone. Throws as `restore`; EISDIR. Absent: through a daemon. */
   openThen?(path: Path, atMs: number): Promise<FileHandle>
+  /** Lists a folder as it was. Throws as `openThen`; ENOTDIR. Absent: through a daemon. */
+  opendirThen?(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent>
   /** Calls back after names, attributes or content of what is in a directory have changed, until the function that it gives is called. Absent: through a daemon. */
   onChange?(dir: Path, changed: () => void): () => void
   /**

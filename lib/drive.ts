@@ -5,7 +5,7 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, GcOptions, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -200,6 +200,14 @@ export class Drive extends PathApi implements DriveApi {
   async versions(path: Path, options: { limit?: number } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf) }
 
   openThen(path: Path, atMs: number): Promise<FileHandle> { return this.retention.open(Buffer.from(path), atMs) }
+
+  opendirThen(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent> { return this.pastFolders.opendir(path, atMs, options) }
+
+  snapshots(): Promise<Snapshot[]> { return this.namedSnapshots.snapshots() }
+
+  createSnapshot(name: string, options?: CreateSnapshotOptions, onProgress?: OnProgress): Promise<Snapshot> { return this.namedSnapshots.createSnapshot(name, options, onProgress) }
+
+  removeSnapshot(name: string): Promise<void> { return this.namedSnapshots.removeSnapshot(name) }
 
   restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> { return this.retention.restore(Buffer.from(path), options, onProgress) }
 

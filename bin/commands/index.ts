@@ -12,6 +12,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'share', arguments: '[path]', group: 'everyday', summary: 'create a share link for a file or folder', load: () => import('./share.js') },
   { name: 'log', arguments: '<path>', group: 'everyday', summary: 'show the history of a file or folder', load: () => import('./log.js') },
   { name: 'restore', arguments: '<path>', group: 'everyday', summary: 'restore a previous version or a deleted file', load: () => import('./restore.js') },
+  { name: 'snapshot', arguments: '[action] [name] [path]', group: 'everyday', summary: 'create, list and remove named snapshots', load: () => import('./snapshot.js') },
   { name: 'conflicts', arguments: '[action] [path]', group: 'everyday', summary: 'list and resolve conflicting changes', load: () => import('./conflicts.js') },
   { name: 'doctor', arguments: '', group: 'everyday', summary: 'check this machine and its network for common problems', load: () => import('./doctor.js') },
   { name: 'ls', arguments: '[paths...]', group: 'files', summary: 'list files', load: () => import('./ls.js') },

@@ -2,7 +2,9 @@
 import { Cache } from '../cache/cache.js'
 import { FormerContent } from '../history/former-content.js'
 import { HistoryBudget } from '../history/history-budget.js'
+import { PastFolders } from '../history/past-folders.js'
 import { Retention } from '../history/retention.js'
+import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
 import { Repair } from '../maintenance/repair.js'
@@ -37,6 +39,8 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly paths: PathApi
   readonly retention: Retention
   readonly historyBudget: HistoryBudget
+  readonly pastFolders: PastFolders
+  readonly namedSnapshots: NamedSnapshots
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -108,6 +112,8 @@ export function openUpkeep(
   }
   life.defer('intake', () => clearing?.catch(() => {}))
   const retention = life.own('intake', new Retention({ ...below, collector, paths }))
+  const pastFolders = life.own('intake', new PastFolders(below))
+  const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
 
   space.roomMaker.bind({
@@ -146,6 +152,8 @@ export function openUpkeep(
     paths,
     retention,
     historyBudget,
+    pastFolders,
+    namedSnapshots,
     owed,
     clearLeftovers,
   }

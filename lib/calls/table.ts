@@ -38,6 +38,7 @@ import {
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
+import { SNAPSHOT_CALLS } from './snapshots.js'
 
 /** Enough for HOST:PORT with the longest host name. */
 const MAX_ADDRESS_CHARS = 300
@@ -144,6 +145,7 @@ export const DRIVE_CALLS = {
     params: [path, options({ to: optional(followed), atMs: number, force: flag, signal }), progress],
     rest: { summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970)' },
   },
+  ...SNAPSHOT_CALLS,
   conflicts: {
     access: 'read-drive',
     params: [],
@@ -319,7 +321,7 @@ export const DRIVE_CALLS = {
   gc: {
     access: 'write-drive',
     isKeyless: true,
-    params: [progress, options({ keepHistory: since(3, flag), purgeHistory: since(3, flag) })],
+    params: [progress, options({ keepHistory: since(2, flag), purgeHistory: since(2, flag) })],
     rest: { summary: 'Free the space of deleted data now, including the automatic history of this device' },
   },
 
@@ -365,6 +367,7 @@ export const DRIVE_CALLS = {
   keepHash: { access: 'process', params: [path] },
   withHash: { access: 'process', params: [] },
   openThen: { access: 'process', params: [path] },
+  opendirThen: { access: 'process', params: [path] },
   onChange: { access: 'process', params: [path] },
   handOver: { access: 'process', params: [] },
   syncNames: { access: 'process', params: [] },
