@@ -6,6 +6,7 @@
 import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import { RecentMap } from '../util/recent-map.js'
@@ -38,12 +39,15 @@ export class Folders {
   readonly #tree: Tree
   /** The inodes along the scope, from the root for as far as it exists. */
   readonly #existing = [ROOT_INO]
+  /** The folder of the snapshots, which is outside of every scope. */
+  readonly #system: number
   readonly #folders = new RecentMap<number, Folder>(CACHED_FOLDERS)
   readonly #searches = new RecentMap<number, number>(CACHED_FOLDERS)
   readonly #indexes = new BoundedMap<number, Map<number, string>>(INDEXED_FOLDERS)
 
   constructor(tree: Tree, scope: Buffer) {
     this.#tree = tree
+    this.#system = new SystemFolder(tree).ino
     this.names = split(scope)
     if (this.names.some((name) => name.toString() === '..')) {
       throw fail('EINVAL', `${scope.toString()}: give the path without '..'`)
@@ -90,7 +94,7 @@ export class Folders {
   }
 
   #add(parent: Folder, ino: number, lastName: Buffer | undefined): Folder {
-    let { matched } = parent
+    let matched = ino === this.#system ? OUTSIDE : parent.matched
     if (matched !== OUTSIDE && matched < this.names.length) {
       const isMatch = lastName ? lastName.equals(this.names[matched]) : this.#existing[matched + 1] === ino
       matched = isMatch ? matched + 1 : OUTSIDE

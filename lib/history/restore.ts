@@ -18,6 +18,7 @@ import type { History } from '../tree/history.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen, Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { below, Restorer, type Goal } from './restorer.js'
 
@@ -172,9 +173,10 @@ class Restore {
       else then.set(s.key.toString('latin1'), { key: s.key, name: s.name, ino: s.was })
     })
     const out: { name: Buffer; ino: number }[] = []
+    const system = dir === ROOT_INO ? new SystemFolder(tree).ino : 0
     for (const { key, name, ino } of then.values()) {
       const was = this.#thatWas(ino)
-      if (was !== 0) out.push({ name: tree.openName(key, name), ino: was })
+      if (was !== 0 && was !== system) out.push({ name: tree.openName(key, name), ino: was })
       if (out.length % LIST_BATCH === 0) await this.#breathe()
     }
     return out

@@ -37,12 +37,17 @@ export class UndeletePlan {
     if (!isTarget) this.#put(this.#addFolder(folder), name, ino, isDir)
   }
 
+  has(folder: Folder, name: Buffer): boolean {
+    const child = (dir: number, childName: Buffer | undefined): number =>
+      this.#children.get(dir)?.get(childName?.toString('latin1') ?? '') ?? 0
+    const dir = belowScope(folder).reduce((parent, at) => child(parent, at.name), this.top)
+    return child(dir, name) !== 0
+  }
+
   #addFolder(folder: Folder): number {
     const known = this.#merged.get(folder.ino)
     if (known !== undefined) return known
-    const below: Folder[] = []
-    for (let at = folder; at.parent?.matched === folder.matched; at = at.parent) below.push(at)
-    const dir = below.reduceRight((parent, { name, ino }) => this.#put(parent, name!, ino, true), this.top)
+    const dir = belowScope(folder).reduce((parent, { name, ino }) => this.#put(parent, name!, ino, true), this.top)
     this.#merged.set(folder.ino, dir)
     return dir
   }
@@ -162,7 +167,7 @@ class Candidate {
   }
 
   #staysMissing({ folder, name }: Removal): boolean {
-    return (this.holds(folder) || folder.ino === folder.current) && !this.#folders.occupant(folder, name)
+    return !this.#folders.occupant(folder, name) && !this.#plan.has(folder, name)
   }
 
   finish(): UndeletePlan {
@@ -178,6 +183,13 @@ function isMissingOrRestored(tree: Tree, folders: Folders, { folder, name, ino }
   if (!now) return true
   if (!now.isFile || !deleted?.isFile || now.mtime !== deleted.mtime || now.mtimeNs !== deleted.mtimeNs) return false
   return hasContent(tree, now, currentContent(tree, deleted))
+}
+
+/** The folders from just below the scope down to `folder`, which must be in the scope. */
+function belowScope(folder: Folder): Folder[] {
+  const chain: Folder[] = []
+  for (let at = folder; at.parent?.matched === folder.matched; at = at.parent) chain.push(at)
+  return chain.reverse()
 }
 
 function ancestors(folder: Folder): number[] {

@@ -15,6 +15,7 @@ import type { History } from '../tree/history.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Past } from '../tree/past.js'
 import type { ContentStep, NameStep, Step } from '../tree/steps.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { readChanges, type Change, type FeedHost } from './change-feed.js'
 import { Folders } from './folders.js'
@@ -65,6 +66,8 @@ class Versions {
   readonly #told = new Set<string>()
   /** Sizes of a file after each time that it was written, the last first. */
   readonly #sizes = new Map<number, { tMs: number; size: number }[]>()
+  /** The folder of the snapshots, which is never listed. */
+  readonly #system: number
   /** Set while a whole subtree is listed. */
   #folders: Folders | undefined
   /** Something has happened inside the folder that is listed. */
@@ -73,6 +76,7 @@ class Versions {
   constructor(parts: VersionParts, limit: number) {
     this.#p = parts
     this.#limit = limit
+    this.#system = new SystemFolder(parts.tree).ino
     this.#end = parts.history.end
     this.#sliceEnd = parts.timers.nowMs() + SLICE_MS
   }
@@ -264,7 +268,7 @@ class Versions {
 
   async #birthEvent(inode: Inode, path: Buffer): Promise<void> {
     const birth = this.#p.past.birthOf(inode.ino)
-    if (!birth) return
+    if (!birth || inode.ino === this.#system) return
     const size = inode.isFile ? await this.#sizeAt(inode, -Infinity) : null
     this.#tell({ timeMs: birth.tMs, what: birth.how === 'other' ? 'aside' : 'created', path, from: null, type: typeOf(inode.mode), size, op: birth.op })
   }
@@ -303,6 +307,7 @@ class Versions {
   async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null): Promise<void> {
     const { tree } = this.#p
     const inode = tree.get(tree.rows.resolve(ino))
+    if (inode?.ino === this.#system) return
     this.#tell({ timeMs: s.tMs, what, path, from, type: inode ? typeOf(inode.mode) : 'file', size: inode?.isFile ? await this.#sizeAt(inode, s.tMs) : null, op: s.op })
   }
 
