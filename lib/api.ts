@@ -13,10 +13,12 @@
 import type { OnProgress, Path } from './api/basics.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { SnapshotsApi } from './api/snapshots.js'
+import type { TrashApi } from './api/trash.js'
 
 export type * from './api/basics.js'
 export type * from './api/history.js'
 export type * from './api/snapshots.js'
+export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
 export interface Stats {
@@ -510,7 +512,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends SnapshotsApi {
+export interface DriveApi extends SnapshotsApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>
@@ -587,8 +589,9 @@ export interface DriveApi extends SnapshotsApi {
   /**
    * What happened to a file, or to the names in a directory, within the drive's retention, the last first; at most
    * `limit`. Also of what is there no more. ENOENT if nothing is known of such a path.
+   * With `recursive`, everything that happened below a folder, including writes.
    */
-  versions(path: Path, options?: { limit?: number }): Promise<VersionLog>
+  versions(path: Path, options?: { limit?: number; recursive?: boolean }): Promise<VersionLog>
   /** A file as it was, for reading alone. Throws as `restore`; EISDIR. Absent: through a daemon. */
   openThen?(path: Path, atMs: number): Promise<FileHandle>
   /** Lists a folder as it was. Throws as `openThen`; ENOTDIR. Absent: through a daemon. */

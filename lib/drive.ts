@@ -5,7 +5,7 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -197,7 +197,11 @@ export class Drive extends PathApi implements DriveApi {
 
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return resolveConflict(this.paths, this, Buffer.from(path), keep) }
 
-  async versions(path: Path, options: { limit?: number } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf) }
+  async versions(path: Path, options: { limit?: number; recursive?: boolean } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf, options.recursive) }
+
+  trash(path?: Path, options?: TrashOptions): Promise<TrashListing> { return this.trashCan.trash(path, options) }
+
+  undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport> { return this.trashCan.undelete(path, options, onProgress) }
 
   openThen(path: Path, atMs: number): Promise<FileHandle> { return this.retention.open(Buffer.from(path), atMs) }
 

@@ -11,6 +11,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'web', arguments: '', group: 'everyday', summary: 'open the drive in a browser', load: () => import('./web.js') },
   { name: 'share', arguments: '[path]', group: 'everyday', summary: 'create a share link for a file or folder', load: () => import('./share.js') },
   { name: 'log', arguments: '<path>', group: 'everyday', summary: 'show the history of a file or folder', load: () => import('./log.js') },
+  { name: 'trash', arguments: '[path]', group: 'everyday', summary: 'list deleted files', load: () => import('./trash.js') },
   { name: 'restore', arguments: '<path>', group: 'everyday', summary: 'restore a previous version or a deleted file', load: () => import('./restore.js') },
   { name: 'snapshot', arguments: '[action] [name] [path]', group: 'everyday', summary: 'create, list and remove named snapshots', load: () => import('./snapshot.js') },
   { name: 'conflicts', arguments: '[action] [path]', group: 'everyday', summary: 'list and resolve conflicting changes', load: () => import('./conflicts.js') },

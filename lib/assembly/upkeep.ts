@@ -1,10 +1,12 @@
 /** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
 import { Cache } from '../cache/cache.js'
+import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../history/former-content.js'
 import { HistoryBudget } from '../history/history-budget.js'
 import { PastFolders } from '../history/past-folders.js'
 import { Retention } from '../history/retention.js'
 import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
+import { Trash } from '../history/trash.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
 import { Repair } from '../maintenance/repair.js'
@@ -39,6 +41,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly paths: PathApi
   readonly retention: Retention
   readonly historyBudget: HistoryBudget
+  readonly trashCan: Trash
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
   /** Which chunks should be on this device. */
@@ -111,7 +114,9 @@ export function openUpkeep(
       }))
   }
   life.defer('intake', () => clearing?.catch(() => {}))
-  const retention = life.own('intake', new Retention({ ...below, collector, paths }))
+  const past = { ...below, paths, content: new FormerAvailability(below) }
+  const retention = life.own('intake', new Retention({ ...past, collector }))
+  const trashCan = new Trash(past)
   const pastFolders = life.own('intake', new PastFolders(below))
   const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
   const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
@@ -152,6 +157,7 @@ export function openUpkeep(
     paths,
     retention,
     historyBudget,
+    trashCan,
     pastFolders,
     namedSnapshots,
     owed,

@@ -39,6 +39,7 @@ import { abortSignal, cancelling, dir, entry, followed, path, progress } from '.
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
 import { SNAPSHOT_CALLS } from './snapshots.js'
+import { TRASH_CALLS } from './trash.js'
 
 /** Enough for HOST:PORT with the longest host name. */
 const MAX_ADDRESS_CHARS = 300
@@ -135,7 +136,7 @@ export const DRIVE_CALLS = {
   // History and conflicts. They need the whole drive, because a file may have moved into or out of a token's folder.
   versions: {
     access: 'read-drive',
-    params: [path, options({ limit: optional(count) })],
+    params: [path, options({ limit: optional(count), recursive: since(3, optional(boolean)) })],
     result: results.versionLog,
     rest: { summary: 'List the history of a file or folder' },
   },
@@ -145,6 +146,7 @@ export const DRIVE_CALLS = {
     params: [path, options({ to: optional(followed), atMs: number, force: flag, signal }), progress],
     rest: { summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970)' },
   },
+  ...TRASH_CALLS,
   ...SNAPSHOT_CALLS,
   conflicts: {
     access: 'read-drive',
@@ -321,7 +323,7 @@ export const DRIVE_CALLS = {
   gc: {
     access: 'write-drive',
     isKeyless: true,
-    params: [progress, options({ keepHistory: since(2, flag), purgeHistory: since(2, flag) })],
+    params: [progress, options({ keepHistory: since(3, flag), purgeHistory: since(3, flag) })],
     rest: { summary: 'Free the space of deleted data now, including the automatic history of this device' },
   },
 

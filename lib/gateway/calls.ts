@@ -20,6 +20,7 @@ import type { Host, OnFault } from './host.js'
 import { permit } from './permit.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
+import { trashAnswer, undeleteAnswer } from './trash-answers.js'
 
 /** `drive` is confined to the folder of the token. */
 type Served = { drive: DriveApi; host: Host }
@@ -33,6 +34,8 @@ const HANDLERS: Handlers = {
   copy: ({ drive }, from, to, signal) => copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }),
   forgetPeer: async ({ drive }, address) => ({ wasKnown: await drive.forgetPeer(address) }),
   resolveConflict: async ({ drive }, path, keep) => (await drive.resolveConflict(path, keep)).map(pathFields),
+  trash: async ({ drive }, ...params) => trashAnswer(await drive.trash(...params)),
+  undelete: async ({ drive }, ...params) => undeleteAnswer(await drive.undelete(...params)),
   async conflicts({ drive }) {
     const side = (s: ConflictSide | null): object | null => s && { ...s, ...pathFields(s.path) }
     return (await drive.conflicts()).map(({ aside, plain }) => ({ aside: side(aside), plain: side(plain) }))

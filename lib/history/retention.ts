@@ -14,11 +14,13 @@ import { Alarm } from '../util/alarm.js'
 import type { PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ReadEngine } from '../file/read.js'
+import type { FormerAvailability } from './former-availability.js'
 import { FormerFile } from './former-file.js'
 import { contentAt, restore } from './restore.js'
 import type { ChunkTable } from '../store/chunk-table.js'
+import type { Database } from '../store/index/database.js'
 import { Past } from '../tree/past.js'
-import { listVersions } from './versions.js'
+import { listVersions, listVersionsBelow } from './versions.js'
 
 /** Of the loop, for what goes through many rows. */
 const SLICE_MS = 10
@@ -29,6 +31,7 @@ const SWEEP_SLICE_EVERY_MS = 100
 export interface RetentionHost {
   /** What is brought back is written through it. */
   paths: PathApi
+  db: Database
   replica: Replica
   posix: Posix
   files: Files
@@ -39,6 +42,7 @@ export interface RetentionHost {
   timers: Timers
   device: Device
   keys: { readonly canWrite: boolean }
+  content: Pick<FormerAvailability, 'unavailable'>
   features: Pick<Features, 'require'>
 }
 
@@ -54,20 +58,21 @@ export class Retention {
   }
 
   /** As DriveApi.versions. */
-  async versions(path: Buffer, limit?: number, placeOf?: (op: number) => Place | null): Promise<VersionLog> {
-    const { replica: { tree, log, history }, posix, device, timers, keys } = this.#p
+  async versions(path: Buffer, limit?: number, placeOf?: (op: number) => Place | null, isRecursive = false): Promise<VersionLog> {
+    const { db, replica: { tree, log, history, engine, journal }, posix, device, timers, keys } = this.#p
     // What programs have written so far has happened.
     if (keys.canWrite) await posix.sync()
     const past = this.#past()
     while (!past.sync(this.#sliceOver())) await turn()
     history.isOn()
-    return listVersions({ tree, log, device, history, past, timers, placeOf }, path, limit)
+    return (isRecursive ? listVersionsBelow : listVersions)({ tree, log, device, history, past, timers, placeOf, db, engine, journal }, path, limit)
   }
 
   /** As DriveApi.restore. */
   restore(path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
-    const { replica: { tree, history }, posix, files, chunks, clock, timers, keys } = this.#p
-    return restore(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, options, onProgress)
+    const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, content } = this.#p
+    const parts = { tree, posix, files, chunks, clock, timers, history, content, past: this.#past(), canWrite: keys.canWrite }
+    return restore(this.#p.paths, parts, path, options, onProgress)
   }
 
   /** As DriveApi.openThen. */
