@@ -68,6 +68,7 @@ export class ChunkTable {
   /** No row has one of these as its h48. */
   readonly #absent = new Set<number>()
   readonly #watches = new Set<Set<number>>()
+  readonly #holds = new Set<(num: number) => boolean>()
   readonly #byH: Statement
   readonly #byNum: Statement
   readonly #insert: ManyRows
@@ -261,6 +262,17 @@ export class ChunkTable {
     const named = new Set<number>()
     this.#watches.add(named)
     return { named, stop: () => void this.#watches.delete(named) }
+  }
+
+  /** Keeps these chunks from garbage collection even if nothing refers to them, until the result is called. */
+  hold(isHeld: (num: number) => boolean): () => void {
+    this.#holds.add(isHeld)
+    return () => void this.#holds.delete(isHeld)
+  }
+
+  isHeld(num: number): boolean {
+    for (const isHeld of this.#holds) if (isHeld(num)) return true
+    return false
   }
 
   /** Something names `num` now: an extent, or an entry that cannot be read here. */

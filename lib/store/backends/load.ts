@@ -1,4 +1,5 @@
 /** Loads the back end for an address that the user has entered. */
+import { fileURLToPath } from 'node:url'
 import { fail } from '../../errors.js'
 import type { BackendModule } from './backend.js'
 
@@ -11,6 +12,11 @@ export function parseAddress(text: string): URL {
   if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
     throw fail('USAGE', `'${text.slice(0, 200)}' is not a valid back end; use ${KINDS}`)
   return address
+}
+
+/** The path of a folder, or the URL of any other back end. */
+export function shownAddress(address: string): string {
+  return address.startsWith('file:') ? fileURLToPath(address) : address
 }
 
 /** Throws USAGE if a plug-in is not installed, or the package is not a plug-in. */

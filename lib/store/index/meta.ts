@@ -92,6 +92,13 @@ export interface Meta {
   /** Prefix of the names of this store's objects. */
   backend_tag: string
 
+  /** The backups of this device (lib/backup/plan.ts), JSON. */
+  backups: string
+  /** 1: the store was restored from a backup, and the devices that the drive had then are not set aside yet. */
+  from_backup: number
+  /** The store is a read-only copy of the backup from this time (ms), and never uses the network. */
+  backup_copy_ms: number
+
   /** 1: the metadata came from a storage peer. */
   from_keeper: number
   /** 1: a resync is not complete. The next two are the time of the last resync (ms) and the number of recent ones. */
