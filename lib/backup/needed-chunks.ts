@@ -9,7 +9,7 @@ const BATCH_ROWS = 4096
 export interface NeededChunks {
   /** The contents of files. A set without one of them is not written. */
   required: Bits
-  /** The required chunks, and those of history and of deleted files. */
+  /** The required chunks, and those of previous versions and deleted files, except in the automatic history. */
   wanted: Bits
   /** Of the wanted chunks, when sealed. */
   wantedBytes: number
@@ -40,8 +40,8 @@ export async function neededChunks(sql: Db, signal: AbortSignal, except?: Bits):
   await scan('SELECT e.chunk, i.nlink FROM extent e JOIN inode i ON i.ino = e.ino', ([num, links]) => {
     if (links > 0) needed.required.add(num)
   })
-  await scan('SELECT num, len, refs FROM chunk', ([num, length, refs]) => {
-    if (refs <= 0 && !needed.required.has(num)) return
+  await scan('SELECT num, len, refs > past FROM chunk', ([num, length, isNeeded]) => {
+    if (!isNeeded && !needed.required.has(num)) return
     needed.wanted.add(num)
     needed.wantedBytes += sealedLength(length)
   })

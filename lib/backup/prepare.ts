@@ -2,6 +2,7 @@
 import { realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { codeOf, fail, isDfsError } from '../errors.js'
+import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
 import type { Target } from './target.js'
 import { becomeWriter, isWriter, readWriter, takenBy, type WriterRecord } from './writer.js'
 
@@ -20,8 +21,10 @@ export async function checkFolder(folder: string, storeDir: string): Promise<str
     )
   })
   const real = await realpath(folder).catch(() => join(parent, basename(folder)))
-  if (`${real}/`.startsWith(`${await realpath(storeDir)}/`))
+  if (isWithin(real, await realpath(storeDir)))
     throw fail('USAGE', `${folder} is inside the store; choose a folder on another disk`)
+  if (mountOf((await readMountTable()) ?? [], real)?.type === 'fuse.dfs')
+    throw fail('USAGE', `${folder} is on a mounted dfs drive; choose a folder on another disk`)
   const [own, there] = await Promise.all([stat(storeDir), stat(real).catch(() => stat(parent))])
   if (!there.isDirectory()) throw fail('ENOTDIR', `${folder} is not a folder`)
   if (own.dev !== there.dev) return []
