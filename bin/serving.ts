@@ -69,6 +69,7 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
       void daemon.recover(error)
     }
     opened.onNotice = onNotice
+    if (opened instanceof Drive) opened.backupJobs.schedule()
     if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))

@@ -10,11 +10,13 @@
  * would have (ENOENT, EEXIST, ...), and a message naming the path.
  */
 
+import type { BackupsApi, BackupStatus } from './api/backups.js'
 import type { OnProgress, Path } from './api/basics.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrashApi } from './api/trash.js'
 
+export type * from './api/backups.js'
 export type * from './api/basics.js'
 export type * from './api/history.js'
 export type * from './api/snapshots.js'
@@ -104,7 +106,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy'
   /** A few words. */
   title: string
   text: string
@@ -185,6 +187,10 @@ export interface DriveStatus {
    * drive's retention is over. Absent: little, or not known.
    */
   former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
+  /** The backups of this device. Absent on a storage device. */
+  backups?: BackupStatus[]
+  /** The store is a read-only copy of the backup from this time. */
+  backupCopyMs?: number | undefined
   /** Absent while history is off. */
   history?: HistoryStatus | undefined
   rssBytes: number
@@ -512,7 +518,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends SnapshotsApi, TrashApi {
+export interface DriveApi extends BackupsApi, SnapshotsApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

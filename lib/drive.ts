@@ -5,7 +5,8 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus,
+  CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -214,6 +215,18 @@ export class Drive extends PathApi implements DriveApi {
   removeSnapshot(name: string): Promise<void> { return this.namedSnapshots.removeSnapshot(name) }
 
   restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> { return this.retention.restore(Buffer.from(path), options, onProgress) }
+
+  async backups(): Promise<BackupStatus[]> { return this.backupJobs.list() }
+
+  addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> { return this.backupJobs.add(name, options) }
+
+  removeBackup(name: string): Promise<void> { return this.backupJobs.remove(name) }
+
+  backupSets(name: string): Promise<BackupContents> { return this.backupJobs.sets(name) }
+
+  runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> { return this.backupJobs.run(name, onProgress, signal) }
+
+  checkBackup(name: string, options?: { data?: boolean }, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> { return this.backupJobs.check(name, options, onProgress, signal) }
 
   fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return fsck(this, options, onProgress) }
 

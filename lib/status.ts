@@ -35,6 +35,7 @@ import type { Journal } from './log/journal.js'
 import type { OrderServices, Voter } from './order/services/order-services.js'
 import type { FileChunksHost } from './placement/file-chunks.js'
 import { copiesOfFile } from './status/file-copies.js'
+import { backupWarnings } from './status/backup-warnings.js'
 import { formatSpan } from './status/wording.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
@@ -123,6 +124,7 @@ export interface DriveStatusHost extends StatusHost {
   readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
   readonly soles: Pick<SoleCopies, 'status'>
   readonly features: Pick<Features, 'begun'>
+  readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
   readonly historyBudget: { status(): DriveStatus['history'] }
   readonly fleet: Fleet
   readonly ownShare: OwnShare
@@ -232,7 +234,8 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   counts.logicalBytes = Math.max(0, counts.logicalBytes + unflushedGrowth(d))
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
-  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])]
+  const backups = d.backupJobs.list()
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...backupWarnings(backups)]
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
   const history = d.historyBudget.status()
@@ -240,6 +243,8 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
     warnings: [...(copyNote ? [copyNote] : []), ...problems, ...historyWarnings(history, d.clock.nowMs())],
     history,
+    backups,
+    backupCopyMs: d.backupJobs.copyOfMs,
     conflicts: countConflicts(d),
     suggestions: suggestionsFor(d),
     order: d.order.name,

@@ -14,6 +14,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'trash', arguments: '[path]', group: 'everyday', summary: 'list deleted files', load: () => import('./trash.js') },
   { name: 'restore', arguments: '<path>', group: 'everyday', summary: 'restore a previous version or a deleted file', load: () => import('./restore.js') },
   { name: 'snapshot', arguments: '[action] [name] [path]', group: 'everyday', summary: 'create, list and remove named snapshots', load: () => import('./snapshot.js') },
+  { name: 'backup', arguments: '[action] [name] [target]', group: 'everyday', summary: 'back up the drive to a folder or to S3', load: () => import('./backup.js') },
   { name: 'conflicts', arguments: '[action] [path]', group: 'everyday', summary: 'list and resolve conflicting changes', load: () => import('./conflicts.js') },
   { name: 'doctor', arguments: '', group: 'everyday', summary: 'check this machine and its network for common problems', load: () => import('./doctor.js') },
   { name: 'ls', arguments: '[paths...]', group: 'files', summary: 'list files', load: () => import('./ls.js') },

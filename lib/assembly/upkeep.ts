@@ -1,4 +1,5 @@
 /** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
+import { Backups } from '../backup/backups.js'
 import { Cache } from '../cache/cache.js'
 import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../history/former-content.js'
@@ -41,6 +42,7 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly paths: PathApi
   readonly retention: Retention
   readonly historyBudget: HistoryBudget
+  readonly backupJobs: Backups
   readonly trashCan: Trash
   readonly pastFolders: PastFolders
   readonly namedSnapshots: NamedSnapshots
@@ -116,6 +118,7 @@ export function openUpkeep(
   life.defer('intake', () => clearing?.catch(() => {}))
   const past = { ...below, paths, content: new FormerAvailability(below) }
   const retention = life.own('intake', new Retention({ ...past, collector }))
+  const backupJobs = life.own('intake', new Backups({ ...below, collector }))
   const trashCan = new Trash(past)
   const pastFolders = life.own('intake', new PastFolders(below))
   const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
@@ -157,6 +160,7 @@ export function openUpkeep(
     paths,
     retention,
     historyBudget,
+    backupJobs,
     trashCan,
     pastFolders,
     namedSnapshots,

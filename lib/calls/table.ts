@@ -7,6 +7,7 @@
  */
 import type { DriveApi, RecordRequest } from '../api.js'
 import { MAX_FILE_CHUNKS } from '../limits.js'
+import { BACKUP_CALLS } from './backups.js'
 import { arg, options, type Call, type CallOf, type Param } from './call.js'
 import {
   boolean,
@@ -148,6 +149,7 @@ export const DRIVE_CALLS = {
   },
   ...TRASH_CALLS,
   ...SNAPSHOT_CALLS,
+  ...BACKUP_CALLS,
   conflicts: {
     access: 'read-drive',
     params: [],

@@ -360,7 +360,7 @@ export class Collector {
       const rows = dead.all(from, BATCH_ROWS) as [number][]
       for (const [num] of rows) {
         from = num
-        if (flusher.pinned.has(num)) continue
+        if (flusher.pinned.has(num) || chunks.isHeld(num)) continue
         chunks.remove(num)
         reader.forget(num)
         report.chunksDropped++

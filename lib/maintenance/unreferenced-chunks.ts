@@ -52,7 +52,7 @@ export function deadChunks({ replica, chunks, flusher, keys }: DeadChunksHost, i
       const num = chunks.findById(id)
       if (num === 0) return true
       const { refs, isNeeded } = chunks.identity(num)!
-      return (withoutHistory ? !isNeeded : refs === 0) && !flusher.pinned.has(num)
+      return (withoutHistory ? !isNeeded : refs === 0) && !flusher.pinned.has(num) && !chunks.isHeld(num)
     }),
     ...(history.isAuto && { historyCutMs: history.cutMs() }),
   }

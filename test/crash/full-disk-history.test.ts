@@ -11,7 +11,6 @@ const MIB = 1 << 20
 const ROUNDS = IS_LONG ? 50 : 10
 
 test('writing and deleting never fills the disk, and the last file comes back', { timeout: 300_000 }, async (t) => {
-  if (process.getuid?.() !== 0) return t.pass('# SKIP needs root')
   const m = await onSmallDisk(t, 'tmpfs', 200)
   t.teardown(() => m.close(), { force: true })
   const freeBytes = async (): Promise<number> => statfs(m.dir).then(({ bavail, bsize }) => bavail * bsize)

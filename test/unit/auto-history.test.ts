@@ -105,7 +105,7 @@ test('deleting everything can be undone, until less than a tenth of the disk is 
   w.diskBytes = 20 * MIB
   const files = Array.from({ length: 6 }, () => randomBytes(MIB))
   for (const [n, content] of files.entries()) await write(w.drive, `/${n}`, content)
-  const times = []
+  const times: number[] = []
   for (const n of files.keys()) {
     times.push(await w.moment())
     await w.drive.rm(`/${n}`)
@@ -199,7 +199,7 @@ test('the references of the history stay exact under random changes', async (t) 
     ]
     const wrong = []
     for (let step = 0; step < 150; step++) {
-      const code = await codeOf(pick(next() < 0.15 ? upkeep : changes))
+      const code = await codeOf(pick<() => unknown>(next() < 0.15 ? upkeep : changes))
       if (!['none', 'ENOENT', 'EEXIST', 'EINVAL', 'EIO'].includes(code)) wrong.push(`step ${step}: ${code}`)
       w.drive.tree.rows.flush()
       const counted = w.drive.db.sql.prepare(`SELECT total(len) FROM chunk WHERE ${IS_SPARE}`).pluck().get()
