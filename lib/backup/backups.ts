@@ -48,7 +48,7 @@ export class Backups {
   readonly #jobs = new Set<Job>()
   readonly #ticker: Alarm
   #cleaning: Promise<void> | undefined
-  #isScheduledRunning = false
+  #runningDue: Promise<void> | undefined
   #isClosed = false
 
   constructor(host: BackupsHost) {
@@ -74,7 +74,14 @@ export class Backups {
 
   /** Runs the backups when they are due, from now on. Only a daemon calls it: a short command must not start them. */
   schedule(): void {
-    this.#ticker.every(TICK_MS, () => void this.#runDue())
+    this.#ticker.every(TICK_MS, () => {
+      this.#runningDue ??= this.#runDue().finally(() => (this.#runningDue = undefined))
+    })
+  }
+
+  /** Resolves when the scheduled runs that have begun are over. */
+  async idle(): Promise<void> {
+    await this.#runningDue
   }
 
   /** Cancels all running calls. May be called twice. */
@@ -225,14 +232,11 @@ export class Backups {
   /** One at a time, to limit memory and disk traffic. */
   async #runDue(): Promise<void> {
     const { clock, journal } = this.#host
-    if (this.#isScheduledRunning) return
-    this.#isScheduledRunning = true
     for (const plan of this.#plans.values()) {
       if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs())) continue
       // The plan records the failure.
       await this.run(plan.name).catch(() => {})
     }
-    this.#isScheduledRunning = false
   }
 
   #planOf(name: string): BackupPlan {
