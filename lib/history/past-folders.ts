@@ -13,6 +13,7 @@ import { Past, type ContentThen, type NameThen } from '../tree/past.js'
 import type { Step } from '../tree/steps.js'
 import { Alarm } from '../util/alarm.js'
 import { BoundedMap } from '../util/bounded-map.js'
+import { firstIndex } from '../util/search.js'
 import { split, text } from '../vfs/paths.js'
 import type { Posix } from '../vfs/posix.js'
 import { statsOf } from '../vfs/stats.js'
@@ -128,7 +129,7 @@ export class PastFolders {
 
   /**
    * The attributes that differ from the present ones. Only the size and time of files have a history; the others are
-   * made plausible. A file whose version is missing has the size 0.
+   * made plausible. A file whose version is missing never has the size 0, or tar would archive it without an error.
    */
   async attributes(
     atMs: number,
@@ -144,7 +145,13 @@ export class PastFolders {
     }
     const isLater = toMs(inode.mtime, inode.mtimeNs) > atMs
     const [mtime, mtimeNs] = isLater ? [Math.floor(atMs / 1000), 0] : [inode.mtime, inode.mtimeNs]
-    return { size: inode.isFile ? 0 : inode.size, blocks: inode.isFile ? 0 : inode.blocks, nlink, mtime, mtimeNs }
+    return {
+      size: inode.isFile ? Math.max(1, inode.size) : inode.size,
+      blocks: Math.max(1, inode.blocks),
+      nlink,
+      mtime,
+      mtimeNs,
+    }
   }
 
   /** May be called twice. */
@@ -161,13 +168,7 @@ export class PastFolders {
 
   *#entries(sorted: readonly NameThen[], cookie: number): Generator<PastEntry> {
     const prefixAt = (i: number): number | undefined => sorted[i]?.key.readUIntBE(0, 6)
-    let [from, to] = [0, sorted.length]
-    while (from < to) {
-      const middle = (from + to) >> 1
-      if (prefixAt(middle)! < cookie) from = middle + 1
-      else to = middle
-    }
-    for (let i = from; i < sorted.length; i++) {
+    for (let i = firstIndex(sorted, ({ key }) => key.readUIntBE(0, 6) >= cookie); i < sorted.length; i++) {
       const { key, name, ino } = sorted[i]
       const prefix = prefixAt(i)!
       yield {
