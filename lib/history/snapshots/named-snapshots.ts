@@ -12,10 +12,9 @@ import type { Files } from '../../file/files.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
 import type { Journal } from '../../log/journal.js'
-import type { Log } from '../../log/log.js'
 import type { CreateOp } from '../../log/ops.js'
 import type { Space } from '../../store/space.js'
-import { INO_HIGH, ROOT_INO, S_IFDIR } from '../../tree/inode.js'
+import { ROOT_INO, S_IFDIR } from '../../tree/inode.js'
 import { treeSealer } from '../../tree/sealer.js'
 import { DOT_DFS, FROZEN_XATTR, SNAPSHOT_XATTR, SNAPSHOTS } from '../../tree/system-folder.js'
 import type { PathApi } from '../../vfs/path-api.js'
@@ -33,7 +32,8 @@ const SLASH = Buffer.from('/')
 
 export interface NamedSnapshotsHost extends InstantHost, CloneHost {
   readonly keys: DriveKeys
-  readonly log: Pick<Log, 'deviceOf'>
+  readonly device: { readonly publicKey: Buffer }
+  readonly replica: { readonly deviceName: string }
   readonly journal: Journal
   readonly space: Space
   readonly files: Files
@@ -45,7 +45,7 @@ export interface NamedSnapshotsHost extends InstantHost, CloneHost {
 }
 
 /** The value of SNAPSHOT_XATTR, as JSON. `path` is in Latin-1, which holds every byte. */
-type Description = Pick<Snapshot, 'createdMs' | 'files' | 'bytes'> & { path: string }
+type Description = Omit<Snapshot, 'name' | 'path'> & { path: string }
 
 export class NamedSnapshots implements SnapshotsApi {
   readonly #p: NamedSnapshotsHost
@@ -122,7 +122,7 @@ export class NamedSnapshots implements SnapshotsApi {
 
   /** Clones the present state of `path` under a temporary name. Returns the inode number of the new folder. */
   async #build(temporary: Buffer, path: Path, check: (files: number) => void): Promise<number> {
-    const { keys, clock, posix } = this.#p
+    const { keys, clock, posix, device, replica } = this.#p
     const instant = new Instant(this.#p, treeSealer(keys))
     try {
       const createdMs = Math.floor(clock.nowMs())
@@ -130,8 +130,14 @@ export class NamedSnapshots implements SnapshotsApi {
       const clone = new TreeClone(this.#p, instant, way)
       const ino = await clone.run(posix.systemFolder.ino, temporary, () => check(clone.files))
       const saved = way.length === 0 ? SLASH : Buffer.concat(way.flatMap(({ name }) => [SLASH, name]))
-      const { files, bytes } = clone
-      const description: Description = { createdMs, files, bytes, path: saved.toString('latin1') }
+      const description: Description = {
+        path: saved.toString('latin1'),
+        createdMs,
+        files: clone.files,
+        bytes: clone.bytes,
+        device: encodeZ32(device.publicKey),
+        deviceName: replica.deviceName,
+      }
       const value = Buffer.from(JSON.stringify(description))
       await submit(this.#p, { type: 'xattr', ino, name: SNAPSHOT_XATTR, value, ctime: clock.now() })
       return ino
@@ -197,7 +203,7 @@ export class NamedSnapshots implements SnapshotsApi {
   async #mkdir(parent: number, name: Buffer, xattrs?: CreateOp['xattrs']): Promise<void> {
     const { journal, clock, paths } = this.#p
     // Mounts let only their owner into `.dfs`. This mode protects it in versions that know nothing of snapshots.
-    const mode = S_IFDIR | (parent === ROOT_INO ? 0o700 : 0o555)
+    const mode = S_IFDIR | (parent === ROOT_INO ? 0o700 : 0o755)
     const ino = journal.newIno()
     const op: CreateOp = { type: 'create', parent, name, ino, mode, ...paths.creator, rdev: 0, time: clock.now() }
     await submit(this.#p, xattrs ? { ...op, xattrs } : op).catch((cause: unknown) => {
@@ -232,18 +238,10 @@ export class NamedSnapshots implements SnapshotsApi {
   }
 
   #describe(name: string, ino: number): Snapshot {
-    const { tree, log } = this.#p
+    const { tree } = this.#p
     const inode = tree.get(ino)
-    const { path, ...numbers } = parseDescription(inode && tree.getXattr(inode, SNAPSHOT_XATTR))
-    const incarnation = Math.floor(ino / INO_HIGH)
-    const device = log.deviceOf(incarnation) as Buffer | undefined
-    return {
-      name,
-      path: Buffer.from(path, 'latin1'),
-      ...numbers,
-      device: device ? encodeZ32(device) : null,
-      deviceName: tree.rows.author(incarnation),
-    }
+    const description = parseDescription(inode && tree.getXattr(inode, SNAPSHOT_XATTR))
+    return { name, ...description, path: Buffer.from(description.path, 'latin1') }
   }
 }
 
@@ -256,8 +254,15 @@ function parseDescription(value: Buffer | undefined): Description {
     // The defaults apply.
   }
   const count = (field: unknown): number => (typeof field === 'number' && field >= 0 && field < 8e15 ? field : 0)
-  const path = typeof given.path === 'string' ? given.path : '/'
-  return { createdMs: count(given.createdMs), files: count(given.files), bytes: count(given.bytes), path }
+  const string = (field: unknown): string | undefined => (typeof field === 'string' ? field : undefined)
+  return {
+    path: string(given.path) ?? '/',
+    createdMs: count(given.createdMs),
+    files: count(given.files),
+    bytes: count(given.bytes),
+    device: string(given.device) ?? null,
+    deviceName: string(given.deviceName) ?? '',
+  }
 }
 
 function checkName(name: string): void {
