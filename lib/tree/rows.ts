@@ -48,6 +48,8 @@ export class Rows {
   readonly extentsChanged = new Signal<[ino: number]>()
   /** Called by `flush`: for other rows that are written behind, and must agree with these. */
   readonly flushing = new Signal()
+  /** An op has taken the last name of an inode. */
+  readonly buried = new Signal<[ino: number]>()
   /** Told that the content of a file (0: of any) changes, or lies elsewhere, before anybody can read it: for who knows where it lay. */
   readonly contentReaders = new Set<(ino: number) => void>()
   /** Set while ops of others are brought in: notes what was touched, and how it was. */
@@ -242,6 +244,7 @@ export class Rows {
     const old = this.orphan(ino)
     this.recorder?.orphan(ino, old ?? null)
     if (!old || grave !== NOWHERE) this.#orphans.set(ino, grave)
+    if (grave.op !== 0) this.buried.emit(ino)
   }
 
   removeOrphan(ino: number): void {

@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drive } from '../../lib/drive.js'
+import { certify } from '../../lib/keys/certificate.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { TestDevice } from '../helpers/devices.js'
 import { releasedDfs } from '../helpers/released.js'
@@ -11,7 +12,8 @@ import { first, HOST, joined, keepsAll, read, storing, write, type Device } from
 import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 180_000 }
-const BYTES = 600_000
+/** Devices hurry to make the deletion of so much final. */
+const BYTES = 1_200_000
 
 async function withHistory(t: Assert): Promise<Device> {
   const desk = await first(t)
@@ -22,8 +24,8 @@ async function withHistory(t: Assert): Promise<Device> {
 async function storageOf(t: Assert, desk: Device, others: Device[] = []): Promise<Device<StoragePeer>> {
   const peers = [desk, ...others].map(({ address }) => address)
   const box = await storing(t, await desk.drive.key('storage'), peers, { graceMs: 1 })
-  await until('the box is connected', async () => (await desk.drive.peers()).length > others.length)
-  await desk.drive.addDevice((await box.drive.status()).device, 'storage', 'box')
+  await until('the box is connected', () => box.swarm.peers().length === peers.length)
+  desk.swarm.announce(certify(desk.drive.keys, { device: box.drive.device.publicKey, role: 'storage', name: 'box' }))
   return box
 }
 
@@ -59,7 +61,10 @@ for (const replication of ['all', '2']) {
     const laptop = await joined(t, desk)
     for (const { drive } of [desk, laptop]) {
       await drive.waitPlaced()
-      await until('all is safe', async () => (await drive.status()).verdict?.level === 'safe')
+      await until('all is known to be on both', async () => {
+        const { copies, onlyHere, placement } = await drive.status()
+        return copies === 2 && onlyHere?.files === 0 && !placement?.copiesOwed && !placement?.lacking
+      })
     }
     t.is(await storedBytes(laptop.drive), BYTES)
     await laptop.drive.restore('/photo', { atMs })
@@ -97,7 +102,7 @@ test('a storage device keeps history until the device with the longest has given
   await laptop.stop()
   await box.stop()
   await box.start()
-  await until('the box is connected', async () => (await box.drive.peers()).length === 1)
+  await until('the box is connected', () => box.swarm.peers().length === 1)
   await collect(box)
   t.is(await storedBytes(box.drive), BYTES, 'also while that device is away')
   await until('gc on the box frees its own history', async () => {
@@ -139,7 +144,7 @@ test('a released version keeps no history, and does not make a storage device dr
     return (await old.status()).chunks.here === 0
   })
   await desk.stop()
-  await until('only the released device is connected', async () => (await box.drive.peers()).length === 1)
+  await until('only the released device is connected', () => box.swarm.peers().length === 1)
   t.is(await collect(box), 'EBUSY')
   t.is(await storedBytes(box.drive), BYTES)
   await box.drive.gc()
