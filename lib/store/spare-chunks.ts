@@ -22,6 +22,8 @@ interface Totals {
 export class SpareChunks {
   /** Emitted when chunks have become spare, or have stopped being spare. */
   readonly changed = new Signal()
+  /** Emitted when fewer spare chunks are elsewhere. A restore may need some of them again. */
+  readonly revived = new Signal()
   readonly #db: Database
   readonly #deltas = new Map<number, number>()
   readonly #add: Statement
@@ -73,6 +75,7 @@ export class SpareChunks {
       this.#totals.elsewhere += after.elsewhere - before.elsewhere
     }
     this.changed.emit()
+    if (after.elsewhere < before.elsewhere) this.revived.emit()
   }
 
   /** Runs `move`, which stores or evicts a chunk. */
@@ -97,6 +100,7 @@ export class SpareChunks {
     }
     this.isInUse = counted !== undefined
     this.changed.emit()
+    this.revived.emit()
   }
 }
 
