@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { untilAborted } from '../../lib/util/until-aborted.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { parseSize } from '../amounts.js'
 import { backendOption, readAddress, readBackend } from '../backend-option.js'
@@ -70,8 +71,8 @@ Examples:
       // Before anybody has to type.
       if (isTaken) await refuseUsed(context)
       // Without quotes, a key in two lines or behind a label comes as several words.
-      const text = words.length === 1 && words[0] === '-' ? await keyFromInput(context) : words.join(' ')
-      const passphrase = await context.newPassphrase(options.passphrase ?? false)
+      const text = words.length === 1 && words[0] === '-' ? await untilAborted(context.signal, keyFromInput(context)) : words.join(' ')
+      const passphrase = await untilAborted(context.signal, context.newPassphrase(options.passphrase ?? false))
       const { prepareJoin } = await import('../../lib/join/join.js')
       const { parseKey } = await import('../../lib/keys/capability.js')
       parseKey(text)
@@ -97,5 +98,5 @@ Examples:
       tellRoom()
       if (kind === 'storage') context.say('Next: run `dfs serve` and leave it running.')
       else context.say(`Next: run \`dfs mount ${room?.mountpoints[0] ?? 'DIR'}\`. The first time, another device must be online with \`dfs mount\` or \`dfs serve\`.`)
-    }))
+    }, { onInterrupt: options.from === undefined ? 'end' : 'command' }))
 }

@@ -7,6 +7,7 @@ import { fail } from '../errors.js'
 import { shownAddress } from '../store/backends/load.js'
 import { openCredentials, sealCredentials } from '../store/backends/providers.js'
 import { Alarm } from '../util/alarm.js'
+import { untilAborted } from '../util/until-aborted.js'
 import { BackupChecker } from './check.js'
 import { setLostDevicesAside, type LostDevicesHost } from './lost-devices.js'
 import { checkedOptions, isDue, isOverdue, type BackupPlan } from './plan.js'
@@ -294,11 +295,7 @@ export class Backups {
     // A killed process may have left temporary files.
     this.#cleaning ??= rm(this.#scratchDir, { recursive: true, force: true }).catch(() => {})
     const turn = Promise.all([this.#cleaning, ...earlier.map(({ ended }) => ended)])
-    const aborted = new Promise((resolve) => abort.signal.addEventListener('abort', resolve))
-    const working = Promise.race([turn, aborted]).then(() => {
-      abort.signal.throwIfAborted()
-      return work(job)
-    })
+    const working = untilAborted(abort.signal, turn).then(() => work(job))
     const job: Job = { name, isExclusive, abort, progress: null, onProgress, ended: working.catch(() => {}) }
     this.#jobs.add(job)
     try {

@@ -136,6 +136,7 @@ export class BackupChecker {
         this.#noteDamage(pack.name)
         this.#intact.set(pack.name, Buffer.concat(ids))
       }
+      target.release(bytes)
       onProgress({ phase: 'checking file contents', done: (done += pack.bytes), total, unit: 'bytes' })
     }
   }
@@ -158,6 +159,7 @@ export class BackupChecker {
     try {
       db = Database.create(join(dir, 'index.db'))
       db.sql.pragma('synchronous = OFF')
+      db.sql.pragma('cache_size = -8192')
       const chunks = new ChunkTable(db)
       chunks.indexIds()
       const damaged = await readMetadata(target, head, { keys, into: db, onPart: () => this.#tell('the files') })

@@ -49,8 +49,9 @@ export class SetContent {
     this.#writer = new PackWriter(options.target, options.setNumber)
   }
 
-  get packs(): StoredObject[] {
-    return [...this.reused, ...this.#writer.written]
+  /** The packs that were written for the set. */
+  get written(): readonly StoredObject[] {
+    return this.#writer.written
   }
 
   /** Takes the chunks that these packs hold out of `needed`. Earlier packs are preferred. */
@@ -73,6 +74,7 @@ export class SetContent {
       if (useful.size === 0 || (isSparse && (await this.#areReadable([...useful.keys()])))) continue
       this.reused.push(pack)
       for (const [num, length] of useful) this.#noteStored(needed, num, length)
+      if (needed.wanted.size === 0) return
     }
   }
 

@@ -157,6 +157,7 @@ class Restore {
     for await (const [pack, bytes] of prefetch(listed, PARALLEL_PACKS, (pack) => target.read(pack))) {
       if (!loader.db.sql.inTransaction) loader.db.sql.exec('BEGIN')
       if (bytes) uncommitted += await storeChunks(loader, chunksIn(bytes, listIn(target, pack, bytes)))
+      target.release(bytes)
       if (uncommitted >= COMMIT_CHUNKS) {
         commit(loader.db)
         uncommitted = 0

@@ -12,12 +12,13 @@ import { createHash } from 'node:crypto'
 import type { BackupKeep, BackupReport } from '../api/backups.js'
 import type { OnProgress } from '../api/basics.js'
 import type { Clock } from '../clock.js'
-import { fail, type DfsError } from '../errors.js'
+import { fail, isDfsError, type DfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import type { Replica } from '../replica/replica.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { Bits } from '../util/bits.js'
+import { untilAborted } from '../util/until-aborted.js'
 import { SetContent, type ContentHost } from './content.js'
 import { newSetId, type Inventory, type ListedSet } from './layout.js'
 import { beginRead, neededChunks } from './needed-chunks.js'
@@ -64,7 +65,8 @@ export class BackupRun {
     await this.#flush()
     const flushedMs = this.#host.clock.nowMs()
     const current = await this.#currentSet(inventory, this.#fingerprint())
-    if (!current && keep) await target.removeUnfinished()
+    // A target that forbids deleting just keeps them.
+    if (!current) await target.removeUnfinished().catch(() => {})
     const { id, timeMs } = current ?? (await this.#writeSet(inventory))
     await onSafe(current ? flushedMs : timeMs)
     if (!current && keep) await this.#prune(await this.#list(), () => true)
@@ -89,8 +91,11 @@ export class BackupRun {
   /** Commits everything that programs have written. */
   async #flush(): Promise<void> {
     const { db, posix, replica, journal } = this.#host
-    await posix.sync()
-    await journal.entered()
+    // Changes may wait for a quorum, or for other devices.
+    await untilAborted(
+      this.#options.target.signal,
+      posix.sync().then(() => journal.entered()),
+    )
     if (db.getMeta('anew') === 1 || replica.isGivenUp)
       throw fail('EBUSY', 'this device is resyncing with the others; run the backup when it has finished')
     // A snapshot needs this, and it makes chunks findable by their ids.
@@ -118,37 +123,48 @@ export class BackupRun {
   }
 
   async #writeSet(inventory: Inventory): Promise<ListedSet> {
-    const { chunks, clock, collector } = this.#host
-    const { target, keep } = this.#options
+    const { chunks, clock, collector, journal } = this.#host
+    const { target, keep, onProgress } = this.#options
     const setNumber = (inventory.sets.at(-1)?.number ?? 0) + 1
-    const content = await this.#copyAhead(inventory, setNumber)
-    await this.#flush()
-    const setId = newSetId(setNumber, clock.nowMs())
-    const { last } = chunks
-    const release = chunks.hold((num) => num <= last && !content.stored.has(num))
+    journal.end()
+    const options = { target, setNumber, isPruned: keep !== null, onProgress }
+    const content = new SetContent(this.#host, options, new Bits(chunks.last))
     const parts: StoredObject[] = []
+    let release: (() => void) | undefined
+    let setId: string
     let head: SetHead
     try {
+      await this.#copyAhead(inventory, content)
+      await this.#flush()
+      setId = newSetId(setNumber, clock.nowMs())
+      const { last } = chunks
+      release = chunks.hold((num) => num <= last && !content.stored.has(num))
       head = await this.#copySnapshot(setId, content, parts)
       const now = await this.#list()
       if (!content.reused.every((pack) => now.has(pack)))
         throw fail('EIO', `data was removed from ${target.shown} during the backup; run the backup again`)
     } catch (error) {
-      if (keep) for (const { name } of parts) await target.remove(name).catch(() => {})
+      // Packs stay for the next run, unless they fill the target: then not even a smaller set would fit.
+      const useless = isDfsError(error, 'ENOSPC') ? [...parts, ...content.written] : parts
+      if (keep) await this.#discard(useless).catch(() => {})
       throw error
     } finally {
-      release()
+      release?.()
       collector.rouse()
     }
     return writeSetHead(target, setId, head)
   }
 
-  async #copyAhead(inventory: Inventory, setNumber: number): Promise<SetContent> {
-    const { db, chunks } = this.#host
-    const { target, keep, damaged, onProgress } = this.#options
-    this.#host.journal.end()
-    const stored = new Bits(chunks.last)
-    const content = new SetContent(this.#host, { target, setNumber, isPruned: keep !== null, onProgress }, stored)
+  async #discard(objects: readonly StoredObject[]): Promise<void> {
+    if (objects.length === 0) return
+    // A device that has taken over may be using them.
+    await this.#list()
+    for (const { name } of objects) await this.#options.target.remove(name)
+  }
+
+  async #copyAhead(inventory: Inventory, content: SetContent): Promise<void> {
+    const { db } = this.#host
+    const { target, damaged } = this.#options
     const index = beginRead(db.reader())
     const needed = await neededChunks(index, target.signal).finally(() => index.close())
     await content.reuse(
@@ -159,7 +175,6 @@ export class BackupRun {
     const { files, paths } = await this.#filesOf(failed)
     // Files that were deleted meanwhile do not matter.
     if (files > 0) throw incomplete(paths, files, why)
-    return content
   }
 
   /** Adds the parts that it has uploaded to `parts`. */
@@ -191,7 +206,7 @@ export class BackupRun {
       const { files, paths } = await this.#filesOf(failed)
       throw incomplete(paths, files, why)
     }
-    return { fingerprint, signed, parts, packs: content.packs }
+    return { fingerprint, signed, parts, packs: [...content.reused, ...content.written] }
   }
 
   #filesOf(nums: ReadonlySet<number>): ReturnType<typeof filesOfChunks> {

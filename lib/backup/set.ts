@@ -127,6 +127,7 @@ export async function readMetadata(
       reader?.take(piece)
       await pause()
     }
+    target.release(bytes)
     if (into) commit(into)
     onPart(part)
   }

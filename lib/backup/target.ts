@@ -9,6 +9,7 @@ import { openRandom, sealRandom } from '../seal/random-nonce.js'
 import { faultOf, type Backend, type Credentials, type StoredObject } from '../store/backends/backend.js'
 import { loadModule, parseAddress, shownAddress } from '../store/backends/load.js'
 import { retrying } from '../store/backends/retry.js'
+import { freeNow } from '../util/free-now.js'
 import { Inventory } from './layout.js'
 
 /** A wrong address should be reported soon, but a short outage should not end a long transfer. */
@@ -114,6 +115,12 @@ export class Target {
         throw error
       }
     })
+  }
+
+  /** Frees a result of `read` at once, because large buffers pile up faster than they are collected. */
+  release(bytes: Buffer | undefined): void {
+    // A plug-in may still be using its buffer.
+    if (bytes && !this.#options.address.startsWith('plugin:')) freeNow(bytes)
   }
 
   remove(name: string): Promise<void> {

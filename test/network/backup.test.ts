@@ -8,6 +8,7 @@ import { backedUpDrive, describe, flipByte, FolderTarget, restoredTree, writeRan
 import { makeCli } from '../helpers/cli.js'
 import { sameTree, TestDevice } from '../helpers/devices.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
+import { IS_LONG } from '../helpers/long.js'
 import { AWS, NO_S3, S3Server } from '../helpers/s3.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -64,7 +65,7 @@ test('the key and a bucket restore a drive', { ...SLOW, skip: NO_S3 !== undefine
   const server = await S3Server.start(t)
   const [old, fresh] = [makeCli(t), makeCli(t)]
   const bucket = `s3://drive/backup?endpoint=${server.url}`
-  const content = randomBytes(17 * MIB)
+  const content = randomBytes(IS_LONG ? 40 * MIB : 3 * MIB)
   writeFileSync(join(old.dir, 'large'), content)
   await old.ok('create')
   await old.ok('put', 'large', '/large')

@@ -40,21 +40,23 @@ test(
     for (let day = 1; day <= 365; day++) {
       // A little later each day, since a run is due one day after the previous one.
       clock.advance(new Date(2041, 0, day, 12, day).getTime() - clock.nowMs())
-      if (day < 330 && day % 3 > 0 && !IS_LONG) continue
+      // Without these days, the same sets are left at the end.
+      const isLastOfMonth = new Date(2041, 0, day + 1).getDate() === 1
+      if (day < 349 && day % 10 > 0 && !isLastOfMonth && !IS_LONG) continue
       await writeRandom(drive, '/daily', 20_000)
       // These outlive the rest of their packs.
-      await writeRandom(drive, `/rare-${day % 20}`, 500)
+      await writeRandom(drive, `/rare-${trees.size % 8}`, 500)
       await makeFinal(drive)
       await tick()
       trees.set(dateOf(clock.nowMs()), await describe(drive))
-      if (day === 240 || day === 327) sizes.push(target.objects('packs').length)
+      if (day === 240 || day === 330) sizes.push(target.objects('packs').length)
     }
     const { sets } = await backups.sets('usb')
-    const months = IS_LONG ? ['07-31', '08-31', '09-30', '10-31'] : ['07-29', '08-31', '09-30', '10-30']
+    const months = ['07-31', '08-31', '09-30', '10-31', '11-30']
     const days = [25, 26, 27, 28, 29, 30, 31].map((day) => `12-${day}`)
     t.alike(
       sets.map(({ timeMs }) => dateOf(timeMs).slice(5)),
-      [...months, '11-30', '12-15', '12-22', ...days],
+      [...months, '12-15', '12-22', ...days],
     )
     for (const { timeMs } of sets) {
       t.is(await restoredTree(t, key, { address: target.address, atMs: timeMs }), trees.get(dateOf(timeMs)))

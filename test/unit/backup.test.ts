@@ -17,6 +17,7 @@ import {
   restoredTree,
   writeRandom,
 } from '../helpers/backups.js'
+import { IS_LONG } from '../helpers/long.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const KIB = 1024
@@ -140,7 +141,7 @@ test(
       writeFileSync(unfinished, 'half')
       const { isUnchanged } = await drive.runBackup('usb')
       t.ok(isUnchanged || !existsSync(unfinished))
-      t.alike((await drive.checkBackup('usb', { data: true })).problems, [])
+      t.alike((await drive.checkBackup('usb', { data: IS_LONG })).problems, [])
     }
   },
 )
@@ -263,9 +264,11 @@ test('damaged data on the device is not backed up, and does not replace a good c
 test('a target that is full, absent or unmounted gets a clear error', async (t) => {
   const { drive, target } = await backedUpDrive(t)
   await writeRandom(drive, '/file', KIB)
-  const end = beforeChanges(t, () => Promise.reject(new BackendError('full', 'no space left on device')))
+  const full = new BackendError('full', 'no space left on device')
+  const end = beforeChanges(t, (_kind, name) => name.includes('/metadata/') && Promise.reject(full))
   t.is(await codeOf(() => drive.runBackup('usb')), 'ENOSPC')
   end()
+  t.alike(target.objects('packs'), [], 'the failed run does not keep the target full')
   t.ok((await drive.backups())[0].failure?.message.includes(`${target.dir} is full`))
 
   renameSync(target.dir, `${target.dir}-away`)
@@ -284,6 +287,7 @@ test('a target that is full, absent or unmounted gets a clear error', async (t) 
     codeOf(() => drive.addBackup('other', { address, ...options }))
   t.is(await add(`${target.address}/not/mounted`), 'ENOENT')
   t.is(await add(`file://${drive.dir}/inside`), 'USAGE')
+  t.is(await add('file://host/folder'), 'USAGE')
   t.is(await add(target.address), 'EEXIST')
   t.is(await add(`${target.address}/`), 'EEXIST', 'the same folder under another address')
   t.is(await add(`${target.address}2`, { keepAll: true, keepDaily: 3 }), 'USAGE')

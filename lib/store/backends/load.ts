@@ -11,6 +11,8 @@ export function parseAddress(text: string): URL {
   const address = URL.canParse(text) ? new URL(text) : undefined
   if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
     throw fail('USAGE', `'${text.slice(0, 200)}' is not a valid back end; use ${KINDS}`)
+  if (address.protocol === 'file:' && (address.host !== '' || /%2f|%00|%(?![\da-f]{2})/i.test(address.pathname)))
+    throw fail('USAGE', `'${text.slice(0, 200)}' is not the URL of a local folder; use its path instead`)
   return address
 }
 
