@@ -21,7 +21,7 @@ test(
   SLOW,
   async (t) => {
     const desk = await LinkedDrive.create(t)
-    await desk.write('/large', randomBytes(20 * MIB))
+    await desk.write('/large', randomBytes(IS_LONG ? 40 * MIB : 3 * MIB))
     const laptop = await desk.join(t, { cacheBytes: 16 * MIB })
     await laptop.hears(desk)
     const { address } = new FolderTarget(t)
@@ -106,6 +106,13 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
   t.is(await fresh.tree(), tree)
   writeFileSync(fresh.path('after the restore'), 'fresh')
   await fresh.ok('sync', '--wait')
+
+  flipByte(target.objects('packs')[0], 1000)
+  const checked = await anna.dfs(['backup', 'check', '--data', '--json'])
+  t.alike([checked.code, (JSON.parse(checked.stdout) as BackupCheck[])[0].paths], [5, ['/report']])
+
+  // The resync that follows waits for several timeouts.
+  if (!IS_LONG) return
   await fresh.mount('--peer', await anna.address())
   await until('both have both files', () =>
     [anna, fresh].every(
@@ -113,8 +120,4 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
     ),
   )
   t.ok(await sameTree(anna, fresh))
-
-  flipByte(target.objects('packs')[0], 1000)
-  const checked = await anna.dfs(['backup', 'check', '--data', '--json'])
-  t.alike([checked.code, (JSON.parse(checked.stdout) as BackupCheck[])[0].paths], [5, ['/report']])
 })
