@@ -97,6 +97,8 @@ export class PastFolders {
     const { tree, journal, engine } = this.#p.replica
     // Copying a past folder into the drive would be slow with a commit for each file.
     const isInOpenBatch = (): boolean => {
+      // Otherwise each op becomes history at once.
+      if (!engine.isShared || !engine.ownLog) return false
       const version = tree.get(ino)?.version ?? 0
       const isOwn = Math.floor(version / INO_HIGH) === journal.incarnation
       return isOwn && version % INO_HIGH >= engine.nextOp(journal.incarnation)

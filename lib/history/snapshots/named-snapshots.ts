@@ -149,7 +149,9 @@ export class NamedSnapshots implements SnapshotsApi {
   async #publish(temporary: Buffer, ino: number, name: string): Promise<void> {
     const { systemFolder } = this.#p.posix
     await this.#move(ino, systemFolder.ino, temporary, systemFolder.snapshots!.ino, Buffer.from(name)).catch(
-      (cause: unknown) => Promise.reject(isDfsError(cause, 'EEXIST') ? exists(name) : cause),
+      (cause: unknown) => {
+        throw isDfsError(cause, 'EEXIST') ? exists(name) : cause
+      },
     )
   }
 
@@ -163,7 +165,9 @@ export class NamedSnapshots implements SnapshotsApi {
     const temporary = unfinished.begin(systemFolder.ino)
     await posix.syncNames()
     await this.#move(ino, systemFolder.snapshots!.ino, Buffer.from(name), systemFolder.ino, temporary).catch(
-      (cause: unknown) => Promise.reject(isDfsError(cause, 'ENOENT') ? missing() : cause),
+      (cause: unknown) => {
+        throw isDfsError(cause, 'ENOENT') ? missing() : cause
+      },
     )
     await this.#discard(temporary)
     await posix.syncNames()
