@@ -43,7 +43,7 @@ Examples:
       }
       const nameOf = await namesIn(drive)
       for (const e of log.events) await line(e, nameOf)
-      if (log.fromMs === null) context.notice('history is off; turn it on with dfs config set retention 30d')
+      if (log.fromMs === null) context.notice('history is off; turn it on with dfs config set retention auto')
       else if (log.events.length === 0) context.say(`No changes since ${formatTime(log.fromMs)}. The history does not go back further (retention is ${formatSpan(log.retentionMs)}).`)
     }))
 }

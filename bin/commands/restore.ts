@@ -20,8 +20,9 @@ deleted ones are left alone, unless you add --force.
 With --at, the restored contents of an existing file become a new version, so you can undo the
 restore. Files that were added to a folder since then are kept.
 
-No data is copied, and the data does not need to be on this device. Ctrl-C stops after the current
-file and reports how many files were restored.
+No data is copied. If neither this device nor a connected one has the contents of a file, the
+command fails unless you add --force. Ctrl-C stops after the current file and reports how many
+files were restored.
 
 TIME is a date with an optional time of day, such as '2026-05-01 14:30', or an age, such as '3
 days ago', 2h or 90s. The unit m means minutes; write mo for months.`)

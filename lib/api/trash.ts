@@ -47,7 +47,7 @@ export interface TrashOptions {
 export interface UndeleteOptions {
   /** Restore to this path instead of the original one. */
   to?: Path
-  /** Replace files that have taken the place of deleted ones. */
+  /** Replace files that have taken the place of deleted ones, and restore files whose contents are unavailable. */
   force?: boolean
   /** Stops between two files with EINTR. */
   signal?: AbortSignal
@@ -80,7 +80,7 @@ export interface TrashApi {
   /**
    * Undoes the latest deletion of `path`, or the latest deletion below it if it is an existing folder. Missing parent
    * folders come back too. Throws ENOENT if there is no such deletion, EEXIST if a different file has the path now,
-   * EINVAL if history is off, and EROFS.
+   * EIO if no connected device has the contents of a file, EINVAL if history is off, and EROFS.
    */
   undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport>
 }

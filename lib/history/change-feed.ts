@@ -29,10 +29,12 @@ type Row = [ino: number, what: number, how: number, op: number, was: number, gon
 type StoredRow = [n: number, tMs: number, ...row: Row]
 
 /** `removals`: only the steps that deleted a name, or replaced the last name of a file. */
-export async function* readChanges(host: FeedHost, wanted: 'all' | 'removals'): AsyncGenerator<Change> {
+type Wanted = 'all' | 'removals'
+
+export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
   const { db, history } = host
   const pause = slicer()
-  const { tail, end } = await readTail(host, wanted === 'all' ? () => true : isRemoval)
+  const { tail, end } = await readTail(host, wanted)
   for (const change of tail.newestFirst()) {
     if (change.tMs >= history.fromMs) yield change
     await pause()
@@ -77,7 +79,7 @@ function isRemoval(step: Step): boolean {
  * Collects the steps that are not final, with the times that the history will give them. `end` is the history's next
  * row at that moment, so that a step that becomes final later is not read twice.
  */
-async function readTail(host: FeedHost, isWanted: (step: Step) => boolean): Promise<{ tail: Tail; end: number }> {
+async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; end: number }> {
   const { engine, history, journal } = host
   const pause = slicer()
   for (;;) {
@@ -97,8 +99,8 @@ async function readTail(host: FeedHost, isWanted: (step: Step) => boolean): Prom
           if (tMs < clock.latestMs) {
             for (const { ino } of steps) tMs = notBefore(tMs, lastMs.get(ino) ?? history.lastMs(ino))
           }
-          for (const { ino, what } of steps) if (what === 'name' || isWanted !== isRemoval) lastMs.set(ino, tMs)
-          return { tMs, move: tail.add(steps.filter(isWanted), tMs) }
+          for (const { ino, what } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
+          return { tMs, move: tail.add(wanted === 'all' ? steps : steps.filter(isRemoval), tMs) }
         })
       }
       await pause()

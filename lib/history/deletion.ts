@@ -47,7 +47,7 @@ export class Deletion {
     if (this.#phase === 'final-burst' && this.#reachMs - removal.timeMs > BURST_GAP_MS) this.#phase = 'doubtful'
     this.#reachMs = Math.min(this.#reachMs, removal.timeMs)
     for (const later of this.#inUse.splice(0)) {
-      if (later.timeMs - removal.timeMs <= BURST_GAP_MS) this.#accept(later)
+      if (wasDeletedAlong(later, removal)) this.#accept(later)
       else this.#rejected.push(later)
     }
     this.#accept(removal)
@@ -81,6 +81,15 @@ export class Deletion {
  * Whether the program that wrote the file has probably deleted it too. Such a file must not come back: a lock would
  * block git, and a rollback journal would undo SQLite's last transaction. A write-ahead log is safe to apply again.
  */
-function wasInUse({ isTemporary, isDir, name, timeMs, mtimeMs }: Removal): boolean {
-  return isTemporary && !isDir && timeMs - mtimeMs < MAX_PAUSE_MS && !name.toString('latin1').endsWith('-wal')
+function wasInUse({ isTemporary, isInTemporaryFolder, isDir, name, timeMs, mtimeMs }: Removal): boolean {
+  return isTemporary && !isInTemporaryFolder && !isDir && timeMs - mtimeMs < MAX_PAUSE_MS && !endsWith(name, '-wal')
+}
+
+/** Whether a file that was in use fell victim to the same command as `previous`. A lock is never worth the risk. */
+function wasDeletedAlong({ name, timeMs, mtimeMs }: Removal, previous: Removal): boolean {
+  return timeMs - previous.timeMs <= BURST_GAP_MS && mtimeMs <= previous.timeMs && !endsWith(name, '.lock')
+}
+
+function endsWith(name: Buffer, suffix: string): boolean {
+  return name.toString('latin1').endsWith(suffix)
 }

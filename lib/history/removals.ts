@@ -21,6 +21,8 @@ export interface Removal {
   /** Its path is the scope itself. */
   isTarget: boolean
   isTemporary: boolean
+  /** It is temporary because a folder above it is. */
+  isInTemporaryFolder: boolean
   /** Another file was renamed over it. */
   isReplaced: boolean
   /** The same name in the same folder was deleted again later. */
@@ -70,6 +72,7 @@ export class Removals {
     const key = step.key.toString('latin1')
     const isSuperseded = this.#deleted.has(key)
     if (!isReplaced) this.#deleted.set(key, true)
+    const isInTemporaryFolder = this.#isTemporaryFolder(folder)
     return {
       folder,
       name,
@@ -77,18 +80,18 @@ export class Removals {
       mode: inode.mode,
       isDir: inode.isDir,
       bytes: inode.isFile ? inode.size : 0,
-      mtimeMs: inode.mtime * 1000,
+      mtimeMs: inode.mtime * 1000 + Math.floor(inode.mtimeNs / 1e6),
       timeMs: step.tMs,
       op: step.op,
       isTarget,
       isReplaced,
       isSuperseded,
-      isTemporary: await this.#isTemporary(folder, name.toString('latin1'), inode),
+      isInTemporaryFolder,
+      isTemporary: isInTemporaryFolder || (await this.#isTemporary(folder, name.toString('latin1'), inode)),
     }
   }
 
   async #isTemporary(folder: Folder, name: string, inode: Inode): Promise<boolean> {
-    if (this.#isTemporaryFolder(folder)) return true
     if (inode.isDir) return isOwnTemporary(name)
     return isTemporaryFile(name, {
       folderNames: async () => (await this.#folders.loadNames(folder)).map((above) => above.name.toString('latin1')),

@@ -20,6 +20,8 @@ import type { ContentThen, Past } from '../tree/past.js'
 import type { NameStep, Step } from '../tree/steps.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
+import { ContentCheck } from './content-check.js'
+import type { FormerAvailability } from './former-availability.js'
 import { below, Restorer, type Goal } from './restorer.js'
 
 export interface RestoreParts {
@@ -41,12 +43,12 @@ const LIST_BATCH = 256
 /** Of the key of a name. */
 const KEY_BYTES = 16
 
-export async function restore(api: PathApi, p: RestoreParts, path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
+export async function restore(api: PathApi, p: RestoreParts & { content: Pick<FormerAvailability, 'unavailable'> }, path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
   if (!p.canWrite) throw fail('EROFS', 'the drive is read-only on this device, so you can view its history but cannot restore files')
   // What programs have written so far is part of what was.
   await p.posix.sync()
   const run = new Restore(api, p, options, onProgress)
-  return run.run(path)
+  return run.run(path, options.force ? undefined : new ContentCheck(p.content))
 }
 
 /** What a file held at a time, and its inode as it is now. */
@@ -81,7 +83,7 @@ class Restore {
     }, { force: this.#force, onProgress, signal })
   }
 
-  async run(path: Buffer): Promise<RestoreReport> {
+  async run(path: Buffer, contents: ContentCheck | undefined): Promise<RestoreReport> {
     await this.#look()
     const then = await this.#resolve(path)
     const { ino } = then.at(-1)!
@@ -90,7 +92,8 @@ class Restore {
     const goal = this.#restorer.goal(names)
     const there = this.#restorer.there(goal)
     if (this.#to && there && !this.#force) throw fail('EEXIST', `${text(this.#to)} already exists; use --force to replace it`)
-    await this.#check(ino, goal)
+    await this.#check(ino, goal, contents)
+    await contents?.finish()
     await this.#restorer.restore(ino, names, this.#to ? [] : then.map((step) => step.ino))
     return this.#restorer.report
   }
@@ -115,7 +118,7 @@ class Restore {
     const { history, past, timers } = this.#p
     for (let end = timers.nowMs() + SLICE_MS; !past.sync(() => timers.nowMs() > end); end = timers.nowMs() + SLICE_MS) await turn()
     this.#sliceEnd = timers.nowMs() + SLICE_MS
-    if (!history.isOn()) throw fail('EINVAL', 'history is off for this drive; to keep previous versions from now on, run dfs config set retention 30d')
+    if (!history.isOn()) throw fail('EINVAL', 'history is off for this drive; to keep previous versions from now on, run dfs config set retention auto')
     if (this.#atMs > past.untilMs) throw fail('EINVAL', `${when(this.#atMs)} is in the future`)
     if (this.#atMs < history.fromMs) throw fail('ENOENT', `there is no history for ${when(this.#atMs)}; the history starts at ${when(history.fromMs)}`)
   }
@@ -209,7 +212,7 @@ class Restore {
   }
 
   /** That all of it is known, and nothing stands in the way. */
-  async #check(ino: number, goal: Goal): Promise<void> {
+  async #check(ino: number, goal: Goal, contents: ContentCheck | undefined): Promise<void> {
     await this.#breathe()
     const inode = this.#inode(ino)
     const there = this.#restorer.there(goal)
@@ -217,11 +220,12 @@ class Restore {
       throw fail('EEXIST', `${text(goal.path)} is now ${there.isDir ? 'a folder' : 'a different type of file'}; use --to to restore to a different path, or --force to replace it`)
     }
     this.#restorer.total++
-    if (inode.isFile) this.#contentOf(inode, goal.path)
+    const content = inode.isFile && this.#contentOf(inode, goal.path)
+    if (content) return contents?.add(goal.path, content)
     if (!inode.isDir) return
     this.#onProgress({ phase: 'scanning', done: this.#restorer.total, total: 0, unit: 'files' })
     const parent = there?.isDir ? there.ino : 0
-    for (const { name, ino: child } of await this.#list(ino)) await this.#check(child, { parent, name, path: below(goal.path, name) })
+    for (const { name, ino: child } of await this.#list(ino)) await this.#check(child, { parent, name, path: below(goal.path, name) }, contents)
   }
 
   #contentOf(inode: Inode, path: Buffer): ContentThen {

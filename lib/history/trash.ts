@@ -15,10 +15,12 @@ import { INO_HIGH, type Inode } from '../tree/inode.js'
 import { split, text, typeOf, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import { hasExpiredChanges } from './change-feed.js'
+import { ContentCheck } from './content-check.js'
 import { BURST_GAP_MS } from './deletion.js'
+import type { FormerAvailability } from './former-availability.js'
 import { Folders } from './folders.js'
 import { Removals, type Removal } from './removals.js'
-import { currentContent, Restorer, type Source } from './restorer.js'
+import { below, currentContent, Restorer, type Goal, type Source } from './restorer.js'
 import { TrashList, type Item } from './trash-list.js'
 import { planUndelete, type UndeletePlan } from './undelete-plan.js'
 
@@ -30,6 +32,7 @@ export interface TrashHost {
   files: Files
   chunks: ChunkTable
   clock: Clock
+  content: Pick<FormerAvailability, 'unavailable'>
   device: { publicKey: Buffer }
   keys: { readonly canWrite: boolean }
 }
@@ -101,6 +104,7 @@ export class Trash implements TrashApi {
     if (to !== undefined && !force && restorer.there(goal)) {
       throw fail('EEXIST', `${text(to)} already exists; use --force to replace it`)
     }
+    if (!force) await this.#checkContents(restorer, source, plan.top, goal)
     const { startMs, hasOlder } = plan
     const mayBeIncomplete = isDir && startMs - replica.history.fromMs <= BURST_GAP_MS && hasExpiredChanges(db)
     restorer.total = plan.size
@@ -133,6 +137,25 @@ export class Trash implements TrashApi {
     }
     const what = target.isDir ? `nothing in ${text(path)} is in the trash` : `${text(path)} has not been deleted`
     throw fail('ENOENT', `${what}; use --at TIME to restore a previous version`)
+  }
+
+  /** Throws EIO if no device can provide the contents of a file that would come back. */
+  async #checkContents(restorer: Restorer, source: Source, top: number, topGoal: Goal): Promise<void> {
+    const check = new ContentCheck(this.#host.content)
+    const visit = async (ino: number, goal: Goal): Promise<void> => {
+      await source.pause()
+      restorer.checkSignal()
+      const inode = source.inode(ino)
+      const there = restorer.there(goal)
+      if (inode.isFile && !there) await check.add(goal.path, source.content(inode, goal.path))
+      if (!inode.isDir || (there && !there.isDir)) return
+      const parent = there?.ino ?? 0
+      for (const { name, ino: child } of await source.list(ino)) {
+        await visit(child, { parent, name, path: below(goal.path, name) })
+      }
+    }
+    await visit(top, topGoal)
+    await check.finish()
   }
 
   #removals(folders: Folders, signal: AbortSignal | undefined, ifAborted: string): AsyncGenerator<Removal> {

@@ -65,7 +65,7 @@ class Versions {
   /** Events are told once: one op may be come upon from both of its names. */
   readonly #told = new Set<string>()
   /** Sizes of a file after each time that it was written, the last first. */
-  readonly #sizes = new Map<number, { tMs: number; size: number }[]>()
+  readonly #sizes = new Map<number, { tMs: number; size: number | null }[]>()
   /** The folder of the snapshots, which is never listed. */
   readonly #system: number
   /** Set while a whole subtree is listed. */
@@ -89,7 +89,7 @@ class Versions {
       const key = tree.keyOf(dir, name)
       const at: Buffer = Buffer.concat([spot?.path ?? EMPTY, SLASH, name])
       const ino: number = key ? await this.#lastUnder(dir, Buffer.from(key)) : 0
-      if (ino === 0) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention 30d' : ''}`)
+      if (ino === 0) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention auto' : ''}`)
       spot = { dir, key: Buffer.from(key!), path: at }
       dir = ino
     }
@@ -103,12 +103,9 @@ class Versions {
     if (folders.target?.isDir === false) return this.list(path)
     /** What each name stood for after the step that comes next. */
     const later = new Map<string, number>()
-    let oldestMs = Infinity
     for await (const change of changes) {
-      if (this.#events.length >= this.#limit && change.tMs < oldestMs) break
-      const before = this.#events.length
+      if (this.#events.length >= this.#limit) break
       await (change.what === 'name' ? this.#nameBelow(folders, change, later) : this.#fileBelow(folders, change))
-      if (this.#events.length > before) oldestMs = Math.min(oldestMs, change.tMs)
     }
     // A path that was a file, or that was renamed away, has only the history of its own name.
     return folders.target || this.#isFolderSeen ? this.#log() : this.list(path)
@@ -132,6 +129,7 @@ class Versions {
     if (!path) return
     await this.#nameEvents({ dir: s.ino, key: s.key, path }, s, later.get(id) ?? this.#p.tree.rows.dentry(s.ino, s.key), false)
     later.set(id, s.was)
+    if (s.name.length > 0) this.#sealed.set(id, s.name)
   }
 
   /** A creation or a write, under the file's latest path. */
@@ -216,15 +214,16 @@ class Versions {
     return 0
   }
 
-  async #sizeAt(inode: Inode, atMs: number): Promise<number> {
+  async #sizeAt(inode: Inode, atMs: number): Promise<number | null> {
     let sizes = this.#sizes.get(inode.ino)
     if (!sizes) {
       sizes = []
-      let { size } = inode
+      let size: number | null = inode.size
       for await (const s of this.#back(inode.ino)) {
         if (s.what !== 'content') continue
         sizes.push({ tMs: s.tMs, size })
-        ;({ size } = s)
+        // The versions before a gap were dropped, along with their sizes.
+        size = s.after === s.version ? null : s.size
       }
       sizes.push({ tMs: -Infinity, size })
       this.#sizes.set(inode.ino, sizes)
