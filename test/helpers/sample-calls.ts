@@ -152,6 +152,7 @@ const RESULTS: Record<string, unknown> = {
       { path: NAME, from: ODD },
     ],
   },
+  trash: { fromMs: null, entries: [] },
   forgetPeer: false,
   moveOrder: true,
   prove: 'proof',
