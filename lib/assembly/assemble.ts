@@ -29,6 +29,7 @@ export function start(parts: Parts): void {
   placement.start()
   former.start()
   order.start()
+  parts.backupJobs.start()
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()

@@ -140,7 +140,7 @@ export class Replica {
       db, rows, log: this.log, sealer, clock: p.clock, timers: p.timers, drive: keys.driveId, incarnation: db.getMeta('incarnation') as number,
       room: p.space, context: () => this.engine.ownLog?.context() ?? [], mayBeBehind: () => this.engine.isShared && this.engine.ownLog !== undefined,
     })
-    this.history = new History({ db, chunks: p.chunks, nowMs: () => p.clock.nowMs(), retentionMs: () => settings.retentionMs, touched: () => journal.touched(), gone })
+    this.history = new History({ db, chunks: p.chunks, rows, settings, nowMs: () => p.clock.nowMs(), touched: () => journal.touched(), gone })
     this.engine = p.makeEngine({
       tree: this.tree,
       applier: this.applier,

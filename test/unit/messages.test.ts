@@ -54,8 +54,8 @@ test('a message that was cut anywhere is refused', (t) => {
   t.pass()
 })
 
-test('bytes after the end are refused', (t) => {
-  fc.assert(fc.property(anyMessage.filter((m) => m.type !== 'chunk'), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
+test('bytes after the end are refused, unless the message has optional fields there', (t) => {
+  fc.assert(fc.property(anyMessage.filter((m) => !['chunk', 'askReleases', 'releases'].includes(m.type)), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
   t.pass()
 })
 

@@ -198,7 +198,7 @@ class Race {
   #lacking({ s: { chunks, drive } }: SimDevice): number {
     const { placement: { ownShare: { plan } }, cache } = drive!
     if (!plan && !cache.keepsEverything) return 0
-    return chunks.elsewhere(0, 10_000).filter((c) => c.refs > 0 && (!plan || plan.isMine(c.id))).length
+    return chunks.elsewhere(0, 10_000).filter((c) => c.isNeeded && (!plan || plan.isMine(c.id))).length
   }
 
   /** Every file by the API; then every chunk that the device has a reference to, former versions with it. */
