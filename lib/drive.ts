@@ -158,7 +158,7 @@ export class Drive extends PathApi implements DriveApi {
 
   async copiesOf(path: Path): Promise<FileCopies> { return fileCopies(this, this.fileAt(path)) }
 
-  waitPlaced(onProgress?: OnProgress): Promise<void> { return this.placement.wait(onProgress) }
+  async waitPlaced(onProgress?: OnProgress): Promise<void> { if (this.backupJobs.copyOfMs === undefined) await this.placement.wait(onProgress) }
 
   handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.leaving.run(options, onProgress) }
 

@@ -239,12 +239,13 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
   const history = d.historyBudget.status()
+  const backupCopyMs = d.backupJobs.copyOfMs
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
     warnings: [...(copyNote ? [copyNote] : []), ...problems, ...historyWarnings(history, d.clock.nowMs())],
     history,
     backups,
-    backupCopyMs: d.backupJobs.copyOfMs,
+    backupCopyMs,
     conflicts: countConflicts(d),
     suggestions: suggestionsFor(d),
     order: d.order.name,
@@ -252,7 +253,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),
     onlyHere: await d.soles.status(),
-    former: formerContent(d, counts, common.peers, history),
+    former: backupCopyMs === undefined ? formerContent(d, counts, common.peers, history) : undefined,
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
     features: d.features.begun,
   }

@@ -86,9 +86,12 @@ export class SoleCopies {
   /** Whether any other device could have copies. */
   get hasOthers(): boolean {
     const {
+      db,
       device,
       replica: { members, fencing },
     } = this.#p
+    // The copy of a backup never connects to the devices that it lists.
+    if (db.getMeta('backup_copy_ms') !== undefined) return false
     return members.all().some((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device))
   }
 

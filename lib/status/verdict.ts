@@ -224,8 +224,8 @@ function redundancy(situation: Situation): Finding {
 }
 
 /** A drive without other devices. */
-function lone({ status, devices }: Situation): Finding {
-  const { files, logicalBytes, chunks, backend } = status
+function lone({ status, devices, nowMs }: Situation): Finding {
+  const { files, logicalBytes, chunks, backend, backups = [] } = status
   const hasGuest = devices.some((d) => d.role === 'guest' && !d.isThisDevice)
   const advice = hasGuest
     ? undefined
@@ -242,6 +242,12 @@ function lone({ status, devices }: Situation): Finding {
     )
   const what = `${plural(files, 'file')} (${formatSize(logicalBytes)}) ${files === 1 ? 'exists' : 'exist'}`
   const where = backend?.storedBytes ? 'this device and its back end' : 'this device'
+  const backedUpMs = Math.max(0, ...backups.map((backup) => (backup.isOverdue ? 0 : (backup.lastSuccessMs ?? 0))))
+  if (backedUpMs > 0) {
+    const age = formatSpan(Math.max(0, nowMs - backedUpMs))
+    const text = `Changes since the last backup, ${age} ago, exist only on ${where}. ${alone}`
+    return finding('warning', 'lone', 'No other devices', text, advice)
+  }
   return finding('danger', 'lone', 'Only on this device', `${what} only on ${where}. ${alone}`, advice)
 }
 

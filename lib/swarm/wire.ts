@@ -102,7 +102,7 @@ export function encode(m: Message): Buffer {
     case 'report': w.bytes(m.report); break
     case 'askReleases':
       writeIds(w, m.ids)
-      if (m.withoutHistory) w.byte(1)
+      if (m.withoutHistory !== undefined) w.byte(Number(m.withoutHistory))
       break
     case 'askFactors': w.fixed(m.hashes); break
     case 'factors':
@@ -199,7 +199,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'status': return { type, capacityBytes: r.uint(), usedBytes: r.uint(), owedBytes: r.uint(), keepsEverything: r.flag(), plan: r.fixed(HASH_BYTES) }
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
     case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }
-    case 'askReleases': return { type, ids: readIds(r), ...(r.left > 0 && r.oneOf([false, true]) && { withoutHistory: true as const }) }
+    case 'askReleases': return { type, ids: readIds(r), ...(r.left > 0 && { withoutHistory: r.flag() }) }
     case 'askFactors': return { type, hashes: r.fixed(FACTOR_BUCKETS * 8) }
     case 'factors': return { type, buckets: r.list(0, FACTOR_BUCKETS, 2, () => readBucket(r)) }
     case 'releases': {

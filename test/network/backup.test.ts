@@ -90,6 +90,7 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
   t.is((await anna.dfs(['backup', 'add', 'self', anna.path('backup')])).code, 2, 'not onto the drive itself')
   await anna.ok('backup', 'add', 'usb', target.dir, '--every', 'never')
   await anna.ok('backup', 'run')
+  t.ok((await anna.status()).verdict!.text.startsWith('Changes since the last backup'))
   const tree = await anna.tree()
   const input = await anna.ok('key')
   rmSync(anna.path('report'))
@@ -100,6 +101,8 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
   await past.mount('--peer', await anna.address())
   t.absent((await past.status()).network)
   t.is(await past.tree(), tree)
+  await past.ok('sync', '--wait')
+  t.is((await past.dfs(['stop'])).stderr, '', 'it does not speak of other devices')
 
   t.is((await fresh.dfs(['join', '-', '--from', target.dir], { input })).code, 0)
   await fresh.mount()

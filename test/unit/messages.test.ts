@@ -55,7 +55,8 @@ test('a message that was cut anywhere is refused', (t) => {
 })
 
 test('bytes after the end are refused, unless the message has optional fields there', (t) => {
-  fc.assert(fc.property(anyMessage.filter((m) => !['chunk', 'askReleases', 'releases'].includes(m.type)), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
+  const isComplete = (m: Message) => m.type === 'askReleases' ? 'withoutHistory' in m : m.type === 'releases' ? 'historyCutMs' in m : m.type !== 'chunk'
+  fc.assert(fc.property(anyMessage.filter(isComplete), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
   t.pass()
 })
 
