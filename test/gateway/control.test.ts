@@ -115,6 +115,8 @@ const CARE: Record<string, (drive: DriveApi) => Promise<unknown>> = {
   gc: (d) => d.gc(),
   createSnapshot: (d) => d.createSnapshot('one'),
   removeSnapshot: (d) => d.removeSnapshot('one'),
+  runBackup: (d) => d.runBackup('usb'),
+  checkBackup: (d) => d.checkBackup('usb'),
   fsck: (d) => d.fsck({ repair: true }),
   scrub: (d) => d.scrub({}),
   setScrubRate: (d) => d.setScrubRate(0),
