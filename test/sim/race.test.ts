@@ -14,7 +14,7 @@ test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothin
   t.timeout(300_000)
   const total: Record<string, number> = {}
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const { counts } = await runRace(seed, { hasAutoHistory: seed % 2 === 0 })
+    const { counts } = await runRace(seed, { hasAutoHistory: seed > 8 })
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
   for (const what of ['chunk dropped', 'chunk let go', 'chunk released', 'restored', 'copy', 'crash', 'open', 'setting']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
