@@ -99,7 +99,8 @@ test('a copy from --at stays as it was, and a device that was believed lost keep
 
   t.is((await past.dfs(['join', '-', '--from', target.dir, '--at', 'now'], { input })).code, 0)
   await past.mount('--peer', await anna.address())
-  t.absent((await past.status()).network)
+  const { network, history } = await past.status()
+  t.alike([network, history?.isAuto], [null, true])
   t.is(await past.tree(), tree)
   await past.ok('sync', '--wait')
   t.is((await past.dfs(['stop'])).stderr, '', 'it does not speak of other devices')
