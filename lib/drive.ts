@@ -240,7 +240,11 @@ export class Drive extends PathApi implements DriveApi {
 
   setBackend(options: SetBackendOptions): Promise<void> { return this.tiering.set(options) }
 
-  moveSegments(onProgress?: OnProgress): Promise<void> { return this.tiering.move(onProgress) }
+  async moveSegments(onProgress?: OnProgress): Promise<void> {
+    // Data that programs have written may still be in memory. If a full disk refuses it, the move makes room.
+    await this.files.flushAll().catch(() => {})
+    return this.tiering.move(onProgress)
+  }
 
   async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcReport> {
     if (keepHistory && purgeHistory) throw fail('USAGE', 'the history cannot be both kept and purged')
