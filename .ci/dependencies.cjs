@@ -39,7 +39,6 @@ const FLOORS = [
   'status',
   'storage-peer',
   'join',
-  'backup',
   'assembly',
   'storage-peer/storage-peer',
   'drive',

@@ -68,7 +68,7 @@ export function swarmHostOf(
       delegations,
       follower,
       voter,
-      deadChunks: (ids, withoutHistory) => deadChunks(parts, ids, withoutHistory),
+      deadChunks: (ids) => deadChunks(parts, ids),
       ...tuning,
     },
     restarts,

@@ -13,10 +13,8 @@ import Sqlite from 'better-sqlite3'
 import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
-import { Signal } from '../../util/signal.js'
 import { trimHeap } from '../../util/idle-memory.js'
 import { fsyncPath } from '../../util/fsync-path.js'
-import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey } from './meta.js'
@@ -29,7 +27,7 @@ export type Statement = Sqlite.Statement<unknown[], unknown>
 /**
  * Bumped when an older dfs could misread the index. 2: what was made durable last may be in the redo file beside it.
  * 3: names and removals are marked with their ops, so that other devices' can be merged. 4: what was is kept for a while.
- * 5: logs may have ops that append. 6: ops may state their basis, pins belong to paths, and history may be automatic.
+ * 5: logs may have ops that append. 6: ops may state their basis, and pins belong to paths.
  */
 export const INDEX_VERSION = 6
 /** Added to the version while segments may lie in a back end (object-table.ts): an older dfs would take them for lost. */
@@ -117,13 +115,6 @@ const APPENDED = `
 CREATE TABLE IF NOT EXISTS appended(ino INTEGER NOT NULL, op INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, root INTEGER NOT NULL, PRIMARY KEY(ino, op)) WITHOUT ROWID;
 `
 
-/** Since version 6: the references of the automatic history (lib/store/spare-chunks.ts, lib/tree/retired.ts). */
-const SPARE = `
-ALTER TABLE chunk ADD COLUMN past INTEGER NOT NULL DEFAULT 0;
-CREATE INDEX chunk_spare ON chunk(seg, len) WHERE past > 0 AND past >= refs;
-CREATE TABLE retired(ino INTEGER PRIMARY KEY);
-`
-
 /** Of drives whose order is a chain (lib/order/chain/tables.ts); empty in all others. */
 const CHAIN = `
 -- state: NULL once it is final. main: whether the order goes by it.
@@ -151,13 +142,10 @@ export class Database {
   #pages: Statement | undefined
   /** Bytes of content that were ever put into the index through this connection: the journal sizes its commits by it. */
   inlinedBytes = 0
-  /** Emitted before a write that no transaction encloses. */
-  readonly autocommitting = new Signal()
 
   protected constructor(sql: Db, path: string) {
     this.sql = sql
     this.path = path
-    watchAutocommit(sql, () => this.autocommitting.emit())
   }
 
   /** Creates the index at `path`, empty but for its schema. */
@@ -217,7 +205,7 @@ export class Database {
       }
       const db = new Database(sql, path)
       db.#openWal()
-      if (version < INDEX_VERSION || !hasTable(sql, 'retired')) db.#upgrade(version, row.value - version)
+      if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
       db.#addChain()
       return db
     } catch (e) {
@@ -254,7 +242,6 @@ export class Database {
     }
     if (from < 4) this.sql.exec(HISTORY)
     if (from < 5) this.sql.exec(APPENDED)
-    if (!hasTable(this.sql, 'retired')) this.sql.exec(SPARE)
     this.setMeta('index_version', INDEX_VERSION + kept)
     this.sql.exec('COMMIT')
   }
@@ -390,17 +377,12 @@ function extend(fd: number, bytes: number): void {
   for (let at = fstatSync(fd).size; at < bytes;) at += writeSync(fd, zeros, 0, Math.min(zeros.length, bytes - at), at)
 }
 
-function hasTable(sql: Db, name: string): boolean {
-  return sql.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(name) !== undefined
-}
-
 function fill(sql: Db): void {
   sql.exec('BEGIN')
   sql.exec(SCHEMA)
   sql.exec(SHARED)
   sql.exec(HISTORY)
   sql.exec(APPENDED)
-  sql.exec(SPARE)
   sql.exec(CHAIN)
   sql.prepare('INSERT INTO meta VALUES (?, ?)').run('index_version', INDEX_VERSION)
   sql.exec('COMMIT')
