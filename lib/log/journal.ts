@@ -99,6 +99,8 @@ export class Journal {
   /** As Durability.synced. */
   readonly synced: Durability['synced']
 
+  /** Whether no transaction is open on purpose. */
+  #hasLeftTransaction = false
   readonly #begin
   readonly #commit
   readonly #setCounters
@@ -149,6 +151,7 @@ export class Journal {
     this.#durability = new Durability(this, { ...o, redo: this.#redo, batch: this.#batch, isMakingFiles: () => !this.#making.isEmpty })
     this.synced = this.#durability.synced
     this.#begin.run()
+    o.db.autocommitting.on(() => this.#noticeRollback())
   }
 
   get stopped(): Error | null { return this.#stopped }
@@ -326,8 +329,15 @@ export class Journal {
 
   /** Before each change. STORE_STOPPED, also when SQLite has rolled the open transaction back: what is in memory is no longer what the index has. */
   check(): void {
-    if (!this.#stopped && !this.#db.sql.inTransaction) this.stop(new Error('the index has rolled back its transaction'))
+    if (!this.#stopped && !this.#db.sql.inTransaction) this.#noticeRollback()
     if (this.#stopped) throw fail('STORE_STOPPED', `the store has stopped: ${this.#stopped.message}`, this.#stopped)
+  }
+
+  /** Stops, and opens a transaction that is never committed, so that nothing more reaches the index. */
+  #noticeRollback(): void {
+    if (this.#hasLeftTransaction) return
+    this.#begin.run()
+    this.stop(new Error('the index has rolled back its transaction'))
   }
 
   /** Whether others wait for what changes here: then commits come soon, and are made durable at once. */
@@ -455,7 +465,11 @@ export class Journal {
   between(work: () => void): void {
     this.commit()
     this.#commit.run()
-    try { work() } finally { this.#begin.run() }
+    this.#hasLeftTransaction = true
+    try { work() } finally {
+      this.#hasLeftTransaction = false
+      this.#begin.run()
+    }
   }
 
   stop(e: Error): void {
@@ -471,6 +485,7 @@ export class Journal {
     if (!this.#stopped) {
       this.commit()
       this.#commit.run()
+      this.#hasLeftTransaction = true
       this.#stopped = new Error('closed')
     }
     this.#redo.close()

@@ -275,6 +275,24 @@ test('SQLite rolling back by itself is a crash', async (t) => {
   t.alike((await again.fsck({ data: true })).problems, [])
 })
 
+test('after SQLite has rolled back, a listing does not store the names that were cached', async (t) => {
+  const store = join(scratchDir(t), 'store')
+  const drive = await Drive.create(store)
+  await drive.mkdir('/durable')
+  await drive.sync()
+  await drive.mkdir('/lost')
+  drive.db.sql.exec('ROLLBACK')
+  await codeOf(async () => {
+    for await (const { name } of drive.opendir('/')) t.comment(name.toString())
+  })
+  t.ok(drive.journal.stopped)
+  await drive.close().catch(() => {})
+  const again = await Drive.open(store)
+  t.teardown(() => again.close(), { force: true, order: -1 })
+  t.is(await codeOf(() => again.stat('/lost')), 'ENOENT')
+  t.alike((await again.fsck({ data: true })).problems, [])
+})
+
 test('a store that has to stop again soon after ends the daemon; one that ran for long does not', async (t) => {
   const { daemon, client, store, own } = await start(t, 'until-stopped')
   const stop = async (c: Client) => {

@@ -13,8 +13,10 @@ import Sqlite from 'better-sqlite3'
 import { closeSync, existsSync, fdatasync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, statfsSync, statSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fail, isDfsError } from '../../errors.js'
+import { Signal } from '../../util/signal.js'
 import { trimHeap } from '../../util/idle-memory.js'
 import { fsyncPath } from '../../util/fsync-path.js'
+import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
 import type { MetaKey } from './meta.js'
@@ -142,10 +144,13 @@ export class Database {
   #pages: Statement | undefined
   /** Bytes of content that were ever put into the index through this connection: the journal sizes its commits by it. */
   inlinedBytes = 0
+  /** Emitted before a write that no transaction encloses. */
+  readonly autocommitting = new Signal()
 
   protected constructor(sql: Db, path: string) {
     this.sql = sql
     this.path = path
+    watchAutocommit(sql, () => this.autocommitting.emit())
   }
 
   /** Creates the index at `path`, empty but for its schema. */
