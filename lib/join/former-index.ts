@@ -75,7 +75,8 @@ export class FormerIndex {
     const parted = seq === undefined && known >= 0 ? this.#forks.partedAt(this.log.incarnationId(inc)) : undefined
     if (parted !== undefined) seq = Math.max(this.log.head(inc).first, parted) - 1
     else if (seq === undefined && known >= 0 && this.isOwn(inc)) {
-      seq = Math.max(this.log.head(inc).first - 1, this.#forks.sharedUpTo(this.log.incarnationId(inc)))
+      const id = this.log.incarnationId(inc)
+      seq = Math.max(this.log.head(inc).first - 1, Math.min(this.#forks.sharedUpTo(id), this.#forks.limitOf(id)))
     }
     if (seq === undefined || seq >= Math.min(this.log.head(inc).seq, this.#replica.log.head(known).seq)) return
     const inos = new Set<number>()
