@@ -39,6 +39,7 @@ const FLOORS = [
   'status',
   'storage-peer',
   'join',
+  'backup',
   'assembly',
   'storage-peer/storage-peer',
   'drive',

@@ -6,6 +6,7 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Option } from 'commander'
 import type { SetBackendOptions } from '../lib/api.js'
+import type { Credentials } from '../lib/store/backends/backend.js'
 import { parseSize } from './amounts.js'
 import type { Context } from './context.js'
 import { localPath } from './home-options.js'
@@ -27,16 +28,28 @@ export async function readBackend(
   const cacheBytes = cache === undefined ? {} : { cacheBytes: parseSize('--cache', cache) }
   if (text === 'disk') return { address: null, ...cacheBytes }
   const { tryBackend } = await import('../lib/store/backends/probe.js')
+  const { address, credentials } = await readAddress(given)
+  // Test the back end before anything is created or the user is prompted.
+  const { notice } = await tryBackend(address, credentials)
+  if (notice) context.notice(notice)
+  return { address, credentials, ...cacheBytes }
+}
+
+/** Returns the URL for a path or a URL, and its credentials from the environment. Does not access the back end. */
+export async function readAddress(
+  given: string,
+  { isBackup = false } = {},
+): Promise<{ address: string; credentials: Credentials }> {
+  const text = localPath(given)
+  // For a back end, a plain word could be a misspelling of 'disk'.
+  const isPath = isBackup && text !== '' && !text.includes(':')
   const { loadModule, parseAddress } = await import('../lib/store/backends/load.js')
-  const address = parseAddress(/^\.{0,2}\//.test(text) ? pathToFileURL(resolve(text)).href : text)
+  const address = parseAddress(isPath || /^\.{0,2}\//.test(text) ? pathToFileURL(resolve(text)).href : text)
   const module = await loadModule(address)
   const credentials = (await module.credentials?.(address, process.env)) ?? {}
   // The address alone must identify the location: `dfs backend status` shows it, and it distinguishes two providers.
   if (address.protocol === 's3:' && credentials.endpoint && !address.searchParams.has('endpoint')) {
     address.search += `${address.search && '&'}endpoint=${encodeURIComponent(credentials.endpoint).replace(/%3A|%2F/g, decodeURIComponent)}`
   }
-  // Test the back end before anything is created or the user is prompted.
-  const { notice } = await tryBackend(address.href, credentials)
-  if (notice) context.notice(notice)
-  return { address: address.href, credentials, ...cacheBytes }
+  return { address: address.href, credentials }
 }

@@ -7,6 +7,7 @@ import type { MountRequest } from '../lib/client/mounting.js'
 import type { Mounted, Mounter } from '../lib/service/mounts.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { unreadable } from '../lib/storage-peer/unreadable.js'
+import { DotDfs } from '../mount/dot-dfs.js'
 import { Filesystem } from '../mount/filesystem.js'
 import { filesIn, refuseStore } from '../mount/hidden.js'
 import { usersOf } from '../mount/mount-users.js'
@@ -30,7 +31,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       const options = parseMountOptions(request.options)
       await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
-      const filesystem = new Filesystem(drive, options)
+      const filesystem = new DotDfs(new Filesystem(drive, options), drive, options)
       let folder: Dir | undefined
       const below = async (path: string) => { try { folder = opendirSync(path) } catch { /* nothing is told of it then */ } }
       const mounted = await mountWith(request, below, options.idMap ? withIdMap(filesystem, drive.creator) : filesystem, options)

@@ -53,7 +53,7 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   const created = order.create && !Drive.exists(order.store)
   const times = { ...setAsideAfter(process.env['DFS_ASIDE_AFTER_MS']), ...evictAfter(process.env['DFS_EVICT_AFTER_MS']) }
   const drive = created
-    ? await Drive.create(order.store, { locks: 'connected', ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
+    ? await Drive.create(order.store, { locks: 'connected', retention: 'auto', ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
     : await openStore(order.store, { ...(passphrase && { passphrase: () => Promise.resolve(passphrase) }), ...times })
   if (order.cache !== undefined) await drive.setCache(order.cache)
   const shown = order.foreground ? foreground(onlooker(2), isatty(2)) : undefined
@@ -69,6 +69,7 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
       void daemon.recover(error)
     }
     opened.onNotice = onNotice
+    if (opened instanceof Drive) opened.backupJobs.schedule()
     if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))

@@ -1,5 +1,6 @@
 /** The text of `dfs status`: the verdict, a summary, and with --verbose the details. */
 import type {
+  BackupStatus,
   DeviceStatus,
   DriveStatus,
   FileCopies,
@@ -14,7 +15,8 @@ import { formatSpan, listOf, plural } from '../lib/status/wording.js'
 import { discovery, VIA } from './commands/peers.js'
 import { distinctNames, type NameOf } from './device-names.js'
 import { formerText } from './former.js'
-import { formatBytes, visible } from './output.js'
+import { historyText } from './history-text.js'
+import { formatBytes, formatProgress, visible } from './output.js'
 import { formatAge } from './table.js'
 
 /** A row without a value is left out. A row without a label continues the one before it. */
@@ -129,8 +131,15 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
       backend &&
         `${backend.address ?? 'moving data back to this disk'}; ${formatBytes(backend.storedBytes)} stored, ${formatBytes(backend.waitingBytes)} still to move`,
     ],
+    ['History', s.history && historyText(s.history)],
     ['Old data', former && hint(former)],
+    ...listRows('Backups', (s.backups ?? []).map(backupText)),
   ]
+}
+
+function backupText({ name, progress, lastSuccessMs }: BackupStatus): string {
+  if (progress) return `${name} (running: ${formatProgress(progress, 0)})`
+  return `${name} (${lastSuccessMs === null ? 'not run yet' : formatAge(lastSuccessMs)})`
 }
 
 function presence({ isThisDevice, isConnected, isAway, lastSeenMs }: DeviceStatus): string {

@@ -10,7 +10,17 @@
  * would have (ENOENT, EEXIST, ...), and a message naming the path.
  */
 
-export type Path = string | Buffer
+import type { BackupsApi, BackupStatus } from './api/backups.js'
+import type { OnProgress, Path } from './api/basics.js'
+import type { GcOptions, HistoryStatus } from './api/history.js'
+import type { SnapshotsApi } from './api/snapshots.js'
+import type { TrashApi } from './api/trash.js'
+
+export type * from './api/backups.js'
+export type * from './api/basics.js'
+export type * from './api/history.js'
+export type * from './api/snapshots.js'
+export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
 export interface Stats {
@@ -96,7 +106,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy'
   /** A few words. */
   title: string
   text: string
@@ -177,6 +187,12 @@ export interface DriveStatus {
    * drive's retention is over. Absent: little, or not known.
    */
   former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
+  /** The backups of this device. Absent on a storage device. */
+  backups?: BackupStatus[]
+  /** The store is a read-only copy of the backup from this time. */
+  backupCopyMs?: number | undefined
+  /** Absent while history is off. */
+  history?: HistoryStatus | undefined
   rssBytes: number
   /** What a person should know and do something about, a sentence each; absent from a daemon that is older than this. */
   warnings?: string[]
@@ -304,10 +320,6 @@ export interface NetworkStatus {
   /** Chunks that are wanted now, and by whom: programs that wait, read-ahead, pins, the background; those that nobody who is connected has; bytes asked for, and not taken over yet. */
   wanted: { readers: number; ahead: number; pins: number; background: number; nowhere: number; askedBytes: number; heldBytes: number }
 }
-
-/** What long work reports; `total` is 0 while unknown. */
-export interface Progress { phase: string; done: number; total: number; unit: 'bytes' | 'files' | 'chunks' | 'rows' | 'devices' }
-export type OnProgress = (p: Progress) => void
 
 export interface FsckProblem {
   /** Stable word: 'chunk-damaged', 'chunk-missing', 'nlink', 'orphan', 'cycle', 'refs', 'extent', 'history', 'log-chain', 'index', 'snapshot-damaged'. */
@@ -506,7 +518,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi {
+export interface DriveApi extends BackupsApi, SnapshotsApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>
@@ -583,10 +595,13 @@ export interface DriveApi {
   /**
    * What happened to a file, or to the names in a directory, within the drive's retention, the last first; at most
    * `limit`. Also of what is there no more. ENOENT if nothing is known of such a path.
+   * With `recursive`, everything that happened below a folder, including writes.
    */
-  versions(path: Path, options?: { limit?: number }): Promise<VersionLog>
+  versions(path: Path, options?: { limit?: number; recursive?: boolean }): Promise<VersionLog>
   /** A file as it was, for reading alone. Throws as `restore`; EISDIR. Absent: through a daemon. */
   openThen?(path: Path, atMs: number): Promise<FileHandle>
+  /** Lists a folder as it was. Throws as `openThen`; ENOTDIR. Absent: through a daemon. */
+  opendirThen?(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent>
   /** Calls back after names, attributes or content of what is in a directory have changed, until the function that it gives is called. Absent: through a daemon. */
   onChange?(dir: Path, changed: () => void): () => void
   /**
@@ -603,7 +618,8 @@ export interface DriveApi {
   setScrubRate(bytesPerS: number): Promise<void>
   /** Brings back from other devices what is damaged here, or missing and should be here, as long as there is any to be had. */
   mend(onProgress?: OnProgress): Promise<MendReport>
-  gc(onProgress?: OnProgress): Promise<GcReport>
+  /** Frees the space of deleted data, and by default this device's automatic history too. */
+  gc(onProgress?: OnProgress, options?: GcOptions): Promise<GcReport>
   /** The content of a file, or of all that is and will be below a directory, is fetched and stays here. */
   pin(path: Path): Promise<Locality>
   /** EINVAL if it is not pinned itself. */

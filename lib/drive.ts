@@ -5,7 +5,8 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, GcReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus,
+  CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -157,7 +158,7 @@ export class Drive extends PathApi implements DriveApi {
 
   async copiesOf(path: Path): Promise<FileCopies> { return fileCopies(this, this.fileAt(path)) }
 
-  waitPlaced(onProgress?: OnProgress): Promise<void> { return this.placement.wait(onProgress) }
+  async waitPlaced(onProgress?: OnProgress): Promise<void> { if (this.backupJobs.copyOfMs === undefined) await this.placement.wait(onProgress) }
 
   handOver(options?: HandOverOptions, onProgress?: OnProgress): Promise<OnlyHere> { return this.leaving.run(options, onProgress) }
 
@@ -197,11 +198,35 @@ export class Drive extends PathApi implements DriveApi {
 
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return resolveConflict(this.paths, this, Buffer.from(path), keep) }
 
-  async versions(path: Path, options: { limit?: number } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf) }
+  async versions(path: Path, options: { limit?: number; recursive?: boolean } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf, options.recursive) }
+
+  trash(path?: Path, options?: TrashOptions): Promise<TrashListing> { return this.trashCan.trash(path, options) }
+
+  undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport> { return this.trashCan.undelete(path, options, onProgress) }
 
   openThen(path: Path, atMs: number): Promise<FileHandle> { return this.retention.open(Buffer.from(path), atMs) }
 
+  opendirThen(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent> { return this.pastFolders.opendir(path, atMs, options) }
+
+  snapshots(): Promise<Snapshot[]> { return this.namedSnapshots.snapshots() }
+
+  createSnapshot(name: string, options?: CreateSnapshotOptions, onProgress?: OnProgress): Promise<Snapshot> { return this.namedSnapshots.createSnapshot(name, options, onProgress) }
+
+  removeSnapshot(name: string): Promise<void> { return this.namedSnapshots.removeSnapshot(name) }
+
   restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> { return this.retention.restore(Buffer.from(path), options, onProgress) }
+
+  async backups(): Promise<BackupStatus[]> { return this.backupJobs.list() }
+
+  addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> { return this.backupJobs.add(name, options) }
+
+  removeBackup(name: string): Promise<void> { return this.backupJobs.remove(name) }
+
+  backupSets(name: string): Promise<BackupContents> { return this.backupJobs.sets(name) }
+
+  runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> { return this.backupJobs.run(name, onProgress, signal) }
+
+  checkBackup(name: string, options?: { data?: boolean }, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> { return this.backupJobs.check(name, options, onProgress, signal) }
 
   fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return fsck(this, options, onProgress) }
 
@@ -215,11 +240,20 @@ export class Drive extends PathApi implements DriveApi {
 
   setBackend(options: SetBackendOptions): Promise<void> { return this.tiering.set(options) }
 
-  moveSegments(onProgress?: OnProgress): Promise<void> { return this.tiering.move(onProgress) }
+  async moveSegments(onProgress?: OnProgress): Promise<void> {
+    // Data that programs have written may still be in memory. If a full disk refuses it, the move makes room.
+    await this.files.flushAll().catch(() => {})
+    return this.tiering.move(onProgress)
+  }
 
-  async gc(onProgress?: OnProgress): Promise<GcReport> {
+  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcReport> {
+    if (keepHistory && purgeHistory) throw fail('USAGE', 'the history cannot be both kept and purged')
     await this.clearLeftovers()
+    // Files that were deleted a moment ago may still have unflushed writes.
+    if (this.keys.canWrite) await this.posix.sync()
+    if (purgeHistory) await this.retention.purge()
     await this.retention.sweep()
+    if (!keepHistory) await this.historyBudget.free()
     return this.collector.run(onProgress)
   }
 

@@ -23,6 +23,10 @@ export const READ_DEADLINE_MS = 30_000
 export const FRESH_MS = 60_000
 /** A device that turns to a cache, or need not hold a chunk any more, says so and waits: others may have counted on it at this moment. */
 export const GRACE_MS = 120_000
+/** How long `retention auto` keeps history if there is room: long enough to notice a mistake after a vacation. */
+export const AUTO_RETENTION_MS = 30 * 86_400_000
+/** That history gives way when less than this share of the disk is free. */
+export const HISTORY_FREE_SHARE = 0.1
 /** What nobody refers to any more stays so long: what is written until then is under way. It also covers a restore at the last moment of the retention, if the devices' clocks differ by less. */
 export const RELEASE_AFTER_MS = 120_000
 /** So long nothing is fetched that is to be held, when there was no room for it. */

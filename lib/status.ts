@@ -35,6 +35,8 @@ import type { Journal } from './log/journal.js'
 import type { OrderServices, Voter } from './order/services/order-services.js'
 import type { FileChunksHost } from './placement/file-chunks.js'
 import { copiesOfFile } from './status/file-copies.js'
+import { backupWarnings } from './status/backup-warnings.js'
+import { formatSpan } from './status/wording.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
 import { listConflicts } from './vfs/conflicts.js'
@@ -113,7 +115,7 @@ interface StatusHost extends DeviceList {
 export interface DriveStatusHost extends StatusHost {
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
-  readonly settings: { readonly retentionMs: number; get(name: 'locks'): string | undefined }
+  readonly settings: { readonly retentionMs: number; get(name: 'locks' | 'retention'): string | undefined }
   readonly timers: Timers
   readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
   readonly replica: Replica
@@ -122,6 +124,8 @@ export interface DriveStatusHost extends StatusHost {
   readonly placement: Pick<DrivePlacement, 'status' | 'safety' | 'copies'>
   readonly soles: Pick<SoleCopies, 'status'>
   readonly features: Pick<Features, 'begun'>
+  readonly backupJobs: { list(): NonNullable<DriveStatus['backups']>; readonly copyOfMs: number | undefined }
+  readonly historyBudget: { status(): DriveStatus['history'] }
   readonly fleet: Fleet
   readonly ownShare: OwnShare
   readonly reports: Reports
@@ -179,7 +183,18 @@ const SUGGEST_LOCKS = 'file locks apply on one device only; run `dfs config set 
 
 function suggestionsFor(d: DriveStatusHost): string[] {
   const hasOtherWriters = d.keys.canWrite && d.engine.ownLog && d.replica.members.writers().length > 1
-  return hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []
+  return [
+    ...(hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []),
+    ...(d.keys.canWrite && d.settings.get('retention') === undefined ? [SUGGEST_HISTORY] : []),
+  ]
+}
+
+const SUGGEST_HISTORY = 'deleted files cannot be restored, because history is off. Run `dfs config set retention auto` to keep up to 30 days of ' +
+  'history while there is room, or `dfs config set retention 0` to leave it off and hide this suggestion'
+
+function historyWarnings(history: DriveStatus['history'], nowMs: number): string[] {
+  if (!history?.shortenedMs) return []
+  return [`history was cut short for lack of disk space: some versions from more than ${formatSpan(Math.max(0, nowMs - history.shortenedMs))} ago cannot be restored on this device`]
 }
 
 const NOT_REAPPLIED = 'local changes from before the last resync have not been reapplied yet, and no space is freed until they are; if this persists, see daemon.log in the store'
@@ -219,12 +234,18 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   counts.logicalBytes = Math.max(0, counts.logicalBytes + unflushedGrowth(d))
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
-  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : [])]
-  // This note stays for good, so it does not count as a problem.
+  const backups = d.backupJobs.list()
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...backupWarnings(backups)]
+  // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
+  const history = d.historyBudget.status()
+  const backupCopyMs = d.backupJobs.copyOfMs
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
-    warnings: [...(copyNote ? [copyNote] : []), ...problems],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...historyWarnings(history, d.clock.nowMs())],
+    history,
+    backups,
+    backupCopyMs,
     conflicts: countConflicts(d),
     suggestions: suggestionsFor(d),
     order: d.order.name,
@@ -232,7 +253,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     cache: { limitBytes: d.cache.limitBytes, usedBytes: d.cache.usedBytes, pins: d.cache.pins.count },
     placement: await d.placement.status(),
     onlyHere: await d.soles.status(),
-    former: formerContent(d, counts, common.peers),
+    former: backupCopyMs === undefined ? formerContent(d, counts, common.peers, history) : undefined,
     log: { entries: head.seq - head.first + 1, bytes: head.bytes, seq: head.seq },
     features: d.features.begun,
   }
@@ -264,12 +285,12 @@ export async function fileCopies(d: DriveStatusHost & FileChunksHost, file: Inod
 const MUCH_FORMER_BYTES = 4 << 20
 
 /** Chunks that several files share are counted once here, and often there: so it is at least so much. */
-function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, peers: PeerStatus[]): DriveStatus['former'] {
-  const bytes = chunks.hereBytes - logicalBytes
+function formerContent(d: DriveStatusHost, { chunks, logicalBytes }: Counts, peers: PeerStatus[], history: DriveStatus['history']): DriveStatus['former'] {
+  const bytes = chunks.hereBytes - logicalBytes - (history?.bytes ?? 0)
   if (d.cache.limitBytes !== null || bytes < MUCH_FORMER_BYTES) return undefined
   const isHeldUp = d.engine.unsettled(0) !== undefined
   const waitsFor = isHeldUp ? listDevices(d, peers).filter((device) => device.role === 'full' && !device.isThisDevice && !device.isConnected && !device.isAway) : []
-  return { bytes, waitsFor: waitsFor.map(({ name, lastSeenMs }) => ({ name, lastSeenMs })), retentionMs: d.settings.retentionMs }
+  return { bytes, waitsFor: waitsFor.map(({ name, lastSeenMs }) => ({ name, lastSeenMs })), retentionMs: history?.isAuto ? 0 : d.settings.retentionMs }
 }
 
 /** Of a device that cannot read the drive. `head`: the snapshot that it keeps. */

@@ -9,7 +9,6 @@ import type { DfsErrorCode } from '../lib/errors.js'
 import { fail } from '../lib/errors.js'
 import { AddonReads } from '../lib/file/addon-reads.js'
 import { Reading } from '../lib/file/reading.js'
-import { isReservedXattr } from '../lib/tree/settings.js'
 import { MAX_FILE_BYTES, READ_DEADLINE_MS } from '../lib/limits.js'
 import { LOCAL_XATTR, isVirtualXattr, localXattr } from '../lib/cache/locality.js'
 import { isXattrName } from '../lib/vfs/path-api.js'
@@ -23,6 +22,7 @@ import { OpenHandles } from './open-handles.js'
 import { READ_IN_ADDON } from './operations.js'
 import { errno, mapped } from './replies.js'
 import { ShownNames } from './shown-names.js'
+import { storedXattr, unknownName, xattrList } from './xattrs.js'
 import type {
   Attr, Caller, Created, DirSink, Errno, Interrupt, Notifier, Opened, Operations, Reply, SetAttr, StatFs, Writing,
 } from './operations.js'
@@ -241,14 +241,13 @@ export class Filesystem implements Operations {
     const inode = this.#inode(node)
     if (!inode) return E.ENOENT
     if (isVirtualXattr(name)) return inode.isFile && name.equals(LOCAL_XATTR) ? localXattr(this.#drive.tree, inode) : E.ENODATA
-    return isXattrName(name) ? this.#drive.tree.getXattr(inode, name) ?? E.ENODATA : unknownName(name)
+    return storedXattr(this.#drive.tree, inode, name)
   }
 
   listxattr(node: number, caller: Caller): Reply<Buffer> {
     const inode = this.#inode(node)
     if (!inode) return E.ENOENT
-    const shown = this.#drive.tree.xattrNames(inode).filter((n) => !isReservedXattr(n) && (isRoot(caller) || !n.subarray(0, TRUSTED.length).equals(TRUSTED)))
-    return Buffer.concat(shown.flatMap((n) => [n, NUL]))
+    return xattrList(this.#drive.tree, inode, caller)
   }
 
   removexattr(node: number, name: Buffer, _caller: Caller): Reply<0> {
@@ -274,7 +273,8 @@ export class Filesystem implements Operations {
     // By a name that the kernel still has, and merging has put away: it looks it up again.
     if ((flags & O_ACCMODE) !== 0 && this.#names.isStale(inode)) return this.#stale(caller)
     if ((flags & O_ACCMODE) !== 0) {
-      const { standIns } = this.#drive.posix
+      const { standIns, systemFolder } = this.#drive.posix
+      systemFolder.refuseFrozen(inode)
       if (flags & O_APPEND && standIns?.yieldToAppend(ino)) return this.#stale(caller)
       const ready = standIns?.ready(ino)
       if (ready) return ready.then(() => this.open(node, flags, killSuidGid, caller))
@@ -455,6 +455,7 @@ export class Filesystem implements Operations {
     if (cookie < 1 && !sink.add(DOT, ino, dir.mode, 1, dir)) return 0
     if (cookie < 2 && !sink.add(DOTDOT, this.#kernel.merged.shown(dir.parent), S_IFDIR, 2, tree.get(dir.parent))) return 0
     tree.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, of, next) => {
+      if (this.#drive.posix.systemFolder.hides(dir, name, of)) return true
       const child = this.#drive.posix.standIns?.shownFor(of) ?? of
       const stored = tree.get(child)
       if (!stored) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)
@@ -541,11 +542,4 @@ export class Filesystem implements Operations {
 /** Whether a caller may leave sgid on a file of this group. */
 const keeps = (caller: Caller) => (gid: number): boolean => isRoot(caller) || isInGroup(caller, gid)
 
-const TRUSTED = Buffer.from('trusted.')
 const CAPABILITY = Buffer.from('security.capability')
-const NUL = Buffer.from([0])
-
-/** A prefix with nothing behind it is EINVAL (fs/xattr.c, xattr_resolve_name). */
-function unknownName(name: Buffer): Errno {
-  return /^(user|trusted|security)\.$/.test(name.toString('latin1')) ? E.EINVAL : E.ENOTSUP
-}

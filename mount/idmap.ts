@@ -79,6 +79,7 @@ class Mapped implements Operations {
     return {
       ino: attr.ino, mode: attr.mode, nlink: attr.nlink, uid, gid, rdev: attr.rdev, size: attr.size, blocks: attr.blocks,
       atime: attr.atime, atimeNs: attr.atimeNs, mtime: attr.mtime, mtimeNs: attr.mtimeNs, ctime: attr.ctime, ctimeNs: attr.ctimeNs,
+      ttlSeconds: attr.ttlSeconds,
     }
   }
 

@@ -43,6 +43,8 @@ export interface Attr {
   readonly mtimeNs: number
   readonly ctime: number
   readonly ctimeNs: number
+  /** How long the kernel may cache the name and the attributes. By default it does so until it is notified. */
+  readonly ttlSeconds?: number | undefined
 }
 
 /** Who asks. `gids` are not known to FUSE; default_permissions does the checks in the kernel. */

@@ -18,6 +18,7 @@ import { chmodSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync
 import { availableParallelism, cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { knownFlags } from '../lib/service/heap-flags.js'
 import { IS_LONG } from './helpers/long.js'
 import { mountpoints } from './helpers/mounts.js'
 import { batches, BUILT, type Batch } from './tiers.js'
@@ -45,6 +46,8 @@ const REASON_CHARS = 300
 /** Time for a file's own teardowns after SIGTERM. */
 const GRACE_MS = 5000
 const DRAIN_MS = 2000
+/** Tests allocate many large buffers. With V8's small initial heap, collecting them takes a quarter of the time. */
+const HEAP_FLAGS = knownFlags(['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'])
 
 interface Outcome { passed: number; failed: number; skipped: number; trouble: string | undefined; output: string; tookMs: number }
 
@@ -121,7 +124,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   const scratch = mkdtempSync(join(scratchParent(batch.isOnDisk), 'dfs-'))
   // Tests act as other users, too.
   chmodSync(scratch, 0o1777)
-  const args = [join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
+  const args = [...HEAP_FLAGS, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
   running.add(child)
   const left = [...batch.files]

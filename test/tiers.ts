@@ -27,7 +27,7 @@ const SUITES: Record<string, Suite> = {
   posix: { isQuick: false, load: 0.5, limitMinutes: 8, filesPerProcess: 1 },
   order: { isQuick: false, load: 0.5, limitMinutes: 5, filesPerProcess: 3 },
   gateway: { isQuick: false, load: 0.75, limitMinutes: 5, filesPerProcess: 8 },
-  sim: { isQuick: false, load: 1, limitMinutes: 10, filesPerProcess: 3 },
+  sim: { isQuick: false, load: 1, limitMinutes: 10, filesPerProcess: 2 },
   unit: { isQuick: true, load: 0.75, limitMinutes: 5, filesPerProcess: 4 },
   properties: { isQuick: true, load: 1, limitMinutes: 5, filesPerProcess: 1 },
 }
@@ -61,7 +61,7 @@ const NEW_THREADS = within('network', 'change link')
 
 /** The slowest files, slowest first. Each has its own process and starts early, so that it does not delay the end. */
 const SLOWEST = [
-  'sim/devices',
+  ...within('sim', 'devices race newcomers copies'),
   ...within('network', 'service daemons hostile-peer storage-peer storage-hostile placement staying releases'),
   'posix/drivers',
   ...within('crash', 'bad-input-store bad-input-disk'),

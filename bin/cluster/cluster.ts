@@ -130,6 +130,7 @@ export class Cluster {
     const drive = await Drive.create(store, {
       name: 'cluster',
       replication,
+      retention: 'auto',
       ...(order !== undefined && { order }),
       ...(await defaultLocks(order)),
     })

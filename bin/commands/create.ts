@@ -2,11 +2,12 @@ import { readFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { backendOption, readBackend } from '../backend-option.js'
+import { settingText } from '../amounts.js'
 import { defaultLocks } from '../default-locks.js'
 import { writeJson } from '../output.js'
 import { decodeText } from '../../lib/util/text.js'
 
-interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; passphrase?: boolean; backend?: string; json?: boolean }
+interface Options extends GlobalOptions { name?: string; order?: string; chain?: string; locks?: string; retention?: string; passphrase?: boolean; backend?: string; json?: boolean }
 
 export function define(command: Command): void {
   command
@@ -19,6 +20,7 @@ encrypted too, and every command that opens the store asks for the passphrase.`)
     .option('--name <name>', 'a display name for the drive')
     .option('--order <order>', 'the ordering mode: causal, raft, chain, or the address of an etcd cluster; cannot be changed later', 'causal')
     .option('--chain <file>', 'with --order chain: a JSON file with the settings of the chain (see docs/reference/chain.md)')
+    .option('--retention <time>', 'how long to keep previous versions and deleted files: "auto" for up to 30 days while there is room (the default), a time such as 90d, or 0 for no history')
     .option('--locks <where>', 'scope of file locks: "connected" for all connected devices (the default), or "local" for each device separately')
     .addOption(backendOption())
     .option('--passphrase', 'encrypt the key with a passphrase, which you type twice')
@@ -55,6 +57,7 @@ Examples:
         ...(options.name !== undefined && { name: options.name }),
         ...(order !== undefined && { order }),
         ...(options.locks === undefined ? await defaultLocks(order) : { locks: options.locks }),
+        retention: settingText('retention', options.retention ?? 'auto'),
         ...(passphrase && { passphrase }),
         ...(replication !== undefined && { replication }),
       })

@@ -1,32 +1,56 @@
-import type { Command } from 'commander'
-import type { GcReport } from '../../lib/api.js'
+import { Option, type Command } from 'commander'
+import type { DriveApi, GcOptions, GcReport } from '../../lib/api.js'
+import { fail } from '../../lib/errors.js'
+import { askYesOrNo, canAsk } from '../ask.js'
 import { run, type GlobalOptions } from '../context.js'
 import { formerText } from '../former.js'
+import { historyText } from '../history-text.js'
 import { formatBytes, progressLine, writeJson } from '../output.js'
 
-type Options = GlobalOptions & { json?: boolean }
+type Options = GlobalOptions & { json?: boolean; keepHistory?: boolean; history?: boolean }
 
 export function define(command: Command): void {
   command
     .description(`Frees the disk space of deleted and overwritten data (garbage collection). The daemon does this
-automatically when it is idle; this command frees all that it can right now. Data that is still
-needed for history, or by a device that has not seen the deletion yet, is kept.`)
+automatically when it is idle; this command frees all that it can right now.
+
+With \`retention auto\`, it also frees the history on this device, so deleted files can no longer be
+restored here. On a terminal it asks first. History with a fixed retention is kept, and so is data
+that is needed by a device that has not seen the deletion yet.`)
+    .option('--keep-history', 'keep the automatic history of this device')
+    .addOption(new Option('--history', 'purge all previous versions and deleted files on all devices, whatever the retention').conflicts('keepHistory'))
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
-  dfs gc`)
+  dfs gc --keep-history
+  dfs gc --history`)
     .action((options: Options) => run(command, async (context) => {
       const drive = await context.drive()
+      const wishes = await wishesFor(drive, options)
       const progress = progressLine(context.quiet)
       let report: GcReport
       try {
-        report = await drive.gc(progress.update)
+        report = await drive.gc(progress.update, wishes)
       } finally {
         progress.end()
       }
       if (options.json) return writeJson(report)
       context.say(`Freed ${formatBytes(report.bytesFreed)}: removed ${report.chunksDropped} chunks and ${report.segmentsDropped} segments, and rewrote ${report.segmentsRewritten} segments.`)
+      if (wishes.purgeHistory) context.say('The history is purged. Other devices purge theirs when they receive this change.')
       const kept = formerText(await drive.status())
       if (kept !== undefined) context.say(kept)
     }))
+}
+
+/** Asks a person before history is lost. */
+async function wishesFor(drive: DriveApi, options: Options): Promise<GcOptions> {
+  if (options.keepHistory) return { keepHistory: true }
+  const isAsking = canAsk() && !options.json
+  if (options.history) {
+    if (isAsking && !(await askYesOrNo('Purge all previous versions and deleted files on all devices?'))) throw fail('EINTR', 'nothing was purged')
+    return { purgeHistory: true }
+  }
+  const history = isAsking ? (await drive.status()).history : undefined
+  if (!history?.isAuto || !history.bytes) return {}
+  return { keepHistory: !(await askYesOrNo(`The history of this device ${historyText(history)}. Free it too?`)) }
 }

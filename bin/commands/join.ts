@@ -1,13 +1,16 @@
 import type { Command } from 'commander'
-import { run, type GlobalOptions } from '../context.js'
+import { untilAborted } from '../../lib/util/until-aborted.js'
+import { run, usage, type GlobalOptions } from '../context.js'
 import { parseSize } from '../amounts.js'
-import { backendOption, readBackend } from '../backend-option.js'
+import { backendOption, readAddress, readBackend } from '../backend-option.js'
 import { cacheOption, parseCache } from '../cache-option.js'
 import { peerOption } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { keyFromInput } from '../key-input.js'
+import { tellRestored } from '../restore-backup.js'
+import { parseTime } from '../time.js'
 
-interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; json?: boolean }
+interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; json?: boolean }
 
 const MEANING = {
   full: 'This device can read and write it.',
@@ -25,12 +28,17 @@ files start to sync.
 The key determines what this device can do. With the full key, it can read and write like any
 other device. With a key from \`dfs key --read-only\`, it can only read. With a key from \`dfs key
 --storage\`, it becomes a storage device: it holds encrypted data for the others while \`dfs serve\`
-runs, and cannot read or mount the drive.`)
+runs, and cannot read or mount the drive.
+
+With --from, the drive is restored from a target of \`dfs backup\`, and no other device is needed.
+Add --at to get an older backup as a read-only store that never connects to other devices.`)
     .addOption(peerOption())
     .addOption(cacheOption())
     .addOption(backendOption())
     .option('--capacity <size>', 'if the drive has a replication setting: the space that this device offers, such as 500G')
     .option('--zone <zone>', 'if the drive has a replication setting: where this device is; copies go to different zones')
+    .option('--from <target>', 'restore the drive from the newest backup in this folder or s3://BUCKET/PREFIX')
+    .option('--at <time>', 'with --from: a read-only copy of the last backup before this time, such as 2026-05-01 or 3d')
     .option('--passphrase', 'encrypt the key on this device with a passphrase, which you type twice')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
@@ -43,9 +51,16 @@ Examples:
   dfs join dfs1-... --cache 20G
   dfs join dfs1-... --capacity 500G --zone attic
   dfs join - --peer 192.168.1.5:4977 < drive.key
+  dfs join - --from /media/usb/dfs < drive.key
+  dfs key | dfs --store ~/old join - --from /media/usb/dfs --at 2026-05-01
   ssh desk dfs key | dfs join - && dfs mount ~/drive`)
     .action((words: string[], options: Options) => run(command, async (context) => {
       const { store, deviceName, network } = context.config
+      const atMs = options.at === undefined ? undefined : parseTime(options.at, Date.now())
+      if (atMs !== undefined && options.from === undefined) throw usage('--at requires --from TARGET')
+      const unused = (['peer', 'cache', 'capacity', 'zone'] as const).find((name) => atMs !== undefined && [options[name] ?? []].flat().length > 0)
+      if (unused) throw usage(`--at cannot be combined with --${unused}, because the store never connects to other devices`)
+      const from = options.from === undefined ? undefined : await readAddress(options.from, { isBackup: true })
       const cache = parseCache(options.cache)
       const capacity = options.capacity === undefined ? undefined : String(parseSize('--capacity', options.capacity))
       const backend = options.backend === undefined ? undefined : await readBackend(context, options.backend)
@@ -56,23 +71,32 @@ Examples:
       // Before anybody has to type.
       if (isTaken) await refuseUsed(context)
       // Without quotes, a key in two lines or behind a label comes as several words.
-      const text = words.length === 1 && words[0] === '-' ? await keyFromInput(context) : words.join(' ')
-      const passphrase = await context.newPassphrase(options.passphrase ?? false)
+      const text = words.length === 1 && words[0] === '-' ? await untilAborted(context.signal, keyFromInput(context)) : words.join(' ')
+      const passphrase = await untilAborted(context.signal, context.newPassphrase(options.passphrase ?? false))
       const { prepareJoin } = await import('../../lib/join/join.js')
       const { parseKey } = await import('../../lib/keys/capability.js')
       parseKey(text)
       process.umask(0o077)
       const room = isTaken ? await makeRoom(context) : undefined
-      const { drive, kind } = await prepareJoin(store, text.trim(), {
+      const wishes = {
         peers: network.peers, ...(cache !== undefined && { cacheBytes: cache }), ...(capacity !== undefined && { capacity }), ...(options.zone !== undefined && { zone: options.zone }), ...(passphrase && { passphrase }), ...(backend && { backend }), ...(deviceName && { deviceName }),
-      }).catch(async (error: unknown) => {
+      }
+      const undo = async (error: unknown): Promise<never> => {
         await room?.undo()
         throw error
-      })
-      if (options.json) return writeJson({ drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined })
+      }
+      const restored = from && await context.working(async (onProgress) => {
+        const { restoreBackup } = await import('../../lib/backup/restore.js')
+        return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, onProgress, signal: context.signal })
+      }).catch(undo)
+      const { drive, kind } = restored ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
+      const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
+      const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
+      if (restored) return tellRestored(context, restored, { isCopy: atMs !== undefined, json }).finally(tellRoom)
+      if (json) return writeJson(json)
       context.say(`Joined the drive ${drive} in ${store}. ${MEANING[kind as keyof typeof MEANING]}`)
-      if (room) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`)
+      tellRoom()
       if (kind === 'storage') context.say('Next: run `dfs serve` and leave it running.')
       else context.say(`Next: run \`dfs mount ${room?.mountpoints[0] ?? 'DIR'}\`. The first time, another device must be online with \`dfs mount\` or \`dfs serve\`.`)
-    }))
+    }, { onInterrupt: options.from === undefined ? 'end' : 'command' }))
 }

@@ -7,39 +7,43 @@ import { namesIn, type NameOf } from '../device-names.js'
 import { formatBytes, nameFields, printable, visible, write, writeJson } from '../output.js'
 import { formatSpan, formatTime } from '../time.js'
 
-interface Options extends GlobalOptions { json?: boolean; n: number; proof?: string }
+interface Options extends GlobalOptions { json?: boolean; n: number; proof?: string; recursive?: boolean }
 
 export function define(command: Command): void {
   command
     .description(`Shows the history of a file, newest first: when it was created, written, renamed and deleted, and
-on which device. For a folder, shows what was created, renamed and deleted in it. PATH may be a
-file or folder that has been deleted. Use \`dfs restore\` to get a previous version back.
+on which device. For a folder, shows what was created, renamed and deleted in it. With -r, also
+shows writes, and everything in its subfolders. PATH may be a file or folder that has been deleted.
+Use \`dfs restore\` to get a previous version back.
 
-History is off by default. The retention setting turns it on and determines how far back it goes,
-for example \`dfs config set retention 30d\`.`)
+The retention setting determines how far back the history goes, for example \`dfs config set
+retention 30d\`.`)
     .option('-n <count>', 'maximum number of events to show', (value) => {
       if (!/^\d{1,9}$/.test(value) || Number(value) === 0) throw new InvalidArgumentError('Use a number of at least 1')
       return Number(value)
     }, 100)
+    .option('-r, --recursive', 'show everything that happened below a folder')
     .option('--proof <file>', 'with --order chain: write a proof of when the file\'s current contents were in the drive')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
   dfs log /report.odt
   dfs log -n 20 /photos
+  dfs log -r /
   dfs log /contract.pdf --proof contract.proof`)
     .action((path: string, options: Options) => run(command, async (context) => {
+      if (options.proof !== undefined && options.recursive) throw usage('--proof applies to a single file, and cannot be combined with -r')
       const drive = await context.drive()
       if (options.proof !== undefined) return prove(context, drive, path, options.proof)
-      let log = await drive.versions(await context.path(path), { limit: options.n })
+      let log = await drive.versions(await context.path(path), { limit: options.n, recursive: options.recursive })
       // A name with wildcards may be that of a file that was deleted.
-      if (log.events.length === 0 && hasWildcards(path)) log = await drive.versions(await context.onePath(path), { limit: options.n })
+      if (log.events.length === 0 && hasWildcards(path)) log = await drive.versions(await context.onePath(path), { limit: options.n, recursive: options.recursive })
       if (options.json) {
         return writeJson({ retentionMs: log.retentionMs, from: log.fromMs === null ? null : new Date(log.fromMs).toISOString(), events: log.events.map(fields) })
       }
       const nameOf = await namesIn(drive)
       for (const e of log.events) await line(e, nameOf)
-      if (log.fromMs === null) context.notice('history is off; turn it on with dfs config set retention 30d')
+      if (log.fromMs === null) context.notice('history is off; turn it on with dfs config set retention auto')
       else if (log.events.length === 0) context.say(`No changes since ${formatTime(log.fromMs)}. The history does not go back further (retention is ${formatSpan(log.retentionMs)}).`)
     }))
 }

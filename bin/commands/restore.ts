@@ -1,35 +1,42 @@
 import type { Command } from 'commander'
-import type { RestoreReport } from '../../lib/api.js'
-import { run, type GlobalOptions } from '../context.js'
-import { formatBytes, progressLine, visible, writeJson } from '../output.js'
+import type { Path, RestoreReport } from '../../lib/api.js'
+import { run, type Context, type GlobalOptions } from '../context.js'
+import { formatBytes, pathFields, progressLine, visible, writeJson } from '../output.js'
 import { formatTime, parseTime } from '../time.js'
 import { noteMinutes } from '../amounts.js'
 
-interface Options extends GlobalOptions { json?: boolean; at: string; to?: string; force?: boolean }
+interface Options extends GlobalOptions { json?: boolean; at?: string; to?: string; force?: boolean }
 
 export function define(command: Command): void {
   command
-    .description(`Restores a file, or a folder with its contents, to its state at an earlier time. This requires
-history, which is off by default (\`dfs config set retention 30d\` turns it on). Use \`dfs log\` to
-see the available versions.
+    .description(`Undoes the deletion of a file or folder, or with --at restores its state at an earlier time. This
+requires history (the retention setting). Use \`dfs trash\` to see what was deleted, and \`dfs log\`
+to see the available versions.
 
-A deleted file returns under its old name. For an existing file, the restored contents become a
-new version, so you can undo the restore. Files that were added to a folder since then are kept.
-No data is copied, and the data does not need to be on this device. Ctrl-C stops after the current
-file and reports how many files were restored.
+Without --at, a deleted folder comes back with everything that was deleted along with it. If the
+folder still exists, the latest deletion inside it is undone. Files that have taken the place of
+deleted ones are left alone, unless you add --force.
+
+With --at, the restored contents of an existing file become a new version, so you can undo the
+restore. Files that were added to a folder since then are kept.
+
+No data is copied. If neither this device nor a connected one has the contents of a file, the
+command fails unless you add --force. Ctrl-C stops after the current file and reports how many
+files were restored.
 
 TIME is a date with an optional time of day, such as '2026-05-01 14:30', or an age, such as '3
 days ago', 2h or 90s. The unit m means minutes; write mo for months.`)
-    .requiredOption('--at <time>', 'the point in time to restore')
+    .option('--at <time>', 'the point in time to restore')
     .option('--to <path>', 'restore to this path in the drive, and leave the original as it is')
-    .option('--force', 'replace anything in the way: a folder where the file used to be, or an existing --to path')
+    .option('--force', 'replace anything in the way: a newer file, a folder, or an existing --to path')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
-  dfs log /report.odt
+  dfs restore /photos
   dfs restore /report.odt --at '2026-05-01 14:30'
   dfs restore /photos --at 3d --to /photos-before`)
     .action((path: string, options: Options) => run(command, async (context) => {
+      if (options.at === undefined) return undelete(context, path, options)
       const atMs = parseTime(options.at, Date.now())
       noteMinutes(context, '--at', options.at)
       const drive = await context.drive()
@@ -46,9 +53,30 @@ Examples:
       if (options.json) return writeJson(report)
       const where = visible(to ?? from)
       if (report.files + report.directories === 0) return context.say(`Nothing to restore: ${where} is the same as at ${formatTime(atMs)}`)
-      const parts = [`${count(report.files, 'file')}`, ...(report.directories ? [count(report.directories, 'folder')] : []), ...(report.unchanged ? [`${report.unchanged} unchanged`] : [])]
-      context.say(`Restored ${where} as it was at ${formatTime(atMs)}: ${parts.join(', ')}, ${formatBytes(report.bytes)}`)
+      context.say(`Restored ${where} as it was at ${formatTime(atMs)}: ${summary(report)}`)
     }, { onInterrupt: 'command' }))
+}
+
+async function undelete(context: Context, path: string, options: Options): Promise<void> {
+  const drive = await context.drive()
+  const from = await context.path(path)
+  const to: Path | undefined = options.to === undefined ? undefined : await context.path(options.to)
+  const progress = progressLine(context.quiet)
+  const report = await drive.undelete(from, { to, force: options.force, signal: context.signal }, progress.update).finally(() => progress.end())
+  await drive.sync()
+  if (options.json) return writeJson({ ...report, skippedPaths: report.skippedPaths.map(pathFields) })
+  const { files, directories, startMs, skipped, skippedPaths } = report
+  const where = visible(to ?? from)
+  if (files + directories > 0) context.say(`Restored ${where} as it was before the deletion at ${formatTime(startMs)}: ${summary(report)}`)
+  else context.say(`Nothing to restore: nothing is missing from the deletion of ${where} at ${formatTime(startMs)}`)
+  for (const kept of skippedPaths) context.notice(`skipped ${visible(kept)}, because a newer file has that name`)
+  if (skipped > 0) context.notice(`skipped ${count(skipped, 'path')} in total; use --to to restore to a different path, or --force to replace the newer files`)
+  if (report.mayBeIncomplete) context.notice('the history starts where this deletion does, so some of its files may have expired')
+  if (report.hasOlder) context.notice(`files that were deleted earlier are still in the trash; to list them, run dfs trash ${visible(from)}`)
+}
+
+function summary({ files, directories, unchanged, bytes }: RestoreReport): string {
+  return [count(files, 'file'), ...(directories ? [count(directories, 'folder')] : []), ...(unchanged ? [`${unchanged} unchanged`] : []), formatBytes(bytes)].join(', ')
 }
 
 function count(n: number, what: string): string { return `${n} ${what}${n === 1 ? '' : 's'}` }

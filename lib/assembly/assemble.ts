@@ -26,9 +26,12 @@ export function start(parts: Parts): void {
   recover(parts)
   tiering.start(replaced !== undefined)
   startMetadata(parts)
+  // An index that was filled from a snapshot has not counted the references of its automatic history yet.
+  parts.replica.history.isOn()
   placement.start()
   former.start()
   order.start()
+  parts.backupJobs.start()
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()

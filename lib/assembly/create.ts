@@ -32,9 +32,11 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   replication?: string
   /** The setting `locks`, for drives whose changes are merged. By default it is not set, which means 'local'. */
   locks?: string
+  /** The setting `retention`. By default it is not set, and no history is kept. */
+  retention?: string
 }
 
-const FIRST_SETTINGS = ['replication', 'locks'] as const
+const FIRST_SETTINGS = ['replication', 'locks', 'retention'] as const
 
 /** Throws STORE_EXISTS, STORE_LOCKED, or USAGE for an unknown order or a bad setting. */
 export async function createDrive(storeDir: string, options: CreateOptions): Promise<Parts> {

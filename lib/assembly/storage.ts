@@ -2,7 +2,7 @@
 import type { GcReport, OnProgress } from '../api.js'
 import { SourceSlot } from '../file/fetch.js'
 import { deviceNameIn } from '../keys/device-name.js'
-import { FULL_MS, GRACE_MS } from '../limits.js'
+import { FULL_MS, GRACE_MS, HISTORY_FREE_SHARE } from '../limits.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
 import { Repair } from '../maintenance/repair.js'
@@ -11,6 +11,7 @@ import type { Voter } from '../order/services/order-services.js'
 import { storageVoter } from '../order/services/services-of.js'
 import type { Members } from '../replica/members/members.js'
 import { GarbageCollector } from '../storage-peer/garbage-collector.js'
+import { HistoryKeepers } from '../storage-peer/history-keepers.js'
 import type { SealedInbox } from '../storage-peer/inbox.js'
 import { SealedArrivals } from '../storage-peer/sealed-arrivals.js'
 import { SealedReplica, type SealedParts } from '../storage-peer/sealed-replica.js'
@@ -117,6 +118,8 @@ export function assembleStorage(
     journal,
     timers,
     afterMs: graceMs,
+    keepers: new HistoryKeepers(below),
+    isShortOfRoom: () => isFull() || space.availableBytes(0) < space.totalBytes() * HISTORY_FREE_SHARE,
     head: () => kept.head,
     knowsAllChunks: () => kept.knowsAllChunks,
     lacked: (limit) =>

@@ -68,7 +68,7 @@ export function swarmHostOf(
       delegations,
       follower,
       voter,
-      deadChunks: (ids) => deadChunks(parts, ids),
+      deadChunks: (ids, withoutHistory) => deadChunks(parts, ids, withoutHistory),
       ...tuning,
     },
     restarts,

@@ -1,7 +1,13 @@
 /** The upkeep layer: placement, the cache, garbage collection, repair, history, and back ends. */
+import { Backups } from '../backup/backups.js'
 import { Cache } from '../cache/cache.js'
+import { FormerAvailability } from '../history/former-availability.js'
 import { FormerContent } from '../history/former-content.js'
+import { HistoryBudget } from '../history/history-budget.js'
+import { PastFolders } from '../history/past-folders.js'
 import { Retention } from '../history/retention.js'
+import { NamedSnapshots } from '../history/snapshots/named-snapshots.js'
+import { Trash } from '../history/trash.js'
 import { Collector } from '../maintenance/gc.js'
 import type { Owed } from '../maintenance/missing-chunks.js'
 import { Repair } from '../maintenance/repair.js'
@@ -10,6 +16,7 @@ import { DrivePlacement } from '../placement/drive-placement.js'
 import { HandOver } from '../placement/hand-over.js'
 import { SoleCopies } from '../placement/sole-copies.js'
 import { Tiering } from '../store/backends/tiering.js'
+import { firstToMakeRoom } from '../store/room-maker.js'
 import { PathApi } from '../vfs/path-api.js'
 import { SyncWishes } from '../vfs/sync-wishes.js'
 import type { Content } from './content.js'
@@ -34,6 +41,11 @@ export interface Upkeep extends Pick<DrivePlacement, 'ownShare' | 'fleet' | 'rep
   readonly wishes: SyncWishes
   readonly paths: PathApi
   readonly retention: Retention
+  readonly historyBudget: HistoryBudget
+  readonly backupJobs: Backups
+  readonly trashCan: Trash
+  readonly pastFolders: PastFolders
+  readonly namedSnapshots: NamedSnapshots
   /** Which chunks should be on this device. */
   owed(): Owed
   /** Removes the temporary files that a killed session has left. */
@@ -104,11 +116,19 @@ export function openUpkeep(
       }))
   }
   life.defer('intake', () => clearing?.catch(() => {}))
-  const retention = life.own('intake', new Retention({ ...below, collector, paths }))
+  const past = { ...below, paths, content: new FormerAvailability(below) }
+  const retention = life.own('intake', new Retention({ ...past, collector }))
+  const backupJobs = life.own('intake', new Backups({ ...below, collector }))
+  const trashCan = new Trash(past)
+  const pastFolders = life.own('intake', new PastFolders(below))
+  const namedSnapshots = life.own('intake', new NamedSnapshots({ ...below, paths }))
+  const historyBudget = life.own('intake', new HistoryBudget({ ...below, collector, cache }))
 
   space.roomMaker.bind({
+    // History goes last: the others give up nothing that cannot be fetched again.
     makeRoom: (bytes) =>
-      tiering.makeRoom()?.then((isMade) => isMade || (cache.makeRoomFor(bytes) ?? false)) ?? cache.makeRoomFor(bytes),
+      firstToMakeRoom([() => tiering.makeRoom(), () => cache.makeRoomFor(bytes), () => historyBudget.makeRoom(bytes)]),
+    historyBytes: () => historyBudget.spareBytes,
     reclaimableBytes: () => collector.reclaimableBytes(),
     droppableBytes: () => tiering.droppableBytes,
     mayKeep: (chunk, bytes) => cache.mayKeep(chunk, bytes),
@@ -122,6 +142,7 @@ export function openUpkeep(
   if (engine.rules.mergesContent) posix.standIns = former
   reader.chunkUsed.on((chunk) => cache.used(chunk))
   arrivals.diskFull.on(() => cache.full())
+  arrivals.diskFull.on(() => historyBudget.look())
   return {
     tiering,
     collector,
@@ -138,6 +159,11 @@ export function openUpkeep(
     wishes,
     paths,
     retention,
+    historyBudget,
+    backupJobs,
+    trashCan,
+    pastFolders,
+    namedSnapshots,
     owed,
     clearLeftovers,
   }

@@ -56,7 +56,7 @@ export class ChunkUse {
     this.#pin = sql.prepare('INSERT INTO chunk_use VALUES (?,?) ON CONFLICT(num) DO UPDATE SET used = excluded.used')
     this.#coldest = sql.prepare(`SELECT u.num, c.id, c.len, u.used FROM chunk_use u JOIN chunk c ON c.num = u.num
       WHERE (u.used, u.num) > (?,?) AND u.used < ${HELD} AND c.seg > 0 ORDER BY u.used, u.num LIMIT ?`).raw(true) as Statement
-    this.#pinned = sql.prepare(`SELECT u.num, u.used, c.id, c.len, c.seg, c.refs FROM chunk_use u JOIN chunk c ON c.num = u.num
+    this.#pinned = sql.prepare(`SELECT u.num, u.used, c.id, c.len, c.seg, c.refs - c.past FROM chunk_use u JOIN chunk c ON c.num = u.num
       WHERE (u.used, u.num) > (?,?) AND u.used >= ${PINNED} ORDER BY u.used, u.num LIMIT ?`).raw(true) as Statement
     this.#isPinned = sql.prepare(`SELECT 1 FROM chunk_use WHERE num = ? AND used >= ${PINNED}`)
     this.#hold = sql.prepare(`INSERT INTO chunk_use VALUES (?,${HELD}) ON CONFLICT(num) DO UPDATE SET used = excluded.used WHERE used < ${PINNED}`)

@@ -7,11 +7,11 @@
  */
 import type { DriveApi, RecordRequest } from '../api.js'
 import { MAX_FILE_CHUNKS } from '../limits.js'
+import { BACKUP_CALLS } from './backups.js'
 import { arg, options, type Call, type CallOf, type Param } from './call.js'
 import {
   boolean,
   bytes,
-  cancellingProgress,
   capped,
   count,
   described,
@@ -36,25 +36,19 @@ import {
   type Args,
   type Field,
 } from './fields.js'
+import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
+import { SNAPSHOT_CALLS } from './snapshots.js'
+import { TRASH_CALLS } from './trash.js'
 
 /** Enough for HOST:PORT with the longest host name. */
 const MAX_ADDRESS_CHARS = 300
 const MAX_SHOWN_BLOCKS = 10_000
 const CANNOT_READ = 'this device cannot read the drive'
 
-const followed = drivePath('followed')
-const path = arg('path', followed)
-/** The path of a call that works on a symlink itself. */
-const entry = arg('path', drivePath('allowed'))
 const notSymlink = drivePath('refused')
-const dir = arg('dir', optional(followed))
 const addresses = texts(MAX_ADDRESS_CHARS)
-const abortSignal = arg('signal', signal)
-const progress = arg('onProgress', onProgress)
-const cancelling = (message: string, mustFinish?: (args: Args) => boolean) =>
-  arg('onProgress', cancellingProgress(message, mustFinish))
 
 const acks: Field<number | 'mounts'> = {
   unpack: (value, ...rest) => (value === 'mounts' ? value : count.unpack(value, ...rest)),
@@ -143,7 +137,7 @@ export const DRIVE_CALLS = {
   // History and conflicts. They need the whole drive, because a file may have moved into or out of a token's folder.
   versions: {
     access: 'read-drive',
-    params: [path, options({ limit: optional(count) })],
+    params: [path, options({ limit: optional(count), recursive: since(3, optional(boolean)) })],
     result: results.versionLog,
     rest: { summary: 'List the history of a file or folder' },
   },
@@ -153,6 +147,9 @@ export const DRIVE_CALLS = {
     params: [path, options({ to: optional(followed), atMs: number, force: flag, signal }), progress],
     rest: { summary: 'Restore a file or folder to its state at a given time (milliseconds since 1970)' },
   },
+  ...TRASH_CALLS,
+  ...SNAPSHOT_CALLS,
+  ...BACKUP_CALLS,
   conflicts: {
     access: 'read-drive',
     params: [],
@@ -328,8 +325,8 @@ export const DRIVE_CALLS = {
   gc: {
     access: 'write-drive',
     isKeyless: true,
-    params: [progress],
-    rest: { summary: 'Free the space of deleted data now' },
+    params: [progress, options({ keepHistory: since(3, flag), purgeHistory: since(3, flag) })],
+    rest: { summary: 'Free the space of deleted data now, including the automatic history of this device' },
   },
 
   // Drives with a quorum or a chain
@@ -374,6 +371,7 @@ export const DRIVE_CALLS = {
   keepHash: { access: 'process', params: [path] },
   withHash: { access: 'process', params: [] },
   openThen: { access: 'process', params: [path] },
+  opendirThen: { access: 'process', params: [path] },
   onChange: { access: 'process', params: [path] },
   handOver: { access: 'process', params: [] },
   syncNames: { access: 'process', params: [] },

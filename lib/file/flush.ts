@@ -119,6 +119,8 @@ export class FlushEngine implements Flusher {
   readonly #lines: Lines
   /** Numbers of chunks that a flush is about to name: gc leaves them alone. */
   readonly pinned: ReadonlyMap<number, number> = this.#held.pinned
+  /** For others who are about to name chunks. */
+  readonly held: Pick<HeldChunks, 'hold' | 'letGo'> = this.#held
   /** Files that a flush left in many small extents: for idle compaction. */
   readonly scattered = new Set<number>()
   readonly #gate = new Gate(SEALING_JOBS)

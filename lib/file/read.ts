@@ -169,7 +169,13 @@ export class ReadEngine {
   }
 
   /** As `read`, of content that no file has any more: `extents` in order. */
-  readThen({ size, extents }: { size: number; extents: readonly Extent[] }, off: number, length: number): Buffer[] | Promise<Buffer[]> {
+  readThen(content: { size: number; extents: readonly Extent[] }, off: number, length: number): Buffer[] | Promise<Buffer[]> {
+    const read = this.startThen(content, off, length)
+    return read instanceof Reading ? read.done : read
+  }
+
+  /** As `start`, for `readThen`. */
+  startThen({ size, extents }: { size: number; extents: readonly Extent[] }, off: number, length: number, waitMs = this.#host.readDeadlineMs): Buffer[] | Reading {
     const end = Math.min(off + length, size)
     const jobs: (Buffer | Promise<Buffer>)[] = []
     try {
@@ -191,8 +197,7 @@ export class ReadEngine {
       this.#held()?.end()
       throw error
     }
-    const read = this.#begun(jobs, performance.now() + this.#host.readDeadlineMs)
-    return read instanceof Reading ? read.done : read
+    return this.#begun(jobs, performance.now() + waitMs)
   }
 
   /** Forgets plaintext (the chunk was found damaged, or dropped). */

@@ -7,6 +7,7 @@
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { ConflictSide, DriveApi, OnProgress } from '../api.js'
+import type { Snapshot } from '../api/snapshots.js'
 import { dispatch, fieldsOf, type Call, type ParamsOf, type Route } from '../calls/call.js'
 import { packPath, type Args, type Field } from '../calls/fields.js'
 import { CALLS, type CallName, type Rows } from '../calls/table.js'
@@ -20,6 +21,7 @@ import type { Host, OnFault } from './host.js'
 import { permit } from './permit.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
+import { trashAnswer, undeleteAnswer } from './trash-answers.js'
 
 /** `drive` is confined to the folder of the token. */
 type Served = { drive: DriveApi; host: Host }
@@ -33,6 +35,10 @@ const HANDLERS: Handlers = {
   copy: ({ drive }, from, to, signal) => copyWithin(drive, Buffer.from(from), Buffer.from(to), { signal }),
   forgetPeer: async ({ drive }, address) => ({ wasKnown: await drive.forgetPeer(address) }),
   resolveConflict: async ({ drive }, path, keep) => (await drive.resolveConflict(path, keep)).map(pathFields),
+  trash: async ({ drive }, ...params) => trashAnswer(await drive.trash(...params)),
+  undelete: async ({ drive }, ...params) => undeleteAnswer(await drive.undelete(...params)),
+  snapshots: async ({ drive }) => (await drive.snapshots()).map(snapshotFields),
+  createSnapshot: async ({ drive }, ...params) => snapshotFields(await drive.createSnapshot(...params)),
   async conflicts({ drive }) {
     const side = (s: ConflictSide | null): object | null => s && { ...s, ...pathFields(s.path) }
     return (await drive.conflicts()).map(({ aside, plain }) => ({ aside: side(aside), plain: side(plain) }))
@@ -44,6 +50,10 @@ const HANDLERS: Handlers = {
       events: log.events.map((e) => ({ ...e, ...pathFields(e.path), from: e.from && pathFields(e.from) })),
     }
   },
+}
+
+function snapshotFields(snapshot: Snapshot): object {
+  return { ...snapshot, ...pathFields(snapshot.path) }
 }
 
 /** An argument of a route. `key` is its name in the request, and `name` its name in the call. */

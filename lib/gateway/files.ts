@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { Readable } from 'node:stream'
 import type { Dirent, DriveApi, Path, Placing } from '../api.js'
 import { turn } from '../clock.js'
-import { fail, ifThere } from '../errors.js'
+import { fail, ifThere, isDfsError } from '../errors.js'
 import { join } from '../transfer/host.js'
 import { checkScope, checkWhole, isAbove, parentOf, pathIn, pathInHeader } from './address.js'
 import { pathFields } from '../util/names.js'
@@ -76,7 +76,10 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
             description:
               'For each file, include the bytes on this device (`here`), the bytes only on other devices (`elsewhere`) and the pin state (`pinned`)',
           },
-          atMs: { type: 'number', description: 'Read the file as it was at this time, in milliseconds since 1970' },
+          atMs: {
+            type: 'number',
+            description: 'Read the file or list the folder as it was at this time, in milliseconds since 1970',
+          },
         },
       },
     },
@@ -85,8 +88,21 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
       const { after = 0, limit = DEFAULT_ENTRIES, locality, atMs } = request.query
       if (atMs !== undefined) {
         checkWhole(request.scope)
-        if (!drive().openThen) throw fail('EOPNOTSUPP', 'history is not available on this device')
-        return send(await drive().openThen!(path, atMs), path, request, reply, { hash: async () => null })
+        const past = drive()
+        if (!past.openThen || !past.opendirThen) throw fail('EOPNOTSUPP', 'history is not available on this device')
+        const file = await past.openThen(path, atMs).catch((error: unknown) => {
+          if (!isDfsError(error, 'EISDIR')) throw error
+        })
+        if (file) return send(file, path, request, reply, { hash: async () => null })
+        if (locality) throw fail('EINVAL', 'locality describes the present, and cannot be combined with atMs')
+        return list({ opendir: (_, options) => past.opendirThen!(path, atMs, options) }, path, {
+          after,
+          limit,
+          fieldsOf: (entry) => ({
+            ...entryFields(base, path, entry),
+            url: `${base}${urlOf(join(path, entry.name))}?atMs=${atMs}`,
+          }),
+        })
       }
       const stats = await drive().stat(path)
       if (stats.type === 'directory')
@@ -236,7 +252,7 @@ export interface Listing {
 }
 
 export async function list(
-  drive: DriveApi,
+  drive: Pick<DriveApi, 'opendir'>,
   path: Buffer,
   { after, limit, fieldsOf, shown = path }: Listing,
 ): Promise<object> {

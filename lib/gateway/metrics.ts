@@ -45,6 +45,21 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
     'Minimum number of devices known to hold each piece of file data, not counting caches',
     (s) => [[s.copies]],
   ],
+  [
+    'dfs_backup_last_success_timestamp_seconds',
+    'When a backup last succeeded; absent if it never has',
+    (s) => (s.backups ?? []).map((b) => [b.lastSuccessMs === null ? null : b.lastSuccessMs / 1000, { name: b.name }]),
+  ],
+  [
+    'dfs_backup_overdue',
+    '1 if a scheduled backup is overdue',
+    (s) => (s.backups ?? []).map((b) => [Number(b.isOverdue), { name: b.name }]),
+  ],
+  [
+    'dfs_backup_failed',
+    '1 if the last run of a backup failed',
+    (s) => (s.backups ?? []).map((b) => [Number(b.failure !== null), { name: b.name }]),
+  ],
   ['dfs_lost_files', 'Files with data that is missing from every device', (s) => [[s.lost?.files ?? 0]]],
   [
     'dfs_cache_limit_bytes',

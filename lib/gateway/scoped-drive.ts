@@ -8,7 +8,9 @@ import { fieldsOf, forEachGiven, type Call } from '../calls/call.js'
 import { DRIVE_CALLS } from '../calls/table.js'
 import { fail, isDfsError } from '../errors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { DOT_DFS } from '../tree/system-folder.js'
 import { PathApi, split } from '../vfs/path-api.js'
+import { error as pathError } from '../vfs/paths.js'
 import type { Confinement } from './address.js'
 
 /** The methods that take a path, by name. */
@@ -20,8 +22,11 @@ const PATH_CALLS = new Map<string | symbol, Call>(
 export function scopedTo(drive: DriveApi, { folder }: Confinement, also?: string): DriveApi {
   if (folder === '/') return drive
   if (!(drive instanceof PathApi)) throw new Error('invariant: only a PathApi drive can be limited to a folder')
+  // Only a share link gets here with the root as its folder.
+  const isRoot = split(folder).length === 0
   const check = (path: Path, isItself = false): void => {
     if (!also || !Buffer.from(path).toString('latin1').startsWith(`${also}/`)) checkNow(drive, folder, path, isItself)
+    if (isRoot) refuseSnapshots(drive, path)
   }
   const isAbove = (path: Path): boolean => {
     const [names, top] = [split(path), split(folder)]
@@ -104,6 +109,11 @@ function checkNow({ tree }: PathApi, folder: Path, path: Path, isItself: boolean
     const isFollowed = !isItself || i < names.length - 1
     if (at?.isLink && isFollowed) throw fail('EACCES', 'a token that is limited to one folder cannot follow symlinks')
   }
+}
+
+/** A link to the root shares the present files, not those that were deleted and are still in a snapshot. */
+function refuseSnapshots({ posix }: PathApi, path: Path): void {
+  if (posix.systemFolder.ino !== 0 && split(path)[0]?.equals(DOT_DFS)) throw pathError('ENOENT', path)
 }
 
 const PARENT = Buffer.from('..')

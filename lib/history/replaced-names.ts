@@ -3,6 +3,7 @@
  * directory above it was replaced. The two steps may arrive up to a minute apart.
  */
 import type { ChangeSet } from '../tree/changes.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
 
@@ -19,6 +20,7 @@ interface Remembered {
 
 export class ReplacedNames {
   readonly #tree: Tree
+  readonly #systemFolder: SystemFolder
   /** The inode that each vacated name last referred to, keyed by `placeOf`. */
   readonly #vacated = new RecentMap<string, Remembered>(MAX_REMEMBERED)
   /** For each directory, the directory that previously had its path. */
@@ -28,6 +30,7 @@ export class ReplacedNames {
 
   constructor(tree: Tree) {
     this.#tree = tree
+    this.#systemFolder = new SystemFolder(tree)
   }
 
   /** Returns, for each file that `changes` has put at another file's path, the inode number of that other file. */
@@ -64,7 +67,8 @@ export class ReplacedNames {
     for (const [nowIno, beforeIno] of candidates) {
       const now = tree.get(nowIno)
       const before = beforeIno === 0 ? undefined : tree.get(beforeIno)
-      if (!now || !before || now === before) continue
+      // A snapshot is not a new version of an earlier one that had the same name.
+      if (!now || !before || now === before || this.#systemFolder.contains(now)) continue
       if (now.isFile && before.isFile) files.set(now.ino, before.ino)
       if (!now.isDir || !before.isDir) continue
       this.#remember(this.#formerDirs, now.ino, before.ino, nowMs)

@@ -4,19 +4,23 @@
  */
 import type { FileHandle, OnProgress, RestoreOptions, RestoreReport, VersionLog, Place } from '../api.js'
 import { turn, type Clock, type Timers } from '../clock.js'
+import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Device } from '../keys/device.js'
+import type { Features } from '../replica/members/features.js'
 import type { Replica } from '../replica/replica.js'
 import { Alarm } from '../util/alarm.js'
 import type { PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ReadEngine } from '../file/read.js'
+import type { FormerAvailability } from './former-availability.js'
 import { FormerFile } from './former-file.js'
 import { contentAt, restore } from './restore.js'
 import type { ChunkTable } from '../store/chunk-table.js'
+import type { Database } from '../store/index/database.js'
 import { Past } from '../tree/past.js'
-import { listVersions } from './versions.js'
+import { listVersions, listVersionsBelow } from './versions.js'
 
 /** Of the loop, for what goes through many rows. */
 const SLICE_MS = 10
@@ -27,6 +31,7 @@ const SWEEP_SLICE_EVERY_MS = 100
 export interface RetentionHost {
   /** What is brought back is written through it. */
   paths: PathApi
+  db: Database
   replica: Replica
   posix: Posix
   files: Files
@@ -37,6 +42,8 @@ export interface RetentionHost {
   timers: Timers
   device: Device
   keys: { readonly canWrite: boolean }
+  content: Pick<FormerAvailability, 'unavailable'>
+  features: Pick<Features, 'require'>
 }
 
 export class Retention {
@@ -51,20 +58,21 @@ export class Retention {
   }
 
   /** As DriveApi.versions. */
-  async versions(path: Buffer, limit?: number, placeOf?: (op: number) => Place | null): Promise<VersionLog> {
-    const { replica: { tree, log, history }, posix, device, timers, keys } = this.#p
+  async versions(path: Buffer, limit?: number, placeOf?: (op: number) => Place | null, isRecursive = false): Promise<VersionLog> {
+    const { db, replica: { tree, log, history, engine, journal }, posix, device, timers, keys } = this.#p
     // What programs have written so far has happened.
     if (keys.canWrite) await posix.sync()
     const past = this.#past()
     while (!past.sync(this.#sliceOver())) await turn()
     history.isOn()
-    return listVersions({ tree, log, device, history, past, timers, placeOf }, path, limit)
+    return (isRecursive ? listVersionsBelow : listVersions)({ tree, log, device, history, past, timers, placeOf, db, engine, journal }, path, limit)
   }
 
   /** As DriveApi.restore. */
   restore(path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
-    const { replica: { tree, history }, posix, files, chunks, clock, timers, keys } = this.#p
-    return restore(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, options, onProgress)
+    const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, content } = this.#p
+    const parts = { tree, posix, files, chunks, clock, timers, history, content, past: this.#past(), canWrite: keys.canWrite }
+    return restore(this.#p.paths, parts, path, options, onProgress)
   }
 
   /** As DriveApi.openThen. */
@@ -72,6 +80,19 @@ export class Retention {
     const { replica: { tree, history }, posix, files, chunks, clock, timers, keys, reader } = this.#p
     const found = await contentAt(this.#p.paths, { tree, posix, files, chunks, clock, timers, history, past: this.#past(), canWrite: keys.canWrite }, path, atMs)
     return new FormerFile(found, reader)
+  }
+
+  /** Makes all devices drop their history. `sweep` frees it here. Throws EROFS without the full key. */
+  async purge(): Promise<void> {
+    const { replica: { settings, history }, posix, clock, keys } = this.#p
+    if (!keys.canWrite) throw fail('EROFS', 'purging the history requires a device with the full key')
+    // An older dfs keeps history with a fixed retention, and would ignore the purge.
+    if (history.isOn() && !history.isAuto) this.#p.features.require('history')
+    const before = settings.purgeMark
+    settings.purgeHistory(clock.nowMs())
+    await posix.sync()
+    if (settings.purgeMark === before) throw fail('EROFS', 'cannot purge the history, because the drive cannot be changed at the moment')
+    history.isOn()
   }
 
   /** What is past the retention goes, all of it. */

@@ -15,7 +15,10 @@ import type { History } from '../tree/history.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Past } from '../tree/past.js'
 import type { ContentStep, NameStep, Step } from '../tree/steps.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
+import { readChanges, type Change, type FeedHost } from './change-feed.js'
+import { Folders } from './folders.js'
 
 export interface VersionParts {
   tree: Tree
@@ -47,6 +50,11 @@ export function listVersions(parts: VersionParts, path: Buffer, limit = DEFAULT_
   return new Versions(parts, limit).list(path)
 }
 
+/** Like `listVersions`, but for a folder it lists everything that happened below it, including writes. */
+export function listVersionsBelow(parts: VersionParts & FeedHost, path: Buffer, limit = DEFAULT_LIMIT): Promise<VersionLog> {
+  return new Versions(parts, limit).listBelow(path, readChanges(parts, 'all'))
+}
+
 class Versions {
   readonly #p: VersionParts
   readonly #limit: number
@@ -57,11 +65,18 @@ class Versions {
   /** Events are told once: one op may be come upon from both of its names. */
   readonly #told = new Set<string>()
   /** Sizes of a file after each time that it was written, the last first. */
-  readonly #sizes = new Map<number, { tMs: number; size: number }[]>()
+  readonly #sizes = new Map<number, { tMs: number; size: number | null }[]>()
+  /** The folder of the snapshots, which is never listed. */
+  readonly #system: number
+  /** Set while a whole subtree is listed. */
+  #folders: Folders | undefined
+  /** Something has happened inside the folder that is listed. */
+  #isFolderSeen = false
 
   constructor(parts: VersionParts, limit: number) {
     this.#p = parts
     this.#limit = limit
+    this.#system = new SystemFolder(parts.tree).ino
     this.#end = parts.history.end
     this.#sliceEnd = parts.timers.nowMs() + SLICE_MS
   }
@@ -74,12 +89,63 @@ class Versions {
       const key = tree.keyOf(dir, name)
       const at: Buffer = Buffer.concat([spot?.path ?? EMPTY, SLASH, name])
       const ino: number = key ? await this.#lastUnder(dir, Buffer.from(key)) : 0
-      if (ino === 0) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention 30d' : ''}`)
+      if (ino === 0) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention auto' : ''}`)
       spot = { dir, key: Buffer.from(key!), path: at }
       dir = ino
     }
     if (spot) await this.#placeEvents(spot)
     if (tree.get(dir)?.isDir) await this.#directoryEvents(dir, spot?.path ?? EMPTY)
+    return this.#log()
+  }
+
+  async listBelow(path: Buffer, changes: AsyncIterable<Change>): Promise<VersionLog> {
+    const folders = this.#folders = new Folders(this.#p.tree, path)
+    if (folders.target?.isDir === false) return this.list(path)
+    /** What each name stood for after the step that comes next. */
+    const later = new Map<string, number>()
+    for await (const change of changes) {
+      if (this.#events.length >= this.#limit) break
+      await (change.what === 'name' ? this.#nameBelow(folders, change, later) : this.#fileBelow(folders, change))
+    }
+    // A path that was a file, or that was renamed away, has only the history of its own name.
+    return folders.target || this.#isFolderSeen ? this.#log() : this.list(path)
+  }
+
+  /** The path of a name, if that is the folder that is listed or lies below it. */
+  async #pathBelow(folders: Folders, dir: number, nameOf: () => Promise<Buffer> | Buffer): Promise<Buffer | undefined> {
+    const folder = folders.get(dir)
+    if (!folder || !(folders.isInScope(folder) || folders.isParentOfScope(folder))) return undefined
+    const name = await nameOf()
+    if (folders.isInScope(folder)) this.#isFolderSeen = true
+    else if (!name.equals(folders.names.at(-1)!)) return undefined
+    return folders.pathOf(folder, name)
+  }
+
+  async #nameBelow(folders: Folders, s: NameStep, later: Map<string, number>): Promise<void> {
+    const folder = folders.get(s.ino)
+    if (folder && folders.isParentOfScope(folder) && !this.#p.tree.keyOf(s.ino, folders.names.at(-1)!)?.equals(s.key)) return
+    const id = `${s.ino} ${s.key.toString('latin1')}`
+    const path = await this.#pathBelow(folders, s.ino, () => this.#nameOf(s))
+    if (!path) return
+    await this.#nameEvents({ dir: s.ino, key: s.key, path }, s, later.get(id) ?? this.#p.tree.rows.dentry(s.ino, s.key), false)
+    later.set(id, s.was)
+    if (s.name.length > 0) this.#sealed.set(id, s.name)
+  }
+
+  /** A creation or a write, under the file's latest path. */
+  async #fileBelow(folders: Folders, { what, ino, op, tMs }: Change): Promise<void> {
+    const inode = this.#p.tree.get(ino)
+    const folder = inode && folders.folderOf(inode)
+    if (!inode || !folder || !(folders.isInScope(folder) || (inode.isDir && folders.isParentOfScope(folder)))) return
+    const place = await folders.locate(inode.ino)
+    const path = place && await this.#pathBelow(folders, place.parent, () => place.name)
+    if (!path) return
+    if (what === 'birth') await this.#birthEvent(inode, path)
+    else this.#tell({ timeMs: tMs, what: 'written', path, from: null, type: 'file', size: await this.#sizeAt(inode, tMs), op })
+  }
+
+  #log(): VersionLog {
+    const { history } = this.#p
     this.#cut()
     return { fromMs: history.fromMs === Infinity ? null : history.fromMs, retentionMs: history.retentionMs(), events: this.#events.map((e) => this.#signed(e)) }
   }
@@ -148,15 +214,16 @@ class Versions {
     return 0
   }
 
-  async #sizeAt(inode: Inode, atMs: number): Promise<number> {
+  async #sizeAt(inode: Inode, atMs: number): Promise<number | null> {
     let sizes = this.#sizes.get(inode.ino)
     if (!sizes) {
       sizes = []
-      let { size } = inode
+      let size: number | null = inode.size
       for await (const s of this.#back(inode.ino)) {
         if (s.what !== 'content') continue
         sizes.push({ tMs: s.tMs, size })
-        ;({ size } = s)
+        // The versions before a gap were dropped, along with their sizes.
+        size = s.after === s.version ? null : s.size
       }
       sizes.push({ tMs: -Infinity, size })
       this.#sizes.set(inode.ino, sizes)
@@ -200,7 +267,7 @@ class Versions {
 
   async #birthEvent(inode: Inode, path: Buffer): Promise<void> {
     const birth = this.#p.past.birthOf(inode.ino)
-    if (!birth) return
+    if (!birth || inode.ino === this.#system) return
     const size = inode.isFile ? await this.#sizeAt(inode, -Infinity) : null
     this.#tell({ timeMs: birth.tMs, what: birth.how === 'other' ? 'aside' : 'created', path, from: null, type: typeOf(inode.mode), size, op: birth.op })
   }
@@ -239,6 +306,7 @@ class Versions {
   async #event(s: NameStep, ino: number, what: VersionEvent['what'], path: Buffer, from: Buffer | null): Promise<void> {
     const { tree } = this.#p
     const inode = tree.get(tree.rows.resolve(ino))
+    if (inode?.ino === this.#system) return
     this.#tell({ timeMs: s.tMs, what, path, from, type: inode ? typeOf(inode.mode) : 'file', size: inode?.isFile ? await this.#sizeAt(inode, s.tMs) : null, op: s.op })
   }
 
@@ -260,6 +328,8 @@ class Versions {
     const { tree } = this.#p
     const name = s.ino === spot.dir && s.key.equals(spot.key) ? spot.path.subarray(spot.path.lastIndexOf(47) + 1) : await this.#nameOf(s)
     if (s.ino === spot.dir) return Buffer.concat([spot.path.subarray(0, spot.path.lastIndexOf(47) + 1), name])
+    const folder = this.#folders?.get(s.ino)
+    if (folder) return this.#folders!.pathOf(folder, name)
     const dir = tree.get(s.ino)
     const above = dir && dir.nlink > 0 ? pathOf(tree, dir) : undefined
     return Buffer.concat([above ?? Buffer.from('...'), SLASH, name])

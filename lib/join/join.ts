@@ -12,7 +12,7 @@
  * `prepareJoin` needs no network; `finishJoin` asks until somebody answers. One
  * that was interrupted begins anew.
  */
-import { existsSync, mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { OnProgress, SetBackendOptions } from '../api.js'
 import { systemTimers } from '../clock.js'
@@ -23,7 +23,7 @@ import { DriveKeys } from '../keys/derive.js'
 import { createDevice, type Device } from '../keys/device.js'
 import { chosenDeviceName, deviceNameIn } from '../keys/device-name.js'
 import { createKeyFile, openKeyFile } from '../keys/keyfile.js'
-import { clearUnfinished } from '../store/segments/directory.js'
+import { clearUnfinished, syncPath } from '../store/segments/directory.js'
 import { DEVICE_FIELDS, ownMeta, type DeviceField } from '../tree/settings.js'
 import { sealCredentials } from '../store/backends/providers.js'
 import { Database } from '../store/index/database.js'
@@ -60,8 +60,14 @@ function ownFields({ capacity, zone }: JoinOptions): [DeviceField, string][] {
   return given.flatMap(([field, text]) => (text === undefined ? [] : [[field, DEVICE_FIELDS[field](text)]]))
 }
 
-/** Makes a store for the drive that `key` belongs to. STORE_EXISTS, STORE_LOCKED, KEY_INVALID. */
-export async function prepareJoin(storeDir: string, key: string, options: JoinOptions = {}): Promise<{ drive: string; kind: string }> {
+/** Puts the drive into a new store, in place of another device. */
+export type Fill = (db: Database, dir: string) => Promise<void>
+
+/**
+ * Makes a store for the drive that `key` belongs to. STORE_EXISTS, STORE_LOCKED, KEY_INVALID. With `fill`, the store has
+ * joined when this resolves, and nothing is left of it if `fill` throws.
+ */
+export async function prepareJoin(storeDir: string, key: string, options: JoinOptions = {}, fill?: Fill): Promise<{ drive: string; kind: string }> {
   const keys = DriveKeys.fromCapability(key)
   if (keys.kind === 'storage' && typeof options.cacheBytes === 'number') throw fail('USAGE', 'a storage device keeps all the data it can, so it cannot have a cache size')
   if (typeof options.cacheBytes === 'number') checkCacheBytes(options.cacheBytes)
@@ -70,12 +76,13 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
   const deviceName = chosenDeviceName(options.deviceName)
   const dir = resolve(storeDir)
   if (existsSync(join(dir, 'keys'))) throw fail('STORE_EXISTS', `${dir} already contains a drive; choose a different folder with --store`)
-  mkdirSync(dir, { recursive: true, mode: 0o700 })
+  const made = mkdirSync(dir, { recursive: true, mode: 0o700 })
   const lock = StoreLock.acquire(dir)
+  let db: Database | undefined
   try {
     clearUnfinished(dir)
     const device = createDevice()
-    const db = Database.create(join(dir, 'index.db'))
+    db = Database.create(join(dir, 'index.db'))
     db.setMeta('drive', keys.driveId)
     if (keys.canRead) db.setMeta('joining', 1)
     else setOwnIncarnation(db, device)
@@ -87,11 +94,24 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
     for (const [field, value] of own) db.setMeta(ownMeta(field), value)
     db.setMeta('device_name', deviceName)
     rememberPeers(db, options.peers ?? [])
+    if (fill) {
+      await fill(db, dir)
+      await becomeMember(db, device, keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined, false)
+      syncPath(dir, made ?? dir)
+    }
     await db.syncWal()
-    db.close()
     await createKeyFile(join(dir, 'keys'), { keys, device, ...(options.passphrase ? { passphrase: options.passphrase } : {}) })
+    if (fill) db.setMeta('finished', 1)
     return { drive: keys.driveName, kind: keys.kind }
+  } catch (error) {
+    if (fill && db && !existsSync(join(dir, 'keys'))) {
+      db.close()
+      const written = made === undefined ? ['index.db', 'index.db-wal', 'index.db-shm', 'segments'] : ['']
+      for (const name of written) rmSync(join(dir, name), { recursive: true, force: true })
+    }
+    throw error
   } finally {
+    db?.close()
     lock.release()
   }
 }
@@ -160,15 +180,15 @@ function tellWaiting(intake: SnapshotIntake, net: Net, onNotice: (text: string) 
   }
 }
 
-/** The index holds what the others have: from here on it is this device's. Durable when it resolves. */
-export async function becomeMember(db: Database, device: Pick<Device, 'publicKey' | 'incarnation'>, certificate: Buffer | undefined): Promise<void> {
+/** The index holds what the others have: from here on it is this device's. Durable when it resolves. `isFinished`: the store has its key file. */
+export async function becomeMember(db: Database, device: Pick<Device, 'publicKey' | 'incarnation'>, certificate: Buffer | undefined, isFinished = true): Promise<void> {
   const index = db.sql.prepare('SELECT max(idx) + 1 AS n FROM incarnation').get() as { n: number }
   db.sql.exec('BEGIN')
   db.sql.prepare('INSERT INTO incarnation VALUES (?,?,?)').run(index.n, device.incarnation, device.publicKey)
   if (certificate) db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(device.publicKey, certificate)
   db.setMeta('incarnation', index.n)
   db.setMeta('joining', 0)
-  db.setMeta('finished', 1)
+  if (isFinished) db.setMeta('finished', 1)
   db.sql.exec('COMMIT')
   await db.syncWal()
 }

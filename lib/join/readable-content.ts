@@ -57,7 +57,7 @@ export class ReadableContent {
     const { chunks } = this.#replica.tree.rows
     return extents.some(({ chunk }) => {
       const { seg, h } = this.#old.chunks.get(chunk)!
-      return seg === ELSEWHERE && (chunks.identity(chunks.findByHash(h))?.refs ?? 0) <= 0
+      return seg === ELSEWHERE && !chunks.identity(chunks.findByHash(h))?.isNeeded
     })
   }
 

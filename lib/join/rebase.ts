@@ -23,6 +23,7 @@ import type { Database } from '../store/index/database.js'
 import { COMPANIONS, splitSuffix, withSuffix } from '../tree/companions.js'
 import { conflictName, plainName } from '../tree/conflict-name.js'
 import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
+import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
 import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
 import { FormerIndex } from './former-index.js'
@@ -112,8 +113,18 @@ class Rebase {
       isOwn: (was) => this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     })
     this.#remove(removed, names, true)
+    this.#keepSnapshotTimes()
     this.#m.journal.commit()
     return this.#ops
+  }
+
+  /** Adding entries has changed the times of the directories that were made again. In a snapshot they must stay. */
+  #keepSnapshotTimes(): void {
+    const systemFolder = new SystemFolder(this.#old.tree)
+    for (const [ino, made] of systemFolder.ino === 0 ? [] : this.#made) {
+      const was = this.#old.tree.get(ino)
+      if (was?.isDir && systemFolder.contains(was)) this.#submit({ type: 'setattr', ino: made.ino, mtime: this.#time(was), ctime: this.#m.clock.now() })
+    }
   }
 
   // --- names ------------------------------------------------------------------
@@ -204,7 +215,8 @@ class Rebase {
       const parent = this.#dir(was.parent)
       const name = place ? this.#old.tree.openName(place.key, place.name) : Buffer.from('recovered')
       const there = this.#made.has(was.ino) ? undefined : this.#lookup(parent, name)
-      to = there?.isDir ? there.ino : this.#make(was, parent, name) ?? ROOT_INO
+      // Two snapshots with the same name must stay apart.
+      to = there?.isDir && !this.#old.tree.getXattr(was, SNAPSHOT_XATTR) ? there.ino : this.#make(was, parent, name) ?? ROOT_INO
     }
     this.#dirs.set(was?.ino ?? ino, to)
     return to

@@ -45,7 +45,7 @@ const AGAIN_MS = 5000
 const WAIT_MS = 60_000
 const MAX_WAIT_MS = 3_600_000
 /** Settings that are of one index, or come with a snapshot. */
-const NOT_CARRIED = new Set(['index_version', 'index_at', 'incarnation', 'redo_session', 'redo_writes', 'joining', 'from_keeper', 'shared_seq', 'predates_sharing', 'finished', 'anew', 'another', 'formerly', 'recovered', 'base_key', 'shared', 'name', 'order', 'creator_uid', 'creator_gid', 'locks'])
+const NOT_CARRIED = new Set(['index_version', 'index_at', 'incarnation', 'redo_session', 'redo_writes', 'joining', 'from_keeper', 'shared_seq', 'predates_sharing', 'finished', 'anew', 'another', 'formerly', 'recovered', 'base_key', 'shared', 'name', 'order', 'creator_uid', 'creator_gid', 'locks', 'history_on', 'history_first', 'history_from', 'history_cut', 'history_cut_for_space'])
 
 export interface AnewParts {
   /** Empty. */

@@ -88,7 +88,7 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   const chunks = index.rows.chunk
   let bytesRead = 0
   let seen = 0
-  const list = db.sql.prepare('SELECT num, seg, off, len, id, refs FROM chunk WHERE num > ? ORDER BY num LIMIT ?')
+  const list = db.sql.prepare('SELECT num, seg, off, len, id, refs - past AS refs FROM chunk WHERE num > ? ORDER BY num LIMIT ?')
   const found = new Map<number, FsckProblem>()
   for (let from = 0; ;) {
     const rows = list.all(from, BATCH_CHUNKS) as ChunkPlace[]

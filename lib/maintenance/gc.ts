@@ -32,6 +32,7 @@ import type { SealPool } from '../seal/pool.js'
 import type { Tree } from '../tree/tree.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { IndexCompactor } from './index-compaction.js'
+import { RecentRemovals } from './recent-removals.js'
 import { Compactor, type Round } from './segment-compaction.js'
 import type { Database } from '../store/index/database.js'
 import { Garbage } from '../store/segments/garbage.js'
@@ -63,9 +64,6 @@ const MAKE_ROOM_MS = 15_000
 /** ...and so long for a file system that frees what was removed a moment later. */
 const FREED_MS = 2000
 const FREED_STEP_MS = 20
-/** Removed files that others have still to hear of: worth telling them soon, from so many bytes or files on. */
-const MUCH_REMOVED_BYTES = 1 << 20
-const MANY_REMOVED = 1000
 const FINAL_STEP_MS = 250
 /** What was waited for in vain is not waited for again so soon: a device is away. */
 const IN_VAIN_MS = 60_000
@@ -96,6 +94,7 @@ export class Collector {
   #running: Promise<GcReport> | null = null
   readonly #compactor: Compactor
   readonly #index: IndexCompactor
+  readonly #removals: RecentRemovals
   #stopped = false
   #seenOp = 0
   #quietSince = 0
@@ -123,6 +122,7 @@ export class Collector {
     const garbage = this.#garbage = new Garbage(() => store.usage(), (segment) => store.isHere(segment) && !isStored(segment))
     this.#compactor = new Compactor({ db, chunks, store, journal, writing: flusher, isStored, removed: (path) => pool.forget(path), measured: (used) => garbage.measured(used) })
     this.#index = new IndexCompactor({ db, journal })
+    this.#removals = new RecentRemovals(db, host.tree.rows, host.replica.history)
     chunks.useChanged.on((segment, bytes, isUsed) => garbage.note(segment, bytes, isUsed))
   }
 
@@ -207,10 +207,7 @@ export class Collector {
 
   /** Much was removed that goes as soon as all devices have said that they know. */
   get isMuchRemoved(): boolean {
-    if (!this.#p.replica.isShared) return false
-    const removed = this.#p.db.sql.prepare(`SELECT count(*) AS files, ifnull(sum(bytes), 0) AS bytes FROM (SELECT i.bytes FROM orphan o JOIN inode i ON i.ino = o.ino WHERE o.op <> 0 LIMIT ${MANY_REMOVED})`)
-    const { files, bytes } = removed.get() as { files: number; bytes: number }
-    return files >= MANY_REMOVED || bytes >= MUCH_REMOVED_BYTES
+    return this.#p.replica.isShared && this.#removals.isMuch
   }
 
   async #awaitFinal(): Promise<boolean> {
@@ -360,7 +357,7 @@ export class Collector {
       const rows = dead.all(from, BATCH_ROWS) as [number][]
       for (const [num] of rows) {
         from = num
-        if (flusher.pinned.has(num)) continue
+        if (flusher.pinned.has(num) || chunks.isHeld(num)) continue
         chunks.remove(num)
         reader.forget(num)
         report.chunksDropped++

@@ -15,10 +15,10 @@ const WHERE: Record<Owed, string> = {
 }
 
 export function countMissing({ sql }: Database, owed: Owed): { chunks: number; bytes: number } {
-  return sql.prepare(`SELECT count(*) AS chunks, ifnull(sum(len), 0) AS bytes FROM chunk WHERE seg = ${ELSEWHERE} AND refs > 0 ${WHERE[owed]}`).get() as { chunks: number; bytes: number }
+  return sql.prepare(`SELECT count(*) AS chunks, ifnull(sum(len), 0) AS bytes FROM chunk WHERE seg = ${ELSEWHERE} AND refs > past ${WHERE[owed]}`).get() as { chunks: number; bytes: number }
 }
 
 /** Numbers of the first of them. */
 export function listMissing({ sql }: Database, owed: Owed, limit: number): number[] {
-  return sql.prepare(`SELECT num FROM chunk WHERE seg = ${ELSEWHERE} AND refs > 0 ${WHERE[owed]} ORDER BY num LIMIT ?`).pluck().all(limit) as number[]
+  return sql.prepare(`SELECT num FROM chunk WHERE seg = ${ELSEWHERE} AND refs > past ${WHERE[owed]} ORDER BY num LIMIT ?`).pluck().all(limit) as number[]
 }

@@ -29,14 +29,17 @@ export interface DeadChunks {
   /** What is applied here of each log. */
   logs: AnsweredLog[]
   ids: Buffer[]
+  /** With `retention auto`: up to which time (ms) the device has cut its history short; 0 if it has not. */
+  historyCutMs?: number
 }
 
 /**
  * Those of `ids` to which nothing refers: no file, nothing that may be taken back, nothing that was and is kept. undefined: this
- * device cannot say, since what it has is about to be replaced or to change places.
+ * device cannot say, since what it has is about to be replaced or to change places. `withoutHistory`: the automatic
+ * history does not count.
  */
-export function deadChunks({ replica, chunks, flusher, keys }: DeadChunksHost, ids: Buffer[]): DeadChunks | undefined {
-  const { journal, engine, localLog, admission, log, tree } = replica
+export function deadChunks({ replica, chunks, flusher, keys }: DeadChunksHost, ids: Buffer[], withoutHistory = false): DeadChunks | undefined {
+  const { journal, engine, localLog, admission, log, tree, history } = replica
   if (!keys.canWrite || journal.stopped || !engine.isShared || localLog.isHeld || localLog.isCatchingUp || admission.isBeginning || replica.isGivenUp || replica.mustBeginAnew !== undefined) return undefined
   const applied = [...engine.has()].filter(([, seq]) => seq > 0)
   if (applied.length === 0 || applied.length > MAX_HAVE_LOGS) return undefined
@@ -47,7 +50,10 @@ export function deadChunks({ replica, chunks, flusher, keys }: DeadChunksHost, i
     logs: applied.map(([inc, seq]) => ({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), seq })),
     ids: ids.filter((id) => {
       const num = chunks.findById(id)
-      return num === 0 || (chunks.identity(num)!.refs === 0 && !flusher.pinned.has(num))
+      if (num === 0) return true
+      const { refs, isNeeded } = chunks.identity(num)!
+      return (withoutHistory ? !isNeeded : refs === 0) && !flusher.pinned.has(num) && !chunks.isHeld(num)
     }),
+    ...(history.isAuto && { historyCutMs: history.cutMs() }),
   }
 }

@@ -125,7 +125,7 @@ export class Audit {
     const report = reports.of(device)
     if (!plan || !report) return undefined
     const rows = num === undefined ? chunks.scan(Math.floor(random() * chunks.last), LOOK_AT) : chunks.scan(num - 1, 1).filter((row) => row.num === num)
-    return rows.find(({ id, seg, refs }) => seg > 0 && refs > 0 && plan.holdersOf(id).includes(device) && isWhole(report, plan.groupOf(id), plan))
+    return rows.find(({ id, seg, isNeeded }) => seg > 0 && isNeeded && plan.holdersOf(id).includes(device) && isWhole(report, plan.groupOf(id), plan))
   }
 
   close(): void {

@@ -18,8 +18,8 @@ export class Lacking {
       CREATE INDEX IF NOT EXISTS lacking_grp ON lacking(grp, num)`)
     this.#add = sql.prepare('INSERT OR IGNORE INTO lacking VALUES (?,?)')
     this.#drop = sql.prepare('DELETE FROM lacking WHERE num = ?')
-    this.#inGroup = sql.prepare('SELECT c.num, c.id, c.len FROM lacking l JOIN chunk c ON c.num = l.num WHERE l.grp = ? AND l.num > ? AND c.refs > 0 ORDER BY l.num LIMIT ?').raw(true) as Statement
-    this.#one = sql.prepare('SELECT c.num, c.id, c.len FROM lacking l JOIN chunk c ON c.num = l.num WHERE l.num = ? AND c.refs > 0').raw(true) as Statement
+    this.#inGroup = sql.prepare('SELECT c.num, c.id, c.len FROM lacking l JOIN chunk c ON c.num = l.num WHERE l.grp = ? AND l.num > ? AND c.refs > c.past ORDER BY l.num LIMIT ?').raw(true) as Statement
+    this.#one = sql.prepare('SELECT c.num, c.id, c.len FROM lacking l JOIN chunk c ON c.num = l.num WHERE l.num = ? AND c.refs > c.past').raw(true) as Statement
     this.#size = (sql.prepare('SELECT count(*) AS n FROM lacking').get() as { n: number }).n
   }
 
@@ -28,7 +28,7 @@ export class Lacking {
 
   /** Those that are not dead. */
   get live(): number {
-    return this.#size === 0 ? 0 : this.#size - (this.#db.sql.prepare('SELECT count(*) FROM chunk c JOIN lacking l ON l.num = c.num WHERE c.refs = 0').pluck().get() as number)
+    return this.#size === 0 ? 0 : this.#size - (this.#db.sql.prepare('SELECT count(*) FROM chunk c JOIN lacking l ON l.num = c.num WHERE c.refs = 0 OR (c.past > 0 AND c.past >= c.refs)').pluck().get() as number)
   }
 
   /** False: it was there. */
@@ -61,7 +61,7 @@ export class Lacking {
   /** Live ones, whichever. */
   some(limit: number): LackedChunk[] {
     if (this.#size === 0) return []
-    return (this.#db.sql.prepare('SELECT c.num, c.id, c.len FROM lacking l JOIN chunk c ON c.num = l.num WHERE c.refs > 0 LIMIT ?').raw(true).all(limit) as Row[]).map(chunkOf)
+    return (this.#db.sql.prepare('SELECT c.num, c.id, c.len FROM lacking l JOIN chunk c ON c.num = l.num WHERE c.refs > c.past LIMIT ?').raw(true).all(limit) as Row[]).map(chunkOf)
   }
 
   groups(): number[] {
@@ -71,7 +71,7 @@ export class Lacking {
   /** Live ones, by group. */
   sums(): Map<number, { chunks: number; bytes: number }> {
     if (this.#size === 0) return new Map()
-    const rows = this.#db.sql.prepare('SELECT l.grp, count(*), sum(c.len) FROM lacking l JOIN chunk c ON c.num = l.num WHERE c.refs > 0 GROUP BY l.grp').raw(true).all() as Row[]
+    const rows = this.#db.sql.prepare('SELECT l.grp, count(*), sum(c.len) FROM lacking l JOIN chunk c ON c.num = l.num WHERE c.refs > c.past GROUP BY l.grp').raw(true).all() as Row[]
     return new Map((rows as unknown as [number, number, number][]).map(([group, chunks, bytes]) => [group, { chunks, bytes }]))
   }
 

@@ -184,7 +184,7 @@ class Asking {
       }
       this.#cursor = num + 1
       const known = chunks.identity(num)
-      if (!known || known.refs <= 0) {
+      if (!known?.isNeeded) {
         soles.drop(this.#sole, num)
         continue
       }

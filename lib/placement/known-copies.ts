@@ -156,7 +156,7 @@ export class KnownCopies {
 
   #isLacked(num: number): boolean {
     const { chunks } = this.#host
-    return (chunks.identity(num)?.refs ?? 0) > 0 && (chunks.get(num)?.seg === ELSEWHERE || chunks.bad.has(num))
+    return chunks.identity(num)?.isNeeded === true && (chunks.get(num)?.seg === ELSEWHERE || chunks.bad.has(num))
   }
 
   #poll(peers: string[], chunks: readonly Chunk[]): ReturnType<KnownCopiesHost['receipts']['poll']> {
@@ -225,7 +225,7 @@ export class KnownCopies {
     const isHereEnough = devices.some((d) => this.#isSelf(d))
     for (let from = 0; ;) {
       const rows = isHereEnough ? chunks.elsewhere(from, SLICE_ROWS) : chunks.scan(from, SLICE_ROWS)
-      const batch = rows.filter((row) => row.refs > 0 && isUnreported(row))
+      const batch = rows.filter((row) => row.isNeeded && isUnreported(row))
       if (batch.length > 0) yield batch
       if (rows.length < SLICE_ROWS) break
       from = rows[rows.length - 1].num

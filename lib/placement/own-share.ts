@@ -235,7 +235,7 @@ export class OwnShare {
       }
       const startMs = timers.nowMs()
       const found = chunks.scan(from, SLICE_ROWS)
-      for (const { id, len, seg, refs } of found) if (seg !== ELSEWHERE && refs > 0 && plan.isMine(id)) bytes += len
+      for (const { id, len, seg, isNeeded } of found) if (seg !== ELSEWHERE && isNeeded && plan.isMine(id)) bytes += len
       tookMs += timers.nowMs() - startMs
       if (found.length === SLICE_ROWS) return void timers.soon(() => slice(found[found.length - 1]!.num))
       this.#held = bytes

@@ -124,9 +124,9 @@ export class ReplicationProgress {
     const out = new Map<number, Lack>()
     for (let from = 0; ;) {
       const slice = this.#p.chunks.scan(from, SLICE_ROWS)
-      for (const { num, id, len, refs } of slice) {
+      for (const { num, id, len, isNeeded } of slice) {
         from = num
-        if (refs <= 0) continue
+        if (!isNeeded) continue
         const group = plan.groupOf(id)
         const size = out.get(group)
         if (!size) out.set(group, { chunks: 1, bytes: len })

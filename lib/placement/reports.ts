@@ -35,7 +35,7 @@ export interface ReportsHost {
   isMember(device: Buffer): boolean
   /** The logs as they are now: the last entry of each, by its incarnation (as latin1). */
   logs(): Map<string, number>
-  readonly chunks: Pick<ChunkTable, 'lackedCount' | 'lacking'>
+  readonly chunks: Pick<ChunkTable, 'lackedCount' | 'lacking' | 'spare'>
   /** Without a plan this device means to hold everything, and knows of all that there is. */
   keepsEverything(): boolean
   /** It can take no more. */
@@ -149,7 +149,7 @@ export class Reports {
   /** What a report would say, as far as it is cheap to know. */
   #stateNow(): string {
     const { ownShare, chunks, keepsEverything } = this.#p
-    const lacks = ownShare.plan ? ownShare.size : keepsEverything() ? chunks.lackedCount : -1
+    const lacks = ownShare.plan ? `${ownShare.size} ${chunks.spare.totals.elsewhere}` : keepsEverything() ? chunks.lackedCount : -1
     return `${ownShare.plan?.digest.toString('latin1') ?? ''} ${lacks} ${this.#p.isFull()} ${ownShare.plan ? ownShare.heldBytes : 0}`
   }
 

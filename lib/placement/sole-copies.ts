@@ -86,9 +86,12 @@ export class SoleCopies {
   /** Whether any other device could have copies. */
   get hasOthers(): boolean {
     const {
+      db,
       device,
       replica: { members, fencing },
     } = this.#p
+    // The copy of a backup never connects to the devices that it lists.
+    if (db.getMeta('backup_copy_ms') !== undefined) return false
     return members.all().some((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device))
   }
 
@@ -244,9 +247,9 @@ export class SoleCopies {
     const { chunks } = this.#p
     for (let from = 0; ;) {
       const rows = chunks.scan(from, SLICE_ROWS)
-      for (const { num, id, len, seg, refs } of rows) {
+      for (const { num, id, len, seg, isNeeded } of rows) {
         from = num
-        if (refs > 0 && seg !== ELSEWHERE && by[this.#groupOf(id)] < 0 && out.nums.add(num)) out.bytes += len
+        if (isNeeded && seg !== ELSEWHERE && by[this.#groupOf(id)] < 0 && out.nums.add(num)) out.bytes += len
       }
       if (rows.length < SLICE_ROWS) return
       await turn()
@@ -270,7 +273,7 @@ export class SoleCopies {
           if (covers.some((cover, i) => reached[i] >= seq && cover.has(group))) continue
           const num = chunks.findById(id)
           const row = num > 0 ? chunks.get(num) : undefined
-          if (row && row.seg !== ELSEWHERE && chunks.identity(num)!.refs > 0 && out.nums.add(num)) out.bytes += row.len
+          if (row && row.seg !== ELSEWHERE && chunks.identity(num)!.isNeeded && out.nums.add(num)) out.bytes += row.len
         }
         const wait = pause()
         if (wait) await wait

@@ -143,7 +143,7 @@ export class Replica {
       room: p.space, context: () => this.engine.ownLog?.context() ?? [], mayBeBehind: () => this.engine.isShared && this.engine.ownLog !== undefined,
     })
     this.#opened = { incarnation: journal.incarnation, seq: this.log.head(journal.incarnation).seq }
-    this.history = new History({ db, chunks: p.chunks, nowMs: () => p.clock.nowMs(), retentionMs: () => settings.retentionMs, touched: () => journal.touched(), gone })
+    this.history = new History({ db, chunks: p.chunks, rows, settings, nowMs: () => p.clock.nowMs(), touched: () => journal.touched(), gone })
     this.engine = p.makeEngine({
       tree: this.tree,
       applier: this.applier,

@@ -59,6 +59,8 @@ export class ServedNetwork implements DriveNetwork {
    */
   static async start(drive: Served, config: NetworkConfig, { onNotice, anyPort = false, httpSocket }: StartOptions): Promise<void> {
     const { db, journal, clock } = drive
+    // The copy of a backup would catch up with the other devices, and so with their deletions.
+    if (db.getMeta('backup_copy_ms') !== undefined) return
     if (rememberPeers(db, config.peers).length > 0) journal.touched()
     const open = async (port: number) => {
       const swarm = new Swarm(drive.swarmHost, { ...swarmOptions(config), port, peers: knownPeers(db), kept: keptAddresses(db, clock.nowMs()), httpSocket })

@@ -6,6 +6,7 @@
  * device cannot know what it is missing.
  */
 import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
+import { backupCopyNote } from './backup-warnings.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 
 export interface VerdictFacts {
@@ -44,7 +45,7 @@ const MAX_NAMED_GUESTS = 3
 
 /** Returns the most serious finding, with the rest in `others`. */
 export function verdictOf(facts: VerdictFacts): Verdict {
-  const { status, devices, keepers } = facts
+  const { devices, keepers } = facts
   const others = devices.filter((d) => !d.isThisDevice && d.role !== 'guest' && (d.isConnected || !d.isAway))
   const situation: Situation = {
     ...facts,
@@ -53,11 +54,7 @@ export function verdictOf(facts: VerdictFacts): Verdict {
     connected: others.filter((d) => d.isConnected),
     holders: others.filter((d) => (keepers ? keepers.has(d.device) : d.role !== 'read-only')),
   }
-  const findings = [
-    ...faults(situation),
-    ...(status.keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]),
-    ...chores(situation),
-  ].filter((finding) => finding !== undefined)
+  const findings = [...faults(situation), ...copiesAndChores(situation)].filter((finding) => finding !== undefined)
   findings.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level))
   const [first, ...rest] = findings
   if (first.level === 'safe' && facts.hasProblem)
@@ -66,6 +63,14 @@ export function verdictOf(facts: VerdictFacts): Verdict {
       others: findings,
     }
   return { ...headline(first, situation), others: rest }
+}
+
+function copiesAndChores(situation: Situation): (Finding | undefined)[] {
+  const { keyKind, backupCopyMs } = situation.status
+  if (backupCopyMs !== undefined)
+    return [finding('warning', 'backup-copy', 'Copy of a backup', `Read-only: ${backupCopyNote(backupCopyMs)}.`)]
+  const copies = keyKind === 'storage' ? storing(situation) : [arrival(situation), redundancy(situation)]
+  return [...copies, ...chores(situation)]
 }
 
 /** A drive without a network assumes that no daemon is running. A daemon that is still starting corrects that. */
@@ -219,8 +224,8 @@ function redundancy(situation: Situation): Finding {
 }
 
 /** A drive without other devices. */
-function lone({ status, devices }: Situation): Finding {
-  const { files, logicalBytes, chunks, backend } = status
+function lone({ status, devices, nowMs }: Situation): Finding {
+  const { files, logicalBytes, chunks, backend, backups = [] } = status
   const hasGuest = devices.some((d) => d.role === 'guest' && !d.isThisDevice)
   const advice = hasGuest
     ? undefined
@@ -237,6 +242,12 @@ function lone({ status, devices }: Situation): Finding {
     )
   const what = `${plural(files, 'file')} (${formatSize(logicalBytes)}) ${files === 1 ? 'exists' : 'exist'}`
   const where = backend?.storedBytes ? 'this device and its back end' : 'this device'
+  const backedUpMs = Math.max(0, ...backups.map((backup) => (backup.isOverdue ? 0 : (backup.lastSuccessMs ?? 0))))
+  if (backedUpMs > 0) {
+    const age = formatSpan(Math.max(0, nowMs - backedUpMs))
+    const text = `Changes since the last backup, ${age} ago, exist only on ${where}. ${alone}`
+    return finding('warning', 'lone', 'No other devices', text, advice)
+  }
   return finding('danger', 'lone', 'Only on this device', `${what} only on ${where}. ${alone}`, advice)
 }
 

@@ -17,6 +17,8 @@
  * This device also takes entries behind the end of a log, which no writer applies. Their chunks are not waited for, and
  * those that are here stay until their device has resynced.
  *
+ * Content that only the automatic history refers to stays if it is here and there is room, and is never fetched.
+ *
  * Marks are in the index (refs = 0), so that a restart goes on with them.
  *
  * Asking about 1,000 ids costs 32 KiB and some milliseconds of lookups, so going through all chunks every few minutes
@@ -35,6 +37,7 @@ import { keyOf, MAX_IDS } from '../swarm/messages.js'
 import { RELEASE_AFTER_MS } from '../limits.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
+import type { HistoryKeepers } from './history-keepers.js'
 
 /** A round by itself after changes: so soon if there was one that took little, else so late; and without any: history goes with time. */
 const SOON_ROUND_MS = 60_000
@@ -53,7 +56,7 @@ const REST_TIMES = 4
 const MAX_BEHIND_BYTES = 8 << 20
 
 /** Asks a connected device with the full key; undefined: none is there, or none answers. */
-export type AskReleases = (ids: Buffer[]) => Promise<DeadChunks | undefined>
+export type AskReleases = (ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>
 
 export interface ReleaseParts {
   chunks: ChunkTable
@@ -69,6 +72,9 @@ export interface ReleaseParts {
   /** Some of them are, now. */
   marked(): void
   compact(isAsked: boolean, report: GcReport, onProgress?: OnProgress): Promise<void>
+  keepers: HistoryKeepers
+  /** Whether the automatic history has to give way. */
+  isShortOfRoom(): boolean
   /** Default RELEASE_AFTER_MS. */
   afterMs?: number
 }
@@ -80,6 +86,8 @@ export class GarbageCollector {
   #running: Promise<unknown> | null = null
   /** Somebody waits for a round of their own. */
   #isHurried = false
+  /** The current round frees the automatic history too. */
+  #freesHistory = false
   #isClosed = false
   /** The last mark that was made; what is marked when the store is opened counts as marked then. */
   #markedMs: number
@@ -99,6 +107,8 @@ export class GarbageCollector {
     this.#ticker = new Alarm(parts.timers).every(TICK_MS, () => this.#tick())
   }
 
+  get keepers(): HistoryKeepers { return this.#p.keepers }
+
   get #afterMs(): number { return this.#p.afterMs ?? RELEASE_AFTER_MS }
 
   /** Somebody was told that a chunk is here, or was given it. */
@@ -108,11 +118,12 @@ export class GarbageCollector {
   }
 
   /** A round at once. EBUSY: nobody is there who could say what is needed. */
-  async run(report: GcReport, onProgress?: OnProgress): Promise<void> {
+  async run(report: GcReport, onProgress?: OnProgress, keepHistory = false): Promise<void> {
     this.#isHurried = true
     this.#wake()
     while (this.#running) await this.#running.catch(() => {})
     this.#isHurried = false
+    this.#freesHistory = !keepHistory
     const round = this.#round(true, report, onProgress)
     this.#running = round.finally(() => { this.#running = null })
     this.#running.catch(() => {})
@@ -126,7 +137,10 @@ export class GarbageCollector {
     if (nowMs < this.#retryMs) return
     const state = [...log.heads()].join(' ')
     const sinceMs = nowMs - this.#roundMs
-    if (sinceMs < (state === this.#seen ? IDLE_ROUND_MS : this.#pauseMs)) return this.#lookForStuck(nowMs)
+    const wasFreeing = this.#freesHistory
+    this.#freesHistory = sinceMs >= SOON_ROUND_MS ? this.#p.isShortOfRoom() : wasFreeing
+    const isDue = sinceMs >= (state === this.#seen ? IDLE_ROUND_MS : this.#pauseMs) || (this.#freesHistory && !wasFreeing)
+    if (!isDue) return this.#lookForStuck(nowMs)
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
     this.#running = this.#round(false, report).then((isDone) => {
       if (!isDone) {
@@ -150,15 +164,15 @@ export class GarbageCollector {
     if (at !== this.#stuck.at) this.#stuck = { at, sinceMs: nowMs, retries: 0 }
     if (at === '' || nowMs - this.#stuck.sinceMs < Backoff.delayMs(STUCK_MS, MAX_STUCK_MS, this.#stuck.retries)) return
     this.#stuck = { at, sinceMs: nowMs, retries: this.#stuck.retries + 1 }
-    this.#running = this.#markDead(rows, false).catch((e: Error) => {
+    this.#running = this.#markDead(rows, false, true).catch((e: Error) => {
       if (!this.#isClosed && !journal.stopped) process.emitWarning(`cannot check whether missing chunks are still needed: ${e.message}`)
     }).finally(() => { this.#running = null })
   }
 
   /** Asks about these. False: nobody answered. */
-  async #markDead(rows: { num: number; id: Buffer }[], isAsked: boolean): Promise<boolean> {
+  async #markDead(rows: { num: number; id: Buffer }[], isAsked: boolean, withoutHistory: boolean): Promise<boolean> {
     const { chunks, journal, timers, marked } = this.#p
-    const dead = await this.#dead(rows.map((r) => r.id), isAsked)
+    const dead = await this.#dead(rows.map((r) => r.id), isAsked, withoutHistory)
     if (!dead) return false
     let isAny = false
     for (const r of rows) if (dead.has(keyOf(r.id)) && chunks.mark(r.num, true)) isAny = true
@@ -180,9 +194,9 @@ export class GarbageCollector {
       const rows = chunks.scan(from, MAX_IDS)
       if (rows.length === 0) break
       from = rows[rows.length - 1]!.num
-      const live = rows.filter((r) => r.refs > 0)
+      const live = rows.filter((r) => r.isNeeded)
       if (live.length === 0) continue
-      if (!await this.#markDead(live, isAsked)) return false
+      if (!await this.#markDead(live, isAsked, this.#freesHistory)) return false
       onProgress?.({ phase: 'asking which chunks are in use', done: done += live.length, total: 0, unit: 'chunks' })
     }
     if (chunks.dead(0, 1).length > 0 && !await this.#release(isAsked, report, onProgress)) return false
@@ -197,8 +211,13 @@ export class GarbageCollector {
       const rows = chunks.dead(from, MAX_IDS)
       if (rows.length === 0) return true
       from = rows[rows.length - 1]!.num
-      const dead = await this.#dead(rows.map((r) => r.id), isAsked)
-      if (!dead) return false
+      const dead = new Set<string>()
+      for (const isHere of [true, false]) {
+        const ids = rows.filter((r) => (chunks.get(r.num)?.seg !== ELSEWHERE) === isHere).map((r) => r.id)
+        const answer = ids.length > 0 ? await this.#dead(ids, isAsked, this.#freesHistory || !isHere) : []
+        if (!answer) return false
+        for (const id of answer) dead.add(id)
+      }
       for (const r of rows) {
         // The mark may have been taken back while the answer was on its way.
         if (chunks.identity(r.num)?.refs !== 0) continue
@@ -239,10 +258,10 @@ export class GarbageCollector {
   }
 
   /** Those of `ids` that nobody needs; undefined: that is not known. */
-  async #dead(ids: Buffer[], isAsked: boolean): Promise<Set<string> | undefined> {
+  async #dead(ids: Buffer[], isAsked: boolean, withoutHistory: boolean): Promise<Set<string> | undefined> {
     const { timers } = this.#p
     const startMs = timers.nowMs()
-    const answer = await this.ask?.(ids)
+    const answer = await this.ask?.(ids, withoutHistory)
     if (!answer || this.#isClosed || this.#p.journal.stopped) return undefined
     const needed = this.#namedBehind(answer)
     if (!needed) return undefined

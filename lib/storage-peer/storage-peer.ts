@@ -6,7 +6,7 @@
  * Owns its store as a Drive does; `close` may be called twice.
  */
 import { join } from 'node:path'
-import type { DeviceStatus, DriveApi, DriveStatus, FsckProblem, FsckReport, GcReport, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
+import type { DeviceStatus, DriveApi, DriveStatus, FsckProblem, FsckReport, GcOptions, GcReport, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
@@ -152,10 +152,11 @@ export class StoragePeer extends Unreadable implements DriveApi {
   }
 
   /** Asks which chunks nobody needs any more, and gives their space back. EBUSY: nobody is there who could say. */
-  async gc(onProgress?: OnProgress): Promise<GcReport> {
+  async gc(onProgress?: OnProgress, { keepHistory, purgeHistory }: GcOptions = {}): Promise<GcReport> {
+    if (purgeHistory) throw fail('KEY_KIND', 'purging the history requires a device with the full key')
     this.journal.check()
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
-    await this.garbageCollector.run(report, onProgress)
+    await this.garbageCollector.run(report, onProgress, keepHistory)
     return report
   }
 

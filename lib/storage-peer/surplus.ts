@@ -92,10 +92,10 @@ export class Surplus {
     for (let from = 0; ;) {
       if (!this.#mayGo(plan)) return true
       const rows = chunks.scan(from, SLICE_ROWS)
-      for (const { num, id, seg, refs } of rows) {
+      for (const { num, id, seg, isNeeded } of rows) {
         from = num
         // What is dead goes by another way.
-        if (seg <= 0 || refs === 0 || plan.isMine(id)) continue
+        if (seg <= 0 || !isNeeded || plan.isMine(id)) continue
         batch.push({ num, id })
         if (batch.length >= BATCH_CHUNKS) await go()
       }

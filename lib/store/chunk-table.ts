@@ -13,6 +13,7 @@ import { DamagedChunks } from './damaged-chunks.js'
 import { PAGE_BYTES } from './index/connect.js'
 import type { Database, Statement } from './index/database.js'
 import { MANY_ROWS, ManyRows } from './index/many-rows.js'
+import { byDelta, SpareChunks } from './spare-chunks.js'
 import { Signal } from '../util/signal.js'
 
 /** In place of a segment: the chunk is known, and its bytes must be fetched (file/fetch.ts). */
@@ -54,6 +55,8 @@ const LISTED = '(SELECT value FROM json_each(?))'
 export class ChunkTable {
   /** Chunks that were found damaged: not to be deduplicated against, nor said to be here. */
   readonly bad: DamagedChunks
+  /** Chunks that only the automatic history refers to. They have `refs`, but are not needed (`isNeeded`). */
+  readonly spare: SpareChunks
   readonly #db: Database
   #byId: Statement | undefined
   #elsewhere: Statement | undefined
@@ -65,6 +68,7 @@ export class ChunkTable {
   /** No row has one of these as its h48. */
   readonly #absent = new Set<number>()
   readonly #watches = new Set<Set<number>>()
+  readonly #holds = new Set<(num: number) => boolean>()
   readonly #byH: Statement
   readonly #byNum: Statement
   readonly #insert: ManyRows
@@ -82,6 +86,7 @@ export class ChunkTable {
     const sql = db.sql
     this.#db = db
     this.bad = new DamagedChunks(db)
+    this.spare = new SpareChunks(db)
     this.#next = ((sql.prepare('SELECT max(num) AS n FROM chunk').get() as { n: number | null }).n ?? 0) + 1
     if (this.#next > INDEX_EARLY_CHUNKS) {
       // On a full disk, or with a damaged page, the drive opens all the same.
@@ -92,7 +97,7 @@ export class ChunkTable {
     this.#insert = new ManyRows(sql, 'INSERT INTO chunk(num, h48, len, refs, seg, off, id, h)', 8)
     this.#insertInline = sql.prepare('INSERT INTO chunk_inline VALUES (?,?)')
     this.#inline = sql.prepare('SELECT data FROM chunk_inline WHERE num = ?').raw(true) as Statement
-    this.#idOf = sql.prepare('SELECT id, h, len, refs FROM chunk WHERE num = ?').raw(true) as Statement
+    this.#idOf = sql.prepare('SELECT id, h, len, refs, past FROM chunk WHERE num = ?').raw(true) as Statement
     this.#addRefs = sql.prepare(`UPDATE chunk SET refs = refs + ? WHERE num IN ${LISTED}`)
     this.#turned = sql.prepare(`SELECT json_group_array(json_array(refs, seg, len)) FROM chunk
       WHERE num IN ${LISTED} AND seg > 0 AND +refs IN (0, ?)`).pluck()
@@ -140,23 +145,23 @@ export class ChunkTable {
     return 0
   }
 
-  /** Whether nothing refers to the chunk with this id, or it is not known. After indexIds; before, of none can it be said. */
+  /** Whether the chunk with this id is not needed, or it is not known. After indexIds; before, of none can it be said. */
   isUnused(id: Buffer): boolean {
     if (!this.#byId) return false
     const num = this.findById(id)
-    return num === 0 || this.identity(num)!.refs <= 0
+    return num === 0 || !this.identity(num)!.isNeeded
   }
 
   /** Chunks from `num` on that are not here. */
-  elsewhere(num: number, limit: number): { num: number; id: Buffer; len: number; refs: number }[] {
-    this.#elsewhere ??= this.#db.sql.prepare(`SELECT num, id, len, refs FROM chunk WHERE seg = ${ELSEWHERE} AND num > ? ORDER BY num LIMIT ?`).raw(true) as Statement
-    return (this.#elsewhere.all(num, limit) as [number, Buffer, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], refs: r[3] }))
+  elsewhere(num: number, limit: number): { num: number; id: Buffer; len: number; isNeeded: boolean }[] {
+    this.#elsewhere ??= this.#db.sql.prepare(`SELECT num, id, len, refs > past FROM chunk WHERE seg = ${ELSEWHERE} AND num > ? ORDER BY num LIMIT ?`).raw(true) as Statement
+    return (this.#elsewhere.all(num, limit) as [number, Buffer, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], isNeeded: r[3] === 1 }))
   }
 
   /** Chunks behind `num`, in the order of their numbers, dead ones too. */
-  scan(num: number, limit: number): { num: number; id: Buffer; len: number; seg: number; refs: number }[] {
-    this.#scan ??= this.#db.sql.prepare('SELECT num, id, len, seg, refs FROM chunk WHERE num > ? ORDER BY num LIMIT ?').raw(true) as Statement
-    return (this.#scan.all(num, limit) as [number, Buffer, number, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], seg: r[3], refs: r[4] }))
+  scan(num: number, limit: number): { num: number; id: Buffer; len: number; seg: number; isNeeded: boolean }[] {
+    this.#scan ??= this.#db.sql.prepare('SELECT num, id, len, seg, refs > past FROM chunk WHERE num > ? ORDER BY num LIMIT ?').raw(true) as Statement
+    return (this.#scan.all(num, limit) as [number, Buffer, number, number, number][]).map((r) => ({ num: r[0], id: r[1], len: r[2], seg: r[3], isNeeded: r[4] === 1 }))
   }
 
   /** Where nothing is counted, since nothing can be read: marks that nobody needs a chunk, or takes that back. False: it was so. */
@@ -178,18 +183,19 @@ export class ChunkTable {
 
   /** Damaged ones that are not dead. */
   damaged(): number[] {
-    return [...this.bad].filter((num) => (this.identity(num)?.refs ?? 0) > 0)
+    return [...this.bad].filter((num) => this.identity(num)?.isNeeded)
   }
 
   /** How many are not here, or damaged; dead ones that are still to be dropped among them. Cheap: counts an index. */
   get lackedCount(): number {
     this.#countElsewhere ??= this.#db.sql.prepare(`SELECT count(*) FROM chunk WHERE seg = ${ELSEWHERE}`).pluck()
-    return (this.#countElsewhere.get() as number) + this.bad.size
+    const bad = this.spare.isInUse ? this.damaged().length : this.bad.size
+    return (this.#countElsewhere.get() as number) - this.spare.totals.elsewhere + bad
   }
 
   /** Some that are not here, or damaged, and not dead. */
   lacking(limit: number): { id: Buffer; len: number }[] {
-    const rows = this.#db.sql.prepare(`SELECT id, len FROM chunk WHERE seg = ${ELSEWHERE} AND refs > 0 LIMIT ?`).all(limit) as { id: Buffer; len: number }[]
+    const rows = this.#db.sql.prepare(`SELECT id, len FROM chunk WHERE seg = ${ELSEWHERE} AND refs > past LIMIT ?`).all(limit) as { id: Buffer; len: number }[]
     return [...rows, ...this.damaged().slice(0, limit - rows.length).map((num) => this.identity(num)!)]
   }
 
@@ -205,9 +211,11 @@ export class ChunkTable {
     return row.seg === 0 || store.holds(row.seg, row.off, sealedLength(row.len))
   }
 
-  identity(num: number): { id: Buffer; h: Buffer; len: number; refs: number } | undefined {
-    const row = this.#idOf.get(num) as [Buffer, Buffer, number, number] | undefined
-    return row && { id: row[0], h: row[1], len: row[2], refs: row[3] + (this.#deltas.get(num) ?? 0) }
+  identity(num: number): { id: Buffer; h: Buffer; len: number; refs: number; isNeeded: boolean } | undefined {
+    const row = this.#idOf.get(num) as [Buffer, Buffer, number, number, number] | undefined
+    if (!row) return undefined
+    const refs = row[3] + (this.#deltas.get(num) ?? 0)
+    return { id: row[0], h: row[1], len: row[2], refs, isNeeded: refs > row[4] + this.spare.pending(num) }
   }
 
   /** The sealed bytes of an inline chunk. */
@@ -256,6 +264,17 @@ export class ChunkTable {
     return { named, stop: () => void this.#watches.delete(named) }
   }
 
+  /** Keeps these chunks from garbage collection even if nothing refers to them, until the result is called. */
+  hold(isHeld: (num: number) => boolean): () => void {
+    this.#holds.add(isHeld)
+    return () => void this.#holds.delete(isHeld)
+  }
+
+  isHeld(num: number): boolean {
+    for (const isHeld of this.#holds) if (isHeld(num)) return true
+    return false
+  }
+
   /** Something names `num` now: an extent, or an entry that cannot be read here. */
   noteNamed(num: number): void { for (const named of this.#watches) named.add(num) }
 
@@ -268,14 +287,12 @@ export class ChunkTable {
   /** Before each commit. */
   flush(): void {
     for (const num of this.bad.flush()) this.#follow(num)
+    this.spare.flush(this.#deltas, () => this.#writeRefs())
+  }
+
+  #writeRefs(): void {
     if (this.#deltas.size === 0) return
-    const byDelta = new Map<number, number[]>()
-    this.#deltas.forEach((delta, num) => {
-      const nums = byDelta.get(delta)
-      if (nums) nums.push(num)
-      else if (delta !== 0) byDelta.set(delta, [num])
-    })
-    for (const [delta, nums] of byDelta) {
+    for (const [delta, nums] of byDelta(this.#deltas)) {
       const list = JSON.stringify(nums)
       this.#addRefs.run(delta, list)
       // These had references before or have some now, and not both.
@@ -318,7 +335,7 @@ export class ChunkTable {
   /** The same sealed bytes lie elsewhere in the store now (compaction, from inline into a segment), damaged or not. */
   relocate(num: number, seg: number, off: number): void {
     this.moved.emit()
-    this.#move.run(seg, off, num)
+    this.spare.across(num, () => this.#move.run(seg, off, num))
     this.#removeInline.run(num)
     if (this.bad.has(num)) return
     if (seg !== ELSEWHERE) this.ownShare?.came(num)

@@ -10,7 +10,7 @@ export interface Counts {
   chunks: { here: number; hereBytes: number; owed: number; owedBytes: number; inline: number; inlineBytes: number }
 }
 
-const CHUNKS = Object.entries({ here: 'seg >= 0', owed: `seg = ${ELSEWHERE} AND refs > 0`, inline: 'seg = 0' })
+const CHUNKS = Object.entries({ here: 'seg >= 0', owed: `seg = ${ELSEWHERE} AND refs > past`, inline: 'seg = 0' })
   .map(
     ([name, which]) =>
       `count(*) FILTER (WHERE ${which}) AS ${name}, ifnull(sum(len) FILTER (WHERE ${which}), 0) AS ${name}Bytes`,

@@ -4,6 +4,8 @@ export interface RoomMaker {
   makeRoom(bytes: number): Promise<boolean> | undefined
   /** Bytes of garbage that compaction can free. */
   reclaimableBytes(): number
+  /** Bytes that only the automatic history takes. It gives them up when a write needs them. */
+  historyBytes(): number
   /** Bytes of local segments that can be removed because a back end has them. */
   droppableBytes(): number
   /** Whether a chunk that was fetched should be stored. `bytes` includes the chunks that are waiting for the disk. */
@@ -13,6 +15,14 @@ export interface RoomMaker {
 export const NO_ROOM_MAKER: RoomMaker = {
   makeRoom: () => undefined,
   reclaimableBytes: () => 0,
+  historyBytes: () => 0,
   droppableBytes: () => 0,
   mayKeep: () => true,
+}
+
+/** Tries each way of making room until one succeeds. Undefined if none has anything to try. */
+export function firstToMakeRoom([first, ...rest]: (() => Promise<boolean> | undefined)[]):
+  Promise<boolean> | undefined {
+  if (!first) return undefined
+  return first()?.then((isMade) => isMade || (firstToMakeRoom(rest) ?? false)) ?? firstToMakeRoom(rest)
 }

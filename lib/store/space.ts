@@ -163,7 +163,7 @@ export class Space {
   /** Bytes that programs may still write, as statfs on the mount tells: with what is collected when a write needs it. */
   availableBytes(dirty: number): number {
     this.#ask()
-    return Math.max(0, Math.floor((this.#free + this.roomMaker.to.reclaimableBytes() + this.roomMaker.to.droppableBytes() - this.#margin - this.#content.missing) / SEALED_TIMES) - dirty)
+    return Math.max(0, Math.floor((this.#free + this.roomMaker.to.reclaimableBytes() + this.roomMaker.to.historyBytes() + this.roomMaker.to.droppableBytes() - this.#margin - this.#content.missing) / SEALED_TIMES) - dirty)
   }
 
   readonly roomMaker = new Port(NO_ROOM_MAKER)

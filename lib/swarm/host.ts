@@ -68,9 +68,15 @@ export interface SwarmHost {
   /** Who waits for chunks to be mended; absent: nobody. */
   readonly repair?: { readonly repairProgress: Pick<Repair['repairProgress'], 'chunkFetcher'> }
   /** On a device that reads the drive's state: which of these chunks nobody needs; undefined: it cannot say. */
-  deadChunks?(ids: Buffer[]): DeadChunks | undefined
+  deadChunks?(ids: Buffer[], withoutHistory?: boolean): DeadChunks | undefined
   /** On one that does not: asks the others. */
-  readonly garbageCollector?: { ask: ((ids: Buffer[]) => Promise<DeadChunks | undefined>) | null; /** Somebody counts on this chunk. */ counted(num: number): void }
+  readonly garbageCollector?: {
+    ask: ((ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>) | null
+    /** Somebody counts on this chunk. */
+    counted(num: number): void
+    /** As lib/storage-peer/history-keepers.ts. */
+    readonly keepers: { seen(device: string): void; answered(device: string, cutMs: number | undefined): void; mayAnswer(device: string): boolean }
+  }
   /** Where sealed chunks lie: lib/store/segments/segments.ts. */
   readonly store: {
     pathOf(segment: number): string

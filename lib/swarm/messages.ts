@@ -194,9 +194,9 @@ export interface Proof { type: 'proof'; id: Buffer; mac: Buffer }
 // --- what nobody needs any more: lib/storage-peer/garbage-collector.ts ---
 
 /** From a device that cannot read the drive's state to one with the full key: which of these does nobody need? Answered by one `releases`; none before that is asked again. */
-export interface AskReleases { type: 'askReleases'; ids: Buffer[] }
+export interface AskReleases { type: 'askReleases'; ids: Buffer[]; withoutHistory?: boolean }
 /** Of those that were asked about: to which nothing refers that is in these logs, nor can refer again. No logs: the sender cannot say. */
-export interface Releases { type: 'releases'; logs: AnsweredLog[]; ids: Buffer[] }
+export interface Releases { type: 'releases'; logs: AnsweredLog[]; ids: Buffer[]; historyCutMs?: number }
 
 // --- the peer itself: the host ---
 

@@ -280,6 +280,7 @@ export class Peers {
     if (certificate?.role === 'full') this.#keeper?.up(peer, 'full')
     else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage')
     this.#anew.up(peer)
+    this.#garbageCollector.up(peer)
     if (certificate?.role === 'full' && this.#drive.keys.canWrite && hello.features?.includes('locks')) {
       this.#drive.delegations?.up(peer, (m) => this.#send(peer, m, 'now'))
     }
@@ -348,7 +349,7 @@ export class Peers {
         this.#keeper?.message(peer, m)
         return
       case 'askReleases':
-        this.#garbageCollector.asked(peer, m.ids)
+        this.#garbageCollector.asked(peer, m.ids, m.withoutHistory)
         return
       case 'releases':
         this.#garbageCollector.answered(peer, m)

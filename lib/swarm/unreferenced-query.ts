@@ -34,25 +34,39 @@ export class ReleaseLink {
 
   constructor(host: ReleaseLinkHost) {
     this.#p = host
-    if (host.drive.garbageCollector) host.drive.garbageCollector.ask = (ids) => this.#ask(ids)
+    if (host.drive.garbageCollector) host.drive.garbageCollector.ask = (ids, withoutHistory) => this.#ask(ids, withoutHistory)
   }
 
-  async #ask(ids: Buffer[]): Promise<Releases | undefined> {
+  /** A peer has connected, or has been enrolled. */
+  up(peer: Peer): void {
+    if (this.#p.peers.get(peer)?.certificate?.role === 'full' && this.#knowsAutoHistory(peer)) this.#p.drive.garbageCollector?.keepers.seen(peer)
+  }
+
+  /** An older dfs would take the fields about history for a malformed message. */
+  #knowsAutoHistory(peer: Peer): boolean { return this.#p.peers.get(peer)?.hello?.features?.includes('history') ?? false }
+
+  async #ask(ids: Buffer[], withoutHistory: boolean): Promise<Releases | undefined> {
+    const { keepers } = this.#p.drive.garbageCollector!
     if (this.#asking) return undefined
     const full = [...this.#p.peers].filter(([, p]) => p.certificate?.role === 'full').map(([peer]) => peer)
     full.sort((a, b) => Number(b === this.#last) - Number(a === this.#last))
+    for (const peer of full) this.up(peer)
+    const answers = new Map<Peer, Releases>()
     for (const peer of full) {
-      const answer = await this.#one(peer, ids)
+      const isKeeper = this.#knowsAutoHistory(peer)
+      const answer = await this.#one(peer, ids, withoutHistory && isKeeper)
       if (this.#isClosed) return undefined
-      if (answer && answer.logs.length > 0) {
-        this.#last = peer
-        return answer
-      }
+      if (!answer || answer.logs.length === 0) continue
+      if (isKeeper) keepers.answered(peer, answer.historyCutMs)
+      answers.set(peer, answer)
+      // This answer may show that an earlier one came from the device with the longest history.
+      const best = [...answers.keys()].find((one) => withoutHistory || keepers.mayAnswer(one))
+      if (best !== undefined) return answers.get((this.#last = best))
     }
     return undefined
   }
 
-  #one(peer: Peer, ids: Buffer[]): Promise<Releases | undefined> {
+  #one(peer: Peer, ids: Buffer[], withoutHistory: boolean): Promise<Releases | undefined> {
     if (this.#isClosed || !this.#p.peers.has(peer)) return Promise.resolve(undefined)
     return new Promise((resolve) => {
       const stop = this.#p.drive.timers.after(ANSWER_MS, () => this.#asking?.end(undefined))
@@ -62,7 +76,7 @@ export class ReleaseLink {
         resolve(answer)
       }
       this.#asking = { peer, ids: new Set(ids.map((id) => id.toString('latin1'))), end }
-      this.#p.send(peer, { type: 'askReleases', ids })
+      this.#p.send(peer, { type: 'askReleases', ids, ...(withoutHistory && { withoutHistory }) })
     })
   }
 
@@ -74,18 +88,22 @@ export class ReleaseLink {
   }
 
   /** One question of each at a time, in a turn of its own; more than that nobody asks. */
-  asked(peer: Peer, ids: Buffer[]): void {
+  asked(peer: Peer, ids: Buffer[], withoutHistory = false): void {
     const { drive, send } = this.#p
     if (this.#waiting.has(peer)) return
     this.#waiting.add(peer)
     drive.timers.soon(() => {
       this.#waiting.delete(peer)
       if (this.#isClosed || !this.#p.peers.has(peer)) return
-      const dead = drive.journal.stopped || this.#p.isReplaced() ? undefined : drive.deadChunks?.(ids)
+      const dead = drive.journal.stopped || this.#p.isReplaced() ? undefined : drive.deadChunks?.(ids, withoutHistory)
       const logs = dead?.logs ?? []
       // An older dfs would take the ends for a malformed message.
       const knowsEnds = this.#p.peers.get(peer)!.hello?.features?.includes('saves')
-      send(peer, { type: 'releases', logs: knowsEnds ? logs.map((log) => ({ ...log, end: this.#endOf(log, logs) })) : logs, ids: dead?.ids ?? [] })
+      const historyCutMs = this.#knowsAutoHistory(peer) ? dead?.historyCutMs : undefined
+      send(peer, {
+        type: 'releases', logs: knowsEnds ? logs.map((log) => ({ ...log, end: this.#endOf(log, logs) })) : logs, ids: dead?.ids ?? [],
+        ...(historyCutMs !== undefined && { historyCutMs }),
+      })
     })
   }
 

@@ -100,7 +100,10 @@ export function encode(m: Message): Buffer {
       break
     case 'plan': w.bytes(m.plan); break
     case 'report': w.bytes(m.report); break
-    case 'askReleases': writeIds(w, m.ids); break
+    case 'askReleases':
+      writeIds(w, m.ids)
+      if (m.withoutHistory !== undefined) w.byte(Number(m.withoutHistory))
+      break
     case 'askFactors': w.fixed(m.hashes); break
     case 'factors':
       w.uint(m.buckets.length)
@@ -117,7 +120,8 @@ export function encode(m: Message): Buffer {
         w.uint(log.seq)
       }
       writeIds(w, m.ids)
-      if (m.logs.some(({ end }) => end)) for (const { end = 'open' } of m.logs) w.byte(LOG_ENDS.indexOf(end))
+      if (m.historyCutMs !== undefined || m.logs.some(({ end }) => end)) for (const { end = 'open' } of m.logs) w.byte(LOG_ENDS.indexOf(end))
+      if (m.historyCutMs !== undefined) w.uint(m.historyCutMs)
       break
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return encodeStreamMessage(m)
     case 'lockAsk': case 'lockAnswer': writeLockMessage(w, m); break
@@ -195,13 +199,14 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'status': return { type, capacityBytes: r.uint(), usedBytes: r.uint(), owedBytes: r.uint(), keepsEverything: r.flag(), plan: r.fixed(HASH_BYTES) }
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
     case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }
-    case 'askReleases': return { type, ids: readIds(r) }
+    case 'askReleases': return { type, ids: readIds(r), ...(r.left > 0 && { withoutHistory: r.flag() }) }
     case 'askFactors': return { type, hashes: r.fixed(FACTOR_BUCKETS * 8) }
     case 'factors': return { type, buckets: r.list(0, FACTOR_BUCKETS, 2, () => readBucket(r)) }
     case 'releases': {
       const logs = r.list(0, MAX_HAVE_LOGS, INCARNATION_BYTES + DEVICE_BYTES + 1, () => ({ ...readName(r), seq: r.atLeast(1) }))
       const ids = readIds(r, 0)
-      return { type, logs: r.left > 0 ? logs.map((log) => ({ ...log, end: r.oneOf(LOG_ENDS) })) : logs, ids }
+      const ended = r.left > 0 ? logs.map((log) => ({ ...log, end: r.oneOf(LOG_ENDS) })) : logs
+      return { type, logs: ended, ids, ...(r.left > 0 && { historyCutMs: r.uint() }) }
     }
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return readStreamMessage(type, r)
     case 'lockAsk': case 'lockAnswer': return readLockMessage(type, r)

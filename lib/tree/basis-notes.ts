@@ -8,6 +8,7 @@ import { S_IFDIR, S_IFMT, type Inode } from './inode.js'
 import { copyOf } from './merge-steps.js'
 import type { Rows } from './rows.js'
 import { describe, extentsOf } from './seen-file.js'
+import { SystemFolder } from './system-folder.js'
 import type { Tree } from './tree.js'
 import type { UndoRecord } from './undo-record.js'
 
@@ -27,6 +28,7 @@ export class BasisNotes {
   readonly isOn: () => boolean
   readonly #tree: Tree
   readonly #rows: Rows
+  readonly #systemFolder: SystemFolder
   /** Keyed by the name that has become free, or by inode after an exchange, which frees no name. Two generations. */
   #moved = new Map<string | number, Moved>()
   #movedEarlier = new Map<string | number, Moved>()
@@ -36,6 +38,7 @@ export class BasisNotes {
     this.isOn = isOn
     this.#tree = tree
     this.#rows = tree.rows
+    this.#systemFolder = new SystemFolder(tree)
   }
 
   /** Sets the basis of an op that is about to get the id `id`. An op that is submitted again loses its former basis. */
@@ -92,7 +95,8 @@ export class BasisNotes {
     if (op.type !== 'create' && (op.type !== 'rename' || op.exchange)) return false
     const name = op.type === 'create' ? op.name : op.newName
     const dir = isConflictName(name) ? this.#rows.get(op.type === 'create' ? op.parent : op.newParent) : undefined
-    return dir !== undefined && this.#tree.lookup(dir, plainName(name)) !== 0
+    // A snapshot may contain both sides of a conflict, but nobody can resolve it there.
+    return dir !== undefined && this.#tree.lookup(dir, plainName(name)) !== 0 && !this.#systemFolder.contains(dir)
   }
 
   #basisOf(op: BasedOp, id: number): Basis | undefined {

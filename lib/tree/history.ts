@@ -8,7 +8,7 @@
  *   after which changes were not kept, and go;
  * - each extent of a row holds a reference to its chunk;
  * - an inode without a name whose last name a row has taken is not reaped;
- * - everything from `fromMs` on can be had back.
+ * - everything from `fromMs` on can be had back, except versions that `dropOldestVersion` has replaced by a gap.
  *
  * History is written only when ops are final, so nothing of it is ever undone and merging knows nothing of it. Rows
  * written when ops are applied would be twice the work while entries arrive late, and the retention would have to be
@@ -22,6 +22,8 @@ import type { Database, Statement } from '../store/index/database.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import { RecentMap } from '../util/recent-map.js'
 import { CLOCK_TOLERANCE_MS, EntryArrivals, type ArrivedEntry } from './arrivals.js'
+import type { Rows } from './rows.js'
+import { Settings } from './settings.js'
 import { StepClock, type Evidence, type Recorded } from './step-clock.js'
 import { notBefore, stepsOf, type ContentStep, type ExtentBefore, type How, type NameStep, type Step } from './steps.js'
 import type { UndoRecord } from './undo-record.js'
@@ -51,12 +53,15 @@ const MARK_MOVED = `how = CASE what WHEN 1 THEN ${MOVED} ELSE how END`
 const WHAT: Step['what'][] = ['birth', 'content', 'name']
 const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
 
+/** Why the automatic history is cut short. */
+export type CutReason = 'space' | 'request'
+
 export interface HistoryParts {
   db: Database
   chunks: ChunkTable
   nowMs(): number
-  /** How long what was is kept, milliseconds; 0: not at all. */
-  retentionMs(): number
+  rows: Pick<Rows, 'retired' | 'flush' | 'isOrphan'>
+  settings: Pick<Settings, 'retentionMs' | 'isRetentionAuto' | 'purgeMark'>
   /** Rows were changed outside of an op. */
   touched(): void
   /** Nothing holds an inode without a name any more. */
@@ -84,8 +89,10 @@ export class History {
   #next = 1
   #first = 1
   #fromMs = Infinity
+  #purgeMark: string | undefined
   /** Rows up to this one are as coarse as they get. */
   #coarse = 0
+  #rowCount: number | undefined
   readonly #insert: Statement
   readonly #insertExtent: Statement
   readonly #last: Statement
@@ -123,7 +130,10 @@ export class History {
     this.reload()
   }
 
-  retentionMs(): number { return this.#p.retentionMs() }
+  retentionMs(): number { return this.#p.settings.retentionMs }
+
+  /** Whether it gives way when space is short (lib/history/history-budget.ts). */
+  get isAuto(): boolean { return this.#p.rows.retired.isOn }
 
   /** At open, and after the tables were filled from outside (a snapshot). */
   reload(): void {
@@ -135,6 +145,8 @@ export class History {
     this.#isOn = this.#fromMs !== Infinity && db.getMeta('history_on') === 1
     this.#next = Math.max((max ?? 0) + 1, this.#first)
     this.#coarse = 0
+    this.#rowCount = undefined
+    this.#purgeMark = this.#p.settings.purgeMark
     this.#resetClock()
   }
 
@@ -150,7 +162,31 @@ export class History {
   isOn(fromMs?: number): boolean {
     const on = this.retentionMs() > 0
     if (on !== this.#isOn) this.#switch(on, Math.min(fromMs ?? Infinity, this.#p.nowMs()))
+    const { settings, rows, touched } = this.#p
+    if (settings.purgeMark !== this.#purgeMark) this.#purge()
+    if (settings.isRetentionAuto !== this.isAuto) {
+      rows.flush()
+      rows.retired.turn(settings.isRetentionAuto)
+      touched()
+    }
     return on
+  }
+
+  /**
+   * Gives up all rows so far; `sweep` drops them. It runs when the purge is applied, and again when it is final. Rows
+   * are of final ops, so both times they all precede the purge, whatever the clocks say.
+   */
+  #purge(): void {
+    const { db, settings, nowMs, touched } = this.#p
+    this.#purgeMark = settings.purgeMark
+    if (!this.#isOn) return
+    this.#first = this.#next
+    this.#fromMs = Math.max(this.#fromMs, Math.floor(Math.min(nowMs(), Number(this.#purgeMark) || Infinity)))
+    db.setMeta('history_first', this.#first)
+    db.setMeta('history_from', this.#fromMs)
+    db.setMeta('history_cut', 0)
+    db.setMeta('history_cut_for_space', 0)
+    touched()
   }
 
   #switch(on: boolean, fromMs: number): void {
@@ -227,6 +263,7 @@ export class History {
   note(op: Op, id: number, record: UndoRecord, keyMs: number): void {
     const evidence = this.evidence(id, keyMs)
     this.#arrivals.release(id)
+    if (Settings.isPurge(op)) this.#purge()
     if (record.length === 0) return
     const { chunks } = this.#p
     const { nowMs } = evidence
@@ -255,6 +292,8 @@ export class History {
 
   #add(s: Exclude<Step, ContentStep>, nowMs: number): void {
     this.#isEmpty = false
+    this.#count(1)
+    if (s.what === 'name' && s.isGone && this.#p.rows.isOrphan(s.was)) this.#p.rows.retired.add(s.was)
     if (s.what === 'birth') this.#insert.run(this.#next++, s.ino, 0, HOW.indexOf(s.how), s.op, s.tMs, nowMs, s.after, 0, 0, 0, 0, null, null, 0, 0)
     else this.#insert.run(this.#next++, s.ino, 2, HOW.indexOf(s.how), s.op, s.tMs, nowMs, 0, 0, 0, 0, 0, s.key, s.name, s.was, s.isGone ? 1 : 0)
   }
@@ -268,6 +307,7 @@ export class History {
       return this.#addExtents(last, s.extents)
     }
     this.#isEmpty = false
+    this.#count(1)
     const n = this.#next++
     const how = s.tMs === naturalMs ? 0 : MOVED
     this.#insert.run(n, s.ino, 1, how, s.op, s.tMs, nowMs, s.after, s.version, s.size, s.mtime, s.mtimeNs, null, null, 0, 0)
@@ -281,6 +321,7 @@ export class History {
     for (const [off, old] of extents) {
       if (off < row.size && this.#insertExtent.run(row.n, off, old?.len ?? 0, old?.chunk ?? 0, old?.coff ?? 0).changes > 0) taken.push([off, old])
     }
+    for (const [, old] of taken) if (old) this.#p.chunks.spare.count(old.chunk, 1)
     return taken
   }
 
@@ -354,24 +395,22 @@ export class History {
   }
 
   #drop(isOver: () => boolean): boolean {
-    const { db, touched, nowMs, gone } = this.#p
+    const { db, touched, nowMs } = this.#p
     const retention = this.retentionMs()
     const now = nowMs()
     const reached = this.#fromMs
     for (;;) {
       const rows = this.#from.all(0, BATCH_ROWS) as Row[]
       let dropped = 0
-      for (const [n, , , , , tMs, since, , , , , , , , was, isGone] of rows) {
+      for (const row of rows) {
+        const [n, , , , , , since] = row
         if (n >= this.#first && since > now - retention) {
           if (since > now + MAX_AHEAD_MS) db.sql.prepare('UPDATE history SET since=? WHERE since>?').run(Math.floor(now), Math.floor(now))
           break
         }
-        this.#remove(n)
+        this.#expire(row)
         dropped++
-        if (n >= this.#first) this.#fromMs = Math.max(this.#fromMs, tMs)
-        if (isGone && !this.#holds.get(was)) gone(was)
       }
-      this.dropped += dropped
       if (dropped > 0) touched()
       if (this.#fromMs !== reached) db.setMeta('history_from', this.#fromMs)
       this.#isEmpty = dropped === rows.length && rows.length < BATCH_ROWS
@@ -380,10 +419,93 @@ export class History {
     }
   }
 
+  /** Drops the oldest row. The caller stores `#fromMs`. */
+  #expire([n, , , , , tMs, , , , , , , , , was, isGone]: Row): void {
+    this.#remove(n)
+    if (n >= this.#first) this.#fromMs = Math.max(this.#fromMs, tMs)
+    if (!isGone || this.#holds.get(was)) return
+    this.#p.rows.retired.remove(was)
+    this.#p.gone(was)
+  }
+
   #remove(n: number): void {
-    for (const [, len, chunk] of this.#extents.all(n) as [number, number, number, number][]) if (len > 0) this.#p.chunks.ref(chunk, -1)
-    this.#deleteExtents.run(n)
+    this.#removeExtents(n)
     this.#delete.run(n)
+    this.#count(-1)
+    this.dropped++
+  }
+
+  #removeExtents(n: number): void {
+    const { chunks } = this.#p
+    for (const [, len, chunk] of this.#extents.all(n) as [number, number, number, number][]) {
+      if (len === 0) continue
+      chunks.ref(chunk, -1)
+      chunks.spare.count(chunk, -1)
+    }
+    this.#deleteExtents.run(n)
+  }
+
+  // --- cutting the automatic history short --------------------------------
+
+  get rowCount(): number {
+    return (this.#rowCount ??= this.#p.db.sql.prepare('SELECT count(*) FROM history').pluck().get() as number)
+  }
+
+  #count(rows: number): void { if (this.#rowCount !== undefined) this.#rowCount += rows }
+
+  /** The time of the newest change that was cut before the retention was over; 0: there is none within the retention. */
+  cutMs(reason?: 'space'): number {
+    const tMs = (this.#p.db.getMeta(reason ? 'history_cut_for_space' : 'history_cut') as number | undefined) ?? 0
+    return tMs > this.#p.nowMs() - this.retentionMs() ? tMs : 0
+  }
+
+  #noteCut(tMs: number, reason: CutReason): void {
+    const { db, touched } = this.#p
+    db.setMeta('history_cut', Math.max(this.cutMs(), Math.ceil(tMs)))
+    if (reason === 'space') db.setMeta('history_cut_for_space', Math.max(this.cutMs(reason), Math.ceil(tMs)))
+    touched()
+  }
+
+  /** Drops a few of the oldest rows, up to the first one that holds content. Returns false if there are none. */
+  dropOldest(reason: CutReason): boolean {
+    const rows = this.#from.all(0, OP_ROWS) as Row[]
+    let cutMs = 0
+    for (const row of rows) {
+      const [n, , what, , , tMs, , , , , , , , , , isGone] = row
+      this.#expire(row)
+      if (n >= this.#first) cutMs = tMs
+      if (isGone || WHAT[what] === 'content') break
+    }
+    if (cutMs > 0) {
+      this.#p.db.setMeta('history_from', this.#fromMs)
+      this.#noteCut(cutMs, reason)
+    }
+    if (rows.length > 0) this.#p.touched()
+    return rows.length > 0
+  }
+
+  /** A batch of the content rows after row `n`, with the bytes that each has replaced. */
+  versionSizes(n: number): { n: number; ino: number; bytes: number }[] {
+    return this.#p.db.sql.prepare(`SELECT n, ino, (SELECT ifnull(sum(len), 0) FROM history_extent e WHERE e.n = h.n) AS bytes
+      FROM history h WHERE n > ? AND what = 1 ORDER BY n LIMIT ?`).all(n, BATCH_ROWS) as { n: number; ino: number; bytes: number }[]
+  }
+
+  /**
+   * Drops the oldest version of a file, unless it is the only previous one. Its row stays as a gap in the chain of
+   * versions, so that a time before it gives an error and not a later version. Returns false if nothing was dropped.
+   */
+  dropOldestVersion(ino: number, reason: CutReason): boolean {
+    const { sql } = this.#p.db
+    const rows = sql.prepare('SELECT n, t, after = version FROM history WHERE ino = ? AND n >= ? AND what = 1 ORDER BY n LIMIT 3').raw(true).all(ino, this.#first) as [n: number, tMs: number, isGap: number][]
+    const gap = rows[0]?.[2] ? rows.shift() : undefined
+    if (rows.length < 2) return false
+    if (gap) this.#remove(gap[0])
+    const [[n, tMs]] = rows
+    this.#removeExtents(n)
+    sql.prepare(`UPDATE history SET after = version, how = ${MOVED} WHERE n = ?`).run(n)
+    this.dropped++
+    this.#noteCut(tMs, reason)
+    return true
   }
 
   /** Writes of a minute become one step. */
@@ -409,10 +531,8 @@ export class History {
     if (!last || last.isMoved || s.size < last.size || !isBurst(last, s, this.grain.coarseBurstMs)) return
     this.#grow.run(s.after, last.n)
     const taken = new Set(this.#addExtents(last, s.extents).map(([off]) => off))
-    for (const [off, old] of s.extents) if (old && !taken.has(off)) this.#p.chunks.ref(old.chunk, -1)
-    this.#deleteExtents.run(row[0])
-    this.#delete.run(row[0])
-    this.dropped++
+    for (const [off, old] of s.extents) if (old && taken.has(off)) this.#p.chunks.ref(old.chunk, 1)
+    this.#remove(row[0])
     this.#p.touched()
   }
 }

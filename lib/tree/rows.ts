@@ -20,6 +20,7 @@ import type { ChangeSet } from './changes.js'
 import { bound, OVERLAPPING, ReadExtents, type Extent, type ReadExtent } from './read-extents.js'
 import { Dentries, type Place } from './dentries.js'
 import { ReapedInodes } from './reaped.js'
+import { RetiredFiles } from './retired.js'
 import type { Conflict, Grave, Named, Stamp, UndoRecorder } from './undo-record.js'
 import { Signal } from '../util/signal.js'
 
@@ -47,6 +48,8 @@ export class Rows {
   readonly extentsChanged = new Signal<[ino: number]>()
   /** Called by `flush`: for other rows that are written behind, and must agree with these. */
   readonly flushing = new Signal()
+  /** An op has taken the last name of an inode. */
+  readonly buried = new Signal<[ino: number]>()
   /** Told that the content of a file (0: of any) changes, or lies elsewhere, before anybody can read it: for who knows where it lay. */
   readonly contentReaders = new Set<(ino: number) => void>()
   /** Set while ops of others are brought in: notes what was touched, and how it was. */
@@ -62,6 +65,7 @@ export class Rows {
   readonly #conflictsOf = new Map<number, Set<number>>()
   readonly #dentries: Dentries
   readonly #reaped: ReapedInodes
+  readonly retired: RetiredFiles
 
   readonly #db: Database
   readonly #overlap: Statement
@@ -84,6 +88,7 @@ export class Rows {
     this.chunks = chunks
     this.#dentries = new Dentries(db)
     this.#reaped = new ReapedInodes(db, chunks)
+    this.retired = new RetiredFiles(db, chunks)
     this.#inodes = new InodeCache(db, this.#reaped)
     this.#orphans = new Orphans(db)
     this.appended = new Appended(db, () => this.recorder)
@@ -173,6 +178,7 @@ export class Rows {
 
   /** Removes the inode and everything that hangs on it but its names. */
   remove(inode: Inode): void {
+    this.retired.remove(inode.ino)
     this.recorder?.inode(inode.ino, rowOf(inode))
     this.changes?.inode(inode.ino, inode)
     if (inode.isFile && inode.bytes > 0) {
@@ -217,6 +223,7 @@ export class Rows {
   /** The part of `flush` that makes the chunks' reference counts exact. */
   flushReferences(): void {
     this.#reaped.flush()
+    this.retired.flush()
     this.chunks.flush()
   }
 
@@ -237,12 +244,14 @@ export class Rows {
     const old = this.orphan(ino)
     this.recorder?.orphan(ino, old ?? null)
     if (!old || grave !== NOWHERE) this.#orphans.set(ino, grave)
+    if (grave.op !== 0) this.buried.emit(ino)
   }
 
   removeOrphan(ino: number): void {
     const old = this.orphan(ino)
     if (!old) return
     this.recorder?.orphan(ino, old)
+    this.retired.remove(ino)
     this.#orphans.delete(ino)
   }
 
@@ -382,6 +391,7 @@ export class Rows {
 
   #extentsChange(ino: number): void {
     if (this.#reaped.has(ino)) this.#reaped.flush()
+    if (this.retired.isOn && this.#inodes.get(ino)?.nlink === 0) this.retired.changing(ino)
     this.extentsChanged.emit(ino)
     this.contentChanges(ino)
   }

@@ -13,7 +13,7 @@ import type { Clock, Timers } from '../clock.js'
 import { parseBytes, parseDuration } from '../util/units.js'
 import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
-import { MAX_COPIES, MAX_DEVICE_NAME_BYTES, MAX_SETTING_BYTES, MAX_XATTR_NAME_BYTES, MAX_ZONE_BYTES } from '../limits.js'
+import { AUTO_RETENTION_MS, MAX_COPIES, MAX_DEVICE_NAME_BYTES, MAX_SETTING_BYTES, MAX_XATTR_NAME_BYTES, MAX_ZONE_BYTES } from '../limits.js'
 import type { Op } from '../log/ops.js'
 import { HAS_XATTRS, ROOT_INO, type Inode } from './inode.js'
 import type { Tree } from './tree.js'
@@ -67,11 +67,12 @@ export const SETTINGS = {
     },
   },
   retention: {
-    about: 'how long previous versions and deleted files are kept for dfs log and dfs restore: 1s to 10y, or 0 to turn history off',
+    about: 'how long previous versions and deleted files are kept for dfs log and dfs restore: "auto" for up to 30 days while there is room, 1s to 10y, or 0 to turn history off',
     default: '0',
     normal: (text) => {
+      if (text === 'auto') return text
       const ms = text === 'off' ? 0 : parseDuration(text)
-      if (ms === undefined || (ms !== 0 && ms < 1000) || ms > MAX_RETENTION_MS) throw fail('USAGE', `retention expects a duration from 1s to 10y, such as 30d, or 0, not "${text}"`)
+      if (ms === undefined || (ms !== 0 && ms < 1000) || ms > MAX_RETENTION_MS) throw fail('USAGE', `retention expects "auto", a duration from 1s to 10y, such as 30d, or 0, not "${text}"`)
       return ms === 0 ? '0' : text
     },
   },
@@ -121,6 +122,8 @@ export type DeviceField = keyof typeof DEVICE_FIELDS
 /** What a dfs knows (lib/replica/members/features.ts), of a device; and that all use it, of the drive. No person sets these. */
 const KNOWN = 'features'
 const BEGUN = 'begun.'
+/** The time of the last `dfs gc --history`, ms. */
+const PURGED = 'history-purged'
 const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
 
 /** Where the index keeps what the device is to say of itself, once it is one of the drive; '': it has. */
@@ -211,7 +214,21 @@ export class Settings {
   }
 
   /** Milliseconds; 0: nothing is kept. */
-  get retentionMs(): number { return (this.#retentionMs ??= parseDuration(this.get('retention') ?? SETTINGS.retention.default)!) }
+  get retentionMs(): number {
+    return (this.#retentionMs ??= this.isRetentionAuto ? AUTO_RETENTION_MS : parseDuration(this.get('retention') ?? SETTINGS.retention.default)!)
+  }
+
+  /** Whether the history gives way when space is short. */
+  get isRetentionAuto(): boolean { return this.#all().get('retention') === 'auto' }
+
+  /** Changes each time the history is purged. */
+  get purgeMark(): string | undefined { return this.#all().get(PURGED) }
+
+  /** Tells all devices to drop the history up to this change. */
+  purgeHistory(nowMs: number): void { this.#put(PURGED, String(Math.floor(nowMs) + Number(this.purgeMark === String(Math.floor(nowMs))))) }
+
+  /** Whether an op is the one that `purgeHistory` makes. */
+  static isPurge(op: Op): boolean { return op.type === 'xattr' && op.ino === ROOT_INO && op.name.toString('latin1') === `${RESERVED.toString()}${PURGED}` }
 
   /** Milliseconds; Infinity: never. */
   get lostAfterMs(): number {

@@ -1,17 +1,19 @@
 /** Going through what may be many rows, others having their turn in between. */
 import { turn } from '../clock.js'
-import type { Inode } from './inode.js'
+import { ROOT_INO, type Inode } from './inode.js'
 import type { ReadExtent } from './rows.js'
+import { SystemFolder } from './system-folder.js'
 import type { Tree } from './tree.js'
 
 /** In one go of the loop. */
 const SLICE_ROWS = 1024
 
-/** A file itself, or all files below a directory. */
+/** A file itself, or all files below a directory. As in listings, the root does not include the snapshots. */
 export async function* filesBelow(tree: Tree, inode: Inode): AsyncGenerator<Inode> {
   if (inode.isFile) yield inode
   if (!inode.isDir) return
   const dirs = [inode.ino]
+  const hidden = inode.ino === ROOT_INO ? new SystemFolder(tree).ino : 0
   for (let dir = dirs.pop(); dir !== undefined; dir = dirs.pop()) {
     let from = Buffer.alloc(0)
     for (;;) {
@@ -19,7 +21,7 @@ export async function* filesBelow(tree: Tree, inode: Inode): AsyncGenerator<Inod
       for (const [, , ino] of rows) {
         const child = tree.get(ino)
         if (child?.isFile) yield child
-        else if (child?.isDir) dirs.push(child.ino)
+        else if (child?.isDir && child.ino !== hidden) dirs.push(child.ino)
       }
       if (rows.length < SLICE_ROWS) break
       from = Buffer.concat([rows[rows.length - 1]![0], Buffer.alloc(1)])

@@ -9,7 +9,7 @@
 import { Worker } from 'node:worker_threads'
 import { fail } from '../errors.js'
 import { ENDED, type Control } from './thread.js'
-import { isProgramReplaced, runningProgram } from './program.js'
+import { isProgramReplaced } from './program.js'
 
 /** When a user ends a thread, its remaining jobs take only milliseconds. */
 const END_TIMEOUT_MS = 5000
@@ -20,7 +20,6 @@ let isKeeping = false
 /** Keeps threads for reuse from now on. A daemon calls this at startup. */
 export function keepThreads(): void {
   isKeeping = true
-  void runningProgram()
 }
 
 export function areThreadsKept(): boolean {

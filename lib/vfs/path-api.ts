@@ -87,7 +87,7 @@ export class PathApi {
       this.tree.list(dir, cookie, (name, ino, next) => {
         if (batch.length >= LIST_BATCH) return false
         const inode = this.tree.get(this.posix.standIns?.shownFor(ino) ?? ino)
-        if (inode) batch.push({ name, ino: inode.ino, type: typeOf(inode.mode), stats: statsOf(inode), place: next })
+        if (inode && !this.posix.systemFolder.hides(dir, name, ino)) batch.push({ name, ino: inode.ino, type: typeOf(inode.mode), stats: statsOf(inode), place: next })
         cookie = next
         return true
       })
@@ -114,6 +114,7 @@ export class PathApi {
     if (!inode.isFile) throw fail('EOPNOTSUPP', `${text(path)} is not a regular file`)
     if (spec.appends && this.posix.standIns?.yieldToAppend(inode.ino)) return this.open(path, flags, mode)
     if (spec.write) {
+      this.posix.systemFolder.refuseFrozen(inode)
       await this.posix.standIns?.ready(inode.ino)
       this.posix.standIns?.adopt(inode.ino)
     }
@@ -161,6 +162,7 @@ export class PathApi {
       throw error('ENOENT', path)
     }
     if (found.inode.ino === ROOT_INO) throw fail('EBUSY', 'the root of a drive cannot be removed')
+    this.posix.systemFolder.refuseFrozen(found.inode)
     if (options.isEmptyDirectory) {
       if (!found.inode.isDir) throw error('ENOTDIR', path)
       await this.#ok(this.posix.unlink(found.parent.ino, found.name, true), path)
@@ -451,7 +453,7 @@ export class PathApi {
         found = { parent: dir, name: Buffer.from('.'), inode: dir }
         continue
       }
-      const ino = this.tree.lookup(dir, name)
+      const ino = this.posix.systemFolder.isWorkArea(dir, name) ? 0 : this.tree.lookup(dir, name)
       const inode = ino === 0 ? undefined : this.tree.get(this.posix.standIns?.shownFor(ino) ?? ino)
       if (!inode) {
         if (!last) throw error('ENOENT', path)

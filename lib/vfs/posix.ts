@@ -23,6 +23,7 @@ import type { Space } from '../store/space.js'
 import { ACL_ACCESS, ACL_DEFAULT, aclMode, chmodAcl } from '../tree/acl.js'
 import { HAS_XATTRS, Inode, NEVER_LINKED, S_IFCHR, S_IFREG, S_ISGID, S_ISUID, S_IXGRP } from '../tree/inode.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { SystemFolder } from '../tree/system-folder.js'
 import type { Outcome } from '../tree/tree.js'
 import type { Replica } from '../replica/replica.js'
 import { EarlyAnswers } from './early-answers.js'
@@ -86,6 +87,7 @@ export class Posix {
   views: OpenViews | null = null
   redundant: { received(changes: ChangeSet): void; closed(ino: number): void } | null = null
   readonly watchers: Watchers
+  readonly systemFolder: SystemFolder
   readonly #p: PosixHost
   readonly copies: OpenCopies
   /** Asked before an unlinked inode is reaped: whether somebody still knows it. */
@@ -98,6 +100,7 @@ export class Posix {
     this.#syncs = new Syncs(host)
     this.#early = new EarlyAnswers(host)
     this.watchers = new Watchers(host)
+    this.systemFolder = new SystemFolder(host.tree)
     host.files.flushed.on((inode) => this.watchers.flushed(inode))
     this.copies = new OpenCopies(host, (parent, name) => this.watchers.tell(null, (w) => w.entryChanged(parent, name, 0)))
   }
@@ -135,7 +138,7 @@ export class Posix {
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
     if (parent.nlink === 0) return 'ENOENT'
-    this.#writable()
+    this.#writable(parent)
     this.#p.space.takeMeta()
     if (extra.target && extra.target.length > MAX_SYMLINK_BYTES) return 'ENAMETOOLONG'
     const fresh = freshAttributes(this.#p, parent, mode, umask, owner)
@@ -174,7 +177,7 @@ export class Posix {
     const parent = tree.get(parentIno)
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
-    this.#writable()
+    this.#writable(parent)
     this.#p.space.takeMeta()
     const inode = tree.createUnlinked({ ino: journal.newIno(), ...freshAttributes(this.#p, parent, S_IFREG | (mode & 0o7777), umask, owner), rdev: 0 })
     journal.touched()
@@ -188,7 +191,7 @@ export class Posix {
     if (inode.isDir) return 'EPERM'
     const ready = this.standIns?.ready(ino)
     if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy))
-    this.#writable()
+    this.#writable(inode, tree.get(parentIno))
     this.standIns?.adopt(ino)
     this.#p.space.takeMeta()
     const op: Op = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
@@ -212,7 +215,7 @@ export class Posix {
     if (!dir && found.isDir) return 'EISDIR'
     const ready = this.standIns?.ready(found.ino)
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir))
-    this.#writable()
+    this.#writable(found)
     this.standIns?.adopt(found.ino)
     const { engine, clock } = this.#p
     // Where a quorum decides, what has the name by then goes.
@@ -243,7 +246,7 @@ export class Posix {
       const to = copyOf(newName)
       return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner))
     }
-    this.#writable()
+    this.#writable(inode, over ?? this.#p.tree.get(newParentIno))
     if (whiteout) this.#p.space.takeMeta()
     else this.#p.space.takeChange()
     for (const i of [inode, over]) if (i) this.standIns?.adopt(i.ino)
@@ -315,7 +318,7 @@ export class Posix {
     if (!inode) return 'ENOENT'
     const ready = this.standIns?.ready(ino)
     if (ready) return ready.then(() => this.setattr(ino, change))
-    this.#writable()
+    this.#writable(inode)
     if (change.size === undefined) this.#p.space.takeChange()
     this.standIns?.adopt(ino)
     if (change.size !== undefined) {
@@ -372,6 +375,7 @@ export class Posix {
     const changed = Math.max(inode.mtime + inode.mtimeNs / 1e9, inode.ctime + inode.ctimeNs / 1e9)
     const atime = inode.atime + inode.atimeNs / 1e9
     if (atime > changed && inode.atime > this.#p.clock.nowMs() / 1000 - DAY_S) return
+    if (this.systemFolder.isFrozen(inode)) return
     const t = this.#p.clock.now()
     this.#p.tree.rows.touch(inode)
     inode.atime = t.sec
@@ -401,7 +405,7 @@ export class Posix {
       const to = value && Buffer.from(value)
       return this.#later(ready, name, (copy) => this.setXattr(ino, copy, to, flags, killSgid))
     }
-    this.#writable()
+    this.#writable(inode)
     this.standIns?.adopt(ino)
     if (value !== null) this.#p.space.takeMeta()
     const op: Op = { type: 'xattr', ino, name: copyOf(name), value: value && Buffer.from(value), ctime: clock.now() }
@@ -434,7 +438,7 @@ export class Posix {
 
   /** As copyExtents. */
   async copy(from: Inode, offIn: number, to: Inode, offOut: number, length: number): Promise<number> {
-    this.#writable()
+    this.#writable(to)
     return copyExtents(this.#p, { from, offIn, to, offOut, length }, (op) => this.content(op))
   }
 
@@ -446,6 +450,8 @@ export class Posix {
     const { tree, engine, replica } = this.#p
     const inode = tree.get(op.ino)
     if (!inode) return replica.localLog.isTakenBack(op.ino) ? engine.submit(op) : 'ENOENT'
+    // A flush needs no check, because the file was opened for writing.
+    if (!inode.pending) this.systemFolder.refuseFrozen(inode)
     const outcome = this.views?.written(inode, op)
     if (outcome !== undefined) return outcome
     // One that waits goes to the end that the file has then.
@@ -473,8 +479,11 @@ export class Posix {
 
   // --- inside -------------------------------------------------------------
 
-  #writable(): void {
+  /** Takes the inodes that are about to change. */
+  #writable(inode: Inode, other?: Inode): void {
     if (!this.#p.keys.canWrite) throw fail('EROFS', 'this store has a read-only key')
+    this.systemFolder.refuseFrozen(inode)
+    if (other) this.systemFolder.refuseFrozen(other)
     this.#p.journal.check()
     this.#p.space.takeRemoval()
   }

@@ -5,9 +5,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { Database, Statement } from '../store/index/database.js'
+import { TEMPORARY } from '../tree/system-folder.js'
 
-/** Nothing in it is worth hiding. */
-export const TEMPORARY = '.dfs-copy-'
+export { TEMPORARY }
 const KEY = 'building:'
 
 export interface Building { parent: number; name: Buffer }

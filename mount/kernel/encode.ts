@@ -43,7 +43,7 @@ export function done(to: Replies): number {
 }
 
 export function entry(to: Replies, attr: Attr): number {
-  putEntry(to.out, 4, attr, nameTtl(to), to.options.ttlSeconds)
+  putEntry(to.out, 4, attr, attr.ttlSeconds ?? nameTtl(to), attr.ttlSeconds ?? to.options.ttlSeconds)
   to.given(attr.ino)
   return good(to, ENTRY_OUT)
 }
@@ -54,7 +54,7 @@ export function lookedUp(to: Replies, attr: Attr): number {
 }
 
 export function attributes(to: Replies, attr: Attr): number {
-  putAttrOut(to.out, 4, attr, to.options.ttlSeconds)
+  putAttrOut(to.out, 4, attr, attr.ttlSeconds ?? to.options.ttlSeconds)
   return good(to, ATTR_OUT)
 }
 

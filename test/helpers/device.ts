@@ -36,7 +36,7 @@ export class TestDevice {
   constructor(inc: number, clockMs = 1000, shared = true, make = (host: EngineHost, _device: TestDevice): CausalEngine => new CausalEngine(host)) {
     this.inc = inc
     this.clockMs = clockMs
-    this.history = new History({ db: this.t.db, chunks: this.t.chunks, nowMs: () => this.clockMs, retentionMs: () => 0, touched: () => {}, gone: (ino) => { if (this.engine.mayReap(ino)) this.t.tree.reap(ino) } })
+    this.history = new History({ db: this.t.db, chunks: this.t.chunks, nowMs: () => this.clockMs, rows: this.t.tree.rows, settings: { retentionMs: 0, isRetentionAuto: false, purgeMark: undefined }, touched: () => {}, gone: (ino) => { if (this.engine.mayReap(ino)) this.t.tree.reap(ino) } })
     this.logs.set(inc, [])
     this.engine = make({
       tree: this.t.tree,

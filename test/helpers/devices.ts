@@ -126,7 +126,8 @@ export class TestDevice {
 
 /** `to` joins the drive of `from`, whose daemon runs, with its key of that kind; not mounted yet. */
 export async function joinDrive(from: TestDevice, to: TestDevice, kind?: 'read-only' | 'storage'): Promise<void> {
-  const key = await from.ok('key', ...(kind ? [`--${kind}`] : []))
+  const client = (await Client.connect(from.store))!
+  const key = await client.key(kind ?? 'full').finally(() => client.close())
   const { code, stderr } = await to.dfs(['join', '-', '--peer', await from.address()], { input: key })
   if (code !== 0) throw new Error(`dfs join: ${stderr}`)
 }

@@ -5,6 +5,7 @@
  */
 import { Drive } from '../../lib/drive.js'
 import { isDfsError } from '../../lib/errors.js'
+import { DotDfs } from '../../mount/dot-dfs.js'
 import { mountFuseNative } from '../../mount/fuse-native.js'
 import { Filesystem } from '../../mount/filesystem.js'
 import { withIdMap } from '../../mount/idmap.js'
@@ -24,7 +25,7 @@ try {
   const options = parseMountOptions(list)
   drive = Drive.exists(store) ? await Drive.open(store) : await Drive.create(store)
   const mount = driver === 'kernel' ? mountKernel : mountFuseNative
-  const filesystem = new Filesystem(drive, options)
+  const filesystem = new DotDfs(new Filesystem(drive, options), drive, options)
   const mounted = await mount({ dir, operations: options.idMap ? withIdMap(filesystem, drive.creator) : filesystem, options })
   process.stdout.write('mounted\n')
   await Promise.race([mounted.closed, new Promise(end => process.stdin.on('end', end).resume())])

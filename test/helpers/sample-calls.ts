@@ -59,6 +59,17 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   setScrubRate: (c) => c.setScrubRate(7),
   mend: (c) => c.mend(),
   gc: (c) => c.gc(),
+  trash: (c, path) => c.trash(path, { all: true, limit: 2, untilMs: 5 }),
+  undelete: (c, path) => c.undelete(path, { to: ODD, force: true, signal }, onProgress),
+  backups: (c) => c.backups(),
+  addBackup: (c) => c.addBackup('usb', { address: 'file:///usb', everyMs: null, keepDaily: 3 }),
+  removeBackup: (c) => c.removeBackup('usb'),
+  backupSets: (c) => c.backupSets('usb'),
+  runBackup: (c) => c.runBackup('usb', onProgress, signal),
+  checkBackup: (c) => c.checkBackup('usb', { data: true }, onProgress, signal),
+  snapshots: (c) => c.snapshots(),
+  createSnapshot: (c, path) => c.createSnapshot('one', { path }, onProgress),
+  removeSnapshot: (c) => c.removeSnapshot('one'),
   pin: (c, path) => c.pin(path),
   unpin: (c, path) => c.unpin(path),
   evict: (c, path) => c.evict(path, onProgress),
@@ -120,6 +131,17 @@ export const REST_SAMPLES: Record<string, ['GET' | 'POST', Record<string, unknow
   waitPlaced: ['POST'],
   mend: ['POST'],
   gc: ['POST'],
+  'gc with a purge': ['POST', { purgeHistory: true }],
+  trash: ['GET', { path: 'PATH', all: true, limit: 2 }],
+  'undelete from': ['POST', { path: 'PATH', to: '/in/other', force: true }],
+  'undelete to': ['POST', { path: '/in/other', to: 'PATH' }],
+  snapshots: ['GET'],
+  createSnapshot: ['POST', { name: 'one', path: 'PATH' }],
+  removeSnapshot: ['POST', { name: 'one' }],
+  backups: ['GET'],
+  backupSets: ['GET', { name: 'usb' }],
+  runBackup: ['POST', { name: 'usb' }],
+  checkBackup: ['POST', { name: 'usb', data: true }],
 }
 
 const STATS = { ino: 2, type: 'directory', mode: 0o40755, size: 0, mtimeMs: 1 }
@@ -141,6 +163,10 @@ const RESULTS: Record<string, unknown> = {
       { path: NAME, from: ODD },
     ],
   },
+  trash: { fromMs: null, entries: [{ path: ODD, files: 1 }] },
+  undelete: { files: 1, skippedPaths: [ODD] },
+  snapshots: [{ name: 'one', path: ODD }],
+  createSnapshot: { name: 'one', path: ODD },
   forgetPeer: false,
   moveOrder: true,
   prove: 'proof',
@@ -149,7 +175,8 @@ const RESULTS: Record<string, unknown> = {
   stop: LEFT,
 }
 const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
-for (const name of [...WITH_REPORT.split(' '), 'mount', 'http']) RESULTS[name] = { name }
+const BACKUP_REPORTS = 'backups addBackup backupSets runBackup checkBackup'
+for (const name of [...WITH_REPORT.split(' '), ...BACKUP_REPORTS.split(' '), 'mount', 'http']) RESULTS[name] = { name }
 
 /** A stub for a drive, an open file or a daemon, which reports each call to `onCall`. */
 export function answering<T extends object>(onCall: (name: string, params: unknown[]) => void): T {

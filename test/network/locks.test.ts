@@ -145,6 +145,6 @@ test('the locks of a mount end with it, and status suggests the setting', LONG, 
 
   t.ok((await a.drive.status()).suggestions!.some((text) => text.includes('dfs config set locks connected')))
   await a.drive.setConfig('locks', 'local')
-  t.alike((await a.drive.status()).suggestions, [])
+  t.absent((await a.drive.status()).suggestions!.some((text) => text.includes('locks')))
   await t.exception(a.drive.setConfig('locks', 'everywhere'), /"connected" or "local"/)
 })

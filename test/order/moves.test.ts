@@ -23,6 +23,9 @@ test(
   WITH_ETCD,
   async (t) => {
     const { cluster, a, b } = await orderedPair(t)
+    await makes(b, 'first')
+    // A change of the settings makes the device state its features now. After the restore, that would fork the log.
+    await b.ok('config', 'set', 'retention', '0')
     await makes(b, 'early')
     const restore = await cluster.backUp()
     await b.unmount()

@@ -2,6 +2,7 @@
  * Devices that are away for months, or for ever (docs/internals/simulation.md). Any number of seeds: npm run sim -- --away --seeds N.
  */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import { S_IFREG } from '../../lib/log/fields.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import type { Message } from '../../lib/swarm/messages.js'
@@ -13,18 +14,18 @@ import { runAway } from './devices/scenario.js'
 import { World } from './devices/world.js'
 import { timelineOf } from '../helpers/timeline.js'
 
-const SEEDS = 12
+const SEEDS = IS_LONG ? 24 : 6
 
 test(`seeds 1 to ${SEEDS}: devices that were away for months have one tree with the others in the end, with all that was durable`, async (t) => {
   t.timeout(600_000)
   let aside = 0, anew = 0, again = 0
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const { counts } = await runAway(seed)
+    const { counts } = await runAway(seed, { hasAutoHistory: seed % 2 === 0 })
     aside += counts['aside'] ?? 0
     anew += counts['begun anew'] ?? 0
     again += counts['done again'] ?? 0
   }
-  t.ok(aside > 10 && anew > 5 && again > 50, `${aside} ops set devices aside, ${anew} began anew, ${again} ops were done again`)
+  t.ok(aside > 0.8 * SEEDS && anew > 0.4 * SEEDS && again > 4 * SEEDS, `${aside} ops set devices aside, ${anew} began anew, ${again} ops were done again`)
 })
 
 test('seeds that failed once', async (t) => {

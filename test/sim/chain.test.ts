@@ -3,10 +3,11 @@
  * the same chain, tree and coins, including every change that was durable.
  */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import { run } from './devices/scenario.js'
 
 const ORDER = 'chain?GenOpBlockTimeout=1000&PowPerOpBlock=0&PowPerNoOpBlock=0'
-const SEEDS = process.env.LONG ? 400 : 8
+const SEEDS = IS_LONG ? 400 : 5
 
 test(`seeds 1 to ${SEEDS} with a chain`, async (t) => {
   t.timeout(600_000)

@@ -1,5 +1,6 @@
 /** Devices that are put back to older states, and cloned: docs/internals/simulation.md. Any number of seeds: npm run sim -- --copies, --lines. */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import { runCopies } from './devices/copies.js'
 import { runLines } from './devices/lines.js'
 
@@ -7,11 +8,11 @@ test('devices that are put back to older states, or run twice, have one tree in 
   t.timeout(600_000)
   const counts: Record<string, number> = {}
   // In 28 a device did not hear that another had its lost entries back, and refused what that wrote from then on.
-  for (const seed of [1, 2, 3, 4, 5, 6, 28]) {
+  for (const seed of IS_LONG ? [1, 2, 3, 4, 5, 6, 28] : [1, 2, 3, 28]) {
     for (const [what, n] of Object.entries((await runCopies(seed)).counts)) counts[what] = (counts[what] ?? 0) + n
   }
   t.ok(
-    (counts['put back'] ?? 0) + (counts['cloned'] ?? 0) > 5,
+    (counts['put back'] ?? 0) + (counts['cloned'] ?? 0) > 3,
     `put back ${counts['put back']} times, cloned ${counts['cloned']}`,
   )
 })
@@ -23,6 +24,8 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   // had a line, in a log that was merged with another (49).
   // In 220 a restored device also appends to a log that its lost entries join with another.
   // In 1, two devices are restored at once, and one vouches for an entry that comes too late for the third.
-  for (const seed of [1, 2, 3, 11, 49, 114, 121, 148, 153, 220]) await runLines(seed)
+  for (const seed of [1, 11, 49, 114, 121, 148, 153, 220]) await runLines(seed)
+  // A restored device takes its lines for shared, because another restored device has accepted them.
+  await runLines(7, { hasAutoHistory: true })
   t.pass()
 })

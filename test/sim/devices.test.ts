@@ -9,9 +9,9 @@ import type { SimKeeper } from './devices/keeper.js'
 import { timelineOf } from '../helpers/timeline.js'
 import { IS_LONG } from '../helpers/long.js'
 
-const SEEDS = IS_LONG ? 40 : 12
+const SEEDS = IS_LONG ? 40 : 8
 const TESTS = 2
-const CROWDED = IS_LONG ? 25 : 8
+const CROWDED = IS_LONG ? 25 : 5
 
 for (let part = 0; part < TESTS; part++) {
   const from = 1 + part * SEEDS / TESTS
@@ -19,7 +19,7 @@ for (let part = 0; part < TESTS; part++) {
   test(`seeds ${from} to ${to - 1}: devices that write, lose each other and lose power have one tree in the end, with all that was durable`, async (t) => {
     t.timeout(600_000)
     let synced = 0
-    for (let seed = from; seed < to; seed++) synced += (await run(seed)).synced
+    for (let seed = from; seed < to; seed++) synced += (await run(seed, { hasAutoHistory: part === 1 })).synced
     t.ok(synced > 10 * SEEDS / TESTS, `${synced} durable writes were looked for`)
   })
 }

@@ -3,23 +3,24 @@
  * (docs/internals/simulation.md). Any number of seeds: npm run sim -- --newcomers --seeds N.
  */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import { runNewcomers } from './devices/newcomers.js'
 
-const SEEDS = 16
+const SEEDS = IS_LONG ? 32 : 8
 /** Few seeds lead to a resync, and any change in timing changes which ones do. More are run until there are enough. */
-const MAX_SEEDS = 64
+const MAX_SEEDS = 8 * SEEDS
 
 test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, while others go on or are gone, have one tree with them in the end`, async (t) => {
   t.timeout(600_000)
   let anew = 0, synced = 0, again = 0
-  for (let seed = 1; seed <= SEEDS || (seed <= MAX_SEEDS && (anew <= 3 || again <= 20)); seed++) {
+  for (let seed = 1; seed <= SEEDS || (seed <= MAX_SEEDS && (anew < SEEDS / 4 || again <= SEEDS)); seed++) {
     const { counts, synced: n } = await runNewcomers(seed)
     anew += counts['begun anew'] ?? 0
     again += counts['done again'] ?? 0
     synced += n
   }
-  t.ok(synced > 500, `${synced} durable writes were looked for`)
-  t.ok(anew > 3 && again > 20, `${anew} began anew since others had gone on, and did ${again} ops again`)
+  t.ok(synced > 30 * SEEDS, `${synced} durable writes were looked for`)
+  t.ok(anew >= SEEDS / 4 && again > SEEDS, `${anew} began anew since others had gone on, and did ${again} ops again`)
 })
 
 test('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {

@@ -3,16 +3,17 @@
  * seeds: npm run sim -- --placed --seeds N.
  */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import { runPlaced } from './devices/placed.js'
 
-const SEEDS = 4
+const SEEDS = IS_LONG ? 12 : 3
 
 test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, and every copy is where the plan wants it in the end`, async (t) => {
   t.timeout(600_000)
   const total: Record<string, number> = {}
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const { counts } = await runPlaced(seed)
+    const { counts } = await runPlaced(seed, { hasAutoHistory: seed % 2 === 0 })
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
   for (const what of ['chunk let go', 'chunk dropped', 'setting', 'crash', 'called lost', 'gone for good']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)

@@ -3,17 +3,18 @@
  * Any number of seeds: npm run sim -- --race --seeds N.
  */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
 import { runRace } from './devices/race.js'
 
-const SEEDS = 8
+const SEEDS = IS_LONG ? 24 : 8
 
 test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothing is lost that anybody can need`, async (t) => {
   t.timeout(300_000)
   const total: Record<string, number> = {}
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const { counts } = await runRace(seed)
+    const { counts } = await runRace(seed, { hasAutoHistory: seed > 8 })
     for (const [what, n] of Object.entries(counts)) total[what] = (total[what] ?? 0) + n
   }
   for (const what of ['chunk dropped', 'chunk let go', 'chunk released', 'restored', 'copy', 'crash', 'open', 'setting']) t.ok((total[what] ?? 0) > 0, `${what}: ${total[what]}`)
@@ -21,7 +22,7 @@ test(`seeds 1 to ${SEEDS}: whoever drops, lets go of or releases a chunk, nothin
 
 test('a seed replays exactly', async (t) => {
   t.timeout(60_000)
-  for (const seed of [4, 9]) t.is((await runRace(seed)).digest, (await runRace(seed)).digest)
+  for (const seed of IS_LONG ? [4, 9] : [4]) t.is((await runRace(seed)).digest, (await runRace(seed)).digest)
 })
 
 /** Seeds that have failed once, and why. What a seed draws changes when the scenario does. */

@@ -4,6 +4,7 @@
  * SIM_SEED=n; for more of them SIM_SEEDS=n.
  */
 import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
 import { MAX_ENTRIES_BYTES, logKey, type SyncMessage } from '../../lib/swarm/messages.js'
 import { headOf, seqOf, type FakeLog } from './fake-log.js'
 import { LogNode, dump } from './log-node.js'
@@ -314,7 +315,7 @@ function randomRun(seed: number): { entries: number; messages: number } {
 
 test('after everything has healed all logs are equal, and nothing durable is lost', (t) => {
   const only = process.env.SIM_SEED
-  const seeds = only ? [Number(only)] : Array.from({ length: Number(process.env.SIM_SEEDS ?? 200) }, (_, i) => i + 1)
+  const seeds = only ? [Number(only)] : Array.from({ length: Number(process.env.SIM_SEEDS ?? (IS_LONG ? 400 : 80)) }, (_, i) => i + 1)
   const started = performance.now()
   let entries = 0, messages = 0
   for (const seed of seeds) {

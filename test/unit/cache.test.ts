@@ -17,7 +17,7 @@ const START = { used: -1, num: 0 }
 
 function withChunks(dir: string, count: number): Database {
   const db = Database.create(join(dir, `${randomBytes(4).toString('hex')}.db`))
-  const insert = db.sql.prepare('INSERT INTO chunk VALUES (?,0,1000,1,1,0,?,?)')
+  const insert = db.sql.prepare('INSERT INTO chunk(num, h48, len, refs, seg, off, id, h) VALUES (?,0,1000,1,1,0,?,?)')
   for (let num = 1; num <= count; num++) insert.run(num, Buffer.alloc(32, num), Buffer.alloc(32))
   return db
 }
@@ -89,7 +89,7 @@ test('one that came, and that is not to be held here by the plan, has its turn',
   t.teardown(() => db.close())
   const chunkUse = new ChunkUse(db)
   chunkUse.begin()
-  for (let num = 1; num <= 3; num++) db.sql.prepare('INSERT INTO chunk VALUES (?,0,1000,1,1,0,?,?)').run(num, Buffer.alloc(32, num), Buffer.alloc(32))
+  for (let num = 1; num <= 3; num++) db.sql.prepare('INSERT INTO chunk(num, h48, len, refs, seg, off, id, h) VALUES (?,0,1000,1,1,0,?,?)').run(num, Buffer.alloc(32, num), Buffer.alloc(32))
   chunkUse.used(1)
   chunkUse.held(2, true)
   chunkUse.held(3, true)

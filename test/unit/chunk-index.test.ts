@@ -14,7 +14,9 @@ test('a large drive can be joined without its chunks being sorted while it is mo
         .pluck()
         .all() as string[]
     ).length
-  const insert = db.sql.prepare("INSERT INTO chunk VALUES (?, 0, 1, 1, 1, 0, x'', x'')")
+  const insert = db.sql.prepare(
+    "INSERT INTO chunk(num, h48, len, refs, seg, off, id, h) VALUES (?, 0, 1, 1, 1, 0, x'', x'')",
+  )
   insert.run(100)
   new ChunkTable(db)
   t.is(indexes(), 0, 'a small one that is alone saves their upkeep')

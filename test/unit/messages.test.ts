@@ -54,8 +54,9 @@ test('a message that was cut anywhere is refused', (t) => {
   t.pass()
 })
 
-test('bytes after the end are refused', (t) => {
-  fc.assert(fc.property(anyMessage.filter((m) => m.type !== 'chunk'), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
+test('bytes after the end are refused, unless the message has optional fields there', (t) => {
+  const isComplete = (m: Message) => m.type === 'askReleases' ? 'withoutHistory' in m : m.type === 'releases' ? 'historyCutMs' in m : m.type !== 'chunk'
+  fc.assert(fc.property(anyMessage.filter(isComplete), bytes(1, 40), (m, more) => outcome(Buffer.concat([encode(m), more])) === 'refused'), { numRuns: 500 })
   t.pass()
 })
 

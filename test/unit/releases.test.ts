@@ -35,6 +35,7 @@ async function sealed(t: Assert, timers?: Timers) {
   const head: { value: VerifiedHead | undefined } = { value: undefined }
   const told = { marks: 0 }
   const garbageCollector = new GarbageCollector({ chunks: s.chunks, log: s.log, journal: s.journal, timers: timers ?? s.timers, head: () => head.value, knowsAllChunks: () => true, compact: async () => {}, afterMs: 1,
+    keepers: s.garbageCollector.keepers, isShortOfRoom: () => false,
     lacked: (limit) => s.chunks.lacking(limit).map(({ id }) => ({ num: s.chunks.findById(id), id })), marked: () => { told.marks++ } })
   t.teardown(async () => {
     await garbageCollector.close()
@@ -180,11 +181,11 @@ test('only devices with the full key are asked, each in turn; what others say, a
   const sent: { peer: Peer; m: ReleaseMessage }[] = []
   const of = (role: 'full' | 'storage') => ({ certificate: { role } as Certificate })
   const peers = new Map<Peer, { certificate: Certificate | undefined }>([['shed', of('storage')], ['one', of('full')], ['two', of('full')], ['guest', { certificate: undefined }]])
-  const garbageCollector: Pick<GarbageCollector, 'ask' | 'counted'> = { ask: null, counted: () => {} }
+  const garbageCollector: Pick<GarbageCollector, 'ask' | 'counted' | 'keepers'> = { ask: null, keepers: s.garbageCollector.keepers, counted: () => {} }
   const link = new ReleaseLink({ drive: { timers: s.timers, journal: s.journal, garbageCollector } as unknown as SwarmHost, peers, isReplaced: () => false, holds: () => false, send: (peer, m) => sent.push({ peer, m }) })
   const [id, other] = [randomBytes(32), randomBytes(32)] as [Buffer, Buffer]
   const logs = [{ incarnation: randomBytes(16), device: randomBytes(32), seq: 1 }]
-  const answer = garbageCollector.ask!([id])
+  const answer = garbageCollector.ask!([id], false)
   t.alike(sent.map(({ peer, m }) => [peer, m.type]), [['one', 'askReleases']])
   for (const liar of ['shed', 'guest', 'two']) link.answered(liar, { type: 'releases', logs, ids: [id] })
   // It cannot say: the next one is asked.
@@ -193,7 +194,7 @@ test('only devices with the full key are asked, each in turn; what others say, a
   t.alike(sent.map(({ peer }) => peer), ['one', 'two'])
   link.answered('two', { type: 'releases', logs, ids: [other, id] })
   t.alike((await answer)?.ids, [id])
-  const again = garbageCollector.ask!([id])
+  const again = garbageCollector.ask!([id], false)
   t.is(sent[2]!.peer, 'two', 'who has answered is asked first')
   peers.delete('two')
   link.down('two')

@@ -8,7 +8,9 @@ test('a cache begins to count uses, and ends, some thousand chunks at a time', (
   const db = Database.create(join(scratchDir(t), 'index.db'))
   t.teardown(() => db.close())
   const chunkUse = new ChunkUse(db)
-  const insert = db.sql.prepare("INSERT INTO chunk VALUES (?, 0, 1, 1, ?, 0, x'', x'')")
+  const insert = db.sql.prepare(
+    "INSERT INTO chunk(num, h48, len, refs, seg, off, id, h) VALUES (?, 0, 1, 1, ?, 0, x'', x'')",
+  )
   db.sql.exec('BEGIN')
   // Every third chunk is on another device, and the chunk numbers have gaps.
   for (let i = 1; i <= 20_000; i++) insert.run(3 * i, i % 3 === 0 ? -1 : 1)

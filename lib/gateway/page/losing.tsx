@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks'
 import { addressOf, call, get, homePlace, type Setting } from './api.js'
 import { Dialog } from './dialog.js'
 
-const KEPT = '30d'
+const KEPT = 'auto'
 
 interface Question {
   action: string
@@ -44,8 +44,8 @@ export function Losing(): JSX.Element | null {
     <Dialog title="This cannot be undone" onClose={() => answer(false)}>
       {mayKeep ? (
         <p>
-          History is off, so deleted and replaced files cannot be restored. If you turn it on, dfs keeps them for 30
-          days, and they use disk space during that time.
+          History is off, so deleted and replaced files cannot be restored. If you turn it on, dfs keeps them for up to
+          30 days, as long as the disk has room.
         </p>
       ) : (
         <p>Your login is limited to one folder, so you cannot restore files from this page.</p>

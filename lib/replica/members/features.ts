@@ -14,6 +14,7 @@
  * another member at that moment.
  */
 import type { Clock, Timers } from '../../clock.js'
+import { fail } from '../../errors.js'
 import { encodeZ32 } from '../../keys/zbase32.js'
 import { ASIDE_AFTER_MS } from '../../limits.js'
 import type { Settings } from '../../tree/settings.js'
@@ -32,10 +33,15 @@ export const FEATURES = {
   append: 'appending to one file on several devices',
   locks: 'file locks across connected devices',
   saves: 'merging files that were saved in different ways',
+  history: 'purging the history',
+  snapshots: 'creating snapshots',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
+
+/** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000
@@ -48,7 +54,7 @@ export interface FeaturesHost {
     readonly members: Members
     readonly fencing: Pick<Fencing, 'isGone'>
     readonly liveness: Pick<Liveness, 'heardMs'>
-    readonly engine: Pick<DriveEngine, 'isShared' | 'ownLog'>
+    readonly engine: Pick<DriveEngine, 'isShared' | 'ownLog' | 'answersSoon'>
     readonly journal: Pick<Journal, 'stopped'>
     /** `isHeld`: this device may not write, because it is fetching a lost part of its own log. */
     readonly localLog: { readonly isHeld: boolean }
@@ -74,6 +80,8 @@ export class Features {
   /** Emitted when a feature has begun. Devices that do not know it must be refused from then on. */
   readonly changed = new Signal()
   #told = ''
+  /** The features in the latest greeting of each member, by key in hex. Its own statement may still be on its way. */
+  readonly #greeted = new Map<string, readonly string[]>()
   /** The next attempt to append an op while the log is held. */
   readonly #again: Alarm
 
@@ -88,9 +96,24 @@ export class Features {
     this.#look()
   }
 
-  /** With a shared log all features are on: every dfs that can read such a drive knows them. */
+  /** With a shared log, the features that begin by themselves concern merging and are always on. */
   has(feature: Feature): boolean {
-    return !this.#p.replica.engine.ownLog || this.#p.settings.hasBegun(feature)
+    return (!this.#p.replica.engine.ownLog && !ON_DEMAND.includes(feature)) || this.#p.settings.hasBegun(feature)
+  }
+
+  /** Begins a feature, even if this device is alone. Throws EOPNOTSUPP if a member is not known to support it. */
+  require(feature: Feature): void {
+    const { settings } = this.#p
+    if (settings.hasBegun(feature)) return
+    const names = this.#others()
+      .filter(({ device }) => !(this.#greeted.get(device.toString('hex')) ?? settings.known(device)).includes(feature))
+      .map(({ name }) => name)
+    if (names.length > 0)
+      throw fail(
+        'EOPNOTSUPP',
+        `${FEATURES[feature]} requires a newer version of dfs on ${names.join(', ')}; upgrade dfs there and let it sync, or set that device aside`,
+      )
+    settings.begin(feature)
   }
 
   /** The features that have begun. */
@@ -104,6 +127,7 @@ export class Features {
     const member = replica.members.get(device)
     // Non-members share one warning, because anybody with the drive's key can connect under any number of names.
     const key = `features ${member ? device.toString('hex') : 'guest'}`
+    if (member) this.#greeted.set(device.toString('hex'), features)
     // A storage peer cannot read the ops, so it needs no features.
     const lacking = kind === 'storage' ? [] : KNOWN.filter((f) => settings.hasBegun(f) && !features.includes(f))
     if (lacking.length === 0) {
@@ -134,8 +158,11 @@ export class Features {
       this.#say(() => {
         settings.setKnown(publicKey, KNOWN)
         for (const feature of KNOWN)
-          if (!settings.hasBegun(feature) && this.#isKnownToAll(feature)) settings.begin(feature)
+          if (!ON_DEMAND.includes(feature) && !settings.hasBegun(feature) && this.#isKnownToAll(feature))
+            settings.begin(feature)
       })
+    } else if (!engine.ownLog && engine.answersSoon && members.get(publicKey) && this.#others().length > 0) {
+      this.#say(() => settings.setKnown(publicKey, KNOWN))
     }
     const begun = this.begun.join(' ')
     if (begun === this.#told) return
@@ -145,13 +172,18 @@ export class Features {
 
   /** False while this device is alone: it needs no feature then, and the next device to join may run an older dfs. */
   #isKnownToAll(feature: Feature): boolean {
+    const others = this.#others()
+    return others.length > 0 && others.every((m) => this.#p.settings.known(m.device).includes(feature))
+  }
+
+  /** The other members that can read the drive and still count. */
+  #others(): ReturnType<Members['all']> {
     const {
-      settings,
       replica: { members, fencing, liveness },
       device,
       clock,
     } = this.#p
-    const others = members.all().filter(
+    return members.all().filter(
       (m) =>
         m.role !== 'storage' &&
         !m.device.equals(device.publicKey) &&
@@ -159,7 +191,6 @@ export class Features {
         // A read-only device is never set aside, so check how long it has been silent.
         (m.role === 'full' || clock.nowMs() - liveness.heardMs(m.device) < ASIDE_AFTER_MS),
     )
-    return others.length > 0 && others.every((m) => settings.known(m.device).includes(feature))
   }
 
   #say(what: () => void): void {

@@ -110,9 +110,9 @@ export class SnapshotSource {
     }
   }
 
-  /** All chunks that the rows refer to. */
+  /** All chunks that the rows refer to, except those that only the automatic history needs. */
   *chunks(): Generator<{ id: Buffer; len: number }> {
-    for (const [id, len] of this.#sql.prepare('SELECT id, len FROM chunk WHERE refs > 0').raw(true).iterate() as Iterable<[Buffer, number]>) yield { id, len }
+    for (const [id, len] of this.#sql.prepare('SELECT id, len FROM chunk WHERE refs > past').raw(true).iterate() as Iterable<[Buffer, number]>) yield { id, len }
   }
 
   /** After what `rows` and `chunks` gave has ended or been returned: a read that goes on holds the connection. May be called twice. */

@@ -20,12 +20,16 @@ export interface Backend {
    * either absent or complete. The same bytes may be put again under the same name.
    */
   put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void>
+  /** Like `put`, from memory. Backups use it if it exists, and otherwise write a temporary file. */
+  putBytes?(name: string, bytes: Buffer, signal: AbortSignal): Promise<void>
   /** Reads exactly `length` bytes at `offset`. Rejects with 'missing' if the object does not exist or is too short. */
   read(name: string, offset: number, length: number, signal: AbortSignal): Promise<Buffer>
   /** All objects whose names begin with `prefix`, in any order. The list may not reflect very recent changes. */
   list(prefix: string, signal: AbortSignal): AsyncIterable<StoredObject>
   /** Succeeds even if the object does not exist. */
   remove(name: string, signal: AbortSignal): Promise<void>
+  /** Removes what interrupted puts have left below `prefix`. No put to that prefix is running. */
+  removeUnfinished?(prefix: string, signal: AbortSignal): Promise<void>
   /** Called once when the user chooses this back end, before anything is put. */
   begin?(signal: AbortSignal): Promise<void>
   /** Called after running requests have been aborted. */

@@ -6,7 +6,18 @@
  */
 import { randomBytes } from 'node:crypto'
 import { constants, type Dirent } from 'node:fs'
-import { copyFile, mkdir, open, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
+import {
+  copyFile,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  truncate,
+  writeFile,
+  type FileHandle,
+} from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { BackendError, type Backend, type BackendModule, type StoredObject } from './backend.js'
@@ -14,6 +25,7 @@ import { BackendError, type Backend, type BackendModule, type StoredObject } fro
 const MARKER = '.dfs-backend'
 /** Suffix of files that are being written. */
 const PART = '.part'
+const PARALLEL_STATS = 32
 
 export class FolderBackend implements Backend {
   readonly #dir: string
@@ -38,17 +50,37 @@ export class FolderBackend implements Backend {
   }
 
   put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
+    return this.#store(name, signal, async (part) => {
+      await copyFile(path, part, constants.COPYFILE_FICLONE)
+      if ((await stat(part)).size > bytes) await truncate(part, bytes)
+      return open(part, 'r+')
+    })
+  }
+
+  putBytes(name: string, bytes: Buffer, signal: AbortSignal): Promise<void> {
+    return this.#store(name, signal, async (part) => {
+      const file = await open(part, 'wx', 0o600)
+      try {
+        for (let done = 0; done < bytes.length;) done += (await file.write(bytes, done)).bytesWritten
+        return file
+      } catch (error) {
+        await file.close()
+        throw error
+      }
+    })
+  }
+
+  /** `write` creates the file under its temporary name, and returns it open. */
+  #store(name: string, signal: AbortSignal, write: (part: string) => Promise<FileHandle>): Promise<void> {
     return understood(async () => {
       await this.#check()
       const target = join(this.#dir, name)
       const part = `${target}.${randomBytes(4).toString('hex')}${PART}`
       const made = await mkdir(dirname(target), { recursive: true, mode: 0o700 })
       try {
-        await copyFile(path, part, constants.COPYFILE_FICLONE)
-        signal.throwIfAborted()
-        if ((await stat(part)).size > bytes) await truncate(part, bytes)
-        const file = await open(part, 'r+')
+        const file = await write(part)
         try {
+          signal.throwIfAborted()
           await file.sync()
         } finally {
           await file.close()
@@ -87,6 +119,19 @@ export class FolderBackend implements Backend {
   }
 
   async *list(prefix: string): AsyncGenerator<StoredObject> {
+    const names = (await this.#files(prefix)).filter((name) => !name.endsWith(PART))
+    for (let at = 0; at < names.length; at += PARALLEL_STATS) {
+      const batch = names.slice(at, at + PARALLEL_STATS)
+      const found = await Promise.all(batch.map((name) => stat(join(this.#dir, name)).catch(() => undefined)))
+      for (const [i, stats] of found.entries()) if (stats) yield { name: batch[i], bytes: stats.size }
+    }
+  }
+
+  async removeUnfinished(prefix: string): Promise<void> {
+    for (const name of await this.#files(prefix)) if (name.endsWith(PART)) await this.remove(name)
+  }
+
+  async #files(prefix: string): Promise<string[]> {
     await understood(() => this.#check())
     const below = join(this.#dir, prefix.slice(0, prefix.lastIndexOf('/') + 1))
     const entries = await understood(() =>
@@ -95,14 +140,10 @@ export class FolderBackend implements Backend {
         throw e
       }),
     )
-    for (const entry of entries) {
-      if (!entry.isFile() || entry.name === MARKER || entry.name.endsWith(PART)) continue
-      const path = join(entry.parentPath ?? entry.path, entry.name)
-      const name = relative(this.#dir, path)
-      if (!name.startsWith(prefix)) continue
-      const found = await stat(path).catch(() => undefined)
-      if (found) yield { name, bytes: found.size }
-    }
+    return entries
+      .filter((entry) => entry.isFile() && entry.name !== MARKER)
+      .map((entry) => relative(this.#dir, join(entry.parentPath ?? entry.path, entry.name)))
+      .filter((name) => name.startsWith(prefix))
   }
 
   remove(name: string): Promise<void> {

@@ -5,6 +5,7 @@
 import { createReadStream } from 'node:fs'
 import http, { type IncomingHttpHeaders } from 'node:http'
 import https from 'node:https'
+import { Readable } from 'node:stream'
 import { BackendError } from './backend.js'
 import { agentFor, firstHop, type Route } from './http-route.js'
 
@@ -26,6 +27,22 @@ const CONNECT_MS = 15_000
 /** A server that does not support 'Expect: 100-continue' gets the body after this delay. */
 const CONTINUE_MS = 1000
 
+/** The first `bytes` of a file, or bytes in memory. */
+export interface Body {
+  source: string | Buffer
+  bytes: number
+}
+
+const SLICE_BYTES = 1 << 20
+
+export function streamOf({ source, bytes }: Body): Readable {
+  if (typeof source === 'string') return createReadStream(source, { end: bytes - 1, highWaterMark: SLICE_BYTES })
+  const slices = Array.from({ length: Math.ceil(bytes / SLICE_BYTES) }, (_, i) =>
+    source.subarray(i * SLICE_BYTES, (i + 1) * SLICE_BYTES),
+  )
+  return Readable.from(slices)
+}
+
 export class HttpSender {
   readonly #route: Route
   /** By origin. */
@@ -36,14 +53,14 @@ export class HttpSender {
   }
 
   /**
-   * The request body is the first `bytes` of `file`. `maxBytes` limits the response body. All transport errors are
+   * `file` is the request body. `maxBytes` limits the response body. All transport errors are
    * 'temporary'.
    */
   async send(
     url: URL,
     method: string,
     headers: Record<string, string>,
-    file: { path: string; bytes: number } | undefined,
+    file: Body | undefined,
     signal: AbortSignal,
     maxBytes = MAX_ANSWER_BYTES,
   ): Promise<Answer> {
@@ -62,7 +79,7 @@ export class HttpSender {
     url: URL,
     method: string,
     headers: Record<string, string>,
-    file: { path: string; bytes: number } | undefined,
+    file: Body | undefined,
     signal: AbortSignal,
     maxBytes: number,
   ): Promise<Answer | 'stale'> {
@@ -133,7 +150,7 @@ export class HttpSender {
       const begin = () => {
         if (isBegun || isAnswered || request.destroyed) return
         isBegun = true
-        const body = createReadStream(file.path, { end: file.bytes - 1, highWaterMark: 1 << 20 })
+        const body = streamOf(file)
         body.on('error', (e) => request.destroy(e))
         request.on('close', () => body.destroy())
         body.pipe(request)

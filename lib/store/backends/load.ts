@@ -1,4 +1,5 @@
 /** Loads the back end for an address that the user has entered. */
+import { fileURLToPath } from 'node:url'
 import { fail } from '../../errors.js'
 import type { BackendModule } from './backend.js'
 
@@ -10,7 +11,14 @@ export function parseAddress(text: string): URL {
   const address = URL.canParse(text) ? new URL(text) : undefined
   if (!address || !['s3:', 'file:', 'plugin:'].includes(address.protocol))
     throw fail('USAGE', `'${text.slice(0, 200)}' is not a valid back end; use ${KINDS}`)
+  if (address.protocol === 'file:' && (address.host !== '' || /%2f|%00|%(?![\da-f]{2})/i.test(address.pathname)))
+    throw fail('USAGE', `'${text.slice(0, 200)}' is not the URL of a local folder; use its path instead`)
   return address
+}
+
+/** The path of a folder, or the URL of any other back end. */
+export function shownAddress(address: string): string {
+  return address.startsWith('file:') ? fileURLToPath(address) : address
 }
 
 /** Throws USAGE if a plug-in is not installed, or the package is not a plug-in. */

@@ -20,6 +20,10 @@ export function sealCredentials(key: Buffer, credentials: Credentials): Buffer {
   return sealRandom(key, Buffer.from(JSON.stringify(credentials)), AD)
 }
 
+export function openCredentials(key: Buffer, sealed: Buffer): Credentials {
+  return JSON.parse(openRandom(key, sealed, AD).toString()) as Credentials
+}
+
 export class Providers {
   readonly #key: Buffer
   readonly #abort = new AbortController()
@@ -116,10 +120,7 @@ export class Providers {
     const known = this.#known.get(id)
     if (!known) throw fail('EIO', 'this store refers to a back end that is no longer configured')
     const address = parseAddress(known.address)
-    return (await loadModule(address)).open(
-      address,
-      JSON.parse(openRandom(this.#key, known.credentials, AD).toString()) as Credentials,
-    )
+    return (await loadModule(address)).open(address, openCredentials(this.#key, known.credentials))
   }
 
   #note(trouble: Trouble | undefined): void {

@@ -5,9 +5,9 @@
  * only where the ETag is not an MD5.
  */
 import { createHash } from 'node:crypto'
-import { createReadStream } from 'node:fs'
 import { isIP } from 'node:net'
 import { AwsV4Signer } from 'aws4fetch'
+import { turn } from '../../clock.js'
 import { fail } from '../../errors.js'
 import { AccessKeys, awsCredentials } from './aws-credentials.js'
 import {
@@ -18,7 +18,7 @@ import {
   type Credentials,
   type StoredObject,
 } from './backend.js'
-import { HttpSender, MAX_ANSWER_BYTES, type Answer } from './http-sender.js'
+import { HttpSender, MAX_ANSWER_BYTES, streamOf, type Answer, type Body } from './http-sender.js'
 import { errorIn, failure, faultIn, isWebPage, rangeIn, valueOf } from './s3-answers.js'
 
 export interface S3Place {
@@ -71,10 +71,7 @@ export function parseS3(address: URL, defaults: Partial<Credentials> = {}): S3Pl
   return { bucket, prefix, endpoint, region, ...(addressing !== undefined && { addressing }) }
 }
 
-/** The first `bytes` of a file. */
-interface Upload {
-  path: string
-  bytes: number
+interface Upload extends Body {
   md5: Buffer
   sha256: Buffer
 }
@@ -114,8 +111,16 @@ export class S3Backend implements Backend {
       throw failure(answer, 'creating a bucket')
   }
 
-  async put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
-    const file = await uploadOf(path, bytes, signal)
+  put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
+    return this.#put(name, { source: path, bytes }, signal)
+  }
+
+  putBytes(name: string, bytes: Buffer, signal: AbortSignal): Promise<void> {
+    return this.#put(name, { source: bytes, bytes: bytes.length }, signal)
+  }
+
+  async #put(name: string, body: Body, signal: AbortSignal): Promise<void> {
+    const file = await uploadOf(body, signal)
     const checksum = file.sha256.toString('base64')
     // A bucket with Object Lock requires Content-MD5 or a checksum.
     const headers = {
@@ -275,17 +280,15 @@ function redirectOf({ status, headers: { location } }: Answer, from: URL): URL |
   return to.protocol === 'https:' || to.protocol === from.protocol ? to : undefined
 }
 
-async function uploadOf(path: string, bytes: number, signal: AbortSignal): Promise<Upload> {
+async function uploadOf(body: Body, signal: AbortSignal): Promise<Upload> {
   const [md5, sha256] = [createHash('md5'), createHash('sha256')]
-  for await (const part of createReadStream(path, {
-    end: bytes - 1,
-    highWaterMark: 1 << 20,
-    signal,
-  }) as AsyncIterable<Buffer>) {
+  for await (const part of streamOf(body) as AsyncIterable<Buffer>) {
     md5.update(part)
     sha256.update(part)
+    await turn()
+    signal.throwIfAborted()
   }
-  return { path, bytes, md5: md5.digest(), sha256: sha256.digest() }
+  return { ...body, md5: md5.digest(), sha256: sha256.digest() }
 }
 
 export const module: BackendModule = {

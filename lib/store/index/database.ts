@@ -29,7 +29,7 @@ export type Statement = Sqlite.Statement<unknown[], unknown>
 /**
  * Bumped when an older dfs could misread the index. 2: what was made durable last may be in the redo file beside it.
  * 3: names and removals are marked with their ops, so that other devices' can be merged. 4: what was is kept for a while.
- * 5: logs may have ops that append. 6: ops may state their basis, and pins belong to paths.
+ * 5: logs may have ops that append. 6: ops may state their basis, pins belong to paths, and history may be automatic.
  */
 export const INDEX_VERSION = 6
 /** Added to the version while segments may lie in a back end (object-table.ts): an older dfs would take them for lost. */
@@ -115,6 +115,13 @@ CREATE TABLE IF NOT EXISTS history_extent(n INTEGER NOT NULL, off INTEGER NOT NU
 /** Since version 5: what ops that may yet change their places have appended (lib/tree/appended.ts). */
 const APPENDED = `
 CREATE TABLE IF NOT EXISTS appended(ino INTEGER NOT NULL, op INTEGER NOT NULL, off INTEGER NOT NULL, len INTEGER NOT NULL, root INTEGER NOT NULL, PRIMARY KEY(ino, op)) WITHOUT ROWID;
+`
+
+/** Since version 6: the references of the automatic history (lib/store/spare-chunks.ts, lib/tree/retired.ts). */
+const SPARE = `
+ALTER TABLE chunk ADD COLUMN past INTEGER NOT NULL DEFAULT 0;
+CREATE INDEX chunk_spare ON chunk(seg, len) WHERE past > 0 AND past >= refs;
+CREATE TABLE retired(ino INTEGER PRIMARY KEY);
 `
 
 /** Of drives whose order is a chain (lib/order/chain/tables.ts); empty in all others. */
@@ -210,7 +217,7 @@ export class Database {
       }
       const db = new Database(sql, path)
       db.#openWal()
-      if (version < INDEX_VERSION) db.#upgrade(version, row.value - version)
+      if (version < INDEX_VERSION || !hasTable(sql, 'retired')) db.#upgrade(version, row.value - version)
       db.#addChain()
       return db
     } catch (e) {
@@ -247,6 +254,7 @@ export class Database {
     }
     if (from < 4) this.sql.exec(HISTORY)
     if (from < 5) this.sql.exec(APPENDED)
+    if (!hasTable(this.sql, 'retired')) this.sql.exec(SPARE)
     this.setMeta('index_version', INDEX_VERSION + kept)
     this.sql.exec('COMMIT')
   }
@@ -382,12 +390,17 @@ function extend(fd: number, bytes: number): void {
   for (let at = fstatSync(fd).size; at < bytes;) at += writeSync(fd, zeros, 0, Math.min(zeros.length, bytes - at), at)
 }
 
+function hasTable(sql: Db, name: string): boolean {
+  return sql.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(name) !== undefined
+}
+
 function fill(sql: Db): void {
   sql.exec('BEGIN')
   sql.exec(SCHEMA)
   sql.exec(SHARED)
   sql.exec(HISTORY)
   sql.exec(APPENDED)
+  sql.exec(SPARE)
   sql.exec(CHAIN)
   sql.prepare('INSERT INTO meta VALUES (?, ?)').run('index_version', INDEX_VERSION)
   sql.exec('COMMIT')

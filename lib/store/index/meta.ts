@@ -50,6 +50,13 @@ export interface Meta {
   history_on: number
   history_first: number
   history_from: number
+  /** The time (ms) of the newest change that was cut from the automatic history: for any reason, and for lack of space. */
+  history_cut: number
+  history_cut_for_space: number
+  /** The largest size of the drive on each recent day, JSON. */
+  history_peaks: string
+  /** On a storage device: how much history the other devices have, JSON. */
+  history_keepers: string
 
   /** Configured peer addresses, JSON, and the TCP port that was used last. */
   peers: string
@@ -84,6 +91,13 @@ export interface Meta {
   backend_cache: number
   /** Prefix of the names of this store's objects. */
   backend_tag: string
+
+  /** The backups of this device (lib/backup/plan.ts), JSON. */
+  backups: string
+  /** 1: the store was restored from a backup, and the devices that the drive had then are not set aside yet. */
+  from_backup: number
+  /** The store is a read-only copy of the backup from this time (ms), and never uses the network. */
+  backup_copy_ms: number
 
   /** 1: the metadata came from a storage peer. */
   from_keeper: number

@@ -50,6 +50,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly isKept = true
   readonly #drive: SwarmHost
   readonly #stopHearing: () => void
+  readonly #stopReviving: () => void
   readonly #stopFetching: (() => void) | undefined
   readonly #links: ChunkLinks
   readonly #exchange: ChunkExchange
@@ -100,6 +101,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     })
     if (drive.cache) drive.cache.holders = this
     this.#stopFetching = drive.ownShare?.moreToFetch.on(() => this.moreMissing())
+    // The signal comes in the middle of a commit.
+    this.#stopReviving = drive.chunks.spare.revived.on(() => drive.timers.soon(() => { if (!this.#isClosed) this.moreMissing() }))
     if (drive.repair) drive.repair.repairProgress.chunkFetcher = this
   }
 
@@ -174,8 +177,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const { chunks, cache, ownShare, journal, timers } = this.#drive
     const mayLack = ownShare?.plan ? ownShare.size > 0 : cache?.keepsEverything ?? true
     const rows = mayLack && !this.#isClosed && !journal.stopped ? chunks.elsewhere(after, SCAN_ROWS) : []
-    for (const { id, len, refs } of rows) {
-      if (refs > 0 && len > 0 && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
+    for (const { id, len, isNeeded } of rows) {
+      if (isNeeded && len > 0 && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
     }
     if (rows.length > 0) this.#hurrySmall()
     this.#isScanning = rows.length === SCAN_ROWS
@@ -276,6 +279,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#giving.close()
     this.#stopHearing()
     this.#stopFetching?.()
+    this.#stopReviving()
     if (this.#drive.cache?.holders === this) this.#drive.cache.holders = null
     if (this.#drive.repair?.repairProgress.chunkFetcher === this) this.#drive.repair.repairProgress.chunkFetcher = null
     for (const waiters of this.#waiters.values()) for (const w of waiters) w.reject(fail('EIO', 'the drive is being closed'))

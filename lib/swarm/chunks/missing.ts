@@ -40,7 +40,7 @@ export class Missing {
     while (this.#damaged.length > 0 && out.length < limit) {
       const num = this.#damaged.pop()!
       const known = chunks.bad.has(num) ? chunks.identity(num) : undefined
-      if (known && known.refs > 0) out.push(wanted(known))
+      if (known?.isNeeded) out.push(wanted(known))
     }
     return out
   }
@@ -58,7 +58,7 @@ export class Missing {
     while (cache?.keepsEverything ?? true) {
       const rows = chunks.elsewhere(this.#cursor, limit)
       this.#cursor = rows.length > 0 ? rows[rows.length - 1]!.num : 0
-      const live = rows.filter((r) => r.refs > 0)
+      const live = rows.filter((r) => r.isNeeded)
       if (rows.length === 0 || live.length > 0) return live.map(wanted)
     }
     return []

@@ -145,6 +145,7 @@ export class SimDevice {
     replica.tree.makeRoot(0, 0, this.clock.now())
     replica.tree.rows.setAuthor(1, this.name)
     if (this.world.hasChain) replica.share()
+    if (this.world.hasAutoHistory) replica.settings.set('retention', 'auto')
     if (!this.world.graces && this.world.retentionMs > 0) replica.settings.set('retention', `${this.world.retentionMs / 1000}s`)
     replica.journal.touched()
     replica.journal.commit()

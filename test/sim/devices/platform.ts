@@ -20,6 +20,8 @@ function endlessSpace(freeBytes: () => number): Space {
     isTight: false,
     isLow: false,
     roomMaker: new Port(NO_ROOM_MAKER),
+    availableBytes: freeBytes,
+    totalBytes: freeBytes,
     take: nothing,
     takeMeta: nothing,
     takeChange: nothing,

@@ -26,6 +26,7 @@ const STATE_MS = 6000
 
 export async function runRace(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
+  world.hasAutoHistory = options.hasAutoHistory ?? false
   world.isVerbose = options.isVerbose ?? false
   world.graces = { graceMs: world.between(1500, 4000), freshMs: 1000, stating: { settleMs: 500, afterMs: 2000 }, jobMs: world.pick([20, 200, 1000]) }
   try {
@@ -198,7 +199,7 @@ class Race {
   #lacking({ s: { chunks, drive } }: SimDevice): number {
     const { placement: { ownShare: { plan } }, cache } = drive!
     if (!plan && !cache.keepsEverything) return 0
-    return chunks.elsewhere(0, 10_000).filter((c) => c.refs > 0 && (!plan || plan.isMine(c.id))).length
+    return chunks.elsewhere(0, 10_000).filter((c) => c.isNeeded && (!plan || plan.isMine(c.id))).length
   }
 
   /** Every file by the API; then every chunk that the device has a reference to, former versions with it. */

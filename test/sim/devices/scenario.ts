@@ -21,6 +21,8 @@ export interface Options {
   order?: string
   /** What was is kept for so long. */
   retentionMs?: number
+  /** See World.hasAutoHistory. */
+  hasAutoHistory?: boolean
   /** Breaks a device once it is up: to see that it is noticed. */
   sabotage?: (d: SimDevice) => void
   /** The same of a storage-only device. */
@@ -35,6 +37,7 @@ const STATE_MS = 95_000
 
 export async function run(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
+  world.hasAutoHistory = options.hasAutoHistory ?? false
   world.isVerbose = options.isVerbose ?? false
   world.isCrowded = options.isCrowded ?? false
   world.order = options.order ?? 'causal'
@@ -54,6 +57,7 @@ export async function run(seed: number, options: Options = {}): Promise<Result> 
  */
 export async function runAway(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
+  world.hasAutoHistory = options.hasAutoHistory ?? false
   world.isVerbose = options.isVerbose ?? false
   world.retentionMs = options.retentionMs ?? 0
   world.onBoot = options.sabotage ?? (() => {})
@@ -264,7 +268,7 @@ function endedOn(d: SimDevice): string[] {
 /** Chunks that it should have and has not. */
 function missing(d: SimDevice): number {
   const plan = d.s.placement?.ownShare.plan
-  const rows = d.s.db.sql.prepare('SELECT id, h FROM chunk WHERE seg < 0 AND refs > 0').all() as { id: Buffer; h: Buffer }[]
+  const rows = d.s.db.sql.prepare('SELECT id, h FROM chunk WHERE seg < 0 AND refs > past').all() as { id: Buffer; h: Buffer }[]
   return rows.filter((r) => (!plan || plan.isMine(r.id)) && !d.world.isExcused(r.h.toString('hex'))).length
 }
 
@@ -309,7 +313,7 @@ function keep(world: World, phaseMs: number, isOver: () => boolean): void {
 function unkept(k: SimKeeper, d: SimDevice): number {
   const { sql } = d.s.db
   const here = new Set((k.live!.db.sql.prepare('SELECT hex(id) AS id FROM chunk WHERE seg >= 0').all() as { id: string }[]).map((c) => c.id))
-  const live = sql.prepare('SELECT DISTINCT hex(c.id) AS id, c.h FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0)').all() as { id: string; h: Buffer }[]
+  const live = sql.prepare('SELECT DISTINCT hex(c.id) AS id, c.h FROM chunk c JOIN extent e ON e.chunk = c.num WHERE e.ino NOT IN (SELECT ino FROM orphan WHERE op = 0 UNION SELECT ino FROM retired)').all() as { id: string; h: Buffer }[]
   return live.filter((c) => !here.has(c.id) && !d.world.isExcused(c.h.toString('hex'))).length
 }
 

@@ -59,6 +59,8 @@ export class World {
   isMining = true
   /** What was is kept for so long. */
   retentionMs = 0
+  /** Whether the drive is created with `retention auto`, as the command line does. */
+  hasAutoHistory = false
   /** Sealed bytes of each log that are kept when nobody needs them any more. */
   keepLogBytes = KEEP_LOG_BYTES
   /** Set: devices are whole drives (whole.ts), for which this is short. */

@@ -1,0 +1,227 @@
+import type { Command } from 'commander'
+import type { AddBackupOptions, BackupCheck, BackupReport, BackupStatus } from '../../lib/api/backups.js'
+import { fail } from '../../lib/errors.js'
+import { noteMinutes } from '../amounts.js'
+import { readAddress } from '../backend-option.js'
+import { run, usage, type Context, type GlobalOptions } from '../context.js'
+import { EXIT } from '../exit-codes.js'
+import { formatBytes, formatProgress, visible, writeJson, writeLine } from '../output.js'
+import { formatAge, writeTable } from '../table.js'
+import { formatSpan, formatTime } from '../time.js'
+import { readSpan } from '../../lib/util/amounts.js'
+import { shownAddress } from '../../lib/store/backends/load.js'
+
+interface Options extends GlobalOptions {
+  every?: string
+  keepDaily?: string
+  keepWeekly?: string
+  keepMonthly?: string
+  keepAll?: boolean
+  takeOver?: boolean
+  data?: boolean
+  json?: boolean
+}
+
+interface Request {
+  context: Context
+  name: string | undefined
+  target: string | undefined
+  options: Options
+}
+
+const ACTIONS: Record<string, { takes: (keyof Options)[]; act(request: Request): Promise<number | void> }> = {
+  add: { takes: ['every', 'keepDaily', 'keepWeekly', 'keepMonthly', 'keepAll', 'takeOver'], act: add },
+  run: { takes: ['json'], act: runNow },
+  list: { takes: ['json'], act: list },
+  check: { takes: ['data', 'json'], act: check },
+  remove: { takes: [], act: remove },
+}
+
+export function define(command: Command): void {
+  command
+    .description(
+      `Backs up the whole drive to a folder, such as a USB disk, or to an S3 bucket. Backups are encrypted
+and incremental, and deleting files on the drive does not affect them. Each run adds a set: the
+drive as it was at that moment. The daemon runs backups on their schedule.
+
+To restore, you need only the drive's key and the target: see --from in \`dfs join --help\`. Keep a
+copy of the output of \`dfs key\` in a safe place.`,
+    )
+    .option('--every <interval>', 'with add: how often the daemon runs it, such as 6h, or never (default: 1d)')
+    .option('--keep-daily <count>', 'with add: keep the last set of this many days (default: 7)')
+    .option('--keep-weekly <count>', 'with add: keep the last set of this many weeks (default: 4)')
+    .option('--keep-monthly <count>', 'with add: keep the last set of this many months (default: 12)')
+    .option('--keep-all', 'with add: never delete anything from the target')
+    .option('--take-over', 'with add: use a target that another device has been writing to')
+    .option('--data', 'with check: also read and verify all file contents')
+    .option('--json', 'with run, list or check: print JSON')
+    .addHelpText(
+      'after',
+      `
+Actions:
+  add NAME TARGET   add a backup, or replace its options. TARGET is a folder,
+                    s3://BUCKET/PREFIX?endpoint=URL&region=NAME, or plugin:PACKAGE. Access keys
+                    are read and saved as for dfs backend
+  run [NAME]        run one backup now, or all of them
+  list [NAME]       list the backups of this device (the default), or the sets of one
+  check [NAME]      look for missing and damaged data; exits with code 5 if there is any
+  remove NAME       stop making this backup; its sets stay in the target
+
+Examples:
+  dfs backup add usb /media/usb/dfs && dfs backup run
+  dfs backup add cloud 's3://my-bucket/dfs?region=eu-central-1' --every 6h --keep-all
+  dfs backup check --data
+  dfs join - --from /media/usb/dfs < drive.key`,
+    )
+    .action((action: string | undefined, name: string | undefined, target: string | undefined, options: Options) =>
+      run(command, (context) => {
+        const verb = action ?? 'list'
+        if (!Object.hasOwn(ACTIONS, verb)) throw usage(`backup expects add, run, list, check or remove, not '${verb}'`)
+        const { takes, act } = ACTIONS[verb]
+        for (const option of command.options) {
+          const key = option.attributeName() as keyof Options
+          const isOwn = Object.values(ACTIONS).some((other) => other.takes.includes(key))
+          if (isOwn && options[key] !== undefined && !takes.includes(key))
+            throw usage(`backup ${verb} does not take ${option.long}`)
+        }
+        if (verb !== 'add' && target !== undefined) throw usage(`backup ${verb} takes only one name`)
+        return act({ context, name, target, options })
+      }),
+    )
+}
+
+async function add({ context, name, target, options }: Request): Promise<void> {
+  if (name === undefined || target === undefined)
+    throw usage('backup add requires a name and a target, as in dfs backup add usb /media/usb/dfs')
+  if (context.config.node) throw usage('cannot add a backup to a remote device; run the command there')
+  const wanted: AddBackupOptions = {
+    everyMs: parseEvery(context, options.every),
+    keepDaily: parseCount('--keep-daily', options.keepDaily),
+    keepWeekly: parseCount('--keep-weekly', options.keepWeekly),
+    keepMonthly: parseCount('--keep-monthly', options.keepMonthly),
+    keepAll: options.keepAll,
+    takeOver: options.takeOver,
+    ...(await readAddress(target, { isBackup: true })),
+  }
+  const drive = await context.drive()
+  const { notices } = await drive.addBackup(name, wanted)
+  if (!context.quiet) for (const notice of notices) context.notice(notice)
+  const { everyMs } = (await drive.backups()).find((backup) => backup.name === name)!
+  const schedule =
+    everyMs === null ? '' : ` While the daemon is running, it repeats the backup every ${formatSpan(everyMs)}.`
+  context.say(`Added the backup ${name}. Run \`dfs backup run ${name}\` to start it now.${schedule}`)
+  context.say('A backup cannot be restored without the key. Keep a copy of the output of `dfs key` in a safe place.')
+}
+
+function parseEvery(context: Context, text: string | undefined): number | null | undefined {
+  if (text === undefined) return undefined
+  if (text.trim().toLowerCase() === 'never') return null
+  const span = readSpan(text)
+  if ('problem' in span) throw usage(`--every: '${text}' ${span.problem}`)
+  noteMinutes(context, '--every', text)
+  return Math.round(span.value)
+}
+
+function parseCount(option: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (!/^\d{1,6}$/.test(text)) throw usage(`${option} expects a number, such as 7, not '${text}'`)
+  return Number(text)
+}
+
+async function remove({ context, name }: Request): Promise<void> {
+  if (name === undefined) throw usage('backup remove requires the name of a backup')
+  await (await context.drive()).removeBackup(name)
+  context.say(`Removed the backup ${visible(name)}. Its sets are still in the target, and can be restored.`)
+}
+
+/** Calls `work` for the named backup or for all. The failure of one backup does not stop the others. */
+async function forEachBackup<Result extends object>(
+  { context, name, options }: Request,
+  work: (name: string) => Promise<Result>,
+  tell: (name: string, result: Result) => unknown,
+): Promise<Result[]> {
+  const names = name === undefined ? (await (await context.drive()).backups()).map((backup) => backup.name) : [name]
+  if (names.length === 0) throw fail('ENOENT', 'this device has no backups; add one with dfs backup add NAME TARGET')
+  const results: (Result & { name: string })[] = []
+  for (const one of names) {
+    try {
+      const result = await work(one)
+      results.push({ name: one, ...result })
+      if (!options.json) await tell(one, result)
+    } catch (error) {
+      if (names.length === 1 || context.signal.aborted) throw error
+      context.warn(error)
+    }
+  }
+  if (options.json) await writeJson(results)
+  return results
+}
+
+const counted = (sets: number): string => `${sets} ${sets === 1 ? 'set' : 'sets'}`
+
+async function runNow(request: Request): Promise<void> {
+  const { context } = request
+  const drive = await context.drive()
+  const tell = (name: string, { set, isUnchanged, writtenBytes, removedSets }: BackupReport): void => {
+    const time = formatTime(set.timeMs)
+    const done = isUnchanged
+      ? `nothing has changed since the set of ${time}`
+      : `saved the set of ${time}, ${formatBytes(writtenBytes)} written`
+    context.say(`${name}: ${done}${removedSets > 0 ? `; ${counted(removedSets)} expired` : ''}.`)
+  }
+  await forEachBackup(
+    request,
+    (name) => context.working((update) => drive.runBackup(name, update, context.signal)),
+    tell,
+  )
+}
+
+async function check(request: Request): Promise<number> {
+  const { context, options } = request
+  const { data = false } = options
+  const drive = await context.drive()
+  const tell = async (name: string, { sets, problems, paths, readBytes }: BackupCheck): Promise<void> => {
+    if (problems.length === 0)
+      return context.say(`${name}: checked ${counted(sets.length)}, ${formatBytes(readBytes)} read: no problems found.`)
+    for (const { object, problem } of problems) await writeLine(`${problem}: ${visible(object)}`)
+    for (const { timeMs, isDamaged } of sets) if (isDamaged) await writeLine(`affected set: ${formatTime(timeMs)}`)
+    for (const path of paths) await writeLine(`affected file: ${visible(path)}`)
+    context.notice(
+      `the backup ${name} is damaged; check its disk, then write an intact set with dfs backup run ${name}`,
+    )
+  }
+  const checks = await forEachBackup(
+    request,
+    (name) => context.working((update) => drive.checkBackup(name, { data }, update, context.signal)),
+    tell,
+  )
+  return checks.some(({ problems }) => problems.length > 0) ? EXIT.damaged : context.exitCode
+}
+
+async function list({ context, name, options }: Request): Promise<void> {
+  const drive = await context.drive()
+  if (name !== undefined) {
+    const contents = await drive.backupSets(name)
+    if (options.json) return writeJson(contents)
+    for (const { timeMs } of contents.sets) await writeLine(`${formatTime(timeMs)}  ${formatAge(timeMs)}`)
+    return context.say(`${counted(contents.sets.length)}, ${formatBytes(contents.storedBytes)} in the target.`)
+  }
+  const backups = await drive.backups()
+  if (options.json) return writeJson(backups)
+  if (backups.length === 0) return context.say('This device has no backups. Add one with `dfs backup add NAME TARGET`.')
+  await writeTable([['NAME', 'TARGET', 'EVERY', 'KEEPS', 'LAST BACKUP'], ...backups.map(rowOf)])
+  for (const { name, progress, failure } of backups) {
+    if (progress) await writeLine(`${name} is running: ${formatProgress(progress, 0)}`)
+    if (failure) await writeLine(`${name} failed ${formatAge(failure.atMs)}: ${visible(failure.message)}`)
+  }
+}
+
+function rowOf({ name, address, everyMs, keep, lastSuccessMs, isOverdue }: BackupStatus): string[] {
+  return [
+    name,
+    shownAddress(address),
+    everyMs === null ? 'never' : formatSpan(everyMs),
+    keep ? `${keep.daily} daily, ${keep.weekly} weekly, ${keep.monthly} monthly` : 'all',
+    (lastSuccessMs === null ? 'none' : formatAge(lastSuccessMs)) + (isOverdue ? ' (overdue)' : ''),
+  ]
+}

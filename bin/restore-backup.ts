@@ -1,0 +1,48 @@
+/** `dfs join --from`: what the user is told about a restored backup. */
+import type { RestoredBackup } from '../lib/backup/restore.js'
+import type { Context } from './context.js'
+import { EXIT } from './exit-codes.js'
+import { visible, writeJson, writeLine } from './output.js'
+import { formatTime } from './time.js'
+
+export interface Told {
+  /** Whether --at was given. */
+  isCopy: boolean
+  /** The fields of --json that every join has. Undefined without --json. */
+  json: object | undefined
+}
+
+/** Returns the exit code. */
+export async function tellRestored(
+  context: Context,
+  restored: RestoredBackup,
+  { isCopy, json }: Told,
+): Promise<number> {
+  const { set, damagedSets, lost } = restored
+  if (json) await writeJson({ ...json, backup: { set, damagedSets, lost } })
+  else {
+    context.say(`Restored the backup of ${formatTime(set.timeMs)} to ${context.config.store}.`)
+    context.say(isCopy ? NEXT_FOR_COPY : nextSteps(restored))
+    for (const path of lost.paths) await writeLine(`damaged: ${visible(path)}`)
+  }
+  for (const { timeMs } of damagedSets)
+    context.notice(`the newer set of ${formatTime(timeMs)} is damaged, and was skipped`)
+  if (lost.files > 0) {
+    const files = lost.files === 1 ? '1 file is' : `${lost.files} files are`
+    context.notice(`${files} damaged in the backup; everything else was restored`)
+  }
+  return damagedSets.length + lost.files > 0 ? EXIT.damaged : EXIT.ok
+}
+
+const NEXT_FOR_COPY =
+  'This store is read-only and never connects to other devices. Copy files out of it with `dfs get`, or run `dfs mount DIR`.'
+
+function nextSteps({ kind, order }: RestoredBackup): string {
+  const mount = 'Next: run `dfs mount DIR`.'
+  if (kind !== 'full') return `${mount} The key is read-only, so this device cannot change any files.`
+  if (order === 'raft')
+    return `${mount} If all voters are lost, the drive is read-only until you run \`dfs quorum rebuild --force\`.`
+  if (order.startsWith('etcd'))
+    return `${mount} If the etcd cluster is lost, the drive is read-only until you run \`dfs quorum move ADDRESS --force\`.`
+  return `${mount} Backups are not set up on this device yet; see \`dfs backup --help\`.`
+}

@@ -1,0 +1,108 @@
+/** Backups of a drive: docs/reference/backups.md. Each device has its own list of backups. */
+import type { OnProgress, Progress } from './basics.js'
+
+/** How many days, weeks and months keep their last set. */
+export interface BackupKeep {
+  daily: number
+  weekly: number
+  monthly: number
+}
+
+export interface AddBackupOptions {
+  /** The target, as the URL of a back end: `file:///FOLDER`, `s3://BUCKET/PREFIX?...` or `plugin:PACKAGE`. */
+  address: string
+  /** As for `setBackend`. They are stored encrypted. */
+  credentials?: Readonly<Record<string, string>>
+  /** The interval at which the daemon runs the backup; null: never. The default is one day. */
+  everyMs?: number | null
+  /** The defaults are 7, 4 and 12. */
+  keepDaily?: number
+  keepWeekly?: number
+  keepMonthly?: number
+  /** Never delete anything from the target. Cannot be combined with the three options above. */
+  keepAll?: boolean
+  /** Use the target even if another device writes to it. The backups of that device then fail. */
+  takeOver?: boolean
+}
+
+export interface BackupStatus {
+  name: string
+  address: string
+  /** Null if the backup runs only on request. */
+  everyMs: number | null
+  /** Null if all sets are kept. */
+  keep: BackupKeep | null
+  /** The target is known to have had the drive as it was at this time. Null before the first successful run. */
+  lastSuccessMs: number | null
+  /** Null if the last run succeeded. */
+  failure: { atMs: number; message: string } | null
+  /** No run has succeeded for the interval plus a margin: the interval again, but at most one day. */
+  isOverdue: boolean
+  /** Null unless a run or a check is in progress. */
+  progress: Progress | null
+}
+
+/** The state of the drive at one moment, in a target. */
+export interface BackupSet {
+  id: string
+  timeMs: number
+}
+
+export interface BackupContents {
+  /** Oldest first. */
+  sets: BackupSet[]
+  /** The size of everything that this drive has in the target. */
+  storedBytes: number
+}
+
+export interface BackupReport {
+  /** The newest set. */
+  set: BackupSet
+  /** True if no set was written, because the drive has not changed since the newest one. */
+  isUnchanged: boolean
+  writtenBytes: number
+  removedSets: number
+  freedBytes: number
+}
+
+export interface BackupCheck {
+  /** A set is damaged if it uses one of the objects in `problems`. */
+  sets: (BackupSet & { isDamaged: boolean })[]
+  /** `object` is the name of the object in the target. Empty if the backup is intact. */
+  problems: { object: string; problem: string }[]
+  /** Up to 200 files whose contents are damaged in at least one set. */
+  paths: string[]
+  readBytes: number
+}
+
+/**
+ * Calls that name a backup throw ENOENT if there is no such backup. Calls that access the target throw ENOSPC if it is
+ * full, EACCES if it refuses the credentials, and EIO if it is unreachable or not mounted.
+ */
+export interface BackupsApi {
+  /** The backups of this device. Does not access their targets. */
+  backups(): Promise<BackupStatus[]>
+  /**
+   * Tests and prepares a target. Adding a backup again with the same target replaces its options. Throws EEXIST if the
+   * name or the target is in use, and KEY_KIND without the full key. `notices` are remarks for the user.
+   */
+  addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }>
+  /** Forgets a backup, and cancels it if it is running. The target is not changed. */
+  removeBackup(name: string): Promise<void>
+  backupSets(name: string): Promise<BackupContents>
+  /**
+   * Writes a set with all changes that were made before the call, and removes expired sets. Throws EIO, and writes no
+   * set, if the contents of a file are unavailable.
+   */
+  runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport>
+  /**
+   * Verifies that all sets are complete. With `data`, it also reads and verifies all their contents. The next run
+   * writes damaged data again.
+   */
+  checkBackup(
+    name: string,
+    options?: { data?: boolean },
+    onProgress?: OnProgress,
+    signal?: AbortSignal,
+  ): Promise<BackupCheck>
+}

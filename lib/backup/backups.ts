@@ -1,0 +1,313 @@
+/** The backups of one device: their plans, their schedule, and the calls of the API. */
+import { rm } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import type { AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus } from '../api/backups.js'
+import type { OnProgress, Progress } from '../api/basics.js'
+import { fail } from '../errors.js'
+import { shownAddress } from '../store/backends/load.js'
+import { openCredentials, sealCredentials } from '../store/backends/providers.js'
+import { Alarm } from '../util/alarm.js'
+import { untilAborted } from '../util/until-aborted.js'
+import { BackupChecker } from './check.js'
+import { setLostDevicesAside, type LostDevicesHost } from './lost-devices.js'
+import { checkedOptions, isDue, isOverdue, type BackupPlan } from './plan.js'
+import { checkFolder, prepareTarget } from './prepare.js'
+import { BackupRun, type RunHost } from './run.js'
+import { Target } from './target.js'
+import { listBackup, type WriterRecord } from './writer.js'
+
+/** The schedule compares wall-clock times at this interval, because timers stand still while a machine sleeps. */
+const TICK_MS = 30_000
+
+export type BackupsHost = RunHost &
+  LostDevicesHost & {
+    /** The folder of the store. */
+    readonly dir: string
+    readonly notices: { emit(text: string): void }
+  }
+
+/** A call that uses a target. */
+interface Job {
+  name: string
+  /** Jobs that change a backup or its target wait for the earlier ones. */
+  isExclusive: boolean
+  abort: AbortController
+  progress: Progress | null
+  onProgress: OnProgress | undefined
+  ended: Promise<unknown>
+}
+
+interface JobOptions {
+  isExclusive?: boolean
+  onProgress?: OnProgress | undefined
+  signal?: AbortSignal | undefined
+}
+
+export class Backups {
+  readonly #host: BackupsHost
+  readonly #plans: Map<string, BackupPlan>
+  readonly #jobs = new Set<Job>()
+  readonly #ticker: Alarm
+  #cleaning: Promise<void> | undefined
+  #runningDue: Promise<void> | undefined
+  #isClosed = false
+
+  constructor(host: BackupsHost) {
+    this.#host = host
+    this.#ticker = new Alarm(host.timers)
+    const plans = JSON.parse((host.db.getMeta('backups') as string | undefined) ?? '[]') as BackupPlan[]
+    this.#plans = new Map(plans.map((plan) => [plan.name, plan]))
+  }
+
+  /** If this store is a read-only copy of a set, the time of that set. */
+  get copyOfMs(): number | undefined {
+    return this.#host.db.getMeta('backup_copy_ms') as number | undefined
+  }
+
+  get #scratchDir(): string {
+    return join(this.#host.dir, 'backup-scratch')
+  }
+
+  /** Call it once the metadata has started. */
+  start(): void {
+    setLostDevicesAside(this.#host)
+  }
+
+  /** Runs the backups when they are due, from now on. Only a daemon calls it: a short command must not start them. */
+  schedule(): void {
+    this.#ticker.every(TICK_MS, () => {
+      this.#runningDue ??= this.#runDue().finally(() => (this.#runningDue = undefined))
+    })
+  }
+
+  /** Resolves when the scheduled runs that have begun are over. */
+  async idle(): Promise<void> {
+    await this.#runningDue
+  }
+
+  /** Cancels all running calls. May be called twice. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#ticker.close()
+    await this.#cancel([...this.#jobs], 'the backup was interrupted because the drive is closing')
+  }
+
+  /** See BackupsApi.backups. */
+  list(): BackupStatus[] {
+    const nowMs = this.#host.clock.nowMs()
+    return [...this.#plans.values()].map((plan) => {
+      const { name, address, everyMs, keep, lastSuccessMs, failure } = plan
+      return {
+        name,
+        address,
+        everyMs,
+        keep: keep && { ...keep },
+        lastSuccessMs,
+        failure: failure && { atMs: failure.atMs, message: failure.message },
+        isOverdue: isOverdue(plan, nowMs),
+        progress: this.#jobsOf(name).find(({ progress }) => progress)?.progress ?? null,
+      }
+    })
+  }
+
+  /** See BackupsApi.addBackup. */
+  async add(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> {
+    const { keys, clock, replica, dir } = this.#host
+    if (!keys.canWrite) throw fail('KEY_KIND', 'backups require a device with the full key')
+    const checked = checkedOptions(name, options)
+    return this.#job(name, {}, async (job) => {
+      this.#checkUnused(checked)
+      const plan: BackupPlan = {
+        addedMs: clock.nowMs(),
+        lastSuccessMs: null,
+        damaged: [],
+        ...this.#plans.get(name),
+        ...checked,
+        credentials: sealCredentials(keys.backendKey, options.credentials ?? {}).toString('base64'),
+        failure: null,
+      }
+      const isFolder = plan.address.startsWith('file:')
+      const notices = isFolder ? await checkFolder(resolve(shownAddress(plan.address)), dir) : []
+      const own = this.#writerOf(name)
+      const isAbandoned = ({ device, backupName }: WriterRecord): boolean =>
+        device === own.device ? !this.#plans.has(backupName) : replica.fencing.isAway(Buffer.from(device, 'hex'))
+      await this.#use(plan, job, async (target) => {
+        await prepareTarget(target, {
+          own,
+          isPruned: plan.keep !== null,
+          mayReplace: (other) => options.takeOver === true || (other !== undefined && isAbandoned(other)),
+        })
+        if (target.notice && plan.keep) notices.push(target.notice)
+      })
+      this.#plans.set(name, plan)
+      await this.#save()
+      return { notices }
+    })
+  }
+
+  #checkUnused({ name, address }: Pick<BackupPlan, 'name' | 'address'>): void {
+    const known = this.#plans.get(name)
+    if (known && known.address !== address)
+      throw fail(
+        'EEXIST',
+        `the backup ${name} already exists with the target ${shownAddress(known.address)}; choose another name, or run dfs backup remove ${name} first`,
+      )
+    const other = [...this.#plans.values()].find((plan) => plan.address === address && plan.name !== name)
+    if (other) throw fail('EEXIST', `the backup ${other.name} already uses this target`)
+  }
+
+  /** See BackupsApi.removeBackup. */
+  async remove(name: string): Promise<void> {
+    this.#planOf(name)
+    this.#plans.delete(name)
+    await Promise.all([this.#save(), this.#cancel(this.#jobsOf(name), `the backup ${name} was removed`)])
+  }
+
+  /** See BackupsApi.backupSets. */
+  sets(name: string): Promise<BackupContents> {
+    return this.#job(name, { isExclusive: false }, async (job) => {
+      const { sets, totalBytes } = await this.#use(this.#planOf(name), job, listBackup)
+      return { sets: sets.map(({ id, timeMs }) => ({ id, timeMs })), storedBytes: totalBytes }
+    })
+  }
+
+  /** See BackupsApi.runBackup. */
+  run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
+    return this.#job(name, { onProgress, signal }, async (job) => {
+      const plan = this.#planOf(name)
+      const onSafe = (timeMs: number): Promise<void> => {
+        plan.lastSuccessMs = Math.floor(timeMs)
+        plan.failure = null
+        return this.#save()
+      }
+      const options = {
+        writer: this.#writerOf(name),
+        keep: plan.keep,
+        damaged: new Set(plan.damaged),
+        onProgress: (progress: Progress) => this.#tell(job, progress),
+        onSafe,
+      }
+      job.progress = { phase: 'preparing', done: 0, total: 0, unit: 'bytes' }
+      try {
+        return await this.#use(plan, job, (target) => new BackupRun(this.#host, { ...options, target }).run())
+      } catch (error) {
+        if (!job.abort.signal.aborted) await this.#noteFailure(plan, error as Error)
+        throw error
+      }
+    })
+  }
+
+  async #noteFailure(plan: BackupPlan, { message }: Error): Promise<void> {
+    const { clock, notices } = this.#host
+    if (message !== plan.failure?.message) notices.emit(`the backup ${plan.name} failed: ${message}`)
+    plan.failure = { atMs: Math.floor(clock.nowMs()), message, count: (plan.failure?.count ?? 0) + 1 }
+    // The caller gets the first error.
+    await this.#save().catch(() => {})
+  }
+
+  /** See BackupsApi.checkBackup. */
+  check(name: string, { data = false } = {}, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> {
+    return this.#job(name, { onProgress, signal }, (job) => {
+      const plan = this.#planOf(name)
+      return this.#use(plan, job, async (target) => {
+        const report = await new BackupChecker({
+          target,
+          keys: this.#host.keys,
+          scratchDir: this.#scratchDir,
+          data,
+          onProgress: (progress) => this.#tell(job, progress),
+        }).check()
+        // A damaged pack that no set uses any more is not checked, but could still be reused.
+        const inventory = await target.list()
+        const names = new Set([...plan.damaged, ...report.problems.map(({ object }) => object)])
+        plan.damaged = [...names].filter((object) => inventory.bytesOf(object) !== undefined)
+        await this.#save()
+        return {
+          ...report,
+          problems: report.problems.map(({ object, problem }) => ({ object: target.prefix + object, problem })),
+        }
+      })
+    })
+  }
+
+  /** One at a time, to limit memory and disk traffic. */
+  async #runDue(): Promise<void> {
+    const { clock, journal } = this.#host
+    for (const plan of this.#plans.values()) {
+      if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs())) continue
+      // The plan records the failure.
+      await this.run(plan.name).catch(() => {})
+    }
+  }
+
+  #planOf(name: string): BackupPlan {
+    const plan = this.#plans.get(name)
+    if (!plan) throw fail('ENOENT', `this device has no backup named '${name}'; list its backups with dfs backup list`)
+    return plan
+  }
+
+  #writerOf(backupName: string): WriterRecord {
+    const { device, replica } = this.#host
+    return { device: device.publicKey.toString('hex'), deviceName: replica.deviceName, backupName }
+  }
+
+  async #save(): Promise<void> {
+    const { db, journal } = this.#host
+    journal.check()
+    db.setMeta('backups', JSON.stringify([...this.#plans.values()]))
+    journal.touched()
+    await journal.durable()
+  }
+
+  #use<T>({ address, credentials }: BackupPlan, job: Job, work: (target: Target) => Promise<T>): Promise<T> {
+    const { keys } = this.#host
+    const opened = openCredentials(keys.backendKey, Buffer.from(credentials, 'base64'))
+    return Target.use(
+      { address, credentials: opened, keys, scratchDir: this.#scratchDir, signal: job.abort.signal },
+      work,
+    )
+  }
+
+  #jobsOf(name: string): Job[] {
+    return [...this.#jobs].filter((job) => job.name === name)
+  }
+
+  /** Callers that wait for their turn see the progress too. A callback that throws cancels its own call. */
+  #tell(running: Job, progress: Progress): void {
+    running.progress = progress
+    for (const job of this.#jobsOf(running.name)) {
+      try {
+        job.onProgress?.(progress)
+      } catch (error) {
+        job.abort.abort(error)
+      }
+    }
+  }
+
+  async #job<T>(name: string, options: JobOptions, work: (job: Job) => Promise<T>): Promise<T> {
+    const { isExclusive = true, onProgress, signal } = options
+    if (this.#isClosed) throw fail('EINTR', 'the drive is closing')
+    const abort = new AbortController()
+    const cancel = (): void => abort.abort(fail('EINTR', 'the backup was interrupted; earlier sets are not affected'))
+    if (signal?.aborted) cancel()
+    signal?.addEventListener('abort', cancel)
+    const earlier = this.#jobsOf(name).filter((other) => isExclusive && other.isExclusive)
+    // A killed process may have left temporary files.
+    this.#cleaning ??= rm(this.#scratchDir, { recursive: true, force: true }).catch(() => {})
+    const turn = Promise.all([this.#cleaning, ...earlier.map(({ ended }) => ended)])
+    const working = untilAborted(abort.signal, turn).then(() => work(job))
+    const job: Job = { name, isExclusive, abort, progress: null, onProgress, ended: working.catch(() => {}) }
+    this.#jobs.add(job)
+    try {
+      return await working
+    } finally {
+      this.#jobs.delete(job)
+      signal?.removeEventListener('abort', cancel)
+    }
+  }
+
+  async #cancel(jobs: Job[], why: string): Promise<void> {
+    for (const { abort } of jobs) abort.abort(fail('EINTR', why))
+    await Promise.all(jobs.map(({ ended }) => ended))
+  }
+}

@@ -1,0 +1,186 @@
+/** Checks the sets in a target, and names the files that damage affects. It changes nothing in the target. */
+import { randomBytes } from 'node:crypto'
+import { mkdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { BackupCheck } from '../api/backups.js'
+import type { OnProgress } from '../api/basics.js'
+import { slicer } from '../clock.js'
+import type { DriveKeys } from '../keys/derive.js'
+import { chunkId } from '../seal/chunk.js'
+import type { StoredObject } from '../store/backends/backend.js'
+import { ChunkTable } from '../store/chunk-table.js'
+import { Database } from '../store/index/database.js'
+import { PARALLEL_LISTS } from './content.js'
+import type { Inventory, ListedSet } from './layout.js'
+import { filesIn, MAX_NAMED_FILES } from './missing-files.js'
+import { neededChunks } from './needed-chunks.js'
+import { chunksIn, hasIntactLengths, listIn, readList } from './pack.js'
+import { prefetch } from './prefetch.js'
+import { readMetadata, readSetHead, type VerifiedSet } from './set.js'
+import type { Target } from './target.js'
+import { listBackup } from './writer.js'
+
+const PARALLEL_PACKS = 2
+/** Naming files takes a temporary index for each set, so it is done for only a few. */
+const MAX_EXAMINED_SETS = 8
+
+export interface CheckOptions {
+  target: Target
+  keys: DriveKeys
+  scratchDir: string
+  data: boolean
+  onProgress: OnProgress
+}
+
+/** A pack, and the first and the last set that use it. */
+interface UsedPack extends StoredObject {
+  oldest: ListedSet
+  newest: ListedSet
+}
+
+export class BackupChecker {
+  readonly #options: CheckOptions
+  /** By the name of the object. */
+  readonly #problems = new Map<string, string>()
+  readonly #packs = new Map<string, UsedPack>()
+  /** For each damaged pack, the ids of its intact chunks. */
+  readonly #intact = new Map<string, Buffer>()
+
+  constructor(options: CheckOptions) {
+    this.#options = options
+  }
+
+  /** The names in `problems` do not include the prefix of the drive. */
+  async check(): Promise<BackupCheck> {
+    const { target, data } = this.#options
+    const inventory = await listBackup(target)
+    for (const set of inventory.sets) await this.#checkSet(inventory, set)
+    await (data ? this.#checkPacks() : this.#checkLists())
+
+    const examined = new Set(data ? inventory.sets.slice(-1) : [])
+    const damaged = [...this.#packs.values()].filter(({ name }) => this.#problems.has(name))
+    for (const set of [...damaged.map(({ newest }) => newest), ...damaged.map(({ oldest }) => oldest)])
+      examined.add(set)
+    const paths = new Set<string>()
+    for (const set of [...examined].slice(0, MAX_EXAMINED_SETS)) {
+      for (const path of await this.#missingFiles(set)) paths.add(path)
+    }
+
+    const sets: BackupCheck['sets'] = []
+    for (const set of inventory.sets)
+      sets.push({ id: set.id, timeMs: set.timeMs, isDamaged: await this.#isDamaged(set) })
+    return {
+      sets,
+      problems: [...this.#problems].map(([object, problem]) => ({ object, problem })),
+      paths: [...paths].sort().slice(0, MAX_NAMED_FILES),
+      readBytes: target.readBytes,
+    }
+  }
+
+  /** Heads are read again when they are needed, because all of them together may not fit in memory. */
+  #headOf(set: ListedSet): Promise<VerifiedSet | undefined> {
+    return readSetHead(this.#options.target, set, this.#options.keys.driveId)
+  }
+
+  async #isDamaged(set: ListedSet): Promise<boolean> {
+    if (this.#problems.size === 0) return false
+    const head = await this.#headOf(set)
+    return !head || [set.head, ...head.parts, ...head.packs].some(({ name }) => this.#problems.has(name))
+  }
+
+  #noteDamage(name: string, problem = 'damaged'): void {
+    if (!this.#problems.has(name)) this.#problems.set(name, problem)
+  }
+
+  async #checkSet(inventory: Inventory, set: ListedSet): Promise<void> {
+    const { target, keys, data } = this.#options
+    const head = await this.#headOf(set)
+    if (!head) return this.#noteDamage(set.head.name)
+    for (const { name, bytes } of [...head.parts, ...head.packs]) {
+      const listedBytes = inventory.bytesOf(name)
+      if (listedBytes !== bytes) this.#noteDamage(name, listedBytes === undefined ? 'missing' : 'wrong size')
+    }
+    for (const pack of head.packs) {
+      this.#packs.set(pack.name, { ...pack, oldest: this.#packs.get(pack.name)?.oldest ?? set, newest: set })
+    }
+    const damaged = data ? await readMetadata(target, head, { keys, onPart: () => this.#tell('metadata') }) : undefined
+    if (damaged) this.#noteDamage(damaged.name)
+  }
+
+  #tell(what: string): void {
+    const { target, onProgress } = this.#options
+    onProgress({ phase: `checking ${what}`, done: target.readBytes, total: 0, unit: 'bytes' })
+  }
+
+  async #checkLists(): Promise<void> {
+    const { target } = this.#options
+    for await (const [{ name }, list] of prefetch(this.#packs.values(), PARALLEL_LISTS, (p) => readList(target, p))) {
+      if (!list) this.#noteDamage(name)
+      this.#tell('the lists of contents')
+    }
+  }
+
+  async #checkPacks(): Promise<void> {
+    const { target, onProgress } = this.#options
+    const pause = slicer()
+    const total = [...this.#packs.values()].reduce((sum, { bytes }) => sum + bytes, 0)
+    let done = 0
+    for await (const [pack, bytes] of prefetch(this.#packs.values(), PARALLEL_PACKS, (pack) => target.read(pack))) {
+      const list = bytes && listIn(target, pack, bytes)
+      const ids: Buffer[] = []
+      for (const sealed of bytes ? chunksIn(bytes, list) : []) {
+        ids.push(chunkId(sealed))
+        await pause()
+      }
+      if (!bytes || !list || !hasIntactLengths(bytes, list) || list.some(({ id }, i) => !id.equals(ids[i]))) {
+        this.#noteDamage(pack.name)
+        this.#intact.set(pack.name, Buffer.concat(ids))
+      }
+      target.release(bytes)
+      onProgress({ phase: 'checking file contents', done: (done += pack.bytes), total, unit: 'bytes' })
+    }
+  }
+
+  /** The ids of the chunks that a restore would get from the pack. */
+  async #idsIn(pack: StoredObject): Promise<Buffer[]> {
+    const ids = this.#intact.get(pack.name)
+    if (ids) return Array.from({ length: ids.length / 32 }, (_, i) => ids.subarray(i * 32, (i + 1) * 32))
+    return (await readList(this.#options.target, pack))?.map(({ id }) => id) ?? []
+  }
+
+  /** Loads the set into a temporary index, and returns the files whose contents are not all in its packs. */
+  async #missingFiles(set: ListedSet): Promise<string[]> {
+    const { target, keys, scratchDir } = this.#options
+    const head = await this.#headOf(set)
+    if (!head) return []
+    const dir = join(scratchDir, randomBytes(8).toString('hex'))
+    await mkdir(dir, { recursive: true, mode: 0o700 })
+    let db: Database | undefined
+    try {
+      db = Database.create(join(dir, 'index.db'))
+      db.sql.pragma('synchronous = OFF')
+      db.sql.pragma('cache_size = -8192')
+      const chunks = new ChunkTable(db)
+      chunks.indexIds()
+      const damaged = await readMetadata(target, head, { keys, into: db, onPart: () => this.#tell('the files') })
+      if (damaged) {
+        this.#noteDamage(damaged.name)
+        return []
+      }
+      const { required } = await neededChunks(db.sql, target.signal)
+      const pause = slicer()
+      for await (const [, ids] of prefetch(head.packs, PARALLEL_LISTS, (pack) => this.#idsIn(pack))) {
+        for (const id of ids) {
+          required.delete(chunks.findById(id))
+          await pause()
+        }
+      }
+      const isExplained = head.packs.some(({ name }) => this.#problems.has(name))
+      if (required.size > 0 && !isExplained) this.#noteDamage(set.head.name, 'incomplete')
+      return (await filesIn(db, chunks, keys, required)).paths
+    } finally {
+      db?.close()
+      await rm(dir, { recursive: true, force: true })
+    }
+  }
+}

@@ -1,0 +1,142 @@
+/** Reads verified, sealed chunks for a backup: from the store, from its back end, or from other devices. */
+import type { Timers } from '../clock.js'
+import { Fetch, type ChunkSource } from '../file/fetch.js'
+import type { Journal } from '../log/journal.js'
+import { chunkId, sealedLength } from '../seal/chunk.js'
+import { isUnreachable } from '../store/backends/unreachable.js'
+import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
+import type { SegmentStore } from '../store/segments/segments.js'
+
+/** Chunks that are at most this far apart in a segment are read together. */
+const MAX_GAP_BYTES = 8192
+
+export interface ChunkReaderHost {
+  readonly timers: Timers
+  readonly chunks: ChunkTable
+  readonly store: Pick<SegmentStore, 'read' | 'isHere'>
+  readonly journal: Journal
+  readonly source: ChunkSource
+  readonly readDeadlineMs: number
+}
+
+/** A row of the table of chunks. */
+export interface ChunkPlace {
+  num: number
+  id: Buffer
+  len: number
+  seg: number
+  off: number
+}
+
+const endOf = ({ off, len }: ChunkPlace): number => off + sealedLength(len)
+
+export class ChunkReader {
+  /** The required chunks that were requested in vain. */
+  readonly failed = new Set<number>()
+  /** Why the first of them is unavailable. From then on, other devices are not asked, so that the run ends soon. */
+  why: string | undefined
+  readonly #host: ChunkReaderHost
+  readonly #signal: AbortSignal
+  readonly #fetches = new Set<Fetch>()
+  #arrivedMs = -Infinity
+  #backendFailure: string | undefined
+
+  constructor(host: ChunkReaderHost, signal: AbortSignal) {
+    this.#host = host
+    this.#signal = signal
+    signal.addEventListener('abort', this.close)
+  }
+
+  /** Gives up the requests to other devices. */
+  readonly close = (): void => {
+    this.#signal.removeEventListener('abort', this.close)
+    for (const fetch of this.#fetches) fetch.giveUp()
+  }
+
+  /** Returns undefined for each chunk that is unavailable. Only required chunks are fetched from other devices. */
+  async read(places: readonly ChunkPlace[], required: { has(num: number): boolean }): Promise<(Buffer | undefined)[]> {
+    const found: (Buffer | undefined)[] = []
+    for (let first = 0; first < places.length; first = found.length) {
+      let end = first + 1
+      while (end < places.length && follows(places[end - 1], places[end])) end++
+      found.push(...(await this.#readRun(places.slice(first, end))))
+    }
+    const fetching = places.flatMap((place, i) =>
+      found[i] || !required.has(place.num) ? [] : this.#fetch(place).then((sealed) => (found[i] = sealed)),
+    )
+    await Promise.all(fetching)
+    this.#signal.throwIfAborted()
+    return found
+  }
+
+  async #readRun(run: ChunkPlace[]): Promise<(Buffer | undefined)[]> {
+    const [{ seg, off }] = run
+    const bytes = seg > 0 ? await this.#readSegment(seg, off, endOf(run.at(-1)!) - off) : undefined
+    const found: (Buffer | undefined)[] = []
+    for (const place of run) {
+      const sealed = bytes?.subarray(place.off - off, endOf(place) - off)
+      found.push(sealed && chunkId(sealed).equals(place.id) ? sealed : await this.#readAlone(place))
+    }
+    return found
+  }
+
+  /** Looks the chunk up again, because compaction or eviction may have moved it. */
+  async #readAlone(place: ChunkPlace): Promise<Buffer | undefined> {
+    const { chunks, store, journal } = this.#host
+    const row = chunks.get(place.num)
+    if (!row || row.seg === ELSEWHERE) return undefined
+    const wasHere = row.seg === 0 || store.isHere(row.seg)
+    const sealed =
+      row.seg === 0 ? chunks.inlineData(row.num) : await this.#readSegment(row.seg, row.off, sealedLength(row.len))
+    if (sealed && chunkId(sealed).equals(place.id)) return sealed
+    const now = chunks.get(place.num)
+    const hasLeft = wasHere && row.seg > 0 && !store.isHere(row.seg)
+    if (now?.seg !== row.seg || now.off !== row.off || hasLeft) return this.#readAlone(place)
+    if ((sealed || wasHere) && !journal.stopped) {
+      chunks.bad.add(place.num)
+      journal.touched('derived')
+    }
+    return undefined
+  }
+
+  async #readSegment(segment: number, offset: number, length: number): Promise<Buffer | undefined> {
+    const { store } = this.#host
+    this.#signal.throwIfAborted()
+    if (this.#backendFailure !== undefined && !store.isHere(segment)) return undefined
+    try {
+      return await store.read(segment, offset, length)
+    } catch (error) {
+      if (isUnreachable(error)) this.#backendFailure = (error as Error).message
+      return undefined
+    }
+  }
+
+  async #fetch({ num, id, len }: ChunkPlace): Promise<Buffer | undefined> {
+    const { timers, chunks, source, readDeadlineMs } = this.#host
+    if (this.why !== undefined || this.#signal.aborted) return undefined
+    const fetch = new Fetch(source, id, sealedLength(len))
+    // On a slow link, a chunk may wait for a long time behind the others.
+    const wait = (): void =>
+      fetch.ahead(readDeadlineMs, () => (timers.nowMs() - this.#arrivedMs < readDeadlineMs ? wait() : fetch.giveUp()))
+    this.#fetches.add(fetch)
+    wait()
+    try {
+      // The source reuses its buffer.
+      const sealed = Buffer.from(await fetch.sealed)
+      this.#arrivedMs = timers.nowMs()
+      return sealed
+    } catch {
+      this.failed.add(num)
+      const here = chunks.bad.has(num) ? 'the data on this device is damaged' : 'the data is not on this device'
+      this.why ??= `${this.#backendFailure ?? here}, and no connected device has sent it`
+      return undefined
+    } finally {
+      this.#fetches.delete(fetch)
+    }
+  }
+}
+
+function follows(previous: ChunkPlace, next: ChunkPlace): boolean {
+  const gapBytes = next.off - endOf(previous)
+  return next.seg > 0 && next.seg === previous.seg && gapBytes >= 0 && gapBytes <= MAX_GAP_BYTES
+}

@@ -1,0 +1,38 @@
+/** Decides which sets a backup keeps. Days, weeks (from Monday) and months are those of the local time zone. */
+import type { BackupKeep } from '../api/backups.js'
+import { DAY_MS } from './layout.js'
+
+const dayOf = (date: Date): number => Date.UTC(date.getFullYear(), date.getMonth(), date.getDate()) / DAY_MS
+/** 1970 began on a Thursday. */
+const weekOf = (date: Date): number => Math.floor((dayOf(date) + 3) / 7)
+const monthOf = (date: Date): number => date.getFullYear() * 12 + date.getMonth()
+
+const PERIODS = [
+  ['daily', dayOf],
+  ['weekly', weekOf],
+  ['monthly', monthOf],
+] as const
+
+/**
+ * The sets that can be removed. `sets` are in the order in which they were written. Only periods that have a set
+ * count, so nothing expires while no backups are made.
+ */
+export function expiredSets<T extends { timeMs: number }>(sets: readonly T[], keep: BackupKeep, nowMs: number): T[] {
+  // A backup right after a mistake must not replace the one from just before it.
+  const kept = new Set(sets.filter(({ timeMs }) => timeMs > nowMs - DAY_MS))
+  for (const newest of sets.slice(-1)) kept.add(newest)
+  // Sets from a clock that was ahead must not use up the periods.
+  const dated = sets.filter(({ timeMs }) => timeMs <= nowMs).reverse()
+  for (const [rule, periodOf] of PERIODS) {
+    const periods = new Set<number>()
+    for (const set of dated) {
+      const period = periodOf(new Date(set.timeMs))
+      if (periods.size === keep[rule] || periods.has(period)) continue
+      periods.add(period)
+      kept.add(set)
+    }
+    // A young backup reaches as far back as it can.
+    if (periods.size < keep[rule]) kept.add(sets[0])
+  }
+  return sets.filter((set) => !kept.has(set))
+}

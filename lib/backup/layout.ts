@@ -1,0 +1,85 @@
+/** The names of the objects in a target, below the prefix of the drive. docs/reference/backups.md, "Format". */
+import { randomBytes } from 'node:crypto'
+import type { BackupSet } from '../api/backups.js'
+import type { StoredObject } from '../store/backends/backend.js'
+
+export const DAY_MS = 86_400_000
+
+const NUMBER_DIGITS = 8
+const TIME_DIGITS = 14
+
+const digits = (value: number, count: number): string => String(Math.max(0, Math.floor(value))).padStart(count, '0')
+const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex')
+
+/** Sets are ordered by `number`, because the clock may have been wrong. */
+export interface ListedSet extends BackupSet {
+  number: number
+  head: StoredObject
+}
+
+export function newSetId(number: number, timeMs: number): string {
+  return digits(number, NUMBER_DIGITS) + digits(timeMs, TIME_DIGITS) + randomHex(4)
+}
+
+export const headName = (setId: string): string => `sets/${setId}`
+export const partName = (setId: string, part: number): string => `metadata/${setId}${digits(part, 5)}`
+export const newUnusedName = (timeMs: number): string => `unused/${digits(timeMs, TIME_DIGITS)}${randomHex(4)}`
+export const unusedSinceMs = (name: string): number => Number(name.slice(7, 7 + TIME_DIGITS))
+
+/** Packs are spread over 256 folders, because FAT file systems limit the size of a folder. */
+export function newPackName(setNumber: number): string {
+  return `packs/${randomHex(1)}/${digits(setNumber, NUMBER_DIGITS)}${randomHex(8)}`
+}
+
+/** The number of the set for which a pack or a metadata part was written. */
+export function writtenFor(name: string): number {
+  return Number(name.slice(name.lastIndexOf('/') + 1).slice(0, NUMBER_DIGITS))
+}
+
+export function listedSet(head: StoredObject): ListedSet {
+  const id = head.name.slice('sets/'.length)
+  const timeMs = Number(id.slice(NUMBER_DIGITS, NUMBER_DIGITS + TIME_DIGITS))
+  return { id, timeMs, number: Number(id.slice(0, NUMBER_DIGITS)), head }
+}
+
+/** A listing of a target. Objects with unknown names are left alone. */
+export class Inventory {
+  /** Oldest first. */
+  readonly sets: ListedSet[]
+  /** Newest first. */
+  readonly packs: StoredObject[]
+  readonly parts: StoredObject[]
+  readonly unusedLists: StoredObject[]
+  /** The record of the device that may write to the target. */
+  readonly writer: StoredObject | undefined
+  readonly totalBytes: number
+  readonly #sizes: Map<string, number>
+
+  constructor(objects: readonly StoredObject[]) {
+    const sorted = [...objects].sort((a, b) => (a.name < b.name ? -1 : 1))
+    const matching = (pattern: RegExp): StoredObject[] => sorted.filter(({ name }) => pattern.test(name))
+    this.sets = matching(/^sets\/\d{22}[\da-f]{8}$/).map(listedSet)
+    this.packs = matching(/^packs\/[\da-f]{2}\/\d{8}[\da-f]{16}$/).sort(
+      (a, b) => writtenFor(b.name) - writtenFor(a.name),
+    )
+    this.parts = matching(/^metadata\/\d{22}[\da-f]{8}\d{5}$/)
+    this.unusedLists = matching(/^unused\/\d{14}[\da-f]{8}$/)
+    this.writer = matching(/^writers\/\d{8}[\da-f]{32}$/).at(-1)
+    this.totalBytes = objects.reduce((sum, { bytes }) => sum + bytes, 0)
+    this.#sizes = new Map(objects.map(({ name, bytes }) => [name, bytes]))
+  }
+
+  /** Whether the object exists, with this size. */
+  has({ name, bytes }: StoredObject): boolean {
+    return this.#sizes.get(name) === bytes
+  }
+
+  bytesOf(name: string): number | undefined {
+    return this.#sizes.get(name)
+  }
+
+  /** The name of a record that makes `writerId` the writer. */
+  nextWriterName(writerId: string): string {
+    return `writers/${digits((this.writer ? writtenFor(this.writer.name) : 0) + 1, NUMBER_DIGITS)}${writerId}`
+  }
+}

@@ -1,0 +1,55 @@
+/** The options and the state of one backup, as the index of the device keeps them. */
+import type { AddBackupOptions, BackupKeep, BackupStatus } from '../api/backups.js'
+import { fail } from '../errors.js'
+import { parseAddress } from '../store/backends/load.js'
+import { Backoff } from '../util/backoff.js'
+import { DAY_MS } from './layout.js'
+
+const MINUTE_MS = 60_000
+const MAX_RETRY_MS = 60 * MINUTE_MS
+const DEFAULT_KEEP: BackupKeep = { daily: 7, weekly: 4, monthly: 12 }
+
+export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'everyMs' | 'keep' | 'lastSuccessMs'> {
+  /** Sealed like those of a back end, in base64. */
+  credentials: string
+  addedMs: number
+  /** `count`: the number of failures in a row. */
+  failure: { atMs: number; message: string; count: number } | null
+  /** The objects that a check has found to be damaged. New sets do not use them. */
+  damaged: string[]
+}
+
+/** Applies the defaults. Throws USAGE for invalid options. */
+export function checkedOptions(
+  name: string,
+  options: AddBackupOptions,
+): Pick<BackupPlan, 'name' | 'address' | 'everyMs' | 'keep'> {
+  const { everyMs = DAY_MS, keepDaily, keepWeekly, keepMonthly, keepAll } = options
+  if (!/^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]{0,63}$/u.test(name))
+    throw fail('USAGE', `invalid backup name '${name.slice(0, 100)}'; use up to 64 letters, digits, dots and dashes`)
+  if (everyMs !== null && !(Number.isSafeInteger(everyMs) && everyMs >= MINUTE_MS))
+    throw fail('USAGE', 'the interval of a backup must be at least one minute')
+  const counts = [keepDaily, keepWeekly, keepMonthly].filter((count) => count !== undefined)
+  if (counts.some((count) => !Number.isSafeInteger(count) || count < 0))
+    throw fail('USAGE', 'the number of sets to keep must be a whole number, 0 or more')
+  if (keepAll && counts.length > 0)
+    throw fail('USAGE', '--keep-all cannot be combined with --keep-daily, --keep-weekly or --keep-monthly')
+  const keep = {
+    daily: keepDaily ?? DEFAULT_KEEP.daily,
+    weekly: keepWeekly ?? DEFAULT_KEEP.weekly,
+    monthly: keepMonthly ?? DEFAULT_KEEP.monthly,
+  }
+  return { name, address: parseAddress(options.address).href, everyMs, keep: keepAll ? null : keep }
+}
+
+/** Whether the daemon should start a run now. A time in the future means that the clock was set back. */
+export function isDue({ everyMs, lastSuccessMs, failure }: BackupPlan, nowMs: number): boolean {
+  if (everyMs === null) return false
+  if (failure && Math.abs(nowMs - failure.atMs) < Backoff.delayMs(MINUTE_MS, MAX_RETRY_MS, failure.count - 1))
+    return false
+  return lastSuccessMs === null || Math.abs(nowMs - lastSuccessMs) >= everyMs
+}
+
+export function isOverdue({ everyMs, lastSuccessMs, addedMs }: BackupPlan, nowMs: number): boolean {
+  return everyMs !== null && nowMs - (lastSuccessMs ?? addedMs) > everyMs + Math.min(everyMs, DAY_MS)
+}

@@ -1,0 +1,59 @@
+/** Tests a new target, so that a misconfiguration shows at once, and makes a backup its writer. */
+import { realpath, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { codeOf, fail, isDfsError } from '../errors.js'
+import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
+import type { Target } from './target.js'
+import { becomeWriter, isWriter, readWriter, takenBy, type WriterRecord } from './writer.js'
+
+const PROBE = 'probe'
+
+/**
+ * Throws unless `folder` can be a target, and returns notices for the user. Only its last component may be missing:
+ * otherwise its disk is probably not mounted.
+ */
+export async function checkFolder(folder: string, storeDir: string): Promise<string[]> {
+  const parent = await realpath(dirname(folder)).catch((error: unknown) => {
+    throw fail(
+      'ENOENT',
+      `cannot open ${dirname(folder)} (${codeOf(error)}); mount its disk, or create the folder`,
+      error,
+    )
+  })
+  const real = await realpath(folder).catch(() => join(parent, basename(folder)))
+  if (isWithin(real, await realpath(storeDir)))
+    throw fail('USAGE', `${folder} is inside the store; choose a folder on another disk`)
+  if (mountOf((await readMountTable()) ?? [], real)?.type === 'fuse.dfs')
+    throw fail('USAGE', `${folder} is on a mounted dfs drive; choose a folder on another disk`)
+  const [own, there] = await Promise.all([stat(storeDir), stat(real).catch(() => stat(parent))])
+  if (!there.isDirectory()) throw fail('ENOTDIR', `${folder} is not a folder`)
+  if (own.dev !== there.dev) return []
+  return [
+    `${folder} is on the same file system as the store, so one disk failure would destroy both; is its disk mounted?`,
+  ]
+}
+
+export interface PrepareOptions {
+  own: WriterRecord
+  isPruned: boolean
+  /** Whether this backup may replace another writer. That is undefined if its record is damaged. */
+  mayReplace: (other: WriterRecord | undefined) => boolean
+}
+
+/** Throws EEXIST if the target belongs to another backup. */
+export async function prepareTarget(target: Target, { own, isPruned, mayReplace }: PrepareOptions): Promise<void> {
+  await target.begin()
+  const inventory = await target.list()
+  if (inventory.writer && !isWriter(inventory, own)) {
+    const other = await readWriter(target, inventory)
+    if (!mayReplace(other)) throw fail('EEXIST', takenBy(target, other))
+  }
+  if (isPruned) {
+    await target.put(PROBE, Buffer.from(PROBE))
+    await target.remove(PROBE).catch((error: unknown) => {
+      if (!isDfsError(error, 'EACCES')) throw error
+      throw fail('EACCES', `${target.shown} does not allow deleting old backups; allow it, or use --keep-all`, error)
+    })
+  }
+  await becomeWriter(target, inventory, own)
+}

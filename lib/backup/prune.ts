@@ -1,0 +1,73 @@
+/**
+ * Removes expired sets. Their heads go first, so an interruption never leaves a set without its data. Objects that no
+ * set uses are then noted in a list in the target, and deleted a day later if they are still unused. The delay protects
+ * a restore that is reading an expired set, and a set that a listing does not show yet.
+ */
+import type { BackupKeep } from '../api/backups.js'
+import type { StoredObject } from '../store/backends/backend.js'
+import { expiredSets } from './expiry.js'
+import { DAY_MS, newUnusedName, unusedSinceMs, writtenFor, type Inventory, type ListedSet } from './layout.js'
+import { prefetch } from './prefetch.js'
+import { readSetHead } from './set.js'
+import type { Target } from './target.js'
+
+const PARALLEL_REQUESTS = 8
+
+export interface PruneOptions {
+  keep: BackupKeep
+  nowMs: number
+  driveId: Buffer
+}
+
+export interface Pruned {
+  removedSets: number
+  freedBytes: number
+}
+
+function isDue({ name }: StoredObject, nowMs: number): boolean {
+  return Math.abs(nowMs - unusedSinceMs(name)) >= DAY_MS
+}
+
+/** Whether `prune` has anything to remove. */
+export function isPruneDue({ sets, unusedLists }: Inventory, { keep, nowMs }: PruneOptions): boolean {
+  return expiredSets(sets, keep, nowMs).length > 0 || unusedLists.some((list) => isDue(list, nowMs))
+}
+
+export async function prune(target: Target, inventory: Inventory, options: PruneOptions): Promise<Pruned> {
+  const { keep, nowMs, driveId } = options
+  const expired = new Set(expiredSets(inventory.sets, keep, nowMs))
+  for (const { head } of expired) await target.remove(head.name)
+  const kept = inventory.sets.filter((set) => !expired.has(set))
+  const unused = await unusedObjects(target, inventory, kept, driveId)
+
+  let freedBytes = 0
+  for (const list of inventory.unusedLists) {
+    const names = (await target.readRecord(list))?.toString().split('\n') ?? []
+    const listed = names.filter((name) => unused.delete(name))
+    if (!isDue(list, nowMs)) continue
+    for await (const [name] of prefetch(listed, PARALLEL_REQUESTS, (name) => target.remove(name))) {
+      freedBytes += inventory.bytesOf(name)!
+    }
+    await target.remove(list.name)
+  }
+  if (unused.size > 0) await target.putRecord(newUnusedName(nowMs), Buffer.from([...unused].join('\n')))
+  return { removedSets: expired.size, freedBytes }
+}
+
+async function unusedObjects(
+  target: Target,
+  { packs, parts }: Inventory,
+  kept: readonly ListedSet[],
+  driveId: Buffer,
+): Promise<Set<string>> {
+  // Objects of a set that is not finished are left for the next run to reuse.
+  const newest = kept.at(-1)?.number ?? 0
+  const unused = new Set([...packs, ...parts].map(({ name }) => name).filter((name) => writtenFor(name) <= newest))
+  for (const set of kept) {
+    const head = await readSetHead(target, set, driveId)
+    if (head) for (const { name } of [...head.packs, ...head.parts]) unused.delete(name)
+    // The head may be readable another time, and could name anything that existed when it was written.
+    else for (const name of unused) if (writtenFor(name) <= set.number) unused.delete(name)
+  }
+  return unused
+}

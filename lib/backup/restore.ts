@@ -1,0 +1,206 @@
+/**
+ * Creates a store from a set, with nothing but the key and the target. The key file is written last, so an interrupted
+ * restore leaves no store, and can simply be repeated.
+ */
+import type { NamedFiles } from '../api.js'
+import type { BackupSet } from '../api/backups.js'
+import type { OnProgress } from '../api/basics.js'
+import { fail } from '../errors.js'
+import { prepareJoin, type JoinOptions } from '../join/join.js'
+import { DriveKeys } from '../keys/derive.js'
+import { SnapshotSink } from '../replica/snapshot/tables.js'
+import { chunkId, plainLength } from '../seal/chunk.js'
+import type { Credentials, StoredObject } from '../store/backends/backend.js'
+import { ChunkTable } from '../store/chunk-table.js'
+import type { Database } from '../store/index/database.js'
+import type { SegmentRecord } from '../store/segments/batch.js'
+import { openSegments } from '../store/segments/directory.js'
+import { RECORD_BYTES } from '../store/segments/record.js'
+import type { SegmentStore } from '../store/segments/segments.js'
+import type { Inventory, ListedSet } from './layout.js'
+import { noteLostDevices } from './lost-devices.js'
+import { filesIn } from './missing-files.js'
+import { neededChunks, type NeededChunks } from './needed-chunks.js'
+import { chunksIn, listIn } from './pack.js'
+import { prefetch } from './prefetch.js'
+import { commit, readMetadata, readSetHead, type VerifiedSet } from './set.js'
+import { Target } from './target.js'
+
+const PARALLEL_PACKS = 2
+const BATCH_BYTES = 3 << 20
+const COMMIT_CHUNKS = 50_000
+
+export interface RestoreBackupOptions extends JoinOptions {
+  /** The target, as for `addBackup`. */
+  address: string
+  credentials?: Credentials
+  /** Restores the last set from this time or earlier, as a read-only store that never uses the network. */
+  atMs?: number
+  onProgress?: OnProgress
+  /** Once it is aborted, the restore removes what it has written and throws the signal's reason. */
+  signal?: AbortSignal
+}
+
+export interface RestoredBackup {
+  drive: string
+  kind: string
+  set: BackupSet
+  /** The ordering mode of the drive. */
+  order: string
+  /** Newer sets that were passed over, because their metadata is damaged. */
+  damagedSets: BackupSet[]
+  /** Files whose contents are damaged or missing in the target. Everything else was restored. */
+  lost: NamedFiles
+}
+
+/** Throws ENOENT if the target has no suitable set, KEY_KIND for a storage key, and as `prepareJoin` does. */
+export async function restoreBackup(
+  storeDir: string,
+  key: string,
+  options: RestoreBackupOptions,
+): Promise<RestoredBackup> {
+  const { address, credentials = {}, atMs, onProgress = () => {}, signal = new AbortController().signal } = options
+  const keys = DriveKeys.fromCapability(key)
+  if (!keys.canRead) throw fail('KEY_KIND', 'a storage key cannot read a backup; use the full or the read-only key')
+  return Target.use({ address, credentials, keys, scratchDir: storeDir, signal }, async (target) => {
+    const inventory = await target.list()
+    const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, atMs))
+    let restored!: Omit<RestoredBackup, 'drive' | 'kind'>
+    const ownKey = atMs === undefined ? key : keys.capability('read-only')
+    const joined = await prepareJoin(storeDir, ownKey, options, async (db, dir) => {
+      restored = await restore.into(db, dir)
+      if (atMs === undefined) noteLostDevices(db, restored.set.timeMs)
+      else db.setMeta('backup_copy_ms', restored.set.timeMs)
+    })
+    return { ...joined, ...restored }
+  })
+}
+
+/** Newest first. */
+function candidates(target: Target, { sets, writer }: Inventory, atMs = Infinity): ListedSet[] {
+  const found = sets.filter(({ timeMs }) => timeMs <= atMs).reverse()
+  if (found.length > 0) return found
+  if (sets.length > 0) {
+    const oldest = new Date(sets[0].timeMs).toLocaleString('sv-SE')
+    throw fail('ENOENT', `${target.shown} has no backup from that time or earlier; the oldest is from ${oldest}`)
+  }
+  if (writer) throw fail('ENOENT', `no backup to ${target.shown} has finished yet; there is nothing to restore`)
+  throw fail('ENOENT', `${target.shown} has no backup of this drive; check the target and the key`)
+}
+
+interface Source {
+  target: Target
+  keys: DriveKeys
+  inventory: Inventory
+  onProgress: OnProgress
+}
+
+class Restore {
+  readonly #source: Source
+  readonly #sets: ListedSet[]
+
+  constructor(source: Source, sets: ListedSet[]) {
+    this.#source = source
+    this.#sets = sets
+  }
+
+  async into(db: Database, dir: string): Promise<Omit<RestoredBackup, 'drive' | 'kind'>> {
+    const { target, keys, inventory } = this.#source
+    const damagedSets: BackupSet[] = []
+    for (const listed of this.#sets) {
+      const set = { id: listed.id, timeMs: listed.timeMs }
+      const head = await this.#loadMetadata(db, listed)
+      if (!head) {
+        damagedSets.push(set)
+        continue
+      }
+      const chunks = new ChunkTable(db)
+      chunks.indexIds()
+      const needed = await neededChunks(db.sql, target.signal)
+      const own = new Set(head.packs.map(({ name }) => name))
+      const store = openSegments(dir, keys.driveId)
+      try {
+        const loader = { db, chunks, store, needed }
+        await this.#loadPacks(loader, head.packs, () => true)
+        // Another pack may have a good copy of a damaged chunk.
+        const others = inventory.packs.filter(({ name }) => !own.has(name))
+        if (needed.required.size > 0) await this.#loadPacks(loader, others, () => needed.required.size > 0)
+      } finally {
+        await store.close()
+      }
+      const lost = await filesIn(db, chunks, keys, needed.required)
+      return { set, order: db.getMeta('order') as string, damagedSets, lost }
+    }
+    throw fail('CONTENT_LOST', `the metadata of the backup in ${target.shown} is damaged; restore from another target`)
+  }
+
+  /** Undefined if the metadata is damaged. */
+  async #loadMetadata(db: Database, set: ListedSet): Promise<VerifiedSet | undefined> {
+    const { target, keys, onProgress } = this.#source
+    const head = await readSetHead(target, set, keys.driveId)
+    if (!head) return undefined
+    const total = head.parts.reduce((sum, { bytes }) => sum + bytes, 0)
+    let done = 0
+    const onPart = ({ bytes }: StoredObject): void =>
+      onProgress({ phase: 'restoring metadata', done: (done += bytes), total, unit: 'bytes' })
+    if (await readMetadata(target, head, { keys, into: db, onPart })) return undefined
+    SnapshotSink.check(db)
+    return head
+  }
+
+  async #loadPacks(loader: Loader, packs: readonly StoredObject[], isWanted: () => boolean): Promise<void> {
+    const { target, inventory, onProgress } = this.#source
+    const total = packs.reduce((sum, { bytes }) => sum + bytes, 0)
+    let [done, uncommitted] = [0, 0]
+    // The beginning of a truncated pack is still useful.
+    const listed = packs.map(({ name, bytes }) => ({ name, bytes: Math.min(bytes, inventory.bytesOf(name) ?? bytes) }))
+    for await (const [pack, bytes] of prefetch(listed, PARALLEL_PACKS, (pack) => target.read(pack))) {
+      if (!loader.db.sql.inTransaction) loader.db.sql.exec('BEGIN')
+      if (bytes) uncommitted += await storeChunks(loader, chunksIn(bytes, listIn(target, pack, bytes)))
+      target.release(bytes)
+      if (uncommitted >= COMMIT_CHUNKS) {
+        commit(loader.db)
+        uncommitted = 0
+      }
+      onProgress({ phase: 'restoring file contents', done: (done += pack.bytes), total, unit: 'bytes' })
+      if (!isWanted()) break
+    }
+    commit(loader.db)
+  }
+}
+
+interface Loader {
+  db: Database
+  chunks: ChunkTable
+  store: SegmentStore
+  needed: NeededChunks
+}
+
+/** Stores the chunks that are still needed, and returns their number. A damaged chunk has an unknown id. */
+async function storeChunks({ chunks, store, needed }: Loader, sealedChunks: Iterable<Buffer>): Promise<number> {
+  const batches: (SegmentRecord & { num: number })[][] = []
+  const appends: Promise<void>[] = []
+  const append = (): void => {
+    const batch = batches.at(-1)!
+    const appending = store
+      .append(batch)
+      .then((places) => places.forEach(({ segment, offset }, i) => chunks.move(batch[i].num, segment, offset)))
+    appends.push(appending)
+  }
+  let bytes = 0
+  for (const sealed of sealedChunks) {
+    const id = chunkId(sealed)
+    const num = chunks.findById(id)
+    if (!needed.wanted.delete(num)) continue
+    needed.required.delete(num)
+    if (bytes === 0) batches.push([])
+    batches.at(-1)!.push({ num, id, sealed, plainLength: plainLength(sealed.length)! })
+    bytes += RECORD_BYTES + sealed.length
+    if (bytes < BATCH_BYTES) continue
+    append()
+    bytes = 0
+  }
+  if (bytes > 0) append()
+  for (const result of await Promise.allSettled(appends)) if (result.status === 'rejected') throw result.reason
+  return batches.reduce((sum, batch) => sum + batch.length, 0)
+}

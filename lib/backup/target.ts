@@ -1,0 +1,190 @@
+/** The objects of one drive in a back end. Retries requests, and turns their failures into errors for the user. */
+import { randomBytes } from 'node:crypto'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import sodium from 'sodium-native'
+import { fail, isDfsError, type DfsError } from '../errors.js'
+import type { DriveKeys } from '../keys/derive.js'
+import { openRandom, sealRandom } from '../seal/random-nonce.js'
+import { faultOf, type Backend, type Credentials, type StoredObject } from '../store/backends/backend.js'
+import { loadModule, parseAddress, shownAddress } from '../store/backends/load.js'
+import { retrying } from '../store/backends/retry.js'
+import { freeNow } from '../util/free-now.js'
+import { Inventory } from './layout.js'
+
+/** A wrong address should be reported soon, but a short outage should not end a long transfer. */
+const FIRST_RETRY_MS = 5000
+const RETRY_MS = 120_000
+const PREFIX_BYTES = 8
+const FORMAT = 1
+
+export interface TargetOptions {
+  address: string
+  credentials: Credentials
+  keys: DriveKeys
+  /** A folder for temporary files. It is created if necessary. */
+  scratchDir: string
+  /** Once it is aborted, calls throw its reason. */
+  signal: AbortSignal
+}
+
+export class Target {
+  readonly shown: string
+  readonly prefix: string
+  readonly signal: AbortSignal
+  writtenBytes = 0
+  readBytes = 0
+  readonly #backend: Backend
+  readonly #options: TargetOptions
+  #hasAnswered = false
+
+  private constructor(backend: Backend, options: TargetOptions) {
+    this.#backend = backend
+    this.#options = options
+    this.shown = shownAddress(options.address)
+    this.signal = options.signal
+    const hash = Buffer.alloc(32)
+    sodium.crypto_generichash(hash, Buffer.from('dfs backup prefix'), options.keys.storageSecret)
+    this.prefix = `${hash.toString('hex', 0, PREFIX_BYTES)}/`
+  }
+
+  /** Calls `work` with the opened target, and closes it. Throws USAGE for an invalid address. */
+  static async use<T>(options: TargetOptions, work: (target: Target) => Promise<T>): Promise<T> {
+    const address = parseAddress(options.address)
+    const backend = await (await loadModule(address)).open(address, options.credentials)
+    try {
+      return await work(new Target(backend, options))
+    } finally {
+      await backend.close?.()
+    }
+  }
+
+  /** See Backend.notice. */
+  get notice(): string | undefined {
+    return this.#backend.notice
+  }
+
+  /** See Backend.begin. */
+  begin(): Promise<void> {
+    return this.#request(async (backend) => backend.begin?.(this.signal))
+  }
+
+  list(): Promise<Inventory> {
+    return this.#request(async (backend) => {
+      const objects: StoredObject[] = []
+      for await (const { name, bytes } of backend.list(this.prefix, this.signal)) {
+        this.signal.throwIfAborted()
+        objects.push({ name: name.slice(this.prefix.length), bytes })
+      }
+      return new Inventory(objects)
+    })
+  }
+
+  /** `bytes` must not change until the call has ended. */
+  async put(name: string, bytes: Buffer): Promise<StoredObject> {
+    if (this.#backend.putBytes) {
+      await this.#request((backend) => backend.putBytes!(this.prefix + name, bytes, this.signal))
+    } else await this.#putAsFile(name, bytes)
+    this.writtenBytes += bytes.length
+    return { name, bytes: bytes.length }
+  }
+
+  async #putAsFile(name: string, bytes: Buffer): Promise<void> {
+    const { scratchDir } = this.#options
+    const path = join(scratchDir, randomBytes(8).toString('hex'))
+    try {
+      await mkdir(scratchDir, { recursive: true, mode: 0o700 })
+      await writeFile(path, bytes, { mode: 0o600 })
+      await this.#request((backend) => backend.put(this.prefix + name, path, bytes.length, this.signal))
+    } finally {
+      await rm(path, { force: true })
+    }
+  }
+
+  /** Reads an object from `offset` to its end. Undefined if it is missing, too short, or on a bad sector. */
+  read({ name, bytes }: StoredObject, offset = 0): Promise<Buffer | undefined> {
+    return this.#request(async (backend) => {
+      if (offset >= bytes) return undefined
+      try {
+        const read = await backend.read(this.prefix + name, offset, bytes - offset, this.signal)
+        this.readBytes += read.length
+        return read
+      } catch (error) {
+        const isBadSector = (error as { cause?: { code?: unknown } }).cause?.code === 'EIO'
+        if (faultOf(error) === 'missing' || isBadSector) return undefined
+        throw error
+      }
+    })
+  }
+
+  /** Frees a result of `read` at once, because large buffers pile up faster than they are collected. */
+  release(bytes: Buffer | undefined): void {
+    // A plug-in may still be using its buffer.
+    if (bytes && !this.#options.address.startsWith('plugin:')) freeNow(bytes)
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#request((backend) => backend.remove(this.prefix + name, this.signal))
+  }
+
+  /** See Backend.removeUnfinished. */
+  removeUnfinished(): Promise<void> {
+    return this.#request(async (backend) => backend.removeUnfinished?.(this.prefix, this.signal))
+  }
+
+  /** Seals a record. It can be opened only as a part of the object `name`. */
+  seal(name: string, plain: Buffer): Buffer {
+    return sealRandom(this.#options.keys.snapshotKey!, Buffer.concat([Buffer.of(FORMAT), plain]), associated(name))
+  }
+
+  /** Undefined if the record is damaged. Throws EOPNOTSUPP if a newer version of dfs wrote it. */
+  open(name: string, sealed: Buffer): Buffer | undefined {
+    let plain: Buffer
+    try {
+      plain = openRandom(this.#options.keys.snapshotKey!, sealed, associated(name))
+    } catch {
+      return undefined
+    }
+    if (plain[0] !== FORMAT)
+      throw fail('EOPNOTSUPP', `a newer version of dfs wrote the backup in ${this.shown}; upgrade dfs`)
+    return plain.subarray(1)
+  }
+
+  /** Stores an object that consists of one sealed record. */
+  putRecord(name: string, plain: Buffer): Promise<StoredObject> {
+    return this.put(name, this.seal(name, plain))
+  }
+
+  /** Undefined if the object is missing or damaged. */
+  async readRecord(object: StoredObject): Promise<Buffer | undefined> {
+    const sealed = await this.read(object)
+    return sealed && this.open(object.name, sealed)
+  }
+
+  async #request<T>(work: (backend: Backend) => Promise<T>): Promise<T> {
+    // A folder that is not mounted will not appear within seconds.
+    const retryMs = this.#options.address.startsWith('file:') ? 0 : this.#hasAnswered ? RETRY_MS : FIRST_RETRY_MS
+    try {
+      this.signal.throwIfAborted()
+      const result = await retrying(() => work(this.#backend), retryMs, this.signal)
+      this.#hasAnswered = true
+      return result
+    } catch (error) {
+      this.signal.throwIfAborted()
+      throw isDfsError(error) ? error : this.#explain(error as Error)
+    }
+  }
+
+  #explain(error: Error): DfsError {
+    const target = `the backup target ${this.shown}`
+    const fault = faultOf(error)
+    if (fault === 'full') return fail('ENOSPC', `${target} is full; free some space there, or keep fewer sets`, error)
+    if (fault === 'denied')
+      return fail('EACCES', `${target} denied access (${error.message}); check its permissions or credentials`, error)
+    return fail('EIO', `cannot use ${target} (${error.message}); check that it is connected and available`, error)
+  }
+}
+
+function associated(name: string): Buffer {
+  return Buffer.from(`dfs backup 1\0${name}`)
+}

@@ -1,0 +1,164 @@
+/**
+ * Reads the history of the whole drive, newest first: the changes that are not final yet, and then the table `history`.
+ * It shows the changes as they were when the reading began, and lets other work run in between.
+ */
+import { deserialize, serialize } from 'node:v8'
+import { slicer } from '../clock.js'
+import type { Database } from '../store/index/database.js'
+import type { History } from '../tree/history.js'
+import type { PastHost } from '../tree/past.js'
+import { notBefore, stepsOf, type How, type NameStep, type Step } from '../tree/steps.js'
+
+export interface FeedHost {
+  db: Database
+  history: History
+  engine: PastHost['engine']
+  journal: { commit(): void }
+}
+
+/** A step without the details of file contents. */
+export type Change = NameStep | { what: 'birth' | 'content'; ino: number; op: number; tMs: number }
+
+/** The numbers in the columns `what` and `how`. */
+const WHAT: Step['what'][] = ['birth', 'content', 'name']
+const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
+const PAGE_ROWS = 512
+
+/** `key` and `name` are in hex, because allocating Buffers in SQLite's driver would dominate the time. */
+type Row = [ino: number, what: number, how: number, op: number, was: number, gone: number, key: string, name: string]
+type StoredRow = [n: number, tMs: number, ...row: Row]
+
+/** `removals`: only the steps that deleted a name, or replaced the last name of a file. */
+type Wanted = 'all' | 'removals'
+
+export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerator<Change> {
+  const { db, history } = host
+  const pause = slicer()
+  const { tail, end } = await readTail(host, wanted)
+  for (const change of tail.newestFirst()) {
+    if (change.tMs >= history.fromMs) yield change
+    await pause()
+  }
+  const filter = wanted === 'all' ? '' : `AND was <> 0 AND (gone = 1 OR how = ${HOW.indexOf('unlink')})`
+  const select = db.sql
+    .prepare(
+      `SELECT n, t, ino, what, how, op, was, gone, hex(key), hex(name) FROM history
+      WHERE n >= ? AND n < ? ${filter} ORDER BY n DESC`,
+    )
+    .raw(true)
+  const first = Math.max(firstValidRow(db), oldestRow(db))
+  for (let to = end; to > first; to -= PAGE_ROWS) {
+    for (const [n, tMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS), to) as StoredRow[]) {
+      if (tMs >= history.fromMs) yield toChange(row, tMs, n)
+      await pause()
+    }
+    await pause()
+  }
+}
+
+/** Whether anything has expired since history was turned on. */
+export function hasExpiredChanges(db: Database): boolean {
+  const oldest = oldestRow(db)
+  return oldest !== Infinity && oldest > firstValidRow(db)
+}
+
+/** Earlier rows are left over from before history was last turned off. */
+function firstValidRow(db: Database): number {
+  return (db.getMeta('history_first') as number | undefined) ?? 1
+}
+
+function oldestRow(db: Database): number {
+  return (db.sql.prepare('SELECT min(n) FROM history').pluck().get() as number | null) ?? Infinity
+}
+
+function isRemoval(step: Step): boolean {
+  return step.what === 'name' && step.was !== 0 && (step.isGone || step.how === 'unlink')
+}
+
+/**
+ * Collects the steps that are not final, with the times that the history will give them. `end` is the history's next
+ * row at that moment, so that a step that becomes final later is not read twice.
+ */
+async function readTail(host: FeedHost, wanted: Wanted): Promise<{ tail: Tail; end: number }> {
+  const { engine, history, journal } = host
+  const pause = slicer()
+  for (;;) {
+    journal.commit()
+    const { revision } = engine
+    const tail = new Tail()
+    const clock = history.forkClock()
+    const lastMs = new Map<number, number>()
+    for (let index = 0; engine.revision === revision; index++) {
+      const entry = engine.unsettled(index)
+      if (!entry) return { tail, end: history.end }
+      for (const { op, id, record } of entry.ops) {
+        const steps = stepsOf(op, id, record, 0)
+        if (steps.length === 0) continue
+        clock.place(op, history.evidence(id, entry.key), (proposedMs) => {
+          let tMs = proposedMs
+          if (tMs < clock.latestMs) {
+            for (const { ino } of steps) tMs = notBefore(tMs, lastMs.get(ino) ?? history.lastMs(ino))
+          }
+          for (const { ino, what } of steps) if (what === 'name' || wanted === 'all') lastMs.set(ino, tMs)
+          return { tMs, move: tail.add(wanted === 'all' ? steps : steps.filter(isRemoval), tMs) }
+        })
+      }
+      await pause()
+    }
+  }
+}
+
+/** Steps in serialized pages. As objects they would take several times as much memory. */
+class Tail {
+  readonly #pages: Buffer[] = []
+  readonly #times: number[] = []
+  #rows: Row[] = []
+
+  /** Returns a function that corrects the time of these steps. */
+  add(steps: Step[], tMs: number): (toMs: number) => void {
+    const from = this.#times.length
+    for (const step of steps) {
+      this.#times.push(tMs)
+      if (this.#rows.push(toRow(step)) < PAGE_ROWS) continue
+      this.#pages.push(serialize(this.#rows))
+      this.#rows = []
+    }
+    const to = this.#times.length
+    return (toMs) => void this.#times.fill(toMs, from, to)
+  }
+
+  /** Empties the tail. */
+  *newestFirst(): Generator<Change> {
+    for (let rows = this.#rows; ;) {
+      for (let row = rows.pop(); row; row = rows.pop()) yield toChange(row, this.#times.pop()!, undefined)
+      const page = this.#pages.pop()
+      if (!page) return
+      rows = deserialize(page) as Row[]
+    }
+  }
+}
+
+function toRow(step: Step): Row {
+  const what = WHAT.indexOf(step.what)
+  if (step.what !== 'name') return [step.ino, what, 0, step.op, 0, 0, '', '']
+  const { ino, how, op, was, isGone, key, name } = step
+  return [ino, what, HOW.indexOf(how), op, was, Number(isGone), key.toString('hex'), name.toString('hex')]
+}
+
+function toChange([ino, kind, how, op, was, gone, key, name]: Row, tMs: number, n: number | undefined): Change {
+  const what = WHAT[kind]
+  if (what !== 'name') return { what, ino, op, tMs }
+  const isGone = gone === 1
+  return {
+    what,
+    ino,
+    op,
+    tMs,
+    how: HOW[how],
+    was,
+    isGone,
+    n,
+    key: Buffer.from(key, 'hex'),
+    name: Buffer.from(name, 'hex'),
+  }
+}

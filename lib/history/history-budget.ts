@@ -1,0 +1,206 @@
+/**
+ * Limits the disk space of the automatic history (`retention auto`, docs/reference/recovery.md).
+ *
+ * The history may take a tenth of the disk, or the largest size that the drive had on this device within its period if
+ * that is more, so that deleting everything can be undone. It shrinks when less than a tenth of the disk is free, and
+ * when a write needs the room. Older versions of busy files go first, and then the oldest changes of any kind.
+ */
+import type { HistoryStatus } from '../api.js'
+import type { Cache } from '../cache/cache.js'
+import { turn, type Clock, type Timers } from '../clock.js'
+import { AUTO_RETENTION_MS, HISTORY_FREE_SHARE } from '../limits.js'
+import type { Collector } from '../maintenance/gc.js'
+import type { Replica } from '../replica/replica.js'
+import type { ChunkTable } from '../store/chunk-table.js'
+import type { Database } from '../store/index/database.js'
+import type { Space } from '../store/space.js'
+import type { CutReason } from '../tree/history.js'
+import { Alarm } from '../util/alarm.js'
+import { PeakSize } from './peak-size.js'
+
+/** The share of the disk that the history may take, however small the drive is. */
+const DISK_SHARE = 0.1
+/** A disk that is nearly full for other reasons keeps this much history, or SMALL_SHARE of the disk, until it is full. */
+const SMALL_BYTES = 64 << 20
+const SMALL_SHARE = 0.01
+/** A cache may exceed its limit by this share because of history that no other device has. */
+const CACHE_SHARE = 0.1
+/** A cut leaves this share of the limit, so that the next one does not follow at once. */
+const LEFT_SHARE = 0.9
+/** A file is busy if its older versions take this share of the history. */
+const BUSY_SHARE = 0.01
+/** The approximate size of a history row in the index, with a deleted file's inode. */
+const ROW_BYTES = 200
+/** A write that finds the disk full frees at least this share of the disk. */
+const ROOM_SHARE = 1 / 32
+const LOOK_MS = 10_000
+/** Delay of the check after the history has grown. */
+const GROWN_MS = 1000
+const SLICE_MS = 10
+
+export interface HistoryBudgetHost {
+  readonly db: Database
+  readonly chunks: ChunkTable
+  readonly space: Space
+  readonly replica: Pick<Replica, 'history' | 'journal' | 'tree'>
+  readonly files: { readonly dirtyBytes: number }
+  readonly collector: Pick<Collector, 'reclaimableBytes' | 'rouse' | 'makeRoom'>
+  readonly cache: Pick<Cache, 'usedBytes' | 'limitBytes'>
+  readonly clock: Pick<Clock, 'nowMs'>
+  readonly timers: Timers
+}
+
+export class HistoryBudget {
+  readonly #host: HistoryBudgetHost
+  readonly #peak: PeakSize
+  readonly #ticker: Alarm
+  readonly #grown: Alarm
+  /** The bytes of spare chunks at the previous check. Chunks that have become spare since belonged to files. */
+  #spareBefore: number
+  #cutting: Promise<void> = Promise.resolve()
+  #cuts = 0
+  #sliceEndMs = 0
+  #isClosed = false
+
+  constructor(host: HistoryBudgetHost) {
+    this.#host = host
+    this.#peak = new PeakSize(host.db, AUTO_RETENTION_MS)
+    this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => this.look())
+    this.#grown = new Alarm(host.timers)
+    this.#spareBefore = host.chunks.spare.totals.bytes
+    host.chunks.spare.changed.on(() => {
+      if (!this.#grown.isSet) this.#grown.after(GROWN_MS, () => this.look())
+    })
+  }
+
+  /** Bytes on the local disk that a write may take from the history. */
+  get spareBytes(): number {
+    const { chunks, cache } = this.#host
+    return chunks.spare.isInUse ? Math.min(chunks.spare.totals.bytes, cache.usedBytes) : 0
+  }
+
+  status(): HistoryStatus | undefined {
+    const { history } = this.#host.replica
+    if (history.fromMs === Infinity) return undefined
+    const { fromMs, isAuto } = history
+    const retentionMs = history.retentionMs()
+    if (!isAuto) return { fromMs, retentionMs, isAuto }
+    return { fromMs, retentionMs, isAuto, bytes: this.#bytes(), shortenedMs: history.cutMs('space') || null }
+  }
+
+  /** Cuts the history if it is over its limit. */
+  look(): void {
+    if (!this.#isActive || this.#cuts > 0) return
+    const limit = this.#limitBytes()
+    if (this.#bytes() <= limit) return
+    this.#cut(limit * LEFT_SHARE, 'space').catch((error: Error) => this.#host.replica.journal.stop(error))
+  }
+
+  /** Drops all of this device's automatic history. */
+  async free(): Promise<void> {
+    this.#host.replica.history.isOn()
+    if (this.#isActive) await this.#cut(0, 'request')
+  }
+
+  /** As RoomMaker.makeRoom. */
+  makeRoom(bytes: number): Promise<boolean> | undefined {
+    return this.#isActive && this.#bytes() > 0 ? this.#makeRoom(bytes) : undefined
+  }
+
+  /** May be called twice. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#ticker.close()
+    this.#grown.close()
+    await this.#cutting
+  }
+
+  get #isActive(): boolean {
+    const { history, journal } = this.#host.replica
+    return !this.#isClosed && !journal.stopped && history.isAuto
+  }
+
+  #bytes(): number {
+    const { chunks, replica } = this.#host
+    replica.tree.rows.flushReferences()
+    return chunks.spare.totals.bytes + replica.history.rowCount * ROW_BYTES
+  }
+
+  #limitBytes(): number {
+    const { space, cache, collector, chunks, clock, files, replica } = this.#host
+    const bytes = this.#bytes()
+    const diskBytes = space.totalBytes()
+    const storedBytes = cache.usedBytes - collector.reclaimableBytes()
+    const spare = chunks.spare.totals.bytes
+    if (this.#peak.note(storedBytes - Math.min(this.#spareBefore, spare), clock.nowMs())) {
+      replica.journal.touched('derived')
+    }
+    this.#spareBefore = spare
+    const rowBytes = bytes - spare
+    const limits = [Math.max(diskBytes * DISK_SHARE, (this.#peak.bytes + rowBytes) / LEFT_SHARE)]
+    const lackingBytes = diskBytes * HISTORY_FREE_SHARE - (space.availableBytes(files.dirtyBytes) - this.spareBytes)
+    limits.push(Math.max(bytes - lackingBytes, Math.min(SMALL_BYTES, diskBytes * SMALL_SHARE)))
+    if (cache.limitBytes !== null) {
+      const allowance = cache.limitBytes * CACHE_SHARE
+      limits.push(rowBytes + Math.max(allowance, spare - (storedBytes - cache.limitBytes - allowance)))
+    }
+    return Math.min(...limits)
+  }
+
+  async #makeRoom(bytes: number): Promise<boolean> {
+    const { space, collector } = this.#host
+    const stepBytes = Math.max(bytes, space.totalBytes() * ROOM_SHARE)
+    for (let left = this.#bytes(); left > 0 && this.#isActive; left = this.#bytes()) {
+      await this.#cut(Math.max(0, left - stepBytes), 'space')
+      if (await collector.makeRoom()) return true
+      if (!this.#isActive || this.#bytes() >= left) break
+    }
+    return false
+  }
+
+  /** Cuts run one after the other. */
+  #cut(targetBytes: number, reason: CutReason): Promise<void> {
+    this.#cuts++
+    const cut = this.#cutting.then(() => this.#shrink(targetBytes, reason)).finally(() => this.#cuts--)
+    this.#cutting = cut.catch(() => {})
+    return cut
+  }
+
+  async #shrink(targetBytes: number, reason: CutReason): Promise<void> {
+    const { replica, collector, chunks } = this.#host
+    const { history } = replica
+    const isOver = (): boolean => this.#isActive && this.#bytes() > targetBytes
+    for (const ino of targetBytes > 0 && isOver() ? await this.#busyFiles() : []) {
+      while (isOver() && history.dropOldestVersion(ino, reason)) await this.#pause()
+    }
+    while (isOver() && history.dropOldest(reason)) await this.#pause()
+    this.#spareBefore = Math.min(this.#spareBefore, chunks.spare.totals.bytes)
+    collector.rouse()
+  }
+
+  /** The files whose older versions take much of the history, largest first. The latest previous version is left out. */
+  async #busyFiles(): Promise<number[]> {
+    const { history } = this.#host.replica
+    const leastBytes = this.#bytes() * BUSY_SHARE
+    const files = new Map<number, { older: number; latest: number }>()
+    for (let rows = history.versionSizes(0); rows.length > 0; rows = history.versionSizes(rows.at(-1)!.n)) {
+      for (const { ino, bytes } of rows) {
+        const file = files.get(ino)
+        if (file) files.set(ino, { older: file.older + file.latest, latest: bytes })
+        else if (bytes > 0) files.set(ino, { older: 0, latest: bytes })
+      }
+      await this.#pause()
+      if (!this.#isActive) return []
+    }
+    const busy = [...files].filter(([, { older }]) => older >= leastBytes)
+    return busy.sort(([, a], [, b]) => b.older - a.older).map(([ino]) => ino)
+  }
+
+  /** Lets the event loop run once in a while. */
+  async #pause(): Promise<void> {
+    const { timers } = this.#host
+    if (timers.nowMs() < this.#sliceEndMs) return
+    await turn()
+    this.#sliceEndMs = timers.nowMs() + SLICE_MS
+  }
+}

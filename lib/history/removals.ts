@@ -1,0 +1,116 @@
+/** Reads the removals of single names at or below a path, newest first. */
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import type { NameStep } from '../tree/steps.js'
+import type { Tree } from '../tree/tree.js'
+import { RecentMap } from '../util/recent-map.js'
+import { readChanges, type FeedHost } from './change-feed.js'
+import type { Folder, Folders } from './folders.js'
+import { isOwnTemporary, isTemporaryFile } from './temporary-files.js'
+
+export interface Removal {
+  folder: Folder
+  name: Buffer
+  /** The file or folder that had the name. */
+  ino: number
+  mode: number
+  isDir: boolean
+  bytes: number
+  mtimeMs: number
+  timeMs: number
+  op: number
+  /** Its path is the scope itself. */
+  isTarget: boolean
+  isTemporary: boolean
+  /** It is temporary because a folder above it is. */
+  isInTemporaryFolder: boolean
+  /** Another file was renamed over it. */
+  isReplaced: boolean
+  /** The same name in the same folder was deleted again later. */
+  isSuperseded: boolean
+}
+
+/** The number of deleted names that are remembered to recognize superseded removals. */
+const REMEMBERED_NAMES = 65_536
+const UPLOADS = Buffer.from('.dfs-uploads')
+
+export class Removals {
+  readonly #host: FeedHost & { tree: Tree }
+  readonly #folders: Folders
+  /** By key, which is unique to a name and its folder. */
+  readonly #deleted = new RecentMap<string, true>(REMEMBERED_NAMES)
+  readonly #areTemporary = new WeakMap<Folder, boolean>()
+  readonly #uploads: number
+
+  constructor(host: FeedHost & { tree: Tree }, folders: Folders) {
+    this.#host = host
+    this.#folders = folders
+    this.#uploads = host.tree.lookup(host.tree.get(ROOT_INO)!, UPLOADS)
+  }
+
+  /** `check` is called for each removal in the drive, and may throw to stop the reading. */
+  async *read(check: () => void): AsyncGenerator<Removal> {
+    for await (const change of readChanges(this.#host, 'removals')) {
+      check()
+      const removal = change.what === 'name' ? await this.#describe(change) : undefined
+      if (removal) yield removal
+    }
+  }
+
+  async #describe(step: NameStep): Promise<Removal | undefined> {
+    const { tree } = this.#host
+    const folders = this.#folders
+    const folder = folders.get(step.ino)
+    if (!folder) return undefined
+    const isTarget = folders.isParentOfScope(folder)
+    if (!isTarget && !folders.isInScope(folder)) return undefined
+    const name = tree.openName(step.key, step.name)
+    if (isTarget && !name.equals(folders.names.at(-1)!)) return undefined
+    const inode = tree.get(step.was)
+    // A merge has revived the inode, because another device changed it without having seen the deletion.
+    if (!inode || (step.isGone && inode.nlink > 0)) return undefined
+    const isReplaced = step.how === 'rename'
+    const key = step.key.toString('latin1')
+    const isSuperseded = this.#deleted.has(key)
+    if (!isReplaced) this.#deleted.set(key, true)
+    const isInTemporaryFolder = this.#isTemporaryFolder(folder)
+    return {
+      folder,
+      name,
+      ino: inode.ino,
+      mode: inode.mode,
+      isDir: inode.isDir,
+      bytes: inode.isFile ? inode.size : 0,
+      mtimeMs: inode.mtime * 1000 + Math.floor(inode.mtimeNs / 1e6),
+      timeMs: step.tMs,
+      op: step.op,
+      isTarget,
+      isReplaced,
+      isSuperseded,
+      isInTemporaryFolder,
+      isTemporary: isInTemporaryFolder || (await this.#isTemporary(folder, name.toString('latin1'), inode)),
+    }
+  }
+
+  async #isTemporary(folder: Folder, name: string, inode: Inode): Promise<boolean> {
+    if (inode.isDir) return isOwnTemporary(name)
+    return isTemporaryFile(name, {
+      folderNames: async () => (await this.#folders.loadNames(folder)).map((above) => above.name.toString('latin1')),
+      hasSibling: (sibling) => {
+        const bytes = Buffer.from(sibling, 'latin1')
+        const key = this.#host.tree.keyOf(folder.ino, bytes)?.toString('latin1') ?? ''
+        return this.#deleted.has(key) || this.#folders.occupant(folder, bytes) !== undefined
+      },
+    })
+  }
+
+  #isTemporaryFolder(folder: Folder): boolean {
+    let isTemporary = false
+    for (let at: Folder | undefined = folder; at && !isTemporary; at = at.parent) {
+      const known = this.#areTemporary.get(at)
+      isTemporary = known ?? (at.ino === this.#uploads || isOwnTemporary(at.name?.toString('latin1') ?? ''))
+      if (known !== undefined) break
+    }
+    this.#areTemporary.set(folder, isTemporary)
+    return isTemporary
+  }
+}

@@ -1,0 +1,95 @@
+import { randomBytes } from 'node:crypto'
+import test from 'brittle'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { Household } from '../helpers/household.js'
+import { LinkedDrive } from '../helpers/linked-drive.js'
+import { DFS } from '../helpers/mount.js'
+import { releasedDfs } from '../helpers/released.js'
+import { codeOf } from '../helpers/scratch.js'
+import { describeTree, writeFiles } from '../helpers/snapshots.js'
+import { until } from '../helpers/until.js'
+
+const LONG = { timeout: 120_000 }
+const LOOPBACK = { NODE_HOST: '127.0.0.1' }
+
+test('a device with a cache saves data that it does not have, without downloading it', LONG, async (t) => {
+  const desk = await LinkedDrive.create(t)
+  const content = randomBytes(2 << 20)
+  await desk.write('/video', content)
+  const laptop = await desk.join(t, { cacheBytes: 64 << 20 })
+  await laptop.hears(desk)
+  await laptop.drive.createSnapshot('s')
+  t.is((await laptop.drive.locality('/.dfs/snapshots/s')).bytesHere, 0)
+  await laptop.drive.rm('/video')
+  await desk.hears(laptop)
+  await desk.drive.gc()
+  t.ok((await laptop.read('/.dfs/snapshots/s/video')).equals(content))
+})
+
+test('a snapshot never shows the files of an earlier one with the same name', LONG, async (t) => {
+  const desk = await LinkedDrive.create(t)
+  const laptop = await desk.join(t)
+  await desk.write('/file', randomBytes(300_000))
+  await desk.drive.createSnapshot('s')
+  await laptop.hears(desk)
+  await laptop.has('/.dfs/snapshots/s/file')
+  desk.serves = 'none'
+  await desk.write('/file', randomBytes(400_000))
+  await desk.drive.removeSnapshot('s')
+  await desk.drive.createSnapshot('s')
+  await laptop.hears(desk)
+  await desk.disconnect()
+  await until('the previous version is shown', async () => (await laptop.drive.stat('/file')).size === 300_000)
+  t.is((await laptop.drive.stat('/.dfs/snapshots/s/file')).size, 400_000)
+})
+
+test('snapshots stay the same when a device that was set aside returns', LONG, async (t) => {
+  const household = new Household(t)
+  const [desk, laptop] = [await household.add('desk'), await household.add('laptop')]
+  await writeFiles(desk.drive, { '/docs/shared': 'base' })
+  await desk.drive.waitPlaced()
+  const id = await household.leave(laptop)
+  await desk.drive.setDevice(id, { isAside: true })
+  await writeFiles(desk.drive, { '/docs/desk': 'desk' })
+  await desk.drive.createSnapshot('s')
+  const ofDesk = await describeTree(desk.drive, '/.dfs/snapshots/s')
+  await household.leave(desk)
+  await household.comeBack(laptop)
+  await writeFiles(laptop.drive, { '/docs/shared': 'changed', '/docs/laptop': 'laptop', '/docs/empty': '' })
+  await laptop.drive.utimes('/docs', 1000, 1000)
+  await laptop.drive.createSnapshot('s')
+  const ofLaptop = await describeTree(laptop.drive, '/.dfs/snapshots/s')
+  await household.leave(laptop)
+  await household.comeBack(desk)
+  await household.comeBack(laptop, { resyncs: true })
+  await until('both snapshots are there', async () => (await desk.drive.snapshots()).length === 2)
+  await laptop.drive.waitPlaced()
+  for (const { drive } of [desk, laptop]) {
+    const paths = (await drive.snapshots()).map(({ name }) => `/.dfs/snapshots/${name}`)
+    t.alike(await Promise.all(paths.map((path) => describeTree(drive, path))), [ofDesk, ofLaptop])
+    t.is(await codeOf(() => drive.rm(`${paths[1]}/docs/laptop`)), 'EROFS')
+  }
+})
+
+test('dfs snapshot waits until a device of an earlier release is upgraded', LONG, async (t) => {
+  const old = new TestDevice(t, 'old', LOOPBACK, await releasedDfs(t, '2c43fe2'))
+  const today = new TestDevice(t, 'today', LOOPBACK)
+  await old.mount()
+  await old.ok('mkdir', '/docs')
+  await joinDrive(old, today)
+  await today.mount()
+  const refused = await today.dfs(['snapshot', 'create', 's'])
+  t.ok(refused.code !== 0 && refused.stderr.includes('newer version of dfs on old'), refused.stderr)
+
+  await old.unmount()
+  const upgraded = old.with(DFS)
+  await upgraded.mount('--peer', await today.address())
+  await until('the upgrade is known', () => today.ok('snapshot', 'create', 's', today.path('docs')).then(() => true))
+  const { snapshots } = await until('the snapshot arrives', async () => {
+    const listed = await upgraded.json<{ snapshots: Record<string, unknown>[] }>('snapshot', 'list')
+    return listed.snapshots.length > 0 && listed
+  })
+  t.alike([snapshots[0].name, snapshots[0].path, snapshots[0].deviceName], ['s', '/docs', 'today'])
+  await upgraded.ok('snapshot', 'remove', 's')
+  t.alike(await upgraded.json('snapshot', 'list'), { snapshots: [] })
+})

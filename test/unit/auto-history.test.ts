@@ -1,0 +1,211 @@
+/** `retention auto` on one device: what it keeps, what goes first when space is short, and what `gc` does to it. */
+import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { fromMs, type Clock } from '../../lib/clock.js'
+import { Drive } from '../../lib/drive.js'
+import { IS_SPARE } from '../../lib/store/spare-chunks.js'
+import { clearedDir } from '../helpers/cleared.js'
+import { IS_LONG } from '../helpers/long.js'
+import { codeOf } from '../helpers/scratch.js'
+import { read, write } from '../helpers/storing.js'
+import { random } from '../helpers/tree.js'
+import { until } from '../helpers/until.js'
+
+const MIB = 1 << 20
+const DAY_MS = 86_400_000
+
+/** A drive with a clock that the test advances, on a disk whose size and free space the test sets. */
+async function setUp(t: Assert, retention = 'auto') {
+  let aheadMs = 0
+  const clock: Clock = { nowMs: () => Date.now() + aheadMs, now: () => fromMs(clock.nowMs()) }
+  const dir = clearedDir(t, () => world.drive.close())
+  await (await Drive.create(dir, { retention })).close()
+  const open = async (): Promise<Drive> => {
+    const drive = await Drive.open(dir, { clock })
+    drive.space.totalBytes = () => world.diskBytes
+    drive.space.availableBytes = () => world.diskBytes - world.foreignBytes - world.liveBytes
+    return drive
+  }
+  const world = {
+    drive: undefined as unknown as Drive,
+    diskBytes: 1000 * MIB,
+    foreignBytes: 0,
+    liveBytes: 0,
+    /** Returns a time between the changes so far and later ones. */
+    async moment(laterMs = 2000): Promise<number> {
+      await world.drive.sync()
+      aheadMs += laterMs
+      const atMs = clock.nowMs()
+      aheadMs += 2000
+      return atMs
+    },
+    async reopen(): Promise<void> {
+      await world.drive.close()
+      world.drive = await open()
+    },
+    async history() {
+      return (await world.drive.status()).history!
+    },
+    async isBack(path: string, atMs: number, content: Buffer): Promise<boolean> {
+      const file = await world.drive.openThen(path, atMs)
+      return (await file.read(0, content.length + 1).finally(() => file.close())).equals(content)
+    },
+  }
+  world.drive = await open()
+  return world
+}
+
+test('a deleted file comes back, and gc frees it unless it is told to keep the history', async (t) => {
+  const w = await setUp(t)
+  const photo = randomBytes(2 * MIB)
+  await write(w.drive, '/photo', photo)
+  const before = await w.moment()
+  await w.drive.rm('/photo')
+  await w.drive.gc(undefined, { keepHistory: true })
+  await w.reopen()
+  const { isAuto, bytes, shortenedMs } = await w.history()
+  t.alike([isAuto, Math.round(bytes! / MIB), shortenedMs], [true, 2, null])
+  await w.drive.restore('/photo', { atMs: before })
+  t.ok((await read(w.drive, '/photo')).equals(photo))
+  t.ok((await w.history()).bytes! < MIB, 'content that a file has again is not history')
+  await w.drive.rm('/photo')
+  t.ok((await w.drive.gc()).bytesFreed >= photo.length)
+  t.is(await codeOf(() => w.drive.restore('/photo', { atMs: before })), 'ENOENT')
+  t.alike((await w.drive.status()).warnings, [], 'a cut that was asked for is no warning')
+})
+
+test('older versions of a busy file go before a deleted file, and are reported as gone', async (t) => {
+  const w = await setUp(t)
+  w.diskBytes = 60 * MIB
+  const [letter, draft] = [randomBytes(MIB), randomBytes(100)]
+  await write(w.drive, '/letter', letter)
+  await write(w.drive, '/notes', draft)
+  const first = await w.moment()
+  await w.drive.rm('/letter')
+  const versions: [number, Buffer][] = []
+  for (let n = 0; n < 12; n++) {
+    const image = randomBytes(MIB)
+    await write(w.drive, '/image', image)
+    await write(w.drive, '/notes', randomBytes(100))
+    versions.push([await w.moment(), image])
+    w.drive.historyBudget.look()
+    await until('it is within a tenth of the disk', async () => (await w.history()).bytes! <= 6 * MIB)
+    await w.drive.gc(undefined, { keepHistory: true })
+  }
+  t.ok(await w.isBack('/letter', first, letter))
+  t.ok(await w.isBack('/notes', first, draft), 'small files keep their versions')
+  t.ok(await w.isBack('/image', ...versions.at(-2)!))
+  for (const [atMs] of versions.slice(0, 4)) t.not(await codeOf(() => w.drive.openThen('/image', atMs)), 'none')
+  t.ok((await w.drive.status()).warnings!.some((text) => text.startsWith('history was cut short')))
+  t.alike((await w.drive.fsck()).problems, [])
+})
+
+test('deleting everything can be undone, until less than a tenth of the disk is free', async (t) => {
+  const w = await setUp(t)
+  w.diskBytes = 20 * MIB
+  const files = Array.from({ length: 6 }, () => randomBytes(MIB))
+  for (const [n, content] of files.entries()) await write(w.drive, `/${n}`, content)
+  const times: number[] = []
+  for (const n of files.keys()) {
+    times.push(await w.moment())
+    await w.drive.rm(`/${n}`)
+  }
+  w.drive.historyBudget.look()
+  await w.reopen()
+  w.drive.historyBudget.look()
+  await w.drive.gc(undefined, { keepHistory: true })
+  t.ok(await w.isBack('/0', times[0], files[0]), 'although that is more than a tenth of the disk')
+  w.foreignBytes = 15 * MIB
+  w.drive.historyBudget.look()
+  await until('it has given way', async () => (await w.history()).bytes! <= 3 * MIB)
+  t.is(await codeOf(() => w.drive.openThen('/0', times[0])), 'ENOENT')
+  t.ok(await w.isBack('/5', times[5], files[5]), 'the oldest goes first')
+})
+
+test('history ends after 30 days', async (t) => {
+  const w = await setUp(t)
+  await write(w.drive, '/old', Buffer.from('old'))
+  const before = await w.moment()
+  await w.drive.rm('/old')
+  await w.moment(29 * DAY_MS)
+  await w.drive.gc(undefined, { keepHistory: true })
+  t.ok(await w.isBack('/old', before, Buffer.from('old')))
+  await w.moment(2 * DAY_MS)
+  await w.drive.gc(undefined, { keepHistory: true })
+  t.is(await codeOf(() => w.drive.openThen('/old', before)), 'ENOENT')
+  t.is((await w.drive.status()).chunks.here, 0)
+})
+
+test('a fixed retention never gives way, but a purge ends it', async (t) => {
+  const w = await setUp(t)
+  const secret = randomBytes(MIB)
+  await write(w.drive, '/secret', secret)
+  const before = await w.moment()
+  await w.drive.rm('/secret')
+  await w.drive.setConfig('retention', '30d')
+  w.foreignBytes = w.diskBytes
+  w.drive.historyBudget.look()
+  await w.drive.gc()
+  t.ok(await w.isBack('/secret', before, secret))
+  await w.drive.gc(undefined, { purgeHistory: true })
+  t.is(await codeOf(() => w.drive.openThen('/secret', before)), 'ENOENT')
+  t.is((await w.drive.status()).chunks.here, 0)
+  await write(w.drive, '/later', secret)
+  const later = await w.moment()
+  await w.drive.rm('/later')
+  await w.reopen()
+  await w.drive.gc()
+  t.ok(await w.isBack('/later', later, secret), 'history goes on after it')
+})
+
+test('a drive without a retention is told about history, until it is set', async (t) => {
+  const w = await setUp(t, '0')
+  t.alike((await w.drive.status()).suggestions, [])
+  await w.drive.setConfig('retention', null)
+  t.ok((await w.drive.status()).suggestions![0].includes('dfs config set retention auto'))
+})
+
+test('the references of the history stay exact under random changes', async (t) => {
+  t.timeout(600_000)
+  for (let seed = 1; seed <= (IS_LONG ? 100 : 3); seed++) {
+    const w = await setUp(t)
+    const next = random(seed)
+    const pick = <T>(all: readonly T[]): T => all[Math.floor(next() * all.length)]
+    const contents = Array.from({ length: 6 }, (_, n) => randomBytes(100 + n * 9000))
+    const path = (): string => `/${pick(['a', 'b', 'c', 'd'])}`
+    const times = [await w.moment()]
+    const patch = async (name: string, isRemoved: boolean): Promise<void> => {
+      const file = await w.drive.open(name, 'r+')
+      if (isRemoved) await w.drive.rm(name)
+      await file.write(Math.floor(next() * 20_000), pick(contents))
+      await file.sync()
+      await file.close()
+    }
+    const changes = [
+      () => write(w.drive, path(), pick(contents)),
+      () => write(w.drive, path(), pick(contents)),
+      () => patch(path(), next() < 0.3),
+      () => w.drive.rm(path()),
+      () => w.drive.rename(path(), path()),
+      () => w.drive.link(path(), path()),
+      () => w.drive.restore(path(), { atMs: pick(times) }),
+      async () => times.push(await w.moment(pick([1000, 3_600_000, 9 * DAY_MS]))),
+    ]
+    const upkeep = [
+      () => w.reopen(),
+      () => w.drive.gc(undefined, { keepHistory: next() < 0.8 }),
+      () => w.drive.setConfig('retention', pick(['auto', 'auto', '10d', '0'])),
+      async () => w.drive.replica.history.dropOldestVersion((await w.drive.stat(path())).ino, 'space'),
+    ]
+    const wrong = []
+    for (let step = 0; step < 150; step++) {
+      const code = await codeOf(pick<() => unknown>(next() < 0.15 ? upkeep : changes))
+      if (!['none', 'ENOENT', 'EEXIST', 'EINVAL', 'EIO'].includes(code)) wrong.push(`step ${step}: ${code}`)
+      w.drive.tree.rows.flush()
+      const counted = w.drive.db.sql.prepare(`SELECT total(len) FROM chunk WHERE ${IS_SPARE}`).pluck().get()
+      if (counted !== w.drive.chunks.spare.totals.bytes) wrong.push(`step ${step}: the total differs`)
+    }
+    t.alike([...wrong, ...(await w.drive.fsck()).problems], [], `seed ${seed}`)
+    await w.drive.close()
+  }
+})
