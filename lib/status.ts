@@ -228,10 +228,19 @@ function unflushedGrowth({ files }: DriveStatusHost): number {
   return bytes
 }
 
-export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+/** Counts the files and chunks, including the writes that are still in memory. */
+async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { dirtyBytes: number }> {
+  const earlierGrowth = unflushedGrowth(d)
   const dirtyBytes = await unsafeBytes(d)
   const counts = await countAll(d.db)
-  counts.logicalBytes = Math.max(0, counts.logicalBytes + unflushedGrowth(d))
+  const growth = unflushedGrowth(d)
+  // If the last writes were flushed after the commit, they are neither in the counts nor in memory.
+  if (mayRepeat && earlierGrowth !== 0 && growth === 0) return count(d, false)
+  return { ...counts, logicalBytes: Math.max(0, counts.logicalBytes + growth), dirtyBytes }
+}
+
+export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
+  const counts = await count(d)
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
@@ -241,7 +250,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const history = d.historyBudget.status()
   const backupCopyMs = d.backupJobs.copyOfMs
   const status: DriveStatus = {
-    ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0), dirtyBytes,
+    ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
     warnings: [...(copyNote ? [copyNote] : []), ...problems, ...historyWarnings(history, d.clock.nowMs())],
     history,
     backups,
