@@ -25,14 +25,14 @@ export class Household {
     const dir = clearedDir(this.#t, () => Promise.all(this.#devices.map((device) => device.stop())))
     const peers = this.#running().map((device) => device.address)
     if (peers.length === 0) {
-      await (await Drive.create(dir)).close()
+      const drive = await Drive.create(dir)
+      await drive.setCache(cacheBytes ?? null).finally(() => drive.close())
     } else {
-      await prepareJoin(dir, await this.#running()[0].drive.key('full'), { deviceName: name })
+      await prepareJoin(dir, await this.#running()[0].drive.key('full'), {
+        deviceName: name,
+        cacheBytes: cacheBytes ?? null,
+      })
       await finishJoin(dir, { network: { ...LOCAL, peers } })
-    }
-    if (cacheBytes !== undefined) {
-      const drive = await Drive.open(dir)
-      await drive.setCache(cacheBytes).finally(() => drive.close())
     }
     const device = await new Device(this.#t, dir, peers, { clock: this.#clock, readDeadlineMs: 30_000 }).start()
     this.#devices.push(device)

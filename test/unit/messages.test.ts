@@ -26,6 +26,13 @@ function outcome(input: Buffer): 'read' | 'refused' {
   }
 }
 
+/** The message without its optional trailing fields, as older devices send it. */
+function olderForms(m: Message): Message[] {
+  if (m.type === 'askReleases') return [{ type: m.type, ids: m.ids }]
+  if (m.type !== 'releases') return []
+  return [m.logs, m.logs.map(({ end: _end, ...log }) => log)].map((logs) => ({ type: m.type, logs, ids: m.ids }))
+}
+
 test('what is written is read back', (t) => {
   fc.assert(fc.property(anyMessage, (m) => {
     // Not the strict kind: fast-check's records have no prototype.
@@ -42,12 +49,11 @@ test('every kind of message is among those tried', (t) => {
 test('a message that was cut anywhere is refused', (t) => {
   fc.assert(fc.property(anyMessage, (m) => {
     const whole = encode(m)
-    // Without the ends of its logs, it is the message that an older device sends.
-    const olderBytes = m.type === 'releases' && m.logs.some(({ end }) => end) ? whole.length - m.logs.length : -1
+    const olderBytes = olderForms(m).map((older) => encode(older).length)
     for (let n = 0; n < whole.length; n++) {
       const cut = outcome(whole.subarray(0, n))
       // A shorter chunk is a chunk: its id tells.
-      if (cut === 'read' && m.type !== 'chunk' && n !== olderBytes) return false
+      if (cut === 'read' && m.type !== 'chunk' && !olderBytes.includes(n)) return false
     }
     return true
   }), { numRuns: 300 })

@@ -242,6 +242,7 @@ test('without a retention nothing is kept, and with one again only what came aft
 test('it is there when the store is opened again, and on a drive that others have joined', async (t) => {
   const dir = scratchDir(t)
   const first = await openDrive(t, dir)
+  await first.setConfig('retention', '30d')
   await put(first, '/f', 'one')
   await put(first, '/gone', 'gone')
   const at = await moment(first)
