@@ -21,6 +21,7 @@ import { within } from '../../util/wait.js'
 import { Allowance } from './token-bucket.js'
 import { FrameGuard } from './frame-guard.js'
 import type { Role } from './handshake.js'
+import type { Meeting } from './link.js'
 import { HastySwarm } from './patched-hyperswarm.js'
 import { Relay, relayUser } from './relay.js'
 import { positionOf, UdxStream } from './udx-stream.js'
@@ -45,6 +46,7 @@ export interface DhtOptions {
   proofKey: Buffer
   bootstrap: string[] | undefined
   host: string | undefined
+  meeting: Meeting | undefined
   hasLinks(): boolean
   /** Public keys of devices that may relay: those that are linked, and not through others. */
   relays(): Buffer[]
@@ -70,12 +72,12 @@ export class Dht {
 
   constructor(options: DhtOptions) {
     this.#options = options
-    const { device, topic, proofKey, bootstrap, host, relays } = options
+    const { device, topic, proofKey, bootstrap, host, meeting, relays } = options
     const user = relayUser(proofKey)
     this.#dht = new DHT({ keyPair: user, ...(bootstrap && { bootstrap }), ...(host !== undefined && isIPv4(host) && { host }) })
     this.#relay = new Relay(this.#dht, user.publicKey)
     // `isForced`: without one it came to nothing.
-    const relayThrough = (isForced: boolean | undefined) => (isForced && relays().length > 0 ? relays() : null)
+    const relayThrough = (isForced: boolean | undefined) => (isForced && !meeting && relays().length > 0 ? relays() : null)
     this.#swarm = new HastySwarm({ keyPair: device, dht: this.#dht, maxPeers: MAX_CONNECTIONS, maxParallel: 8, backoffs: BACKOFFS_MS, relayThrough }, this.#relay)
     this.#limitHandshakes()
     // Its own quick test of whether it can be reached from outside races with the bootstrap, and loses on a small DHT: minutes of hole punching.
@@ -83,7 +85,7 @@ export class Dht {
     // a small DHT; without it, after 68 s.
     this.#dht.fullyBootstrapped().then(() => this.#dht._updateNetworkState(true)).catch(() => {})
     this.#swarm.on('connection', (stream, info) => this.#connected(stream, info))
-    this.#discovery = this.#swarm.join(topic, { server: true, client: true })
+    this.#discovery = this.#swarm.join(topic, { server: meeting?.side !== 'visitor', client: meeting?.side !== 'host' })
     this.#refreshLater()
   }
 
@@ -142,7 +144,7 @@ export class Dht {
     const inner = server.firewall
     server.firewall = (publicKey, payload, address) => {
       if (this.#relay.isUser(publicKey)) {
-        if (this.#relay.hasRoom && server._connects.size <= MAX_DHT_HANDSHAKES) return false
+        if (!this.#options.meeting && this.#relay.hasRoom && server._connects.size <= MAX_DHT_HANDSHAKES) return false
         this.#options.onRefused('too many to be relayed')
         return true
       }

@@ -33,7 +33,19 @@ export interface NetOptions {
   httpSocket?: string | undefined
   /** Bytes for the peer, at most MAX_HELLO_BYTES; called for each handshake. */
   hello: () => Uint8Array
+  /** Set if this is the meeting place of an invitation, not the network of a drive. */
+  meeting?: Meeting | undefined
 }
+
+/**
+ * At a meeting place, the peers are strangers. No addresses are exchanged with them, nothing is relayed for them, and a link is never
+ * replaced by a better one. On the DHT, only the host announces itself. The host is reached through `sharedPort`, the port of its
+ * drive's network (meeting-doors.ts).
+ */
+export type Meeting = { side: 'host'; sharedPort: number } | { side: 'visitor' }
+
+/** What distinguishes a meeting place from the network of the drive. */
+export type MeetingPlace = Pick<NetOptions, 'device' | 'driveId' | 'topic' | 'proofKey' | 'hello'>
 
 /**
  * 'now' overtakes all that is queued as 'bulk'. Messages of one priority keep
@@ -58,6 +70,8 @@ export interface Link {
   readonly peer: Buffer
   /** What the peer's `hello` gave: authentic, still to be checked. */
   readonly hello: Buffer
+  /** Identifies the Noise session: 64 bytes, the same at both ends. Absent on a simulated link. */
+  readonly handshakeHash?: Buffer
   readonly via: Via
   /** 'HOST:PORT' of the other end. */
   readonly address: string

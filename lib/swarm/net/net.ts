@@ -17,7 +17,7 @@ import { copyInto } from '../../util/block-pool.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { parseAddress } from './address.js'
 import { bytesAt, giveBack, makeLentMemory, type LentMemory } from './shared-messages.js'
-import type { Link, NetOptions, NetStatus, Priority, Via } from './link.js'
+import type { Link, MeetingPlace, NetOptions, NetStatus, Priority, Via } from './link.js'
 import type { LaneIndex } from './packet.js'
 import { giveable, Outbox, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 
@@ -46,7 +46,9 @@ export class Net {
   readonly #addresses: string[]
   readonly #members: { peer: string; path: string }[] = []
   readonly #links = new Map<number, NetLink>()
+  readonly #meetings = new Set<Net>()
   readonly #out: Outbox<ToWorker>
+  #onClosing: () => void = () => {}
   #worker: Worker | undefined
   #state: State = 'starting'
   #port = 0
@@ -95,6 +97,35 @@ export class Net {
     this.#out.push({ type: 'listen', peer, path })
   }
 
+  /**
+   * Hosts a meeting place, with this network's port and methods of discovery. `onLink` gets its visitors. It is closed with this network
+   * at the latest.
+   */
+  async hostMeeting(place: MeetingPlace, onLink: (link: Link) => void): Promise<Net> {
+    if (this.#state !== 'open') throw fail('DAEMON_FAILED', 'the network is closed')
+    const { host, bootstrap, tcp, dht, mdns } = this.#options
+    const meeting = new Net({ ...place, host, bootstrap, tcp, dht, mdns, meeting: { side: 'host', sharedPort: this.#port } })
+    meeting.onLink = onLink
+    meeting.#onClosing = () => {
+      this.#meetings.delete(meeting)
+      this.#tellDoors()
+    }
+    this.#meetings.add(meeting)
+    try {
+      await meeting.ready()
+    } catch (error) {
+      await meeting.close()
+      throw error
+    }
+    this.#tellDoors()
+    return meeting
+  }
+
+  #tellDoors(): void {
+    const doors = [...this.#meetings].map((one) => ({ driveId: Uint8Array.from(one.#options.driveId), proofKey: Uint8Array.from(one.#options.proofKey), port: one.port }))
+    this.#out.push({ type: 'doors', doors })
+  }
+
   get links(): Link[] { return [...this.#links.values()] }
 
   /** Undefined while the network's thread is not there. */
@@ -115,6 +146,8 @@ export class Net {
     this.#state = 'closed'
     this.#restartTimer.close()
     this.#settleReady?.reject(fail('DAEMON_FAILED', 'the network was closed'))
+    this.#onClosing()
+    const meetings = Promise.all([...this.#meetings].map((meeting) => meeting.close()))
     const worker = this.#worker
     if (worker) {
       await new Promise<void>((resolve) => {
@@ -125,19 +158,21 @@ export class Net {
         }
         this.#out.push({ type: 'stop' })
       })
-      await endThread(SCRIPT, worker)
+      // A daemon has no further use for the thread of a meeting place.
+      await (this.#options.meeting ? worker.removeAllListeners().on('error', () => {}).terminate() : endThread(SCRIPT, worker))
     }
     this.#gone('closed')
+    await meetings
   }
 
   #start(): void {
-    const { device, driveId, topic, proofKey, port, host, bootstrap, tcp, dht, mdns, members, httpSocket } = this.#options
+    const { device, driveId, topic, proofKey, port, host, bootstrap, tcp, dht, mdns, members, httpSocket, meeting } = this.#options
     // After a fault on the port that peers know by now.
     const setup: NetSetup = {
       device: { publicKey: Uint8Array.from(device.publicKey), secretKey: Uint8Array.from(device.secretKey) },
       driveId: Uint8Array.from(driveId), topic: Uint8Array.from(topic), proofKey: Uint8Array.from(proofKey),
       port: this.#port || (port ?? 0), host, peers: this.#addresses, kept: this.#options.kept ?? [], bootstrap, tcp: tcp ?? true, dht: dht ?? true, mdns: mdns ?? true,
-      members: members ? this.#members : undefined, httpSocket, lent: makeLentMemory(),
+      members: members ? this.#members : undefined, httpSocket, meeting, lent: meeting ? undefined : makeLentMemory(),
     }
     let worker: Worker
     try {
@@ -185,6 +220,7 @@ export class Net {
       case 'ready':
         this.#port = message.port
         if (this.#state === 'starting') this.#state = 'open'
+        if (this.#meetings.size > 0) this.#tellDoors()
         return this.#settleReady?.resolve()
       case 'failed':
         if (this.#state === 'starting') {
@@ -251,6 +287,7 @@ type LinkSetup = Extract<FromWorker, { type: 'link' }>
 class NetLink implements Link {
   readonly peer: Buffer
   readonly hello: Buffer
+  readonly handshakeHash: Buffer
   readonly reachedAt: string[]
   onLent: Link['onLent']
   onDrain: () => void = () => {}
@@ -273,11 +310,12 @@ class NetLink implements Link {
   /** Cost of messages taken and not told of, by lane. */
   readonly #takenBytes: [number, number] = [0, 0]
 
-  constructor({ link, peer, hello, via, address, reachedAt, rttMs }: LinkSetup, out: Outbox<ToWorker>) {
+  constructor({ link, peer, hello, handshakeHash, via, address, reachedAt, rttMs }: LinkSetup, out: Outbox<ToWorker>) {
     this.#number = link
     this.#out = out
     this.peer = Buffer.from(peer)
     this.hello = Buffer.from(hello)
+    this.handshakeHash = Buffer.from(handshakeHash)
     this.reachedAt = reachedAt
     this.#via = via
     this.#address = address

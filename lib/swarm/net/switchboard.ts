@@ -34,7 +34,11 @@ export class Switchboard {
   readonly #all = new Set<Conn>()
   readonly #peers = new Map<string, Peer>()
 
-  constructor(publicKey: Buffer, events: SwitchboardEvents) {
+  readonly #keepsLinks: boolean
+
+  /** `keepsLinks`: a link that works is not replaced by one of a better transport. */
+  constructor(publicKey: Buffer, events: SwitchboardEvents, keepsLinks = false) {
+    this.#keepsLinks = keepsLinks
     this.#publicKey = publicKey
     this.#events = events
   }
@@ -155,7 +159,7 @@ export class Switchboard {
       if (conn.state !== 'ready' && conn.state !== 'active') continue
       if (!best || (best.origin.transport !== 'tcp' && conn.origin.transport === 'tcp')) best = conn
     }
-    if (!best || best === peer.active) return
+    if (!best || best === peer.active || (peer.active && this.#keepsLinks)) return
     // Its end chooses again, and then there is but one answer.
     if (peer.active) return peer.active.close('replaced')
     peer.active = best

@@ -17,6 +17,7 @@ import { formatAddress, networkOf, plainHost, type Address } from './address.js'
 import { FrameGuard } from './frame-guard.js'
 import { gateMac, GATE_NONCE_BYTES, MAC_BYTES, sameMac, type Membership, type Role } from './handshake.js'
 import { FIRST_OF_DEVICE, type HttpRelay } from './http-relay.js'
+import type { Door, MeetingDoors } from './meeting-doors.js'
 import { copyReads, SOCKET_BYTES, TcpStream } from './tcp-stream.js'
 
 /** Of the connection itself, and of each step after. */
@@ -28,6 +29,10 @@ export interface TcpOptions {
   member: Membership
   /** Takes HTTP connections to the port. */
   http?: HttpRelay | undefined
+  /** Takes connections that are meant for a meeting place. */
+  meetings?: MeetingDoors | undefined
+  /** Accepted connections have passed the gate already, at the port that relays them. */
+  isBehindDoor?: boolean
   /** A stream whose Noise handshake is done; `context` is what dial() was given. */
   onStream(stream: TcpStream, guard: FrameGuard, origin: { role: Role } & Address, context: unknown): void
   /** A connection was not taken, or did not get through its handshake. */
@@ -106,6 +111,7 @@ export class Tcp {
     for (const { socket } of this.#halfOpen) socket.destroy()
     for (const socket of this.#undecided) socket.destroy()
     this.#options.http?.close()
+    this.#options.meetings?.close()
     for (const socket of this.#dialling) socket.destroy()
   }
 
@@ -173,27 +179,34 @@ export class Tcp {
 
   async #shake(stream: TcpStream, socket: Socket, guard: FrameGuard, address: Address, context?: unknown): Promise<void> {
     const role = stream.isInitiator ? 'dialler' : 'answerer'
-    await deadline(socket, 'the gate was not answered in time', () => this.#gate(stream, role))
+    const isGated = role === 'dialler' || !this.#options.isBehindDoor
+    const door = isGated ? await deadline(socket, 'the gate was not answered in time', () => this.#gate(stream, role)) : undefined
+    if (door) return this.#options.meetings!.relay(socket, stream, door)
     await deadline(socket, 'the Noise handshake was not done in time', () => stream.shake(this.#options.device))
     this.#options.onStream(stream, guard, { role, ...address }, context)
   }
 
-  async #gate(stream: TcpStream, role: Role): Promise<void> {
-    const { member } = this.#options
+  /** Returns the meeting place that the caller wants, if it is not a member. */
+  async #gate(stream: TcpStream, role: Role): Promise<Door | undefined> {
+    const { member, meetings } = this.#options
     const own = Buffer.alloc(GATE_NONCE_BYTES)
     sodium.randombytes_buf(own)
     if (role === 'answerer') {
       stream.writeRaw(own)
       const answer = await stream.take(GATE_NONCE_BYTES + MAC_BYTES)
       const theirs = answer.subarray(0, GATE_NONCE_BYTES)
-      if (!sameMac(gateMac(member, 'dialler', own, theirs), answer.subarray(GATE_NONCE_BYTES))) throw new Error('no member at the gate')
-      stream.writeRaw(gateMac(member, 'answerer', own, theirs))
+      const isAnswered = (by: Membership) => sameMac(gateMac(by, 'dialler', own, theirs), answer.subarray(GATE_NONCE_BYTES))
+      const door = meetings?.doors.find(isAnswered)
+      if (!door && !isAnswered(member)) throw new Error('no member at the gate')
+      stream.writeRaw(gateMac(door ?? member, 'answerer', own, theirs))
+      return door
     } else {
       own[0]! |= FIRST_OF_DEVICE
       stream.writeRaw(own)
       const theirs = await stream.take(GATE_NONCE_BYTES)
       stream.writeRaw(gateMac(member, 'dialler', theirs, own))
       if (!sameMac(gateMac(member, 'answerer', theirs, own), await stream.take(MAC_BYTES))) throw new Error('it does not belong to this drive')
+      return undefined
     }
   }
 }

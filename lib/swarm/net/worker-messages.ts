@@ -1,6 +1,7 @@
 /** What the main thread and the network's thread say to each other. Bytes are transferred, copies, or lie in lent memory (shared-messages.ts). */
 import type { LentMemory, Place } from './shared-messages.js'
-import type { NetStatus, Via } from './link.js'
+import type { Meeting, NetStatus, Via } from './link.js'
+import type { Door } from './meeting-doors.js'
 import type { LaneIndex } from './packet.js'
 
 /** What the thread begins with. */
@@ -20,6 +21,7 @@ export interface NetSetup {
   /** Where members look for those of other devices; undefined: there are none. */
   members: { peer: string; path: string }[] | undefined
   httpSocket: string | undefined
+  meeting: Meeting | undefined
   /** For large messages that come. */
   lent: LentMemory | undefined
 }
@@ -35,6 +37,8 @@ export type ToWorker =
   | { type: 'accept'; link: number; stream: number; path: string | undefined }
   | { type: 'hello'; id: number; bytes: Uint8Array }
   | { type: 'peer'; address: string }
+  /** All meeting places that share the port from now on. */
+  | { type: 'doors'; doors: Door[] }
   | { type: 'status'; id: number }
   | { type: 'stop' }
 
@@ -42,7 +46,7 @@ export type FromWorker =
   | { type: 'ready'; port: number }
   | { type: 'failed'; message: string }
   | { type: 'hello'; id: number }
-  | { type: 'link'; link: number; peer: Uint8Array; hello: Uint8Array; via: Via; address: string; reachedAt: string[]; rttMs: number }
+  | { type: 'link'; link: number; peer: Uint8Array; hello: Uint8Array; handshakeHash: Uint8Array; via: Via; address: string; reachedAt: string[]; rttMs: number }
   | { type: 'message'; link: number; lane: LaneIndex; bytes: Uint8Array }
   /** As `message`, in lent memory. */
   | { type: 'lent'; link: number; lane: LaneIndex; place: Place }

@@ -20,6 +20,7 @@ import { HttpRelay } from './http-relay.js'
 import { Lender } from './shared-messages.js'
 import type { NetStatus, Via } from './link.js'
 import { Mdns } from './mdns.js'
+import { DOOR_HOST, MeetingDoors } from './meeting-doors.js'
 import { MemberStreams } from './member-streams.js'
 import type { Incoming, LaneIndex } from './packet.js'
 import { Outbox, TRANSFER_BYTES, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
@@ -50,6 +51,7 @@ class Network implements ConnOwner {
   readonly #dhtModule: DhtModule | undefined
   readonly #out: Outbox<FromWorker>
   readonly #tcp: Tcp
+  readonly #meetings = new MeetingDoors()
   readonly #dialer: Dialer
   readonly #board: Switchboard
   readonly #book: AddressBook
@@ -92,7 +94,7 @@ class Network implements ConnOwner {
       onLink: (conn) => this.#linkOpened(conn),
       onLinkClosed: (conn, reason) => this.#linkClosed(conn, reason),
       onPeerChange: (peer) => this.#peerChanged(peer),
-    })
+    }, setup.meeting !== undefined)
     this.#dialer = new Dialer({
       dial: (entry) => this.#dial(entry),
       hasTcp: (peer) => this.#board.hasTcp(peer),
@@ -106,21 +108,23 @@ class Network implements ConnOwner {
       device: this.#device,
       member: this.member,
       http: setup.httpSocket === undefined ? undefined : new HttpRelay(setup.httpSocket),
+      meetings: this.#meetings,
+      isBehindDoor: setup.meeting?.side === 'host',
       onStream: (stream, guard, origin, context) => this.#connect(stream, guard, { transport: 'tcp', ...origin }, context as Entry | undefined),
       onRefused: (reason) => this.#refuse(reason),
     })
   }
 
   async start(): Promise<void> {
-    const { port, host, peers, kept, tcp, mdns } = this.#setup
+    const { port, host, peers, kept, tcp, mdns, meeting } = this.#setup
     const addresses = peers.map(parseAddress)
-    if (tcp) await this.#tcp.listen(port, host)
+    if (tcp) await this.#tcp.listen(port, meeting?.side === 'host' ? DOOR_HOST : host)
     this.#timer = setInterval(() => this.#tick(), TICK_MS)
     if (this.#dhtModule) this.#startDht(this.#dhtModule)
     if (tcp && mdns) {
       this.#mdns = new Mdns({
         proofKey: this.member.proofKey,
-        port: this.#tcp.port,
+        port: meeting?.side === 'host' ? meeting.sharedPort : this.#tcp.port,
         host,
         onFound: (address) => this.#dialer.add(address, 'lan'),
       })
@@ -156,6 +160,9 @@ class Network implements ConnOwner {
         return
       case 'peer':
         return this.#setup.tcp ? this.#dialer.add(parseAddress(message.address), 'given') : undefined
+      case 'doors':
+        this.#meetings.doors = message.doors
+        return
       case 'status':
         return this.#out.push({ type: 'status', id: message.id, status: this.#status() })
       case 'stop':
@@ -194,6 +201,7 @@ class Network implements ConnOwner {
   }
 
   #own(): { port: number; hosts: string[] } {
+    if (this.#setup.meeting) return { port: 0, hosts: [] }
     return { port: this.#tcp.port, hosts: this.#setup.tcp ? ownAddresses(this.#setup.host) : [] }
   }
 
@@ -217,7 +225,7 @@ class Network implements ConnOwner {
 
   onUse(conn: Conn): void { this.#board.use(conn) }
   onLost(conn: Conn, linkId: Buffer): void { this.#board.lost(conn, linkId) }
-  onAddresses(conn: Conn, packet: Buffer): void { this.#book.heard(conn, packet) }
+  onAddresses(conn: Conn, packet: Buffer): void { if (!this.#setup.meeting) this.#book.heard(conn, packet) }
 
   onMessage(conn: Conn, lane: LaneIndex, { bytes, place }: Incoming): void {
     const link = this.#numbers.get(conn)
@@ -266,8 +274,8 @@ class Network implements ConnOwner {
     const link = this.#nextLink++
     this.#links.set(link, conn)
     this.#numbers.set(conn, link)
-    this.#out.push({ type: 'link', link, peer: Uint8Array.from(conn.peer), hello: Uint8Array.from(conn.greeting!.hello), reachedAt: this.#placesOf(conn).map(formatAddress), rttMs: conn.rttMs, ...this.#place(conn) })
-    this.#book.linked(conn)
+    this.#out.push({ type: 'link', link, peer: Uint8Array.from(conn.peer), hello: Uint8Array.from(conn.greeting!.hello), handshakeHash: Uint8Array.from(conn.stream.handshakeHash!), reachedAt: this.#placesOf(conn).map(formatAddress), rttMs: conn.rttMs, ...this.#place(conn) })
+    if (!this.#setup.meeting) this.#book.linked(conn)
   }
 
   #linkClosed(conn: Conn, reason: string): void {
@@ -282,7 +290,7 @@ class Network implements ConnOwner {
   #peerChanged(peer: Buffer): void {
     const name = peer.toString('hex')
     const hasTcp = this.#board.hasTcp(name)
-    this.#dht?.want(peer, !hasTcp)
+    if (!this.#setup.meeting) this.#dht?.want(peer, !hasTcp)
     if (!hasTcp) this.#dialer.peerChanged(name)
   }
 
@@ -291,7 +299,7 @@ class Network implements ConnOwner {
   }
 
   #learn(address: Address, peer: Buffer): void {
-    if (this.#setup.tcp) this.#dialer.add(address, 'peer', peer.toString('hex'))
+    if (this.#setup.tcp && !this.#setup.meeting) this.#dialer.add(address, 'peer', peer.toString('hex'))
   }
 
   /** Where the device may be reached over TCP: where it was, then what it tells, then where it is seen from here. */
@@ -329,12 +337,13 @@ class Network implements ConnOwner {
   }
 
   #startDht({ Dht }: DhtModule): void {
-    const { topic, bootstrap, host } = this.#setup
+    const { topic, bootstrap, host, meeting } = this.#setup
     this.#dht = new Dht({
       device: this.#device,
       topic: Buffer.from(topic),
       bootstrap,
       host,
+      meeting,
       proofKey: this.member.proofKey,
       hasLinks: () => this.#board.links > 0,
       relays: () => [...this.#numbers.keys()].filter((conn) => this.#place(conn).via !== 'relayed').map((conn) => conn.peer),
