@@ -31,7 +31,7 @@ import { StoreLock } from '../store/lock.js'
 import { ObjectTable } from '../store/object-table.js'
 import { KNOWN } from '../replica/members/features.js'
 import { writeHello } from '../swarm/hello.js'
-import { knownPeers, rememberPeers } from '../swarm/known-peers.js'
+import { keepAddresses, keptAddresses, knownPeers, rememberPeers } from '../swarm/known-peers.js'
 import type { NetOptions } from '../swarm/net/link.js'
 import { Net } from '../swarm/net/net.js'
 import { setOwnIncarnation } from '../log/log.js'
@@ -52,6 +52,10 @@ export interface JoinOptions {
   zone?: string
   /** Where it keeps its segments. */
   backend?: SetBackendOptions
+  /** The identity of this device, if an invitation has enrolled it already. */
+  device?: Device
+  /** The device that invited this one (its public key in hex), and where it listens. */
+  inviter?: { device: string; addresses: string[] }
 }
 
 /** USAGE for what a setting does not take. */
@@ -81,7 +85,7 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
   let db: Database | undefined
   try {
     clearUnfinished(dir)
-    const device = createDevice()
+    const device = options.device ?? createDevice()
     db = Database.create(join(dir, 'index.db'))
     db.setMeta('drive', keys.driveId)
     if (keys.canRead) db.setMeta('joining', 1)
@@ -94,6 +98,7 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
     for (const [field, value] of own) db.setMeta(ownMeta(field), value)
     db.setMeta('device_name', deviceName)
     rememberPeers(db, options.peers ?? [])
+    if (options.inviter) keepAddresses(db, options.inviter.device, options.inviter.addresses, Date.now())
     if (fill) {
       await fill(db, dir)
       await becomeMember(db, device, keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined, false)
@@ -140,7 +145,7 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
     const name = deviceNameIn(db)
     const certificate = keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name }) : undefined
     rememberPeers(db, options.network.peers ?? [])
-    net = new Net({ ...options.network, peers: knownPeers(db), device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => writeHello({ kind: keys.kind, name, certificate, features: KNOWN }) })
+    net = new Net({ ...options.network, peers: knownPeers(db), kept: keptAddresses(db, Date.now()), device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => writeHello({ kind: keys.kind, name, certificate, features: KNOWN }) })
     await net.ready()
     const intake = new SnapshotIntake(db, net, keys, systemTimers, options)
     const stopTelling = options.onNotice ? tellWaiting(intake, net, options.onNotice) : () => {}
@@ -168,8 +173,8 @@ function tellWaiting(intake: SnapshotIntake, net: Net, onNotice: (text: string) 
     if (intake.isTaking) return
     const why: string[] = []
     if (net.links.length > 0) why.push('the connected devices cannot send the drive metadata: they do not have the full key, or have only just joined')
-    for (const { address, from, lastError } of status?.dials ?? []) if (from === 'given' && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may belong to a different drive' : ''}`)
-    if (status && !status.dht.isOn && !status.mdns.isOn && !status.dials.some((d) => d.from === 'given')) why.push('discovery is off and no address is known: specify one with --peer HOST:PORT')
+    for (const { address, from, lastError } of status?.dials ?? []) if ((from === 'given' || from === 'kept') && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may belong to a different drive' : ''}`)
+    if (status && !status.dht.isOn && !status.mdns.isOn && !status.dials.some((d) => d.from === 'given' || d.from === 'kept')) why.push('discovery is off and no address is known: specify one with --peer HOST:PORT')
     else if (status?.dht.isOn && !status.dht.isOnline) why.push('the DHT is not responding')
     onNotice(`waiting for another device of this drive; make sure that one is running \`dfs mount\` or \`dfs serve\`${why.length > 0 ? ` (${why.join('; ')})` : ''}`)
   }
