@@ -1,4 +1,4 @@
-/** Reads a key from standard input: from a file, from a pipe, or pasted into the terminal. */
+/** Reads a key, or the words of an invitation, from standard input: from a file, from a pipe, or pasted into the terminal. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fail, isDfsError } from '../lib/errors.js'
 import { decodeText } from '../lib/util/text.js'
@@ -18,7 +18,8 @@ export async function keyFromInput(context: Context): Promise<string> {
     throw usage('cannot read both the key and the passphrase from standard input; put the passphrase in a file')
   const { stdin } = process
   const { parseKey } = await import('../lib/keys/capability.js')
-  if (stdin.isTTY) process.stderr.write('Drive key: ')
+  const { looksLikeWords } = await import('../lib/invite/words.js')
+  if (stdin.isTTY) process.stderr.write('Drive key or invitation words: ')
   let bytes = Buffer.alloc(0)
   const parts = stdin[Symbol.asyncIterator]() as AsyncIterator<Buffer | string>
   for (let wait: Promise<unknown> | undefined; ;) {
@@ -29,6 +30,8 @@ export async function keyFromInput(context: Context): Promise<string> {
     bytes = Buffer.concat([bytes, Buffer.from(part.value)])
     if (bytes.length > MAX_INPUT_BYTES || !bytes.includes(0x0a)) continue
     if (isWhole(parseKey, bytes)) break
+    // In a pipe, such a line may also be the start of an email that contains a key.
+    if (stdin.isTTY && looksLikeWords(decodeText(bytes))) break
     // A terminal delivers input line by line, and the last line only when Enter is pressed.
     if (!stdin.isTTY) wait = sleep(REST_MS, undefined, { ref: false })
     else if (isEmptyLine) break

@@ -8,6 +8,7 @@ import { peerOption } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { keyFromInput } from '../key-input.js'
 import { tellRestored } from '../restore-backup.js'
+import type { Room } from '../make-room.js'
 import { parseTime } from '../time.js'
 
 interface Options extends GlobalOptions { passphrase?: boolean; backend?: string; cache?: string; capacity?: string; zone?: string; from?: string; at?: string; json?: boolean }
@@ -20,15 +21,15 @@ const MEANING = {
 
 export function define(command: Command): void {
   command
-    .description(`Adds this device to an existing drive. KEY is the output of \`dfs key\` on one of the drive's
-devices. Use - to read the key from standard input, which hides it from other users of this
-machine. Then run \`dfs mount\` or \`dfs serve\` while one of the other devices is online, and the
-files start to sync.
+    .description(`Adds this device to an existing drive. Give it the four words from \`dfs invite\`, or the key from
+\`dfs key\`; both commands run on one of the drive's devices. Use - to read the words or the key
+from standard input, which hides them from other users of this machine. Then run \`dfs mount\` or
+\`dfs serve\` while one of the other devices is online, and the files start to sync.
 
-The key determines what this device can do. With the full key, it can read and write like any
-other device. With a key from \`dfs key --read-only\`, it can only read. With a key from \`dfs key
---storage\`, it becomes a storage device: it holds encrypted data for the others while \`dfs serve\`
-runs, and cannot read or mount the drive.
+The invitation or the key determines what this device can do. By default, it can read and write
+like any other device. If the words or the key were printed with --read-only, it can only read.
+With --storage, it becomes a storage device: it holds encrypted data for the others while \`dfs
+serve\` runs, and cannot read or mount the drive.
 
 With --from, the drive is restored from a target of \`dfs backup\`, and no other device is needed.
 Add --at to get an older backup as a read-only store that never connects to other devices.`)
@@ -46,6 +47,8 @@ Devices find each other on the local network and through a public directory on t
 DHT). If neither works, give an address with --peer, or run your own DHT with dfs bootstrap.
 
 Examples:
+  dfs join orbit velvet canyon maple
+  dfs join orbit velvet canyon maple --peer 192.168.1.5:4977
   dfs join dfs1-...
   dfs join - < drive.key
   dfs join dfs1-... --cache 20G
@@ -63,21 +66,24 @@ Examples:
       const from = options.from === undefined ? undefined : await readAddress(options.from, { isBackup: true })
       const cache = parseCache(options.cache)
       const capacity = options.capacity === undefined ? undefined : String(parseSize('--capacity', options.capacity))
-      const backend = options.backend === undefined ? undefined : await readBackend(context, options.backend)
+      const backend = options.backend === undefined ? undefined : await untilAborted(context.signal, readBackend(context, options.backend))
       const { existsSync } = await import('node:fs')
       const { join } = await import('node:path')
       const isTaken = existsSync(join(store, 'keys'))
       const { makeRoom, refuseUsed } = await import('../make-room.js')
       // Before anybody has to type.
-      if (isTaken) await refuseUsed(context)
+      if (isTaken) await untilAborted(context.signal, refuseUsed(context))
       // Without quotes, a key in two lines or behind a label comes as several words.
       const text = words.length === 1 && words[0] === '-' ? await untilAborted(context.signal, keyFromInput(context)) : words.join(' ')
+      const { looksLikeWords, parseWords } = await import('../../lib/invite/words.js')
+      const invitation = looksLikeWords(text) ? parseWords(text) : undefined
+      if (invitation && from) throw usage('--from requires the key of the drive, not an invitation')
       const passphrase = await untilAborted(context.signal, context.newPassphrase(options.passphrase ?? false))
       const { prepareJoin } = await import('../../lib/join/join.js')
       const { parseKey } = await import('../../lib/keys/capability.js')
-      parseKey(text)
+      if (!invitation) parseKey(text)
       process.umask(0o077)
-      const room = isTaken ? await makeRoom(context) : undefined
+      let room: Room | undefined = isTaken && !invitation ? await makeRoom(context) : undefined
       const wishes = {
         peers: network.peers, ...(cache !== undefined && { cacheBytes: cache }), ...(capacity !== undefined && { capacity }), ...(options.zone !== undefined && { zone: options.zone }), ...(passphrase && { passphrase }), ...(backend && { backend }), ...(deviceName && { deviceName }),
       }
@@ -89,7 +95,13 @@ Examples:
         const { restoreBackup } = await import('../../lib/backup/restore.js')
         return restoreBackup(store, text.trim(), { ...wishes, ...from, atMs, onProgress, signal: context.signal })
       }).catch(undo)
-      const { drive, kind } = restored ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
+      const invited = invitation && await (await import('../../lib/invite/joiner.js')).joinByInvitation(store, invitation, {
+        ...wishes, signal: context.signal,
+        network: { host: network.host, bootstrap: network.bootstrap, dht: network.discovery.includes('dht'), mdns: network.discovery.includes('lan') },
+        onNotice: (notice) => { if (!context.quiet && process.stderr.isTTY) context.notice(notice) },
+        ...(isTaken && { makeRoom: async () => { room = await makeRoom(context) } }),
+      }).catch(undo)
+      const { drive, kind } = restored ?? invited ?? await prepareJoin(store, text.trim(), wishes).catch(undo)
       const json = options.json ? { drive, store, keyKind: kind, peers: network.peers, hasPassphrase: passphrase !== undefined } : undefined
       const tellRoom = () => { if (room && !json) context.say(`The store held an empty drive, which was moved to ${room.aside}. You can delete it unless you gave its key to someone.`) }
       if (restored) return tellRestored(context, restored, { isCopy: atMs !== undefined, json }).finally(tellRoom)
@@ -98,5 +110,5 @@ Examples:
       tellRoom()
       if (kind === 'storage') context.say('Next: run `dfs serve` and leave it running.')
       else context.say(`Next: run \`dfs mount ${room?.mountpoints[0] ?? 'DIR'}\`. The first time, another device must be online with \`dfs mount\` or \`dfs serve\`.`)
-    }, { onInterrupt: options.from === undefined ? 'end' : 'command' }))
+    }, { onInterrupt: 'command' }))
 }

@@ -13,7 +13,7 @@ import { isDfsError } from '../errors.js'
 import type { Database } from '../store/index/database.js'
 import type { SwarmHost } from '../swarm/host.js'
 import { keepAddresses, keptAddresses, knownPeers, lastPort, noteSeen, rememberPeers, rememberPort } from '../swarm/known-peers.js'
-import type { NetStatus } from '../swarm/net/link.js'
+import type { Link, MeetingPlace, NetStatus } from '../swarm/net/link.js'
 import { Swarm, type SwarmOptions } from '../swarm/swarm.js'
 import type { Journal } from '../log/journal.js'
 import { Alarm } from '../util/alarm.js'
@@ -104,6 +104,10 @@ export class ServedNetwork implements DriveNetwork {
 
   announce(certificate: Buffer): void {
     this.#swarm.announce(certificate)
+  }
+
+  hostMeeting(place: MeetingPlace, onLink: (link: Link) => void): Promise<{ close(): Promise<void> }> {
+    return this.#swarm.net.hostMeeting(place, onLink)
   }
 
   close(): Promise<void> {
