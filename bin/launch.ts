@@ -62,7 +62,7 @@ function tellIfCreated(context: Context): void {
 export async function refuseLatePassphrase(store: string): Promise<void> {
   const keys = join(store, 'keys')
   if (!existsSync(keys) || (await isKeyFileSealed(keys))) return
-  throw usage(`the drive in ${store} was created without a passphrase, and --passphrase applies only to a new drive; leave it out`)
+  throw usage(`the drive in ${store} has no passphrase, and --passphrase applies only to a new drive; leave it out, and set one with dfs passphrase`)
 }
 
 /**

@@ -2,20 +2,19 @@
  * The file `access` of a store: tokens, links and the TLS key, sealed with a key of the drive. Commands change it with
  * or without a daemon, and a daemon sees each change at its next request.
  */
-import Sqlite from 'better-sqlite3'
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, isDfsError } from '../errors.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
+import { withFileLockSync } from '../util/file-lock.js'
 import { fsyncPath } from '../util/fsync-path.js'
 import type { AccessRecords, Share, TokenRecord } from './access-records.js'
 
 const FILE = 'access'
 const VERSION = 1
 const LABEL = Buffer.from('dfs access file')
-/** A lock on this file serializes writers. It is released when its process ends (store/lock.ts). */
+/** A lock on this file serializes writers. */
 const LOCK = 'access-lock.db'
-const LOCK_WAIT_MS = 5000
 /** Release 2c43fe2 kept the two lists in the clear. */
 const PLAIN = { tokens: 'tokens.json', shares: 'shares.json' } as const
 const ADVICE = 'delete the file, then create your tokens and share links again'
@@ -43,18 +42,14 @@ export class AccessFile {
 
   /** Applies `change` to the current records, and saves them durably. Nothing is saved if it throws. */
   update<T>(change: (records: AccessRecords) => T): T {
-    const lock = new Sqlite(join(this.store, LOCK), { timeout: LOCK_WAIT_MS })
-    try {
-      lock.pragma('journal_mode = memory')
-      lock.exec('BEGIN EXCLUSIVE')
+    this.#stamp = undefined
+    return withFileLockSync(join(this.store, LOCK), () => {
       const records = this.#load()
       const result = change(records)
       this.#save(records)
-      return result
-    } finally {
       this.#stamp = undefined
-      lock.close()
-    }
+      return result
+    })
   }
 
   /** Seals the plain files of release 2c43fe2, if there are any. */

@@ -4,7 +4,7 @@
  *
  * 0600 in a 0700 directory, and refused otherwise. Always replaced as a whole
  * (temporary file, fsync, rename, fsync of the directory), so that a crash
- * leaves the old or the new one.
+ * leaves the old or the new one. Commands and the daemon change it under one lock.
  */
 import { constants } from 'node:fs'
 import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises'
@@ -14,11 +14,13 @@ import { fail, isDfsError } from '../errors.js'
 import {
   ARGON2_MEMORY_BYTES, ARGON2_PASSES, MAX_ARGON2_MEMORY_BYTES, MAX_ARGON2_PASSES, MAX_KEY_FILE_BYTES
 } from '../limits.js'
+import { giveToFolderOwner, withFileLock } from '../util/file-lock.js'
 import { DriveKeys } from './derive.js'
 import { anotherDevice, deviceFromSeed, deviceSeed, type Device } from './device.js'
 import { normalPassphrase, passphraseForms } from './passphrase-forms.js'
 
-const VERSION = 1
+/** Version 2 has the layout of version 1. It marks a key of a later epoch, so that an older dfs asks for an upgrade. */
+const MAX_VERSION = 2
 const SALT_BYTES = 16
 const NONCE_BYTES = 24
 const TAG_BYTES = 16
@@ -68,7 +70,8 @@ export async function createKeyFile(path: string, { keys, device, passphrase, co
     throw fail('STORE_EXISTS', `the key file ${path} already exists`)
   }
   const secrets: Secrets = { key: keys.capability(), deviceSeed: deviceSeed(device).toString('hex') }
-  await writeKeyFile(path, await pack(secrets, device.incarnation, passphrase, cost))
+  const head = { format: 'dfs-key-file', version: keys.epoch > 0 ? 2 : 1, incarnation: device.incarnation.toString('hex') } as const
+  await writeKeyFile(path, { ...head, ...await pack(secrets, passphrase, cost) })
 }
 
 /**
@@ -97,19 +100,45 @@ export async function isKeyFileSealed(path: string): Promise<boolean> {
 
 /** The device goes on as a new incarnation (16 bytes). Needs no passphrase. */
 export async function setIncarnation(path: string, incarnation: Buffer): Promise<void> {
-  const file = await readKeyFile(path)
-  await writeKeyFile(path, { ...file, incarnation: incarnation.toString('hex') })
+  await rewrite(path, (file) => ({ ...file, incarnation: incarnation.toString('hex') }))
 }
 
 /** The store goes on as the device that `anotherDevice` gives for `salt` (16 bytes). Needs no passphrase. */
 export async function setAnother(path: string, salt: Buffer, incarnation: Buffer): Promise<void> {
-  const file = await readKeyFile(path)
-  await writeKeyFile(path, { ...file, incarnation: incarnation.toString('hex'), another: [...file.another ?? [], salt.toString('hex')] })
+  await rewrite(path, (file) => ({ ...file, incarnation: incarnation.toString('hex'), another: [...file.another ?? [], salt.toString('hex')] }))
 }
 
-async function pack(secrets: Secrets, incarnation: Buffer, passphrase?: Buffer, cost?: PassphraseCost): Promise<KeyFile> {
-  const head = { format: 'dfs-key-file', version: VERSION, incarnation: incarnation.toString('hex') } as const
-  if (!passphrase) return { ...head, secrets }
+/**
+ * Sets, changes or removes the passphrase, also while a daemon has the store open. `current` is called only if the file
+ * is sealed. `next` is called once the file has opened, and returns undefined to remove the passphrase. Both results
+ * are wiped. Throws like openKeyFile, and EBUSY if another process changed the passphrase in the meantime.
+ */
+export async function changePassphrase(path: string, { current, next, cost }: {
+  current?: () => Promise<Buffer>
+  next: () => Promise<Buffer | undefined>
+  cost?: PassphraseCost
+}): Promise<void> {
+  // Typing and key derivation take long, so they happen before the lock is taken.
+  const before = await readKeyFile(path)
+  const secrets = await unpack(before, path, current)
+  const passphrase = await next()
+  const packed = await pack(secrets, passphrase, cost).finally(() => passphrase?.fill(0))
+  await rewrite(path, ({ secrets: plain, kdf: _, sealed, ...head }) => {
+    if (sealed !== before.sealed || JSON.stringify(plain) !== JSON.stringify(before.secrets)) {
+      throw fail('EBUSY', `another program changed the key file ${path} in the meantime; run the command again`)
+    }
+    return { ...head, ...packed }
+  })
+}
+
+async function rewrite(path: string, change: (file: KeyFile) => KeyFile): Promise<void> {
+  // Report a missing key file before the lock file is created beside it.
+  await readKeyFile(path)
+  await withFileLock(`${path}-lock.db`, async () => writeKeyFile(path, change(await readKeyFile(path))))
+}
+
+async function pack(secrets: Secrets, passphrase?: Buffer, cost?: PassphraseCost): Promise<Pick<KeyFile, 'secrets' | 'kdf' | 'sealed'>> {
+  if (!passphrase) return { secrets }
   if (passphrase.length === 0) throw fail('PASSPHRASE_WRONG', 'the passphrase is empty')
   const salt = Buffer.alloc(SALT_BYTES)
   sodium.randombytes_buf(salt)
@@ -129,7 +158,7 @@ async function pack(secrets: Secrets, incarnation: Buffer, passphrase?: Buffer, 
   sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(sealed.subarray(NONCE_BYTES), plain, associated(kdf), null, nonce, key)
   sodium.sodium_memzero(key)
   sodium.sodium_memzero(plain)
-  return { ...head, kdf, sealed: sealed.toString('base64') }
+  return { kdf, sealed: sealed.toString('base64') }
 }
 
 async function unpack(file: KeyFile, path: string, ask?: () => Promise<Buffer>): Promise<Secrets> {
@@ -197,8 +226,9 @@ function checkCost(kdf: Kdf): Kdf {
   return { algorithm, passes, memoryBytes, salt }
 }
 
+/** The same in both versions of the file. */
 function associated(kdf: Kdf): Buffer {
-  return Buffer.from(`dfs-key-file ${VERSION} ${kdf.algorithm} ${kdf.passes} ${kdf.memoryBytes} ${kdf.salt}`)
+  return Buffer.from(`dfs-key-file 1 ${kdf.algorithm} ${kdf.passes} ${kdf.memoryBytes} ${kdf.salt}`)
 }
 
 async function readKeyFile(path: string): Promise<KeyFile> {
@@ -226,7 +256,7 @@ async function readKeyFile(path: string): Promise<KeyFile> {
     throw damaged(path, e)
   }
   if (file === null || typeof file !== 'object' || file.format !== 'dfs-key-file' || typeof file.version !== 'number') throw damaged(path)
-  if (file.version > VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, but this version of dfs supports only up to ${VERSION}; upgrade dfs`)
+  if (file.version > MAX_VERSION) throw fail('STORE_NEWER', `the key file has format ${file.version}, but this version of dfs supports only up to ${MAX_VERSION}; upgrade dfs`)
   if (typeof file.incarnation !== 'string' || (file.sealed !== undefined && typeof file.sealed !== 'string') || (file.kdf !== undefined && (file.kdf === null || typeof file.kdf !== 'object'))) throw damaged(path)
   if (file.another !== undefined && !(Array.isArray(file.another) && file.another.every((salt) => typeof salt === 'string'))) throw damaged(path)
   return file as KeyFile
@@ -238,6 +268,7 @@ async function writeKeyFile(path: string, file: KeyFile): Promise<void> {
   try {
     const handle = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o600)
     try {
+      giveToFolderOwner(temporary)
       await handle.writeFile(JSON.stringify(file, null, 2) + '\n')
       await handle.sync()
     } finally {

@@ -11,8 +11,8 @@ import { decodeText } from '../util/text.js'
 import { normalPassphrase } from './passphrase-forms.js'
 
 export type PassphraseSource =
-  /** Asks on the controlling terminal; `confirm` asks twice and compares. */
-  | { from: 'prompt'; prompt?: string; confirm?: boolean }
+  /** Asks on the controlling terminal; `confirm` asks twice and compares. `option` is suggested if there is no terminal. */
+  | { from: 'prompt'; prompt?: string; confirm?: boolean; option?: string }
   /** The file's content without one newline at its end. */
   | { from: 'file'; path: string }
   /** The first line of stdin. */
@@ -27,7 +27,7 @@ export async function readPassphrase(source: PassphraseSource): Promise<Buffer> 
     case 'file': return check(await fromFile(source.path))
     case 'stdin': return check(await firstLine(process.stdin))
     case 'prompt': {
-      const first = check(await ask(source.prompt ?? 'Passphrase: '))
+      const first = check(await ask(source.prompt ?? 'Passphrase: ', { option: source.option }))
       if (!source.confirm) return first
       const second = await ask('Again: ')
       const isSame = normalPassphrase(first).equals(normalPassphrase(second))
@@ -73,26 +73,50 @@ async function firstLine(stream: NodeJS.ReadableStream): Promise<Buffer> {
   return withoutNewline(end < 0 ? all : all.subarray(0, end + 1))
 }
 
+/**
+ * Reads a secret of several lines from the terminal, without echo. After each line, `promptAfter` gets all the text so
+ * far, and returns the prompt for another line, or undefined to finish. Throws EINTR after Ctrl-C.
+ */
+export async function readHiddenLines(prompt: string, promptAfter: (text: string) => string | undefined): Promise<string> {
+  return (await ask(prompt, { lines: { promptAfter, limitBytes: MAX_HIDDEN_BYTES } })).toString()
+}
+
+/** Enough for a pasted page of text. */
+const MAX_HIDDEN_BYTES = 16 * 1024
+
+interface Lines { promptAfter(text: string): string | undefined; limitBytes: number }
+
 /** Raw mode: the terminal echoes nothing, and Ctrl-C arrives as a byte. */
-async function ask(prompt: string): Promise<Buffer> {
+async function ask(prompt: string, { lines, option = '--passphrase-file' }: { lines?: Lines; option?: string } = {}): Promise<Buffer> {
   let input: ReadStream
   try {
     input = new ReadStream(openSync('/dev/tty', 'r+'))
   } catch (e) {
-    throw fail('PASSPHRASE_NEEDED', 'cannot ask for the passphrase without a terminal; use --passphrase-file FILE, or --passphrase-file - for standard input', e)
+    throw fail('PASSPHRASE_NEEDED', `cannot ask for the passphrase without a terminal; use ${option} FILE, or ${option} - for standard input`, e)
   }
-  process.stderr.write(prompt)
+  // Before the prompt, so that nothing typed in answer to it is echoed.
   input.setRawMode(true)
+  process.stderr.write(prompt)
   const typed: number[] = []
   try {
     // The stream must outlive the loop: a destroyed one cannot leave raw mode.
     for await (const part of input.iterator({ destroyOnReturn: false })) {
-      for (const byte of part as Buffer) {
+      for (const [i, byte] of (part as Buffer).entries()) {
         if (byte === 3) throw fail('EINTR', 'interrupted')
+        if (lines && (byte === 13 || byte === 10) && typed.length < lines.limitBytes) {
+          typed.push(10)
+          // Pasted lines arrive together.
+          if (i < (part as Buffer).length - 1) continue
+          const next = lines.promptAfter(Buffer.from(typed).toString())
+          if (next !== undefined) {
+            process.stderr.write(`\n${next}`)
+            continue
+          }
+        }
         if (byte === 13 || byte === 10 || byte === 4) return Buffer.from(Uint8Array.from(typed).buffer)
-        if (byte === 21) typed.length = 0 // Ctrl-U
+        if (byte === 21) typed.length = typed.lastIndexOf(10) + 1 // Ctrl-U
         else if (byte === 127 || byte === 8) dropCharacter(typed)
-        else if (typed.length <= MAX_PASSPHRASE_BYTES) typed.push(byte)
+        else if (typed.length <= (lines?.limitBytes ?? MAX_PASSPHRASE_BYTES)) typed.push(byte)
       }
     }
     throw fail('PASSPHRASE_NEEDED', 'the terminal was closed before a passphrase was entered')

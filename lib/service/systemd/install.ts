@@ -165,6 +165,12 @@ export function findUnit({ store, name, scope }: { store: string; name?: string;
   throw fail('SERVICE_MISSING', `there is no service ${name === undefined ? `for the store ${own}` : `named ${name}`}; ${others ? `use --name or --store to choose one of these: ${others}` : 'create one with dfs service install'}`)
 }
 
+/** The service of a store, if it has one. */
+export function unitOfStore(store: string): Unit | undefined {
+  const own = existsSync(store) ? realpathSync(store) : store
+  return (['user', 'system'] as const).flatMap(unitsHere).find((u) => u.store === own)
+}
+
 function unitsHere(scope: Scope): Unit[] {
   return unitsIn(scope).filter((u) => u.store !== undefined)
 }

@@ -160,6 +160,15 @@ export function storeOfUnit(text: string): string | undefined {
   }
 }
 
+/** The passphrase file that a unit written by `unitText` reads. */
+export function passphraseOfUnit(text: string): Passphrase | undefined {
+  const credential = new RegExp(`^LoadCredential(Encrypted)?=${PASSPHRASE_CREDENTIAL}:(.*)$`, 'm').exec(text)
+  if (credential) return { file: credential[2]!.replaceAll('%%', '%'), isEncrypted: credential[1] !== undefined }
+  const escaped = /^Environment=("?)DFS_PASSPHRASE_FILE=(.*)\1$/m.exec(text)?.[2]
+  const file = escaped?.replace(/\\(?:x([0-9a-f]{2})|(.))/g, (_, hex?: string, char?: string) => char ?? String.fromCharCode(parseInt(hex!, 16)))
+  return file === undefined ? undefined : { file: file.replaceAll('%%', '%'), isEncrypted: false }
+}
+
 /**
  * The unit's name without `.service`: `dfs` for the default store, else one that tells stores apart. A name that was chosen: 1 to 64
  * letters, digits and `_ . -`.
