@@ -62,6 +62,10 @@ export function checkCacheBytes(bytes: number): number {
 export interface Holders {
   /** Whether `copies` others that keep everything have just shown that they hold each of these. Never rejects. */
   confirm(chunks: { num: number; id: Buffer }[], copies: number): Promise<boolean[]>
+  /** Whether a connected device, given by its id in hex, is meant to keep this chunk. */
+  keeps(peer: string, id: Buffer): boolean
+  /** Challenges a device to prove that it has a chunk that is also here. Undefined if that could not be determined. */
+  audit(peer: string, id: Buffer): Promise<'shown' | 'refused' | 'silent' | undefined>
   /** What this device keeps has changed: others are told. */
   statusChanged(): void
   /** There may be pinned chunks to be fetched. */

@@ -14,6 +14,7 @@ import type { Replica } from '../replica/replica.js'
 import { Alarm } from '../util/alarm.js'
 import { Survey } from '../util/survey.js'
 import { delay } from '../util/wait.js'
+import { Departures, type DeparturesHost } from './departures.js'
 import { Fleet } from './fleet.js'
 import { KnownCopies, NOTHING_LOST, type KnownCopiesHost, type Lost } from './known-copies.js'
 import { checkAside, checkDrain, checkDrained, lostError } from './last-copy.js'
@@ -41,7 +42,7 @@ const OWED_EVERY = 5
 const LOST_MS = 500
 
 /** Read when it is used: parts of the drive may be made after this one. */
-export interface PlacementHost extends KnownCopiesHost {
+export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'order'> {
   readonly db: Database
   readonly keys: DriveKeys
   readonly device: Device
@@ -67,6 +68,7 @@ export class DrivePlacement {
   readonly factors: FactorTable
   readonly dirs: TreeFactors
   readonly copies: KnownCopies
+  readonly departures: Departures
   /** `logs`: as they were when the search began. */
   readonly #lost: Survey<Lost & { logs: string }>
   readonly #p: PlacementHost
@@ -109,6 +111,7 @@ export class DrivePlacement {
       others: () => this.#awaitedWithoutShare(),
     })
     this.copies = new KnownCopies(p, this)
+    this.departures = new Departures(p, this)
     this.#lost = new Survey(timers, async () => ({ logs: this.#logs, ...await this.copies.lost() }))
   }
 
@@ -119,12 +122,14 @@ export class DrivePlacement {
     this.settings.changed.on(changed)
     replica.members.added.on(changed)
     this.dirs.changed.on(changed)
+    this.reports.received.on(() => this.departures.record())
     this.fleet.replan()
     this.#ticker.every(FLEET_MS, () => this.#tick())
   }
 
   #tick(): void {
     this.#sayOwn()
+    this.departures.tick()
     this.fleet.tick()
   }
 

@@ -150,7 +150,7 @@ async function othersOf(p: FileChunksHost, ids: ReadonlySet<string>): Promise<Ot
   const distrusted = new Set(
     fleet
       .devices()
-      .filter((d) => d.isLost || d.isDoubted)
+      .filter((d) => d.isLost || d.isDoubted || reports.of(d.key.toString('hex'))?.stage === 'left')
       .map((d) => d.key.toString('hex')),
   )
   const others = members

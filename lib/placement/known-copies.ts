@@ -66,10 +66,12 @@ export class KnownCopies {
     this.#placement = placement
   }
 
-  /** The devices whose copies count, including this one. Devices that are set aside, lost or doubted do not. */
+  /** The devices whose copies count, including this one. Those that are set aside, lost, doubted or discarded do not. */
   remaining(without?: Buffer): FleetDevice[] {
     const { fencing } = this.#host.replica
-    const isCounted = (d: FleetDevice): boolean => !fencing.isAway(d.key) && !d.isLost && !d.isDoubted
+    const { reports } = this.#placement
+    const isCounted = (d: FleetDevice): boolean =>
+      !fencing.isAway(d.key) && !d.isLost && !d.isDoubted && reports.stageOf(hexOf(d)) !== 'left'
     return this.#placement.fleet.devices().filter((d) => (this.#isSelf(d) || isCounted(d)) && !without?.equals(d.key))
   }
 

@@ -1,5 +1,5 @@
 /** Checks that stop a procedure before the last copy of a file leaves the drive, and their messages. */
-import type { NamedFiles } from '../api.js'
+import type { DeviceStatus, NamedFiles } from '../api.js'
 import { fail } from '../errors.js'
 import type { KnownCopies } from './known-copies.js'
 
@@ -41,6 +41,16 @@ export async function checkAside(copies: KnownCopies, device: Buffer, name: stri
     `${name} was not set aside: no other device is known to have ${listFiles(missing)}. ` +
       `Start ${name} again and run dfs sync --wait there. If it is permanently lost, use --force`,
   )
+}
+
+/** Why this device is the last of its kind, so that discarding it would leave no usable drive. */
+export function whyIrreplaceable(devices: readonly DeviceStatus[]): string | undefined {
+  const others = devices.filter((d) => !d.isThisDevice && d.role !== 'guest' && !d.isAway)
+  if (others.length === 0) return 'this is the only device of the drive'
+  const isFull = devices.some((d) => d.isThisDevice && d.role === 'full')
+  if (isFull && !others.some((d) => d.role === 'full' && !d.placement?.isLeaving))
+    return 'no other device with the full key would remain'
+  return undefined
 }
 
 export function lostError(lost: NamedFiles): Error {

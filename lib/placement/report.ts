@@ -22,6 +22,11 @@ export const NO_PLAN = Buffer.alloc(32)
 
 export interface Lack { chunks: number; bytes: number }
 
+/** How far `dfs discard` has come on a device: it is handing its data over, or has finished and is gone. */
+export type Stage = 'staying' | 'leaving' | 'left'
+/** These share a byte with `isFull`, which is 1. An older dfs reads them as "not full". */
+const STAGE_BYTES = { leaving: 2, left: 3 } as const
+
 export interface Report {
   /** 32 bytes. */
   device: Buffer
@@ -31,6 +36,8 @@ export interface Report {
   plan: Buffer
   /** It can take no more. */
   isFull: boolean
+  /** Absent: 'staying'. A device that is not staying reports no whole group, so its copies do not count. */
+  stage?: Exclude<Stage, 'staying'>
   /** Bytes of content of its groups that it holds, as of some seconds ago; bytes that all its chunks take. */
   heldBytes: number
   usedBytes: number
@@ -92,7 +99,7 @@ export function writeReport(r: Report, driveId: Buffer, secretKey: Buffer): Buff
   w.fixed(r.device)
   w.uint(r.clockMs)
   w.fixed(r.plan)
-  w.byte(r.isFull ? 1 : 0)
+  w.byte(r.stage ? STAGE_BYTES[r.stage] : r.isFull ? 1 : 0)
   w.uint(r.heldBytes)
   w.uint(r.usedBytes)
   w.uint(r.logs.size)
@@ -124,7 +131,8 @@ export function readReport(bytes: Buffer, driveId: Buffer): Report {
   const r = new Reader(body)
   const device = r.fixed(32)
   if (!sodium.crypto_sign_verify_detached(bytes.subarray(body.length), Buffer.concat([CONTEXT, driveId, body]), device)) throw fail('EIO', 'holding report has an invalid signature')
-  const clockMs = r.uint(), plan = r.fixed(32), isFull = r.byte() === 1, heldBytes = r.uint(), usedBytes = r.uint()
+  const clockMs = r.uint(), plan = r.fixed(32), state = r.byte(), heldBytes = r.uint(), usedBytes = r.uint()
+  const stage = state === STAGE_BYTES.leaving ? 'leaving' : state === STAGE_BYTES.left ? 'left' : undefined
   const logs = new Map<string, number>()
   for (let n = r.count(MAX_LOGS); n > 0; n--) logs.set(r.fixed(INCARNATION_BYTES).toString('latin1'), r.uint())
   const factors = r.byte()
@@ -137,7 +145,7 @@ export function readReport(bytes: Buffer, driveId: Buffer): Report {
     lacks.set(group, { chunks: r.uint(), bytes: r.uint() })
   }
   if (r.left !== 0) throw fail('EIO', 'holding report has trailing bytes')
-  return { device, clockMs, plan, isFull, heldBytes, usedBytes, logs, whole, lacks }
+  return { device, clockMs, plan, isFull: state === 1, ...(stage && { stage }), heldBytes, usedBytes, logs, whole, lacks }
 }
 
 /** Whole bytes of ones and of zeros by their number: most devices hold everything of what they hold. */

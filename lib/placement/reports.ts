@@ -12,7 +12,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import type { ReportTable } from './report-table.js'
 import type { OwnShare } from './own-share.js'
 import type { Plan } from './plan.js'
-import { isWhole, lackOfAll, NO_PLAN, readReport, writeReport, type Lack, type Report } from './report.js'
+import { isWhole, lackOfAll, NO_PLAN, readReport, writeReport, type Lack, type Report, type Stage } from './report.js'
 import { Signal } from '../util/signal.js'
 
 /** It is looked whether there is something to say, and said, so often at most, and takes at most a twentieth of the time; if nothing but the logs has gone on, less often. */
@@ -59,6 +59,12 @@ export class Reports {
   #making = false
   readonly #unwritten = new Set<string>()
   #flushAtMs = 0
+  /** Not stored: a device that is opened again after an interrupted discard is staying. */
+  #stage: Stage = 'staying'
+  /** The peers that have sent back a report of ours with this stage. */
+  readonly #acknowledged = new Set<string>()
+  /** Reports with an earlier clock are from before the stage began. */
+  #stageFromMs = 0
   /** A new one, of ours or another's: to be passed on to all but `from` (hex). */
   readonly received = new Signal<[bytes: Buffer, from: string]>()
 
@@ -79,6 +85,23 @@ export class Reports {
   /** Of a device, its key in hex. */
   of(device: string): Report | undefined { return this.#known.get(device)?.report }
 
+  /** Of a device, its key in hex. */
+  stageOf(device: string): Stage { return device === this.#self ? this.#stage : this.of(device)?.stage ?? 'staying' }
+
+  get #self(): string { return this.#p.device.publicKey.toString('hex') }
+
+  /** Announces a new stage of this device with the next report. */
+  setStage(stage: Stage): void {
+    this.#stage = stage
+    this.#stageFromMs = this.#lastMs + 1
+    this.#acknowledged.clear()
+    this.#nextAtMs = 0
+    this.changed()
+  }
+
+  /** Whether a peer has stored the stage of this device. All that it had received before is then durable there. */
+  hasAcknowledged(peer: string): boolean { return this.#acknowledged.has(peer) }
+
   all(): Buffer[] { return [...this.#known.values()].map((k) => k.bytes) }
 
   /** False: nobody has signed it, or not a device of the drive. */
@@ -90,13 +113,29 @@ export class Reports {
       if (isDfsError(e, 'EIO')) return false
       throw e
     }
+    const isOwn = report.device.equals(this.#p.device.publicKey)
+    if (isOwn && report.clockMs >= this.#stageFromMs && (report.stage ?? 'staying') === this.#stage) this.#acknowledged.add(from)
     // Its certificate may be on its way; what was ours comes back after this device was put back.
-    if (!this.#p.isMember(report.device) || report.device.equals(this.#p.device.publicKey)) return true
+    if (!this.#p.isMember(report.device) || isOwn) return true
     const key = report.device.toString('hex')
     if ((this.#known.get(key)?.report.clockMs ?? -1) >= report.clockMs) return true
+    const isDeparture = report.stage !== undefined || this.stageOf(key) !== 'staying'
     this.#keep(key, report, Buffer.from(bytes))
-    this.received.emit(bytes, from)
+    if (isDeparture) void this.#acknowledge(Buffer.from(bytes))
+    else this.received.emit(bytes, from)
     return true
+  }
+
+  /** Stores a report durably, then sends it to all peers, including the device that signed it. */
+  async #acknowledge(bytes: Buffer): Promise<void> {
+    try {
+      this.flush()
+      await this.#p.settle()
+    } catch {
+      // The store has stopped, and every caller learns that from check().
+      return
+    }
+    this.received.emit(bytes, '')
   }
 
   #keep(key: string, report: Report, bytes: Buffer): void {
@@ -150,7 +189,7 @@ export class Reports {
   #stateNow(): string {
     const { ownShare, chunks, keepsEverything } = this.#p
     const lacks = ownShare.plan ? `${ownShare.size} ${chunks.spare.totals.elsewhere}` : keepsEverything() ? chunks.lackedCount : -1
-    return `${ownShare.plan?.digest.toString('latin1') ?? ''} ${lacks} ${this.#p.isFull()} ${ownShare.plan ? ownShare.heldBytes : 0}`
+    return `${this.#stage} ${ownShare.plan?.digest.toString('latin1') ?? ''} ${lacks} ${this.#p.isFull()} ${ownShare.plan ? ownShare.heldBytes : 0}`
   }
 
   #make(clockMs: number): Report {
@@ -162,7 +201,8 @@ export class Reports {
     if (plan?.isTakingPart) for (const group of plan.groupsOf(plan.self)) whole[group >> 3]! |= 1 << (group & 7)
     if (all?.isExact) whole.fill(255)
     for (const group of lacks.keys()) whole[group >> 3]! &= ~(1 << (group & 7))
-    return { device: device.publicKey, clockMs, plan: plan?.digest ?? NO_PLAN, isFull: isFull(), heldBytes: ownShare.heldBytes, usedBytes: usedBytes(), logs: logs(), whole, lacks }
+    const report = { device: device.publicKey, clockMs, plan: plan?.digest ?? NO_PLAN, isFull: isFull(), heldBytes: ownShare.heldBytes, usedBytes: usedBytes(), logs: logs(), whole, lacks }
+    return this.#stage === 'staying' ? report : { ...report, stage: this.#stage, isFull: false, whole: whole.fill(0), lacks: new Map() }
   }
 
   // --- what is known ----------------------------------------------------------

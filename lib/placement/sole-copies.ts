@@ -42,7 +42,7 @@ export interface SoleCopiesHost {
   readonly placement: { readonly copies: Pick<KnownCopies, 'remaining'> }
   readonly replica: Pick<Replica, 'tree' | 'log' | 'journal' | 'members' | 'fencing'>
   readonly ownShare: Pick<OwnShare, 'plan'>
-  readonly reports: Pick<Reports, 'of'>
+  readonly reports: Pick<Reports, 'of' | 'stageOf'>
   /** `head`: the number of entries of our own log that a connected device has. */
   readonly receipts: { readonly head: number }
 }
@@ -88,11 +88,13 @@ export class SoleCopies {
     const {
       db,
       device,
+      reports,
       replica: { members, fencing },
     } = this.#p
     // The copy of a backup never connects to the devices that it lists.
     if (db.getMeta('backup_copy_ms') !== undefined) return false
-    return members.all().some((c) => !c.device.equals(device.publicKey) && !fencing.isAway(c.device))
+    const isGone = (key: Buffer): boolean => fencing.isAway(key) || reports.stageOf(key.toString('hex')) === 'left'
+    return members.all().some((c) => !c.device.equals(device.publicKey) && !isGone(c.device))
   }
 
   /** Ids in hex of the other devices whose copies count. */

@@ -111,6 +111,11 @@ export const DEVICE_FIELDS = {
   },
   /** It is to hold nothing: it leaves. */
   drained: (text: string) => flagOf(text),
+  /** The last stage of `dfs discard` that the drive has acted on, and the clock of its report (lib/placement/departures.ts). */
+  discard: (text: string) => {
+    if (!/^(staying|leaving|left) \d{1,16}( drained)?$/.test(text)) throw fail('USAGE', `invalid discard stage "${text}"`)
+    return text
+  },
   /** It was silent for too long: nobody counts on it. */
   lost: (text: string) => flagOf(text),
   /** It has said that it holds what it could not show: nobody counts on it, until a person says otherwise. */
@@ -124,6 +129,8 @@ const KNOWN = 'features'
 const BEGUN = 'begun.'
 /** The time of the last `dfs gc --history`, ms. */
 const PURGED = 'history-purged'
+/** Followed by the id of a key: the time when a copy of that key was checked, ms. */
+const KEY_CHECKED = 'key-checked.'
 const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
 
 /** Where the index keeps what the device is to say of itself, once it is one of the drive; '': it has. */
@@ -183,6 +190,9 @@ export class Settings {
     this.#put(deviceName(device, field), value === null ? null : DEVICE_FIELDS[field](value))
   }
 
+  /** Whether a device has left the drive with `dfs discard`. */
+  isDiscarded(device: Buffer): boolean { return this.ofDevice(device, 'discard')?.startsWith('left ') ?? false }
+
   /** Features that the dfs of a device knows, as far as the drive has heard. */
   known(device: Buffer): string[] { return (this.#all().get(deviceName(device, KNOWN)) ?? '').split(' ').filter((f) => FEATURE_NAME.test(f)) }
 
@@ -193,6 +203,11 @@ export class Settings {
 
   /** For good. */
   begin(feature: string): void { this.#put(BEGUN + feature, 'yes') }
+
+  /** The ids of the keys of which a person has checked a copy, on any device. */
+  get checkedKeys(): string[] { return [...this.#all().keys()].filter((name) => name.startsWith(KEY_CHECKED)).map((name) => name.slice(KEY_CHECKED.length)) }
+
+  setKeyChecked(id: string, nowMs: number): void { this.#put(KEY_CHECKED + id, String(Math.floor(nowMs))) }
 
   /** The attribute by which a directory says it. */
   static readonly REPLICATION = Buffer.from('dfs.replication')

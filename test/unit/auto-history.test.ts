@@ -160,7 +160,7 @@ test('a fixed retention never gives way, but a purge ends it', async (t) => {
 
 test('a drive without a retention is told about history, until it is set', async (t) => {
   const w = await setUp(t, '0')
-  t.alike((await w.drive.status()).suggestions, [])
+  t.absent((await w.drive.status()).suggestions!.some((text) => text.includes('retention')))
   await w.drive.setConfig('retention', null)
   t.ok((await w.drive.status()).suggestions![0].includes('dfs config set retention auto'))
 })

@@ -87,6 +87,7 @@ export interface Device {
   isConnected: boolean
   lastSeenMs: number | null
   isAway: boolean
+  isDiscarded?: true
   placement?: {
     heldBytes: number | null
     usedBytes: number | null

@@ -123,7 +123,7 @@ function DeviceCard({ device, status }: { device: Device; status: Status }): JSX
     : peer
       ? `connected: ${LINKS[peer.via] ?? peer.via}, ${Math.round(peer.rttMs * 10) / 10} ms`
       : device.isAway
-        ? 'set aside; other devices no longer wait for it'
+        ? `${device.isDiscarded ? 'discarded' : 'set aside'}; other devices no longer wait for it`
         : device.lastSeenMs
           ? `not connected; last seen ${ago(device.lastSeenMs)}`
           : 'not connected'

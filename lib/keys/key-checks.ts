@@ -1,0 +1,47 @@
+/** Verifies copies of keys, and keeps track of whether the drive has a checked copy of a full key. */
+import type { KeyCheck } from '../api/keys.js'
+import { isDfsError, NO_MAJORITY } from '../errors.js'
+import type { KeyIdentifier } from './identify-key.js'
+
+/** The parts of a device that can read the drive. */
+export interface KeyRecordHost {
+  readonly keys: { readonly canWrite: boolean }
+  readonly clock: { nowMs(): number }
+  readonly engine: { readonly answersSoon: boolean }
+  readonly journal: { check(): void }
+  readonly settings: { readonly checkedKeys: string[]; setKeyChecked(id: string, nowMs: number): void }
+  sync(): Promise<void>
+}
+
+const REMINDER =
+  'no copy of the key has been checked yet, and you need one to recover the drive if all devices are lost. ' +
+  'Print one with `dfs key --print`, then type it into `dfs key --check`'
+
+/** See DriveApi.checkKey. A storage device has no `host`. */
+export async function checkKey(text: string, identifier: KeyIdentifier, host?: KeyRecordHost): Promise<KeyCheck> {
+  const { id, kind } = identifier.identifyKey(text)
+  if (kind !== 'full') return { kind, isRecorded: false }
+  const whyNotRecorded = await record(id, host)
+  return whyNotRecorded === undefined ? { kind, isRecorded: true } : { kind, isRecorded: false, whyNotRecorded }
+}
+
+/** The suggestion for the status, if one is due. Only a device that can record a check shows it. */
+export function keyReminders(identifier: KeyIdentifier, host: Pick<KeyRecordHost, 'keys' | 'settings'>): string[] {
+  return host.keys.canWrite && !host.settings.checkedKeys.some((id) => identifier.isKeyValid(id)) ? [REMINDER] : []
+}
+
+/** Returns the reason if the check cannot be recorded. */
+async function record(id: string, host: KeyRecordHost | undefined): Promise<string | undefined> {
+  if (host?.settings.checkedKeys.includes(id)) return undefined
+  if (!host?.keys.canWrite) return 'this device cannot change the drive; repeat the check on a device with the full key'
+  if (!host.engine.answersSoon) return NO_MAJORITY
+  try {
+    host.journal.check()
+    host.settings.setKeyChecked(id, host.clock.nowMs())
+    await host.sync()
+    return undefined
+  } catch (error) {
+    if (isDfsError(error)) return error.message
+    throw error
+  }
+}
