@@ -39,6 +39,7 @@ const FLOORS = [
   'status',
   'storage-peer',
   'join',
+  'invite',
   'backup',
   'assembly',
   'storage-peer/storage-peer',

@@ -11,6 +11,7 @@ const HERE = new Set([
   'unmount',
   'umount',
   'key',
+  'invite',
   'serve',
   'http',
   's3',

@@ -13,12 +13,14 @@
 import type { BackupsApi, BackupStatus } from './api/backups.js'
 import type { OnProgress, Path } from './api/basics.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
+import type { InvitationsApi } from './api/invitations.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrashApi } from './api/trash.js'
 
 export type * from './api/backups.js'
 export type * from './api/basics.js'
 export type * from './api/history.js'
+export type * from './api/invitations.js'
 export type * from './api/snapshots.js'
 export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
@@ -518,7 +520,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, SnapshotsApi, TrashApi {
+export interface DriveApi extends BackupsApi, InvitationsApi, SnapshotsApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

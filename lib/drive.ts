@@ -7,6 +7,7 @@
 import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus,
   CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -15,6 +16,8 @@ import { systemPlatform } from './assembly/platform.js'
 import { swarmHostOf } from './assembly/swarm-host.js'
 import type { Clock } from './clock.js'
 import { fail } from './errors.js'
+import { enrollInvited } from './invite/enroll.js'
+import { Invitations } from './invite/invitations.js'
 import { certify } from './keys/certificate.js'
 import { fsck } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
@@ -53,6 +56,7 @@ export class Drive extends PathApi implements DriveApi {
   /** Where it is mounted; kept by whoever mounts. */
   readonly mountpoints: { dir: string; driver: string }[] = []
   readonly #departure: Departure
+  readonly #invitations: Invitations
   readonly #options: OpenOptions
   /** Called once when the drive has all metadata anew, or becomes another device: it goes on so when it was closed and opened again. */
   onResync: () => void = () => {}
@@ -104,6 +108,8 @@ export class Drive extends PathApi implements DriveApi {
     this.#options = options
     this.#departure = new Departure(parts)
     this.swarmHost = swarmHostOf(parts, this.#departure)
+    const { keys, device, timers, clock, connection, notices } = parts
+    this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, enrollInvited: (...given) => enrollInvited(this, ...given) }))
     this.#departure.reopenNeeded.on(() => this.onResync())
     parts.journal.failed.on((e) => this.onStop(e))
     parts.notices.on((notice) => this.onNotice(notice))
@@ -151,6 +157,12 @@ export class Drive extends PathApi implements DriveApi {
     else this.members.add(certificate)
     await this.sync()
   }
+
+  invite(options?: InviteOptions): Promise<Invitation> { return this.#invitations.invite(options) }
+
+  waitForInvitation(id: string, signal?: AbortSignal): Promise<InvitationOutcome> { return this.#invitations.waitForInvitation(id, signal) }
+
+  cancelInvitations(id?: string): Promise<number> { return this.#invitations.cancelInvitations(id) }
 
   setDevice(device: string, change: DeviceChange): Promise<void> { return this.placement.setDevice(device, change) }
 

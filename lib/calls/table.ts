@@ -36,6 +36,7 @@ import {
   type Args,
   type Field,
 } from './fields.js'
+import { INVITATION_CALLS } from './invitations.js'
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
@@ -150,6 +151,7 @@ export const DRIVE_CALLS = {
   ...TRASH_CALLS,
   ...SNAPSHOT_CALLS,
   ...BACKUP_CALLS,
+  ...INVITATION_CALLS,
   conflicts: {
     access: 'read-drive',
     params: [],

@@ -27,6 +27,7 @@ import type { Receipts } from './receipts.js'
 import type { SnapshotHolder } from './snapshots/keeper.js'
 import type { NetworkStatus, PeerStatus } from '../api.js'
 import type { Arrived } from '../order/engine.js'
+import type { Link, MeetingPlace } from './net/link.js'
 import type { Signal } from '../util/signal.js'
 
 /** What a daemon gives a drive to reach others by (service/network.ts). */
@@ -37,6 +38,8 @@ export interface DriveNetwork {
   dial(addresses: readonly string[]): void
   /** A device was enrolled here: kept, and told to everybody. */
   announce(certificate: Buffer): void
+  /** As Net.hostMeeting. */
+  hostMeeting(place: MeetingPlace, onLink: (link: Link) => void): Promise<{ close(): Promise<void> }>
   close(): Promise<void>
 }
 

@@ -60,6 +60,7 @@ export class LinkedDrive {
       status: async () => undefined,
       dial: () => {},
       announce: () => {},
+      hostMeeting: (place, onLink) => swarm.net.hostMeeting(place, onLink),
       close: async () => {},
     }
     this.drive.network = network
