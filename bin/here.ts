@@ -12,6 +12,8 @@ const HERE = new Set([
   'umount',
   'key',
   'invite',
+  'passphrase',
+  'discard',
   'serve',
   'http',
   's3',

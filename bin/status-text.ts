@@ -117,7 +117,9 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
     }),
     ...listRows(
       'Devices',
-      devices.map((device) => `${nameOf(device)} (${ROLES[device.role]}${presence(device)})`),
+      devices
+        .filter((device) => !device.isDiscarded)
+        .map((device) => `${nameOf(device)} (${ROLES[device.role]}${presence(device)})`),
     ),
     ['Voters', quorum && votersText(quorum)],
     ['Disk', `${formatBytes(disk.segments + disk.index + disk.wal)} used, ${formatBytes(disk.freeBytes)} free`],

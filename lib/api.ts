@@ -14,6 +14,7 @@ import type { BackupsApi, BackupStatus } from './api/backups.js'
 import type { OnProgress, Path } from './api/basics.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
+import type { KeysApi } from './api/keys.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrashApi } from './api/trash.js'
 
@@ -21,6 +22,7 @@ export type * from './api/backups.js'
 export type * from './api/basics.js'
 export type * from './api/history.js'
 export type * from './api/invitations.js'
+export type * from './api/keys.js'
 export type * from './api/snapshots.js'
 export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
@@ -274,6 +276,8 @@ export interface DeviceStatus {
   lastSeenMs: number | null
   /** It was silent for so long that nobody waits for it; when it comes back it begins anew. */
   isAway: boolean
+  /** It has left the drive with `dfs discard`. `isAway` is then true as well. */
+  isDiscarded?: true
   /** Its dfs compared with this one, by the features that each supports. Absent: not known. */
   version?: 'same' | 'older' | 'newer'
   /** Its clock was seen to be at least this far ahead of ours, or behind if negative. Absent: by less than two minutes, if at all. */
@@ -520,7 +524,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, InvitationsApi, SnapshotsApi, TrashApi {
+export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, SnapshotsApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus,
-  CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+  CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
@@ -19,6 +19,8 @@ import { fail } from './errors.js'
 import { enrollInvited } from './invite/enroll.js'
 import { Invitations } from './invite/invitations.js'
 import { certify } from './keys/certificate.js'
+import { keyIdentifier } from './keys/identify-key.js'
+import { checkKey } from './keys/key-checks.js'
 import { fsck } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
 import { deviceKey } from './placement/drive-placement.js'
@@ -267,6 +269,14 @@ export class Drive extends PathApi implements DriveApi {
     await this.retention.sweep()
     if (!keepHistory) await this.historyBudget.free()
     return this.collector.run(onProgress)
+  }
+
+  checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this), this) }
+
+  async soleFiles(): Promise<NamedFiles> {
+    await this.files.flushAll()
+    await this.journal.entered()
+    return this.repair.filesOf((await this.soles.find()).nums)
   }
 
   async key(kind: 'full' | 'read-only' | 'storage'): Promise<string> { return this.keys.capability(kind) }

@@ -6,6 +6,8 @@ import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus } 
 import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
+import { keyIdentifier } from './keys/identify-key.js'
+import { keyReminders, type KeyRecordHost } from './keys/key-checks.js'
 import { decodeZ32, encodeZ32 } from './keys/zbase32.js'
 import type { Log } from './log/log.js'
 import type { Files } from './file/files.js'
@@ -49,6 +51,7 @@ export interface DeviceList {
   readonly clock: Pick<Clock, 'nowMs'>
   readonly log: Log
   readonly members: Members
+  readonly reports: Pick<Reports, 'stageOf'>
   /** `asides`: absent on a device that cannot read who was set aside. */
   readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'fencing'>>
 }
@@ -65,9 +68,10 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
   }
   const one = (device: string, name: string, role: DeviceStatus['role']): DeviceStatus => {
     const isHere = device === own || connected.has(device)
+    const isDiscarded = device !== own && d.reports.stageOf(decodeZ32(device).toString('hex')) === 'left'
     return {
       device, name, role, isThisDevice: device === own, isConnected: connected.has(device),
-      isAway: d.replica.fencing?.isAway(decodeZ32(device)) ?? false,
+      isAway: isDiscarded || (d.replica.fencing?.isAway(decodeZ32(device)) ?? false), ...(isDiscarded && { isDiscarded }),
       lastSeenMs: isHere ? d.clock.nowMs() : Math.max(seen.get(device) ?? 0, wrote.get(device) ?? 0) || null,
     }
   }
@@ -113,9 +117,10 @@ interface StatusHost extends DeviceList {
 }
 
 export interface DriveStatusHost extends StatusHost {
+  readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
-  readonly settings: { readonly retentionMs: number; get(name: 'locks' | 'retention'): string | undefined }
+  readonly settings: KeyRecordHost['settings'] & { readonly retentionMs: number; get(name: 'locks' | 'retention'): string | undefined }
   readonly timers: Timers
   readonly files: Pick<Files, 'dirtyBytes' | 'dirtyFiles'>
   readonly replica: Replica
@@ -186,6 +191,7 @@ function suggestionsFor(d: DriveStatusHost): string[] {
   return [
     ...(hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []),
     ...(d.keys.canWrite && d.settings.get('retention') === undefined ? [SUGGEST_HISTORY] : []),
+    ...(d.backupJobs.copyOfMs === undefined ? keyReminders(keyIdentifier(d), d) : []),
   ]
 }
 

@@ -143,8 +143,8 @@ async function list(devices: DeviceStatus[]): Promise<void> {
     ['ID', 'NAME', 'ROLE', 'LAST SEEN', ...(isPlaced ? ['CAPACITY', 'ZONE', 'SHARE', 'STORED', 'TO RECEIVE'] : [])],
     ...devices.map((d) => [
       d.device.slice(0, SHOWN_CHARS), d.name, d.role,
-      `${seen(d)}${d.isAway ? ', set aside' : ''}${state(d)}`,
-      ...(isPlaced ? placement(d) : []),
+      d.isDiscarded ? 'discarded' : `${seen(d)}${d.isAway ? ', set aside' : ''}${state(d)}`,
+      ...(isPlaced && !d.isDiscarded ? placement(d) : []),
     ]),
   ])
 }

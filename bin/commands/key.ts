@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
-import { run, usage, type GlobalOptions } from '../context.js'
+import { fail, isDfsError } from '../../lib/errors.js'
+import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { writeJson, writeLine } from '../output.js'
 
-interface Options extends GlobalOptions { readOnly?: boolean; storage?: boolean; json?: boolean }
+interface Options extends GlobalOptions { readOnly?: boolean; storage?: boolean; print?: boolean; check?: boolean; json?: boolean }
 
 const MEANING = {
   full: 'Anyone with this key can read and change everything in the drive.',
@@ -12,23 +13,69 @@ const MEANING = {
 
 export function define(command: Command): void {
   command
-    .description(`Prints the key of the drive, which other devices need for \`dfs join\`. The key alone gives full
-access to the drive and cannot be revoked. Keep a copy in a safe place, and share it only with
-people you trust with all your files. For less access, share the read-only key or the storage key.`)
+    .description(`Prints a key of the drive, for \`dfs join\` and for recovery. The key alone gives full access to the
+drive. Keep a copy in a safe place, and share it only with people you trust with all your files.
+For less access, share the read-only key or the storage key.
+
+If all devices are lost, you need the full key to recover the drive from a backup or a storage
+device. Put it on paper with --print, then type it in with --check to make sure that the copy is
+right. \`dfs status\` reminds you until you have done that.`)
     .option('--read-only', 'print a key that can read files but not change them')
     .option('--storage', 'print a key for a storage device, which holds encrypted data and cannot read it')
+    .option('--print', 'write a sheet for printing, with the key, a QR code and instructions')
+    .option('--check', 'verify a copy of a key, typed on the terminal or read from standard input')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Examples:
   dfs key
   dfs key --read-only
-  dfs key > /media/usb/drive.key`)
+  dfs key > /media/usb/drive.key
+  dfs key --print | lp
+  dfs key --check
+  dfs key --check < /media/usb/drive.key`)
     .action((options: Options) => run(command, async (context) => {
       if (options.readOnly && options.storage) throw usage('use either --read-only or --storage, not both')
+      if (options.check) return check(context, options)
+      if (options.print && options.json) throw usage('use either --print or --json, not both')
       const kind = options.readOnly ? 'read-only' : options.storage ? 'storage' : 'full'
-      const key = await (await context.drive()).key(kind)
+      const drive = await context.drive()
+      if (options.print) {
+        const { formatKeySheet } = await import('../key-sheet.js')
+        const { name: driveName, drive: driveId } = await drive.status()
+        return writeLine(formatKeySheet({ key: await drive.key(kind), kind, driveName, driveId, date: new Date() }))
+      }
+      const key = await drive.key(kind)
       if (options.json) return writeJson({ kind, key })
       await writeLine(key)
       if (process.stdout.isTTY && !context.quiet) process.stderr.write(`${MEANING[kind]}\n`)
     }))
+}
+
+async function check(context: Context, options: Options): Promise<void> {
+  const other = options.print ? '--print' : options.readOnly ? '--read-only' : options.storage ? '--storage' : undefined
+  if (other) throw usage(`--check cannot be combined with ${other}; it accepts every kind of key, and tells you which kind it is`)
+  // The store is opened afterwards: it must not stay locked while a person types, or while `dfs key` feeds the pipe.
+  const text = process.stdin.isTTY ? await typedKey() : await (await import('../key-input.js')).keyFromInput(context)
+  const result = await (await context.drive()).checkKey(text)
+  if (result.whyNotRecorded !== undefined) context.notice(`the check was not recorded, so dfs status may go on reminding you: ${result.whyNotRecorded}`)
+  if (options.json) return writeJson(result)
+  context.say(`This is a valid ${result.kind} key of this drive.${result.kind === 'full' ? '' : ' To recover the drive, you need the full key.'}`)
+}
+
+/** A key on paper has several lines, so Enter ends the input only if the key is complete or the line is empty. */
+async function typedKey(): Promise<string> {
+  const { parseKey } = await import('../../lib/keys/capability.js')
+  const { readHiddenLines } = await import('../../lib/keys/passphrase.js')
+  const text = await readHiddenLines('Key (not shown): ', (typed) => {
+    if (/(^|\n)[ \t]*\n$/.test(typed)) return undefined
+    try {
+      parseKey(typed)
+      return undefined
+    } catch (error) {
+      if (!isDfsError(error)) throw error
+      return 'Next line, or Enter if that was all: '
+    }
+  })
+  if (text.trim() === '') throw fail('KEY_INVALID', 'no key was entered')
+  return text
 }

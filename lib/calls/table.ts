@@ -37,6 +37,7 @@ import {
   type Field,
 } from './fields.js'
 import { INVITATION_CALLS } from './invitations.js'
+import { KEY_CALLS } from './keys.js'
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
@@ -226,6 +227,7 @@ export const DRIVE_CALLS = {
     rest: { summary: 'Get the status of the drive and this device' },
   },
   key: { access: 'owner', isKeyless: true, params: [arg('kind', oneOf('full', 'read-only', 'storage'))] },
+  ...KEY_CALLS,
   peers: {
     access: 'read-drive',
     isKeyless: true,

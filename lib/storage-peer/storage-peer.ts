@@ -6,12 +6,14 @@
  * Owns its store as a Drive does; `close` may be called twice.
  */
 import { join } from 'node:path'
-import type { DeviceStatus, DriveApi, DriveStatus, FsckProblem, FsckReport, GcOptions, GcReport, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
+import type { DeviceStatus, DriveApi, DriveStatus, FsckProblem, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
 import { listDevices, storagePeerStatus } from '../status.js'
 import { fail } from '../errors.js'
+import { keyIdentifier } from '../keys/identify-key.js'
+import { checkKey } from '../keys/key-checks.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { entryHash } from '../log/entry.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
@@ -111,6 +113,8 @@ export class StoragePeer extends Unreadable implements DriveApi {
   setScrubRate(bytesPerS: number): Promise<void> { return this.repair.scrubber.setRate(bytesPerS) }
 
   mend(onProgress?: OnProgress): Promise<MendReport> { return this.repair.mend(onProgress) }
+
+  checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this)) }
 
   async key(kind: 'full' | 'read-only' | 'storage'): Promise<string> { return this.keys.capability(kind) }
 

@@ -88,6 +88,8 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   invite: (c) => c.invite({ role: 'storage', forMs: 5000 }),
   waitForInvitation: (c) => c.waitForInvitation('id', signal),
   cancelInvitations: (c) => c.cancelInvitations('id'),
+  checkKey: (c) => c.checkKey('dfs1-typed'),
+  soleFiles: (c) => c.soleFiles(),
   mount: (c) => c.mount({ dir: '/m', driver: 'kernel', options: ['ro'] }),
   unmount: (c) => c.unmount('/m', { waitMs: 1, onNotice: () => {} }),
   unmounted: (c) => c.unmounted('/m'),

@@ -49,7 +49,7 @@ const LOOK_MS = 5000
 const HELD_MS = 200
 
 export interface FeaturesHost {
-  readonly settings: Pick<Settings, 'known' | 'setKnown' | 'hasBegun' | 'begin' | 'changed'>
+  readonly settings: Pick<Settings, 'known' | 'setKnown' | 'hasBegun' | 'begin' | 'changed' | 'isDiscarded'>
   readonly replica: {
     readonly members: Members
     readonly fencing: Pick<Fencing, 'isGone'>
@@ -188,6 +188,7 @@ export class Features {
         m.role !== 'storage' &&
         !m.device.equals(device.publicKey) &&
         !fencing.isGone(m.device) &&
+        !this.#p.settings.isDiscarded(m.device) &&
         // A read-only device is never set aside, so check how long it has been silent.
         (m.role === 'full' || clock.nowMs() - liveness.heardMs(m.device) < ASIDE_AFTER_MS),
     )

@@ -86,7 +86,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#confirmer = new Confirmer({
       nowMs: () => this.#now(),
       after: (ms, f) => drive.timers.after(ms, f),
-      isMember: (peer) => drive.members.get(Buffer.from(peer, 'hex')) !== undefined,
+      // A device that is being discarded is about to delete its copies.
+      isMember: (peer) => drive.members.get(Buffer.from(peer, 'hex')) !== undefined && drive.reports?.of(peer)?.stage === undefined,
       read: (id) => this.#giving.read(id),
       challenge: (peer, id, nonce) => this.#ask(this.#possession.challenge(this.#now(), peer, id, nonce)),
       ask: (peer, ids, copies) => this.#ask(this.#possession.ask(this.#now(), peer, ids, copies)),
