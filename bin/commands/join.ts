@@ -34,6 +34,8 @@ serve\` runs, and cannot read or mount the drive.
 With --from, the drive is restored from a target of \`dfs backup\`, and no other device is needed.
 Add --at to get an older backup as a read-only store that never connects to other devices.`)
     .addOption(peerOption())
+    .option('--discovery <methods>', 'with words: how to find the inviting device: dht, lan, dht,lan or none (default: DFS_DISCOVERY, or dht,lan)')
+    .option('--bootstrap <addresses>', 'with words: the HOST:PORT addresses of a private DHT (default: DFS_BOOTSTRAP, or the public DHT)')
     .addOption(cacheOption())
     .addOption(backendOption())
     .option('--capacity <size>', 'if the drive has a replication setting: the space that this device offers, such as 500G')
@@ -78,6 +80,7 @@ Examples:
       const { looksLikeWords, parseWords } = await import('../../lib/invite/words.js')
       const invitation = looksLikeWords(text) ? parseWords(text) : undefined
       if (invitation && from) throw usage('--from requires the key of the drive, not an invitation')
+      if (!invitation && (options.discovery ?? options.bootstrap) !== undefined) throw usage('--discovery and --bootstrap apply only to the words of an invitation; with a key, pass them to dfs mount or dfs serve')
       const passphrase = await untilAborted(context.signal, context.newPassphrase(options.passphrase ?? false))
       const { prepareJoin } = await import('../../lib/join/join.js')
       const { parseKey } = await import('../../lib/keys/capability.js')

@@ -21,6 +21,8 @@ export interface Invitation {
   addresses: string[]
   /** How the new device can find this one without an address. */
   discovery: ('dht' | 'lan')[]
+  /** The addresses of the private DHT that this device uses, if any. */
+  bootstrap: string[]
 }
 
 /**

@@ -71,6 +71,6 @@ function notFound(status: NetStatus | undefined): DfsError {
   return fail(
     'ENOENT',
     `found no invitation with these words${details.length > 0 ? ` (${details.join(', ')})` : ''}; check the first two words` +
-      `${given.length > 0 ? '' : ', add --peer with an address that dfs invite printed'}, or run dfs invite again if the invitation has ended`,
+      `${given.length > 0 ? '' : ', add --peer with an address of the other device'}, or run dfs invite there again if the invitation has ended`,
   )
 }

@@ -97,7 +97,8 @@ export class Invitations implements InvitationsApi {
     // The network answers in order, so by then its port leads to the meeting place.
     const { addresses, dht, lan } = (await network.status()) ?? status
     const discovery = [...(dht.isOn ? ['dht' as const] : []), ...(lan.isOn ? ['lan' as const] : [])]
-    return { id, words: inviter.words.join(' '), role, expiresMs: inviter.expiresMs, addresses, discovery }
+    const bootstrap = dht.isOn ? (dht.bootstrap ?? []) : []
+    return { id, words: inviter.words.join(' '), role, expiresMs: inviter.expiresMs, addresses, discovery, bootstrap }
   }
 
   async waitForInvitation(id: string, signal?: AbortSignal): Promise<InvitationOutcome> {

@@ -6,7 +6,7 @@ import { createDevice } from '../keys/device.js'
 import { chosenDeviceName } from '../keys/device-name.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { prepareJoin, type JoinOptions } from '../join/join.js'
-import { formatAddress, mayDial, parseAddress } from '../swarm/net/address.js'
+import { formatAddress, mayDial } from '../swarm/net/address.js'
 import type { Link, NetOptions } from '../swarm/net/link.js'
 import { Net } from '../swarm/net/net.js'
 import { untilAborted } from '../util/until-aborted.js'
@@ -32,7 +32,7 @@ const REFUSALS: Record<Reason, () => DfsError> = {
   failed: () =>
     fail(
       'EIO',
-      'the inviting device could not enroll this one; check dfs status and daemon.log there, then run dfs invite again',
+      'the inviting device could not enroll this one; check dfs status and daemon.log there, then run dfs invite there again',
     ),
 }
 
@@ -55,7 +55,10 @@ export async function joinByInvitation(
   const { network, peers = [], signal = new AbortController().signal } = options
   const deviceName = chosenDeviceName(options.deviceName)
   if (network.dht === false && network.mdns === false && peers.length === 0)
-    throw fail('USAGE', 'discovery is off; add --peer HOST:PORT with an address that dfs invite printed')
+    throw fail(
+      'USAGE',
+      'discovery is off; add --peer HOST:PORT with an address that dfs invite printed on the other device',
+    )
   const place = meetingPlace(words, 'joiner')
   const net = new Net({ ...network, ...place, peers, meeting: { side: 'visitor' } })
   try {
@@ -71,7 +74,7 @@ export async function joinByInvitation(
     // From here on the invitation may be used up, so `signal` is ignored.
     const device = createDevice()
     const id = encodeZ32(device.publicKey).slice(0, 8)
-    const cleanUp = `on the other device, run dfs devices remove ${id} if dfs devices lists it, and then dfs invite again`
+    const cleanUp = `run dfs devices remove ${id} on the other device if it is listed there, and ${AGAIN}`
     conversation.send({ type: 'request', device: toHex(device.publicKey), name: deviceName })
     const grant = await conversation.receive('grant', 'refusal')
     if (!grant) throw fail('EIO', `the connection to the inviting device was lost before the key arrived; ${cleanUp}`)
@@ -111,7 +114,7 @@ async function authenticate(conversation: Conversation, inputs: CpaceInputs): Pr
 /** The address at which the inviter was reached comes first, because only a few are kept. */
 function addressesOf({ port, hosts }: MessageOf<'grant'>, link: Link): string[] {
   if (port === 0) return []
-  const { host: seen } = parseAddress(link.address, 0)
+  const seen = link.address.replace(/^\[|\]?:\d+$/g, '')
   const all = link.via === 'relayed' ? hosts : [seen, ...hosts]
   return [...new Set(all)].filter((host) => mayDial(host, seen)).map((host) => formatAddress({ host, port }))
 }

@@ -31,7 +31,7 @@ export function parseWords(text: string): Words {
   if (typed.length !== COUNT)
     throw fail(
       'KEY_INVALID',
-      `an invitation has four words, not ${typed.length}; enter the words that dfs invite printed`,
+      `an invitation has four words, not ${typed.length}; enter the words that dfs invite printed on the other device`,
     )
   const unknown = typed.find((word) => !wordlist.includes(word))
   if (unknown !== undefined) {

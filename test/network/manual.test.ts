@@ -15,6 +15,9 @@ const LONG = { timeout: 180_000 }
 /** These install system packages and run this suite, so the test leaves them out. */
 const INSTALLERS = /^\.ci\/(install|run)\b( && )?/gm
 
+/** The pages show these words where a reader types the ones that dfs invite printed. */
+const EXAMPLE_WORDS = 'orbit velvet canyon maple'
+
 interface Block {
   machine: string | undefined
   script: string
@@ -46,6 +49,7 @@ async function follow(t: Assert, page: string, first: string) {
   const machines = new Map<string, NodeJS.ProcessEnv>()
   const outputs: (Block & { output: string })[] = []
   let key = ''
+  let words = ''
   for (const { machine = first, script } of blocksOf(page)) {
     for (const [, name] of script.matchAll(INSTALLERS)) accessSync(join(REPOSITORY, '.ci', name), constants.X_OK)
     if (!machines.has(machine)) {
@@ -55,7 +59,7 @@ async function follow(t: Assert, page: string, first: string) {
       t.teardown(() => run('dfs', ['stop'], { env }), { force: true, order: 1 })
     }
     const env = machines.get(machine)!
-    const commands = script.replace(INSTALLERS, '')
+    const commands = script.replace(INSTALLERS, '').replace(EXAMPLE_WORDS, words)
     const { code, stdout, stderr } = await run('bash', ['-ec', commands], {
       env,
       cwd: env.HOME,
@@ -64,6 +68,7 @@ async function follow(t: Assert, page: string, first: string) {
     })
     if (code !== 0) throw new Error(`on the ${machine}:\n${commands}${stdout}${stderr}`)
     key ||= /^dfs1-\S+\n/m.exec(stdout)?.[0] ?? ''
+    if (script.includes('dfs invite\n')) words = stdout.trim()
     outputs.push({ machine, script, output: stdout })
   }
   return (command: string) => outputs.find(({ script }) => script.includes(command))!.output
