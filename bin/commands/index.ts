@@ -6,6 +6,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'unmount', arguments: '<dir>', group: 'everyday', summary: 'unmount the drive', load: () => import('./unmount.js') },
   { name: 'status', arguments: '[path]', group: 'everyday', summary: 'show whether your files are synced', load: () => import('./status.js') },
   { name: 'key', arguments: '', group: 'everyday', summary: 'print the key that other devices need to join', load: () => import('./key.js') },
+  { name: 'invite', arguments: '', group: 'everyday', summary: 'print four words with which another device can join', load: () => import('./invite.js') },
   { name: 'join', arguments: '<key...>', group: 'everyday', summary: 'add this device to an existing drive', load: () => import('./join.js') },
   { name: 'devices', arguments: '[action] [device] [name]', group: 'everyday', summary: 'list and manage the devices of the drive', load: () => import('./devices.js') },
   { name: 'web', arguments: '', group: 'everyday', summary: 'open the drive in a browser', load: () => import('./web.js') },
