@@ -6,6 +6,7 @@ import { DriveKeys } from '../lib/keys/derive.js'
 import { openKeyFile } from '../lib/keys/keyfile.js'
 import { storeMissing } from '../lib/service/launch.js'
 import type { Context } from './context.js'
+import type { DriveApi } from '../lib/api.js'
 
 /** Gets the key from the daemon. Without a daemon, a store that has a passphrase asks for it. */
 export async function openAccess(context: Context): Promise<AccessFile> {
@@ -17,9 +18,15 @@ export async function openAccess(context: Context): Promise<AccessFile> {
   // An older daemon does not read the sealed file, so it would miss that a token has been revoked.
   if (daemon && !daemon.sealsAccess) return new AccessFile(store, undefined)
   const keys = daemon
-    ? DriveKeys.fromCapability(await daemon.key((await daemon.status()).keyKind))
+    ? DriveKeys.fromCapability(await originalKey(daemon))
     : (await openKeyFile(keyFile, { passphrase: () => context.passphrase() })).keys
   const access = new AccessFile(store, keys.accessKey)
   access.migrate()
   return access
+}
+
+/** The key that seals the access file, even if it no longer admits devices. */
+async function originalKey(daemon: Pick<DriveApi, 'status' | 'key'>): Promise<string> {
+  const { keyKind, membership } = await daemon.status()
+  return daemon.key(keyKind, membership && { isOriginal: true })
 }

@@ -15,6 +15,7 @@ import type { OnProgress, Path } from './api/basics.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
+import type { MembersApi, MembershipStatus } from './api/members.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrashApi } from './api/trash.js'
 
@@ -23,6 +24,7 @@ export type * from './api/basics.js'
 export type * from './api/history.js'
 export type * from './api/invitations.js'
 export type * from './api/keys.js'
+export type * from './api/members.js'
 export type * from './api/snapshots.js'
 export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
@@ -110,7 +112,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'removed'
   /** A few words. */
   title: string
   text: string
@@ -126,6 +128,7 @@ export interface DriveStatus {
   verdict?: Verdict
   /** The number of conflict copies. Absent on a storage device, and from an older daemon. */
   conflicts?: number
+  membership?: MembershipStatus | undefined
   pid: number
   /** The drive's id (z-base-32 of its authority's public key) and name. */
   drive: string
@@ -524,7 +527,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, SnapshotsApi, TrashApi {
+export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, MembersApi, SnapshotsApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>
@@ -675,7 +678,10 @@ export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, Snapshots
   keepHash?(path: Path, hash: string): Promise<void>
   /** Files of which that was kept, and which still have this content. */
   withHash?(hash: string): AsyncIterable<HashedFile>
-  /** The key to give away, as a dfs1-... string. KEY_KIND if this store does not hold so much. */
-  key(kind: 'full' | 'read-only' | 'storage'): Promise<string>
+  /**
+   * The key to give away, as a dfs1-... string. KEY_KIND if this store does not hold so much. Once the original key of that kind has been
+   * removed, each call creates a new key. `isOriginal` gives the original one even then, although it admits no device.
+   */
+  key(kind: 'full' | 'read-only' | 'storage', options?: { isOriginal?: boolean }): Promise<string>
   close(): Promise<void>
 }

@@ -16,11 +16,9 @@ import { systemPlatform } from './assembly/platform.js'
 import { swarmHostOf } from './assembly/swarm-host.js'
 import type { Clock } from './clock.js'
 import { fail } from './errors.js'
-import { enrollInvited } from './invite/enroll.js'
+import { enrollGuest, enrollInvited } from './invite/enroll.js'
 import { Invitations } from './invite/invitations.js'
-import { certify } from './keys/certificate.js'
-import { keyIdentifier } from './keys/identify-key.js'
-import { checkKey } from './keys/key-checks.js'
+import { checkKey } from './membership/key-checks.js'
 import { fsck } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
 import { deviceKey } from './placement/drive-placement.js'
@@ -37,6 +35,9 @@ import { addPeers, forgetPeer } from './swarm/known-peers.js'
 import { ROOT_INO } from './tree/inode.js'
 import { listConflicts, resolveConflict } from './vfs/conflicts.js'
 import { PathApi, text } from './vfs/path-api.js'
+import { issueKey, keyIdentifier, listKeys } from './membership/member-keys.js'
+import { planRemoval, removeDevice } from './invite/removals.js'
+import type { MemberName, RemovalPlan, RemoveOptions } from './api/members.js'
 
 export type { CreateOptions }
 export { ENGINES } from './order/engines.js'
@@ -151,13 +152,18 @@ export class Drive extends PathApi implements DriveApi {
   }
 
   async addDevice(device: string, role: 'read-only' | 'storage', name: string): Promise<void> {
-    const key = deviceKey(device)
-    if (this.members.get(key)) throw fail('EEXIST', `the device ${this.members.get(key)!.name} is already enrolled`)
-    const certificate = certify(this.keys, { device: key, role, name })
-    this.share()
-    if (this.network) this.network.announce(certificate)
-    else this.members.add(certificate)
-    await this.sync()
+    await enrollGuest(this, deviceKey(device), { role, name, keyKind: this.network?.peers().find((peer) => peer.device === device)?.keyKind })
+  }
+
+  async memberKeys(): Promise<MemberName[]> { return listKeys(this.membership) }
+
+  planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan> { return planRemoval(this, id, options) }
+
+  removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]> { return removeDevice(this, id, options) }
+
+  async followDevice(id: string): Promise<void> {
+    this.membership.follow(id)
+    await this.journal.durable()
   }
 
   invite(options?: InviteOptions): Promise<Invitation> { return this.#invitations.invite(options) }
@@ -279,5 +285,11 @@ export class Drive extends PathApi implements DriveApi {
     return this.repair.filesOf((await this.soles.find()).nums)
   }
 
-  async key(kind: 'full' | 'read-only' | 'storage'): Promise<string> { return this.keys.capability(kind) }
+  async key(kind: 'full' | 'read-only' | 'storage', { isOriginal = false } = {}): Promise<string> {
+    if (isOriginal || !this.membership.digest) return this.keys.capability(kind, null)
+    this.journal.check()
+    const key = issueKey(this, kind, this.clock.nowMs())
+    await this.journal.durable()
+    return key
+  }
 }

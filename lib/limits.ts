@@ -232,3 +232,8 @@ export const MAX_FILE_CHUNKS = 2048
 export const MAX_SNAPSHOT_PIECE_BYTES = 512 * 1024
 /** Other devices that a sync may wait for. */
 export const MAX_ACKS = 16
+
+/** All membership records that count, because devices exchange them in one message. A removal takes 200 bytes for each member. */
+export const MAX_MEMBERSHIP_BYTES = 1536 * 1024
+/** Membership records that count. Merging them takes time that grows with the square of their number. */
+export const MAX_MEMBERSHIP_RECORDS = 1024

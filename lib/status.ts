@@ -6,8 +6,8 @@ import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus } 
 import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
-import { keyIdentifier } from './keys/identify-key.js'
-import { keyReminders, type KeyRecordHost } from './keys/key-checks.js'
+import { keyIdentifier } from './membership/member-keys.js'
+import { keyReminders, type KeyRecordHost } from './membership/key-checks.js'
 import { decodeZ32, encodeZ32 } from './keys/zbase32.js'
 import type { Log } from './log/log.js'
 import type { Files } from './file/files.js'
@@ -42,6 +42,8 @@ import { formatSpan } from './status/wording.js'
 import { verdictOf } from './status/verdict.js'
 import type { Inode } from './tree/inode.js'
 import { listConflicts } from './vfs/conflicts.js'
+import type { Membership } from './membership/membership.js'
+import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -51,6 +53,7 @@ export interface DeviceList {
   readonly clock: Pick<Clock, 'nowMs'>
   readonly log: Log
   readonly members: Members
+  readonly membership: Membership
   readonly reports: Pick<Reports, 'stageOf'>
   /** `asides`: absent on a device that cannot read who was set aside. */
   readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'fencing'>>
@@ -159,6 +162,7 @@ const DISK_FULL = 'the disk of the store is full; changes from other devices can
 
 /** What a drive and a storage peer have in common. */
 async function commonStatus(d: StatusHost, voter: Voter | undefined) {
+  const membership = membershipStatus(d.membership)
   const backend = d.tiering.status()
   const quorum = await quorumStatus(d, voter)
   const size = (name: string) => { try { return statSync(join(d.dir, name)).size } catch { return 0 } }
@@ -179,7 +183,8 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
     ...(backend && { backend }),
     dirtyBytes: d.files.dirtyBytes,
     rssBytes: process.memoryUsage.rss(),
-    warnings: [...d.warnings.all, ...(d.journal.isShortOfRoom ? [DISK_FULL] : [])],
+    ...(membership && { membership }),
+    warnings: [...d.warnings.all, ...membershipWarnings(d.membership, d.clock.nowMs()), ...(d.journal.isShortOfRoom ? [DISK_FULL] : [])],
   }
 }
 
@@ -202,6 +207,8 @@ function historyWarnings(history: DriveStatus['history'], nowMs: number): string
   if (!history?.shortenedMs) return []
   return [`history was cut short for lack of disk space: some versions from more than ${formatSpan(Math.max(0, nowMs - history.shortenedMs))} ago cannot be restored on this device`]
 }
+
+const HAS_REJECTED = 'this device has changes that a removed device made after its removal; it will drop them, and sync fully again, when it connects to a full device that never had them'
 
 const NOT_REAPPLIED = 'local changes from before the last resync have not been reapplied yet, and no space is freed until they are; if this persists, see daemon.log in the store'
 
@@ -250,7 +257,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
-  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...backupWarnings(backups)]
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups)]
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
   const history = d.historyBudget.status()

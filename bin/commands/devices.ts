@@ -8,7 +8,7 @@ import { writeTable } from '../table.js'
 import { isSameName } from '../../lib/util/typed-name.js'
 import { similarZones } from '../../lib/placement/zones.js'
 
-interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean }
+interface Options extends GlobalOptions { json?: boolean; role?: 'read-only' | 'storage'; name?: string; capacity?: string; zone?: string; trust?: boolean; undo?: boolean; force?: boolean; yes?: boolean; keys?: boolean }
 
 export function define(command: Command): void {
   command
@@ -25,14 +25,20 @@ Deleted data takes up space until every device has seen the deletion. A device t
 connected for 60 days is therefore set aside: the others stop waiting for it. Its key still works.
 When it returns, it catches up with the others and reapplies its own changes.
 
-drain and aside refuse, and list the files, if the device may have the last copy of a file.`)
+drain and aside refuse, and list the files, if the device may have the last copy of a file.
+
+If a device is lost or stolen, remove it. The other devices then encrypt with a new secret, and
+accept nothing more from it. The keys that it had are removed with it. A key that has leaked can be
+removed in the same way; --keys lists them.`)
     .addOption(new Option('--role <role>', 'with add: the role of the device').choices(['read-only', 'storage']))
     .option('--name <name>', 'with add: a name for the device (default: the name that it reports)')
     .option('--capacity <size>', 'with set: the space that the device offers, such as 500G; 0 for none, or "disk" for what its disk allows')
     .option('--zone <zone>', 'with set: a name for devices that could fail together, such as a house or a rack; "" for none')
     .option('--trust', 'with set: trust a device again after it failed to prove that it has its data')
     .option('--undo', 'with drain: cancel draining')
-    .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file')
+    .option('--force', 'with drain or aside: proceed even if the device may have the last copy of a file; with remove: despite a warning')
+    .option('-y, --yes', 'with remove: do not ask for confirmation')
+    .option('--keys', 'list the keys with which a device can join')
     .option('--json', 'print one JSON object')
     .addHelpText('after', `
 Actions:
@@ -41,6 +47,8 @@ Actions:
   set DEVICE           change its --capacity or --zone, or --trust it again
   drain DEVICE         move its data to other devices before you retire it
   aside DEVICE         stop waiting for a device that is gone, or will be away for a long time
+  remove DEVICE        lock out a lost or stolen device, or a key, for good
+  follow ID            take the side of that device, after devices have removed each other
 
 Examples:
   dfs devices
@@ -48,12 +56,14 @@ Examples:
   dfs devices rename 8ykqj5zb kitchen
   dfs devices set 8ykqj5zb --capacity 500G --zone attic
   dfs devices drain laptop
-  dfs devices aside laptop`)
+  dfs devices aside laptop
+  dfs devices remove laptop`)
     .action((action: string | undefined, device: string | undefined, name: string | undefined, options: Options) => run(command, async (context) => {
       if (action === 'rename') return rename(context, device, name, options)
       if (name !== undefined) throw usage(`dfs devices ${action} takes one device`)
       if (action === undefined) {
-        refuse(options, [])
+        refuse(options, ['keys'])
+        if (options.keys) return listKeys(context, options)
         const devices = await (await context.drive()).devices()
         if (options.json) return writeJson({ devices: devices.map(fields) })
         const similar = similarZones(devices.map((d) => d.placement?.zone ?? ''))
@@ -62,7 +72,8 @@ Examples:
       }
       if (action === 'set' || action === 'drain') return change(context, action, device, options)
       if (action === 'aside') return setAside(context, device, options)
-      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain or aside, or no action to list the devices`)
+      if (action === 'remove' || action === 'follow') return changeMembers(context, action, device, options)
+      if (action !== 'add') throw usage(`unknown action '${action}'; use add, rename, set, drain, aside, remove or follow, or no action to list the devices`)
       refuse(options, ['role', 'name'])
       if (device === undefined || options.role === undefined) throw usage('dfs devices add requires a device and a role: dfs devices add DEVICE --role read-only|storage')
       const drive = await context.drive()
@@ -85,9 +96,10 @@ async function rename(context: Context, device: string | undefined, name: string
   context.say(`Renamed ${former} to ${name}.`)
 }
 
-const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside' }
+const OF: Record<string, string> = { role: 'add', name: 'add', capacity: 'set', zone: 'set', trust: 'set', undo: 'drain', force: 'drain|aside|remove', yes: 'remove' }
 
 function refuse(options: Options, but: string[]): void {
+  if (options.keys && !but.includes('keys')) throw usage('--keys cannot be combined with an action')
   for (const [name, action] of Object.entries(OF)) {
     if (!but.includes(name) && options[name as keyof Options] !== undefined) throw usage(`--${name} applies only to dfs devices ${action} DEVICE`)
   }
@@ -129,6 +141,21 @@ async function setAside(context: Context, device: string | undefined, options: O
   await drive.setDevice(id, { isAside: true, ...forced(options) })
   if (options.json) return writeJson({ device: id, isAway: true })
   context.say(`${name} is set aside. The other devices no longer wait for it.`)
+}
+
+async function changeMembers(context: Context, action: 'remove' | 'follow', device: string | undefined, options: Options): Promise<void> {
+  refuse(options, action === 'remove' ? ['force', 'yes'] : [])
+  if (device === undefined) throw usage(`dfs devices ${action} requires the ${action === 'remove' ? 'name or id' : 'id'} of a device`)
+  if (action === 'remove') return (await import('../remove-device.js')).removeDevice(context, device, options)
+  await (await context.drive()).followDevice(device.toLowerCase())
+  if (options.json) return writeJson({ device })
+  context.say('This device now has the same members as that one.')
+}
+
+async function listKeys(context: Context, options: Options): Promise<void> {
+  const keys = await (await context.drive()).memberKeys()
+  if (options.json) return writeJson({ keys })
+  await writeTable([['ID', 'NAME', 'ROLE'], ...keys.map(({ id, name, role }) => [id.slice(0, SHOWN_CHARS), name, role])])
 }
 
 function forced({ force }: Options): { isForced?: true } { return force ? { isForced: true } : {} }

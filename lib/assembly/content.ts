@@ -47,7 +47,13 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   const { platform, life, keys, clock, timers, db, store, space, chunks, replica, tree, journal, engine, inbox } = below
   const { readDeadlineMs = READ_DEADLINE_MS } = options
   const pool = life.own('disk', platform.makeSealPool(keys))
-  const sealer = new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, keys.epoch)
+  const sealer = new ChunkSealer(keys.forWorkers())
+  life.defer(
+    'disk',
+    keys.epochs.changed.on(() => {
+      for (const part of [pool, sealer]) part.setKeys(keys.forWorkers())
+    }),
+  )
   const source = new SourceSlot(options.source ?? null)
   const files = life.own('flush', new Files({ clock, timers, space, tree, journal, engine }))
   const receipts = life.own('network', new Receipts(below))

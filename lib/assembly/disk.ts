@@ -1,6 +1,7 @@
 /** The disk layer: the index, the segments, the table of chunks, and free space. */
 import type { Clock, Timers } from '../clock.js'
 import type { Journal } from '../log/journal.js'
+import { Membership } from '../membership/membership.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import type { StoreDirectory } from '../store/segments/directory.js'
 import type { Space } from '../store/space.js'
@@ -19,6 +20,7 @@ export interface Disk extends OpenStore {
   readonly timers: Timers
   readonly space: Space
   readonly chunks: ChunkTable
+  readonly membership: Membership
   /** See Platform.replacedIndex. */
   readonly replaced: (() => void) | undefined
   /** Conditions that `status` shows while they last. */
@@ -56,6 +58,7 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
     timers,
     space,
     chunks,
+    membership: new Membership({ db, keys, device, clock }),
     replaced,
     warnings,
     notices: new Signal(),
@@ -64,10 +67,11 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
 }
 
 /** Closes the journal with the disk, and stops it when the disk fails or the device cannot be opened. */
-export function ownJournal({ platform, life, db, store }: Disk, journal: Journal): void {
+export function ownJournal({ platform, life, db, store, membership }: Disk, journal: Journal): void {
   life.own('disk', journal)
   life.own('disk', platform.makeCheckpointer(db, journal))
   store.failed.on((error) => journal.stop(error))
+  membership.changed.on(() => journal.touched())
   // A stopped journal commits nothing, so half of a recovery cannot reach the index.
   life.closing.on((error) => error && journal.stop(error))
 }

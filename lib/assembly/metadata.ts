@@ -68,6 +68,7 @@ export function startMetadata(parts: Disk & Metadata): void {
         journal.touched('derived')
       }),
   )
+  parts.membership.reconcile()
   finishResync({ ...parts, former: platform.formerIndex(db) })
   features.start()
 }

@@ -36,7 +36,7 @@ export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'repo
   readonly journal: Journal
   readonly members: Members
   readonly inbox: SealedInbox
-  readonly replica: Pick<SealedReplica, 'forks'>
+  readonly replica: Pick<SealedReplica, 'forks' | 'removedLogs'>
   /** Constant, because no program writes to a storage peer. */
   readonly files: SwarmHost['files']
   readonly tiering: Tiering
@@ -53,7 +53,7 @@ export function assembleStorage(
 ): StorageParts {
   const { platform, life, keys, db, store, space, chunks, timers, replaced, notices, connection } = disk
   const kept = new SealedReplica({ ...disk, driveId: keys.driveId, keepLogBytes, renewBytes })
-  const { log, journal, members, inbox, forks } = kept
+  const { log, journal, members, inbox, forks, removedLogs } = kept
   const below = {
     ...disk,
     kept,
@@ -61,7 +61,7 @@ export function assembleStorage(
     journal,
     members,
     inbox,
-    replica: { forks },
+    replica: { forks, removedLogs },
     files: { dirtyBytes: 0, isLive: false },
   }
   ownJournal(disk, journal)

@@ -27,6 +27,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     log,
     journal,
     members,
+    membership: below.membership,
     features,
     inbox,
     ...above,

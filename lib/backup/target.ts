@@ -134,14 +134,14 @@ export class Target {
 
   /** Seals a record. It can be opened only as a part of the object `name`. */
   seal(name: string, plain: Buffer): Buffer {
-    return sealRandom(this.#options.keys.snapshotKey!, Buffer.concat([Buffer.of(FORMAT), plain]), associated(name))
+    return sealRandom({ epochs: this.#options.keys.epochs, purpose: 'snapshot' }, Buffer.concat([Buffer.of(FORMAT), plain]), associated(name))
   }
 
   /** Undefined if the record is damaged. Throws EOPNOTSUPP if a newer version of dfs wrote it. */
   open(name: string, sealed: Buffer): Buffer | undefined {
     let plain: Buffer
     try {
-      plain = openRandom(this.#options.keys.snapshotKey!, sealed, associated(name))
+      plain = openRandom({ epochs: this.#options.keys.epochs, purpose: 'snapshot' }, sealed, associated(name))
     } catch {
       return undefined
     }

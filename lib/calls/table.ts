@@ -38,6 +38,7 @@ import {
 } from './fields.js'
 import { INVITATION_CALLS } from './invitations.js'
 import { KEY_CALLS } from './keys.js'
+import { MEMBER_CALLS } from './members.js'
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
@@ -226,8 +227,13 @@ export const DRIVE_CALLS = {
     params: [],
     rest: { summary: 'Get the status of the drive and this device' },
   },
-  key: { access: 'owner', isKeyless: true, params: [arg('kind', oneOf('full', 'read-only', 'storage'))] },
+  key: {
+    access: 'owner',
+    isKeyless: true,
+    params: [arg('kind', oneOf('full', 'read-only', 'storage')), options({ isOriginal: since(3, optional(boolean)) })],
+  },
   ...KEY_CALLS,
+  ...MEMBER_CALLS,
   peers: {
     access: 'read-drive',
     isKeyless: true,

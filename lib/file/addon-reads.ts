@@ -129,7 +129,7 @@ export class AddonReads {
   }
 
   #give(inode: Inode, range: number): boolean {
-    const { tree, store, cache } = this.#host
+    const { tree, store, cache, sealer } = this.#host
     // Leave out the last partial page. Bytes in it may become part of the file while the kernel has them cached as
     // zeros (mount/grown-files.ts).
     const to = Math.min((range + 1) * RANGE_BYTES, Math.floor(inode.size / SYSTEM_PAGE_BYTES) * SYSTEM_PAGE_BYTES)
@@ -137,7 +137,7 @@ export class AddonReads {
     if (inode.pending || !cache.keepsEverything || to <= from) return false
     const extents = tree.rows.extents(inode.ino, from, to, MAX_EXTENTS + 1)
     if (extents.length > MAX_EXTENTS) return false
-    const here = extents.filter((e) => e.seg > 0 && e.clen > 0 && store.isHere(e.seg))
+    const here = extents.filter((e) => e.seg > 0 && e.clen > 0 && store.isHere(e.seg) && sealer.entrust((key) => key === sealer.keyOf(e.h)))
     for (const segment of new Set(here.map((e) => e.seg))) this.#reader.segment(segment, store.pathOf(segment))
     this.#hasSegments = true
     this.#reader.range(inode.ino, range, packExtents(here, from, to))

@@ -156,7 +156,7 @@ export class ReadEngine {
     let at = off
     for (const e of inode.pending ? [] : tree.rows.extents(inode.ino, off, to, SEND_EXTENTS)) {
       const path = paths.get(e.seg) ?? store.localPath(e.seg)
-      if (e.off > at || path === undefined || chunks.bad.has(e.chunk)) break
+      if (e.off > at || path === undefined || chunks.bad.has(e.chunk) || sealer.keyOf(e.h) !== sealer.keyOf((here[0] ?? e).h)) break
       paths.set(e.seg, path)
       this.chunkUsed.emit(e.chunk)
       here.push(e)
@@ -165,7 +165,7 @@ export class ReadEngine {
     if (here.length === 0) return 0
     const segments = [...paths.keys()]
     const extents = packExtents(here.map((e) => ({ ...e, seg: segments.indexOf(e.seg) })), off, to)
-    return sealer.entrust((key, ad) => sendExtents(socket, key, ad, extents, [...paths.values()]))
+    return sealer.entrust((key, ad) => sendExtents(socket, key, ad, extents, [...paths.values()]), here[0]!.h)
   }
 
   /** As `read`, of content that no file has any more: `extents` in order. */

@@ -38,6 +38,8 @@ export class FormerIndex {
   /** For each incarnation, the first op that the former index had not seen. */
   readonly #bounds = new Map<number, number>()
   readonly #forks: Forks
+  /** The logs of removed devices. */
+  readonly #removed: Set<number>
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
     this.db = old
@@ -64,7 +66,17 @@ export class FormerIndex {
     }
     this.#forks = new Forks(old)
     for (const inc of this.log.heads().keys()) this.#compare(inc)
+    const isRemoved = (inc: number): boolean =>
+      replica.removedLogs.endOf({ incarnation: this.log.incarnationId(inc), device: this.log.deviceOf(inc) }) < Infinity
+    this.#removed = new Set([...this.log.heads().keys()].filter((inc) => isRemoved(inc) && !this.isOwn(inc)))
   }
+
+  get hasRemovedLogs(): boolean {
+    return this.#removed.size > 0
+  }
+
+  /** Whether an op of the former index is by a removed device, and the other devices do not have it. */
+  readonly isRejected = (op: number): boolean => this.#removed.has(Math.floor(op / INO_HIGH)) && !this.isThere(op)
 
   /** Notes where a former log diverges from the copy that the other devices have. */
   #compare(inc: number): void {

@@ -15,7 +15,7 @@
 import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { OnProgress, SetBackendOptions } from '../api.js'
-import { systemTimers } from '../clock.js'
+import { SystemClock, systemTimers } from '../clock.js'
 import { checkCacheBytes } from '../cache/cache.js'
 import { fail } from '../errors.js'
 import { certify } from '../keys/certificate.js'
@@ -29,13 +29,15 @@ import { sealCredentials } from '../store/backends/providers.js'
 import { Database } from '../store/index/database.js'
 import { StoreLock } from '../store/lock.js'
 import { ObjectTable } from '../store/object-table.js'
-import { KNOWN } from '../replica/members/features.js'
-import { writeHello } from '../swarm/hello.js'
 import { keepAddresses, keptAddresses, knownPeers, rememberPeers } from '../swarm/known-peers.js'
 import type { NetOptions } from '../swarm/net/link.js'
 import { Net } from '../swarm/net/net.js'
 import { setOwnIncarnation } from '../log/log.js'
 import { SnapshotIntake } from '../swarm/snapshots/download.js'
+import { JoiningLinks, joinerCertificate, joinerHello, type Joiner } from './joining-links.js'
+import { Membership } from '../membership/membership.js'
+import { ticketKeyPair } from '../membership/identities.js'
+import { circleOf } from '../swarm/circle.js'
 
 /** Without a device that gives the metadata for so long, who waits is told; again after so long each time. */
 const WAITING_MS = [2000, 60_000] as const
@@ -88,8 +90,8 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
     const device = options.device ?? createDevice()
     db = Database.create(join(dir, 'index.db'))
     db.setMeta('drive', keys.driveId)
-    if (keys.canRead) db.setMeta('joining', 1)
-    else setOwnIncarnation(db, device)
+    if (keys.canRead || keys.ticket) db.setMeta('joining', 1)
+    if (!keys.canRead) setOwnIncarnation(db, device)
     if (options.cacheBytes) db.setMeta('cache_bytes', options.cacheBytes)
     if (options.backend?.address) {
       const { address, credentials = {}, cacheBytes } = options.backend
@@ -142,19 +144,29 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
     const { keys, device } = await openKeyFile(join(dir, 'keys'), options.passphrase ? { passphrase: options.passphrase } : {})
     db = Database.open(join(dir, 'index.db'))
     if (db.getMeta('joining') !== 1) return
-    const name = deviceNameIn(db)
-    const certificate = keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name }) : undefined
+    const membership = new Membership({ db, keys, device, clock: new SystemClock() })
+    const joiner = { keys, device, name: deviceNameIn(db), membership, timers: systemTimers }
     rememberPeers(db, options.network.peers ?? [])
-    net = new Net({ ...options.network, peers: knownPeers(db), kept: keptAddresses(db, Date.now()), device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => writeHello({ kind: keys.kind, name, certificate, features: KNOWN }) })
-    await net.ready()
-    const intake = new SnapshotIntake(db, net, keys, systemTimers, options)
-    const stopTelling = options.onNotice ? tellWaiting(intake, net, options.onNotice) : () => {}
-    try {
-      await intake.run()
-    } finally {
-      stopTelling()
+    const network = { ...options.network, peers: knownPeers(db), kept: keptAddresses(db, Date.now()), driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey }
+    if (membership.isAwaited) {
+      // Members answer only members on the DHT, so a later key connects under its own identity until the device has enrolled.
+      const identity = ticketKeyPair(keys.ticket) ?? device
+      net = new Net({ ...network, device: identity, hello: () => joinerHello({ ...joiner, device: identity }) })
+      await net.ready()
+      await awaitRecords(joiner, net, options, tellWaiting({ isTaking: false }, net, options.onNotice))
+      await net.close()
     }
-    await becomeMember(db, device, certificate)
+    if (membership.isRemoved) throw removedKey()
+    if (keys.canRead) {
+      const second = net = new Net({ ...network, device, circle: circleOf(membership, keys), hello: () => joinerHello(joiner) })
+      const stopWatching = membership.changed.on(() => second.setCircle(circleOf(membership, keys)))
+      await net.ready()
+      await takeSnapshot(db, joiner, net, options).finally(stopWatching)
+    }
+    membership.saveTo(db)
+    if (keys.canRead) return await becomeMember(db, device, joinerCertificate(joiner))
+    db.setMeta('joining', 0)
+    await db.syncWal()
   } finally {
     await net?.close()
     db?.close()
@@ -162,8 +174,43 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
   }
 }
 
+function removedKey(): Error {
+  return fail('KEY_INVALID', 'this key is no longer valid, because it or a device that had it was removed from the drive; run dfs invite on one of its devices')
+}
+
+/** Resolves when the records that a key from after a removal needs have arrived. */
+async function awaitRecords(joiner: Joiner, net: Net, { signal }: FinishOptions, stopTelling: () => void): Promise<void> {
+  const links = new JoiningLinks(net, joiner)
+  const stops = [stopTelling, () => links.close()]
+  await new Promise<void>((resolve, reject) => {
+    const onAbort = () => reject(fail('EINTR', 'interrupted before another device of the drive was found'))
+    signal?.addEventListener('abort', onAbort)
+    stops.push(() => signal?.removeEventListener('abort', onAbort), joiner.membership.changed.on(resolve))
+    if (signal?.aborted) onAbort()
+    links.start()
+  }).finally(() => stops.forEach((stop) => stop()))
+}
+
+async function takeSnapshot(db: Database, joiner: Joiner, net: Net, options: FinishOptions): Promise<void> {
+  const { keys, membership } = joiner
+  const links = new JoiningLinks(net, joiner)
+  const removed = new AbortController()
+  const signal = options.signal ? AbortSignal.any([options.signal, removed.signal]) : removed.signal
+  const intake = new SnapshotIntake(db, links, keys, systemTimers, { ...options, signal })
+  const stops = [tellWaiting(intake, net, options.onNotice), () => links.close(), membership.changed.on(() => { if (membership.isRemoved) removed.abort() })]
+  try {
+    const taking = intake.run()
+    links.start()
+    await taking
+  } catch (error) {
+    throw membership.isRemoved ? removedKey() : error
+  } finally {
+    for (const stop of stops) stop()
+  }
+}
+
 /** Tells what it waits for, and what is known of why. Gives what ends it. */
-function tellWaiting(intake: SnapshotIntake, net: Net, onNotice: (text: string) => void): () => void {
+function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: string) => void = () => {}): () => void {
   let timer: NodeJS.Timeout
   let isOver = false
   const tell = async () => {

@@ -30,6 +30,7 @@ import { FormerIndex } from './former-index.js'
 import { keepGuarding } from './guarded-databases.js'
 import { ReadableContent, type Content } from './readable-content.js'
 import { UnsharedChanges } from './unshared-changes.js'
+import { undoRejected } from './rejected-ops.js'
 
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
@@ -76,6 +77,7 @@ class Rebase {
 
   run(): number {
     this.#m.roster.endFormer(this.#old.log.incarnations.filter((_, i) => this.#old.log.deviceOf(i).equals(this.#device)))
+    undoRejected(this.#old)
     this.#changes.gather()
     const inos = new Set(this.#changes.touched.keys())
     this.#names = namesOf(this.#old.tree, this.#old.db, inos)
@@ -95,7 +97,7 @@ class Rebase {
       if (ours.has(ino) || theirs.has(now.get(ino) ?? 0)) continue
       const isLinked = (this.#old.tree.get(ino)?.nlink ?? 0) > 0
       if (!now.has(ino)) { if (isLinked) missing.push(ino) } else if (isLinked) kept.push(ino)
-      else removed.push(now.get(ino)!)
+      else if (this.#changes.isRemovedHere(ino)) removed.push(now.get(ino)!)
     }
     this.#remove(removed, names, false)
     for (const ino of inos) if (this.#changes.touched.get(ino)!.isCreated && this.#old.tree.get(ino)?.isDir && this.#old.tree.get(ino)!.nlink > 0) this.#dir(ino)

@@ -36,6 +36,7 @@ import { Database } from '../store/index/database.js'
 import type { MetaKey } from '../store/index/meta.js'
 import { carryObjects } from '../store/object-table.js'
 import { treeSealer } from '../tree/sealer.js'
+import { loadRecords, saveRecords } from '../membership/record-table.js'
 
 const TAKEN = 'anew.db'
 const BEFORE = 'before.db'
@@ -82,6 +83,7 @@ export async function adopt(old: Database, taken: Database, keys: DriveKeys, dev
   taken.sql.exec('BEGIN')
   carryChunks(old, taken)
   carryObjects(old, taken)
+  saveRecords(taken, loadRecords(old, keys.driveId))
   for (const [key, value] of old.sql.prepare('SELECT key, value FROM meta').raw(true).all() as [string, string | number | Buffer][]) {
     if (!NOT_CARRIED.has(key) && !key.startsWith('building:')) taken.setMeta(key as MetaKey, value)
   }

@@ -55,10 +55,17 @@ export class UnsharedChanges {
    * by their version, the write is in a conflict copy, and their version may be half of a transaction.
    */
   isChangedHere(was: Inode): boolean {
+    if (this.#old.isRejected(was.version)) return this.touched.get(was.ino)?.base !== undefined
     if (!this.#old.isThere(was.version) || this.#withRefusedLines.has(was.ino)) return true
     const isTheirs =
       was.version !== 0 && !this.#old.isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
     return this.touched.get(was.ino)?.base !== undefined && !isTheirs
+  }
+
+  /** Whether the loss of a touched inode's last name is to be reapplied. A removed device may have caused it. */
+  isRemovedHere(ino: number): boolean {
+    if (!this.#old.hasRemovedLogs) return true
+    return this.touched.get(ino)!.isNamed && !this.#old.isRejected(this.#old.tree.rows.orphan(ino)?.op ?? 0)
   }
 
   #gatherEntries(): void {
@@ -71,7 +78,7 @@ export class UnsharedChanges {
         this.#old.log.ops(inc, s).forEach((op, i) => {
           const id = inc * INO_HIGH + firstOp + i
           if (this.#old.isOwn(inc)) return this.#gatherOp(op, id)
-          if (op.type !== 'content') return
+          if (op.type !== 'content' || this.#old.isRejected(id)) return
           const ino = this.#old.tree.rows.resolve(op.appends ? this.#holderOf(op.ino, id) : op.ino)
           this.others.add(ino)
           if (op.appends && this.#old.splits.has(inc)) this.#withRefusedLines.add(ino)
@@ -100,7 +107,9 @@ export class UnsharedChanges {
       if (!copy?.isFile || copy.nlink === 0) continue
       // A line of theirs that was merged into this device's text gives the copy their version.
       const { appended } = this.#old.tree.rows
-      const isOwn = [appended.root(ino) ?? 0, ...appended.lastOps(ino)].some((op) => !this.#old.isThere(op))
+      const isOwn = [appended.root(ino) ?? 0, ...appended.lastOps(ino)].some(
+        (op) => !this.#old.isThere(op) && !this.#old.isRejected(op),
+      )
       if (isOwn && !this.#old.now(ino)) this.#touch(ino).isCreated = true
       if (copy.version === 0 || !this.#old.isThere(copy.version)) continue
       if (!this.#replica.tree.rows.conflicts.has(this.#old.now(ino)?.ino ?? 0))

@@ -30,7 +30,7 @@ export function certify(keys: DriveKeys, of: { device: Buffer; role: KeyKind; na
   const name = Buffer.from(of.name)
   if (name.length > MAX_DEVICE_NAME_BYTES) throw fail('EINVAL', `a device name can be at most ${MAX_DEVICE_NAME_BYTES} bytes long`)
   const body = Buffer.concat([
-    Buffer.from([VERSION]), keys.driveId, of.device, Buffer.from([ROLES.indexOf(of.role), keys.epoch & 255, keys.epoch >> 8, name.length]), name,
+    Buffer.from([VERSION]), keys.driveId, of.device, Buffer.from([ROLES.indexOf(of.role), 0, 0, name.length]), name,
   ])
   const signature = Buffer.alloc(SIGNATURE_BYTES)
   sodium.crypto_sign_detached(signature, Buffer.concat([CONTEXT, body]), keys.authoritySecretKey)

@@ -13,6 +13,8 @@ export interface Device {
   secretKey: Buffer
   /** 16 random bytes. */
   incarnation: Buffer
+  /** The devices of which this store is a copy, oldest first. It still has their secret keys. */
+  former?: readonly Device[]
 }
 
 export function createDevice(): Device {
@@ -48,7 +50,7 @@ export function anotherDevice(device: Device, salt: Buffer, incarnation: Buffer)
   sodium.crypto_generichash(seed, Buffer.concat([Buffer.from('dfs another device 1\0'), salt]), deviceSeed(device))
   const another = deviceFromSeed(seed, incarnation)
   sodium.sodium_memzero(seed)
-  return another
+  return { ...another, former: [...device.former ?? [], device] }
 }
 
 /** The 32 bytes that the key pair follows from; a view into the secret key. */

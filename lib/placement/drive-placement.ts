@@ -31,6 +31,7 @@ import { ReportTable } from './report-table.js'
 import { TreeFactors } from './directory-factors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { zoneSpelling } from './zones.js'
+import type { Signal } from '../util/signal.js'
 
 /** How often it is looked who is lost, and what this device offers. */
 const FLEET_MS = 2000
@@ -53,6 +54,7 @@ export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'or
   readonly cache: Pick<Cache, 'givenBytes' | 'planChanged' | 'keepsEverything' | 'isFull' | 'usedBytes'>
   /** Bytes that the disk has for the drive: used by it, or free. */
   readonly diskBytes: number
+  readonly membership: { readonly changed: Signal }
   readonly life: { readonly isClosing: boolean }
   onNotice(text: string): void
   sync(): Promise<void>
@@ -121,6 +123,7 @@ export class DrivePlacement {
     const changed = () => { if (!replica.journal.stopped && !this.#p.life.isClosing) this.#changed() }
     this.settings.changed.on(changed)
     replica.members.added.on(changed)
+    this.#p.membership.changed.on(changed)
     this.dirs.changed.on(changed)
     this.reports.received.on(() => this.departures.record())
     this.fleet.replan()

@@ -81,7 +81,7 @@ export class Inbox {
   async deliver(name: Name, from: number, entries: Stored[], by?: Giver): Promise<Verdict> {
     const { replica, keys } = this.#p
     const { log, journal, engine, fencing } = replica
-    if (journal.stopped || replica.members.get(name.device)?.role !== 'full') return { accepted: from - 1, then: 'later' }
+    if (journal.stopped || replica.members.author(name.device)?.role !== 'full') return { accepted: from - 1, then: 'later' }
     let inc = log.find(name.incarnation)
     if (inc >= 0 && !log.deviceOf(inc).equals(name.device)) return { accepted: from - 1, then: 'invalid' }
     const good: Waiting[] = []
@@ -101,7 +101,7 @@ export class Inbox {
         continue
       }
       if (from + i !== seq + 1) return { accepted: from - 1, then: 'later' }
-      if (inc >= 0 && from + i > fencing.cap(inc)) {
+      if (from + i > (inc >= 0 ? fencing.cap(inc) : replica.removedLogs.endOf(name))) {
         then = 'later'
         break
       }
@@ -206,7 +206,7 @@ export class Inbox {
   /** What the writer of an entry had of a log before it knew that it ends, is taken. */
   #raise(inc: number, context: [inc: number, seq: number][]): void {
     const { fencing } = this.#p.replica
-    if (!fencing.isEmpty && !fencing.isEnded(inc)) for (const [i, s] of context) fencing.raise(i, s)
+    if (fencing.mayRaise(inc)) for (const [i, s] of context) fencing.raise(i, s)
   }
 
   /** What can be applied now, up to a slice, each after all that it has seen. */

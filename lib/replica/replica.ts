@@ -49,6 +49,9 @@ import { Port } from '../util/port.js'
 import { Signal } from '../util/signal.js'
 import { ALWAYS_FINAL } from './finality.js'
 import { Roster } from './members/roster.js'
+import { RemovedLogs } from './members/removed-logs.js'
+import type { Membership } from '../membership/membership.js'
+import type { Member } from '../membership/record.js'
 
 /** Ops in one entry of a shared drive: what another device applies in one go. */
 const SHARED_ENTRY_OPS = 500
@@ -64,14 +67,17 @@ const STATE_SOON_MS = 2000
 /** After so many times within an hour a device takes the metadata of one with another history no sooner than after the time below. */
 const MAX_WAYS_GIVEN = 8
 const GIVES_WAY_AGAIN_MS = 600_000
+/** Device ids that fit into one setting. Each of those devices has listed its own originals. */
+const MAX_ORIGINALS = 4
 
 export interface ReplicaParts {
   db: Database
   keys: DriveKeys
-  device: Pick<Device, 'publicKey' | 'secretKey'>
+  device: Pick<Device, 'publicKey' | 'secretKey' | 'former'>
   clock: Clock
   timers: Timers
   chunks: ChunkTable
+  membership: Membership
   sealer: TreeSealer
   makeEngine(host: EngineHost): DriveEngine
   /** Where sealed chunks lie. */
@@ -93,6 +99,7 @@ export class Replica {
   readonly members: Members
   readonly forks: Forks
   readonly fencing: Fencing
+  readonly removedLogs: RemovedLogs
   readonly liveness: Liveness
   readonly admission: Admission
   /** Applies ops to the tree. */
@@ -128,7 +135,8 @@ export class Replica {
     const rows = new Rows(db, p.chunks)
     this.forks = new Forks(db)
     this.log = new Log(db, sealer)
-    this.fencing = new Fencing(db, this.log, { applied: (inc) => this.engine.applied(inc), seen: (inc) => this.engine.seen(inc) })
+    this.removedLogs = new RemovedLogs(p.membership, this.log, () => !this.engine.ownLog)
+    this.fencing = new Fencing(db, this.log, { applied: (inc) => this.engine.applied(inc), seen: (inc) => this.engine.seen(inc) }, this.removedLogs)
     this.fencing.load()
     this.liveness = new Liveness(db, p.clock, p.timers)
     this.admission = new Admission({
@@ -181,7 +189,7 @@ export class Replica {
     const { ownLog } = this.engine
     journal.isKeptElsewhere = this.history.isRealOrder = !ownLog
     journal.entryClosed.on((entry) => ownLog!.closed(entry))
-    this.members = new Members(db, keys.driveId, () => journal.touched('derived'), (key) => settings.ofDevice(key, 'name'))
+    this.members = new Members(db, keys.driveId, p.membership, () => journal.touched('derived'), (key) => settings.ofDevice(key, 'name'))
     this.members.added.on(({ device: key, role }) => { if (role === 'full' && !key.equals(device.publicKey)) this.admission.meet(key) })
     this.localLog = new LocalLog({
       db, canWrite: keys.canWrite, device: device.publicKey, deviceName: () => this.deviceName, timers: p.timers,
@@ -315,8 +323,9 @@ export class Replica {
       this.#noteSure()
       // What it says counts no more.
       if (this.isEnded || this.#isGivenUp) return
-      const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld
+      const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld && !this.#p.membership.isRemoved
       if (hasSay) this.roster.review()
+      if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon) this.#noteOriginals()
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
       if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS) === 0) return
       // A device that comes back makes much final at once.
@@ -329,6 +338,12 @@ export class Replica {
   }
 
   // --- devices that are away ------------------------------------------------
+
+  /** Removes members from the drive. Their logs end with the entries that this device has. Throws as Membership.change. */
+  remove(removed: Member[]): void {
+    this.share()
+    this.#p.membership.change({ removed, ends: this.engine.ownLog ? this.removedLogs.heads() : [] })
+  }
 
   /** This incarnation was ended by others: what is written from here on is written anew after a snapshot. */
   get isEnded(): boolean { return this.fencing.isEnded(this.journal.incarnation) }
@@ -351,6 +366,13 @@ export class Replica {
   confirm(incarnation: Buffer, seq: number): void {
     const isSame = this.#sure?.incarnation.equals(incarnation) === true
     if (!isSame || seq > this.#sure!.seq) this.#sure = { incarnation, seq }
+  }
+
+  /** A removal of this device has to remove the devices that it is a copy of, because it has their keys. */
+  #noteOriginals(): void {
+    const { publicKey, former = [] } = this.#p.device
+    const ids = former.filter((one) => this.members.get(one.publicKey)).slice(-MAX_ORIGINALS).map((one) => encodeZ32(one.publicKey)).join(' ')
+    if (ids !== '' && !this.isAnother && ids !== this.settings.ofDevice(publicKey, 'copy-of')) this.settings.setOfDevice(publicKey, 'copy-of', ids)
   }
 
   /** Rescue goes by it where two histories can not be compared any more. */

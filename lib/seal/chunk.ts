@@ -6,13 +6,16 @@
  *   nonce = first 20 bytes of h || le32(i)      (XChaCha20-Poly1305, 24 bytes)
  *   associated data = drive id, epoch, format, codec, last-piece flag (40 bytes)
  * with h = keyed BLAKE3 of the whole plaintext. The same nonce therefore means
- * the same plaintext.
+ * the same plaintext. After a removal, the last 8 bytes of h are the id of the epoch
+ * whose keys hash and seal the chunk, so every reference to a chunk also names its key.
  *
  * Condition: the plaintext must not change between contentHash() and the end of
  * seal(); otherwise one nonce would serve two plaintexts.
  */
 import blakeHash from '@napi-rs/blake-hash'
 import { fail } from '../errors.js'
+import type { WorkerKeys } from '../keys/derive.js'
+import { EPOCH_ID_BYTES, hasEpochId } from '../keys/epochs.js'
 import { MAX_CHUNK_BYTES, PIECE_BYTES } from '../limits.js'
 import { blake3, digestOf } from '../util/blake3.js'
 import { openSslPieces, sodiumPieces, TAG_BYTES, type PieceCipher } from './pieces.js'
@@ -22,6 +25,7 @@ export { TAG_BYTES }
 const SEALED_PIECE = PIECE + TAG_BYTES
 const FORMAT = 1
 const CODEC_RAW = 0
+const EPOCH_AT = 32 - EPOCH_ID_BYTES
 
 /** Bytes of the sealed chunk of `plainLength` (1..MAX_CHUNK_BYTES) bytes. */
 export function sealedLength(plainLength: number): number {
@@ -71,31 +75,45 @@ export function chunkId(sealed: Buffer): Buffer {
 }
 
 export class ChunkSealer {
-  readonly #key: Buffer
-  readonly #hasher: InstanceType<typeof blakeHash.Blake3Hasher>
+  #key!: Buffer
+  #later!: { id: Uint8Array; key: Buffer }[]
+  #hasher!: InstanceType<typeof blakeHash.Blake3Hasher>
   readonly #ad: Buffer
   readonly #pieces: PieceCipher
 
-  /** Keys and drive id: 32 bytes each (see WorkerKeys). `pieces`: the fastest that there is. */
-  constructor(contentKey: Uint8Array, contentHashKey: Uint8Array, driveId: Uint8Array, epoch: number, pieces: PieceCipher = openSslPieces() ?? sodiumPieces) {
+  /** `pieces`: the fastest that there is. */
+  constructor(keys: WorkerKeys, pieces: PieceCipher = openSslPieces() ?? sodiumPieces) {
     this.#pieces = pieces
-    this.#key = Buffer.from(contentKey.buffer, contentKey.byteOffset, contentKey.byteLength)
-    this.#hasher = blakeHash.Blake3Hasher.newKeyed(Buffer.from(contentHashKey.buffer, contentHashKey.byteOffset, contentHashKey.byteLength))
+    this.setKeys(keys)
     this.#ad = Buffer.alloc(40)
-    this.#ad.set(driveId, 0)
-    this.#ad.writeUInt32LE(epoch, 32)
+    this.#ad.set(keys.driveId, 0)
     this.#ad[36] = FORMAT
     this.#ad[37] = CODEC_RAW
   }
 
-  /** For who opens pieces by itself (mount/native/small-reads.c): the key and the associated data. */
-  entrust<T>(to: (key: Uint8Array, ad: Uint8Array) => T): T { return to(this.#key, this.#ad) }
+  /** Call it when the epochs have changed. */
+  setKeys(keys: WorkerKeys): void {
+    this.#key = viewOf(keys.contentKey)
+    this.#later = keys.later.map(({ id, contentKey }) => ({ id, key: viewOf(contentKey) }))
+    this.#hasher = blakeHash.Blake3Hasher.newKeyed(viewOf((keys.later.at(-1) ?? keys).contentHashKey))
+  }
+
+  /** The key that seals the chunk with the hash `h`. */
+  keyOf(h: Uint8Array): Buffer {
+    for (const { id, key } of this.#later) if (hasEpochId(h, EPOCH_AT, id)) return key
+    return this.#key
+  }
+
+  /** For who opens pieces by itself (mount/native/small-reads.c): the associated data, and the key of the first epoch or of the chunk `h`. */
+  entrust<T>(to: (key: Uint8Array, ad: Uint8Array) => T, h?: Uint8Array): T { return to(h ? this.keyOf(h) : this.#key, this.#ad) }
 
   /** h: keyed BLAKE3-256 of the plaintext. The deduplication key, and the source of the nonces. 32 bytes. */
   contentHash(plain: Buffer): Buffer {
     this.#hasher.reset()
     this.#hasher.update(plain)
-    return digestOf(this.#hasher)
+    const h = digestOf(this.#hasher)
+    if (this.#later.length > 0) h.set(this.#later.at(-1)!.id, EPOCH_AT)
+    return h
   }
 
   /**
@@ -108,7 +126,7 @@ export class ChunkSealer {
     const length = sealedLength(total)
     if (out.length < length) throw fail('EINVAL', `${length} encrypted bytes do not fit in a buffer of ${out.length}`)
     checkHash(h)
-    this.#pieces.sealPieces(this.#key, this.#ad, h, plain, out)
+    this.#pieces.sealPieces(this.keyOf(h), this.#ad, h, plain, out)
     return length
   }
 
@@ -127,11 +145,13 @@ export class ChunkSealer {
     if (plainBytes < 1 || plainEnd > plainLength || (plainEnd < plainLength && plainBytes % PIECE !== 0)) throw damaged()
     if (out.length !== plainBytes) throw fail('EINVAL', `the pieces hold ${plainBytes} bytes, not ${out.length}`)
     checkHash(h)
-    if (this.#pieces.openPieces(this.#key, this.#ad, h, plainLength, firstPiece, sealed, out)) return
+    if (this.#pieces.openPieces(this.keyOf(h), this.#ad, h, plainLength, firstPiece, sealed, out)) return
     out.fill(0)
     throw damaged()
   }
 }
+
+function viewOf(bytes: Uint8Array): Buffer { return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength) }
 
 function checkHash(h: Uint8Array): void {
   if (h.length !== 32) throw fail('EINVAL', 'a content hash must be 32 bytes long')

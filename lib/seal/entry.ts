@@ -11,6 +11,7 @@ import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import { MAX_ENTRY_OPS_BYTES } from '../limits.js'
 import type { DriveKeys } from '../keys/derive.js'
+import type { EpochKey } from '../keys/epochs.js'
 import { openRandom, RANDOM_NONCE_OVERHEAD_BYTES, sealRandom } from './random-nonce.js'
 
 export const SIGNATURE_BYTES = 64
@@ -18,12 +19,12 @@ export const OPS_OVERHEAD_BYTES = RANDOM_NONCE_OVERHEAD_BYTES
 const DOMAIN = Buffer.from('dfs log entry 1\0', 'latin1')
 
 export class EntrySealer {
-  readonly #key: Buffer
+  readonly #key: EpochKey
 
   /** KEY_KIND with a storage key: it keeps entries, and cannot read them. */
-  constructor(keys: Pick<DriveKeys, 'logKey'>) {
-    if (!keys.logKey) throw fail('KEY_KIND', 'a storage key cannot read the log')
-    this.#key = keys.logKey
+  constructor(keys: Pick<DriveKeys, 'epochs'>) {
+    if (!keys.epochs.first.readSecret) throw fail('KEY_KIND', 'a storage key cannot read the log')
+    this.#key = { epochs: keys.epochs, purpose: 'log' }
   }
 
   /** plain.length + 40 bytes, in `out` if it is given. E2BIG above MAX_ENTRY_OPS_BYTES. */
@@ -32,13 +33,14 @@ export class EntrySealer {
     return sealRandom(this.#key, plain, aad, out)
   }
 
-  /** EIO 'log entry damaged' unless it was sealed with this header by a holder of the log key. */
+  /** EIO 'log entry damaged' unless it was sealed with this header by a holder of the log key. After a removal it is ENOENT: the key may yet arrive. */
   openOps(sealed: Buffer, aad: Buffer): Buffer {
     const length = sealed.length - OPS_OVERHEAD_BYTES
     if (length < 0 || length > MAX_ENTRY_OPS_BYTES) throw fail('EIO', 'log entry damaged')
     try {
       return openRandom(this.#key, sealed, aad)
     } catch (e) {
+      if (this.#key.epochs.later.length > 0) throw fail('ENOENT', 'log entry damaged, or encrypted with a key that this device has not received yet', e)
       throw fail('EIO', 'log entry damaged', e)
     }
   }

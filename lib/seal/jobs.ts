@@ -17,7 +17,7 @@ export type Job =
   | { type: 'open'; id: number; path: string; reads: Float64Array; h: Uint8Array; into?: SharedArrayBuffer; intoStart: number; room: number }
 
 /** Not answered. */
-export type Notice = { type: 'forget'; path: string }
+export type Notice = { type: 'forget'; path: string } | { type: 'keys'; keys: WorkerKeys }
 
 export type Answer =
   | { id: number; chunks: Uint32Array; h: Uint8Array }

@@ -9,12 +9,16 @@
  * index key anyway. By accident: 2^40 names collide with odds below 2^-48.
  * So neither nonce nor hash is repeated beside the ciphertext.
  *
+ * A name that is sealed after a removal ends with the id of its epoch. The hash keeps the key of the first epoch,
+ * because it is the index key.
+ *
  * Called for every lookup: scratch buffers and views of them are kept.
  */
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import { MAX_GLOBAL_ID_BYTES, MAX_NAME_BYTES } from '../limits.js'
 import type { DriveKeys } from '../keys/derive.js'
+import { EPOCH_ID_BYTES, type Epochs } from '../keys/epochs.js'
 
 export const NAME_HASH_BYTES = 16
 const TAG_BYTES = 16
@@ -23,7 +27,7 @@ const seal = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt
 const open = sodium.crypto_aead_xchacha20poly1305_ietf_decrypt
 
 export class NameSealer {
-  readonly #nameKey: Buffer
+  readonly #epochs: Epochs
   readonly #hashKey: Buffer
   readonly #nonce = Buffer.alloc(24)
   /** The kernel looks a name up before it makes or removes it, and a rename has two: their hashes were asked for just now. */
@@ -31,9 +35,9 @@ export class NameSealer {
   #last = 0
 
   /** KEY_KIND with a storage key. */
-  constructor(keys: Pick<DriveKeys, 'nameKey' | 'nameHashKey'>) {
-    if (!keys.nameKey || !keys.nameHashKey) throw fail('KEY_KIND', 'a storage key cannot read names')
-    this.#nameKey = keys.nameKey
+  constructor(keys: Pick<DriveKeys, 'epochs' | 'nameHashKey'>) {
+    if (!keys.nameHashKey) throw fail('KEY_KIND', 'a storage key cannot read names')
+    this.#epochs = keys.epochs
     this.#hashKey = keys.nameHashKey
   }
 
@@ -55,22 +59,25 @@ export class NameSealer {
     return out
   }
 
-  /** Ciphertext and tag: name.length + 16 bytes. `nameHash` must be hash(parent, name). */
+  /** Ciphertext and tag: name.length + 16 bytes, or 24 after a removal. `nameHash` must be hash(parent, name). */
   seal(nameHash: Uint8Array, name: Buffer): Buffer {
+    const { first, current } = this.#epochs
     const out = Buffer.allocUnsafe(name.length + TAG_BYTES)
     this.#setNonce(nameHash)
-    seal(out, name, null, null, this.#nonce, this.#nameKey)
-    return out
+    seal(out, name, null, null, this.#nonce, current.key('name'))
+    return current === first ? out : Buffer.concat([out, current.id])
   }
 
   /** EIO 'name damaged' unless it is what was sealed under this hash. */
   open(nameHash: Uint8Array, sealed: Uint8Array): Buffer {
+    const epoch = this.#epochs.find(sealed, sealed.length - EPOCH_ID_BYTES)
+    if (epoch) sealed = sealed.subarray(0, -EPOCH_ID_BYTES)
     const length = sealed.length - TAG_BYTES
     if (length < 0 || length > MAX_NAME_BYTES) throw fail('EIO', 'name damaged')
     const out = Buffer.allocUnsafe(length)
     this.#setNonce(nameHash)
     try {
-      open(out, null, sealed, null, this.#nonce, this.#nameKey)
+      open(out, null, sealed, null, this.#nonce, (epoch ?? this.#epochs.first).key('name'))
     } catch (e) {
       throw fail('EIO', 'name damaged', e)
     }

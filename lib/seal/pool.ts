@@ -91,7 +91,7 @@ interface Pending { job: Job; resolve(a: Answer): void; reject(e: Error): void; 
 interface Slot { worker: Worker; running: Map<number, Pending> }
 
 export class SealPool {
-  readonly #setup: WorkerSetup
+  #setup: WorkerSetup
   readonly #limit: number
   readonly #script: URL
   readonly #slots: Slot[] = []
@@ -113,10 +113,7 @@ export class SealPool {
   #closing: Promise<void> | undefined
 
   constructor(keys: WorkerKeys, options: PoolOptions = {}) {
-    // Copies: a Buffer's clone would carry all of the memory that it is a slice of.
-    this.#setup = {
-      keys: { driveId: Uint8Array.from(keys.driveId), epoch: keys.epoch, contentKey: Uint8Array.from(keys.contentKey), contentHashKey: Uint8Array.from(keys.contentHashKey) }
-    }
+    this.#setup = setupOf(keys)
     this.#limit = options.workers ?? defaultWorkers()
     this.#script = options.script ?? new URL('./worker.js', import.meta.url)
     // What lives on must not have to load them when its program is gone; but first it is mounted.
@@ -209,6 +206,13 @@ export class SealPool {
     if (!('plain' in answer)) throw fail('EIO', 'unexpected reply from an encryption thread')
     const plain = answer.plain ? Buffer.from(answer.plain.buffer, answer.plain.byteOffset, answer.plain.byteLength) : into!.bytes
     return reads.map((r, i) => plain.subarray(answer.at[i]!, answer.at[i]! + r.to - r.from))
+  }
+
+  /** Jobs that are submitted from now on use these keys. */
+  setKeys(keys: WorkerKeys): void {
+    this.#setup = setupOf(keys)
+    for (const slot of this.#slots) slot.worker.postMessage({ type: 'keys', keys: this.#setup.keys })
+    this.#work?.setKeys(keys)
   }
 
   /** Tells the workers to close a segment file that was deleted: an open descriptor would hold its space. */
@@ -364,4 +368,10 @@ function pack(arena: SharedArrayBuffer, ranges: { start: number; length: number 
     packed[2 * i + 1] = length
   }
   return packed
+}
+
+/** Copies: a Buffer's clone would carry all of the memory that it is a slice of. */
+function setupOf({ driveId, later, ...first }: WorkerKeys): WorkerSetup {
+  const copy = ({ contentKey, contentHashKey }: typeof first) => ({ contentKey: Uint8Array.from(contentKey), contentHashKey: Uint8Array.from(contentHashKey) })
+  return { keys: { driveId: Uint8Array.from(driveId), ...copy(first), later: later.map((epoch) => ({ id: Uint8Array.from(epoch.id), ...copy(epoch) })) } }
 }

@@ -9,6 +9,7 @@
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
+import type { EpochKey } from '../keys/epochs.js'
 import { openRandom, RANDOM_NONCE_OVERHEAD_BYTES, sealRandom } from './random-nonce.js'
 
 export const SNAPSHOT_ID_BYTES = 16
@@ -17,13 +18,13 @@ export const PIECE_OVERHEAD_BYTES = RANDOM_NONCE_OVERHEAD_BYTES
 const DOMAIN = Buffer.from('dfs snapshot 1\0', 'latin1')
 
 export class SnapshotSealer {
-  readonly #key: Buffer
+  readonly #key: EpochKey
   readonly #driveId: Buffer
 
   /** KEY_KIND with a storage key: it keeps snapshots, and cannot read them. */
-  constructor(keys: Pick<DriveKeys, 'snapshotKey' | 'driveId'>) {
-    if (!keys.snapshotKey) throw fail('KEY_KIND', 'a storage key cannot read a snapshot')
-    this.#key = keys.snapshotKey
+  constructor(keys: Pick<DriveKeys, 'epochs' | 'driveId'>) {
+    if (!keys.epochs.first.readSecret) throw fail('KEY_KIND', 'a storage key cannot read a snapshot')
+    this.#key = { epochs: keys.epochs, purpose: 'snapshot' }
     this.#driveId = keys.driveId
   }
 

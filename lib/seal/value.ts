@@ -7,6 +7,7 @@
 import sodium from 'sodium-native'
 import { fail } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
+import type { EpochKey } from '../keys/epochs.js'
 import { openRandom, sealRandom } from './random-nonce.js'
 
 /** Stored in the associated data: numbers are part of the format. */
@@ -14,14 +15,14 @@ const PURPOSES = { symlink: 1, 'xattr-name': 2, 'xattr-value': 3, meta: 4 } as c
 export type ValuePurpose = keyof typeof PURPOSES
 
 export class ValueSealer {
-  readonly #key: Buffer
+  readonly #key: EpochKey
   readonly #hashKey: Buffer
   readonly #driveId: Buffer
 
   /** KEY_KIND with a storage key. */
-  constructor(keys: Pick<DriveKeys, 'valueKey' | 'valueHashKey' | 'driveId'>) {
-    if (!keys.valueKey || !keys.valueHashKey) throw fail('KEY_KIND', 'a storage key cannot read values')
-    this.#key = keys.valueKey
+  constructor(keys: Pick<DriveKeys, 'epochs' | 'valueHashKey' | 'driveId'>) {
+    if (!keys.epochs.first.readSecret || !keys.valueHashKey) throw fail('KEY_KIND', 'a storage key cannot read values')
+    this.#key = { epochs: keys.epochs, purpose: 'value' }
     this.#hashKey = keys.valueHashKey
     this.#driveId = keys.driveId
   }

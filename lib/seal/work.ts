@@ -7,6 +7,7 @@
  */
 import { closeSync, constants, openSync, readSync } from 'node:fs'
 import { codeOf, fail, isDfsError } from '../errors.js'
+import type { WorkerKeys } from '../keys/derive.js'
 import { DIRECT_READ_BYTES, MAX_CHUNK_BYTES, OPEN_SEGMENTS, READ_RUN_BYTES } from '../limits.js'
 import { BlockPool, PAGE_BYTES, pageEnd } from '../util/block-pool.js'
 import { BoundedMap } from '../util/bounded-map.js'
@@ -19,7 +20,7 @@ const DIRECT = 'direct:'
 
 export class SealWork {
   readonly #sealer: ChunkSealer
-  readonly #chunker: Chunker
+  #chunker: Chunker
   /** Buffer for the sealed bytes of one read, which is at most a whole chunk. */
   readonly #scratch = Buffer.alloc(sealedLength(MAX_CHUNK_BYTES))
   /** Buffer for direct reads. Pages that are read only once would just evict others from the page cache. */
@@ -29,8 +30,13 @@ export class SealWork {
   readonly #descriptors = new BoundedMap<string, number>(OPEN_SEGMENTS, (fd) => closeSync(fd))
 
   constructor({ keys }: WorkerSetup) {
-    this.#sealer = new ChunkSealer(keys.contentKey, keys.contentHashKey, keys.driveId, keys.epoch)
-    this.#chunker = new Chunker(keys.contentHashKey)
+    this.#sealer = new ChunkSealer(keys)
+    this.#chunker = chunkerOf(keys)
+  }
+
+  setKeys(keys: WorkerKeys): void {
+    this.#sealer.setKeys(keys)
+    this.#chunker = chunkerOf(keys)
   }
 
   /** Never throws: an error is returned in the answer. */
@@ -197,6 +203,10 @@ export class SealWork {
     this.#descriptors.delete(key)
     closeSync(fd)
   }
+}
+
+function chunkerOf(keys: WorkerKeys): Chunker {
+  return new Chunker((keys.later.at(-1) ?? keys).contentHashKey)
 }
 
 function readAll(fd: number, out: Buffer, position: number, path: string): void {

@@ -8,6 +8,7 @@ serveThread<WorkerSetup, Job | Notice>((setup, post) => {
   return {
     take(message) {
       if (message.type === 'forget') return work.forget(message.path)
+      if (message.type === 'keys') return work.setKeys(message.keys)
       const answer = work.answer(message)
       const moved: ArrayBuffer[] = []
       if ('plain' in answer && answer.plain) moved.push(answer.plain.buffer as ArrayBuffer)

@@ -113,7 +113,16 @@ function headline(first: Finding, { connected }: Situation): Finding {
 
 /** Lost or damaged data, and parts that have stopped working. */
 function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum }: Situation): Generator<Finding> {
-  const { lost, damaged, disk, backend, quorum } = status
+  const { lost, damaged, disk, backend, quorum, membership, onlyHere } = status
+  if (membership?.removed)
+    yield finding(
+      'danger',
+      'removed',
+      'Removed',
+      `${membership.removed.by} has removed this device from the drive, so it no longer syncs.` +
+        (onlyHere?.files ? ` It has not sent ${plural(onlyHere.files, 'file')}.` : ''),
+      'Copy out the files that you need, then join again with `dfs invite` and a new store. If a stolen device did this, remove it with `dfs devices remove`.',
+    )
   if (lost)
     yield finding(
       'danger',

@@ -18,6 +18,7 @@ import type { Log } from '../log/log.js'
 import type { Members } from '../replica/members/members.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { Signal } from '../util/signal.js'
+import type { RemovedLogs } from '../replica/members/removed-logs.js'
 
 /** What an entry has seen comes within this, or the entry is asked for again. */
 const WAIT_MS = 5000
@@ -27,6 +28,7 @@ export interface SealedInboxParts {
   log: Log
   journal: Journal
   members: Members
+  removedLogs: RemovedLogs
   chunks: ChunkTable
   timers: Timers
   /** Nothing more is taken of this log (a local index), so that nobody can be made to wait for it. */
@@ -59,7 +61,7 @@ export class SealedInbox {
   /** Entries from, from + 1, ... of a log. */
   async deliver(name: Name, from: number, entries: Stored[]): Promise<Verdict> {
     const { log, journal, members } = this.#p
-    if (journal.stopped || members.get(name.device)?.role !== 'full') return { accepted: from - 1, then: 'later' }
+    if (journal.stopped || members.author(name.device)?.role !== 'full') return { accepted: from - 1, then: 'later' }
     const known = log.find(name.incarnation)
     if (known >= 0 && !log.deviceOf(known).equals(name.device)) return { accepted: from - 1, then: 'invalid' }
     const named: Buffer[] = []
@@ -111,7 +113,7 @@ export class SealedInbox {
       const hash = known >= 0 ? log.hashAt(known, seq) : undefined
       return hash && !hash.equals(entryHash(entry.signed)) ? 'forked' : 'good'
     }
-    if (seq > tip.seq + 1) return 'later'
+    if (seq > tip.seq + 1 || seq > this.#p.removedLogs.endOf(name)) return 'later'
     const header = this.#verify(name, tip, entry)
     if (!header) return 'invalid'
     // Two entries of one seq: theirs, or that before it.

@@ -36,6 +36,9 @@ import { PiecesHash } from '../swarm/snapshots/transfer.js'
 import { unreadable } from './unreadable.js'
 import type { CommitRoom } from '../log/commit-size.js'
 import type { Space } from '../store/space.js'
+import { RemovedLogs } from '../replica/members/removed-logs.js'
+import type { Membership } from '../membership/membership.js'
+import { QUORUM_LOG } from '../order/quorum/identity.js'
 
 /** Chunks of a snapshot that become known in one turn. */
 const NAMED_CHUNKS = 500
@@ -48,6 +51,7 @@ export interface SealedParts {
   clock: Clock
   timers: Timers
   chunks: ChunkTable
+  membership: Membership
   space: CommitRoom & Pick<Space, 'take'>
   /** Sealed bytes of each log that are kept when nobody needs them any more; default KEEP_LOG_BYTES. */
   keepLogBytes?: number
@@ -60,6 +64,7 @@ export class SealedReplica {
   readonly journal: Journal
   readonly members: Members
   readonly forks: Forks
+  readonly removedLogs: RemovedLogs
   readonly inbox: SealedInbox
   readonly #p: SealedParts
   readonly #snapshots: SealedSnapshots
@@ -83,9 +88,10 @@ export class SealedReplica {
       db, rows: { dirtyCount: 0, flush: () => chunks.flush() }, log, sealer, clock: p.clock, timers: p.timers, drive: p.driveId, incarnation: db.getMeta('incarnation') as number,
       room: p.space, context: () => [], mayBeBehind: () => false,
     })
-    this.members = new Members(db, p.driveId, () => journal.touched('derived'))
+    this.members = new Members(db, p.driveId, p.membership, () => journal.touched('derived'))
+    this.removedLogs = new RemovedLogs(p.membership, log, ({ incarnation }) => incarnation.equals(QUORUM_LOG))
     this.inbox = new SealedInbox({
-      driveId: p.driveId, log, journal, members: this.members, chunks, timers: p.timers, take: (bytes) => p.space.take(bytes, 0),
+      driveId: p.driveId, log, journal, members: this.members, removedLogs: this.removedLogs, chunks, timers: p.timers, take: (bytes) => p.space.take(bytes, 0),
       isForked: (inc) => this.forks.has({ incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }),
       nextOpAfter: (inc, seq) => {
         const at = this.#head?.logs.find((l) => l.incarnation.equals(log.incarnationId(inc)))
@@ -217,10 +223,12 @@ export class SealedReplica {
 
   // --- one that comes: for swarm/snapshots/keeper.ts ---------------------------
 
-  /** There is none, or much was written since. */
+  /** There is none, much was written since, or its maker has been removed. */
   get isDue(): boolean {
-    return !this.journal.stopped && (!this.#head || this.#sinceBytes > Math.max(this.#p.renewBytes ?? RENEW_BYTES, this.#head.totalBytes))
+    return !this.journal.stopped && (!this.#head || this.#isOfRemoved || this.#sinceBytes > Math.max(this.#p.renewBytes ?? RENEW_BYTES, this.#head.totalBytes))
   }
+
+  get #isOfRemoved(): boolean { return this.#head !== undefined && !this.#p.membership.standing.includes(this.#head.by.device) }
 
   /** EIO for one that is of no use here. */
   begin(meta: SnapshotMeta): void {
@@ -269,6 +277,7 @@ export class SealedReplica {
   /** EIO unless, with the entries that are here, nothing is lost by taking it. */
   #check(head: VerifiedHead): void {
     const { log } = this
+    if (this.#head && !this.#p.membership.standing.includes(head.by.device)) throw fail('EIO', 'the snapshot was made by a device that has been removed')
     const had = new Map(this.#head?.logs.map((l) => [l.incarnation.toString('latin1'), l.seq]))
     for (const l of head.logs) {
       const inc = log.find(l.incarnation)
@@ -280,6 +289,10 @@ export class SealedReplica {
     }
     // Of a log that was ended nobody needs more.
     const has = new Map(head.logs.map((l) => [l.incarnation.toString('latin1'), l.isEnded ? Infinity : l.seq]))
+    for (const inc of log.heads().keys()) {
+      const name = log.incarnationId(inc).toString('latin1')
+      if ((has.get(name) ?? 0) >= this.removedLogs.endAt(inc)) has.set(name, Infinity)
+    }
     for (const [name, seq] of had) if ((has.get(name) ?? 0) < seq) throw fail('EIO', 'the snapshot is older than the one on this device')
     for (const inc of log.heads().keys()) {
       const { first } = log.head(inc)

@@ -12,8 +12,7 @@ import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
 import { listDevices, storagePeerStatus } from '../status.js'
 import { fail } from '../errors.js'
-import { keyIdentifier } from '../keys/identify-key.js'
-import { checkKey } from '../keys/key-checks.js'
+import { checkKey } from '../membership/key-checks.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { entryHash } from '../log/entry.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
@@ -26,6 +25,8 @@ import { addPeers, forgetPeer } from '../swarm/known-peers.js'
 import { nextTurn } from '../util/wait.js'
 import { Unreadable, unreadable } from './unreadable.js'
 import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
+import { issueKey, keyIdentifier, listKeys } from '../membership/member-keys.js'
+import type { MemberName } from '../api/members.js'
 
 export interface StoragePeerOptions extends OpenDirectoryOptions {
   /** As OpenOptions.graceMs of a drive. */
@@ -116,7 +117,14 @@ export class StoragePeer extends Unreadable implements DriveApi {
 
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this)) }
 
-  async key(kind: 'full' | 'read-only' | 'storage'): Promise<string> { return this.keys.capability(kind) }
+  async key(kind: 'full' | 'read-only' | 'storage', { isOriginal = false } = {}): Promise<string> { return isOriginal ? this.keys.capability(kind, null) : issueKey(this, kind, this.clock.nowMs()) }
+
+  async memberKeys(): Promise<MemberName[]> { return listKeys(this.membership) }
+
+  async followDevice(id: string): Promise<void> {
+    this.membership.follow(id)
+    await this.journal.durable()
+  }
 
   /** Entries: chain and signatures. Chunks: that their bytes are there, with `data` that they are what the id names, and the snapshot what was signed; `repair` has fetched again what is not. */
   async fsck({ data = false, repair = false }: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> {

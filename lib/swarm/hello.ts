@@ -7,6 +7,7 @@ import { MAX_TOLD_ENDED, type DeviceView } from '../replica/members/fencing.js'
 import { Reader, Writer } from '../util/codec.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { MAX_CERTIFICATE_BYTES } from './messages.js'
+import { PASS_BYTES } from '../membership/identities.js'
 
 export interface Hello {
   kind: KeyKind
@@ -18,6 +19,17 @@ export interface Hello {
   features?: readonly string[]
   /** It takes byte streams (lib/swarm/streams/). */
   takesStreams?: boolean
+  /** Absent before the drive's first removal. Requires `features`. */
+  standing?: HelloStanding | undefined
+}
+
+export interface HelloStanding {
+  /** As Membership.digest. */
+  digest: Buffer
+  /** As Membership.pass. */
+  pass: Buffer | undefined
+  /** As RemovedLogs.hasRejected. */
+  hasRejected: boolean
 }
 
 const VERSION = 1
@@ -44,7 +56,12 @@ export function writeHello(h: Hello): Buffer {
   if (h.features) {
     w.uint(h.features.length)
     for (const feature of h.features) w.bytes(Buffer.from(feature))
-    if (h.takesStreams) w.byte(1)
+    if (h.takesStreams || h.standing) w.byte(Number(h.takesStreams === true))
+    if (h.standing) {
+      w.fixed(h.standing.digest)
+      w.bytes(h.standing.pass ?? Buffer.alloc(0))
+      w.byte(Number(h.standing.hasRejected))
+    }
   }
   return w.take()
 }
@@ -60,10 +77,17 @@ export function readHello(bytes: Buffer): Hello | undefined {
     const view = r.left > 0 ? readView(r) : undefined
     const features = r.left > 0 ? Array.from({ length: r.count(MAX_FEATURES) }, () => r.bytes(MAX_FEATURE_BYTES).toString()) : undefined
     const takesStreams = r.left > 0 && r.byte() === 1
-    return kind && { kind, name, certificate: certificate.length ? certificate : undefined, ...(view && view.writers > 0 && { view }), ...(features && { features }), ...(takesStreams && { takesStreams }) }
+    const standing = r.left > 0 ? readStanding(r) : undefined
+    return kind && { kind, name, certificate: certificate.length ? certificate : undefined, ...(view && view.writers > 0 && { view }), ...(features && { features }), ...(takesStreams && { takesStreams }), ...(standing && { standing }) }
   } catch {
     return undefined
   }
+}
+
+function readStanding(r: Reader): HelloStanding {
+  const digest = r.fixed(32)
+  const pass = r.bytes(PASS_BYTES)
+  return { digest, pass: pass.length > 0 ? pass : undefined, hasRejected: r.byte() === 1 }
 }
 
 function readView(r: Reader): DeviceView {

@@ -29,6 +29,7 @@ import type { NetworkStatus, PeerStatus } from '../api.js'
 import type { Arrived } from '../order/engine.js'
 import type { Link, MeetingPlace } from './net/link.js'
 import type { Signal } from '../util/signal.js'
+import type { Membership } from '../membership/membership.js'
 
 /** What a daemon gives a drive to reach others by (service/network.ts). */
 export interface DriveNetwork {
@@ -51,6 +52,7 @@ export interface SwarmHost {
   readonly log: Log
   readonly journal: Journal
   readonly members: Members
+  readonly membership: Membership
   /** `chunksNamed`: chunks became known that entries name which cannot be read here. */
   readonly inbox: Pick<Inbox, 'deliver'> & Partial<Pick<Inbox, 'abandon' | 'kick'>> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
   readonly chunks: ChunkTable
@@ -106,7 +108,7 @@ export interface SwarmHost {
   /** For a device that joins, or (`withChunks`) for one that keeps it for others. KEY_KIND, ENOENT: there is none. */
   snapshot(withChunks: boolean): Promise<SnapshotGift>
   /** For when others hold more of our own log than we do (absent: it writes none), and for forks. */
-  readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'>>
+  readonly replica: Pick<Replica, 'forks' | 'removedLogs'> & Partial<Pick<Replica, 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'>>
   /** Whether it holds, or means to hold, every chunk of the drive; absent: it does. */
   readonly keepsEverything?: boolean
   /** Of a device that keeps snapshots without reading them. */

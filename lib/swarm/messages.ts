@@ -220,6 +220,9 @@ export interface PlanMessage { type: 'plan'; plan: Buffer }
 /** What a device says, signed, of the groups that it is to hold (lib/placement/report.ts). From itself, and passed on by everybody who did not know it; at connect all that are known. */
 export interface ReportMessage { type: 'report'; report: Buffer }
 
+/** All membership records that count for the sender, parents first. Sent instead of everything else (member-gate.ts), and answered by `bye`. */
+export interface Records { type: 'records'; records: Buffer[] }
+
 /** The last message on a link. */
 export interface Bye { type: 'bye'; reason: ByeReason }
 
@@ -238,7 +241,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 
 export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
-export type PeerMessage = Status | Bye
+export type PeerMessage = Status | Records | Bye
 export type Message = StreamMessage | LockMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
 
 /** Map key of an id or a log's name. */

@@ -41,6 +41,7 @@ import { Streams } from './streams/streams.js'
 import { Ticker } from '../util/ticker.js'
 import { TwinWatch } from './log-sync/twin-watch.js'
 import { Signal } from '../util/signal.js'
+import { MemberGate } from './member-gate.js'
 
 /** The step machines are asked for what is due so often; seldom while nothing comes, goes, or is waited for. */
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
@@ -61,6 +62,7 @@ interface Connected { link: Link; hello: Hello; certificate: Certificate | undef
 
 export class Peers {
   readonly #drive: SwarmHost
+  readonly #gate: MemberGate
   readonly #sync: LogSync
   readonly #peers = new Map<Peer, Connected>()
   /** Who was cut off, the last one last. */
@@ -99,6 +101,7 @@ export class Peers {
   constructor(drive: SwarmHost) {
     this.#drive = drive
     const { device, log, journal } = drive
+    this.#gate = new MemberGate({ membership: drive.membership, timers: drive.timers, durable: () => journal.settle() })
     this.#durable = log.heads()
     const own = () => ({ incarnation: log.incarnationId(journal.incarnation), device: device.publicKey })
     this.#sync = new LogSync({
@@ -194,8 +197,13 @@ export class Peers {
     // While it is alone it is not among the members yet, and must show what it holds all the same.
     const own = () => (keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined)
     const view = this.#drive.replica.roster?.view
-    return writeHello({ kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
+    const { digest, pass } = this.#drive.membership
+    const standing = digest && { digest, pass, hasRejected: this.#hasRejected }
+    return writeHello({ standing, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
   }
+
+  /** A storage device keeps rejected entries without applying them. */
+  get #hasRejected(): boolean { return !this.#drive.kept && this.#drive.replica.removedLogs.hasRejected }
 
   status(): PeerStatus[] {
     return [...this.#peers].map(([peer, { link, hello, certificate }]) => {
@@ -218,6 +226,7 @@ export class Peers {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#gate.close()
     this.#ticker.stop()
     this.#lost.close()
     for (const stop of this.#stops) stop?.()
@@ -242,12 +251,16 @@ export class Peers {
     if (this.#isClosed || !hello) return link.close('protocol')
     if ((this.#liars.get(peer)?.untilMs ?? 0) > this.#now()) return link.close('lying')
     if (this.#peers.has(peer)) this.#down(peer)
+    if (!this.#gate.admits(link, hello)) return
+    link.onClose = () => this.#gate.left(link)
     if (this.#drive.features?.refuses(link.peer, hello)) return link.close(TOO_OLD)
     if (hello.certificate && !this.#drive.members.isValid(hello.certificate)) {
       this.#cutOff(peer, undefined, FALSE_CERTIFICATE)
       return link.close('lying')
     }
     if (hello.certificate) this.#certificates([hello.certificate], peer)
+    // The certificate has changed the records.
+    if (!this.#gate.has(link)) return
     // It asks for chunks by their id, and keeps the log for those who come later.
     if (hello.kind === 'storage' && !this.#drive.journal.stopped) this.#drive.share()
     const giver: Giver = {
@@ -277,7 +290,7 @@ export class Peers {
 
   #mayGive(peer: Peer): void {
     const { certificate, hello } = this.#peers.get(peer)!
-    if (certificate?.role === 'full') this.#keeper?.up(peer, 'full')
+    if (certificate?.role === 'full' && !hello.standing?.hasRejected) this.#keeper?.up(peer, 'full')
     else if (hello.kind === 'storage') this.#keeper?.up(peer, 'storage')
     this.#anew.up(peer)
     this.#garbageCollector.up(peer)
@@ -290,6 +303,7 @@ export class Peers {
     this.#ticker.touch()
     const { link, giver } = this.#peers.get(peer) ?? {}
     this.#peers.delete(peer)
+    if (link) this.#gate.left(link)
     this.#streams?.down(peer)
     this.#drive.delegations?.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
@@ -334,6 +348,7 @@ export class Peers {
       case 'have': case 'wantEntries': case 'entries': case 'entryPart': case 'noEntries': case 'certificates': case 'forked':
         if (m.type === 'entries') this.#twins.shown(m, m.entries)
         this.#do(this.#sync.message(this.#now(), peer, m as SyncMessage))
+        if (m.type === 'have') this.#endRemoved(m.logs)
         if (this.#sync.isAwaited()) this.#drive.inbox.kick?.()
         return
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
@@ -373,6 +388,7 @@ export class Peers {
       case 'report':
         if (this.#drive.reports?.take(m.report, peer) === false) this.#lying(peer, 'it forwarded a report without a valid signature')
         return
+      case 'records': return this.#gate.received(link, bytes)
       case 'bye': link.close('the other device is shutting down')
     }
   }
@@ -426,6 +442,10 @@ export class Peers {
     inbox.abandon?.(connected.giver)
     // Calls cannot be applied again: a device that gave way would lose changes that programs were told are done.
     if (this.#drive.follower) return this.#drive.follower.parted(connected.certificate?.name ?? connected.hello.name)
+    // Of the histories of a removed device, the one that its remover had stays.
+    const end = this.#drive.replica.removedLogs.endOf(log)
+    const [weHold, theyHold] = [this.#drive.log.head(this.#find(log)).seq >= end, this.#sync.holds(peer, log, end)]
+    if (weHold !== theyHold && !kept && connected.hello.kind !== 'storage') givesWay = theyHold
     if (!givesWay || this.#drive.replica.isAnother) return
     if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) this.#cutBack(log, seq) })
     // It can not say that this device begins anew: what it keeps is for one that is new.
@@ -443,7 +463,7 @@ export class Peers {
 
   /** What a peer says of its logs is not signed: only who may write is believed. */
   #stuck(): { log: LogName; seq: number }[] {
-    return this.#sync.stuck((peer) => this.#peers.get(peer)?.certificate?.role === 'full')
+    return this.#sync.stuck((peer) => this.#anew.isWriter(peer))
   }
 
   #unmergeable(): { log: LogName; seq: number }[] {
@@ -582,6 +602,19 @@ export class Peers {
         continue
       }
       this.#do(this.#sync.end(this.#now(), { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, end))
+    }
+  }
+
+  /** The same for the logs of removed devices, which this device may not know. */
+  #endRemoved(logs: readonly LogName[]): void {
+    const { membership, replica: { fencing, removedLogs } } = this.#drive
+    if (!membership.digest) return
+    for (const name of logs) {
+      const inc = this.#find(name)
+      if (inc >= 0 && fencing?.isEnded(inc) && removedLogs.endOf(name) === Infinity) continue
+      // A device with rejected entries takes as many as the entries of members need.
+      const end = this.#hasRejected && inc >= 0 && !fencing!.isEnded(inc) ? Infinity : inc >= 0 && fencing ? fencing.cap(inc) : removedLogs.endOf(name)
+      this.#do(this.#sync.end(this.#now(), name, end))
     }
   }
 

@@ -11,12 +11,14 @@ import type { SwarmHost } from './host.js'
 import type { NetOptions } from './net/link.js'
 import { Net } from './net/net.js'
 import { Peers } from './peers.js'
+import { circleOf } from './circle.js'
 
 export type SwarmOptions = Pick<NetOptions, 'port' | 'host' | 'peers' | 'kept' | 'bootstrap' | 'tcp' | 'dht' | 'mdns' | 'httpSocket'>
 
 export class Swarm {
   readonly net: Net
   readonly #peers: Peers
+  readonly #stopWatching: () => void
   /** What a person should know: a lying peer, a fork. */
   onNotice: (text: string) => void = () => {}
   /** A device (its public key in hex) is linked, and where it may be reached another time. */
@@ -24,14 +26,15 @@ export class Swarm {
   readonly left: Peers['left']
 
   constructor(drive: SwarmHost, options: SwarmOptions = {}) {
-    const { keys, device } = drive
+    const { keys, device, membership } = drive
     const peers = this.#peers = new Peers(drive)
     peers.onNotice = (text) => this.onNotice(text)
     this.left = peers.left
-    this.net = new Net({ ...options, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter })
+    this.net = new Net({ ...options, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter, circle: circleOf(membership, keys) })
+    this.#stopWatching = membership.changed.on(() => this.net.setCircle(circleOf(membership, keys)))
     this.net.onLink = (link) => {
       peers.up(link)
-      this.onReached(link.peer.toString('hex'), link.reachedAt)
+      if (membership.standing.includes(link.peer)) this.onReached(link.peer.toString('hex'), link.reachedAt)
     }
     // A member looks for the others as soon as it starts. Without a port this device does not start, and says why.
     void this.net.ready().then(() => drive.voter?.begin((id, path) => this.net.listenForMember(decodeZ32(id).toString('hex'), path)), () => {})
@@ -50,6 +53,7 @@ export class Swarm {
   announce(certificate: Buffer): void { this.#peers.announce(certificate) }
 
   async close(): Promise<void> {
+    this.#stopWatching()
     this.#peers.close()
     await this.net.close()
   }

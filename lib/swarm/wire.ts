@@ -8,7 +8,7 @@
  * multiple of the bytes that it was given, and checks every length first.
  */
 import { LOG_ENDS } from '../maintenance/unreferenced-chunks.js'
-import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES, MAX_REPORT_BYTES } from '../limits.js'
+import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS, MAX_MESSAGE_BYTES, MAX_PLAN_BYTES, MAX_REPORT_BYTES } from '../limits.js'
 import { Writer } from '../util/codec.js'
 import { encodeStreamMessage, readStreamMessage, STREAM_TYPES } from './net/stream-messages.js'
 import { LOCK_TYPES, readLockMessage, writeLockMessage } from './lock-messages.js'
@@ -25,7 +25,7 @@ const TYPES = {
   wantSnapshot: 8, snapshotBegin: 9, snapshotPiece: 10, snapshotCredit: 11, snapshotEnd: 12, snapshotRefused: 13, snapshotCancel: 14,
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
-  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15,
+  status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38,
   ...STREAM_TYPES, ...LOCK_TYPES,
 } as const satisfies Record<Message['type'], number>
 
@@ -97,6 +97,10 @@ export function encode(m: Message): Buffer {
       w.uint(m.owedBytes)
       w.byte(m.keepsEverything ? 1 : 0)
       w.fixed(m.plan)
+      break
+    case 'records':
+      w.uint(m.records.length)
+      for (const record of m.records) w.bytes(record)
       break
     case 'plan': w.bytes(m.plan); break
     case 'report': w.bytes(m.report); break
@@ -197,6 +201,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'challenge': return { type, id: r.fixed(ID_BYTES), nonce: r.fixed(NONCE_BYTES) }
     case 'proof': return { type, id: r.fixed(ID_BYTES), mac: r.fixed(HASH_BYTES) }
     case 'status': return { type, capacityBytes: r.uint(), usedBytes: r.uint(), owedBytes: r.uint(), keepsEverything: r.flag(), plan: r.fixed(HASH_BYTES) }
+    case 'records': return { type, records: r.list(0, MAX_MEMBERSHIP_RECORDS, 2, () => r.string(1, MAX_MEMBERSHIP_BYTES)) }
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
     case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }
     case 'askReleases': return { type, ids: readIds(r), ...(r.left > 0 && { withoutHistory: r.flag() }) }

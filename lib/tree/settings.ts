@@ -116,6 +116,8 @@ export const DEVICE_FIELDS = {
     if (!/^(staying|leaving|left) \d{1,16}( drained)?$/.test(text)) throw fail('USAGE', `invalid discard stage "${text}"`)
     return text
   },
+  /** The ids of the devices whose store this one is a copy of, separated by spaces. */
+  'copy-of': (text: string) => text,
   /** It was silent for too long: nobody counts on it. */
   lost: (text: string) => flagOf(text),
   /** It has said that it holds what it could not show: nobody counts on it, until a person says otherwise. */

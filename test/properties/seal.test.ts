@@ -10,7 +10,7 @@ import { NameSealer } from '../../lib/seal/name.js'
 import { ValueSealer } from '../../lib/seal/value.js'
 
 const keys = DriveKeys.create()
-const sealer = new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, 0)
+const sealer = new ChunkSealer(keys.forWorkers())
 const bytes = (max: number, min = 0) => fc.uint8Array({ minLength: min, maxLength: max }).map((a) => Buffer.from(a))
 const root = bytes(32, 32)
 
@@ -51,7 +51,7 @@ test('a flipped bit of a chunk, its h or its length is always noticed', (t) => {
 })
 
 test('OpenSSL and libsodium seal to the same bytes, and open what the other sealed', (t) => {
-  const ciphers = [openSslPieces()!, sodiumPieces].map((pieces) => new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, 7, pieces))
+  const ciphers = [openSslPieces()!, sodiumPieces].map((pieces) => new ChunkSealer(keys.forWorkers(), pieces))
   fc.assert(fc.property(fc.integer({ min: 1, max: 3 * PIECE }), fc.nat(255), fc.nat(), (length, fill, flip) => {
     const plain = Buffer.alloc(length, fill)
     const h = ciphers[0].contentHash(plain)

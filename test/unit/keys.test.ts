@@ -87,17 +87,16 @@ test('each kind of key derives the kinds below it and no other', async (t) => {
   t.alike(storage.proofKey, full.proofKey)
   t.ok(full.authoritySecretKey)
   t.absent(reader.authoritySecretKey)
-  t.absent(storage.nameKey ?? storage.nameHashKey ?? storage.valueKey ?? storage.valueHashKey ?? storage.logKey)
+  t.absent(storage.nameHashKey ?? storage.valueHashKey ?? storage.epochs.first.readSecret)
   t.is(await codeOf(() => reader.capability('full')), 'KEY_KIND')
   t.is(await codeOf(() => storage.capability('read-only')), 'KEY_KIND')
   t.is(await codeOf(() => storage.contentKey()), 'KEY_KIND')
   t.is(await codeOf(() => storage.forWorkers()), 'KEY_KIND')
-  t.is(await codeOf(() => full.contentKey(1)), 'KEY_KIND')
 })
 
 test('no two purposes, and no two drives, share a key', (t) => {
   const all = [DriveKeys.create(), DriveKeys.create()].flatMap((k) => [
-    k.contentKey(), k.contentHashKey(), k.nameKey!, k.nameHashKey!, k.valueKey!, k.valueHashKey!, k.logKey!, k.storageSecret, k.topic, k.proofKey
+    k.contentKey(), k.contentHashKey(), k.epochs.first.key('name'), k.nameHashKey!, k.epochs.first.key('value'), k.valueHashKey!, k.epochs.first.key('log'), k.storageSecret, k.topic, k.proofKey
   ]).map((b) => b.toString('hex'))
   t.is(new Set(all).size, 20)
 })

@@ -10,7 +10,7 @@ import { SealPool, type PoolOptions } from '../../lib/seal/pool.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const keys = DriveKeys.create()
-const sealer = new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, 0)
+const sealer = new ChunkSealer(keys.forWorkers())
 
 function openPool(t: Assert, options: PoolOptions = { workers: 2 }): SealPool {
   const pool = new SealPool(keys.forWorkers(), options)

@@ -11,7 +11,7 @@ import { ValueSealer } from '../../lib/seal/value.js'
 import { codeOf } from '../helpers/scratch.js'
 
 const keys = DriveKeys.fromRoot(Buffer.alloc(32, 3))
-const sealerOf = (k: DriveKeys, epoch = 0) => new ChunkSealer(k.contentKey(), k.contentHashKey(), k.driveId, epoch)
+const sealerOf = (k: DriveKeys) => new ChunkSealer(k.forWorkers())
 const sealer = sealerOf(keys)
 const PARENT = Buffer.alloc(20, 1)
 
@@ -87,13 +87,12 @@ test('pieces swapped, repeated, cut off, or of another chunk are noticed', async
   t.is(await codeOf(() => openAll(other.h, plain.length, sealed)), 'EIO', 'a whole other chunk')
 })
 
-test('another drive, epoch or hash does not open a chunk', async (t) => {
+test('another drive or hash does not open a chunk', async (t) => {
   const plain = randomBytes(1000)
   const { h, sealed } = sealChunk(plain)
   const stranger = DriveKeys.create()
   t.is(await codeOf(() => openAll(h, 1000, sealed, sealerOf(stranger))), 'EIO')
-  t.is(await codeOf(() => openAll(h, 1000, sealed, sealerOf(keys, 1))), 'EIO')
-  t.is(await codeOf(() => openAll(h, 1000, sealed, new ChunkSealer(keys.contentKey(), keys.contentHashKey(), stranger.driveId, 0))), 'EIO')
+  t.is(await codeOf(() => openAll(h, 1000, sealed, new ChunkSealer({ ...keys.forWorkers(), driveId: stranger.driveId }))), 'EIO')
   t.unlike(sealerOf(stranger).contentHash(plain), h, 'equal content has another hash in another drive')
 })
 

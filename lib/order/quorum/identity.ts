@@ -34,7 +34,7 @@ export class QuorumIdentity {
     const seed = keys.authoritySecretKey!.subarray(0, 32)
     sodium.crypto_sign_seed_keypair(this.publicKey, this.secretKey, derived(seed, 'dfs-quor'))
     this.#nonceKey = derived(seed, 'dfs-qnon')
-    this.#logKey = keys.logKey!
+    this.#logKey = keys.epochs.first.key('log')
     this.certificate = certify(keys, { device: this.publicKey, role: 'full', name: QUORUM_NAME })
   }
 

@@ -8,6 +8,7 @@ import type {
   OnProgress,
   RecordAnswer,
   RecordRequest,
+  RemoveOptions,
   SettingStatus,
 } from '../../api.js'
 import type { NotaryHost } from '../../chain/notary.js'
@@ -117,6 +118,16 @@ export class OrderServices {
   /** The position of each op in a chain. */
   get placeOf(): Parameters<Retention['versions']>[2] {
     return undefined
+  }
+
+  /** Throws if the order cannot do without these devices. Returns what the user should know, as sentences. */
+  checkRemoval(_devices: readonly Buffer[], _options: RemoveOptions): Promise<string[]> | string[] {
+    return []
+  }
+
+  /** Removes devices from the drive. `sign` writes the membership record. */
+  remove(_devices: readonly Buffer[], sign: () => void): Promise<void> | void {
+    sign()
   }
 
   checkConfirms(): void {

@@ -35,13 +35,14 @@ export const FEATURES = {
   saves: 'merging files that were saved in different ways',
   history: 'purging the history',
   snapshots: 'creating snapshots',
+  removal: 'removing devices',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots']
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000

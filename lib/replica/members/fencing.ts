@@ -19,6 +19,7 @@ import type { Database } from '../../store/index/database.js'
 import { Reader, Writer } from '../../util/codec.js'
 import type { Log } from '../../log/log.js'
 import { encodeAside, decodeAside, type AsideOp } from '../../log/ops.js'
+import type { RemovedLogs } from './removed-logs.js'
 
 interface Statement { by: number; bySeq: number; op: AsideOp }
 
@@ -46,6 +47,7 @@ export class Fencing {
   readonly #db: Database
   readonly #log: Log
   readonly #order: Seen
+  readonly #removed: Pick<RemovedLogs, 'endAt' | 'hasRejected'>
   readonly #all: Statement[] = []
   /** Greatest seq that is named for an incarnation. */
   readonly #named = new Map<number, number>()
@@ -53,7 +55,8 @@ export class Fencing {
   readonly #raised = new Map<number, number>()
 
   /** Before a transaction is open. */
-  constructor(db: Database, log: Log, order: Seen) {
+  constructor(db: Database, log: Log, order: Seen, removed: Pick<RemovedLogs, 'endAt' | 'hasRejected'>) {
+    this.#removed = removed
     this.#db = db
     this.#log = log
     this.#order = order
@@ -96,9 +99,16 @@ export class Fencing {
 
   /** No entry of the incarnation behind this one is taken. */
   cap(inc: number): number {
-    const named = this.#named.get(inc)
-    return named === undefined ? Infinity : Math.max(named, this.#order.applied(inc), this.#raised.get(inc) ?? 0)
+    const end = this.#removed.endAt(inc)
+    const named = this.#named.get(inc) ?? end
+    if (named === Infinity) return Infinity
+    const cap = Math.max(named, this.#order.applied(inc), this.#raised.get(inc) ?? 0)
+    // Devices that have rejected entries go on syncing with each other until they can resync.
+    return cap > end && !this.#removed.hasRejected ? end : cap
   }
+
+  /** Whether the entries of this incarnation can raise the cap of others. */
+  mayRaise(inc: number): boolean { return !this.isEnded(inc) && this.#removed.endAt(inc) === Infinity }
 
   /** An entry of a device that is not set aside has seen so much of an incarnation. */
   raise(inc: number, seq: number): void {

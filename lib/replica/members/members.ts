@@ -1,5 +1,6 @@
 /** The devices of the drive: their certificates, as this device knows them. */
 import { readCertificate, type Certificate } from '../../keys/certificate.js'
+import type { Membership } from '../../membership/membership.js'
 import { QUORUM_NAME } from '../../order/quorum/identity.js'
 import type { Database } from '../../store/index/database.js'
 import { Signal } from '../../util/signal.js'
@@ -7,6 +8,7 @@ import { Signal } from '../../util/signal.js'
 export class Members {
   readonly #db: Database
   readonly #driveId: Buffer
+  readonly #membership: Membership
   readonly #touched: () => void
   readonly #known = new Map<string, { certificate: Certificate; bytes: Buffer }>()
 
@@ -16,10 +18,11 @@ export class Members {
   readonly #renamed: (device: Buffer) => string | undefined
 
   /** `touched`: the open transaction has changed. `renamed`: the name that a device was given after it was enrolled. */
-  constructor(db: Database, driveId: Buffer, touched: () => void, renamed: (device: Buffer) => string | undefined = () => undefined) {
+  constructor(db: Database, driveId: Buffer, membership: Membership, touched: () => void, renamed: (device: Buffer) => string | undefined = () => undefined) {
     this.#renamed = renamed
     this.#db = db
     this.#driveId = driveId
+    this.#membership = membership
     this.#touched = touched
     for (const r of db.sql.prepare('SELECT certificate FROM device').all() as { certificate: Buffer }[]) {
       const certificate = readCertificate(r.certificate, driveId)
@@ -27,7 +30,16 @@ export class Members {
     }
   }
 
+  /** Undefined for a device that has been removed. */
   get(device: Buffer): Certificate | undefined {
+    const certificate = this.author(device)
+    return certificate && this.#counts(certificate) ? certificate : undefined
+  }
+
+  #counts({ device, name }: Certificate): boolean { return name === QUORUM_NAME || this.#membership.standing.includes(device) }
+
+  /** Also of a removed device, whose log counts up to its removal. */
+  author(device: Buffer): Certificate | undefined {
     const known = this.#known.get(device.toString('latin1'))
     return known && this.#asCalled(known.certificate)
   }
@@ -40,18 +52,24 @@ export class Members {
   bytesOf(device: Buffer): Buffer | undefined { return this.#known.get(device.toString('latin1'))?.bytes }
 
   /** Without the quorum, which is none to count on for copies, nor to wait for. */
-  all(): Certificate[] { return [...this.#known.values()].map((k) => k.certificate).filter((c) => c.name !== QUORUM_NAME).map((c) => this.#asCalled(c)) }
+  all(): Certificate[] { return [...this.#known.values()].map((k) => k.certificate).filter((c) => c.name !== QUORUM_NAME && this.#counts(c)).map((c) => this.#asCalled(c)) }
+
+  /** Devices that could write and have been removed. */
+  removedWriters(): Certificate[] { return [...this.#known.values()].map((k) => k.certificate).filter((c) => c.role === 'full' && !this.#counts(c)) }
 
   certificates(): Buffer[] { return [...this.#known.values()].map((k) => k.bytes) }
 
-  /** False: not signed by the authority, or known. The first one of a device counts. */
+  /** False: not signed by the authority, known, or not what the membership records say. The first one of a device counts. */
   add(bytes: Buffer): boolean {
     const certificate = readCertificate(bytes, this.#driveId)
-    if (!certificate || this.get(certificate.device)) return false
+    if (!certificate || this.author(certificate.device)) return false
+    const listed = this.#membership.standing.listed(certificate.device)
+    if (listed ? listed.role !== certificate.role : !this.#counts(certificate)) return false
     this.#db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(certificate.device, bytes)
     this.#known.set(certificate.device.toString('latin1'), { certificate, bytes: Buffer.from(bytes) })
     this.added.emit(certificate)
     this.#touched()
+    this.#membership.reconcile()
     return true
   }
 

@@ -7,6 +7,7 @@ import { type Fencing, MAX_TOLD_ENDED, type DeviceView } from './fencing.js'
 import { type Journal } from '../../log/journal.js'
 import { type Log } from '../../log/log.js'
 import { type Members } from './members.js'
+import type { Membership } from '../../membership/membership.js'
 import { type Admission } from './admission.js'
 import { type Liveness } from './liveness.js'
 import type { Vector } from '../../log/version-vector.js'
@@ -33,6 +34,7 @@ export interface RosterParts {
   journal: Journal
   engine: DriveEngine
   members: Members
+  membership: Membership
   fencing: Fencing
   liveness: Liveness
   admission: Admission
@@ -54,6 +56,7 @@ export class Roster {
 
   /** Ends the logs that no device should wait for any longer. Call it regularly while this device may write. */
   review(): void {
+    this.#endRemoved()
     this.#setAside()
     this.#countAgain()
     this.#endRefused()
@@ -99,13 +102,26 @@ export class Roster {
   /** The devices that finality waits for, those that may write and are not away, as lists of their incarnations. */
   awaited(): number[][] {
     const { fencing, members } = this.#p
-    const devices = members
-      .writers()
+    const devices = [...members.writers(), ...members.removedWriters()]
       .filter((c) => !fencing.isGone(c.device))
       .map((c) => c.device)
     // Welcomed devices whose certificate has not arrived yet.
-    for (const device of fencing.welcomed()) if (!members.get(device)) devices.push(device)
+    for (const device of fencing.welcomed()) if (!members.author(device)) devices.push(device)
     return devices.map((device) => this.#incarnationsOf(device).filter((inc) => !fencing.isEnded(inc)))
+  }
+
+  /**
+   * A removal record limits the log of a device at once. It is waited for until it is set aside like any other: by then
+   * all members have stated what they have of it, and any concurrent removal is known.
+   */
+  #endRemoved(): void {
+    const { members, membership, fencing, journal } = this.#p
+    const devices = [...members.removedWriters().map((c) => c.device), ...fencing.welcomed()]
+    for (const device of devices) {
+      if (membership.standing.includes(device) || fencing.isAway(device)) continue
+      this.#end(device, false, [device])
+      journal.commit()
+    }
   }
 
   /** Sets aside the devices that have been silent for `afterMs`, if entries have waited as long to become final. */

@@ -5,6 +5,7 @@ import type { KnownBackend, ObjectTable } from '../object-table.js'
 import { BackendError, faultOf, type Backend, type Credentials, type Fault } from './backend.js'
 import { loadModule, parseAddress } from './load.js'
 import { Signal } from '../../util/signal.js'
+import type { EpochKey } from '../../keys/epochs.js'
 
 export type RequestKind = 'put' | 'read' | 'list' | 'remove'
 export interface Trouble {
@@ -15,17 +16,16 @@ export interface Trouble {
 
 const AD = Buffer.from('dfs backend credentials 1\0')
 
-/** `key`: 32 bytes. */
-export function sealCredentials(key: Buffer, credentials: Credentials): Buffer {
+export function sealCredentials(key: EpochKey, credentials: Credentials): Buffer {
   return sealRandom(key, Buffer.from(JSON.stringify(credentials)), AD)
 }
 
-export function openCredentials(key: Buffer, sealed: Buffer): Credentials {
+export function openCredentials(key: EpochKey, sealed: Buffer): Credentials {
   return JSON.parse(openRandom(key, sealed, AD).toString()) as Credentials
 }
 
 export class Providers {
-  readonly #key: Buffer
+  readonly #key: EpochKey
   readonly #abort = new AbortController()
   readonly #known = new Map<number, KnownBackend>()
   readonly #opened = new Map<number, Promise<Backend>>()
@@ -36,8 +36,8 @@ export class Providers {
   /** Emitted when `trouble` changes. */
   readonly troubled = new Signal()
 
-  /** `key` seals credentials, 32 bytes. */
-  constructor(key: Buffer) {
+  /** `key` seals credentials. */
+  constructor(key: EpochKey) {
     this.#key = key
   }
 

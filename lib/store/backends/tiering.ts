@@ -31,6 +31,7 @@ import { tryBackend } from './probe.js'
 import { Providers, sealCredentials } from './providers.js'
 import { RemoteSegments } from './remote-segments.js'
 import { backoffMs } from './retry.js'
+import type { EpochKey } from '../../keys/epochs.js'
 
 /** Default size limit of the local copies. */
 export const CACHE_BYTES = 10 * 2 ** 30
@@ -52,7 +53,7 @@ const BATCH_ROWS = 2000
 export interface TieringHost {
   readonly dir: string
   readonly db: Database
-  readonly keys: { readonly backendKey: Buffer }
+  readonly keys: { readonly backendKey: EpochKey }
   readonly store: SegmentStore
   readonly chunks: ChunkTable
   readonly journal: { touched(): void; durable(): Promise<void>; readonly stopped: Error | null }

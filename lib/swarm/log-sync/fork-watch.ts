@@ -61,7 +61,7 @@ export class ForkWatch {
     const { log: held, replica, members, device } = this.#p.drive
     const isKnown = replica.forks.has(log)
     // Of whom may not write nothing is taken anyway, and nothing kept.
-    if ((headers.length > 1 && isKnown) || !members.get(log.device)) return
+    if ((headers.length > 1 && isKnown) || !members.author(log.device)) return
     const inc = this.#p.find(log)
     let ours = inc < 0 ? undefined : held.stored(inc, seq, 1)[0]?.signed
     // The peer has dropped the entry that differs. Its next one names another hash than that of ours.
@@ -81,7 +81,7 @@ export class ForkWatch {
 
   #proven(log: LogName, proof: Forked): void {
     const { log: held, replica, journal, members } = this.#p.drive
-    this.#p.notice(`the device ${members.get(log.device)?.name ?? ''} (${encodeZ32(log.device)}) has written two conflicting versions of its log (entry ${headerIn(proof.other).seq}): its store was copied or restored from a backup, or the device is misbehaving`)
+    this.#p.notice(`the device ${members.author(log.device)?.name ?? ''} (${encodeZ32(log.device)}) has written two conflicting versions of its log (entry ${headerIn(proof.other).seq}): its store was copied or restored from a backup, or the device is misbehaving`)
     // Others may have taken something of it and name it, though nothing of it comes here.
     const inc = held.index(log.incarnation, log.device)
     // It outlives this session; and what is told to others is durable here.

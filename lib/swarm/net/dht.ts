@@ -21,7 +21,7 @@ import { within } from '../../util/wait.js'
 import { Allowance } from './token-bucket.js'
 import { FrameGuard } from './frame-guard.js'
 import type { Role } from './handshake.js'
-import type { Meeting } from './link.js'
+import type { Circle, Meeting } from './link.js'
 import { HastySwarm } from './patched-hyperswarm.js'
 import { Relay, relayUser } from './relay.js'
 import { positionOf, UdxStream } from './udx-stream.js'
@@ -47,6 +47,8 @@ export interface DhtOptions {
   bootstrap: string[] | undefined
   host: string | undefined
   meeting: Meeting | undefined
+  /** Its topic must stay the same. */
+  circle(): Circle | undefined
   hasLinks(): boolean
   /** Public keys of devices that may relay: those that are linked, and not through others. */
   relays(): Buffer[]
@@ -66,6 +68,8 @@ export class Dht {
   readonly #known = new BoundedMap<string, true>(MAX_CONNECTIONS)
   readonly #joined = new Set<string>()
   readonly #allowance = new Allowance(2 * MAX_DHT_HANDSHAKES_PER_S, MAX_DHT_HANDSHAKES_PER_S)
+  /** Lookups of the topic on behalf of strangers. */
+  readonly #lookups = new Allowance(2, 1 / 30)
   readonly #refreshTimer = new Alarm(systemTimers)
   #refreshMs = FIRST_REFRESH_MS
   #isClosed = false
@@ -73,7 +77,8 @@ export class Dht {
   constructor(options: DhtOptions) {
     this.#options = options
     const { device, topic, proofKey, bootstrap, host, meeting, relays } = options
-    const user = relayUser(proofKey)
+    const circle = options.circle()
+    const user = relayUser(circle?.proofKey ?? proofKey)
     this.#dht = new DHT({ keyPair: user, ...(bootstrap && { bootstrap }), ...(host !== undefined && isIPv4(host) && { host }) })
     this.#relay = new Relay(this.#dht, user.publicKey)
     // `isForced`: without one it came to nothing.
@@ -85,7 +90,9 @@ export class Dht {
     // a small DHT; without it, after 68 s.
     this.#dht.fullyBootstrapped().then(() => this.#dht._updateNetworkState(true)).catch(() => {})
     this.#swarm.on('connection', (stream, info) => this.#connected(stream, info))
-    this.#discovery = this.#swarm.join(topic, { server: meeting?.side !== 'visitor', client: meeting?.side !== 'host' })
+    // Those who join, or were away, know only the first topic.
+    if (circle) this.#swarm.join(topic, { server: true, client: false })
+    this.#discovery = this.#swarm.join(circle ? Buffer.from(circle.topic) : topic, { server: meeting?.side !== 'visitor', client: meeting?.side !== 'host' })
     this.#refreshLater()
   }
 
@@ -148,12 +155,23 @@ export class Dht {
         this.#options.onRefused('too many to be relayed')
         return true
       }
+      if (this.#isStranger(b4a.toString(publicKey, 'hex'))) {
+        this.#options.onRefused('not a member')
+        // A device that another member has enrolled is announced under the current topic.
+        if (this.#lookups.take()) this.#discovery.refresh().catch(() => {})
+        return true
+      }
       if (!this.#known.has(b4a.toString(publicKey, 'hex')) && (server._connects.size > MAX_DHT_HANDSHAKES || !this.#allowance.take())) {
         this.#options.onRefused('too many handshakes over the DHT')
         return true
       }
       return inner(publicKey, payload, address)
     }
+  }
+
+  #isStranger(name: string): boolean {
+    const circle = this.#options.circle()
+    return circle !== undefined && !circle.devices.includes(name) && !circle.keys.includes(name) && !this.#swarm.peers.get(name)?.topics.length
   }
 
   #connected(stream: SecretStream, info: { attempts: number }): void {

@@ -35,6 +35,20 @@ export interface NetOptions {
   hello: () => Uint8Array
   /** Set if this is the meeting place of an invitation, not the network of a drive. */
   meeting?: Meeting | undefined
+  circle?: Circle | undefined
+}
+
+/**
+ * The members of a drive whose original keys have been removed. A removed device still knows `topic` and `proofKey` of NetOptions, so
+ * anybody else is a stranger: it is told no addresses, and gets no answer on the DHT unless it is announced under this topic.
+ */
+export interface Circle {
+  /** Public keys in hex. The devices are dialed by their keys, because one that was away does not know the topic. */
+  devices: string[]
+  keys: string[]
+  /** Of the current epoch. */
+  topic: Uint8Array
+  proofKey: Uint8Array
 }
 
 /**

@@ -17,7 +17,7 @@ import { copyInto } from '../../util/block-pool.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { parseAddress } from './address.js'
 import { bytesAt, giveBack, makeLentMemory, type LentMemory } from './shared-messages.js'
-import type { Link, MeetingPlace, NetOptions, NetStatus, Priority, Via } from './link.js'
+import type { Circle, Link, MeetingPlace, NetOptions, NetStatus, Priority, Via } from './link.js'
 import type { LaneIndex } from './packet.js'
 import { giveable, Outbox, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 
@@ -52,6 +52,7 @@ export class Net {
   #worker: Worker | undefined
   #state: State = 'starting'
   #port = 0
+  #circle: Circle | undefined
   #ready: Promise<void> | undefined
   #settleReady: { resolve(): void; reject(error: Error): void } | undefined
   #closing: Promise<void> | undefined
@@ -65,6 +66,7 @@ export class Net {
   constructor(options: NetOptions) {
     for (const address of [...(options.peers ?? []), ...(options.bootstrap ?? []), ...(options.kept ?? []).flatMap((k) => k.addresses)]) parseAddress(address)
     this.#options = options
+    this.#circle = options.circle
     this.#addresses = [...(options.peers ?? [])]
     this.#out = new Outbox((list, transfer) => this.#worker?.postMessage(list, transfer))
     this.#start()
@@ -126,6 +128,11 @@ export class Net {
     this.#out.push({ type: 'doors', doors })
   }
 
+  setCircle(circle: Circle | undefined): void {
+    this.#circle = circle
+    this.#out.push({ type: 'circle', circle })
+  }
+
   get links(): Link[] { return [...this.#links.values()] }
 
   /** Undefined while the network's thread is not there. */
@@ -172,7 +179,7 @@ export class Net {
       device: { publicKey: Uint8Array.from(device.publicKey), secretKey: Uint8Array.from(device.secretKey) },
       driveId: Uint8Array.from(driveId), topic: Uint8Array.from(topic), proofKey: Uint8Array.from(proofKey),
       port: this.#port || (port ?? 0), host, peers: this.#addresses, kept: this.#options.kept ?? [], bootstrap, tcp: tcp ?? true, dht: dht ?? true, mdns: mdns ?? true,
-      members: members ? this.#members : undefined, httpSocket, meeting, lent: meeting ? undefined : makeLentMemory(),
+      members: members ? this.#members : undefined, httpSocket, meeting, circle: this.#circle, lent: meeting ? undefined : makeLentMemory(),
     }
     let worker: Worker
     try {

@@ -1,6 +1,6 @@
 /** What the main thread and the network's thread say to each other. Bytes are transferred, copies, or lie in lent memory (shared-messages.ts). */
 import type { LentMemory, Place } from './shared-messages.js'
-import type { Meeting, NetStatus, Via } from './link.js'
+import type { Circle, Meeting, NetStatus, Via } from './link.js'
 import type { Door } from './meeting-doors.js'
 import type { LaneIndex } from './packet.js'
 
@@ -21,6 +21,7 @@ export interface NetSetup {
   /** Where members look for those of other devices; undefined: there are none. */
   members: { peer: string; path: string }[] | undefined
   httpSocket: string | undefined
+  circle: Circle | undefined
   meeting: Meeting | undefined
   /** For large messages that come. */
   lent: LentMemory | undefined
@@ -37,6 +38,7 @@ export type ToWorker =
   | { type: 'accept'; link: number; stream: number; path: string | undefined }
   | { type: 'hello'; id: number; bytes: Uint8Array }
   | { type: 'peer'; address: string }
+  | { type: 'circle'; circle: Circle | undefined }
   /** All meeting places that share the port from now on. */
   | { type: 'doors'; doors: Door[] }
   | { type: 'status'; id: number }

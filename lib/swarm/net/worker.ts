@@ -5,6 +5,7 @@
  * Owns: transports, dialer, switchboard, all connections, and the numbers by
  * which the main thread knows those in use.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import sodium from 'sodium-native'
 import { MESSAGE_COST_BYTES } from '../../limits.js'
 import { giveWay } from '../../util/give-way.js'
@@ -18,7 +19,7 @@ import { FileRanges } from './file-ranges.js'
 import type { FrameGuard } from './frame-guard.js'
 import { HttpRelay } from './http-relay.js'
 import { Lender } from './shared-messages.js'
-import type { NetStatus, Via } from './link.js'
+import type { Circle, NetStatus, Via } from './link.js'
 import { Mdns } from './mdns.js'
 import { DOOR_HOST, MeetingDoors } from './meeting-doors.js'
 import { MemberStreams } from './member-streams.js'
@@ -36,6 +37,8 @@ const TICK_MS = 1000
 const LATE_MS = 3000
 /** For another process with our key to read our greeting. */
 const TWIN_MS = 1000
+/** For membership records to leave before the DHT restarts under a new topic. */
+const RECORDS_MS = 1000
 /** For byes to leave. */
 const GOODBYE_MS = 200
 /** The main thread hears of what was sent in lumps of so much while more is to be sent: it is woken by each word. */
@@ -57,6 +60,9 @@ class Network implements ConnOwner {
   readonly #book: AddressBook
   readonly #members: MemberStreams | undefined
   #dht: Dht | undefined
+  #circle: Circle | undefined
+  /** Restarts of the DHT, one at a time. */
+  #dhtRestart = Promise.resolve()
   #mdns: Mdns | undefined
   readonly #instance = Buffer.alloc(16)
   readonly #device: { publicKey: Buffer; secretKey: Buffer }
@@ -82,6 +88,7 @@ class Network implements ConnOwner {
 
   constructor(setup: NetSetup, dht: DhtModule | undefined, post: (list: FromWorker[], transfer: ArrayBuffer[]) => void) {
     this.#setup = setup
+    this.#circle = setup.circle
     this.#dhtModule = dht
     this.lender = setup.lent && new Lender(setup.lent)
     if (setup.members) this.#members = new MemberStreams((peer) => this.#board.linkTo(peer))
@@ -163,6 +170,8 @@ class Network implements ConnOwner {
       case 'doors':
         this.#meetings.doors = message.doors
         return
+      case 'circle':
+        return this.#setCircle(message.circle)
       case 'status':
         return this.#out.push({ type: 'status', id: message.id, status: this.#status() })
       case 'stop':
@@ -195,13 +204,33 @@ class Network implements ConnOwner {
     return {
       instance: this.#instance,
       ended: this.#board.endedWith(conn.peer),
-      ...this.#own(),
+      ...(this.#isStranger(conn.peer) ? { port: 0, hosts: [] } : this.#own()),
       hello,
     }
   }
 
+  #isStranger(peer: Buffer): boolean {
+    return this.#setup.meeting !== undefined || this.#circle?.devices.includes(peer.toString('hex')) === false
+  }
+
+  #setCircle(circle: Circle | undefined): void {
+    const [before, now] = [this.#circle, circle].map((one) => one && Buffer.from(one.topic).toString('hex'))
+    this.#circle = circle
+    for (const conn of this.#numbers.keys()) if (this.#isStranger(conn.peer)) this.#book.unlinked(conn)
+    if (before === now) return this.#wantMembers()
+    this.#dhtRestart = this.#dhtRestart.then(async () => {
+      if (!this.#dhtModule) return
+      await sleep(RECORDS_MS, undefined, { ref: false })
+      await this.#dht?.close()
+      if (!this.#stopping) this.#startDht(this.#dhtModule)
+    })
+  }
+
+  #wantMembers(): void {
+    for (const name of this.#circle?.devices ?? []) if (name !== this.publicKey.toString('hex')) this.#dht?.want(Buffer.from(name, 'hex'), !this.#board.hasTcp(name))
+  }
+
   #own(): { port: number; hosts: string[] } {
-    if (this.#setup.meeting) return { port: 0, hosts: [] }
     return { port: this.#tcp.port, hosts: this.#setup.tcp ? ownAddresses(this.#setup.host) : [] }
   }
 
@@ -225,7 +254,7 @@ class Network implements ConnOwner {
 
   onUse(conn: Conn): void { this.#board.use(conn) }
   onLost(conn: Conn, linkId: Buffer): void { this.#board.lost(conn, linkId) }
-  onAddresses(conn: Conn, packet: Buffer): void { if (!this.#setup.meeting) this.#book.heard(conn, packet) }
+  onAddresses(conn: Conn, packet: Buffer): void { if (!this.#isStranger(conn.peer)) this.#book.heard(conn, packet) }
 
   onMessage(conn: Conn, lane: LaneIndex, { bytes, place }: Incoming): void {
     const link = this.#numbers.get(conn)
@@ -275,7 +304,7 @@ class Network implements ConnOwner {
     this.#links.set(link, conn)
     this.#numbers.set(conn, link)
     this.#out.push({ type: 'link', link, peer: Uint8Array.from(conn.peer), hello: Uint8Array.from(conn.greeting!.hello), handshakeHash: Uint8Array.from(conn.stream.handshakeHash!), reachedAt: this.#placesOf(conn).map(formatAddress), rttMs: conn.rttMs, ...this.#place(conn) })
-    if (!this.#setup.meeting) this.#book.linked(conn)
+    if (!this.#isStranger(conn.peer)) this.#book.linked(conn)
   }
 
   #linkClosed(conn: Conn, reason: string): void {
@@ -290,7 +319,7 @@ class Network implements ConnOwner {
   #peerChanged(peer: Buffer): void {
     const name = peer.toString('hex')
     const hasTcp = this.#board.hasTcp(name)
-    if (!this.#setup.meeting) this.#dht?.want(peer, !hasTcp)
+    if (!this.#isStranger(peer)) this.#dht?.want(peer, !hasTcp)
     if (!hasTcp) this.#dialer.peerChanged(name)
   }
 
@@ -299,7 +328,7 @@ class Network implements ConnOwner {
   }
 
   #learn(address: Address, peer: Buffer): void {
-    if (this.#setup.tcp && !this.#setup.meeting) this.#dialer.add(address, 'peer', peer.toString('hex'))
+    if (this.#setup.tcp && !this.#isStranger(peer)) this.#dialer.add(address, 'peer', peer.toString('hex'))
   }
 
   /** Where the device may be reached over TCP: where it was, then what it tells, then where it is seen from here. */
@@ -344,12 +373,14 @@ class Network implements ConnOwner {
       bootstrap,
       host,
       meeting,
+      circle: () => this.#circle,
       proofKey: this.member.proofKey,
       hasLinks: () => this.#board.links > 0,
-      relays: () => [...this.#numbers.keys()].filter((conn) => this.#place(conn).via !== 'relayed').map((conn) => conn.peer),
+      relays: () => [...this.#numbers.keys()].filter((conn) => this.#place(conn).via !== 'relayed' && !this.#isStranger(conn.peer)).map((conn) => conn.peer),
       onStream: (stream, guard, origin) => this.#connect(stream, guard, { transport: 'udx', ...origin }),
       onRefused: (reason) => this.#refuse(reason),
     })
+    this.#wantMembers()
   }
 
   #tellSent(): void {

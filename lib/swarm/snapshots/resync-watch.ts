@@ -45,6 +45,8 @@ export class AnewWatch {
   readonly #others = new Map<Peer, LogName>()
   /** Only theirs is taken. */
   #givesWay = false
+  /** This device has entries of a removed device that do not count. Only a peer without any can give metadata. */
+  #hasRejected = false
   /** No peer has the entry after this one. Only a peer that is past it can give metadata. */
   #lacking: { log: LogName; seq: number } | undefined
   /** While a snapshot is taken. */
@@ -68,10 +70,24 @@ export class AnewWatch {
   get isImminent(): boolean {
     const { keys, replica, mayBeginResync } = this.#p.drive
     if (!keys.canWrite || replica.isAnother) return false
+    if (this.#mustDropRejected()) return true
     return [...this.#p.peers.keys()].some((peer) => {
       return this.#goesOnWithoutUs(peer) && (this.#taking ? this.#mayGive(peer) : mayBeginResync === true)
     })
   }
+
+  /**
+   * Whether a peer is a full device whose word counts. One that has rejected entries may be repeating what the removed
+   * device has told it, so only devices like itself believe it.
+   */
+  isWriter(peer: Peer): boolean {
+    const { certificate, hello } = this.#p.peers.get(peer) ?? {}
+    return certificate?.role === 'full' && (!hello!.standing?.hasRejected || this.#p.drive.replica.removedLogs.hasRejected)
+  }
+
+  #hasNoRejected(peer: Peer): boolean { return this.isWriter(peer) && !this.#p.peers.get(peer)!.hello.standing?.hasRejected }
+
+  #mustDropRejected(): boolean { return this.#p.drive.replica.removedLogs.hasRejected && [...this.#p.peers.keys()].some((peer) => this.#hasNoRejected(peer)) }
 
   up(peer: Peer): void {
     const isEarly = this.#p.drive.timers.nowMs() - this.#sinceMs < LAGS_MS
@@ -105,18 +121,21 @@ export class AnewWatch {
     this.#endedAs = this.#p.drive.log.incarnationId(this.#p.drive.journal.incarnation)
     this.#isEnded = [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
     this.#givesWay = this.#apartFrom() !== undefined
+    this.#hasRejected = this.#mustDropRejected()
     for (const peer of this.#p.peers.keys()) this.up(peer)
     this.#p.drive.beginResync!(this.#taking, (text) => this.#p.notice(text))
   }
 
   /** Whose metadata is taken in place of ours. What was kept from before does not say that this device begins anew. */
   #mayGive(peer: Peer): boolean {
-    const { certificate, hello } = this.#p.peers.get(peer)!
+    const { hello } = this.#p.peers.get(peer)!
+    const isWriter = this.isWriter(peer)
+    if (this.#hasRejected) return this.#hasNoRejected(peer)
     // Nobody counts on anything that it has said: also what a storage device keeps will do.
-    if (this.#p.drive.replica.isAnother) return certificate?.role === 'full' || hello.kind === 'storage'
-    if (this.#givesWay) return this.#others.has(peer) && certificate?.role === 'full'
+    if (this.#p.drive.replica.isAnother) return isWriter || hello.kind === 'storage'
+    if (this.#givesWay) return this.#others.has(peer) && isWriter
     if (this.#isEnded) return this.#goesOnWithoutUs(peer)
-    return certificate?.role === 'full' && (!this.#lacking || this.#p.holds(peer, this.#lacking.log, this.#lacking.seq + 1))
+    return isWriter && (!this.#lacking || this.#p.holds(peer, this.#lacking.log, this.#lacking.seq + 1))
   }
 
   /**
@@ -125,8 +144,8 @@ export class AnewWatch {
    */
   #goesOnWithoutUs(peer: Peer): boolean {
     const { log, journal, replica, keys, device } = this.#p.drive
-    const { link, hello: { view }, certificate } = this.#p.peers.get(peer)!
-    if (certificate?.role !== 'full' || !view) return false
+    const { link, hello: { view } } = this.#p.peers.get(peer)!
+    if (!this.isWriter(peer) || !view) return false
     const id = this.#endedAs ?? log.incarnationId(journal.incarnation)
     if (keys.canWrite ? !view.ended.some((e) => e.equals(id)) : !replica.roster?.isApartFrom(view)) return false
     const own = replica.roster?.view
@@ -137,7 +156,7 @@ export class AnewWatch {
 
   /** Somebody with the other history who can give it. */
   #apartFrom(): [Peer, LogName] | undefined {
-    return [...this.#others].find(([peer]) => this.#p.peers.get(peer)?.certificate?.role === 'full')
+    return [...this.#others].find(([peer]) => this.isWriter(peer))
   }
 
   #why(): string | undefined {
@@ -155,6 +174,7 @@ export class AnewWatch {
     this.#stuck = since
     const isApart = !drive.keys.canWrite && [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
     this.#apartSinceMs = isApart ? this.#apartSinceMs ?? nowMs : undefined
+    if (this.#mustDropRejected()) return 'this device has received changes from a removed device after its removal'
     const must = replica.mustBeginAnew
     if (must !== undefined) return must
     const apart = this.#apartFrom()

@@ -6,9 +6,8 @@ import { adopt, resync } from '../../../lib/join/resync.js'
 import { becomeMember } from '../../../lib/join/join.js'
 import { SnapshotIntake, type Linked } from '../../../lib/swarm/snapshots/download.js'
 import type { Inbox } from '../../../lib/replica/inbox.js'
-import { certify } from '../../../lib/keys/certificate.js'
 import { anotherDevice, deviceFromSeed, newIncarnation, type Device } from '../../../lib/keys/device.js'
-import type { DriveKeys } from '../../../lib/keys/derive.js'
+import { DriveKeys } from '../../../lib/keys/derive.js'
 import { fromMs, type Clock, type Timers } from '../../../lib/clock.js'
 import type { LocalChunk } from '../../../lib/log/ops.js'
 import { ASIDE_AFTER_MS } from '../../../lib/limits.js'
@@ -37,6 +36,10 @@ import { metadataHostOf, swarmHostOf, type Restarts } from '../../../lib/assembl
 import { Lifetime } from '../../../lib/util/lifetime.js'
 import { NO_DIR, simPlatform } from './platform.js'
 import { KNOWN } from '../../../lib/replica/members/features.js'
+import { Membership } from '../../../lib/membership/membership.js'
+import { JoiningLinks, joinerCertificate, joinerHello, type Joiner } from '../../../lib/join/joining-links.js'
+import { certify } from '../../../lib/keys/certificate.js'
+import type { KeyKind } from '../../../lib/keys/capability.js'
 
 /** Sealed bytes of each log that are kept: little, so that logs are truncated. */
 export const KEEP_LOG_BYTES = 4096
@@ -67,6 +70,7 @@ interface Session {
   db: SimDatabase
   store: SimStore | SimSegments
   chunks: ChunkTable
+  membership: Membership
   replica: Replica
   inbox: Inbox
   peers: Peers
@@ -76,7 +80,7 @@ interface Session {
   drive: SimDrive | undefined
 }
 
-interface Joining { timers: Timers & { stop(): void }; db: SimDatabase; linked: Linked & { links: SimLink[] } }
+interface Joining { timers: Timers & { stop(): void }; db: SimDatabase; joiner: Joiner; linked: Linked & { links: SimLink[] } }
 
 /** Between one index and the other. */
 interface Exchanging { timers: Timers & { stop(): void }; db: SimDatabase }
@@ -106,7 +110,7 @@ export class SimDevice {
   constructor(world: World, name: string, keys = world.keys) {
     this.world = world
     this.name = name
-    this.keys = keys
+    this.keys = DriveKeys.fromCapability(keys.capability())
     this.device = deviceFromSeed(blake.blake3(`device ${name}`), newIncarnation())
   }
 
@@ -214,7 +218,7 @@ export class SimDevice {
       this.notices.push(text)
       world.noticed(this, text)
     }
-    this.state = { is: 'on', at: { life, timers, db, store, chunks, replica, inbox, peers, placement, drive } }
+    this.state = { is: 'on', at: { life, timers, db, store, chunks, membership: disk.membership, replica, inbox, peers, placement, drive } }
     world.trace(`${this.name} boots: next op ${journal.nextOpCounter}, entry ${log.head(journal.incarnation).seq}`)
     for (const [inc, seq] of log.heads()) {
       const placed = timelineOf(engine).tail.filter((e) => e.inc === inc)
@@ -257,9 +261,16 @@ export class SimDevice {
     db.setMeta('joining', 1)
     db.setMeta('device_name', this.name)
     const linked: Joining['linked'] = { onLink: () => {}, links: [] }
-    this.state = { is: 'joining', at: { timers, db, linked } }
-    const intake = new SnapshotIntake(db, linked, this.keys, timers, {})
-    intake.run().then(() => becomeMember(db, this.device, this.#certificate())).then(() => {
+    const { keys, device, name, clock } = this
+    const joiner = { keys, device, name, timers, membership: new Membership({ db, keys, device, clock }) }
+    this.state = { is: 'joining', at: { timers, db, joiner, linked } }
+    const links = new JoiningLinks(linked, joiner)
+    const taking = new SnapshotIntake(db, links, this.keys, timers, {}).run()
+    links.start()
+    taking.then(() => {
+      joiner.membership.saveTo(db)
+      return becomeMember(db, this.device, joinerCertificate(joiner))
+    }).then(() => {
       if (this.state.is !== 'joining' || this.state.at.db !== db) return
       this.isMember = true
       this.#down()
@@ -307,6 +318,10 @@ export class SimDevice {
     this.leave()
     this.device = anotherDevice(this.device, newIncarnation(), newIncarnation())
     this.boot()
+  }
+
+  enroll(node: SimNode, role: KeyKind): void {
+    this.s.peers.announce(certify(this.keys, { device: node.publicKey, role, name: node.name }))
   }
 
   /** The disk as it was at an earlier time. */
@@ -379,11 +394,8 @@ export class SimDevice {
 
   hello(): Buffer {
     if (this.state.is === 'on') return Buffer.from(this.state.at.peers.hello())
-    return Buffer.from(writeHello({ kind: this.keys.kind, name: this.name, certificate: this.#certificate(), features: KNOWN }))
-  }
-
-  #certificate(): Buffer | undefined {
-    return this.keys.canWrite ? certify(this.keys, { device: this.publicKey, role: 'full', name: this.name }) : undefined
+    if (this.state.is === 'joining') return joinerHello(this.state.at.joiner)
+    return writeHello({ kind: this.keys.kind, name: this.name, certificate: joinerCertificate(this), features: KNOWN })
   }
 
   #linkUp(peer: string): void {

@@ -18,11 +18,12 @@ import { openDisk } from '../../../lib/assembly/disk.js'
 import { assembleStorage } from '../../../lib/assembly/storage.js'
 import { Lifetime } from '../../../lib/util/lifetime.js'
 import { NO_DIR, simPlatform } from './platform.js'
+import type { Membership } from '../../../lib/membership/membership.js'
 
 /** Little, so that snapshots are renewed. */
 const RENEW_BYTES = 4096
 
-interface Session { life: Lifetime; timers: Timers & { stop(): void }; db: SimDatabase; store: SimSegments; chunks: ChunkTable; sealed: SealedReplica; peers: Peers; garbageCollector: GarbageCollector }
+interface Session { life: Lifetime; timers: Timers & { stop(): void }; db: SimDatabase; store: SimSegments; chunks: ChunkTable; sealed: SealedReplica; membership: Membership; peers: Peers; garbageCollector: GarbageCollector }
 
 export class SimKeeper implements SimNode {
   readonly name: string
@@ -68,7 +69,7 @@ export class SimKeeper implements SimNode {
     journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
     const peers = new Peers(swarmHost)
     peers.onNotice = (text) => world.noticed(this, text)
-    this.live = { life, timers, db, store, chunks, sealed, peers, garbageCollector }
+    this.live = { life, timers, db, store, chunks, sealed, membership: disk.membership, peers, garbageCollector }
     world.onKeeperBoot(this)
     world.trace(`${this.name} boots`)
     world.net.add(this.name, {

@@ -50,7 +50,7 @@ export function simPlatform(
     redoPath: undefined,
     makeSpace: () => endlessSpace(freeBytes),
     makeSealPool: (keys) => {
-      const sealer = new ChunkSealer(keys.contentKey(), keys.contentHashKey(), keys.driveId, keys.epoch)
+      const sealer = new ChunkSealer(keys.forWorkers())
       return new SimPool(sealer, timers, () => world.below(world.graces!.jobMs)).asPool
     },
     // The simulated disk damages no chunk.

@@ -13,6 +13,7 @@ import type { RecordRun, SegmentRecord } from '../../../lib/store/segments/batch
 import type { Place, SegmentStore } from '../../../lib/store/segments/segments.js'
 import type { SimDisk } from './disk.js'
 import { Signal } from '../../../lib/util/signal.js'
+import type { WorkerKeys } from '../../../lib/keys/derive.js'
 
 /** A segment takes so many chunks: few, so that some are soon empty, or mostly dead. */
 const SEGMENT_CHUNKS = 4
@@ -132,6 +133,8 @@ export class SimPool {
     this.#timers = timers
     this.#jobMs = jobMs
   }
+
+  setKeys(keys: WorkerKeys): void { this.#sealer.setKeys(keys) }
 
   /** As SimSegments.asStore. */
   get asPool(): FlushHost['pool'] { return this as unknown as FlushHost['pool'] }

@@ -80,6 +80,7 @@ export class World {
   #dismissed: Dismissed[] = []
   /** Content that only a device had that was put back to a backup, or is gone. */
   readonly #excused = new Set<string>()
+  readonly #removed = new Set<SimDevice>()
   /** When devices dropped chunks that nothing there needed, by the chunks' ids. */
   readonly #dropped = new Map<string, Map<SimDevice, number>>()
 
@@ -349,6 +350,13 @@ export class World {
     for (const w of this.#written) if (!there.has(w.h) && (w.device === d || had.has(w.h))) this.#excused.add(w.h)
   }
 
+  /** A device was removed. Its content need not arrive. */
+  removed(d: SimDevice): void {
+    this.gone.add(d)
+    this.#removed.add(d)
+    this.count('removal')
+  }
+
   #onDisks(nodes: SimNode[]): Set<string> { return new Set(nodes.flatMap(({ disk }) => [...contentsOf(disk, disk.image), ...contentsOf(disk, disk.before)])) }
 
   close(): void {
@@ -365,7 +373,7 @@ export class World {
   // --- what must be true at the end ---------------------------------------
 
   /** Whether nobody need have the chunk: a liar has made it, or it was lost with a device, or with what a backup lacks. */
-  isExcused(h: string): boolean { return this.#excused.has(h) || this.#written.some((w) => w.h === h && this.liars.has(w.device)) }
+  isExcused(h: string): boolean { return this.#excused.has(h) || this.#written.some((w) => w.h === h && (this.liars.has(w.device) || this.#removed.has(w.device))) }
 
   /** Every write that was acknowledged is there, unless somebody who saw it took it away. */
   checkSynced(): void {

@@ -1,7 +1,7 @@
 /** Verifies copies of keys, and keeps track of whether the drive has a checked copy of a full key. */
 import type { KeyCheck } from '../api/keys.js'
 import { isDfsError, NO_MAJORITY } from '../errors.js'
-import type { KeyIdentifier } from './identify-key.js'
+import type { KeyIdentifier } from './member-keys.js'
 
 /** The parts of a device that can read the drive. */
 export interface KeyRecordHost {

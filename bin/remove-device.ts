@@ -1,0 +1,83 @@
+/** `dfs devices remove`: explains what a removal does, asks, and reports which devices have heard of it. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { DeviceStatus, DriveApi, MemberName, RemovalPlan } from '../lib/api.js'
+import { listFiles } from '../lib/placement/last-copy.js'
+import { askYesOrNo, canAsk } from './ask.js'
+import { usage, type Context } from './context.js'
+import { findDevice, SHOWN_CHARS } from './find-device.js'
+import { writeJson, writeLine } from './output.js'
+
+export interface RemoveCommandOptions {
+  yes?: boolean
+  force?: boolean
+  json?: boolean
+}
+
+/** Connected devices take the removal and connect again within about a second. */
+const RECONNECT_MS = 10_000
+const POLL_MS = 100
+
+export async function removeDevice(context: Context, given: string, options: RemoveCommandOptions): Promise<void> {
+  const drive = await context.drive()
+  const id = await findMember(drive, given)
+  const isForced = options.force === true
+  const plan = await drive.planRemoval(id, { isForced })
+  if (!options.yes || !options.json) process.stderr.write(`${describe(plan).join('\n')}\n`)
+  if (!options.yes && !canAsk()) throw usage('a removal cannot be undone; add --yes to confirm')
+  if (!options.yes && !(await askYesOrNo(`Remove ${label(plan.removed[0])}?`)))
+    return context.say('Nothing was removed.')
+  const connected = (await drive.devices()).filter(({ isConnected }) => isConnected)
+  const removed = await drive.removeDevice(id, { isForced })
+  const hasFullKey = (await drive.memberKeys()).some(({ role }) => role === 'full')
+  const endsFullKey = removed.some(({ isKey, role }) => isKey && role === 'full')
+  const key = endsFullKey && !hasFullKey ? await drive.key('full') : undefined
+  const uninformed = await awaitInformed(drive, connected)
+  if (options.json) return writeJson({ ...plan, removed, key, uninformed: uninformed.map(({ device }) => device) })
+  context.say(`Removed ${label(removed[0])}. From now on, this device encrypts with a new secret.`)
+  if (uninformed.length > 0)
+    context.say(
+      `These devices have not heard of it yet: ${uninformed.map(({ name }) => name).join(', ')}. Start them soon.`,
+    )
+  if (key === undefined) return
+  context.say('Your copies of the key no longer work. Save this new one, or print another with dfs key --print:')
+  await writeLine(key)
+}
+
+async function findMember(drive: DriveApi, given: string): Promise<string> {
+  const keys = (await drive.memberKeys()).map(({ id, name, role }): DeviceStatus => ({
+    device: id,
+    name,
+    role,
+    isThisDevice: false,
+    isConnected: false,
+    isAway: false,
+    lastSeenMs: null,
+  }))
+  return (await findDevice({ devices: async () => [...(await drive.devices()), ...keys] }, given)).id
+}
+
+function label({ id, name }: MemberName): string {
+  return `${name} (${id.slice(0, SHOWN_CHARS)})`
+}
+
+function describe({ removed: [target, ...others], added, onlyThere, notices }: RemovalPlan): string[] {
+  const list = (members: MemberName[]): string => members.map(label).join(', ')
+  return [
+    `${label(target)} will be unable to read new data or to change the drive. It keeps what it has already.`,
+    ...(others.length > 0 ? [`It has these keys, which are removed with it: ${list(others)}.`] : []),
+    ...(added.length > 0 ? [`It has added these members, which stay unless you remove them: ${list(added)}.`] : []),
+    ...(onlyThere.files > 0 ? [`No remaining device is known to have ${listFiles(onlyThere)}.`] : []),
+    ...notices,
+  ]
+}
+
+/** A member connects again only after it has stored the removal. Returns the members that have not. */
+async function awaitInformed(drive: DriveApi, connected: readonly DeviceStatus[]): Promise<DeviceStatus[]> {
+  const endMs = performance.now() + RECONNECT_MS
+  for (;;) {
+    const absent = (await drive.devices()).filter((d) => !d.isThisDevice && !d.isConnected)
+    const isExpected = absent.some((d) => connected.some(({ device }) => device === d.device))
+    if (!isExpected || performance.now() > endMs) return absent
+    await sleep(POLL_MS)
+  }
+}

@@ -1,0 +1,49 @@
+/** Removing devices and keys from a drive (docs/reference/removal.md). */
+
+/** A device or a key. Both have ids of the same form. */
+export interface MemberName {
+  id: string
+  name: string
+  role: 'full' | 'read-only' | 'storage'
+  isKey: boolean
+}
+
+/** What a removal would do, and what the user has to consider. */
+export interface RemovalPlan {
+  /** The member itself, followed by those that go with it because it has their keys. */
+  removed: MemberName[]
+  /** Members that these have added after an earlier removal. They stay. */
+  added: MemberName[]
+  /** The files that no remaining device is known to have: how many, and the first paths. */
+  onlyThere: { files: number; paths: string[] }
+  /** Other consequences, and the credentials to replace, as text for people. */
+  notices: string[]
+}
+
+export interface RemoveOptions {
+  /** Proceed even if that accepts changes of a device that was removed earlier, or leaves no majority of voters. */
+  isForced?: boolean
+}
+
+/** Present in the status from the first removal on. */
+export interface MembershipStatus {
+  /** The number of removals so far. */
+  removals: number
+  /** Set if this device has been removed. `by` is a name. */
+  removed?: { by: string; atMs: number }
+}
+
+export interface MembersApi {
+  /** The keys with which a device can join. */
+  memberKeys(): Promise<MemberName[]>
+  /** Changes nothing. Throws like `removeDevice`. */
+  planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan>
+  /**
+   * Removes a device or a key, and begins to encrypt with a new secret. Resolves to the members that were removed, once
+   * that is durable on this device. Throws ENOENT for an unknown id, EINVAL for this device, and KEY_KIND without the
+   * full key.
+   */
+  removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]>
+  /** After members have removed each other: takes the side of the given device. ENOENT if it is not on another side. */
+  followDevice(id: string): Promise<void>
+}

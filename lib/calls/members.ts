@@ -1,0 +1,12 @@
+/** The rows of the call table for removing devices. A removal cannot be undone, so no token may request one. */
+import { arg, options, type Call } from './call.js'
+import { boolean, optional, text } from './fields.js'
+
+const removal = [arg('id', text), options({ isForced: optional(boolean) })] as const
+
+export const MEMBER_CALLS = {
+  memberKeys: { access: 'owner', isKeyless: true, survivesReopen: true, params: [] },
+  planRemoval: { access: 'owner', survivesReopen: true, params: [...removal] },
+  removeDevice: { access: 'owner', params: [...removal] },
+  followDevice: { access: 'owner', isKeyless: true, params: [arg('id', text)] },
+} satisfies Record<string, Call>

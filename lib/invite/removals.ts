@@ -1,0 +1,156 @@
+/** Carries out the user's request to remove a device or a key, and explains beforehand what it will do. */
+import type { MemberName, RemovalPlan, RemoveOptions } from '../api/members.js'
+import type { Backups } from '../backup/backups.js'
+import { fail } from '../errors.js'
+import type { DriveKeys } from '../keys/derive.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import { nameOf } from '../membership/member-keys.js'
+import type { Membership } from '../membership/membership.js'
+import type { Member } from '../membership/record.js'
+import { ancestors, Standing } from '../membership/standing.js'
+import type { OrderServices } from '../order/services/order-services.js'
+import { deviceKey, type DrivePlacement } from '../placement/drive-placement.js'
+import type { Replica } from '../replica/replica.js'
+import { listOf } from '../status/wording.js'
+import type { Tiering } from '../store/backends/tiering.js'
+import type { DriveNetwork } from '../swarm/host.js'
+
+export interface RemovalHost {
+  readonly keys: DriveKeys
+  readonly device: { readonly publicKey: Buffer }
+  readonly membership: Membership
+  readonly replica: Replica
+  readonly placement: Pick<DrivePlacement, 'copies'>
+  readonly order: Pick<OrderServices, 'checkRemoval' | 'remove'>
+  readonly tiering: Pick<Tiering, 'status'>
+  readonly backupJobs: Pick<Backups, 'list'>
+  readonly network: Pick<DriveNetwork, 'peers'> | null
+}
+
+export async function planRemoval(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<RemovalPlan> {
+  const { membership, placement, order, replica } = host
+  const removed = checked(host, id, options)
+  const isRemoved = (key: Buffer): boolean => removed.some((member) => member.key.equals(key))
+  const orderNotices = await order.checkRemoval(deviceKeysOf(removed), options)
+  replica.journal.end()
+  const onlyThere =
+    deviceKeysOf(removed).length === 0
+      ? { files: 0, paths: [] }
+      : await placement.copies.missingFrom(placement.copies.remaining().filter(({ key }) => !isRemoved(key)))
+  const staying = membership.members().filter(({ key }) => !isRemoved(key))
+  return {
+    removed: removed.map((member) => described(host, member)),
+    added: staying.filter(({ key }) => isAddedBy(host, key, isRemoved)).map((member) => described(host, member)),
+    onlyThere,
+    notices: [...deviceNotices(host, removed, staying), ...orderNotices, ...credentialNotices(host, removed)],
+  }
+}
+
+export async function removeDevice(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<MemberName[]> {
+  const { replica, order } = host
+  const removed = checked(host, id, options)
+  const names = removed.map((member) => described(host, member))
+  await order.checkRemoval(deviceKeysOf(removed), options)
+  await order.remove(deviceKeysOf(removed), () => replica.remove(checked(host, id, options)))
+  await replica.journal.durable()
+  return names
+}
+
+/** The members that go, starting with the one that `id` names. */
+function checked(host: RemovalHost, id: string, { isForced }: RemoveOptions): Member[] {
+  const { keys, device, membership, replica } = host
+  if (!keys.canWrite) throw fail('KEY_KIND', 'removing a device requires a device with the full key')
+  replica.journal.check()
+  const target = memberOf(host, deviceKey(id))
+  if (target.key.equals(device.publicKey))
+    throw fail('EINVAL', 'a device cannot remove itself; run dfs discard here, or remove it on another device')
+  if (replica.removedLogs.hasRejected && !membership.isRemoved && !isForced)
+    throw fail(
+      'EBUSY',
+      'this device has changes that a removed device made after its removal, and another removal would accept them; ' +
+        'sync with the device that removed it first, or use --force',
+    )
+  const removed = withOriginals(host, target)
+  if (removed.some(({ key }) => key.equals(device.publicKey)))
+    throw fail(
+      'EINVAL',
+      `${target.name} is a copy of this store and has this device's key; remove it on another device`,
+    )
+  return removed
+}
+
+function memberOf({ membership, network }: RemovalHost, key: Buffer): Member {
+  const member = membership.members().find((one) => one.key.equals(key))
+  if (member) return member
+  if (membership.standing.removalOf(key)) throw fail('ENOENT', 'that device or key has already been removed')
+  const guest = network?.peers().find((peer) => peer.device === encodeZ32(key))
+  if (guest) return { key, role: guest.keyKind ?? 'read-only', kind: 'certified', name: guest.name, knows: [] }
+  throw fail(
+    'ENOENT',
+    'no device or key of the drive has that id. To lock out a guest that is not connected, remove its key; dfs devices --keys lists them',
+  )
+}
+
+/** A store that was copied or restored has the key of the device that it came from. */
+function withOriginals({ membership, replica }: RemovalHost, target: Member): Member[] {
+  const members = membership.members()
+  for (let removed = [target]; ;) {
+    const going = membership.goingWith(removed)
+    const ids = going.flatMap(({ key }) => replica.settings.ofDevice(key, 'copy-of')?.split(' ') ?? [])
+    const more = members.filter(({ key }) => ids.includes(encodeZ32(key)) && !going.some((one) => one.key.equals(key)))
+    if (more.length === 0) return going
+    removed = [...going, ...more]
+  }
+}
+
+function deviceKeysOf(members: readonly Member[]): Buffer[] {
+  return members.filter(({ kind }) => kind !== 'key').map(({ key }) => key)
+}
+
+/** With its present name. */
+function described({ replica }: RemovalHost, member: Member): MemberName {
+  return { ...nameOf(member), name: replica.members.get(member.key)?.name ?? member.name }
+}
+
+function isAddedBy({ membership, keys }: RemovalHost, key: Buffer, isRemoved: (key: Buffer) => boolean): boolean {
+  const first = membership.records.find(({ grants }) => grants.some((grant) => grant.key.equals(key)))
+  if (!first || !isRemoved(first.author) || membership.standing.member(key)?.kind === 'certified') return false
+  return first.removed.length === 0 && !new Standing(ancestors(membership.records, first), keys.driveId).listed(key)
+}
+
+function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: readonly Member[]): string[] {
+  const { device, replica, network } = host
+  const peers = network?.peers() ?? []
+  const peerOf = (key: Buffer): (typeof peers)[number] | undefined =>
+    peers.find((peer) => peer.device === encodeZ32(key))
+  const others = staying.filter(({ key, kind }) => kind !== 'key' && !key.equals(device.publicKey))
+  const namesOf = (members: readonly Member[]): string[] => members.map((member) => described(host, member).name)
+  const absent = namesOf(others.filter(({ key }) => !peerOf(key) && !replica.settings.isDiscarded(key)))
+  const tooOld = namesOf(
+    others.filter(({ key, role }) => {
+      const features = peerOf(key)?.features ?? (role === 'storage' ? ['removal'] : replica.settings.known(key))
+      return !features.includes('removal') && !replica.settings.isDiscarded(key)
+    }),
+  )
+  const guests = peers
+    .filter(({ role, device: id }) => role === 'guest' && !removed.some(({ key }) => encodeZ32(key) === id))
+    .filter(({ keyKind }) => removed.some(({ kind, role }) => kind === 'key' && role === keyKind))
+    .map(({ name }) => name)
+  const about = (names: string[], text: string): string[] =>
+    names.length > 0 ? [`${listOf(names, names.length)}: ${text}`] : []
+  return [
+    ...about(absent, 'not connected. A device goes on trusting the removed one until it has connected to a member.'),
+    ...about(tooOld, 'not known to run a version of dfs that supports removal, and cannot sync until it does.'),
+    ...about(guests, 'a guest whose key may end. To keep it, enroll it first with dfs devices add.'),
+  ]
+}
+
+function credentialNotices({ tiering, backupJobs }: RemovalHost, removed: readonly Member[]): string[] {
+  if (deviceKeysOf(removed).length === 0) return []
+  const addresses = [tiering.status()?.address, ...backupJobs.list().map(({ address }) => address)]
+  const known = addresses.filter((address) => typeof address === 'string' && !address.startsWith('/'))
+  return [
+    'Replace the other credentials that were on the device: access keys of back ends and backups' +
+      `${known.length > 0 ? ` (this device uses ${known.join(', ')})` : ''}, tokens for other devices, and passwords in the drive's files.`,
+  ]
+}

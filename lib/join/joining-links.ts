@@ -1,0 +1,62 @@
+/** The links of a device that is joining. It takes the drive's membership records first, and then sees only members. */
+import type { Timers } from '../clock.js'
+import { certify } from '../keys/certificate.js'
+import type { DriveKeys } from '../keys/derive.js'
+import type { Membership } from '../membership/membership.js'
+import { KNOWN } from '../replica/members/features.js'
+import { readHello, writeHello } from '../swarm/hello.js'
+import { MemberGate } from '../swarm/member-gate.js'
+import type { Link } from '../swarm/net/link.js'
+import type { Linked } from '../swarm/snapshots/download.js'
+
+export interface Joiner {
+  readonly keys: DriveKeys
+  readonly device: { readonly publicKey: Buffer }
+  readonly name: string
+  readonly membership: Membership
+  readonly timers: Timers
+}
+
+export function joinerCertificate({ keys, device, name }: Pick<Joiner, 'keys' | 'device' | 'name'>): Buffer | undefined {
+  return keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name }) : undefined
+}
+
+export function joinerHello(joiner: Joiner): Buffer {
+  const { digest, pass } = joiner.membership
+  return writeHello({
+    kind: joiner.keys.kind,
+    name: joiner.name,
+    certificate: joinerCertificate(joiner),
+    features: KNOWN,
+    standing: digest && { digest, pass, hasRejected: false },
+  })
+}
+
+export class JoiningLinks implements Linked {
+  onLink: (link: Link) => void = () => {}
+  readonly #net: Linked
+  readonly #gate: MemberGate
+
+  constructor(net: Linked, { membership, timers }: Joiner) {
+    this.#net = net
+    // The records are stored when the device has joined. An interrupted join starts over.
+    this.#gate = new MemberGate({ membership, timers, durable: () => Promise.resolve() })
+  }
+
+  get links(): Link[] {
+    return this.#net.links.filter((link) => this.#gate.has(link))
+  }
+
+  /** Call it after `onLink` has been set. */
+  start(): void {
+    this.#net.onLink = (link): void => {
+      const hello = readHello(link.hello)
+      if (!hello) link.close('protocol')
+      else if (this.#gate.admits(link, hello)) this.onLink(link)
+    }
+  }
+
+  close(): void {
+    this.#gate.close()
+  }
+}

@@ -1,0 +1,39 @@
+/** What `dfs status` says about removals. */
+import type { MembershipStatus } from '../api/members.js'
+import { encodeZ32 } from '../keys/zbase32.js'
+import type { Membership } from './membership.js'
+
+/** A removal that was voided is reported for this long. */
+const VOIDED_MS = 14 * 86_400_000
+const ID_CHARS = 12
+
+export function membershipStatus(membership: Membership): MembershipStatus | undefined {
+  const { records, ownRemoval, standing } = membership
+  if (records.length === 0) return undefined
+  const removals = records.filter(({ removed }) => removed.length > 0).length
+  if (!membership.isRemoved) return { removals }
+  const record = ownRemoval ?? records[0]
+  const by = standing.listed(record.author)?.name ?? encodeZ32(record.author).slice(0, ID_CHARS)
+  return { removals, removed: { by, atMs: record.clockMs } }
+}
+
+export function membershipWarnings(membership: Membership, nowMs: number): string[] {
+  const rivals = membership.rivals.map(({ device, name }) => {
+    const id = encodeZ32(device).slice(0, ID_CHARS)
+    return (
+      `the device ${name} (${id}) has a different list of members, because devices have removed each other. ` +
+      `If it is yours and its list is right, run \`dfs devices follow ${id}\`; never follow a lost device`
+    )
+  })
+  const returned = membership.voided
+    .filter(({ sinceMs }) => sinceMs > 0 && nowMs - sinceMs < VOIDED_MS)
+    .flatMap(({ record }) => record.removed)
+    .filter(({ key }) => membership.standing.member(key) !== undefined)
+    .map(({ name }) => name)
+  if (returned.length === 0) return rivals
+  const names = [...new Set(returned)].join(', ')
+  return [
+    ...rivals,
+    `a removal no longer counts, because its author was removed too; these are members again: ${names}`,
+  ]
+}

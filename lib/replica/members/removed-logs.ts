@@ -1,0 +1,49 @@
+/**
+ * Where the logs of removed devices end: at the last entry that the removing device had. A device that took more before
+ * it heard of the removal has rejected entries. It resyncs when it meets a device that has none.
+ */
+import type { Log, LogName } from '../../log/log.js'
+import type { Membership } from '../../membership/membership.js'
+import type { LogEnd } from '../../membership/record.js'
+
+export class RemovedLogs {
+  readonly #membership: Membership
+  readonly #log: Log
+  readonly #isExempt: (log: LogName) => boolean
+
+  /** `isExempt` selects the shared log of a drive with strong order, which no member signs. */
+  constructor(membership: Membership, log: Log, isExempt: (log: LogName) => boolean) {
+    this.#membership = membership
+    this.#log = log
+    this.#isExempt = isExempt
+  }
+
+  /** The last entry that counts. Infinity for the log of a member. */
+  endOf(log: LogName): number {
+    const { digest, standing } = this.#membership
+    if (!digest || standing.includes(log.device) || this.#isExempt(log)) return Infinity
+    return standing.endOf(log.incarnation)?.seq ?? 0
+  }
+
+  /** As `endOf`, for the local index of a log. */
+  endAt(inc: number): number {
+    return this.endOf({ incarnation: this.#log.incarnationId(inc), device: this.#log.deviceOf(inc) })
+  }
+
+  /** Whether this device has entries of a removed device that do not count. */
+  get hasRejected(): boolean {
+    if (!this.#membership.digest) return false
+    return [...this.#log.heads()].some(([inc, seq]) => {
+      const end = this.endAt(inc)
+      if (end === 0 || seq !== end) return seq > end
+      return !this.#log.head(inc).hash.equals(this.#membership.standing.endOf(this.#log.incarnationId(inc))!.hash)
+    })
+  }
+
+  /** The ends that a removal on this device states. They cover all logs, because another device may be removing a writer too. */
+  heads(): LogEnd[] {
+    return [...this.#log.heads()]
+      .filter(([, seq]) => seq > 0)
+      .map(([inc, seq]) => ({ incarnation: this.#log.incarnationId(inc), seq, hash: this.#log.head(inc).hash }))
+  }
+}

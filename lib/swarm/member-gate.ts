@@ -1,0 +1,128 @@
+/**
+ * Decides which links carry the drive's traffic. Two devices sync only if they count the same membership records and
+ * both are members. Otherwise they exchange their records and hang up, and the next connection decides again. So a device
+ * has every record, and with it every key, before the first entry that needs it.
+ */
+import type { Timers } from '../clock.js'
+import type { Membership } from '../membership/membership.js'
+import { readHello, type Hello } from './hello.js'
+import type { Message } from './messages.js'
+import type { Link } from './net/link.js'
+import { decode, encode } from './wire.js'
+
+const EXCHANGE_MS = 10_000
+
+export const MEMBERS_CHANGED = 'the members of the drive have changed'
+const NOT_A_MEMBER = 'one of the two devices has been removed from the drive'
+const TOO_OLD = 'a device was removed from this drive: update dfs here'
+
+export interface MemberGateHost {
+  readonly membership: Membership
+  readonly timers: Timers
+  /** Resolves when the records are on the disk. */
+  durable(): Promise<unknown>
+}
+
+export class MemberGate {
+  readonly #p: MemberGateHost
+  readonly #admitted = new Set<Link>()
+  readonly #exchanging = new Map<Link, () => void>()
+  readonly #stop: () => void
+
+  constructor(host: MemberGateHost) {
+    this.#p = host
+    this.#stop = host.membership.changed.on(() => this.#recall())
+  }
+
+  /**
+   * Returns false if the gate has taken the link over or closed it. Otherwise the caller sets its handlers, and calls
+   * `left` when it has closed. The gate calls `onClose` when it takes the link back because the records have changed.
+   */
+  admits(link: Link, hello: Hello): boolean {
+    const { membership } = this.#p
+    const [ours, theirs] = [membership.digest, hello.standing?.digest]
+    const areEqual = ours && theirs ? ours.equals(theirs) : ours === theirs
+    const areMembers = !ours || (!membership.isRemoved && membership.admits(link.peer, hello.standing?.pass))
+    if (areEqual && areMembers && !membership.isAwaited) {
+      this.#admitted.add(link)
+      return true
+    }
+    if (areEqual) link.close(ours ? NOT_A_MEMBER : 'the other device has not heard of the latest members yet')
+    else this.#exchange(link, hello)
+    return false
+  }
+
+  has(link: Link): boolean {
+    return this.#admitted.has(link)
+  }
+
+  left(link: Link): void {
+    this.#admitted.delete(link)
+  }
+
+  /** Call it when a `records` message arrives on an admitted link. */
+  received(link: Link, bytes: Buffer): void {
+    this.#takeBack(link)
+    void link.onMessage(bytes)
+  }
+
+  close(): void {
+    this.#stop()
+    for (const stopTimer of this.#exchanging.values()) stopTimer()
+    this.#exchanging.clear()
+  }
+
+  #recall(): void {
+    for (const link of [...this.#admitted]) this.#takeBack(link)
+  }
+
+  #takeBack(link: Link): void {
+    if (!this.#admitted.delete(link)) return
+    link.onClose(MEMBERS_CHANGED)
+    this.#exchange(link, readHello(link.hello)!)
+  }
+
+  #exchange(link: Link, { name, features }: Hello): void {
+    const { membership, timers } = this.#p
+    link.onLent = undefined
+    link.onMessage = link.onDrain = link.onFileError = (): void => {}
+    link.onClose = (): void => {
+      this.#exchanging.get(link)?.()
+      this.#exchanging.delete(link)
+    }
+    if (!features?.includes('removal')) return link.close(TOO_OLD)
+    this.#exchanging.set(
+      link,
+      timers.after(EXCHANGE_MS, () => link.close(MEMBERS_CHANGED)),
+    )
+    const send = (message: Message): void => link.send(encode(message), 'now')
+    const state = { hasOffered: false, hasStored: false, isAnswered: false }
+    const endIfDone = (): void => {
+      if (state.hasStored && state.isAnswered) link.close(MEMBERS_CHANGED)
+    }
+    link.onMessage = (bytes): void => {
+      const message = this.#exchanging.has(link) ? decoded(bytes) : undefined
+      if (message?.type === 'bye') state.isAnswered = true
+      if (message?.type !== 'records' || state.hasOffered) return endIfDone()
+      state.hasOffered = true
+      if (!membership.merge(message.records, { device: link.peer, name })) return link.close('protocol')
+      this.#p.durable().then(
+        () => {
+          send({ type: 'bye', reason: 'removed' })
+          state.hasStored = true
+          endIfDone()
+        },
+        () => link.close(),
+      )
+    }
+    send({ type: 'records', records: membership.records.map(({ bytes }) => bytes) })
+  }
+}
+
+function decoded(bytes: Buffer): Message | undefined {
+  try {
+    return decode(bytes)
+  } catch {
+    return undefined
+  }
+}
