@@ -18,8 +18,8 @@ export async function tellRestored(
   restored: RestoredBackup,
   { isCopy, json }: Told,
 ): Promise<number> {
-  const { set, damagedSets, lost } = restored
-  if (json) await writeJson({ ...json, backup: { set, damagedSets, lost } })
+  const { set, damagedSets, lost, isKeyRemoved } = restored
+  if (json) await writeJson({ ...json, backup: { set, damagedSets, lost, isKeyRemoved } })
   else {
     context.say(`Restored the backup of ${formatTime(set.timeMs)} to ${context.config.store}.`)
     context.say(isCopy ? NEXT_FOR_COPY : nextSteps(restored))
@@ -27,6 +27,8 @@ export async function tellRestored(
   }
   for (const { timeMs } of damagedSets)
     context.notice(`the newer set of ${formatTime(timeMs)} is damaged, and was skipped`)
+  if (isKeyRemoved)
+    context.notice('this key has been removed from the drive; use a newer key for the sets that were made after that')
   if (lost.files > 0) {
     const files = lost.files === 1 ? '1 file is' : `${lost.files} files are`
     context.notice(`${files} damaged in the backup; everything else was restored`)

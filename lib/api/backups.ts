@@ -38,6 +38,8 @@ export interface BackupStatus {
   failure: { atMs: number; message: string } | null
   /** No run has succeeded for the interval plus a margin: the interval again, but at most one day. */
   isOverdue: boolean
+  /** Set if a key has been issued since the last run. That key cannot restore the backup until it runs again. */
+  lacksKey?: true
   /** Null unless a run or a check is in progress. */
   progress: Progress | null
 }

@@ -15,6 +15,8 @@ import { checkFolder, prepareTarget } from './prepare.js'
 import { BackupRun, type RunHost } from './run.js'
 import { Target } from './target.js'
 import { listBackup, type WriterRecord } from './writer.js'
+import { originalKeys } from '../membership/identities.js'
+import { encodeZ32 } from '../keys/zbase32.js'
 
 /** The schedule compares wall-clock times at this interval, because timers stand still while a machine sleeps. */
 const TICK_MS = 30_000
@@ -105,6 +107,7 @@ export class Backups {
         lastSuccessMs,
         failure: failure && { atMs: failure.atMs, message: failure.message },
         isOverdue: isOverdue(plan, nowMs),
+        ...(this.#lacksKey(plan) && { lacksKey: true }),
         progress: this.#jobsOf(name).find(({ progress }) => progress)?.progress ?? null,
       }
     })
@@ -175,9 +178,11 @@ export class Backups {
   run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
     return this.#job(name, { onProgress, signal }, async (job) => {
       const plan = this.#planOf(name)
+      const keys = this.#laterKeys()
       const onSafe = (timeMs: number): Promise<void> => {
         plan.lastSuccessMs = Math.floor(timeMs)
         plan.failure = null
+        if (keys.length > 0) plan.keys = keys
         return this.#save()
       }
       const options = {
@@ -234,10 +239,26 @@ export class Backups {
   async #runDue(): Promise<void> {
     const { clock, journal } = this.#host
     for (const plan of this.#plans.values()) {
-      if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs())) continue
+      if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs(), this.#lacksKey(plan)))
+        continue
       // The plan records the failure.
       await this.run(plan.name).catch(() => {})
     }
+  }
+
+  /** The ids of the keys that can read the drive and were issued after a removal. */
+  #laterKeys(): string[] {
+    const { keys, membership } = this.#host
+    const originals = originalKeys(keys)
+    return membership.standing.members
+      .filter(
+        ({ key, kind, role }) => kind === 'key' && role !== 'storage' && !originals.some((one) => one.key.equals(key)),
+      )
+      .map(({ key }) => encodeZ32(key))
+  }
+
+  #lacksKey({ keys = [], lastSuccessMs }: BackupPlan): boolean {
+    return lastSuccessMs !== null && this.#laterKeys().some((id) => !keys.includes(id))
   }
 
   #planOf(name: string): BackupPlan {

@@ -19,6 +19,7 @@ import { prefetch } from './prefetch.js'
 import { readMetadata, readSetHead, type VerifiedSet } from './set.js'
 import type { Target } from './target.js'
 import { listBackup } from './writer.js'
+import { recordsIn } from './members.js'
 
 const PARALLEL_PACKS = 2
 /** Naming files takes a temporary index for each set, so it is done for only a few. */
@@ -55,6 +56,8 @@ export class BackupChecker {
     const { target, data } = this.#options
     const inventory = await listBackup(target)
     for (const set of inventory.sets) await this.#checkSet(inventory, set)
+    for (const object of inventory.members)
+      if (!(await recordsIn(target, object))) this.#problems.set(object.name, 'the list of members is damaged')
     await (data ? this.#checkPacks() : this.#checkLists())
 
     const examined = new Set(data ? inventory.sets.slice(-1) : [])

@@ -17,6 +17,8 @@ export interface BackupPlan extends Pick<BackupStatus, 'name' | 'address' | 'eve
   failure: { atMs: number; message: string; count: number } | null
   /** The objects that a check has found to be damaged. New sets do not use them. */
   damaged: string[]
+  /** The ids of the keys that restore the last run. Absent if that was before the first removal. */
+  keys?: string[]
 }
 
 /** Applies the defaults. Throws USAGE for invalid options. */
@@ -43,11 +45,11 @@ export function checkedOptions(
 }
 
 /** Whether the daemon should start a run now. A time in the future means that the clock was set back. */
-export function isDue({ everyMs, lastSuccessMs, failure }: BackupPlan, nowMs: number): boolean {
+export function isDue({ everyMs, lastSuccessMs, failure }: BackupPlan, nowMs: number, lacksKey = false): boolean {
   if (everyMs === null) return false
   if (failure && Math.abs(nowMs - failure.atMs) < Backoff.delayMs(MINUTE_MS, MAX_RETRY_MS, failure.count - 1))
     return false
-  return lastSuccessMs === null || Math.abs(nowMs - lastSuccessMs) >= everyMs
+  return lacksKey || lastSuccessMs === null || Math.abs(nowMs - lastSuccessMs) >= everyMs
 }
 
 export function isOverdue({ everyMs, lastSuccessMs, addedMs }: BackupPlan, nowMs: number): boolean {

@@ -25,6 +25,9 @@ import { chunksIn, listIn } from './pack.js'
 import { prefetch } from './prefetch.js'
 import { commit, readMetadata, readSetHead, type VerifiedSet } from './set.js'
 import { Target } from './target.js'
+import { SystemClock } from '../clock.js'
+import { Membership } from '../membership/membership.js'
+import { readMembers } from './members.js'
 
 const PARALLEL_PACKS = 2
 const BATCH_BYTES = 3 << 20
@@ -51,6 +54,8 @@ export interface RestoredBackup {
   damagedSets: BackupSet[]
   /** Files whose contents are damaged or missing in the target. Everything else was restored. */
   lost: NamedFiles
+  /** The key has been removed from the drive. It opens only the sets from before that, and the store cannot sync. */
+  isKeyRemoved: boolean
 }
 
 /** Throws ENOENT if the target has no suitable set, KEY_KIND for a storage key, and as `prepareJoin` does. */
@@ -67,8 +72,19 @@ export async function restoreBackup(
     const restore = new Restore({ target, keys, inventory, onProgress }, candidates(target, inventory, atMs))
     let restored!: Omit<RestoredBackup, 'drive' | 'kind'>
     const ownKey = atMs === undefined ? key : keys.capability('read-only')
-    const joined = await prepareJoin(storeDir, ownKey, options, async (db, dir) => {
-      restored = await restore.into(db, dir)
+    const joined = await prepareJoin(storeDir, ownKey, options, async (db, dir, device) => {
+      const membership = new Membership({ db, keys, device, clock: new SystemClock() })
+      await readMembers(target, inventory, membership)
+      if (membership.isAwaited)
+        throw fail(
+          'KEY_INVALID',
+          `the backup in ${target.shown} has not run since this key was issued; use an older key`,
+        )
+      const isKeyRemoved = membership.isRemoved
+      restored = { ...(await restore.into(db, dir, isKeyRemoved)), isKeyRemoved }
+      // The copy keeps only the read-only key, which may have been removed.
+      if (atMs !== undefined && keys.canWrite && membership.digest && membership.standing.isOpen)
+        membership.change({ added: [{ key: device.publicKey, role: 'read-only', kind: 'added', name: '', knows: [] }] })
       if (atMs === undefined) noteLostDevices(db, restored.set.timeMs)
       else db.setMeta('backup_copy_ms', restored.set.timeMs)
     })
@@ -104,14 +120,18 @@ class Restore {
     this.#sets = sets
   }
 
-  async into(db: Database, dir: string): Promise<Omit<RestoredBackup, 'drive' | 'kind'>> {
+  async into(
+    db: Database,
+    dir: string,
+    isKeyRemoved: boolean,
+  ): Promise<Omit<RestoredBackup, 'drive' | 'kind' | 'isKeyRemoved'>> {
     const { target, keys, inventory } = this.#source
     const damagedSets: BackupSet[] = []
     for (const listed of this.#sets) {
       const set = { id: listed.id, timeMs: listed.timeMs }
       const head = await this.#loadMetadata(db, listed)
       if (!head) {
-        damagedSets.push(set)
+        if (!isKeyRemoved) damagedSets.push(set)
         continue
       }
       const chunks = new ChunkTable(db)
@@ -131,6 +151,8 @@ class Restore {
       const lost = await filesIn(db, chunks, keys, needed.required)
       return { set, order: db.getMeta('order') as string, damagedSets, lost }
     }
+    if (isKeyRemoved)
+      throw fail('KEY_INVALID', 'this key was removed from the drive before these sets were made; use a newer key')
     throw fail('CONTENT_LOST', `the metadata of the backup in ${target.shown} is damaged; restore from another target`)
   }
 

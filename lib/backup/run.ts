@@ -26,6 +26,8 @@ import { isPruneDue, prune, type Pruned } from './prune.js'
 import { readSetHead, writeMetadata, writeSetHead, type SetHead } from './set.js'
 import type { Target } from './target.js'
 import { listAsWriter, type WriterRecord } from './writer.js'
+import { writeMembers } from './members.js'
+import type { Membership } from '../membership/membership.js'
 
 const NAMED_FILES = 3
 
@@ -33,6 +35,7 @@ export interface RunHost extends ContentHost {
   readonly keys: DriveKeys
   readonly clock: Clock
   readonly replica: Replica
+  readonly membership: Membership
   readonly posix: { sync(): Promise<void> }
   readonly collector: { rouse(): void }
 }
@@ -63,6 +66,7 @@ export class BackupRun {
     // Pruning comes first, so that a full target can recover.
     const inventory = await this.#prune(await this.#list(), isPruneDue)
     await this.#flush()
+    await writeMembers(target, inventory, this.#host.membership, keep !== null)
     const flushedMs = this.#host.clock.nowMs()
     const current = await this.#currentSet(inventory, this.#fingerprint())
     // A target that forbids deleting just keeps them.
@@ -141,6 +145,8 @@ export class BackupRun {
       release = chunks.hold((num) => num <= last && !content.stored.has(num))
       head = await this.#copySnapshot(setId, content, parts)
       const now = await this.#list()
+      // A removal during the run has changed the key of the objects since.
+      await writeMembers(target, now, this.#host.membership, keep !== null)
       if (!content.reused.every((pack) => now.has(pack)))
         throw fail('EIO', `data was removed from ${target.shown} during the backup; run the backup again`)
     } catch (error) {

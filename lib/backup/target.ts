@@ -133,8 +133,10 @@ export class Target {
   }
 
   /** Seals a record. It can be opened only as a part of the object `name`. */
-  seal(name: string, plain: Buffer): Buffer {
-    return sealRandom({ epochs: this.#options.keys.epochs, purpose: 'snapshot' }, Buffer.concat([Buffer.of(FORMAT), plain]), associated(name))
+  seal(name: string, plain: Buffer, { isInFirstEpoch = false } = {}): Buffer {
+    const { epochs } = this.#options.keys
+    const key = isInFirstEpoch ? epochs.first.key('snapshot') : ({ epochs, purpose: 'snapshot' } as const)
+    return sealRandom(key, Buffer.concat([Buffer.of(FORMAT), plain]), associated(name))
   }
 
   /** Undefined if the record is damaged. Throws EOPNOTSUPP if a newer version of dfs wrote it. */

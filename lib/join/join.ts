@@ -67,7 +67,7 @@ function ownFields({ capacity, zone }: JoinOptions): [DeviceField, string][] {
 }
 
 /** Puts the drive into a new store, in place of another device. */
-export type Fill = (db: Database, dir: string) => Promise<void>
+export type Fill = (db: Database, dir: string, device: Device) => Promise<void>
 
 /**
  * Makes a store for the drive that `key` belongs to. STORE_EXISTS, STORE_LOCKED, KEY_INVALID. With `fill`, the store has
@@ -102,7 +102,7 @@ export async function prepareJoin(storeDir: string, key: string, options: JoinOp
     rememberPeers(db, options.peers ?? [])
     if (options.inviter) keepAddresses(db, options.inviter.device, options.inviter.addresses, Date.now())
     if (fill) {
-      await fill(db, dir)
+      await fill(db, dir, device)
       await becomeMember(db, device, keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined, false)
       syncPath(dir, made ?? dir)
     }

@@ -5,8 +5,9 @@ const timeOf = (ms: number): string => new Date(ms).toLocaleString('sv-SE')
 
 /** A scheduled backup may fail for a while, for example while its disk is unplugged, before that is worth a warning. */
 export function backupWarnings(backups: readonly BackupStatus[]): string[] {
-  return backups.flatMap(({ name, isOverdue, lastSuccessMs, failure }) => {
-    if (!isOverdue) return []
+  return backups.flatMap(({ name, isOverdue, lastSuccessMs, failure, lacksKey }) => {
+    if (!isOverdue)
+      return lacksKey ? `the newest key cannot restore the backup ${name} yet; run \`dfs backup run ${name}\`` : []
     const last = lastSuccessMs === null ? 'it has never finished' : `it last succeeded at ${timeOf(lastSuccessMs)}`
     const next = failure ? `. The last attempt failed: ${failure.message}` : `; run \`dfs backup run ${name}\``
     return `the backup ${name} is overdue: ${last}${next}`

@@ -1,0 +1,49 @@
+/**
+ * The drive's membership records in a target. After a removal, a key opens the sets only through them. They are sealed
+ * in the first epoch, so that every key of the drive can read them.
+ */
+import { isDfsError } from '../errors.js'
+import { MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_RECORDS } from '../limits.js'
+import type { Membership } from '../membership/membership.js'
+import type { StoredObject } from '../store/backends/backend.js'
+import { Reader, Writer } from '../util/codec.js'
+import { newMembersName, type Inventory } from './layout.js'
+import type { Target } from './target.js'
+
+/** Stores the records unless the target has them. `mayDelete`: the objects that they replace are deleted. */
+export async function writeMembers(
+  target: Target,
+  { members }: Inventory,
+  { digest, records }: Membership,
+  mayDelete: boolean,
+): Promise<void> {
+  if (!digest) return
+  for (const object of members)
+    if (object.name.includes(digest.toString('hex')) && (await recordsIn(target, object))) return
+  const w = new Writer()
+  w.uint(records.length)
+  for (const { bytes } of records) w.bytes(bytes)
+  const name = newMembersName(digest)
+  await target.put(name, target.seal(name, w.take(), { isInFirstEpoch: true }))
+  if (mayDelete) for (const older of members) await target.remove(older.name)
+}
+
+/** Merges the records of a target into those of a new store. */
+export async function readMembers(target: Target, { members }: Inventory, membership: Membership): Promise<void> {
+  // The largest comes first: it is the newest, and so decides between members that have removed each other.
+  for (const object of [...members].sort((a, b) => b.bytes - a.bytes))
+    membership.merge((await recordsIn(target, object)) ?? [])
+}
+
+/** Undefined if the object is damaged. */
+export async function recordsIn(target: Target, object: StoredObject): Promise<Buffer[] | undefined> {
+  const plain = object.bytes <= 2 * MAX_MEMBERSHIP_BYTES ? await target.readRecord(object) : undefined
+  if (!plain) return undefined
+  try {
+    const r = new Reader(plain)
+    return Array.from({ length: r.count(MAX_MEMBERSHIP_RECORDS) }, () => r.bytes(MAX_MEMBERSHIP_BYTES))
+  } catch (error) {
+    if (isDfsError(error)) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,172 @@
+/** `dfs devices remove` and recovery from paper, with real daemons and mounts. */
+import test, { type Assert } from 'brittle'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import type { DriveStatus, MemberName } from '../../lib/api.js'
+import { joinDrive, sameTree, TestDevice } from '../helpers/devices.js'
+import { IS_LONG } from '../helpers/long.js'
+import { freePorts } from '../helpers/ports.js'
+import { releasedDfs } from '../helpers/released.js'
+import { until } from '../helpers/until.js'
+
+const SLOW = { timeout: 240_000 }
+const LOOPBACK = { NODE_HOST: '127.0.0.1' }
+
+interface Removed {
+  removed: MemberName[]
+  key?: string
+  uninformed: string[]
+}
+
+const hasFile = (device: TestDevice, name: string, text: string) =>
+  until(`${device.name} has ${name}`, () => readFileSync(device.path(name), 'utf8') === text)
+const statusOf = (device: TestDevice, what: string, test: (status: DriveStatus) => unknown) =>
+  until(`${device.name} ${what}`, async () => test(await device.status()))
+
+async function joinWith(key: string, device: TestDevice, ...args: string[]): Promise<void> {
+  const { code, stderr } = await device.dfs(['join', '-', ...args], { input: key })
+  if (code !== 0) throw new Error(`dfs join: ${stderr}`)
+}
+
+async function mounted(t: Assert, first: TestDevice, name: string): Promise<TestDevice> {
+  const device = new TestDevice(t, name, LOOPBACK)
+  await joinDrive(first, device)
+  await device.mount()
+  return device
+}
+
+test('a device that was away drops what the thief sent it, and keeps its own work', SLOW, async (t) => {
+  const anna = new TestDevice(t, 'anna', LOOPBACK)
+  await anna.mount()
+  const [bert, thief] = [await mounted(t, anna, 'bert'), await mounted(t, anna, 'thief')]
+  for (const name of ['kept', 'changed']) writeFileSync(thief.path(name), name)
+  await sameTree(anna, bert, thief)
+  await anna.unmount()
+
+  writeFileSync(bert.path('work'), 'only on bert')
+  await hasFile(thief, 'work', 'only on bert')
+  for (const name of ['kept', 'work']) rmSync(thief.path(name))
+  for (const name of ['changed', 'ransom']) writeFileSync(thief.path(name), 'pay')
+  await sameTree(bert, thief)
+
+  const refused = await anna.dfs(['devices', 'remove', 'thief'])
+  t.ok(refused.code === 2 && /original full key.*bert: not connected.*add --yes/s.test(refused.stderr), refused.stderr)
+  const { removed, key, uninformed } = await anna.json<Removed>('devices', 'remove', 'thief', '--yes')
+  t.alike([removed.map(({ isKey }) => isKey), key?.length, uninformed.length], [[false, true, true, true], 109, 1])
+  await anna.mount()
+  writeFileSync(anna.path('secret'), 'new')
+  await hasFile(bert, 'secret', 'new')
+  await hasFile(anna, 'work', 'only on bert')
+  await sameTree(anna, bert)
+  t.alike(readdirSync(bert.dir).sort(), ['changed', 'kept', 'secret', 'work'])
+  t.is(readFileSync(bert.path('changed'), 'utf8'), 'changed')
+  await statusOf(bert, 'is up to date', ({ verdict }) => verdict?.code === 'up-to-date')
+
+  await statusOf(thief, 'knows of its removal', ({ verdict }) =>
+    verdict?.text.startsWith('anna has removed this device'),
+  )
+  t.alike([existsSync(thief.path('secret')), (await thief.status()).peers], [false, []])
+})
+
+test('after a removal, paper keys of each role work through a storage device alone', SLOW, async (t) => {
+  const [anna, box] = [new TestDevice(t, 'anna', LOOPBACK), new TestDevice(t, 'box', LOOPBACK)]
+  await anna.mount()
+  const oldKey = await anna.ok('key')
+  await joinDrive(anna, box, 'storage')
+  box.start('serve')
+  await statusOf(box, 'is serving', ({ network }) => network)
+  await anna.ok('devices', 'add', (await box.status()).device, '--role', 'storage', '--name', 'box')
+  const thief = await mounted(t, anna, 'thief')
+  writeFileSync(thief.path('old'), 'old')
+  await thief.ok('sync', '--wait')
+  await thief.crash()
+  t.alike((await anna.json<Removed>('devices', 'remove', 'thief', '--yes')).uninformed, [])
+  t.ok((await anna.dfs(['key', '--check'], { input: oldKey })).stderr.includes('has been removed'))
+  const [paper, readOnly, storage] = [
+    await anna.ok('key', '--print'),
+    await anna.ok('key', '--read-only'),
+    await anna.ok('key', '--storage'),
+  ]
+  t.is((await anna.dfs(['key', '--check'], { input: paper })).code, 0)
+  writeFileSync(anna.path('new'), 'new')
+  await anna.ok('sync', '--wait')
+  await anna.crash()
+
+  const peer = ['--peer', await box.address()]
+  const [stale, fresh, tv, cellar] = ['stale', 'fresh', 'tv', 'cellar'].map((name) => new TestDevice(t, name, LOOPBACK))
+  const attempt = await stale.dfs(['join', '-', ...peer], { input: oldKey })
+  t.ok(attempt.code === 1 && attempt.stderr.includes('this key is no longer valid'), attempt.stderr)
+  await Promise.all([
+    joinWith(paper, fresh, ...peer),
+    joinWith(readOnly, tv, ...peer),
+    joinWith(storage, cellar, ...peer),
+  ])
+  cellar.start('serve')
+  await Promise.all([fresh.mount(), tv.mount()])
+  await hasFile(fresh, 'old', 'old')
+  await hasFile(fresh, 'new', 'new')
+  t.absent((await fresh.json<Removed>('devices', 'remove', 'anna', '--yes')).key, 'the paper stays valid')
+  writeFileSync(fresh.path('newer'), 'newer')
+  await hasFile(tv, 'newer', 'newer')
+  await statusOf(cellar, 'has all chunks', ({ chunks }) => chunks.here >= 3 && chunks.owed === 0)
+
+  await fresh.ok(
+    'devices',
+    'remove',
+    (await fresh.json<{ keys: MemberName[] }>('devices', '--keys')).keys.find(({ role }) => role === 'read-only')!.id,
+    '--yes',
+  )
+  await statusOf(tv, 'knows that its key was removed', ({ membership }) => membership?.removed)
+})
+
+test('on the DHT, members find a device that was away and answer no removed one', SLOW, async (t) => {
+  const [port] = await freePorts(4)
+  const env = { ...LOOPBACK, DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
+  const [anna, bert, thief, fresh] = ['anna', 'bert', 'thief', 'fresh'].map((name) => new TestDevice(t, name, env))
+  const dht = anna.start('bootstrap', '--host', '127.0.0.1', '--port', String(port))
+  t.teardown(() => void dht.child.kill('SIGKILL'), { force: true })
+  await until('the DHT is there', () => dht.said().includes('DFS_BOOTSTRAP='))
+  await anna.mount()
+  const oldKey = await anna.ok('key')
+  await Promise.all([joinWith(oldKey, bert), joinWith(oldKey, thief)])
+  await Promise.all([bert.mount(), thief.mount()])
+  await until('anna knows both', async () => (await anna.devices()).length === 3)
+  await Promise.all([bert.unmount(), thief.unmount()])
+  const { key } = await anna.json<Removed>('devices', 'remove', 'thief', '--yes')
+  await anna.unmount()
+  // The owner has moved, so the others know no address of it.
+  await anna.mount('--port', String((await freePorts(1))[0]))
+  writeFileSync(anna.path('new'), 'new')
+  await thief.mount()
+  await statusOf(anna, 'has refused the thief', ({ network }) => network!.refused['not a member'])
+  t.absent((await thief.status()).membership)
+  await thief.unmount()
+
+  await bert.mount()
+  await hasFile(bert, 'new', 'new')
+  await joinWith(key!, fresh)
+  await fresh.mount()
+  await hasFile(fresh, 'new', 'new')
+})
+
+for (const release of IS_LONG ? ['c1b247c', '2c43fe2'] : ['2c43fe2']) {
+  test(`a device of ${release} is told to upgrade after a removal, and then catches up`, SLOW, async (t) => {
+    const anna = new TestDevice(t, 'anna', LOOPBACK)
+    const older = new TestDevice(t, 'older', LOOPBACK, await releasedDfs(t, release))
+    await older.mount()
+    await anna.ok('join', (await older.ok('key')).trim(), '--peer', await older.address())
+    await anna.mount()
+    await older.unmount()
+    await older.mount('--peer', await anna.address())
+    await statusOf(anna, 'is connected', ({ peers }) => peers.length === 1)
+    const { stderr } = await anna.dfs(['devices', 'remove', 'original storage key', '--yes'])
+    t.ok(stderr.includes('older: not known to run a version of dfs that supports removal'), stderr)
+    writeFileSync(anna.path('new'), 'new')
+    writeFileSync(older.path('old'), 'old')
+    await until('it is told why', async () => (await older.ok('peers')).includes('update dfs here'))
+    await older.unmount()
+    const upgraded = older.with(anna.program)
+    await upgraded.mount()
+    await hasFile(upgraded, 'new', 'new')
+    await hasFile(anna, 'old', 'old')
+  })
+}

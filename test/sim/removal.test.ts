@@ -1,0 +1,18 @@
+/** Devices are removed while others write (docs/internals/simulation.md). More seeds: npm run sim -- --removal. */
+import test from 'brittle'
+import { IS_LONG } from '../helpers/long.js'
+import { runRemoval, VARIANTS } from './devices/removal.js'
+
+const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
+
+test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all their durable writes`, async (t) => {
+  t.timeout(900_000)
+  const total = { synced: 0, resyncs: 0 }
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const { counts, synced } = await runRemoval(seed)
+    total.synced += synced
+    total.resyncs += counts['begun anew'] ?? 0
+  }
+  t.ok(total.synced > 10 * SEEDS, `${total.synced} durable writes were looked for`)
+  t.ok(total.resyncs > 0, `${total.resyncs} devices dropped what a removed device had sent them`)
+})
