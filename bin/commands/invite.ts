@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { Invitation, InvitationsApi, InvitedRole } from '../../lib/api/invitations.js'
-import { fail } from '../../lib/errors.js'
+import { fail, isDfsError } from '../../lib/errors.js'
 import { outcomeText } from '../../lib/invite/outcome-text.js'
 import { readSpan } from '../../lib/util/amounts.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
@@ -92,7 +92,14 @@ async function show(context: Context, invitation: Invitation): Promise<void> {
 
 async function wait(context: Context, daemon: InvitationsApi, { id }: Invitation, { json }: Options): Promise<void> {
   if (!json) tell(context, 'Waiting for the other machine. Press Ctrl-C to cancel the invitation.')
-  const outcome = await daemon.waitForInvitation(id, context.signal)
+  const outcome = await daemon.waitForInvitation(id, context.signal).catch((error: unknown) => {
+    // A daemon that stops interrupts its calls.
+    if (context.signal.aborted || !isDfsError(error, 'EINTR')) throw error
+    throw fail(
+      'DAEMON_UNREACHABLE',
+      'the daemon stopped, which ended the invitation; start it and run dfs invite again',
+    )
+  })
   if (json) await writeJson(outcome)
   const text = outcomeText(outcome)
   if (outcome.state !== 'joined') return context.warn(text)

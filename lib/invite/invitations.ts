@@ -147,6 +147,6 @@ export class Invitations implements InvitationsApi {
 function offline(): Error {
   return fail(
     'DAEMON_UNREACHABLE',
-    'this store is not accepting connections from other devices; an invitation requires dfs mount DIR or dfs serve, and a store that is not a copy of a backup',
+    'this device is not accepting connections from others; an invitation requires a daemon that has finished starting, and a store that is not a copy of a backup',
   )
 }

@@ -178,7 +178,7 @@ test('invitations are limited in time and number, and end with the drive', LONG,
   t.alike(await outcome, { state: 'canceled' })
 })
 
-test('dfs invite requires a daemon, and Ctrl-C cancels the invitation', LONG, async (t) => {
+test('dfs invite requires a daemon, and the invitation ends with Ctrl-C or with the daemon', LONG, async (t) => {
   const desk = device(t, 'desk')
   t.ok(/requires the daemon/.test(refused(await desk.dfs(['invite']))[1]))
   await desk.mount()
@@ -187,4 +187,10 @@ test('dfs invite requires a daemon, and Ctrl-C cancels the invitation', LONG, as
   waiting.child.kill('SIGINT')
   t.is(await waiting.ended, 130)
   t.is(await (await daemonOf(t, desk)).cancelInvitations(), 0)
+
+  const second = desk.start('invite', '--wait')
+  await until('it waits', () => second.said().includes('Waiting'))
+  await desk.ok('stop')
+  t.is(await second.ended, 1)
+  t.ok(/^dfs: .*daemon/m.test(second.said()), second.said())
 })

@@ -53,7 +53,7 @@ test('CPace fails if any input differs, and rejects the identity and invalid poi
     t.is(a.finish({ point, data: Buffer.alloc(0) }), undefined)
 })
 
-test('words are accepted as people type them, and told apart from keys', (t) => {
+test('words are accepted as people type them, and told apart from keys', async (t) => {
   for (const text of [
     'Orbit-Velvet-Canyon-Maple',
     ' "orbit, velvet, canyon, maple."\r\n',
@@ -62,8 +62,8 @@ test('words are accepted as people type them, and told apart from keys', (t) => 
     t.ok(looksLikeWords(text), text)
     t.alike(parseWords(text), WORDS)
   }
-  t.exception(() => parseWords('orbit velvet canyon'), /four words, not 3/)
-  t.exception(() => parseWords('orbit velvit canyon maple'), /'velvit'; did you mean 'velvet'/)
+  await t.exception(() => parseWords('orbit velvet canyon'), /four words, not 3/)
+  await t.exception(() => parseWords('orbit velvit canyon maple'), /'velvit'; did you mean 'velvet'/)
   const key = DriveKeys.create().capability()
   for (const text of [key, `drive key: ${key}`, 'key for desk dfs1-abc', 'nonsense', '']) t.absent(looksLikeWords(text))
 })
