@@ -120,7 +120,7 @@ test('a storage device returns the last copy of a file, and skips its garbage', 
   await until('the device is drained', () => b.drive.settings.ofDevice(keyOf(box), 'drained'))
 })
 
-test('read-only devices leave, whether they are enrolled or guests', async (t) => {
+test('read-only devices leave, whether they are enrolled or guests', { skip: !IS_LONG }, async (t) => {
   const a = await first(t)
   await write(a.drive, '/thesis', content)
   const key = await a.drive.key('read-only')
@@ -173,5 +173,5 @@ test('a copy of a discarded store comes back as an ordinary device', { skip: !IS
   await write(b.drive, '/thesis', content)
   await until('it counts again', async () => (await a.drive.status()).copies === 2)
   t.absent(await isDiscardedOn(a, b))
-  t.ok((await read(a.drive, '/thesis')).equals(content))
+  await until('its new file arrives', async () => (await read(a.drive, '/thesis')).equals(content))
 })

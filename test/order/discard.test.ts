@@ -20,7 +20,7 @@ async function handsOver(leaving: TestDevice, staying: TestDevice): Promise<bool
   return readFileSync(staying.path(leaving.name)).equals(content)
 }
 
-test('the only voter passes its vote on', { ...LONG, skip: !HAS_ETCD }, async (t) => {
+test('the only voter passes its vote on', LONG, async (t) => {
   const [a, b] = ['anna', 'bert'].map((name) => new TestDevice(t, name))
   await a.ok('create', '--order', 'raft')
   await a.mount()

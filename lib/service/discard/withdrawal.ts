@@ -22,6 +22,8 @@ const POLL_MS = 50
 const BATCH_CHUNKS = 64
 /** Pause between two passes over the chunks that are still unproven. */
 const PASS_MS = 500
+/** How long content that is in no file is waited for, in case another device needs it to merge a change. */
+const UNNAMED_MS = 2000
 /** Less traffic than this is not progress, because links are never completely idle. */
 const MOVED_BYTES = 64 * 1024
 /** How long a canceled discard waits for the other devices to hear of it. Otherwise they do at the next start. */
@@ -236,7 +238,8 @@ export class Withdrawal {
       const named = await repair.filesOf(unproven.nums)
       // Other devices do not fetch the content of deleted files, unless a fixed retention keeps it.
       const settings = this.#drive?.settings
-      if (settings && named.files === 0 && (settings.isRetentionAuto || settings.retentionMs === 0)) return
+      const isDispensable = settings && named.files === 0 && (settings.isRetentionAuto || settings.retentionMs === 0)
+      if (isDispensable && (this.#isStalled() || timers.nowMs() - this.#progressMs >= UNNAMED_MS)) return
       if (this.#isStalled()) {
         const bytes = formatSize(Math.max(0, unproven.totalBytes - unproven.doneBytes))
         const what = named.files > 0 ? listFiles(named) : `${bytes} of ${settings ? 'previous versions' : 'its data'}`
