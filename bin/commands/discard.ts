@@ -59,7 +59,7 @@ It deletes nothing, and lists the files, if this device may have the last copy o
 refuses to discard the last device that has the full key. If it is interrupted, run it again.
 
 Backups, and objects in a back end, are not deleted. For a device that is lost or stolen, see
-\`dfs devices\`.`,
+\`dfs devices remove\`.`,
       )
       .option('-y, --yes', 'do not ask for confirmation')
       .option('--force', 'hand over as much as possible, then delete the store even if data is lost')
@@ -135,17 +135,16 @@ async function survey(context: Context, { force }: Options): Promise<Survey> {
     if (drive instanceof Client) await openKeyFile(join(store, 'keys'), { passphrase })
     const [status, devices] = await Promise.all([drive.status(), drive.devices()])
     const others = devices.filter((d) => !d.isThisDevice && d.role !== 'guest' && (d.isConnected || !d.isAway))
-    const isCopy = status.backupCopyMs !== undefined
+    const isolation = whyIsolated(status)
     const isCutOff = drive instanceof Client && !others.some((d) => d.isConnected)
-    const last = isCopy
-      ? 'this store is a copy of a backup, and never connects to other devices'
-      : whyIrreplaceable(devices)
-    const why = last ?? (isCutOff ? 'no other device is connected' : undefined)
-    const hasOthers = others.length > 0 && !isCopy
+    const last = whyIrreplaceable(devices)
+    const why = isolation ?? last ?? (isCutOff ? 'no other device is connected' : undefined)
+    const hasOthers = others.length > 0 && isolation === undefined
     if (why === undefined) return { status, hasOthers }
     const risk = `${why}${await soleFilesText(drive)}`
     if (force) return { status, hasOthers, risk }
-    const advice = isCopy ? 'copy out what you need' : last ? 'add another device first' : 'start dfs on another device'
+    if (isolation) throw fail('LAST_COPY', `nothing was deleted: ${risk}; copy out what you need, then use --force`)
+    const advice = last ? 'add another device first' : 'start dfs on another device'
     throw fail('LAST_COPY', `nothing was deleted: ${risk}; ${advice}, ${FORCE}`)
   } catch (error) {
     // A store that has never synced holds nothing.
@@ -157,6 +156,12 @@ async function survey(context: Context, { force }: Options): Promise<Survey> {
   } finally {
     await drive?.close()
   }
+}
+
+/** Why the store can never hand anything over. */
+function whyIsolated({ backupCopyMs, membership }: DriveStatus): string | undefined {
+  if (membership?.removed) return 'this device was removed from the drive, so it cannot hand anything over'
+  return backupCopyMs === undefined ? undefined : 'this store is a copy of a backup, so it cannot hand anything over'
 }
 
 async function soleFilesText(drive: DriveApi): Promise<string> {
@@ -230,7 +235,7 @@ function tellRemains(context: Context, { status, hasOthers, risk }: Survey, left
   for (const text of overridden) context.notice(`continuing because of --force: ${text}`)
   if (hasOthers && overridden.length > 0 && !left?.told.length)
     context.notice(
-      'the other devices do not know that this one is gone; retire it on one of them, as dfs devices --help describes',
+      'the other devices do not know that this one is gone; remove it on one of them with dfs devices remove',
     )
   for (const { name, address } of status?.backups ?? [])
     context.notice(

@@ -5,8 +5,8 @@ import { formatKeySheet } from '../../bin/key-sheet.js'
 import { Drive } from '../../lib/drive.js'
 import { parseKey } from '../../lib/keys/capability.js'
 import { DriveKeys } from '../../lib/keys/derive.js'
-import { keyIdentifier } from '../../lib/keys/identify-key.js'
-import { keyReminders } from '../../lib/keys/key-checks.js'
+import { keyIdentifier } from '../../lib/membership/member-keys.js'
+import { keyReminders } from '../../lib/membership/key-checks.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const KINDS = ['full', 'read-only', 'storage'] as const

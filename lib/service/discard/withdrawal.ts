@@ -132,25 +132,43 @@ export class Withdrawal {
 
   /** A device with the full key gives up its vote itself. Other voters cannot, and are removed in `#leave`. */
   async #resign(): Promise<void> {
-    if (!this.#drive?.keys.canWrite || !this.#isVoter) return
+    const drive = this.#drive
+    if (!drive?.keys.canWrite || !this.#isVoter) return
+    const untilMs = drive.timers.nowMs() + this.#options.stallMs
+    // A change fails while a member is starting, and keeps the steps that it has completed.
+    for (;;) {
+      const reason = await this.#passVote(drive)
+      if (reason === undefined) return
+      if (drive.timers.nowMs() >= untilMs)
+        throw fail(
+          'EIO',
+          `this device cannot give up its vote (${reason}); choose other voters with dfs quorum DEVICE...`,
+        )
+      await this.#pause(PASS_MS)
+    }
+  }
+
+  /** Returns the reason if it fails. */
+  async #passVote(drive: Drive): Promise<string | undefined> {
     await this.#voter!.look()
     const others = this.#voter!.view.ids.filter((id) => id !== this.#id)
     const successors = this.#witnesses().filter(({ role }) => role === 'full')
     let reason = 'no other device with the full key is connected'
     for (const voters of others.length > 0 ? [others] : successors.map(({ device }) => [device])) {
       try {
-        await this.#drive.setVoters(voters, (progress) => {
-          this.#check()
-          this.#options.onProgress(progress)
-        })
+        if (this.#isVoter)
+          await drive.setVoters(voters, (progress) => {
+            this.#check()
+            this.#options.onProgress(progress)
+          })
         this.#result.voters = voters.map((id) => this.#nameOf(id))
-        return
+        return undefined
       } catch (error) {
         if (!isDfsError(error) || error.code === 'EINTR') throw error
         reason = error.message.split('; ')[0]
       }
     }
-    throw fail('EIO', `this device cannot give up its vote (${reason}); choose other voters with dfs quorum DEVICE...`)
+    return reason
   }
 
   async #leave(): Promise<void> {
@@ -201,6 +219,7 @@ export class Withdrawal {
     drive.placement.departures.record()
     const flushed = drive
       .sync()
+      .then(() => drive.engine.settled())
       .then(() => drive.journal.entered())
       .then(() => true)
     if (!(await within(this.#options.stallMs, flushed)))
