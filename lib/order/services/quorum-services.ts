@@ -75,6 +75,13 @@ export class QuorumServices extends QuorumReaderServices {
     return this.follower.historyCheck()
   }
 
+  override checkRemoval(): never {
+    throw fail(
+      'USAGE',
+      'devices cannot be removed from a drive with strong order, because they could still reach its quorum',
+    )
+  }
+
   override async setVoters(devices: string[], onProgress?: OnProgress): Promise<void> {
     if (!this.voter) return super.setVoters(devices)
     const { device, replica } = this.host
