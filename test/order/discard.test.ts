@@ -1,4 +1,4 @@
-/** dfs discard in the other ordering modes. */
+/** dfs discard and dfs key --check in the other ordering modes. */
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import test from 'brittle'
@@ -62,4 +62,12 @@ test('a device leaves a drive with a chain', { ...LONG, skip: !IS_LONG }, async 
   await b.mount()
   t.ok(await handsOver(a, b))
   await until('the device is set aside', async () => (await b.devices()).some((d) => d.isDiscarded))
+})
+
+test('a key check without a daemon waits for the quorum', LONG, async (t) => {
+  const a = new TestDevice(t, 'anna')
+  await a.ok('create', '--order', 'raft')
+  const { stdout } = await a.dfs(['key', '--check', '--json'], { input: await a.ok('key') })
+  t.alike(JSON.parse(stdout), { kind: 'full', isRecorded: true })
+  t.absent((await a.ok('status')).includes('--check'))
 })
