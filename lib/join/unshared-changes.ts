@@ -34,6 +34,8 @@ export class UnsharedChanges {
   readonly #withRefusedLines = new Set<number>()
   /** Versions that only the former index had turned into conflict copies, by their numbers in the new index. */
   readonly displaced = new Set<number>()
+  /** The hashes of the chunks in rejected ops. */
+  readonly #rejectedChunks = new Set<string>()
   readonly #old: FormerIndex
   readonly #replica: Replica
   /** The named former files that hold appended lines, by op. */
@@ -55,11 +57,21 @@ export class UnsharedChanges {
    * by their version, the write is in a conflict copy, and their version may be half of a transaction.
    */
   isChangedHere(was: Inode): boolean {
-    if (this.#old.isRejected(was.version)) return this.touched.get(was.ino)?.base !== undefined
+    if (this.#old.isRejected(was.version))
+      return this.touched.get(was.ino)?.base !== undefined || this.#hasAcceptedWrites(was.ino)
     if (!this.#old.isThere(was.version) || this.#withRefusedLines.has(was.ino)) return true
     const isTheirs =
       was.version !== 0 && !this.#old.isOwn(Math.floor(was.version / INO_HIGH)) && !(was.flags & WAS_APPENDED_TO)
     return this.touched.get(was.ino)?.base !== undefined && !isTheirs
+  }
+
+  /** Whether a file that a removed device wrote last also has content from a member, which the others lack. */
+  #hasAcceptedWrites(ino: number): boolean {
+    const { chunks } = this.#replica.tree.rows
+    return this.#old.tree.rows.allExtents(ino).some(({ chunk }) => {
+      const { h } = this.#old.chunks.identity(chunk)!
+      return !this.#rejectedChunks.has(h.toString('latin1')) && !(chunks.identity(chunks.findByHash(h))?.refs ?? 0)
+    })
   }
 
   /** Whether the loss of a touched inode's last name is to be reapplied. A removed device may have caused it. */
@@ -78,7 +90,9 @@ export class UnsharedChanges {
         this.#old.log.ops(inc, s).forEach((op, i) => {
           const id = inc * INO_HIGH + firstOp + i
           if (this.#old.isOwn(inc)) return this.#gatherOp(op, id)
-          if (op.type !== 'content' || this.#old.isRejected(id)) return
+          if (op.type !== 'content') return
+          if (this.#old.isRejected(id))
+            return op.chunks.forEach(({ h }) => this.#rejectedChunks.add(h.toString('latin1')))
           const ino = this.#old.tree.rows.resolve(op.appends ? this.#holderOf(op.ino, id) : op.ino)
           this.others.add(ino)
           if (op.appends && this.#old.splits.has(inc)) this.#withRefusedLines.add(ino)
@@ -91,7 +105,9 @@ export class UnsharedChanges {
       .raw(true)
       .iterate() as Iterable<[number, number]>) {
       if (this.#old.isThere(version) && !this.#withRefusedLines.has(ino)) continue
-      const isOwn = !this.#old.isThere(version) && this.#old.isOwn(Math.floor(version / INO_HIGH))
+      const isOwn = this.#old.isRejected(version)
+        ? this.#hasAcceptedWrites(ino)
+        : !this.#old.isThere(version) && this.#old.isOwn(Math.floor(version / INO_HIGH))
       if (isOwn || this.#old.tree.rows.allExtents(ino).every((e) => this.#old.chunks.get(e.chunk)!.seg !== ELSEWHERE))
         this.#touch(ino)
     }

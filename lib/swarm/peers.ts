@@ -559,6 +559,7 @@ export class Peers {
   #tick(): boolean {
     this.#endLogs()
     this.#twins.tick()
+    if (this.#drive.keys.canWrite && !this.#anew.taking) this.#endDeadlock()
     // Of another's history it is to be known what only this store has, before that is given up.
     if (!this.#drive.replica.isAnother || this.#hasCompared()) this.#anew.tick()
     this.#hush()
@@ -602,6 +603,16 @@ export class Peers {
         continue
       }
       this.#do(this.#sync.end(this.#now(), { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, end))
+    }
+  }
+
+  #endDeadlock(): void {
+    const { replica, device, journal } = this.#drive
+    try {
+      if (!journal.stopped) replica.removedLogs.endDeadlock(device.publicKey, (other) => this.#peers.get(other.toString('hex'))?.hello.standing?.hasRejected === true)
+    } catch (e) {
+      // At the limit of records, both go on with what they have.
+      if (!isDfsError(e)) throw e
     }
   }
 

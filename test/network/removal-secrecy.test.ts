@@ -83,7 +83,7 @@ async function fill(drive: Drive, folder: string): Promise<void> {
   await drive.mkdir(folder)
   await write(drive, `${folder}/large`, randomBytes(600_000))
   await write(drive, `${folder}/small`, randomBytes(100))
-  await drive.fs.symlink('secret target', `${folder}/link`)
+  await drive.fs.symlink('small', `${folder}/link`)
   await drive.setXattr(`${folder}/small`, Buffer.from('user.secret'), Buffer.from('value'))
 }
 

@@ -93,7 +93,8 @@ test('after a removal, paper keys of each role work through a storage device alo
 
   const peer = ['--peer', await box.address()]
   const [stale, fresh, tv, cellar] = ['stale', 'fresh', 'tv', 'cellar'].map((name) => new TestDevice(t, name, LOOPBACK))
-  const attempt = await stale.dfs(['join', '-', ...peer], { input: oldKey })
+  await joinWith(oldKey, stale, ...peer)
+  const attempt = await stale.dfs(['mount', stale.dir])
   t.ok(attempt.code === 1 && attempt.stderr.includes('this key is no longer valid'), attempt.stderr)
   await Promise.all([
     joinWith(paper, fresh, ...peer),

@@ -53,6 +53,7 @@ export class Fencing {
   readonly #named = new Map<number, number>()
   /** Entries that others had before they knew need so much. */
   readonly #raised = new Map<number, number>()
+  readonly #decided = new Set<number>()
 
   /** Before a transaction is open. */
   constructor(db: Database, log: Log, order: Seen, removed: Pick<RemovedLogs, 'endAt' | 'hasRejected'>) {
@@ -128,6 +129,12 @@ export class Fencing {
       limit = Math.min(limit ?? Infinity, seq)
     }
     return limit
+  }
+
+  /** Incarnations that were ended, and of which a voter may yet report more entries. */
+  undecided(): number[] {
+    for (const inc of this.#named.keys()) if (!this.#decided.has(inc) && this.limit(inc) !== undefined) this.#decided.add(inc)
+    return [...this.#named.keys()].filter((inc) => !this.#decided.has(inc))
   }
 
   /** The last round of what sets a device aside, and of what brings it back. */

@@ -63,8 +63,9 @@ export class Members {
   add(bytes: Buffer): boolean {
     const certificate = readCertificate(bytes, this.#driveId)
     if (!certificate || this.author(certificate.device)) return false
-    const listed = this.#membership.standing.listed(certificate.device)
-    if (listed ? listed.role !== certificate.role : !this.#counts(certificate)) return false
+    const { standing } = this.#membership
+    const listed = standing.listed(certificate.device)
+    if (listed ? listed.role !== certificate.role : !this.#counts(certificate) && !standing.removalOf(certificate.device)) return false
     this.#db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(certificate.device, bytes)
     this.#known.set(certificate.device.toString('latin1'), { certificate, bytes: Buffer.from(bytes) })
     this.added.emit(certificate)

@@ -32,12 +32,34 @@ export class RemovedLogs {
 
   /** Whether this device has entries of a removed device that do not count. */
   get hasRejected(): boolean {
-    if (!this.#membership.digest) return false
-    return [...this.#log.heads()].some(([inc, seq]) => {
+    return this.#rejectedLogs().length > 0
+  }
+
+  /**
+   * Two devices that remove others at the same time may each have taken late entries from the other's target. Neither can
+   * then resync from the other, so the one with the smaller key accepts what it has. `hasRejected` tells whether a device
+   * is connected and has rejected entries too.
+   */
+  endDeadlock(self: Buffer, hasRejected: (device: Buffer) => boolean): void {
+    const membership = this.#membership
+    const removers = this.#rejectedLogs().map((inc) => membership.standing.removalOf(this.#log.deviceOf(inc))?.author)
+    if (
+      removers.length === 0 ||
+      !membership.records.some(({ author, removed }) => removed.length > 0 && author.equals(self))
+    )
+      return
+    if (removers.every((remover) => remover && hasRejected(remover) && Buffer.compare(self, remover) < 0))
+      membership.change({ ends: this.heads() })
+  }
+
+  #rejectedLogs(): number[] {
+    if (!this.#membership.digest) return []
+    const isRejected = ([inc, seq]: [number, number]): boolean => {
       const end = this.endAt(inc)
       if (end === 0 || seq !== end) return seq > end
       return !this.#log.head(inc).hash.equals(this.#membership.standing.endOf(this.#log.incarnationId(inc))!.hash)
-    })
+    }
+    return [...this.#log.heads()].filter(isRejected).map(([inc]) => inc)
   }
 
   /** The ends that a removal on this device states. They cover all logs, because another device may be removing a writer too. */

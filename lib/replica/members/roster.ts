@@ -107,7 +107,9 @@ export class Roster {
       .map((c) => c.device)
     // Welcomed devices whose certificate has not arrived yet.
     for (const device of fencing.welcomed()) if (!members.author(device)) devices.push(device)
-    return devices.map((device) => this.#incarnationsOf(device).filter((inc) => !fencing.isEnded(inc)))
+    const logs = devices.map((device) => this.#incarnationsOf(device).filter((inc) => !fencing.isEnded(inc)))
+    // Another device may have more of an ended log, and those entries have not seen what its successor acknowledges.
+    return [...logs, ...fencing.undecided().map((inc) => [inc])]
   }
 
   /**

@@ -256,8 +256,9 @@ function jump(world: World): number {
 
 /** `but`: logs that were ended, of which one that cannot read may have more. */
 export function heads(d: SimDevice | SimKeeper, but: readonly string[] = []): string {
-  const { log } = d instanceof SimKeeper ? d.live!.sealed : d.s.replica
-  return [...log.heads()].filter(([inc]) => !but.includes(log.incarnationId(inc).toString('hex'))).map(([inc, seq]) => `${log.incarnationId(inc).toString('hex').slice(0, 8)}:${seq}`).filter((h) => !h.endsWith(':0')).sort().join(' ')
+  const { log, removedLogs } = d instanceof SimKeeper ? d.live!.sealed : d.s.replica
+  const isRejected = (inc: number) => d instanceof SimKeeper && removedLogs.endAt(inc) === 0
+  return [...log.heads()].filter(([inc]) => !isRejected(inc) && !but.includes(log.incarnationId(inc).toString('hex'))).map(([inc, seq]) => `${log.incarnationId(inc).toString('hex').slice(0, 8)}:${seq}`).filter((h) => !h.endsWith(':0')).sort().join(' ')
 }
 
 function endedOn(d: SimDevice): string[] {

@@ -407,6 +407,7 @@ function describe(d: SimDevice, op: Op, id: number): string {
   const at = (ino: number) => d.globalId(ino)
   const more = op.type === 'rename' ? ` ${at(op.parent)}/${op.name.toString()} to ${at(op.newParent)}/${op.newName.toString()}${op.over ? ` over ${at(op.over)}` : ''}${op.exchange ? ' exchange' : ''}`
     : op.type === 'content' ? ` base ${at(op.base)} ${op.pieces.map((p) => `${p.off}+${p.len}`).join(' ')} cut ${op.cut} of ${op.chunks.map((c) => c.h.toString('hex').slice(0, 8)).join(' ')}`
+      : op.type === 'aside' ? ` ${op.isBack ? 'welcomes' : 'ends'} ${op.device.toString('hex', 0, 2)} ${op.logs.map((l) => `${l.id.toString('hex', 0, 4)}:${l.seq}`).join(' ')}`
       : 'parent' in op ? ` ${at(op.parent)}/${op.name.toString()}` : ''
   return `${at(id)} ${op.type}${'ino' in op ? ` ${at(op.ino)}` : ''}${more}`
 }
