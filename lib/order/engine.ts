@@ -5,6 +5,7 @@
  * that log, and the engine here follows theirs.
  */
 import type { Timers } from '../clock.js'
+import type { Epochs } from '../keys/epochs.js'
 import type { AsideOp, ChunkRef, ContentOp, Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { Database } from '../store/index/database.js'
@@ -119,6 +120,8 @@ export interface DriveEngine extends OrderEngine, LogFollower {
   readonly ownLog: LocalOps | undefined
   /** Content for a file without a name: in the tree, and not in the log. */
   local(op: ContentOp, id: number): Outcome
+  /** For a shared log: returns a check that each of its next entries is sealed in the right epoch. */
+  entryCheck?(epochs: Epochs): (sealed: Buffer, ops: Op[]) => boolean
   /** Whether `submit` gives a promise at present. */
   readonly isHeld: boolean
   /** So many ops wait. */

@@ -13,6 +13,7 @@
  */
 import type { Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
+import type { DriveKeys } from '../keys/derive.js'
 import type { EntryHeader } from '../log/entry.js'
 import { entryHash } from '../log/entry.js'
 import type { Op } from '../log/ops.js'
@@ -33,7 +34,7 @@ const MAX_SLICE_OPS = 2000
 const NO_ROOM_MS = 1000
 
 export interface InboxHost {
-  readonly keys: { readonly driveId: Buffer }
+  readonly keys: Pick<DriveKeys, 'driveId' | 'epochs'>
   readonly replica: Replica
   readonly timers: Timers
 }
@@ -90,6 +91,7 @@ export class Inbox {
     let previous = head?.hash ?? Buffer.alloc(32)
     let seq = head?.seq ?? 0
     let nextOp = inc < 0 ? 1 : engine.nextOp(inc)
+    const isInEpoch = engine.entryCheck?.(keys.epochs)
     for (let i = 0; i < entries.length; i++) {
       if (from + i <= seq && i === good.length) {
         const known = log.hashAt(inc, from + i)
@@ -126,6 +128,11 @@ export class Inbox {
       }
       if (!header.previous.equals(previous) || header.firstOp !== nextOp) {
         then = 'invalid'
+        break
+      }
+      // The giver may be a storage device, which cannot tell.
+      if (isInEpoch?.(entries[i]!.sealed, ops) === false) {
+        then = 'later'
         break
       }
       inc = log.find(header.incarnation)

@@ -10,7 +10,7 @@ import { parseEtcdAddress } from '../../lib/order/quorum/address.js'
 import { Cluster } from '../../lib/order/quorum/cluster.js'
 import type { Era } from '../../lib/order/quorum/era.js'
 import { EtcdSequencer } from '../../lib/order/quorum/etcd.js'
-import type { Follower } from '../../lib/order/quorum/sequencer.js'
+import { Sealed, type Follower } from '../../lib/order/quorum/sequencer.js'
 import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -76,6 +76,7 @@ async function deviceAt(t: Assert, port: number, place?: number, options = '') {
     expect: () => {},
     changed: () => {},
     take: async (calls) => {
+      if (calls.some(({ name }) => name === 'seal')) throw new Sealed()
       for (const call of calls) names.add(call.name)
       follower.place = calls.at(-1)?.place ?? follower.place
     },
@@ -124,6 +125,7 @@ test('a call that waits for a connection does not get into the next era', WITH_E
   await sequencer.move({
     order: address,
     isForced: false,
+    seal: () => ({ name: 'seal', value: Buffer.alloc(1) }),
     next,
     begin: async (begun) => {
       era = begun

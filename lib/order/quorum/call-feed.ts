@@ -1,21 +1,14 @@
-/** Delivers a cluster's calls to the follower, in order and without gaps, and stops at the seal of an era. */
+/** Delivers a cluster's calls to the follower, in order and without gaps. */
 import type { Timers } from '../../clock.js'
-import { SEAL, type Cluster, type Page } from './cluster.js'
+import type { Cluster, Page } from './cluster.js'
 import { isTimeout } from './etcd-client.js'
 import type { LinkPace } from './link-pace.js'
-import { MOVED, type Decided, type Follower } from './sequencer.js'
+import type { Decided, Follower } from './sequencer.js'
 
 const NEEDS_LINK =
   'this device was offline for too long to catch up from the cluster; connect it to another device to get the missing changes'
 
-/** All calls before the seal were applied. */
-export class Sealed extends Error {
-  constructor() {
-    super(MOVED)
-  }
-}
-
-/** Its methods reject with Sealed at the seal, and with the follower's error if the follower rejects. */
+/** Its methods reject with the follower's error if the follower rejects. */
 export class CallFeed {
   /** All calls up to this place were delivered to the follower. */
   givenTo = 0
@@ -63,13 +56,8 @@ export class CallFeed {
 
   /** Delivers calls, possibly for the second time. No call may be missing up to `upTo`. */
   give(calls: Decided[], upTo: number): Promise<void> {
-    const end = calls.findIndex(({ name }) => name === SEAL)
-    if (end >= 0) [calls, upTo] = [calls.slice(0, end), calls[end].place - 1]
     this.givenTo = Math.max(this.givenTo, upTo)
-    return (this.#taken = this.#taken.then(async () => {
-      await this.#follower.take(calls, upTo)
-      if (end >= 0) throw new Sealed()
-    }))
+    return (this.#taken = this.#taken.then(() => this.#follower.take(calls, upTo)))
   }
 
   /** `needed`: the first place that must not have been dropped. */

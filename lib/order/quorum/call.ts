@@ -1,6 +1,6 @@
 /**
- * A call is a group of ops of one device that get their place together. It is sealed as a whole, so the quorum sees
- * only its name and length.
+ * A call is a group of ops of one device that get their place together. It is sealed as a whole (call-keys.ts),
+ * so the quorum sees only its name and length.
  *
  * A session is the number space in which a device creates inodes. A new one begins each time a store is opened and
  * makes a change. The calls of a session are numbered, and take effect only in sequence, so a duplicate or late call
@@ -13,9 +13,8 @@ import { MAX_CALL_BYTES } from '../../limits.js'
 import { decodeOp, encodeOp, type InodeCodec, type Op } from '../../log/ops.js'
 import { Reader, Writer } from '../../util/codec.js'
 
-const VERSION = 1
-const DOMAIN = Buffer.from('dfs call 1\0', 'latin1')
-const NAME = /^([0-9a-f]{32})-([0-9a-f]{12})$/
+/** The last part is random, and present after a key change. */
+const NAME = /^([0-9a-f]{32})-([0-9a-f]{12})(?:-[0-9a-f]{16})?$/
 /** Limit on the sessions that the ops of a call refer to. */
 const MAX_SESSIONS = 1 << 16
 
@@ -25,23 +24,20 @@ export interface CallChunk {
   data: Buffer
 }
 
-export interface Call {
+export interface CallName {
   /** 16 bytes. */
   session: Buffer
   /** 1, 2, 3, ... */
   number: number
+}
+
+export interface Call extends CallName {
   /** 32 bytes: the public key of the device. */
   device: Buffer
   /** By the device's clock. */
   clockMs: number
   ops: Op[]
   chunks: CallChunk[]
-}
-
-/** Implemented in lib/seal/entry.ts. */
-export interface CallSealer {
-  sealOps(plain: Buffer, aad: Buffer): Buffer
-  openOps(sealed: Buffer, aad: Buffer): Buffer
 }
 
 /** Maps between session ids and their local indexes. */
@@ -57,7 +53,7 @@ export function nameOf(session: Buffer, number: number): string {
 }
 
 /** Returns undefined if `name` is not the name of a call. */
-export function parseName(name: string): { session: Buffer; number: number } | undefined {
+export function parseName(name: string): CallName | undefined {
   const [, session, number] = NAME.exec(name) ?? []
   return session && number ? { session: Buffer.from(session, 'hex'), number: parseInt(number, 16) } : undefined
 }
@@ -69,7 +65,7 @@ export function opBytes(op: Op): number {
   return w.length
 }
 
-export function sealCall(call: Call, drive: Buffer, table: SessionTable, sealer: CallSealer): Buffer {
+export function encodeCall(call: Call, table: SessionTable): Buffer {
   const ids: number[] = []
   const ops = new Writer(1024)
   const codec: InodeCodec = {
@@ -94,23 +90,12 @@ export function sealCall(call: Call, drive: Buffer, table: SessionTable, sealer:
     w.fixed(id)
     w.bytes(data)
   }
-  return Buffer.concat([Buffer.from([VERSION]), sealer.sealOps(w.take(), aadOf(drive, call.session, call.number))])
+  return w.take()
 }
 
-/**
- * Throws EIO if the call was not made with the drive's keys. No device can read such a call, so it never takes effect.
- * Throws STORE_NEWER if a later version of dfs made it: this device then cannot apply any later call either.
- */
-export function openCall(
-  name: { session: Buffer; number: number },
-  value: Buffer,
-  drive: Buffer,
-  table: SessionTable,
-  sealer: CallSealer,
-): Call {
-  if (value.length > 0 && value[0] !== VERSION)
-    throw fail('STORE_NEWER', 'another device is changing the drive with a newer version of dfs; upgrade dfs')
-  const r = new Reader(sealer.openOps(value.subarray(1), aadOf(drive, name.session, name.number)))
+/** Throws EIO if the call is malformed. */
+export function decodeCall(name: CallName, plain: Buffer, table: SessionTable): Call {
+  const r = new Reader(plain)
   const device = r.fixed(32)
   const clockMs = r.uint()
   const ids: number[] = []
@@ -130,10 +115,4 @@ export function openCall(
   const chunks: CallChunk[] = []
   for (let n = r.count(MAX_CALL_BYTES); n > 0; n--) chunks.push({ id: r.fixed(32), data: r.bytes(MAX_CALL_BYTES) })
   return { session: name.session, number: name.number, device, clockMs, ops, chunks }
-}
-
-function aadOf(drive: Buffer, session: Buffer, number: number): Buffer {
-  const place = Buffer.alloc(8)
-  place.writeUIntLE(number, 0, 6)
-  return Buffer.concat([DOMAIN, drive, session, place])
 }

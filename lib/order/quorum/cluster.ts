@@ -7,7 +7,6 @@
  */
 import sodium from 'sodium-native'
 import { fail } from '../../errors.js'
-import { nameOf } from './call.js'
 import type { Era } from './era.js'
 import {
   ASCEND,
@@ -21,12 +20,7 @@ import {
   type WatchResponse,
 } from './etcd-api.js'
 import type { EtcdClient } from './etcd-client.js'
-import { MOVED, PUT_BACK, type Decided } from './sequencer.js'
-
-/** The name of the call that ends an era. No call after it counts. */
-export const SEAL = nameOf(Buffer.alloc(16), 1)
-/** Looks like a call of version 2, so that released versions of dfs stop at it and ask for an upgrade. */
-const SEAL_VALUE = Buffer.of(2)
+import { MOVED, PUT_BACK, type Decided, type Named } from './sequencer.js'
 
 /** The maximum number of keys in one response. */
 export const PAGE_KEYS = 512
@@ -243,8 +237,8 @@ export class Cluster {
   // --- eras ---------------------------------------------------------------------
 
   /** Ends an era in this cluster. */
-  async seal(era: Found['era']): Promise<void> {
-    await this.#putNew(this.#key(`op/${SEAL}`, era ?? null), SEAL_VALUE)
+  async seal(era: Found['era'], { name, value }: Named): Promise<void> {
+    await this.#putNew(this.#key(`op/${name}`, era ?? null), value)
   }
 
   /** Whether a device has put anything in an era. */

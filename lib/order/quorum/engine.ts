@@ -8,6 +8,7 @@
  * The leftovers of a refused op, unnamed inodes and chunk numbers are local to this device. No outcome on another
  * device depends on them.
  */
+import type { Epochs } from '../../keys/epochs.js'
 import type { ChunkRef, ContentOp, CreateOp, LocalChunk, LockOp, Op } from '../../log/ops.js'
 import { INO_HIGH } from '../../log/ops.js'
 import { faultOf } from '../../log/ranges.js'
@@ -25,8 +26,10 @@ import { Reader, Writer } from '../../util/codec.js'
 import type { Arrived, CallHost, DriveEngine, EngineHost } from '../engine.js'
 import { AttributesAhead, MAX_AHEAD, type AttributeOp } from './attributes-ahead.js'
 import { LockTable, type Lock } from './lock-table.js'
-import { nameOf, sealCall, type CallChunk } from './call.js'
+import type { CallKeys } from './call-keys.js'
+import { encodeCall, type CallChunk } from './call.js'
 import { QUORUM_LOG } from './identity.js'
+import { epochCheck, isKeyChange, logEpochIn, type LogEpoch } from './log-epoch.js'
 import { Proposer } from './proposer.js'
 import type { Sequencer } from './sequencer.js'
 import { SubmissionOrder } from './submission-order.js'
@@ -72,6 +75,9 @@ export class QuorumEngine implements DriveEngine {
   readonly #unwritten = new Set<number>()
   /** The place of the last call that is applied. */
   #place: number
+  #logEpoch: LogEpoch
+  /** Set by `connect`. */
+  #callKeys: CallKeys | undefined
   /** The session of this device, once it has begun. */
   #session = -1
   #isFounding = false
@@ -112,6 +118,7 @@ export class QuorumEngine implements DriveEngine {
     })
     this.#locks.waiterAdded.on(() => this.proposer.hurry())
     const { tree } = host
+    this.#logEpoch = logEpochIn(tree)
     tree.rows.flushing.on(() => this.#writeCounts())
     const calls = (this.#calls = host.calls!)
     this.#reaping = new Alarm(calls.timers)
@@ -133,14 +140,10 @@ export class QuorumEngine implements DriveEngine {
         }
         return {
           introduction: { type: 'author', name: Buffer.from(calls.deviceName()) },
-          name: (number) => nameOf(session, number),
-          seal: (number, ops, chunks) =>
-            sealCall(
-              { session, number, device: calls.device, clockMs: host.nowMs?.() ?? 0, ops, chunks },
-              calls.driveId,
-              table,
-              calls,
-            ),
+          seal: (number, ops, chunks) => {
+            const call = { session, number, device: calls.device, clockMs: host.nowMs?.() ?? 0, ops, chunks }
+            return this.#callKeys!.call(call, encodeCall(call, table))
+          },
         }
       },
     })
@@ -154,6 +157,15 @@ export class QuorumEngine implements DriveEngine {
     return this.#place
   }
 
+  /** The epoch that seals the next call. */
+  get logEpoch(): LogEpoch {
+    return this.#logEpoch
+  }
+
+  entryCheck(epochs: Epochs): (sealed: Buffer, ops: Op[]) => boolean {
+    return epochCheck(epochs, this.#logEpoch)
+  }
+
   get waiting(): number {
     return this.proposer.waiting
   }
@@ -162,9 +174,10 @@ export class QuorumEngine implements DriveEngine {
     return this.proposer.isUp
   }
 
-  /** Starts sending changes to the quorum. */
-  connect(sequencer: Sequencer): void {
-    this.proposer.connect(sequencer)
+  /** Starts sending changes to the quorum. See Proposer.connect. */
+  connect(sequencer: Sequencer, callKeys: CallKeys, maySend: () => boolean): void {
+    this.#callKeys = callKeys
+    this.proposer.connect(sequencer, maySend)
   }
 
   /** Called when all calls that were decided while this device was offline are applied. */
@@ -382,6 +395,7 @@ export class QuorumEngine implements DriveEngine {
     const changes = new ChangeSet()
     const own = new ChangeSet()
     const settled: (() => void)[] = []
+    const logEpoch = this.#logEpoch
     this.#ahead.lower()
     try {
       for (const arrived of batch) {
@@ -409,6 +423,7 @@ export class QuorumEngine implements DriveEngine {
           if (this.#counted.get(session)?.last !== ENDED) this.#count(session, call.number, before + ops.length)
           this.#place = call.place
         }
+        if (ops.some(isKeyChange)) this.#logEpoch = logEpochIn(this.#host.tree)
         this.#seqs.set(arrived.inc, arrived.seq)
         this.#fresh++
       }
@@ -422,6 +437,7 @@ export class QuorumEngine implements DriveEngine {
     }
     for (const settle of settled) settle()
     if (this.#lost) this.#renew(this.#lost)
+    if (this.#logEpoch !== logEpoch) this.proposer.resend()
     return changes
   }
 

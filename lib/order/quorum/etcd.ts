@@ -207,7 +207,7 @@ export class EtcdSequencer implements Sequencer {
     await (await this.#round.promise).cluster.silence(session)
   }
 
-  async move({ order, isForced, next, begin }: MoveRequest): Promise<boolean> {
+  async move({ order, isForced, seal, next, begin }: MoveRequest): Promise<boolean> {
     if (this.#isMoving) throw fail('EBUSY', 'the drive is already being moved')
     const follower = this.#follower!
     const [old, address] = [this.#address, this.#addressOf(order)]
@@ -222,6 +222,7 @@ export class EtcdSequencer implements Sequencer {
         isSameAddress: JSON.stringify(old) === JSON.stringify(address),
         clusterId: this.#clusterId,
         isForced,
+        seal,
         next,
         feedOf: (cluster) => new CallFeed(cluster, follower, this.#pace, this.#p.timers),
         place: () => follower.place,

@@ -6,6 +6,7 @@
 import sodium from 'sodium-native'
 import { certify } from '../../keys/certificate.js'
 import type { DriveKeys } from '../../keys/derive.js'
+import type { Epoch } from '../../keys/epochs.js'
 
 /**
  * The name in the quorum's certificate. No device can have it, because device names come from the environment, which
@@ -25,7 +26,7 @@ export class QuorumIdentity {
   /** 64 bytes. */
   readonly secretKey = Buffer.alloc(64)
   readonly certificate: Buffer
-  readonly #logKey: Buffer
+  readonly #first: Epoch
   readonly #nonceKey: Buffer
 
   /** `keys`: the full key of the drive. */
@@ -34,19 +35,22 @@ export class QuorumIdentity {
     const seed = keys.authoritySecretKey!.subarray(0, 32)
     sodium.crypto_sign_seed_keypair(this.publicKey, this.secretKey, derived(seed, 'dfs-quor'))
     this.#nonceKey = derived(seed, 'dfs-qnon')
-    this.#logKey = keys.epochs.first.key('log')
+    this.#first = keys.epochs.first
     this.certificate = certify(keys, { device: this.publicKey, role: 'full', name: QUORUM_NAME })
   }
 
   /**
    * Like EntrySealer.sealOps, but derives the nonce from the input. All devices get the same bytes, and different
-   * inputs get different nonces.
+   * inputs get different nonces. In a later epoch the nonce depends on that epoch's secret, or a removed device could
+   * use it to confirm a guess.
    */
-  sealOps(plain: Buffer, aad: Buffer): Buffer {
+  sealOps(plain: Buffer, aad: Buffer, epoch: Epoch): Buffer {
+    const [key, isFirst] = [epoch.key('log'), epoch === this.#first]
     const out = Buffer.allocUnsafe(NONCE_BYTES + plain.length + TAG_BYTES)
     const nonce = out.subarray(0, NONCE_BYTES)
-    sodium.crypto_generichash(nonce, Buffer.concat([aad, plain]), this.#nonceKey)
-    sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(out.subarray(NONCE_BYTES), plain, aad, null, nonce, this.#logKey)
+    sodium.crypto_generichash(nonce, Buffer.concat([aad, plain]), isFirst ? this.#nonceKey : derived(key, 'dfs-qnon'))
+    if (!isFirst) epoch.id.copy(nonce)
+    sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(out.subarray(NONCE_BYTES), plain, aad, null, nonce, key)
     return out
   }
 }

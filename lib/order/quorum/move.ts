@@ -3,9 +3,13 @@
  * begins the next one with what this device has (era.ts). An interrupted move can be repeated, on any device.
  */
 import { fail } from '../../errors.js'
-import { Sealed, type CallFeed } from './call-feed.js'
+import type { CallFeed } from './call-feed.js'
 import type { Cluster, Found } from './cluster.js'
 import type { Era } from './era.js'
+import { Sealed, type Named } from './sequencer.js'
+
+/** A seal is void if a key change comes just before it. */
+const SEAL_ATTEMPTS = 3
 
 export interface MoveParts {
   /** Both clusters are accessed in the current era. `from` is undefined if it does not answer. */
@@ -19,6 +23,8 @@ export interface MoveParts {
   feedOf(cluster: Cluster): CallFeed
   /** The place of the last call that is applied here. */
   place(): number
+  /** The call that ends an era after that call. */
+  seal(): Named
   /** The era that would begin after that call. */
   next(): Omit<Era, 'cluster'>
 }
@@ -52,16 +58,21 @@ export async function moveOrder(p: MoveParts): Promise<Era | undefined> {
         'the device with the latest changes; any device with changes that it lacks cannot sync afterward',
     )
   // Seal the destination first: if it is not writable, the drive stays usable in the old cluster.
-  await to.seal(found.era)
-  if (source) {
-    await source.cluster.seal(to.era)
-    await untilSealed(source.feed.catchUp())
-  }
+  await to.seal(found.era, p.seal())
+  if (source) await sealAndFollow(p, source)
   // Other devices may still be using the old cluster.
-  if (from && source?.cluster !== from) await from.seal(to.era).catch(() => {})
+  if (from && source?.cluster !== from) await from.seal(to.era, p.seal()).catch(() => {})
   const era = { ...p.next(), cluster: found.id }
   if ((await to.begin(era, found)) || (await to.find()).era?.id === era.id) return era
   throw fail('EBUSY', 'another device is moving the drive at the same time; check `dfs status` in a moment')
+}
+
+async function sealAndFollow(p: MoveParts, { cluster, feed }: Source): Promise<void> {
+  for (let attempt = 0; attempt < SEAL_ATTEMPTS; attempt++) {
+    await cluster.seal(p.to.era, p.seal())
+    if (await untilSealed(feed.catchUp())) return
+  }
+  throw fail('EBUSY', "the drive's keys are being changed; run the command again")
 }
 
 /** Undefined if the cluster has another history, lacks a part of it, or does not answer. */

@@ -22,7 +22,7 @@ import { Alarm } from '../../util/alarm.js'
 import { Backoff } from '../../util/backoff.js'
 import { delay } from '../../util/wait.js'
 import { opBytes, type CallChunk } from './call.js'
-import type { Sequencer } from './sequencer.js'
+import type { Named, Sequencer } from './sequencer.js'
 
 export const REFUSED_AFTER_MS = 3000
 export const UNKNOWN_AFTER_MS = 30_000
@@ -72,8 +72,7 @@ export interface ProposerParts {
   /** Begins a session, whose calls are numbered from 1. `introduction` is sent before any other op. */
   begin(): {
     introduction: Op
-    name(number: number): string
-    seal(number: number, ops: Op[], chunks: CallChunk[]): Buffer
+    seal(number: number, ops: Op[], chunks: CallChunk[]): Named
   }
 }
 
@@ -82,6 +81,7 @@ export class Proposer {
   refusals = 0
   readonly #p: ProposerParts
   #sequencer: Sequencer | null = null
+  #maySend = (): boolean => false
   #session: ReturnType<ProposerParts['begin']> | undefined
   #queue: Wanted[] = []
   /** Invariant: all but the last have their place. */
@@ -134,14 +134,16 @@ export class Proposer {
     return this.#sent.length > 0
   }
 
-  connect(sequencer: Sequencer): void {
+  /** While `maySend` is false, the quorum counts as down. Call `changed` when its value changes. */
+  connect(sequencer: Sequencer, maySend: () => boolean): void {
+    this.#maySend = maySend
     this.#sequencer = sequencer
   }
 
   /** Called when the sequencer's state has changed, or with `isReady` when this device has caught up. */
   changed(isReady: boolean): void {
     this.#isReady ||= isReady
-    const isUp = this.#isReady && this.#sequencer?.state.isUp === true
+    const isUp = this.#isReady && this.#sequencer?.state.isUp === true && this.#maySend()
     if (isUp) this.#downSinceMs = undefined
     else if (this.#isReady) this.#downSinceMs ??= this.#p.timers.nowMs()
     this.#send()
@@ -239,6 +241,20 @@ export class Proposer {
     this.hurry()
   }
 
+  /**
+   * Called after a key change, which voids the calls that have not come back. Their changes are sent again in the same
+   * session, which keeps its locks.
+   */
+  resend(): void {
+    const voided = this.#sent.splice(0)
+    this.#number -= voided.length
+    this.#queue = [...voided.flatMap((s) => s.wanted).filter((w) => w.settle), ...this.#queue]
+    this.#company = 0
+    this.#gathering.cancel()
+    this.changed(false)
+    this.hurry()
+  }
+
   /** Stops sending, and refuses all waiting changes. */
   close(): void {
     this.#isClosed = true
@@ -282,7 +298,6 @@ export class Proposer {
     this.#sent.push(sent)
     void this.#put(
       sent,
-      this.#session.name(sent.number),
       this.#session.seal(
         sent.number,
         wanted.flatMap((w) => w.ops),
@@ -298,16 +313,19 @@ export class Proposer {
   }
 
   /** Retries until the call has its place. The next call waits for that, because it would be void without this one. */
-  async #put(sent: Sent, name: string, value: Buffer): Promise<void> {
+  async #put(sent: Sent, { name, value }: Named): Promise<void> {
     // The call may come back even though the response to its put was lost.
     const pause = new Backoff(AGAIN_MS, AGAIN_LONGEST_MS)
     while (this.#sent.includes(sent)) {
       try {
-        await this.#sequencer!.put(name, value)
-        break
+        if (this.#maySend()) {
+          await this.#sequencer!.put(name, value)
+          break
+        }
       } catch {
-        if (this.#sent.includes(sent)) await delay(this.#p.timers, pause.next())
+        /* it is retried */
       }
+      if (this.#sent.includes(sent)) await delay(this.#p.timers, pause.next())
     }
     sent.hasPlace = true
     if (this.#sent.includes(sent) && this.#gathers(sent)) this.#beginGathering(sent)

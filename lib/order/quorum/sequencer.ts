@@ -13,11 +13,21 @@ export const MOVED =
   'the drive is being moved to another cluster. This device will follow once it connects to the device on ' +
   'which `dfs quorum move` was run; if that command was interrupted, run it again'
 
-/** A call that has its place. */
-export interface Decided {
+/** All calls before the seal of the era were applied. */
+export class Sealed extends Error {
+  constructor() {
+    super(MOVED)
+  }
+}
+
+/** A call as it is put. */
+export interface Named {
   name: string
-  /** As it was put. */
   value: Buffer
+}
+
+/** A call that has its place. */
+export interface Decided extends Named {
   /** Greater than the place of the previous call. */
   place: number
 }
@@ -38,7 +48,8 @@ export interface Follower {
   confirm(place: number | undefined): void
   /**
    * Delivers calls in order, and is called again only after it has resolved. No call is missing up to `upTo`. Rejects
-   * if the calls go past the follower's last call without including it.
+   * if the calls go past the follower's last call without including it, or if the follower cannot go past a call yet.
+   * Rejects with Sealed at the seal of the era.
    */
   take(calls: Decided[], upTo: number): Promise<void>
   /**
@@ -54,6 +65,8 @@ export interface MoveRequest {
   /** See Era.order. */
   order: string
   isForced: boolean
+  /** The call that ends an era after the follower's last call. */
+  seal(): Named
   /** The era that would begin after the follower's last call. */
   next(): Omit<Era, 'cluster'>
   /** Makes `era` the current era of this device. */

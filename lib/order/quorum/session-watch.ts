@@ -19,6 +19,8 @@ export interface SessionWatchHost {
   readonly timers: Timers
   /** Id of this device's session, in hex. */
   own(): string
+  /** The name under which the quorum stores a session's heartbeat. */
+  beatName(session: string): string
   /** Other sessions that hold locks or wait for them, in hex. */
   others(): string[]
   /** Whether this device's session holds a lock. */
@@ -70,7 +72,7 @@ export class SessionWatch {
     const session = this.#session
     this.#session = ''
     if (session !== '')
-      await this.#sequencer.silence(session).catch(() => {
+      await this.#sequencer.silence(this.#p.beatName(session)).catch(() => {
         /* the device that finds the session dead deletes it */
       })
   }
@@ -79,7 +81,7 @@ export class SessionWatch {
     return (this.#beating ??= (async () => {
       const session = this.#p.own()
       const sentMs = this.#p.timers.nowMs()
-      await this.#sequencer.beat(session)
+      await this.#sequencer.beat(this.#p.beatName(session))
       this.#session = session
       this.#goodMs = sentMs
     })().finally(() => {
@@ -106,13 +108,13 @@ export class SessionWatch {
       const before = this.#signs
       this.#signs = new Map()
       for (const session of others) {
-        const sign = signs.get(session) ?? 0
+        const sign = signs.get(this.#p.beatName(session)) ?? 0
         const known = before.get(session)
         const isSilent = known?.sign === sign
         this.#signs.set(session, isSilent ? known : { sign, sinceMs: this.#p.timers.nowMs() })
         if (!isSilent || askedMs - known.sinceMs < DEAD_MS) continue
         this.#p.dead(session)
-        await this.#sequencer.silence(session)
+        await this.#sequencer.silence(this.#p.beatName(session))
       }
     } catch {
       /* without a quorum, no session is declared dead */

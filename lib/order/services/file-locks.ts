@@ -14,11 +14,11 @@ import type { Files } from '../../file/files.js'
 import type { LockOp } from '../../log/ops.js'
 import type { QuorumEngine } from '../quorum/engine.js'
 import type { Lock } from '../quorum/lock-table.js'
-import type { Sequencer } from '../quorum/sequencer.js'
 import { SessionWatch } from '../quorum/session-watch.js'
 import type { LockRequest, MountLocks } from '../../vfs/locks/mount-locks.js'
 import type { Watchers } from '../../vfs/watchers.js'
 import { within } from '../../util/wait.js'
+import type { Quorum } from './quorum.js'
 
 /** Longest wait for kernel cache invalidation, which normally takes a few milliseconds. */
 const TOLD_MS = 10_000
@@ -42,7 +42,11 @@ export class FileLocks implements MountLocks {
   #ask = 0
   #isEnding = false
 
-  constructor(host: FileLocksHost, engine: QuorumEngine, sequencer: Sequencer) {
+  constructor(
+    host: FileLocksHost,
+    engine: QuorumEngine,
+    { sequencer, callKeys }: Pick<Quorum, 'sequencer' | 'callKeys'>,
+  ) {
     this.#p = host
     this.#engine = engine
     engine.lockGranted.on((ask) => this.#answer(ask, ''))
@@ -54,6 +58,7 @@ export class FileLocks implements MountLocks {
       {
         timers: host.timers,
         own: () => engine.sessionId,
+        beatName: (session) => callKeys.beatName(session),
         others: () => engine.othersWithLocks(),
         isHolding: () => engine.lockedFiles().length > 0,
         isAsking: () => this.#asks.size > 0,

@@ -126,7 +126,7 @@ export class OrderServices {
   }
 
   /** Removes devices from the drive. `sign` writes the membership record. */
-  remove(_devices: readonly Buffer[], sign: () => void): Promise<void> | void {
+  remove(_devices: readonly Buffer[], sign: () => void, _options?: RemoveOptions): Promise<void> | void {
     sign()
   }
 

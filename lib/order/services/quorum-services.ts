@@ -1,5 +1,5 @@
 /** The connection to the quorum, its locks and its voters, for a drive with strong order (docs/reference/order.md). */
-import type { MoveOrderOptions, OnProgress, SettingStatus } from '../../api.js'
+import type { MoveOrderOptions, OnProgress, RemoveOptions, SettingStatus } from '../../api.js'
 import { fail } from '../../errors.js'
 import { deviceKey } from '../../placement/drive-placement.js'
 import type { Database } from '../../store/index/database.js'
@@ -16,6 +16,7 @@ import {
   type OrderOptions,
   type Voter,
 } from './order-services.js'
+import { QuorumRemoval } from './quorum-removal.js'
 import { Quorum } from './quorum.js'
 
 /** How long closing waits for a quorum that does not answer. */
@@ -42,6 +43,7 @@ export class QuorumServices extends QuorumReaderServices {
   override readonly follower: Quorum
   override readonly strictLocks: FileLocks
   readonly #founding: Founding | undefined
+  readonly #removal: QuorumRemoval
 
   constructor(host: OrderHost, engine: QuorumEngine, { sequencer, founding }: OrderOptions) {
     super(host)
@@ -52,7 +54,8 @@ export class QuorumServices extends QuorumReaderServices {
     if (voter) life.own('order', voter)
     const quorum = (this.follower = life.own('order', new Quorum(host, engine, sequencer ?? voter?.sequencer)))
     const giveUp = life.own('order', new Alarm(timers))
-    this.strictLocks = life.own('order', new FileLocks(host, engine, quorum.sequencer))
+    this.strictLocks = life.own('order', new FileLocks(host, engine, quorum))
+    this.#removal = life.own('order', new QuorumRemoval(host, this))
     quorum.eraChanged.on(({ cluster }) => void voter?.leaveUnless(cluster))
     life.closing.on(() => giveUp.after(engine.answersSoon ? MAX_ASKED_MS : 0, () => quorum.giveUp()))
   }
@@ -75,11 +78,12 @@ export class QuorumServices extends QuorumReaderServices {
     return this.follower.historyCheck()
   }
 
-  override checkRemoval(): never {
-    throw fail(
-      'USAGE',
-      'devices cannot be removed from a drive with strong order, because they could still reach its quorum',
-    )
+  override checkRemoval(devices: readonly Buffer[], options: RemoveOptions): Promise<string[]> {
+    return this.#removal.check(devices, options)
+  }
+
+  override remove(devices: readonly Buffer[], sign: () => void, options: RemoveOptions = {}): Promise<void> {
+    return this.#removal.remove(devices, sign, options)
   }
 
   override async setVoters(devices: string[], onProgress?: OnProgress): Promise<void> {

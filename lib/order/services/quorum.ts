@@ -9,6 +9,8 @@ import type { Clock, Timers } from '../../clock.js'
 import { fail } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import type { Device } from '../../keys/device.js'
+import type { Membership } from '../../membership/membership.js'
+import { CallKeys, LACKS_SECRET } from '../quorum/call-keys.js'
 import { isEtcdAddress, parseEtcdAddress } from '../quorum/address.js'
 import { ERA_XATTR, eraIn, parseEra, type Era } from '../quorum/era.js'
 import { EtcdSequencer, type EtcdParts } from '../quorum/etcd.js'
@@ -16,7 +18,6 @@ import type { QuorumEngine } from '../quorum/engine.js'
 import { QuorumIdentity } from '../quorum/identity.js'
 import { REFUSED_AFTER_MS, UNKNOWN_AFTER_MS } from '../quorum/proposer.js'
 import type { QuorumState, Sequencer } from '../quorum/sequencer.js'
-import { EntrySealer } from '../../seal/entry.js'
 import type { Database } from '../../store/index/database.js'
 import { ROOT_INO } from '../../tree/inode.js'
 import type { Settings } from '../../tree/settings.js'
@@ -25,6 +26,7 @@ import type { Warnings } from '../../util/warnings.js'
 import type { Inbox } from '../../replica/inbox.js'
 import type { Replica } from '../../replica/replica.js'
 import { delay } from '../../util/wait.js'
+import { KeyChanges, type KeyChange } from './key-changes.js'
 import { SharedLog } from './shared-log.js'
 import { Signal } from '../../util/signal.js'
 
@@ -39,6 +41,7 @@ const BEGUN = 'quorum_era'
 const AGAIN_MS = 50
 /** Delay before warning of an outage. A dead leader is replaced within this time. */
 const TELL_AFTER_MS = 3000
+const REMOVED = 'this device has been removed from the drive'
 
 /** Creates the sequencer. Tests supply their own. */
 export type MakeSequencer = (parts: Omit<EtcdParts, 'address'>) => Sequencer
@@ -48,7 +51,8 @@ export interface QuorumHost {
   readonly keys: DriveKeys
   readonly device: Pick<Device, 'publicKey'>
   readonly timers: Timers
-  readonly clock: Pick<Clock, 'now'>
+  readonly clock: Pick<Clock, 'now' | 'nowMs'>
+  readonly membership: Membership
   readonly settings: Pick<Settings, 'ofDevice'>
   readonly replica: Replica
   readonly inbox: Inbox
@@ -86,7 +90,10 @@ export class Quorum {
   readonly #engine: QuorumEngine
   readonly #sequencer: Sequencer
   readonly #sharedLog: SharedLog
+  readonly callKeys: CallKeys
+  readonly #keyChanges: KeyChanges
   readonly #alarms: Alarm[]
+  readonly #stopWatching: () => void
   /** The last place reported to the quorum by `tellHave`. */
   #had = 0
   #downSinceMs: number | undefined
@@ -109,21 +116,22 @@ export class Quorum {
       timers,
       replica: { log, journal, members },
       inbox,
-      warnings,
+      membership,
     } = host
     const identity = new QuorumIdentity(keys)
     members.add(identity.certificate)
+    const callKeys = (this.callKeys = new CallKeys(keys, () => engine.logEpoch))
     this.#sharedLog = new SharedLog(
       {
         driveId: keys.driveId,
         log,
         engine,
         timers,
-        sealer: new EntrySealer(keys),
+        callKeys,
         apply: (entries) => inbox.made(entries),
         isStopped: () => journal.stopped !== null,
         changed: () => this.#look(),
-        stuck: (why) => warnings.set('order', why),
+        adopt: (change) => this.#adopt(change),
       },
       identity,
     )
@@ -138,7 +146,13 @@ export class Quorum {
         journal.touched()
       },
     })
-    engine.connect(this.#sequencer)
+    engine.connect(this.#sequencer, callKeys, () => callKeys.isCurrent && !membership.isRemoved)
+    this.#keyChanges = new KeyChanges(host, callKeys, this.#sequencer)
+    this.#stopWatching = membership.changed.on(() => {
+      engine.proposer.changed(false)
+      // The records may have come with a key change, which is applied next.
+      queueMicrotask(() => this.#keyChanges.look())
+    })
     this.#alarms = [
       new Alarm(timers).every(TELL_AFTER_MS / 3, () => this.#look()),
       new Alarm(timers).every(HAVE_MS, () => {
@@ -177,8 +191,10 @@ export class Quorum {
       replica: { journal, fencing },
       device,
       settings,
+      membership,
     } = this.#p
-    const isRetired = (key: Buffer) => settings.ofDevice(key, 'drained') !== undefined || fencing.isGone(key)
+    const isRetired = (key: Buffer) =>
+      !membership.standing.includes(key) || settings.ofDevice(key, 'drained') !== undefined || fencing.isGone(key)
     if (journal.stopped || !this.#sequencer.state.isUp || !this.#sharedLog.isConfirmed || isRetired(device.publicKey))
       return
     const { place } = this.#engine
@@ -216,6 +232,14 @@ export class Quorum {
     throw fail('EIO', "the drive's quorum is not responding")
   }
 
+  /** Resolves when the log is sealed in the epoch that the membership records have begun. Returns false after a timeout. */
+  async keysChanged(): Promise<boolean> {
+    const { timers } = this.#p
+    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; !this.callKeys.isCurrent; await delay(timers, AGAIN_MS))
+      if (timers.nowMs() > untilMs) return false
+    return true
+  }
+
   /** See DriveApi.moveOrder. */
   async move(address: string | undefined, isForced: boolean): Promise<boolean> {
     const {
@@ -223,6 +247,7 @@ export class Quorum {
       replica: { journal, tree },
       timers,
     } = this.#p
+    if (this.#p.membership.isRemoved) throw fail('KEY_KIND', REMOVED)
     const present = this.#era?.order ?? this.#engine.name
     if (address !== undefined && !isEtcdAddress(present))
       throw fail('USAGE', `this drive uses the ${present} ordering mode, so it has no cluster address`)
@@ -231,6 +256,7 @@ export class Quorum {
     const isMoved = await this.#sequencer.move({
       order,
       isForced,
+      seal: () => this.callKeys.eraSeal(),
       next: () => {
         const number = (this.#era?.number ?? 0) + 1
         const id = createHash('sha256')
@@ -276,7 +302,7 @@ export class Quorum {
   parted(name: string): void {
     this.#p.warnings.set(
       'history',
-      `${name} and this device have diverged because the etcd cluster was restored from a backup. ` +
+      `${name} and this device have diverged because the etcd cluster was restored from a backup, or a removed device has interfered. ` +
         'Both keep their data. Choose one device and run `dfs quorum move --force` on it, copy the files that you need from the other device, then join the other device to the drive again',
     )
   }
@@ -289,8 +315,15 @@ export class Quorum {
   /** May be called twice. */
   async close(): Promise<void> {
     for (const alarm of this.#alarms) alarm.close()
+    this.#stopWatching()
     this.giveUp()
     await this.#sequencer.close()
+  }
+
+  #adopt({ records, epoch }: KeyChange): void {
+    const { membership, keys } = this.#p
+    membership.merge(records)
+    if (!keys.epochs.find(epoch, 0)) throw fail('EIO', membership.isRemoved ? REMOVED : LACKS_SECRET)
   }
 
   #latestEra(): Era | undefined {
@@ -333,6 +366,7 @@ export class Quorum {
 
   #look(): void {
     this.#lookAtEra()
+    this.#keyChanges.look()
     const { state } = this.#sequencer
     if (state.isUp) {
       this.#downSinceMs = undefined

@@ -11,15 +11,18 @@ import { isDfsError } from '../../errors.js'
 import { encodeHeader, entryAad, hashOf } from '../../log/entry.js'
 import type { Head, Log } from '../../log/log.js'
 import { encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } from '../../log/ops.js'
-import { openCall, parseName, type Call, type CallSealer, type SessionTable } from '../quorum/call.js'
+import type { CallKeys } from '../quorum/call-keys.js'
+import { decodeCall, parseName, type Call, type CallName, type SessionTable } from '../quorum/call.js'
 import type { QuorumEngine } from '../quorum/engine.js'
 import { QUORUM_LOG, type QuorumIdentity } from '../quorum/identity.js'
-import { PUT_BACK, type Decided, type Follower } from '../quorum/sequencer.js'
+import { keyChangeOp } from '../quorum/log-epoch.js'
+import { PUT_BACK, Sealed, type Decided, type Follower } from '../quorum/sequencer.js'
 import { chunkId } from '../../seal/chunk.js'
 import { signEntry } from '../../seal/entry.js'
 import { Writer } from '../../util/codec.js'
 import type { Waiting } from '../../replica/inbox.js'
 import { nextTurn } from '../../util/wait.js'
+import { decodeKeyChange, type KeyChange } from './key-changes.js'
 
 /** Calls applied per turn of the event loop, which takes a few milliseconds. */
 const SLICE_CALLS = 32
@@ -30,7 +33,7 @@ export interface SharedLogHost {
   readonly driveId: Buffer
   readonly log: Log
   readonly engine: QuorumEngine
-  readonly sealer: CallSealer
+  readonly callKeys: CallKeys
   readonly timers: Timers
   /** Applies entries that directly follow the local head. */
   apply(entries: Waiting[]): void
@@ -38,8 +41,8 @@ export interface SharedLogHost {
   isStopped(): boolean
   /** Called when the quorum's reachability may have changed. */
   changed(): void
-  /** Called with a human-readable reason when the log cannot continue. */
-  stuck(why: string): void
+  /** Takes the records of a key change. Throws unless this device then has the new secret. */
+  adopt(change: KeyChange): void
 }
 
 export class SharedLog implements Follower {
@@ -47,7 +50,6 @@ export class SharedLog implements Follower {
   readonly #identity: QuorumIdentity
   readonly #sessions: SessionTable
   readonly #inc: number
-  #isStuck = false
   #tookMs = -Infinity
   /** The place of the last call that is both in the log and known to be the quorum's. */
   #confirmed: number | undefined
@@ -93,9 +95,13 @@ export class SharedLog implements Follower {
   }
 
   async take(calls: Decided[], upTo: number): Promise<void> {
-    const { engine, timers } = this.#p
+    const { engine, timers, callKeys } = this.#p
     let inTurn = 0
     for (const decided of calls) {
+      if (callKeys.isEraSeal(decided)) {
+        this.#reached(decided.place - 1)
+        throw new Sealed()
+      }
       const { answered } = engine
       this.#take(decided)
       // Yield after a local call, so that its caller sees the tree at this place: the next call may remove its result.
@@ -103,7 +109,12 @@ export class SharedLog implements Follower {
       inTurn = 0
       await nextTurn(timers)
     }
-    if (this.#isStuck || this.#p.isStopped()) return
+    this.#reached(upTo)
+  }
+
+  #reached(upTo: number): void {
+    const { engine } = this.#p
+    if (this.#p.isStopped()) return
     if (upTo >= engine.place) this.#checkHistory()
     engine.caughtUp()
   }
@@ -115,42 +126,47 @@ export class SharedLog implements Follower {
 
   expect({ name, value, place }: Decided): void {
     const id = parseName(name)
-    if (this.#isStuck || this.#p.isStopped() || !id || place <= this.#p.engine.place) return
+    if (this.#p.isStopped() || !id || place <= this.#p.engine.place) return
     const before = this.#p.log.head(this.#inc)
-    const call = openCall(id, value, this.#p.driveId, this.#sessions, this.#p.sealer)
-    this.#expected = { name, place, before, entry: this.#entry(call, place) }
+    const opened = this.#p.callKeys.open(id, value)
+    if (opened?.isKeyChange !== false) return
+    this.#expected = { name, place, before, entry: this.#entry(decodeCall(id, opened.plain, this.#sessions), place) }
   }
 
   #take({ name, value, place }: Decided): void {
     // The entry may already have arrived from another device.
-    const { log, engine, timers } = this.#p
-    if (this.#isStuck || this.#p.isStopped() || place < engine.place) return
+    const { log, engine } = this.#p
+    if (this.#p.isStopped() || place < engine.place) return
     const id = parseName(name)
     if (place === engine.place) {
-      if (id && engine.isLast(this.#sessions.index(id.session), id.number)) this.#confirmed = place
+      if (id && engine.isLast(log.find(id.session), id.number)) this.#confirmed = place
       return
     }
     this.#checkHistory()
-    if (!id || !engine.isNext(this.#sessions.index(id.session), id.number)) return
-    this.#tookMs = timers.nowMs()
+    if (!id || !engine.isNext(log.find(id.session), id.number)) return
     const expected = this.#expected
     this.#expected = undefined
     // The expected entry may have been prepared while the previous one was being applied, and so be stale.
     const isNext = expected?.before === log.head(this.#inc) && expected.entry.arrived.first === engine.nextOp(this.#inc)
     if (isNext && expected.name === name && expected.place === place) return this.#apply(expected.entry)
-    let call: Call
-    try {
-      call = openCall(id, value, this.#p.driveId, this.#sessions, this.#p.sealer)
-    } catch (e) {
-      if (!isDfsError(e)) throw e
-      if (e.code !== 'STORE_NEWER') return
-      this.#isStuck = true
-      return this.#p.stuck(e.message)
-    }
-    this.#apply(this.#entry(call, place))
+    const call = this.#open(id, value, place)
+    if (call) this.#apply(this.#entry(call, place))
+  }
+
+  /** Returns undefined for a call that no device applies. Throws if this device cannot go past the call yet. */
+  #open(id: CallName, value: Buffer, place: number): Call | undefined {
+    const opened = this.#p.callKeys.open(id, value)
+    if (!opened) return undefined
+    if (!opened.isKeyChange) return unlessMalformed(() => decodeCall(id, opened.plain, this.#sessions))
+    const change = unlessMalformed(() => decodeKeyChange(opened.plain))
+    if (!change) return undefined
+    this.#p.adopt(change)
+    const { device, clockMs, epoch } = change
+    return { ...id, device, clockMs, ops: [keyChangeOp(epoch, place, clockMs)], chunks: [] }
   }
 
   #apply(entry: Waiting): void {
+    this.#tookMs = this.#p.timers.nowMs()
     this.#p.apply([entry])
     this.#confirmed = this.place
   }
@@ -177,7 +193,7 @@ export class SharedLog implements Follower {
     const head = log.head(inc)
     const seq = head.seq + 1
     const firstOp = engine.nextOp(inc)
-    const sealed = this.#identity.sealOps(w.take(), entryAad(driveId, QUORUM_LOG, seq))
+    const sealed = this.#identity.sealOps(w.take(), entryAad(driveId, QUORUM_LOG, seq), this.#p.callKeys.epoch)
     const header = encodeHeader({
       drive: driveId,
       incarnation: QUORUM_LOG,
@@ -209,5 +225,14 @@ export class SharedLog implements Follower {
       if (bytes && chunkId(bytes).equals(c.id)) Object.assign(c as LocalChunk, { data: bytes, seg: 0, off: 0, num: 0 })
     }
     for (const op of call.ops) if (op.type === 'content') op.chunks.forEach(own)
+  }
+}
+
+function unlessMalformed<T>(decode: () => T): T | undefined {
+  try {
+    return decode()
+  } catch (error) {
+    if (isDfsError(error)) return undefined
+    throw error
   }
 }

@@ -172,6 +172,12 @@ export class RaftQuorum implements StreamHost {
     await this.look()
   }
 
+  /** The voters that stay if these devices go. Undefined if none of them votes or is about to. */
+  votersWithout(isGoing: (id: string) => boolean): string[] | undefined {
+    const { ids, learners } = this.#view
+    return [...ids, ...learners].some(isGoing) ? ids.filter((id) => !isGoing(id)) : undefined
+  }
+
   /**
    * Makes this device the only voter, after the majority was lost permanently. If the device has no working member, the
    * new cluster starts empty.
