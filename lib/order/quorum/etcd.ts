@@ -64,6 +64,8 @@ export interface EtcdParts {
   readonly reachable?: () => readonly EtcdMember[]
   /** Explains why no majority answers, if a better reason is known than the member's error. */
   readonly explain?: () => string | undefined
+  /** Throws if this device must not contact the cluster. */
+  readonly checkAllowed?: () => void
   /** Called when a majority has answered a probe, with the time that it took. */
   readonly onProbe?: (ms: number) => void
   readonly driveId: Buffer
@@ -286,6 +288,7 @@ export class EtcdSequencer implements Sequencer {
 
   /** Runs one round. It ends, usually by throwing, when the member stops answering. */
   async #followOnce(): Promise<void> {
+    this.#p.checkAllowed?.()
     const doubts = this.#doubts
     const cluster = (this.#cluster = await this.#open(this.#nextMember(), this.#address, () => this.#pace.answerMs))
     if (this.#isClosed || this.#isMoving) throw new Error('the drive is being moved')

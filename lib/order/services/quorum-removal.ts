@@ -43,32 +43,26 @@ export class QuorumRemoval {
   }
 
   /** See OrderServices.checkRemoval. */
-  async check(devices: readonly Buffer[], { isForced }: RemoveOptions): Promise<string[]> {
+  async check(devices: readonly Buffer[], options: RemoveOptions): Promise<string[]> {
     const { voter } = this.#order
-    const obstacle = await this.#obstacle(devices)
-    const rebuild = voter ? ', or until you run `dfs quorum rebuild --force`' : ''
-    if (obstacle && !isForced)
-      throw fail(
-        'EBUSY',
-        `${obstacle}. With --force, the device is removed anyway, and the drive is read-only until the quorum works again${rebuild}`,
-      )
+    const isAvailable = await this.#staysAvailable(devices, options)
     const voters = voter?.votersWithout(isOneOf(devices))
     return [
-      ...(obstacle ? [`The drive will be read-only until its quorum works without the device${rebuild}.`] : []),
-      ...(voters && !obstacle ? [`The device stops voting. The voters will be: ${this.#names(voters)}.`] : []),
+      ...(isAvailable ? [] : [`The drive will be ${this.#readOnly}.`]),
+      ...(voters && isAvailable ? [`The device stops voting. The voters will be: ${this.#names(voters)}.`] : []),
       ...(!voter && devices.length > 0 ? [KEEPS_ACCESS] : []),
     ]
   }
 
   /** See OrderServices.remove. If forced, it may return before the removal has its place. */
-  async remove(devices: readonly Buffer[], sign: () => void, { isForced }: RemoveOptions): Promise<void> {
-    if (await this.#obstacle(devices)) return sign()
+  async remove(devices: readonly Buffer[], sign: () => void, options: RemoveOptions): Promise<void> {
+    if (!(await this.#staysAvailable(devices, options))) return sign()
     const voters = this.#order.voter?.votersWithout(isOneOf(devices))
     try {
       if (voters) await this.#order.setVoters(voters)
     } catch (error) {
       // A stolen voter need not cooperate.
-      if (isForced) return sign()
+      if (options.isForced) return sign()
       const { message } = error as Error
       throw fail(
         'EIO',
@@ -87,6 +81,19 @@ export class QuorumRemoval {
   /** May be called twice. */
   close(): void {
     this.#tidying.close()
+  }
+
+  get #readOnly(): string {
+    const rebuild = this.#order.voter ? ', or until you run `dfs quorum rebuild --force`' : ''
+    return `read-only until its quorum works again${rebuild}`
+  }
+
+  /** Whether the quorum works, and will without these devices. Throws EBUSY instead of returning false, unless forced. */
+  async #staysAvailable(devices: readonly Buffer[], { isForced }: RemoveOptions): Promise<boolean> {
+    const obstacle = await this.#obstacle(devices)
+    if (obstacle && !isForced)
+      throw fail('EBUSY', `${obstacle}. With --force, the device is removed anyway, and the drive is ${this.#readOnly}`)
+    return obstacle === undefined
   }
 
   /** Says why the drive would not be writable after the removal, and what to do. */

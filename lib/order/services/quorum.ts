@@ -41,7 +41,6 @@ const BEGUN = 'quorum_era'
 const AGAIN_MS = 50
 /** Delay before warning of an outage. A dead leader is replaced within this time. */
 const TELL_AFTER_MS = 3000
-const REMOVED = 'this device has been removed from the drive'
 
 /** Creates the sequencer. Tests supply their own. */
 export type MakeSequencer = (parts: Omit<EtcdParts, 'address'>) => Sequencer
@@ -140,6 +139,7 @@ export class Quorum {
       driveId: keys.driveId,
       timers,
       era: () => this.#era,
+      checkAllowed: () => this.#checkMember(),
       cluster: db.getMeta(CLUSTER) as string | undefined,
       onCluster: (id) => {
         db.setMeta(CLUSTER, id)
@@ -247,7 +247,7 @@ export class Quorum {
       replica: { journal, tree },
       timers,
     } = this.#p
-    if (this.#p.membership.isRemoved) throw fail('KEY_KIND', REMOVED)
+    this.#checkMember()
     const present = this.#era?.order ?? this.#engine.name
     if (address !== undefined && !isEtcdAddress(present))
       throw fail('USAGE', `this drive uses the ${present} ordering mode, so it has no cluster address`)
@@ -323,7 +323,13 @@ export class Quorum {
   #adopt({ records, epoch }: KeyChange): void {
     const { membership, keys } = this.#p
     membership.merge(records)
-    if (!keys.epochs.find(epoch, 0)) throw fail('EIO', membership.isRemoved ? REMOVED : LACKS_SECRET)
+    if (keys.epochs.find(epoch, 0)) return
+    this.#checkMember()
+    throw fail('EIO', LACKS_SECRET)
+  }
+
+  #checkMember(): void {
+    if (this.#p.membership.isRemoved) throw fail('KEY_KIND', 'this device has been removed from the drive')
   }
 
   #latestEra(): Era | undefined {
