@@ -51,7 +51,7 @@ export async function removeDevice(host: RemovalHost, id: string, options: Remov
   const removed = checked(host, id, options)
   const names = removed.map((member) => described(host, member))
   await order.checkRemoval(deviceKeysOf(removed), options)
-  await order.remove(deviceKeysOf(removed), () => replica.remove(checked(host, id, options)))
+  await order.remove(deviceKeysOf(removed), () => replica.remove(checked(host, id, options)), options)
   await replica.journal.durable()
   return names
 }

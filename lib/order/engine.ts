@@ -137,8 +137,6 @@ export interface CallHost {
   /** This device's public key. */
   readonly device: Buffer
   deviceName(): string
-  sealOps(plain: Buffer, aad: Buffer): Buffer
-  openOps(sealed: Buffer, aad: Buffer): Buffer
   /** Local index of a number space; made if it is new. */
   index(id: Buffer): number
   /** From now on this device numbers inodes in a space that nobody has used. Gives its local index; the same for the rest of the session. */

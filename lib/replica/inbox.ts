@@ -131,7 +131,7 @@ export class Inbox {
         break
       }
       // The giver may be a storage device, which cannot tell.
-      if (isInEpoch?.(entries[i]!.sealed, ops) === false) {
+      if (isInEpoch?.(entries[i]!.sealed, ops) === false || replica.removedLogs.keyChanges.contradict(name.incarnation, header.seq, entries[i]!.signed)) {
         then = 'later'
         break
       }

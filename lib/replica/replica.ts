@@ -159,7 +159,7 @@ export class Replica {
       nowMs: () => p.clock.nowMs(),
       db,
       calls: {
-        timers: p.timers, driveId: keys.driveId, device: device.publicKey, deviceName: () => this.deviceName, sealOps: sealer.sealOps, openOps: sealer.openOps,
+        timers: p.timers, driveId: keys.driveId, device: device.publicKey, deviceName: () => this.deviceName,
         index: (id) => this.log.index(id, this.#quorumKey), beginSession: () => this.#beginSession(), newIno: () => journal.newIno(),
         touched: () => journal.touched(), submitWritten: () => journal.pending.to.submitWritten(),
         durable: () => {

@@ -118,6 +118,7 @@ export class SealedInbox {
     if (!header) return 'invalid'
     // Two entries of one seq: theirs, or that before it.
     if (!header.previous.equals(tip.hash)) return 'forked'
+    if (this.#p.removedLogs.keyChanges.contradict(name.incarnation, seq, entry.signed)) return 'later'
     if (!this.#isReady(header)) return 'waits'
     return this.#keep(name, header, entry, named) ? 'good' : 'later'
   }

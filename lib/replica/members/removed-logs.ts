@@ -5,14 +5,18 @@
 import type { Log, LogName } from '../../log/log.js'
 import type { Membership } from '../../membership/membership.js'
 import type { LogEnd } from '../../membership/record.js'
+import { KeyChangeEntries } from '../../order/quorum/key-change-entries.js'
 
 export class RemovedLogs {
+  /** The shared log does not end, but goes on with these entries. */
+  readonly keyChanges: KeyChangeEntries
   readonly #membership: Membership
   readonly #log: Log
   readonly #isExempt: (log: LogName) => boolean
 
   /** `isExempt` selects the shared log of a drive with strong order, which no member signs. */
   constructor(membership: Membership, log: Log, isExempt: (log: LogName) => boolean) {
+    this.keyChanges = new KeyChangeEntries(membership)
     this.#membership = membership
     this.#log = log
     this.#isExempt = isExempt
