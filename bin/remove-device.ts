@@ -63,7 +63,7 @@ function label({ id, name }: MemberName): string {
 function describe({ removed: [target, ...others], added, onlyThere, notices }: RemovalPlan): string[] {
   const list = (members: MemberName[]): string => members.map(label).join(', ')
   return [
-    `${label(target)} will be unable to read new data or to change the drive. It keeps what it has already.`,
+    `${target.isKey ? `Anyone with the ${label(target)}` : label(target)} will keep the present data, but will be unable to read new data or to change the drive.`,
     ...(others.length > 0 ? [`It has these keys, which are removed with it: ${list(others)}.`] : []),
     ...(added.length > 0 ? [`It has added these members, which stay unless you remove them: ${list(added)}.`] : []),
     ...(onlyThere.files > 0 ? [`No remaining device is known to have ${listFiles(onlyThere)}.`] : []),
@@ -75,7 +75,7 @@ function describe({ removed: [target, ...others], added, onlyThere, notices }: R
 async function awaitInformed(drive: DriveApi, connected: readonly DeviceStatus[]): Promise<DeviceStatus[]> {
   const endMs = performance.now() + RECONNECT_MS
   for (;;) {
-    const absent = (await drive.devices()).filter((d) => !d.isThisDevice && !d.isConnected)
+    const absent = (await drive.devices()).filter((d) => !d.isThisDevice && !d.isConnected && !d.isDiscarded)
     const isExpected = absent.some((d) => connected.some(({ device }) => device === d.device))
     if (!isExpected || performance.now() > endMs) return absent
     await sleep(POLL_MS)

@@ -41,7 +41,7 @@ export interface MembersApi {
   /**
    * Removes a device or a key, and begins to encrypt with a new secret. Resolves to the members that were removed, once
    * that is durable on this device. Throws ENOENT for an unknown id, EINVAL for this device, and KEY_KIND without the
-   * full key.
+   * full key. With strong order, it throws EBUSY if there is no quorum or none would be left, unless it is forced.
    */
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]>
   /** After members have removed each other: takes the side of the given device. ENOENT if it is not on another side. */

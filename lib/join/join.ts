@@ -153,7 +153,7 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
       const identity = ticketKeyPair(keys.ticket) ?? device
       net = new Net({ ...network, device: identity, hello: () => joinerHello({ ...joiner, device: identity }) })
       await net.ready()
-      await awaitRecords(joiner, net, options, tellWaiting({ isTaking: false }, net, options.onNotice))
+      await awaitRecords(joiner, net, options, tellWaiting({ isTaking: false }, net, options.onNotice, ['it must have synced since this key was issued']))
       await net.close()
     }
     if (membership.isRemoved) throw removedKey()
@@ -175,7 +175,7 @@ export async function finishJoin(storeDir: string, options: FinishOptions): Prom
 }
 
 function removedKey(): Error {
-  return fail('KEY_INVALID', 'this key is no longer valid, because it or a device that had it was removed from the drive; run dfs invite on one of its devices')
+  return fail('KEY_INVALID', 'this key is no longer valid, because it or a device that had it was removed from the drive; run dfs invite on a device of the drive, and join with a new store')
 }
 
 /** Resolves when the records that a key from after a removal needs have arrived. */
@@ -210,7 +210,7 @@ async function takeSnapshot(db: Database, joiner: Joiner, net: Net, options: Fin
 }
 
 /** Tells what it waits for, and what is known of why. Gives what ends it. */
-function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: string) => void = () => {}): () => void {
+function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: string) => void = () => {}, conditions: string[] = []): () => void {
   let timer: NodeJS.Timeout
   let isOver = false
   const tell = async () => {
@@ -218,7 +218,7 @@ function tellWaiting(intake: { isTaking: boolean }, net: Net, onNotice: (text: s
     if (isOver) return
     timer = setTimeout(() => void tell(), WAITING_MS[1])
     if (intake.isTaking) return
-    const why: string[] = []
+    const why = [...conditions]
     if (net.links.length > 0) why.push('the connected devices cannot send the drive metadata: they do not have the full key, or have only just joined')
     for (const { address, from, lastError } of status?.dials ?? []) if ((from === 'given' || from === 'kept') && lastError) why.push(`${address}: ${lastError}${lastError.includes('handshake') ? '; the key may belong to a different drive' : ''}`)
     if (status && !status.dht.isOn && !status.mdns.isOn && !status.dials.some((d) => d.from === 'given' || d.from === 'kept')) why.push('discovery is off and no address is known: specify one with --peer HOST:PORT')

@@ -121,7 +121,7 @@ function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum
       'Removed',
       `${membership.removed.by} has removed this device from the drive, so it no longer syncs.` +
         (onlyHere?.files ? ` It has not sent ${plural(onlyHere.files, 'file')}.` : ''),
-      'Copy out the files that you need, then join again with `dfs invite` and a new store. If a stolen device did this, remove it with `dfs devices remove`.',
+      'Copy out the files that you need, then run `dfs invite` on another device and join with a new store. If a stolen device did this, remove it with `dfs devices remove`.',
     )
   if (lost)
     yield finding(
@@ -238,7 +238,7 @@ function lone({ status, devices, nowMs }: Situation): Finding {
   const hasGuest = devices.some((d) => d.role === 'guest' && !d.isThisDevice)
   const advice = hasGuest
     ? undefined
-    : 'To add a device, run `dfs key` here, then run `dfs join KEY` on the other machine.'
+    : 'To add a device, run `dfs invite` here, then run `dfs join WORDS` on the other machine.'
   const alone = `The drive has no other ${hasGuest ? 'enrolled ' : devices.length > 1 ? 'active ' : ''}devices.`
   if (files === 0) return finding('warning', 'lone', 'No other devices', `No files yet. ${alone}`, advice)
   if (chunks.owed > 0)

@@ -1,7 +1,7 @@
 /** What a removed device can do with its store and keys, and with all that the others store and send afterwards. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { cpSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import sodium from 'sodium-native'
 import { Drive } from '../../lib/drive.js'
@@ -13,7 +13,7 @@ import { readMeta } from '../../lib/replica/snapshot/snapshot.js'
 import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
 import { backedUpDrive, describe, restored, restoredTree } from '../helpers/backups.js'
-import { setClock, unpacked } from '../helpers/released.js'
+import { fixtureOf, setClock, unpacked } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -166,6 +166,15 @@ for (const release of ['c1b247c', '2c43fe2']) {
     t.alike((await again.fsck({ data: true })).problems, [])
   })
 }
+
+test('the format of a store with removals never changes', SLOW, async (t) => {
+  const drive = await Drive.open(join(await unpacked(t, 'removal-1', 'store.tar.xz'), 'store'))
+  t.teardown(() => drive.close(), { force: true, order: -1 })
+  for (const name of ['0', '1', '2'])
+    t.is(String(await read(drive, `/epoch ${name}`)), `sealed in epoch ${name}\n`.repeat(600))
+  t.is((await drive.checkKey(readFileSync(fixtureOf('removal-1', 'key.txt'), 'utf8'))).kind, 'full')
+  t.alike([(await drive.status()).membership, (await drive.fsck({ data: true })).problems], [{ removals: 2 }, []])
+})
 
 test('a new key restores all sets of a backup, and a removed key only the older ones', SLOW, async (t) => {
   const { drive, key, clock, target } = await backedUpDrive(t)

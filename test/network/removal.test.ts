@@ -95,7 +95,7 @@ test('after a removal, paper keys of each role work through a storage device alo
   const [stale, fresh, tv, cellar] = ['stale', 'fresh', 'tv', 'cellar'].map((name) => new TestDevice(t, name, LOOPBACK))
   await joinWith(oldKey, stale, ...peer)
   const attempt = await stale.dfs(['mount', stale.dir])
-  t.ok(attempt.code === 1 && attempt.stderr.includes('this key is no longer valid'), attempt.stderr)
+  t.ok(attempt.code === 6 && attempt.stderr.includes('this key is no longer valid'), attempt.stderr)
   await Promise.all([
     joinWith(paper, fresh, ...peer),
     joinWith(readOnly, tv, ...peer),
@@ -119,12 +119,41 @@ test('after a removal, paper keys of each role work through a storage device alo
   await statusOf(tv, 'knows that its key was removed', ({ membership }) => membership?.removed)
 })
 
+test(
+  'after a removal, invitations work for each role, and a device that never came can be removed',
+  SLOW,
+  async (t) => {
+    const anna = new TestDevice(t, 'anna', LOOPBACK)
+    await anna.mount()
+    await anna.ok('devices', 'remove', 'original full key', '--yes')
+    writeFileSync(anna.path('file'), 'content')
+    const [bert, tv, box, absent] = ['bert', 'tv', 'box', 'absent'].map((name) => new TestDevice(t, name, LOOPBACK))
+    const invitations = [[bert], [tv, '--read-only'], [box, '--storage'], [absent]] as const
+    for (const [device, ...role] of invitations) {
+      const words = (await anna.ok('invite', ...role)).trim().split(' ')
+      await device.ok('join', ...words, '--peer', await anna.address())
+    }
+    box.start('serve')
+    await Promise.all([bert.mount(), tv.mount()])
+    await hasFile(tv, 'file', 'content')
+    const { removed } = await bert.json<Removed>('devices', 'remove', 'absent', '--yes')
+    t.alike(
+      removed.map(({ name }) => name),
+      ['absent'],
+    )
+    writeFileSync(bert.path('later'), 'later')
+    await hasFile(tv, 'later', 'later')
+    await statusOf(box, 'has both files', ({ chunks }) => chunks.here === 2)
+    t.alike((await anna.devices()).map(({ role }) => role).sort(), ['full', 'full', 'read-only', 'storage'])
+    t.ok((await absent.dfs(['mount', absent.dir])).stderr.includes('no longer valid'))
+  },
+)
+
 test('on the DHT, members find a device that was away and answer no removed one', SLOW, async (t) => {
   const [port] = await freePorts(4)
   const env = { ...LOOPBACK, DFS_DISCOVERY: 'dht', DFS_BOOTSTRAP: `127.0.0.1:${port}` }
   const [anna, bert, thief, fresh] = ['anna', 'bert', 'thief', 'fresh'].map((name) => new TestDevice(t, name, env))
-  const dht = anna.start('bootstrap', '--host', '127.0.0.1', '--port', String(port))
-  t.teardown(() => void dht.child.kill('SIGKILL'), { force: true })
+  const dht = new TestDevice(t, 'dht', env).start('bootstrap', '--host', '127.0.0.1', '--port', String(port))
   await until('the DHT is there', () => dht.said().includes('DFS_BOOTSTRAP='))
   await anna.mount()
   const oldKey = await anna.ok('key')
