@@ -137,7 +137,9 @@ export class AddonReads {
     if (inode.pending || !cache.keepsEverything || to <= from) return false
     const extents = tree.rows.extents(inode.ino, from, to, MAX_EXTENTS + 1)
     if (extents.length > MAX_EXTENTS) return false
-    const here = extents.filter((e) => e.seg > 0 && e.clen > 0 && store.isHere(e.seg) && sealer.entrust((key) => key === sealer.keyOf(e.h)))
+    const here = extents.filter(
+      (e) => e.seg > 0 && e.clen > 0 && store.isHere(e.seg) && sealer.entrust((key) => key === sealer.keyOf(e.h)),
+    )
     for (const segment of new Set(here.map((e) => e.seg))) this.#reader.segment(segment, store.pathOf(segment))
     this.#hasSegments = true
     this.#reader.range(inode.ino, range, packExtents(here, from, to))

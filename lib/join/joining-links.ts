@@ -17,7 +17,11 @@ export interface Joiner {
   readonly timers: Timers
 }
 
-export function joinerCertificate({ keys, device, name }: Pick<Joiner, 'keys' | 'device' | 'name'>): Buffer | undefined {
+export function joinerCertificate({
+  keys,
+  device,
+  name,
+}: Pick<Joiner, 'keys' | 'device' | 'name'>): Buffer | undefined {
   return keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name }) : undefined
 }
 

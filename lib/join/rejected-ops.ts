@@ -35,6 +35,7 @@ function rowOf(image: Image): string {
 
 function isBuiltOn(record: UndoRecord, changed: ReadonlySet<string>): boolean {
   return record.some(
-    (image) => image.t !== 'names' && (changed.has(rowOf(image)) || (image.t === 'inode' && changed.has(`${image.ino}/`))),
+    (image) =>
+      image.t !== 'names' && (changed.has(rowOf(image)) || (image.t === 'inode' && changed.has(`${image.ino}/`))),
   )
 }

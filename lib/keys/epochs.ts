@@ -93,7 +93,8 @@ export class Epochs {
 
   /** The later epoch whose id is at offset `at` of `bytes`. */
   find(bytes: Uint8Array, at: number): Epoch | undefined {
-    for (let i = this.#later.length - 1; i >= 0; i--) if (hasEpochId(bytes, at, this.#later[i].id)) return this.#later[i]
+    for (let i = this.#later.length - 1; i >= 0; i--)
+      if (hasEpochId(bytes, at, this.#later[i].id)) return this.#later[i]
     return undefined
   }
 

@@ -57,7 +57,10 @@ function openCarried({ id, storageSecret, readSecret }: CarriedEpoch, epoch: Epo
 export function reachable(records: readonly MembershipRecord[], from: readonly Buffer[]): Set<string> {
   const carried = new Map<string, string[]>()
   for (const record of records)
-    carried.set(hex(record.epoch), [...(carried.get(hex(record.epoch)) ?? []), ...record.carried.map(({ id }) => hex(id))])
+    carried.set(hex(record.epoch), [
+      ...(carried.get(hex(record.epoch)) ?? []),
+      ...record.carried.map(({ id }) => hex(id)),
+    ])
   const ids = new Set(from.map(hex))
   for (const id of ids) for (const next of carried.get(id) ?? []) ids.add(next)
   return ids

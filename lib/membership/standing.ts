@@ -91,7 +91,7 @@ export function mergeRecords(
   let ids = new Set(result.map(({ id }) => id))
   const waiting = new Set(offered.filter(({ id }) => !ids.has(id)))
   // Voiding a record can make the author of another one a member again.
-  for (let size = Infinity; waiting.size < size; ) {
+  for (let size = Infinity; waiting.size < size;) {
     size = waiting.size
     for (const record of waiting) {
       const isAccepted = record.parents.every((parent) => ids.has(hex(parent))) && standing.mayAuthor(record.author)
@@ -144,7 +144,11 @@ export function heads(records: readonly MembershipRecord[]): Buffer[] {
  * The members that must go with `targets`, starting with those: every member whose secret key one of them has. Each has
  * the original keys up to its role. A device that no invitation has enrolled may have joined with any key of its role.
  */
-export function withKnown(targets: readonly Member[], members: readonly Member[], originals: readonly Member[]): Member[] {
+export function withKnown(
+  targets: readonly Member[],
+  members: readonly Member[],
+  originals: readonly Member[],
+): Member[] {
   const removed = new Map(targets.map((target) => [hex(target.key), target]))
   for (const { role, kind, knows } of removed.values()) {
     const isKnown = (member: Member): boolean =>
@@ -152,7 +156,8 @@ export function withKnown(targets: readonly Member[], members: readonly Member[]
       (ROLES.indexOf(member.role) <= ROLES.indexOf(role) &&
         (originals.some(({ key }) => key.equals(member.key)) ||
           (member.kind === 'key' && kind === 'certified' && role !== 'full')))
-    for (const member of members) if (!removed.has(hex(member.key)) && isKnown(member)) removed.set(hex(member.key), member)
+    for (const member of members)
+      if (!removed.has(hex(member.key)) && isKnown(member)) removed.set(hex(member.key), member)
   }
   return [...removed.values()]
 }

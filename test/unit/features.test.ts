@@ -33,6 +33,7 @@ function drive(device: Buffer, roles: [Buffer, string][], isShared = true) {
     timers: { every: () => () => {} },
     settings: {
       known: (key: Buffer) => known.get(id(key)) ?? [],
+      isDiscarded: () => false,
       hasBegun: (f: string) => begun.has(f),
       begin: (f: string) => {
         begun.add(f)

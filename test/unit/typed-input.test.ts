@@ -111,7 +111,10 @@ test('every option that takes a path expands ~ after an equals sign', async (t) 
       }
     }
   }
-  const paths = 'chain dir folder mount passphrase-credential password-file proof tls-cert tls-key to'.split(' ')
+  const paths =
+    'chain dir folder mount new-passphrase-file passphrase-credential password-file proof tls-cert tls-key to'.split(
+      ' ',
+    )
   t.alike(
     [...expanded].sort(),
     paths.map((name) => `--${name}`),
