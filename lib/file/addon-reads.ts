@@ -68,6 +68,8 @@ export interface AddonReadsHost {
 export class AddonReads {
   readonly #host: AddonReadsHost
   readonly #reader: AddonReader
+  /** The keys that the addon has. Content of an epoch that begins later is read here until the next mount. */
+  readonly #keys: Buffer
   /** By file: the read count of each range, and the value at which a count starts. */
   #reads = new RecentMap<number, { first: number; ofRange: Map<number, number> }>(MAX_FILES)
   readonly #given = new Set<number>()
@@ -77,11 +79,14 @@ export class AddonReads {
 
   /** Returns undefined if `reader` cannot answer reads. */
   static for(host: AddonReadsHost, reader: AddonReader): AddonReads | undefined {
-    return host.sealer.entrust((key, ad) => reader.readsWith(key, ad)) ? new AddonReads(host, reader) : undefined
+    return host.sealer.entrust((keys, ad) =>
+      reader.readsWith(keys, ad) ? new AddonReads(host, reader, keys) : undefined,
+    )
   }
 
-  private constructor(host: AddonReadsHost, reader: AddonReader) {
+  private constructor(host: AddonReadsHost, reader: AddonReader, keys: Uint8Array) {
     this.#host = host
+    this.#keys = Buffer.from(keys)
     this.#expiry = new Alarm(host.timers)
     this.#reader = reader
     host.tree.rows.contentReaders.add(this.#changes)
@@ -138,7 +143,7 @@ export class AddonReads {
     const extents = tree.rows.extents(inode.ino, from, to, MAX_EXTENTS + 1)
     if (extents.length > MAX_EXTENTS) return false
     const here = extents.filter(
-      (e) => e.seg > 0 && e.clen > 0 && store.isHere(e.seg) && sealer.entrust((key) => key === sealer.keyOf(e.h)),
+      (e) => e.seg > 0 && e.clen > 0 && store.isHere(e.seg) && this.#keys.includes(sealer.keyOf(e.h)),
     )
     for (const segment of new Set(here.map((e) => e.seg))) this.#reader.segment(segment, store.pathOf(segment))
     this.#hasSegments = true

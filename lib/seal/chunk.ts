@@ -104,8 +104,10 @@ export class ChunkSealer {
     return this.#key
   }
 
-  /** For who opens pieces by itself (mount/native/small-reads.c): the associated data, and the key of the first epoch or of the chunk `h`. */
-  entrust<T>(to: (key: Uint8Array, ad: Uint8Array) => T, h?: Uint8Array): T { return to(h ? this.keyOf(h) : this.#key, this.#ad) }
+  /** For who opens pieces by itself (mount/native/seal.h): the associated data, and the keys of the epochs so far, or only that of the chunk `h`. */
+  entrust<T>(to: (keys: Uint8Array, ad: Uint8Array) => T, h?: Uint8Array): T {
+    return to(h ? this.keyOf(h) : Buffer.concat([this.#key, ...this.#later.flatMap(({ id, key }) => [id, key])]), this.#ad)
+  }
 
   /** h: keyed BLAKE3-256 of the plaintext. The deduplication key, and the source of the nonces. 32 bytes. */
   contentHash(plain: Buffer): Buffer {

@@ -148,18 +148,21 @@ static napi_value open_pieces(napi_env env, napi_callback_info info) {
   return result;
 }
 
-struct opener { cipher *cipher; uint8_t key[KEY], ad[AD]; };
+enum { EPOCH_ID = 8 };
+
+struct opener { cipher *cipher; size_t keys_length; uint8_t ad[AD], keys[]; };
 
 opener *opener_new(const uint8_t *key, size_t key_length, const uint8_t *ad, size_t ad_length) {
-  if (evp.new == NULL || key_length != KEY || ad_length != AD) return NULL;
-  opener *o = calloc(1, sizeof *o);
+  if (evp.new == NULL || key_length % (EPOCH_ID + KEY) != KEY || ad_length != AD) return NULL;
+  opener *o = calloc(1, sizeof *o + key_length);
   if (o == NULL) return NULL;
+  o->keys_length = key_length;
   o->cipher = evp.new();
   if (o->cipher == NULL || evp.init(o->cipher, evp.chacha(), NULL, NULL, NULL, 0) != 1) {
     opener_free(o);
     return NULL;
   }
-  memcpy(o->key, key, KEY);
+  memcpy(o->keys, key, key_length);
   memcpy(o->ad, ad, AD);
   return o;
 }
@@ -167,14 +170,17 @@ opener *opener_new(const uint8_t *key, size_t key_length, const uint8_t *ad, siz
 bool opener_open(opener *o, const uint8_t *h, uint32_t plain_length, uint32_t piece, const uint8_t *sealed, size_t length, uint8_t *out) {
   uint8_t ad[AD];
   memcpy(ad, o->ad, AD);
-  return open_run(o->cipher, o->key, ad, h, plain_length, piece, sealed, length, out);
+  const uint8_t *key = o->keys;
+  for (size_t at = KEY; at < o->keys_length; at += EPOCH_ID + KEY)
+    if (memcmp(o->keys + at, h + HASH - EPOCH_ID, EPOCH_ID) == 0) key = o->keys + at + EPOCH_ID;
+  return open_run(o->cipher, key, ad, h, plain_length, piece, sealed, length, out);
 }
 
-opener *opener_copy(const opener *o) { return opener_new(o->key, KEY, o->ad, AD); }
+opener *opener_copy(const opener *o) { return opener_new(o->keys, o->keys_length, o->ad, AD); }
 
 void opener_free(opener *o) {
   if (o->cipher != NULL) evp.free(o->cipher);
-  memset(o, 0, sizeof *o);
+  memset(o, 0, sizeof *o + o->keys_length);
   __asm__ volatile("" : : "r"(o) : "memory");
   free(o);
 }

@@ -373,7 +373,7 @@ static napi_value notify_pending(napi_env env, napi_callback_info info) {
   return number(env, s->notifier == NULL ? 0 : (double)notifier_pending(s->notifier));
 }
 
-/* readsWith(key, ad): lets the addon answer reads. The arguments are as for openPieces. Returns false if it cannot. */
+/* readsWith(key, ad): lets the addon answer reads. The arguments are as for opener_new. Returns false if it cannot. */
 static napi_value reads_with(napi_env env, napi_callback_info info) {
   size_t argc = 2;
   napi_value argv[2], result;

@@ -38,10 +38,11 @@ interface Bench {
 }
 
 /** `pages` is the size of each read. */
-async function setUp(t: Assert, pages: number): Promise<Bench> {
+async function setUp(t: Assert, pages: number, beforeMount?: (drive: Drive) => Promise<unknown>): Promise<Bench> {
   const store = scratchDir(t)
   const drive = await Drive.create(store)
   t.teardown(() => drive.close(), { force: true, order: 3 })
+  await beforeMount?.(drive)
   const dir = await mountpoint(t)
   const files = new Counting(drive)
   const mount = await mountKernel({ dir, operations: files })
@@ -172,6 +173,21 @@ test('reading a long file to its end needs JavaScript once for each 32 MiB', { t
     if (!buffer.subarray(0, bytesRead).equals(content.subarray(at, at + step))) t.fail(`other bytes from ${at} on`)
   }
   t.ok(b.files.reads <= 3, `${b.files.reads} reads`)
+})
+
+test('the addon reads the epochs that it knows, and passes on the others', { timeout: 60_000 }, async (t) => {
+  const removeKey = async (drive: Drive) => drive.removeDevice((await drive.memberKeys()).at(-1)!.id)
+  const b = await setUp(t, 1, removeKey)
+  await b.warm()
+  b.files.reads = 0
+  t.alike(await b.differs(), [])
+  t.ok(b.files.reads <= 2, `${b.files.reads} reads`)
+  await removeKey(b.drive)
+  const half = randomBytes((FILE_PAGES * PAGE) / 2)
+  half.copy(b.content)
+  await b.file.write(half, 0, half.length, 0)
+  await b.drive.sync()
+  for (let round = 0; round < 8; round++) t.alike(await b.differs(), [])
 })
 
 test('what was read and deleted takes no room', { timeout: 60_000 }, async (t) => {
