@@ -19,7 +19,10 @@ For less access, share the read-only key or the storage key.
 
 If all devices are lost, you need the full key to recover the drive from a backup or a storage
 device. Put it on paper with --print, then type it in with --check to make sure that the copy is
-right. \`dfs status\` reminds you until you have done that.`)
+right. \`dfs status\` reminds you until you have done that.
+
+Once a removal has ended the original key, each call issues a new key. \`dfs devices --keys\` lists
+the keys, and \`dfs devices remove\` ends one.`)
     .option('--read-only', 'print a key that can read files but not change them')
     .option('--storage', 'print a key for a storage device, which holds encrypted data and cannot read it')
     .option('--print', 'write a sheet for printing, with the key, a QR code and instructions')
@@ -47,7 +50,9 @@ Examples:
       const key = await drive.key(kind)
       if (options.json) return writeJson({ kind, key })
       await writeLine(key)
-      if (process.stdout.isTTY && !context.quiet) process.stderr.write(`${MEANING[kind]}\n`)
+      if (!process.stdout.isTTY || context.quiet) return
+      const isNew = (await import('../../lib/keys/capability.js')).parseKey(key).ticket !== undefined
+      process.stderr.write(`${MEANING[kind]}${isNew ? ' It is a new key; dfs devices --keys lists all that are valid.' : ''}\n`)
     }))
 }
 

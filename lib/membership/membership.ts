@@ -54,7 +54,7 @@ export interface Rival {
 
 export class Membership {
   readonly #p: MembershipHost
-  readonly #held = new Map<string, Epoch>()
+  #held = new Map<string, Epoch>()
   readonly #rivals = new BoundedMap<string, Rival>(MAX_RIVALS)
   #knownIdentities: KeyPair[] | undefined
   #counting: MembershipRecord[]
@@ -148,20 +148,19 @@ export class Membership {
       openEpochs(held, merged, this.#identities, canRead)
       if (this.#lacksAnchor(held)) return true
     }
-    if (fits(merged) && this.#replace(merged)) this.#settle()
+    if (fits(merged)) this.#update(() => this.#replace(merged))
     if (from) this.#noteRival({ ...from, records })
     return true
   }
 
   /** Signs the records that are due. Call it when the store is opened and when a certificate has arrived. */
   reconcile(): void {
-    if (this.#signDue()) this.#store()
+    this.#update(() => {})
   }
 
   /** Signs a record. Throws KEY_KIND unless this device is a full member, and ENOSPC at the limit of records. */
   change(change: Change): void {
-    const [counting, voided] = [this.#counting, this.#voided]
-    try {
+    this.#update(() => {
       this.#overrule(change)
       if (!this.#author()) throw fail('KEY_KIND', this.#whyNotAuthor())
       if (!this.#sign(change, USER_SHARE)) throw fail('ENOSPC', 'the drive has reached its limit of membership changes')
@@ -170,13 +169,7 @@ export class Membership {
           'EINVAL',
           "that store is a copy of this one and has this device's key; remove both on another device",
         )
-    } catch (error) {
-      this.#counting = counting
-      this.#voided = voided
-      this.#evaluate()
-      throw error
-    }
-    this.#settle()
+    })
   }
 
   /** Adopts the records of a rival in place of those that contradict them. `id` is the start of its id, as the status shows it. */
@@ -191,8 +184,7 @@ export class Membership {
     const standing = new Standing(theirs, this.#p.keys.driveId)
     if (!this.#actingIdentity(standing))
       throw fail('EINVAL', `${rival.name} counts this device as removed; run dfs invite there to join again`)
-    this.#replace(theirs, 0)
-    this.#settle()
+    this.#update(() => this.#replace(theirs, 0))
   }
 
   /** Writes the records to another index, or again after a rollback. */
@@ -261,14 +253,26 @@ export class Membership {
     return true
   }
 
-  #settle(): void {
-    this.#signDue()
-    this.#store()
-  }
-
-  #store(): void {
+  /**
+   * Makes a change, signs the records that are then due, and stores the result. If that fails, nothing has changed:
+   * data must never be sealed in an epoch that the index lacks.
+   */
+  #update(change: () => void): void {
+    const [counting, voided, held] = [this.#counting, this.#voided, this.#held]
+    try {
+      this.#held = new Map(held)
+      change()
+      this.#signDue()
+      if (this.#counting === counting && this.#voided === voided) return
+      this.saveTo(this.#p.db)
+    } catch (error) {
+      this.#counting = counting
+      this.#voided = voided
+      this.#held = held
+      this.#evaluate()
+      throw error
+    }
     for (const rival of this.rivals) this.#noteRival(rival)
-    this.saveTo(this.#p.db)
     this.changed.emit()
   }
 
@@ -295,13 +299,11 @@ export class Membership {
     }
   }
 
-  /** Returns whether it has signed anything. */
-  #signDue(): boolean {
-    if (this.#counting.length === 0 || !this.#author()) return false
-    const records = this.#counting
+  #signDue(): void {
+    if (this.#counting.length === 0 || !this.#author()) return
     for (const voided of this.#voided) {
       if (voided.sinceMs === 0 || !voided.record.author.equals(this.#p.device.publicKey)) continue
-      voided.sinceMs = 0
+      this.#voided = this.#voided.map((one) => (one === voided ? { ...one, sinceMs: 0 } : one))
       const change = this.#undoneBy(voided.record)
       if (change.added.length + change.removed.length > 0) this.#sign(change)
     }
@@ -312,7 +314,6 @@ export class Membership {
       this.#unserved(this.#epoch).length + this.#uncarried(this.#epoch).length > 0
     )
       this.#sign({ added })
-    return this.#counting !== records
   }
 
   /** The part of a voided record's changes that no other record has made. */

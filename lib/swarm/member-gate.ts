@@ -105,7 +105,11 @@ export class MemberGate {
       if (message?.type === 'bye') state.isAnswered = true
       if (message?.type !== 'records' || state.hasOffered) return endIfDone()
       state.hasOffered = true
-      if (!membership.merge(message.records, { device: link.peer, name })) return link.close('protocol')
+      try {
+        if (!membership.merge(message.records, { device: link.peer, name })) return link.close('protocol')
+      } catch {
+        return link.close('this device cannot store the list of members')
+      }
       this.#p.durable().then(
         () => {
           send({ type: 'bye', reason: 'removed' })

@@ -175,6 +175,14 @@ test('a thief that uses up the room for records can still be removed', async (t)
   t.is(ada.names, 'ada')
 })
 
+test('a removal that cannot be stored changes no key', async (t) => {
+  const [ada] = new Stores(t).drive('ada', 'bob')
+  ada.db.sql.pragma('query_only = ON')
+  await t.exception(async () => ada.remove('bob'), /readonly/)
+  t.alike([ada.names, ada.keys.epochs.later, ada.membership.digest], ['ada bob', [], undefined])
+  ada.db.sql.pragma('query_only = OFF')
+})
+
 test('any removals and invitations settle, and no device that stays uses a secret of one that is gone', (t) => {
   const stores = new Stores(t)
   const step = fc.tuple(fc.constantFrom('remove', 'invite', 'hear', 'hear'), fc.nat(20), fc.nat(20))
