@@ -204,3 +204,31 @@ test('a device goes on while the cluster begins and stops asking for users', WIT
   await put('after')
   t.ok(await until('all came back', () => names.size === 3))
 })
+
+test('a voter that is removed while it returns to its own member pauses between rounds', WITH_ETCD, async (t) => {
+  const { client } = (await EtcdCluster.start(t)).members[0]
+  const { follower } = await deviceAt(t, client)
+  const target = `127.0.0.1:${client}`
+  let [rounds, inTurn, mostInTurn] = [0, 0, 0]
+  const voter = new EtcdSequencer({
+    address: parseEtcdAddress(`etcd://${target}/family`),
+    reachable: () => [
+      { target, name: 'other' },
+      { target, name: 'own', isOwn: true },
+    ],
+    checkAllowed: () => {
+      if (rounds++ === 0) return
+      setImmediate(() => (inTurn = 0))
+      mostInTurn = Math.max(mostInTurn, ++inTurn)
+      if (inTurn < 100) throw new Error('removed')
+    },
+    driveId,
+    timers: systemTimers,
+    cluster: undefined,
+    onCluster: () => {},
+  })
+  t.teardown(() => voter.close(), { force: true })
+  voter.follow(follower)
+  await until('it has tried again', () => rounds > 2)
+  t.is(mostInTurn, 1)
+})

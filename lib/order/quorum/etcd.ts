@@ -7,7 +7,7 @@
  * enough.
  */
 import type { Timers } from '../../clock.js'
-import { fail } from '../../errors.js'
+import { fail, isDfsError } from '../../errors.js'
 import { isEtcdAddress, parseEtcdAddress, type EtcdAddress } from './address.js'
 import { CallFeed } from './call-feed.js'
 import { Cluster } from './cluster.js'
@@ -283,12 +283,12 @@ export class EtcdSequencer implements Sequencer {
     if (this.#timeouts > this.#members(this.#address).length) this.#pace.tooFar()
     const why =
       e instanceof GrpcError ? `the etcd cluster is not responding: ${this.#asked?.name}: ${e.details}` : e.message
-    this.#set({ isUp: false, why: this.#p.explain?.() ?? why })
+    // A DfsError is about this device, and not about the majority.
+    this.#set({ isUp: false, why: isDfsError(e) ? why : (this.#p.explain?.() ?? why) })
   }
 
   /** Runs one round. It ends, usually by throwing, when the member stops answering. */
   async #followOnce(): Promise<void> {
-    this.#p.checkAllowed?.()
     const doubts = this.#doubts
     const cluster = (this.#cluster = await this.#open(this.#nextMember(), this.#address, () => this.#pace.answerMs))
     if (this.#isClosed || this.#isMoving) throw new Error('the drive is being moved')
@@ -392,6 +392,7 @@ export class EtcdSequencer implements Sequencer {
     const members = this.#members(this.#address)
     const preferred = this.#preferred
     this.#preferred = undefined
+    this.#p.checkAllowed?.()
     if (members.length === 0) throw new Error('no voting device is connected')
     const roundOf = (member: EtcdMember) => this.#askedIn.get(member.target) ?? -1
     this.#asked = preferred ?? members.reduce((best, one) => (roundOf(one) < roundOf(best) ? one : best))
