@@ -14,6 +14,7 @@ import { encodeKeyChange } from '../../lib/order/services/key-changes.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
+import { restored } from '../helpers/backups.js'
 import { EtcdCluster, HAS_ETCD } from '../helpers/etcd.js'
 import { IS_LONG } from '../helpers/long.js'
 import { TestQuorum } from '../helpers/quorum.js'
@@ -259,6 +260,24 @@ test('a log that a removed device has continued is refused, before and after the
   const { epochs } = reader.drive.keys
   const [forgedEntry] = forged
   t.absent(reader.drive.engine.entryCheck!(epochs)(forgedEntry.sealed, []), 'an entry in the old epoch')
+})
+
+test('a backup from after a removal restores the drive, whose lost device is then removed', LONG, async (t) => {
+  const { cluster, devices } = await family(t, 2)
+  const [anna, thief] = devices
+  await anna.drive.removeDevice(await idOf(thief))
+  await write(anna.drive, '/kept', Buffer.from('kept'))
+  const [key, lost, address] = [await anna.drive.key('full'), await idOf(anna), scratchDir(t)]
+  await anna.drive.addBackup('usb', { address })
+  await anna.drive.runBackup('usb')
+  await anna.stop()
+  await cluster.kill(0)
+  const { copy } = await restored(t, key, { address })
+  await copy.moveOrder({ address: `etcd://${(await EtcdCluster.start(t)).endpoints}/family`, force: true })
+  await copy.removeDevice(lost)
+  await write(copy, '/later', Buffer.from('later'))
+  t.is(String(await read(copy, '/kept')), 'kept')
+  t.ok(logEpochIn(copy.tree).id!.equals(copy.keys.epochs.current.id))
 })
 
 test('two devices remove two others at once', LONG, async (t) => {

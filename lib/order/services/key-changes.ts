@@ -3,7 +3,7 @@
  * and puts a key change instead, which carries the records. The first one that gets a place switches the log's epoch
  * (log-epoch.ts), and so voids the others. Every member that has the records tries, so an interrupted removal completes.
  */
-import type { Clock } from '../../clock.js'
+import type { Clock, Timers } from '../../clock.js'
 import { isDfsError } from '../../errors.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import { EPOCH_ID_BYTES } from '../../keys/epochs.js'
@@ -11,12 +11,19 @@ import { MAX_CALL_BYTES } from '../../limits.js'
 import type { Membership } from '../../membership/membership.js'
 import type { Inbox } from '../../replica/inbox.js'
 import type { Replica } from '../../replica/replica.js'
+import { Alarm } from '../../util/alarm.js'
 import { Reader, Writer } from '../../util/codec.js'
 import type { Arrived } from '../engine.js'
 import type { CallKeys } from '../quorum/call-keys.js'
 import { QUORUM_LOG } from '../quorum/identity.js'
 import { isKeyChange } from '../quorum/log-epoch.js'
 import type { Sequencer } from '../quorum/sequencer.js'
+
+/**
+ * A new record closes all links, which interrupts a raft quorum a second time. Changes that have waited for the key
+ * change get this long to go through first, because they are refused if they wait through both interruptions.
+ */
+const RECORD_AFTER_MS = 500
 
 export interface KeyChange {
   device: Buffer
@@ -31,6 +38,7 @@ export interface KeyChangesHost {
   readonly keys: Pick<DriveKeys, 'epochs'>
   readonly device: { readonly publicKey: Buffer }
   readonly clock: Pick<Clock, 'nowMs'>
+  readonly timers: Timers
   readonly membership: Membership
   readonly replica: Pick<Replica, 'log' | 'journal'>
   readonly inbox: Pick<Inbox, 'applied'>
@@ -40,15 +48,29 @@ export class KeyChanges {
   readonly #p: KeyChangesHost
   readonly #callKeys: CallKeys
   readonly #sequencer: Sequencer
+  readonly #recording: Alarm
   #isPutting = false
+  /** The entry of this device's last key change, until a record names it. */
+  #unrecorded: Arrived | undefined
 
   constructor(host: KeyChangesHost, callKeys: CallKeys, sequencer: Sequencer) {
     this.#p = host
     this.#callKeys = callKeys
     this.#sequencer = sequencer
+    this.#recording = new Alarm(host.timers)
     host.inbox.applied.on((entries) => {
-      for (const entry of entries) if (this.#isOwn(entry)) queueMicrotask(() => this.#record(entry))
+      for (const entry of entries) {
+        if (!this.#isOwn(entry)) continue
+        this.#record()
+        this.#unrecorded = entry
+        this.#recording.after(RECORD_AFTER_MS, () => this.#record())
+      }
     })
+  }
+
+  /** Whether the log has this device's current epoch, and nothing is left to do. */
+  get isDone(): boolean {
+    return this.#callKeys.isCurrent && !this.#unrecorded
   }
 
   /** Puts a key change if one is due. Call it regularly, because a failed attempt is not repeated otherwise. */
@@ -59,6 +81,12 @@ export class KeyChanges {
     void Promise.allSettled([this.#put()]).then(() => {
       this.#isPutting = false
     })
+  }
+
+  /** May be called twice. */
+  close(): void {
+    this.#recording.close()
+    this.#record()
   }
 
   async #put(): Promise<void> {
@@ -80,7 +108,10 @@ export class KeyChanges {
   }
 
   /** Names the entry of a key change in a membership record (key-change-entries.ts). */
-  #record({ inc, seq }: Arrived): void {
+  #record(): void {
+    if (!this.#unrecorded) return
+    const { inc, seq } = this.#unrecorded
+    this.#unrecorded = undefined
     const { membership, replica } = this.#p
     const hash = replica.journal.stopped ? undefined : replica.log.hashAt(inc, seq)
     try {

@@ -235,7 +235,7 @@ export class Quorum {
   /** Resolves when the log is sealed in the epoch that the membership records have begun. Returns false after a timeout. */
   async keysChanged(): Promise<boolean> {
     const { timers } = this.#p
-    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; !this.callKeys.isCurrent; await delay(timers, AGAIN_MS))
+    for (const untilMs = timers.nowMs() + UNKNOWN_AFTER_MS; !this.#keyChanges.isDone; await delay(timers, AGAIN_MS))
       if (timers.nowMs() > untilMs) return false
     return true
   }
@@ -316,6 +316,7 @@ export class Quorum {
   async close(): Promise<void> {
     for (const alarm of this.#alarms) alarm.close()
     this.#stopWatching()
+    this.#keyChanges.close()
     this.giveUp()
     await this.#sequencer.close()
   }
