@@ -15,11 +15,12 @@ import { hasProgram } from '../helpers/programs.js'
 import { compile, must, sleep } from '../helpers/run.js'
 import { CpuMeter } from './cpu.js'
 import { bareRate, hyperswarmPair } from './hyperswarm.js'
+import { measureRemoval } from './removal.js'
 import { writeSourceTar } from './source-tree.js'
 import { countFiles, dfsPair, DfsNode, sizeOf, syncthingPair, secondsUntil, type Pair } from './sync-pairs.js'
 
 const MIB = 1024 * 1024
-const CASES = ['latency', 'untar', 'big', 'hyperswarm', 'move', 'remote', 'busy', 'join'] as const
+const CASES = ['latency', 'untar', 'big', 'hyperswarm', 'move', 'remote', 'busy', 'join', 'remove'] as const
 type Case = (typeof CASES)[number]
 /** The transfer alone is measured for so long. */
 const FREE_MS = 5000
@@ -29,7 +30,7 @@ const HELP = `npm run bench:sync -- [OPTION...]
   --rounds N      of each case (3); medians are printed
   --cases A,B     only these: ${CASES.join(' ')}
   --size MIB      the big file (1024)
-  --files N       of the drive that is joined (1000000)
+  --files N       of the drive in the cases join and remove (1000000)
   --dir DIR       where stores and folders are made (${tmpdir()})
   --no-syncthing  dfs alone`
 
@@ -310,6 +311,7 @@ async function main(): Promise<void> {
       if (cases.includes('busy')) await busy(load)
     }
     if (cases.includes('join')) await join1(load)
+    if (cases.includes('remove')) report(`removing a device, ${values.files} files`, 'dfs', await measureRemoval(values.dir, load, Number(values.files)))
   } finally {
     await Promise.allSettled(pairs.map((p) => p.close()))
     rmSync(scratch, { recursive: true, force: true })

@@ -160,7 +160,7 @@ for (const [what, bump, commands] of [
   }, ['ls', 'fsck', 'mount', 'key']],
   ['key file', (store: string) => {
     const file = JSON.parse(readFileSync(join(store, 'keys'), 'utf8')) as { version: number }
-    writeFileSync(join(store, 'keys'), JSON.stringify({ ...file, version: file.version + 1 }))
+    writeFileSync(join(store, 'keys'), JSON.stringify({ ...file, version: file.version + 100 }))
   }, ['ls', 'mount']],
   ['segment', (store: string) => {
     const [name] = readdirSync(join(store, 'segments')).filter((f) => f.endsWith('.seg'))
