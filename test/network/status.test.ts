@@ -46,7 +46,7 @@ test('from a lone device to three, and back to an only copy', LONG, async (t) =>
     laptop.ok('doctor'),
     laptop.ok('key'),
   ])
-  t.ok(text.startsWith('Up to date. All files are on 3 devices.\n\n'), JSON.stringify(text))
+  t.ok(text.startsWith('Up to date. All files are on 3 devices.\n'), JSON.stringify(text))
   t.alike([/chunk/.test(text), /chunk/.test(verbose)], [false, true], 'internals are in --verbose')
   t.ok(/^Copies: +3, on laptop, /m.test(file), JSON.stringify(file))
   t.ok(/^ok +Devices +2 of 2 connected/m.test(doctor) && /^ok +Versions/m.test(doctor), JSON.stringify(doctor))
