@@ -267,7 +267,7 @@ test('a backup from after a removal restores the drive, whose lost device is the
   const [anna, thief] = devices
   await anna.drive.removeDevice(await idOf(thief))
   await write(anna.drive, '/kept', Buffer.from('kept'))
-  const [key, lost, address] = [await anna.drive.key('full'), await idOf(anna), scratchDir(t)]
+  const [key, lost, address] = [await anna.drive.key('full'), await idOf(anna), `file:${scratchDir(t)}`]
   await anna.drive.addBackup('usb', { address })
   await anna.drive.runBackup('usb')
   await anna.stop()

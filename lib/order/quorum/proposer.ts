@@ -26,6 +26,8 @@ import type { Named, Sequencer } from './sequencer.js'
 
 export const REFUSED_AFTER_MS = 3000
 export const UNKNOWN_AFTER_MS = 30_000
+/** How long changes wait instead after `expectPause`. */
+export const PAUSE_MS = 10_000
 const LOOK_MS = 100
 /** Delay before retrying a failed put. It doubles each time. */
 const AGAIN_MS = 20
@@ -95,6 +97,8 @@ export class Proposer {
    * submitted.
    */
   #downSinceMs: number | undefined
+  /** No change is refused before this time. */
+  #pauseEndMs = -Infinity
   readonly #looking: Alarm
   /** Set while the queued changes may be delayed (REST_MS). */
   #isResting = false
@@ -147,6 +151,11 @@ export class Proposer {
     if (isUp) this.#downSinceMs = undefined
     else if (this.#isReady) this.#downSinceMs ??= this.#p.timers.nowMs()
     this.#send()
+  }
+
+  /** Announces that the quorum will be down for a moment. Has no effect if changes are being refused already. */
+  expectPause(): void {
+    if (!this.isRefusing) this.#pauseEndMs = this.#p.timers.nowMs() + PAUSE_MS
   }
 
   /**
@@ -267,7 +276,8 @@ export class Proposer {
 
   /** Whether changes fail at once, because no majority has answered for a while. */
   get isRefusing(): boolean {
-    return this.#downSinceMs !== undefined && this.#p.timers.nowMs() - this.#downSinceMs >= REFUSED_AFTER_MS
+    const nowMs = this.#p.timers.nowMs()
+    return this.#downSinceMs !== undefined && nowMs - this.#downSinceMs >= REFUSED_AFTER_MS && nowMs >= this.#pauseEndMs
   }
 
   #send(): void {
@@ -362,7 +372,7 @@ export class Proposer {
       // While a call is unanswered or the quorum is down, none of the queued changes has been sent.
       const isStuck = !this.isUp || sent.some(isLate)
       // Refuse the whole queue, so that a change that is retried cannot end up behind a later one.
-      if (isStuck && this.#queue.some(isLate)) {
+      if (isStuck && nowMs >= this.#pauseEndMs && this.#queue.some(isLate)) {
         this.refusals++
         const refused = this.#queue.filter((w) => !w.isAnswered)
         this.#queue = this.#queue.filter((w) => w.isAnswered)

@@ -21,7 +21,7 @@ import type { Sequencer } from '../quorum/sequencer.js'
 
 /**
  * A new record closes all links, which interrupts a raft quorum a second time. Changes that have waited for the key
- * change get this long to go through first, because they are refused if they wait through both interruptions.
+ * change get this long to go through first.
  */
 const RECORD_AFTER_MS = 500
 

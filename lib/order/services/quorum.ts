@@ -149,6 +149,8 @@ export class Quorum {
     engine.connect(this.#sequencer, callKeys, () => callKeys.isCurrent && !membership.isRemoved)
     this.#keyChanges = new KeyChanges(host, callKeys, this.#sequencer)
     this.#stopWatching = membership.changed.on(() => {
+      // The links between the voters are closed, and a key change may be due.
+      if (!membership.isRemoved) engine.proposer.expectPause()
       engine.proposer.changed(false)
       // The records may have come with a key change, which is applied next.
       queueMicrotask(() => this.#keyChanges.look())
