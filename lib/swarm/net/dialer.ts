@@ -25,6 +25,8 @@ const SUCCESS_MS = 30_000
 const CUT = /^(the connection broke|ended by the peer|no answer)$|\bE(CONN|PIPE|TIMEDOUT|HOST|NET)/
 /** After a cut it is tried again as if it had failed no more often than this: within a second. */
 const CUT_FAILURES = 1
+/** The wait after a link that has ended because the members have changed. */
+const RELINK_MS = 50
 /** Where a device was linked within the last hour it may be any moment. */
 const LATELY_MS = 3_600_000
 const LATELY_WAIT_MS = 10_000
@@ -67,6 +69,8 @@ export class Dialer {
   readonly #entries = new Map<string, Entry>()
   readonly #events: DialerEvents
   readonly #hearsay = new BoundedMap<string, Allowance>(MAX_COUNTED_HOSTS)
+  /** Their connections are about to end, and that is no failure. */
+  readonly #relinking = new WeakSet<Entry>()
   #isClosed = false
 
   constructor(events: DialerEvents) {
@@ -114,7 +118,14 @@ export class Dialer {
       else this.#wait(entry)
       return
     }
-    this.#failed(entry, reason, lastedMs)
+    if (!this.#relinking.delete(entry)) return this.#failed(entry, reason, lastedMs)
+    entry.failures = 0
+    this.#wait(entry, RELINK_MS)
+  }
+
+  /** The membership records have changed, which ends all links. They are dialed again at once, because a quorum waits for them. */
+  relink(): void {
+    for (const entry of this.#entries.values()) if (entry.state === 'connected') this.#relinking.add(entry)
   }
 
   /** The peer lost, or got, a TCP connection. */

@@ -216,6 +216,7 @@ class Network implements ConnOwner {
   #setCircle(circle: Circle | undefined): void {
     const [before, now] = [this.#circle, circle].map((one) => one && Buffer.from(one.topic).toString('hex'))
     this.#circle = circle
+    this.#dialer.relink()
     for (const conn of this.#numbers.keys()) if (this.#isStranger(conn.peer)) this.#book.unlinked(conn)
     if (before === now) return this.#wantMembers()
     this.#dhtRestart = this.#dhtRestart.then(async () => {
