@@ -157,7 +157,7 @@ function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum
       `The back end is unavailable${backend.storedBytes > 0 ? `; it holds ${formatSize(backend.storedBytes)} of this device's data` : ''}.`,
       'Run `dfs backend` for the details.',
     )
-  if (daemon !== 'stopped' && (lacksQuorum || quorum?.mayLose === null))
+  if (daemon !== 'stopped' && !membership?.removed && (lacksQuorum || quorum?.mayLose === null))
     yield finding(
       'danger',
       'no-quorum',
@@ -426,9 +426,9 @@ function* chores({ status, daemon, others }: Situation): Generator<Finding> {
     )
 }
 
-/** Without a daemon, the advice to start it comes with its own finding. */
-function connectAdvice({ daemon }: Situation, absent: readonly DeviceStatus[]): string | undefined {
-  if (daemon === 'stopped') return undefined
+/** A stopped daemon and a removed device have their own findings, with advice. */
+function connectAdvice({ daemon, status }: Situation, absent: readonly DeviceStatus[]): string | undefined {
+  if (daemon === 'stopped' || status.membership?.removed) return undefined
   return `Start dfs on ${absent.length === 1 ? absent[0].name : 'one of them'}. If it is already running, run \`dfs doctor\`.`
 }
 

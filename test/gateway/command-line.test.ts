@@ -73,6 +73,9 @@ test('commands about this machine refuse a node, and all others take one', LONG,
     'completion',
     'cluster',
     'doctor',
+    'invite',
+    'discard',
+    'passphrase',
   ]
   for (const name of refusing) {
     const [code, message] = await cli.fails('--node', 'http://127.0.0.1:1', name, ...(args[name] ?? []))

@@ -16,3 +16,9 @@ test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all thei
   t.ok(total.synced > 10 * SEEDS, `${total.synced} durable writes were looked for`)
   t.ok(total.resyncs > 0, `${total.resyncs} devices dropped what a removed device had sent them`)
 })
+
+// Each of these seeds has lost a durable write or ended with different trees.
+test('seeds that have found faults', async (t) => {
+  t.timeout(900_000)
+  for (const seed of [23, 27, 54]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
+})
