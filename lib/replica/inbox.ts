@@ -213,7 +213,7 @@ export class Inbox {
   /** What the writer of an entry had of a log before it knew that it ends, is taken. */
   #raise(inc: number, context: [inc: number, seq: number][]): void {
     const { fencing } = this.#p.replica
-    if (fencing.mayRaise(inc)) for (const [i, s] of context) fencing.raise(i, s)
+    if (fencing.mayRaise(inc)) for (const [i, s] of context) fencing.raise(i, s, inc)
   }
 
   /** What can be applied now, up to a slice, each after all that it has seen. */

@@ -20,5 +20,5 @@ test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all thei
 // Each of these seeds has lost a durable write or ended with different trees.
 test('seeds that have found faults', async (t) => {
   t.timeout(900_000)
-  for (const seed of [23, 27, 54]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
+  for (const seed of [23, 27, 54, 162]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
 })

@@ -42,14 +42,16 @@ test('the limit is what the op and all voters have; until then nobody is gone, a
   t.absent(fencing.isGone(key(3)), 'the second has not said what it has')
   t.is(fencing.cap(3), 10)
   t.is(fencing.cap(2), Infinity)
-  fencing.raise(3, 12)
+  fencing.raise(3, 12, 2)
   t.is(fencing.cap(3), 12, 'the second had two more before it knew')
   applied.set(3, 12).set(2, 5)
   seen.set(2, new Map([[1, 7], [3, 12]]))
   t.ok(fencing.isGone(key(3)))
   t.is(fencing.limit(3), 12)
-  fencing.raise(3, 13)
+  fencing.raise(3, 13, 4)
   t.is(fencing.cap(3), 12, 'it is decided')
+  fencing.raise(3, 13, 2)
+  t.is(fencing.cap(3), 13, 'but a later entry of a voter is not blocked')
 })
 
 test('two that name different ends: the greater counts; one who is no voter does not', (t) => {

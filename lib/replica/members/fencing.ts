@@ -111,21 +111,28 @@ export class Fencing {
   /** Whether the entries of this incarnation can raise the cap of others. */
   mayRaise(inc: number): boolean { return !this.isEnded(inc) && this.#removed.endAt(inc) === Infinity }
 
-  /** An entry of a device that is not set aside has seen so much of an incarnation. */
-  raise(inc: number, seq: number): void {
-    if (seq > this.cap(inc) && this.limit(inc) === undefined) this.#raised.set(inc, seq)
+  /**
+   * An entry of `by`, which is not set aside, has seen so much of an incarnation. The limit follows what the voters have
+   * seen, so a voter's entry also raises a limit that is decided. Refusing it would block that voter's log forever.
+   */
+  raise(inc: number, seq: number, by: number): void {
+    if (seq > this.cap(inc) && seq <= (this.#limit(inc, { by, seq }) ?? Infinity)) this.#raised.set(inc, seq)
   }
 
   /** Where the log of an incarnation ends for good; undefined: that is not decided yet, or it goes on. */
-  limit(inc: number): number | undefined {
+  limit(inc: number): number | undefined { return this.#limit(inc) }
+
+  /** `coming`: what an entry that is not applied yet has seen of the incarnation. */
+  #limit(inc: number, coming?: { by: number; seq: number }): number | undefined {
     const id = this.#named.has(inc) ? this.#log.incarnationId(inc) : undefined
     if (!id) return undefined
+    const seenBy = (i: number): number => i === coming?.by ? coming.seq : this.#order.seen(i)?.get(inc) ?? 0
     let limit: number | undefined
     for (const s of this.#all) {
       const named = s.op.logs.find((l) => l.id.equals(id))
       if (!named || !this.#isClosed(s)) continue
       let seq = named.seq
-      for (const voter of s.op.voters) for (const i of this.#answersOf(s, voter)) seq = Math.max(seq, this.#order.seen(i)?.get(inc) ?? 0)
+      for (const voter of s.op.voters) for (const i of this.#answersOf(s, voter)) seq = Math.max(seq, seenBy(i))
       limit = Math.min(limit ?? Infinity, seq)
     }
     return limit
