@@ -32,7 +32,8 @@ const program = new Command('dfs')
 Examples:
   dfs mount ~/drive           create a drive if there is none, and mount it
   dfs key                     print the key of the drive
-  dfs join KEY                on a second device: join the drive, then mount it there
+  dfs invite                  print four words with which a second device can join
+  dfs join WORDS              on that device: join the drive, then mount it there
   dfs status                  check that everything is synced
   dfs put -r photos /         copy a folder into the drive, even if it is not mounted
   dfs ls -l /photos           list that folder

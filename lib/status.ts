@@ -196,7 +196,7 @@ function suggestionsFor(d: DriveStatusHost): string[] {
   return [
     ...(hasOtherWriters && d.settings.get('locks') === undefined ? [SUGGEST_LOCKS] : []),
     ...(d.keys.canWrite && d.settings.get('retention') === undefined ? [SUGGEST_HISTORY] : []),
-    ...(d.backupJobs.copyOfMs === undefined ? keyReminders(keyIdentifier(d), d) : []),
+    ...(d.backupJobs.copyOfMs === undefined && !d.membership.isRemoved ? keyReminders(keyIdentifier(d), d) : []),
   ]
 }
 

@@ -131,7 +131,7 @@ async function tell(context: Context, { dir, options, ...request }: MountRequest
   context.say('')
   context.say('Run `dfs key` to see the key of the drive, and keep a copy in a safe place.')
   context.say('Anyone who has the key can read and change all your files.')
-  context.say('To add a device, run `dfs join KEY` and then `dfs mount DIR` on the other machine.')
+  context.say('To add a device, run `dfs invite`.')
 }
 
 /** The daemon was there before us and stays after us. */

@@ -53,11 +53,11 @@ export function Connect({ session }: { session: Session }): JSX.Element {
         </h2>
         <p>
           A computer that joins the drive mounts it as a folder, keeps its own copy of your files, and works offline. On
-          the computer that serves this page, show the key:
+          the computer that serves this page, create an invitation:
         </p>
-        <pre>dfs key</pre>
-        <p>Then install dfs on the other computer, and run these commands there with that key:</p>
-        <pre>dfs join KEY{'\n'}dfs mount ~/drive</pre>
+        <pre>dfs invite</pre>
+        <p>Then install dfs on the other computer, and run these commands there with its four words:</p>
+        <pre>dfs join WORDS{'\n'}dfs mount ~/drive</pre>
       </section>
     </main>
   )
