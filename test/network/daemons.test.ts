@@ -21,7 +21,7 @@ interface ConflictsJson { conflicts: (Shown & { with: Shown | null })[] }
 test('join by key and mount: files both ways, a folder moved, a file followed, who is connected', LONG, async (t) => {
   const a = new TestDevice(t, 'anna')
   const made = await a.ok('mount', a.dir)
-  t.ok(/dfs --store \S+ key/.test(made) && made.includes('dfs join'), 'mount says how to share')
+  t.ok(/dfs --store \S+ key/.test(made) && made.includes('invite'), 'mount says how to share')
   const big = randomBytes(3_000_000)
   await fs.mkdir(a.path('photos/2026'), { recursive: true })
   await fs.writeFile(a.path('photos/2026/big'), big)
