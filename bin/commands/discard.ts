@@ -30,7 +30,7 @@ interface Options extends GlobalOptions {
   json?: boolean
 }
 
-/** What is known about the device before anything is changed. */
+/** The state of the device at the start of the command. */
 interface Survey {
   /** Absent if the store cannot be opened. */
   status?: DriveStatus

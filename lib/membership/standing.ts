@@ -6,7 +6,7 @@ import { ROLES, type LogEnd, type Member, type MembershipRecord } from './record
 
 export const hex = (key: Buffer): string => key.toString('hex')
 
-/** Who is a member according to some records. */
+/** The members of a drive, as determined by a set of membership records. */
 export class Standing {
   readonly #members = new Map<string, Member>()
   readonly #listed = new Map<string, Member>()
