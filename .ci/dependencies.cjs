@@ -13,6 +13,7 @@ const FLOORS = [
   'keys',
   'seal',
   'store/index',
+  'traffic',
   'membership',
   'log',
   'store',

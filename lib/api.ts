@@ -17,6 +17,7 @@ import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
 import type { MembersApi, MembershipStatus } from './api/members.js'
 import type { SnapshotsApi } from './api/snapshots.js'
+import type { TrafficApi, TrafficStatus } from './api/traffic.js'
 import type { TrashApi } from './api/trash.js'
 
 export type * from './api/backups.js'
@@ -26,6 +27,7 @@ export type * from './api/invitations.js'
 export type * from './api/keys.js'
 export type * from './api/members.js'
 export type * from './api/snapshots.js'
+export type * from './api/traffic.js'
 export type * from './api/trash.js'
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
@@ -198,6 +200,8 @@ export interface DriveStatus {
   backups?: BackupStatus[]
   /** The store is a read-only copy of the backup from this time. */
   backupCopyMs?: number | undefined
+  /** The pause and the bandwidth limits. Absent from an older daemon. */
+  traffic?: TrafficStatus
   /** Absent while history is off. */
   history?: HistoryStatus | undefined
   rssBytes: number
@@ -527,7 +531,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, MembersApi, SnapshotsApi, TrashApi {
+export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, MembersApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus,
   CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
+import type { TrafficLimits, TrafficStatus } from './api/traffic.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -141,6 +142,14 @@ export class Drive extends PathApi implements DriveApi {
   snapshot(withChunks: boolean): Promise<SnapshotGift> { return this.replica.snapshot(withChunks) }
 
   async peers(): Promise<PeerStatus[]> { return this.network?.peers() ?? [] }
+
+  traffic(): Promise<TrafficStatus> { return this.trafficRules.traffic() }
+
+  pause(options?: { forMs?: number }): Promise<TrafficStatus> { return this.trafficRules.pause(options) }
+
+  resume(): Promise<TrafficStatus> { return this.trafficRules.resume() }
+
+  setLimits(limits: Partial<TrafficLimits>): Promise<TrafficStatus> { return this.trafficRules.setLimits(limits) }
 
   async addPeers(addresses: string[]): Promise<void> { addPeers(this, addresses) }
 

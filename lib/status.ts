@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus } from './api.js'
+import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus, TrafficApi } from './api.js'
 import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
@@ -117,6 +117,7 @@ interface StatusHost extends DeviceList {
   readonly repair: Pick<Repair, 'status' | 'repairProgress'>
   readonly warnings: Warnings
   readonly tiering: Pick<Tiering, 'status'>
+  readonly trafficRules: Pick<TrafficApi, 'traffic'>
 }
 
 export interface DriveStatusHost extends StatusHost {
@@ -177,6 +178,7 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
     peers: d.network?.peers() ?? [],
     knownPeers: knownPeers(d.db),
     network: (await d.network?.status()) ?? null,
+    traffic: await d.trafficRules.traffic(),
     ...(quorum && { quorum }),
     ...d.repair.status,
     disk: { segments: d.store.hereBytes, index: size('index.db'), wal: size('index.db-wal'), freeBytes: d.space.availableBytes(d.files.dirtyBytes) },

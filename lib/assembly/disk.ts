@@ -6,6 +6,7 @@ import { ChunkTable } from '../store/chunk-table.js'
 import type { StoreDirectory } from '../store/segments/directory.js'
 import type { Space } from '../store/space.js'
 import type { DriveNetwork } from '../swarm/host.js'
+import { TrafficRules } from '../traffic/traffic-rules.js'
 import { Lifetime } from '../util/lifetime.js'
 import { Signal } from '../util/signal.js'
 import { Warnings } from '../util/warnings.js'
@@ -27,6 +28,8 @@ export interface Disk extends OpenStore {
   readonly warnings: Warnings
   /** Events that the user should know of. */
   readonly notices: Signal<[text: string]>
+  /** Whether background transfers are paused, and the bandwidth limits. */
+  readonly trafficRules: TrafficRules
   /** Holds the network while the device has one. */
   readonly connection: { network: DriveNetwork | null }
 }
@@ -62,16 +65,18 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
     replaced,
     warnings,
     notices: new Signal(),
+    trafficRules: life.own('network', new TrafficRules({ db, clock, timers })),
     connection: { network: null },
   }
 }
 
 /** Closes the journal with the disk, and stops it when the disk fails or the device cannot be opened. */
-export function ownJournal({ platform, life, db, store, membership }: Disk, journal: Journal): void {
+export function ownJournal({ platform, life, db, store, membership, trafficRules }: Disk, journal: Journal): void {
   life.own('disk', journal)
   life.own('disk', platform.makeCheckpointer(db, journal))
   store.failed.on((error) => journal.stop(error))
   membership.changed.on(() => journal.touched())
+  trafficRules.commits.bind(journal)
   // A stopped journal commits nothing, so half of a recovery cannot reach the index.
   life.closing.on((error) => error && journal.stop(error))
 }

@@ -43,6 +43,7 @@ import { abortSignal, cancelling, dir, entry, followed, path, progress } from '.
 import { recordRequest } from './record-request.js'
 import * as results from './results.js'
 import { SNAPSHOT_CALLS } from './snapshots.js'
+import { TRAFFIC_CALLS } from './traffic.js'
 import { TRASH_CALLS } from './trash.js'
 
 /** Enough for HOST:PORT with the longest host name. */
@@ -234,6 +235,7 @@ export const DRIVE_CALLS = {
   },
   ...KEY_CALLS,
   ...MEMBER_CALLS,
+  ...TRAFFIC_CALLS,
   peers: {
     access: 'read-drive',
     isKeyless: true,

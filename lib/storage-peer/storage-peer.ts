@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path'
 import type { DeviceStatus, DriveApi, DriveStatus, FsckProblem, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
+import type { TrafficLimits, TrafficStatus } from '../api/traffic.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
@@ -94,6 +95,14 @@ export class StoragePeer extends Unreadable implements DriveApi {
   status(): Promise<DriveStatus> { return storagePeerStatus(this, this.kept.head) }
 
   async peers(): Promise<PeerStatus[]> { return this.network?.peers() ?? [] }
+
+  traffic(): Promise<TrafficStatus> { return this.trafficRules.traffic() }
+
+  pause(options?: { forMs?: number }): Promise<TrafficStatus> { return this.trafficRules.pause(options) }
+
+  resume(): Promise<TrafficStatus> { return this.trafficRules.resume() }
+
+  setLimits(limits: Partial<TrafficLimits>): Promise<TrafficStatus> { return this.trafficRules.setLimits(limits) }
 
   async addPeers(addresses: string[]): Promise<void> { addPeers(this, addresses) }
 

@@ -65,6 +65,8 @@ export interface Meta {
   addresses: string
   /** When each device was last connected, JSON. */
   seen: string
+  /** The pause and the bandwidth limits (lib/traffic/traffic-rules.ts), JSON. */
+  traffic: string
 
   /** Size limit of the cache; 0: no cache. */
   cache_bytes: number
