@@ -269,6 +269,8 @@ export interface PeerStatus {
   chunksWaiting: number
   /** Given to the link, and not sent yet. */
   queuedBytes: number
+  /** Its background transfers are paused. */
+  isPaused?: true
 }
 
 /** A device of the drive, or one that is connected and not enrolled ('guest'). */

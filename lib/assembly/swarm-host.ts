@@ -28,6 +28,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     journal,
     members,
     membership: below.membership,
+    trafficRules: below.trafficRules,
     features,
     inbox,
     ...above,

@@ -30,6 +30,7 @@ import type { Arrived } from '../order/engine.js'
 import type { Link, MeetingPlace } from './net/link.js'
 import type { Signal } from '../util/signal.js'
 import type { Membership } from '../membership/membership.js'
+import type { ChunkTrafficHost } from './chunks/chunk-traffic.js'
 
 /** What a daemon gives a drive to reach others by (service/network.ts). */
 export interface DriveNetwork {
@@ -44,7 +45,7 @@ export interface DriveNetwork {
   close(): Promise<void>
 }
 
-export interface SwarmHost {
+export interface SwarmHost extends ChunkTrafficHost {
   readonly keys: DriveKeys
   readonly device: Pick<Device, 'publicKey' | 'secretKey'>
   readonly deviceName: string

@@ -211,7 +211,12 @@ export interface Status {
   keepsEverything: boolean
   /** 32 bytes: digest of its plan (lib/placement/plan.ts), by which it holds what it is to hold; zeros: it has none. */
   plan: Buffer
+  /** Only to a peer that knows the feature `pause`. Absent: neither paused nor limited. */
+  traffic?: PeerTraffic
 }
+
+/** `isPaused`: it serves no requests of the urgencies `pin` and `background`. `isLimited`: an upload limit applies to this link. */
+export interface PeerTraffic { isPaused: boolean; isLimited: boolean }
 
 // --- placement: lib/placement/ ---
 

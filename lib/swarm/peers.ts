@@ -129,6 +129,7 @@ export class Peers {
       sendFile: (peer, head, file) => this.#peers.get(peer)?.link.sendFile(head, file),
       queuedBytes: (peer) => this.#peers.get(peer)?.link.queuedBytes ?? 0,
       lying: (peer, why) => this.#lying(peer, why),
+      describe: (peer) => { const p = this.#peers.get(peer); return p && { address: p.link.address, features: p.hello.features } },
       haveAll: (heads) => this.#sync.haveAll(heads),
     })
     drive.source.provider = this.chunks

@@ -26,11 +26,12 @@ export class Swarm {
   readonly left: Peers['left']
 
   constructor(drive: SwarmHost, options: SwarmOptions = {}) {
-    const { keys, device, membership } = drive
+    const { keys, device, membership, trafficRules } = drive
+    const limits = trafficRules && { up: trafficRules.up.memory, down: trafficRules.down.memory }
     const peers = this.#peers = new Peers(drive)
     peers.onNotice = (text) => this.onNotice(text)
     this.left = peers.left
-    this.net = new Net({ ...options, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter, circle: circleOf(membership, keys) })
+    this.net = new Net({ ...options, limits, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter, circle: circleOf(membership, keys) })
     this.#stopWatching = membership.changed.on(() => this.net.setCircle(circleOf(membership, keys)))
     this.net.onLink = (link) => {
       peers.up(link)

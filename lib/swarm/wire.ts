@@ -97,6 +97,7 @@ export function encode(m: Message): Buffer {
       w.uint(m.owedBytes)
       w.byte(m.keepsEverything ? 1 : 0)
       w.fixed(m.plan)
+      if (m.traffic) for (const flag of [m.traffic.isPaused, m.traffic.isLimited]) w.byte(Number(flag))
       break
     case 'records':
       w.uint(m.records.length)
@@ -200,7 +201,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     case 'haveChunks': case 'askChunks': return { type, copies: readCopies(r, 0), ids: readIds(r) }
     case 'challenge': return { type, id: r.fixed(ID_BYTES), nonce: r.fixed(NONCE_BYTES) }
     case 'proof': return { type, id: r.fixed(ID_BYTES), mac: r.fixed(HASH_BYTES) }
-    case 'status': return { type, capacityBytes: r.uint(), usedBytes: r.uint(), owedBytes: r.uint(), keepsEverything: r.flag(), plan: r.fixed(HASH_BYTES) }
+    case 'status': return { type, capacityBytes: r.uint(), usedBytes: r.uint(), owedBytes: r.uint(), keepsEverything: r.flag(), plan: r.fixed(HASH_BYTES), ...(r.left > 0 && { traffic: { isPaused: r.flag(), isLimited: r.flag() } }) }
     case 'records': return { type, records: r.list(0, MAX_MEMBERSHIP_RECORDS, 2, () => r.string(1, MAX_MEMBERSHIP_BYTES)) }
     case 'plan': return { type, plan: r.string(0, MAX_PLAN_BYTES) }
     case 'report': return { type, report: r.string(1, MAX_REPORT_BYTES) }

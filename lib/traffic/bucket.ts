@@ -28,14 +28,18 @@ const MAX_DEBT: MaxDebt = { ms: 20_000, bytes: 8 << 20 }
 export class Bucket {
   readonly memory: SharedArrayBuffer
   readonly #paidAtUs: BigInt64Array
+  /** The rate, and 1 if the local network is exempt. */
   readonly #rate: Uint32Array
   readonly #maxDebt: MaxDebt
 
   /** `memory`: that of a bucket in another thread. */
-  constructor({ memory = new SharedArrayBuffer(16), maxDebt = MAX_DEBT } = {}) {
+  constructor({
+    memory = new SharedArrayBuffer(16),
+    maxDebt = MAX_DEBT,
+  }: { memory?: SharedArrayBuffer; maxDebt?: MaxDebt } = {}) {
     this.memory = memory
     this.#paidAtUs = new BigInt64Array(memory, 0, 1)
-    this.#rate = new Uint32Array(memory, 8, 1)
+    this.#rate = new Uint32Array(memory, 8, 2)
     this.#maxDebt = maxDebt
   }
 
@@ -46,6 +50,15 @@ export class Bucket {
 
   set bytesPerS(rate: number) {
     if (Atomics.exchange(this.#rate, 0, rate) !== rate) Atomics.store(this.#paidAtUs, 0, 0n)
+  }
+
+  set limitsLan(isLimited: boolean) {
+    Atomics.store(this.#rate, 1, isLimited ? 0 : 1)
+  }
+
+  /** Whether there is a limit for a destination. `isOnLan` is called only if that matters. */
+  covers(isOnLan: () => boolean): boolean {
+    return this.bytesPerS > 0 && (Atomics.load(this.#rate, 1) === 0 || !isOnLan())
   }
 
   /** The time until all bytes taken so far are paid for. */

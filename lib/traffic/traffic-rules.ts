@@ -74,10 +74,6 @@ export class TrafficRules implements TrafficApi {
     return this.#pausedBy !== null
   }
 
-  get limitsLan(): boolean {
-    return this.#saved.limitsLan
-  }
-
   /** The error for work that cannot be done during a pause. `what` completes "cannot ...". */
   pausedError(what: string): DfsError {
     const why = this.#pausedBy === 'metered' ? ' while the connection is metered' : ''
@@ -162,6 +158,7 @@ export class TrafficRules implements TrafficApi {
     const { upBytesPerS, downBytesPerS, limitsLan, metered, pause, isMeteredAllowed } = this.#saved
     this.up.bytesPerS = upBytesPerS ?? 0
     this.down.bytesPerS = downBytesPerS ?? 0
+    this.up.limitsLan = this.down.limitsLan = limitsLan
 
     if (metered === 'pause') this.#watch ??= new MeteredWatch(this.#host.timers, () => this.#meteredChanged())
     else {

@@ -36,13 +36,14 @@ export const FEATURES = {
   history: 'purging the history',
   snapshots: 'creating snapshots',
   removal: 'removing devices',
+  pause: 'telling other devices of a pause',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal']
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'pause']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000

@@ -16,6 +16,7 @@
  */
 import { CHUNK_AVERAGE_BYTES } from '../../limits.js'
 import { BoundedMap } from '../../util/bounded-map.js'
+import type { ChunkTraffic } from './chunk-traffic.js'
 import { Holder } from './holder.js'
 import {
   MAX_IDS, MAX_SEALED_CHUNK_BYTES, URGENCIES, keyOf,
@@ -76,6 +77,8 @@ export interface ChunkHost {
   nextMissing(limit: number): WantedChunk[]
   /** Peers that should hold the chunk, by placement or by what they said; empty if nothing is known. */
   likelyHolders(id: Buffer): Iterable<Peer>
+  /** Pauses and limits. Absent: there are none. */
+  traffic?: Pick<ChunkTraffic, 'excludes' | 'mayAsk' | 'asked' | 'isSlowed'>
 }
 
 export type ExchangeEffect =
@@ -250,6 +253,20 @@ export class ChunkExchange {
     return this.#end()
   }
 
+  /** A pause has begun or ended, here or on a peer. */
+  pauseChanged(nowMs: number): ExchangeEffect[] {
+    this.#nowMs = nowMs
+    for (const want of this.#wants.all()) for (const peer of [...want.asks.keys()]) if (this.#host.traffic?.excludes(peer, want.rank)) this.#cancel(want, peer)
+    this.#wants.unpark()
+    return this.moreMissing(nowMs)
+  }
+
+  /** The download limit may allow more requests. */
+  wake(nowMs: number): ExchangeEffect[] {
+    this.#nowMs = nowMs
+    return this.#end()
+  }
+
   /** Every 50 to 200 ms. */
   tick(nowMs: number): ExchangeEffect[] {
     this.#nowMs = nowMs
@@ -300,6 +317,7 @@ export class ChunkExchange {
     }
     holder.arrived(m.sealed.length, this.#nowMs)
     this.#averageBytes = this.#averageBytes * 0.95 + m.sealed.length * 0.05
+    if (ask) this.#host.traffic?.asked(peer, want!.rank, m.sealed.length - ask.likelyBytes)
     if (ask) this.#unask(want!, peer)
     if (!want || want.state === 'verifying') return
     if (want.isLengthKnown && m.sealed.length !== want.roomBytes) {
@@ -320,6 +338,7 @@ export class ChunkExchange {
     const want = this.#wants.get(id)
     if (!want?.asks.has(peer)) return
     holder.waitingSinceMs = this.#nowMs
+    this.#host.traffic?.asked(peer, want.rank, -want.asks.get(peer)!.likelyBytes)
     want.holders.delete(peer)
     want.notBefore.set(peer, this.#nowMs + REFUSED_MS)
     this.#unask(want, peer)
@@ -335,7 +354,7 @@ export class ChunkExchange {
   }
 
   #silent(peer: Peer, holder: Holder): void {
-    holder.avoidUntilMs = this.#nowMs + AVOID_MS
+    holder.avoidUntilMs = this.#nowMs + (this.#host.traffic?.isSlowed(peer) ? 0 : AVOID_MS)
     for (const want of this.#wants.all()) if (want.asks.has(peer)) this.#cancel(want, peer)
     this.#unparkAtMs = Math.min(this.#unparkAtMs, holder.avoidUntilMs)
   }
@@ -440,7 +459,8 @@ export class ChunkExchange {
     for (const [peer, holder] of this.#peers) {
       if (want.asks.has(peer) || (this.#wrong.get(peer) ?? 0) >= MAX_WRONG) continue
       if (holder.avoidUntilMs > this.#nowMs || (want.notBefore.get(peer) ?? 0) > this.#nowMs) continue
-      if (!holder.hasRoom(bytes, want.rank)) {
+      if (this.#host.traffic?.excludes(peer, want.rank)) continue
+      if (!holder.hasRoom(bytes, want.rank) || this.#host.traffic?.mayAsk(peer, want.rank) === false) {
         isBusy = true
         continue
       }
@@ -470,6 +490,7 @@ export class ChunkExchange {
     const likelyBytes = this.#likelyBytes(want)
     const dueMs = this.#dueMs(holder, likelyBytes, want.rank)
     holder.asked(likelyBytes, want.rank, this.#nowMs)
+    this.#host.traffic?.asked(peer, want.rank, likelyBytes)
     this.#askedBytes += want.roomBytes
     want.asks.set(peer, { sentMs: this.#nowMs, dueMs, likelyBytes })
     this.#wants.move(want, 'asked')
@@ -488,6 +509,7 @@ export class ChunkExchange {
   /** The background is pulled as it is worked off, so that memory does not grow with what is missing. */
   #pull(): void {
     if (this.#peers.size === 0 || this.#pullAtMs > this.#nowMs || this.#pulled.size > LOW_BACKGROUND) return
+    if ([...this.#peers.keys()].every((peer) => this.#host.traffic?.excludes(peer, RANK.background))) return
     const limit = MAX_BACKGROUND - this.#pulled.size
     const missing = this.#host.nextMissing(limit)
     if (missing.length === 0) this.#pullAtMs = this.#nowMs + PULL_AGAIN_MS

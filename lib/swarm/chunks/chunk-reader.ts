@@ -8,6 +8,7 @@ import { isUnreachable } from '../../store/backends/unreachable.js'
 import type { SwarmHost } from '../host.js'
 import type { CancelChunks, HurryChunks, Message, Peer, WantChunks } from '../messages.js'
 import { ChunkServer, type ServeEffect } from './chunk-server.js'
+import type { ChunkTraffic } from './chunk-traffic.js'
 import { chunkHead } from '../wire.js'
 
 export interface GivingLinks {
@@ -24,10 +25,16 @@ export class Giving {
   #isClosed = false
 
   /** `foundBad` is told when one that was to be given is damaged. */
-  constructor(drive: SwarmHost, links: GivingLinks, foundBad: () => void) {
+  constructor(drive: SwarmHost, links: GivingLinks, traffic: ChunkTraffic, foundBad: () => void) {
     this.#drive = drive
     this.#links = links
-    this.#server = new ChunkServer({ queuedBytes: (peer) => links.queuedBytes(peer) })
+    this.#server = new ChunkServer({
+      queuedBytes: (peer) => links.queuedBytes(peer),
+      traffic: {
+        mayServe: (peer, rank, reading) => traffic.mayServe(peer, rank, reading), isUploadLimited: (peer) => traffic.isUploadLimited(peer),
+        serving: (peer, rank, id) => traffic.serving(peer, rank, () => sealedLength(drive.chunks.get(drive.chunks.findById(id))?.len ?? 0)),
+      },
+    })
     this.#foundBad = foundBad
   }
 
@@ -38,6 +45,8 @@ export class Giving {
   drained(peer: Peer): void { this.#give(this.#server.drained(peer)) }
 
   message(peer: Peer, m: WantChunks | HurryChunks | CancelChunks): void { this.#give(this.#server.message(peer, m)) }
+
+  refuseOne(peer: Peer): void { this.#give(this.#server.refuseOne(peer)) }
 
   /** Chunks that a peer waits for. */
   waiting(peer: Peer): number { return this.#server.state(peer).queued }

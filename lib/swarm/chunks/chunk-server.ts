@@ -13,7 +13,7 @@
 import { CHUNK_AVERAGE_BYTES } from '../../limits.js'
 import { MAX_IDS, keyOf, type CancelChunks, type HurryChunks, type NoChunks, type Peer, type WantChunks } from '../messages.js'
 import type { Priority } from '../net/link.js'
-import { RANK } from './wants.js'
+import { RANK, type Rank } from './wants.js'
 
 /** Chunks in memory between disk and link: 16 MiB at most. */
 export const MAX_READS = 16
@@ -30,6 +30,8 @@ const UNFAIR_BYTES = 32 * 1024 * 1024
 export interface ServeHost {
   /** Bytes that wait in the link to a peer: Link.queuedBytes. */
   queuedBytes(peer: Peer): number
+  /** Pauses and limits (chunk-traffic.ts). Absent: there are none. */
+  traffic?: { mayServe(peer: Peer, rank: Rank, reading: number): boolean; serving(peer: Peer, rank: Rank, id: Buffer): void; isUploadLimited(peer: Peer): boolean }
 }
 
 export type ServeEffect =
@@ -142,6 +144,20 @@ export class ChunkServer {
     return this.#end()
   }
 
+  /** Refuses the least urgent want of a peer, unless a reader waits for it. That shows the peer that its wants are not lost. */
+  refuseOne(peer: Peer): ServeEffect[] {
+    const client = this.#clients.get(peer)
+    const queue = client?.queues.slice(RANK.ahead).reverse().find((q) => q.size > 0)
+    if (client && queue) {
+      const [key, id] = [...queue].at(-1)!
+      queue.delete(key)
+      client.hurried.delete(key)
+      client.count--
+      client.refused.push(id)
+    }
+    return this.#end()
+  }
+
   /** Wants that wait, and chunks being read. */
   state(peer: Peer): { queued: number; reading: number } {
     const client = this.#clients.get(peer)
@@ -178,6 +194,7 @@ export class ChunkServer {
     for (const [peer, client] of this.#clients) {
       if (client.count === 0 || client.reading.size >= MAX_PEER_READS) continue
       if (this.#host.queuedBytes(peer) + client.reading.size * CHUNK_AVERAGE_BYTES >= FULL_LINK_BYTES) continue
+      if (this.#host.traffic?.mayServe(peer, client.queues.findIndex((queue) => queue.size > 0) as Rank, client.reading.size) === false) continue
       ready.push([peer, client])
       least = Math.min(least, client.turnBytes)
     }
@@ -198,7 +215,9 @@ export class ChunkServer {
     client.reading.set(key, true)
     client.turnBytes += CHUNK_AVERAGE_BYTES
     this.#reads++
-    const isHurried = client.hurried.delete(key)
+    this.#host.traffic?.serving(peer, rank as Rank, id)
+    // The bulk lane of a limited link is too slow for a reader.
+    const isHurried = client.hurried.delete(key) && !this.#host.traffic?.isUploadLimited(peer)
     this.#out.push({ type: 'serve', peer, id, priority: rank === RANK.reader && !isHurried ? 'now' : 'bulk' })
   }
 }

@@ -18,6 +18,7 @@ import { Confirmer, proofOf, type Audited } from './confirm-copies.js'
 import { Possession, type CustodyEffect } from './possession.js'
 import { ChunkExchange, type ExchangeEffect, type WantedChunk } from './chunk-exchange.js'
 import { Giving, type GivingLinks } from './chunk-reader.js'
+import { ChunkTraffic, type TrafficLinks } from './chunk-traffic.js'
 import type { SwarmHost } from '../host.js'
 import { headsHere, type LogHead } from '../log-sync/heads.js'
 import { KnownHolders } from './known-holders.js'
@@ -37,7 +38,7 @@ const SMALL_WAIT_MS = 30_000
 /** Missing chunks that are searched for small ones in one turn of the loop. */
 const SCAN_ROWS = 2048
 
-export interface ChunkLinks extends GivingLinks {
+export interface ChunkLinks extends GivingLinks, TrafficLinks {
   lying(peer: Peer, why: string): void
   /** Peers that have each of these logs durably up to there. */
   haveAll(heads: readonly LogHead[]): Peer[]
@@ -55,6 +56,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly #links: ChunkLinks
   readonly #exchange: ChunkExchange
   readonly #giving: Giving
+  readonly #traffic: ChunkTraffic
   readonly #missing: Missing
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #possession = new Possession()
@@ -76,13 +78,15 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   constructor(drive: SwarmHost, links: ChunkLinks) {
     this.#drive = drive
     this.#links = links
+    this.#traffic = new ChunkTraffic(drive, links, { wake: () => this.#wake(), changed: () => { this.statusChanged(); this.#pauseChanged() } })
     this.#exchange = new ChunkExchange({
+      traffic: this.#traffic,
       nextMissing: (limit) => this.#missing.next(limit),
       likelyHolders: (id) => [...this.#known.of(id), ...drive.ownShare?.plan?.holdersOf(id) ?? []].filter((peer) => this.#peers.has(peer)),
     })
     this.#missing = new Missing(drive)
     this.#small = new SmallFirst((id) => this.#isLacking(id))
-    this.#giving = new Giving(drive, links, () => this.moreMissing())
+    this.#giving = new Giving(drive, links, this.#traffic, () => this.moreMissing())
     this.#confirmer = new Confirmer({
       nowMs: () => this.#now(),
       after: (ms, f) => drive.timers.after(ms, f),
@@ -164,9 +168,10 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   peerUp(peer: Peer): void {
     this.#peers.add(peer)
+    this.#traffic.peerUp(peer)
     this.#confirmer.peerUp(peer)
     this.#ask(this.#possession.peerUp(peer))
-    this.#links.send(peer, this.#status(), 'now')
+    this.#links.send(peer, this.#status(peer), 'now')
     this.#giving.peerUp(peer)
     if (!this.#isScanning) this.#scanForSmall(0)
     this.#do(this.#exchange.peerUp(this.#now(), peer, false))
@@ -188,6 +193,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   peerDown(peer: Peer): void {
     this.#peers.delete(peer)
+    this.#traffic.peerDown(peer)
     this.#confirmer.peerDown(peer)
     this.#ask(this.#possession.peerDown(peer))
     this.#giving.peerDown(peer)
@@ -196,7 +202,19 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   drained(peer: Peer): void { this.#giving.drained(peer) }
 
+  #wake(): void {
+    for (const peer of this.#peers) this.#giving.drained(peer)
+    this.#do(this.#exchange.wake(this.#now()))
+  }
+
+  #pauseChanged(): void {
+    this.#hurrySmall()
+    this.#do(this.#exchange.pauseChanged(this.#now()))
+    this.#wake()
+  }
+
   tick(): void {
+    for (const peer of this.#traffic.takeImpatient()) this.#giving.refuseOne(peer)
     this.#do(this.#exchange.tick(this.#now()))
     this.#ask(this.#possession.tick(this.#now()))
   }
@@ -234,8 +252,10 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   /** Small ones that are new pass what is large, and was wanted before. */
   #hurrySmall(): void {
+    const urgency = this.#traffic.smallUrgency
+    if (!urgency) return
     const wants = this.#small.next(this.#exchange.wantedBytes)
-    if (wants.length > 0) this.#do(this.#exchange.wantAll(this.#now(), wants.map((want) => ({ ...want, urgency: 'reader' })), this.#now() + SMALL_WAIT_MS))
+    if (wants.length > 0) this.#do(this.#exchange.wantAll(this.#now(), wants.map((want) => ({ ...want, urgency })), this.#now() + SMALL_WAIT_MS))
   }
 
   /** A device has named these in what cannot be read here: as `changed`. */
@@ -266,6 +286,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         this.#confirmer.status(peer, m.keepsEverything, m.plan)
         this.#drive.receipts?.changed(peer)
         this.#do(this.#exchange.peerStatus(this.#now(), peer, m.keepsEverything))
+        if (this.#traffic.told(peer, m.traffic)) this.#pauseChanged()
         return
       case 'haveChunks': case 'askChunks': case 'challenge': case 'proof': this.#ask(this.#possession.message(this.#now(), peer, m)); return
     }
@@ -278,6 +299,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#isClosed = true
     this.#confirmer.close()
     this.#giving.close()
+    this.#traffic.close()
     this.#stopHearing()
     this.#stopFetching?.()
     this.#stopReviving()
@@ -296,8 +318,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   /** Somebody waits, or was asked for something. */
   get isBusy(): boolean { return this.#waiters.size > 0 || this.#exchange.bytes.asked > 0 }
 
-  peerState(peer: Peer): Pick<PeerStatus, 'chunksAsked' | 'chunksWaiting'> {
-    return { chunksAsked: this.#exchange.peerState(peer)?.asks ?? 0, chunksWaiting: this.#giving.waiting(peer) }
+  peerState(peer: Peer): Pick<PeerStatus, 'chunksAsked' | 'chunksWaiting' | 'isPaused'> {
+    return { chunksAsked: this.#exchange.peerState(peer)?.asks ?? 0, chunksWaiting: this.#giving.waiting(peer), ...(this.#traffic.isPeerPaused(peer) && { isPaused: true }) }
   }
 
   // --- who has what ---------------------------------------------------------
@@ -335,7 +357,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   statusChanged(): void {
-    for (const peer of this.#peers) this.#links.send(peer, this.#status(), 'now')
+    for (const peer of this.#peers) this.#links.send(peer, this.#status(peer), 'now')
   }
 
   get peerCount(): number { return this.#peers.size }
@@ -474,11 +496,12 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (!this.#isClosed) this.#ask(this.#possession.proved(peer, id, sealed && proofOf(nonce, sealed)))
   }
 
-  #status(): Status {
+  #status(peer: Peer): Status {
+    const traffic = this.#traffic.stateFor(peer)
     const { space, files, store } = this.#drive
     let used = 0
     for (const bytes of store.usage().values()) used += bytes
-    return { type: 'status', capacityBytes: used + space.freeBytes(files.dirtyBytes), usedBytes: used, owedBytes: 0, keepsEverything: this.#drive.cache?.keepsEverything ?? this.#drive.keepsEverything ?? true, plan: this.#drive.ownShare?.plan?.digest ?? NO_PLAN }
+    return { type: 'status', capacityBytes: used + space.freeBytes(files.dirtyBytes), usedBytes: used, owedBytes: 0, keepsEverything: this.#drive.cache?.keepsEverything ?? this.#drive.keepsEverything ?? true, plan: this.#drive.ownShare?.plan?.digest ?? NO_PLAN, ...(traffic && { traffic }) }
   }
 
   #now(): number { return this.#drive.timers.nowMs() }

@@ -76,6 +76,28 @@ export function isLocal(host: string): boolean {
   return isIn(near, host)
 }
 
+/** Answers of `isOnLan`, which is asked for every packet. They are dropped after LAN_ANSWERS_MS. */
+const lanAnswers = new Map<string, boolean>()
+const LAN_ANSWERS_MS = 5000
+let lanAnswersMs = -Infinity
+
+/** In the subnet of one of this machine's interfaces. Tunnels, which have no hardware address, do not count: a private address may be a VPN. */
+export function isOnLan(host: string, interfaces = networkInterfaces): boolean {
+  if (performance.now() - lanAnswersMs > LAN_ANSWERS_MS) {
+    lanAnswers.clear()
+    lanAnswersMs = performance.now()
+  }
+  const known = lanAnswers.get(host)
+  if (known !== undefined) return known
+  const near = new BlockList()
+  for (const { cidr, family, mac, internal } of Object.values(interfaces()).flatMap((list) => list ?? [])) {
+    if (cidr && (internal || mac !== '00:00:00:00:00:00')) near.addSubnet(cidr.split('/')[0]!, Number(cidr.split('/')[1]), family === 'IPv4' ? 'ipv4' : 'ipv6')
+  }
+  const isNear = isIn(near, host)
+  lanAnswers.set(host, isNear)
+  return isNear
+}
+
 export function isLoopback(host: string): boolean { return isIn(LOOPBACK, host) }
 
 /**

@@ -21,6 +21,7 @@ import { Fifo } from './fifo.js'
 import type { FileRange, FileRanges } from './file-ranges.js'
 import type { FrameGuard } from './frame-guard.js'
 import { checkProof, decodeGreeting, encodeGreeting, LINK_ID_BYTES, proofPacket, type Greeting, type Membership, type Role } from './handshake.js'
+import { LinkLimit, type SharedLimits } from './link-limit.js'
 import { Pace } from './pace.js'
 import type { Lender } from './shared-messages.js'
 import { Assembly, broken, bye, credit, FIRST_HEADER_BYTES, KIND, numbered, readBye, readCredit, readNumber, type Incoming, type LaneIndex } from './packet.js'
@@ -61,6 +62,7 @@ export interface ConnOwner {
   readonly files: FileRanges
   /** For large messages that come. */
   readonly lender: Lender | undefined
+  readonly limits?: SharedLimits | undefined
   /** Rejects if the main thread is gone. */
   greet(conn: Conn): Promise<Omit<Greeting, 'hello'> & { hello: Uint8Array }>
   onReady(conn: Conn): void
@@ -132,6 +134,7 @@ export class Conn {
   #sentMs = 0
   #pongDue: number | undefined
   readonly #pace = new Pace()
+  readonly limit: LinkLimit
   readonly #probes: ((isAlive: boolean) => void)[] = []
   /** For the answer to a probe, or for the other side to close after us. */
   readonly #deadline = new Alarm(systemTimers)
@@ -144,6 +147,7 @@ export class Conn {
     this.#owner = owner
     this.#lanes = [new Lane(0, NOW_WINDOW_BYTES, owner.lender), new Lane(1, BULK_WINDOW_BYTES, owner.lender)]
     this.peer = Buffer.from(stream.remotePublicKey)
+    this.limit = new LinkLimit(owner.limits, () => this.remote.host, () => this.#pump())
     stream.on('data', (packet: Buffer) => this.#take(packet))
     stream.on('drain', () => {
       this.#isBlocked = false
@@ -268,6 +272,7 @@ export class Conn {
       lane.incoming.drop()
     }
     this.#unread.clear()
+    this.limit.close()
     this.#endProbes(false)
     if (isTold && before !== 'proving' && !this.stream.destroying) {
       this.stream.end()
@@ -287,6 +292,7 @@ export class Conn {
 
   #take(packet: Buffer): void {
     if (this.#state === 'closed' || packet.length === 0) return
+    this.limit.received(packet.length)
     if (this.#probes.length > 0) this.#endProbes(true)
     try {
       this.#obey(packet)
@@ -385,6 +391,7 @@ export class Conn {
 
   #put(packet: Uint8Array): void {
     if (this.stream.destroying) return
+    this.limit.sent(packet.length)
     if (!this.stream.write(packet)) this.#isBlocked = true
   }
 
@@ -431,7 +438,7 @@ export class Conn {
     const { bytes } = next
     if (!bytes) return false
     // Control and what overtakes are never held back.
-    const room = lane.index === 0 ? PACKET_BYTES : this.#pace.room()
+    const room = lane.index === 0 ? PACKET_BYTES : Math.min(this.#pace.room(), this.limit.room())
     if (room === 0) return false
     const isFirst = lane.sentBytes === 0
     if (isFirst) {
@@ -451,6 +458,7 @@ export class Conn {
     this.#hasSent = true
     this.#pace.sent(packet.length)
     lane.sentBytes += part
+    if (lane.index === 1) this.limit.sentBulk(part === left ? bytes.length : 0, lane.queue.length > 1)
     if (lane.sentBytes === bytes.length) {
       lane.sentBytes = 0
       lane.queue.shift()

@@ -4,6 +4,8 @@
  * lib/limits.ts the bounds that are named here.
  */
 
+import type { SharedLimits } from './link-limit.js'
+
 export interface NetOptions {
   /** Ed25519, 32 and 64 bytes; also the device's Noise static key. */
   device: { publicKey: Buffer; secretKey: Buffer }
@@ -36,6 +38,8 @@ export interface NetOptions {
   /** Set if this is the meeting place of an invitation, not the network of a drive. */
   meeting?: Meeting | undefined
   circle?: Circle | undefined
+  /** The bandwidth limits of the device. Absent: none. */
+  limits?: SharedLimits | undefined
 }
 
 /**

@@ -173,13 +173,13 @@ export class Net {
   }
 
   #start(): void {
-    const { device, driveId, topic, proofKey, port, host, bootstrap, tcp, dht, mdns, members, httpSocket, meeting } = this.#options
+    const { device, driveId, topic, proofKey, port, host, bootstrap, tcp, dht, mdns, members, httpSocket, meeting, limits } = this.#options
     // After a fault on the port that peers know by now.
     const setup: NetSetup = {
       device: { publicKey: Uint8Array.from(device.publicKey), secretKey: Uint8Array.from(device.secretKey) },
       driveId: Uint8Array.from(driveId), topic: Uint8Array.from(topic), proofKey: Uint8Array.from(proofKey),
       port: this.#port || (port ?? 0), host, peers: this.#addresses, kept: this.#options.kept ?? [], bootstrap, tcp: tcp ?? true, dht: dht ?? true, mdns: mdns ?? true,
-      members: members ? this.#members : undefined, httpSocket, meeting, circle: this.#circle, lent: meeting ? undefined : makeLentMemory(),
+      members: members ? this.#members : undefined, httpSocket, meeting, limits, circle: this.#circle, lent: meeting ? undefined : makeLentMemory(),
     }
     let worker: Worker
     try {

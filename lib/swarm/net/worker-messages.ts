@@ -1,6 +1,7 @@
 /** What the main thread and the network's thread say to each other. Bytes are transferred, copies, or lie in lent memory (shared-messages.ts). */
 import type { LentMemory, Place } from './shared-messages.js'
 import type { Circle, Meeting, NetStatus, Via } from './link.js'
+import type { SharedLimits } from './link-limit.js'
 import type { Door } from './meeting-doors.js'
 import type { LaneIndex } from './packet.js'
 
@@ -23,6 +24,7 @@ export interface NetSetup {
   httpSocket: string | undefined
   circle: Circle | undefined
   meeting: Meeting | undefined
+  limits?: SharedLimits | undefined
   /** For large messages that come. */
   lent: LentMemory | undefined
 }

@@ -49,6 +49,7 @@ class Network implements ConnOwner {
   readonly publicKey: Buffer
   readonly files = new FileRanges()
   readonly lender: Lender | undefined
+  readonly limits: NetSetup['limits']
 
   readonly #setup: NetSetup
   readonly #dhtModule: DhtModule | undefined
@@ -88,6 +89,7 @@ class Network implements ConnOwner {
 
   constructor(setup: NetSetup, dht: DhtModule | undefined, post: (list: FromWorker[], transfer: ArrayBuffer[]) => void) {
     this.#setup = setup
+    this.limits = setup.limits
     this.#circle = setup.circle
     this.#dhtModule = dht
     this.lender = setup.lent && new Lender(setup.lent)
@@ -270,7 +272,7 @@ class Network implements ConnOwner {
     const sent = (this.#sent.get(conn) ?? 0) + bytes
     this.#sent.set(conn, sent)
     // What is told late here is followed by more.
-    if (this.#isTellingSent || (sent < SENT_LUMP_BYTES && conn.hasQueued)) return
+    if (this.#isTellingSent || (sent < SENT_LUMP_BYTES && conn.hasQueued && !conn.limit.isUploadLimited)) return
     this.#isTellingSent = true
     setImmediate(() => this.#tellSent())
   }
