@@ -43,6 +43,7 @@ const FLOORS = [
   'join',
   'backup',
   'invite',
+  'local',
   'assembly',
   'storage-peer/storage-peer',
   'drive',

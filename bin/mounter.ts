@@ -12,6 +12,7 @@ import { Filesystem } from '../mount/filesystem.js'
 import { filesIn, refuseStore } from '../mount/hidden.js'
 import { usersOf } from '../mount/mount-users.js'
 import { withIdMap } from '../mount/idmap.js'
+import { Joined } from '../mount/joined.js'
 import type { Operations } from '../mount/operations.js'
 import { lackingOptions, parseMountOptions } from '../mount/options.js'
 import { copiesOf, placeOf } from '../mount/place.js'
@@ -31,7 +32,7 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       const options = parseMountOptions(request.options)
       await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
-      const filesystem = new DotDfs(new Filesystem(drive, options), drive, options)
+      const filesystem = new DotDfs(new Joined(new Filesystem(drive, options), drive, options), drive, options)
       let folder: Dir | undefined
       const below = async (path: string) => { try { folder = opendirSync(path) } catch { /* nothing is told of it then */ } }
       const mounted = await mountWith(request, below, options.idMap ? withIdMap(filesystem, drive.creator) : filesystem, options)

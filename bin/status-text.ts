@@ -16,6 +16,7 @@ import { discovery, VIA } from './commands/peers.js'
 import { distinctNames, type NameOf } from './device-names.js'
 import { formerText } from './former.js'
 import { historyText } from './history-text.js'
+import { localText } from './local-text.js'
 import { formatBytes, formatProgress, visible } from './output.js'
 import { formatAge } from './table.js'
 
@@ -107,6 +108,7 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
     ...listRows('Lost', lostPaths),
     ['Drive', s.name],
     ['Files', isStorage ? 'unknown: a storage device cannot read them' : `${s.files} (${formatBytes(s.logicalBytes)})`],
+    ['Local only', s.local && hint(localText(s.local))],
     ['Mounted on', !isStorage && (s.mountpoints.map(({ dir }) => dir).join(', ') || 'not mounted')],
     ...SERVERS.flatMap((kind): Row[] => {
       const { url = s[kind] && `http://${s[kind]}`, publicUrl, fingerprint } = s.servers?.[kind] ?? {}

@@ -16,6 +16,7 @@ import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
 import type { MembersApi, MembershipStatus } from './api/members.js'
+import type { LocalApi, LocalStatus } from './api/local.js'
 import type { SnapshotsApi } from './api/snapshots.js'
 import type { TrafficApi, TrafficStatus } from './api/traffic.js'
 import type { TrashApi } from './api/trash.js'
@@ -26,6 +27,7 @@ export type * from './api/history.js'
 export type * from './api/invitations.js'
 export type * from './api/keys.js'
 export type * from './api/members.js'
+export type * from './api/local.js'
 export type * from './api/snapshots.js'
 export type * from './api/traffic.js'
 export type * from './api/trash.js'
@@ -198,6 +200,8 @@ export interface DriveStatus {
   former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
   /** The backups of this device. Absent on a storage device. */
   backups?: BackupStatus[]
+  /** Absent if this device has no local folders. They are not included in the other figures. */
+  local?: LocalStatus
   /** The store is a read-only copy of the backup from this time. */
   backupCopyMs?: number | undefined
   /** The pause and the bandwidth limits. Absent from an older daemon. */
@@ -533,7 +537,7 @@ export interface RestoreOptions { atMs: number; to?: Path; force?: boolean; sign
 /** `files`: written or made. `unchanged`: were as they had been. */
 export interface RestoreReport { files: number; directories: number; bytes: number; unchanged: number }
 
-export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, MembersApi, SnapshotsApi, TrafficApi, TrashApi {
+export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, LocalApi, MembersApi, SnapshotsApi, TrafficApi, TrashApi {
   /** Until mounts on this device show what was changed by calls so far. */
   told?(): Promise<void>
   stat(path: Path): Promise<Stats>

@@ -9,6 +9,8 @@ import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, Drive
   CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { TrafficLimits, TrafficStatus } from './api/traffic.js'
+import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
+import type { SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
@@ -19,6 +21,7 @@ import type { Clock } from './clock.js'
 import { fail } from './errors.js'
 import { enrollGuest, enrollInvited } from './invite/enroll.js'
 import { Invitations } from './invite/invitations.js'
+import { LocalFolders } from './local/local-folders.js'
 import { checkKey } from './membership/key-checks.js'
 import { fsck } from './maintenance/fsck.js'
 import { fsOf, type DriveFs } from './node-fs/drive-fs.js'
@@ -59,6 +62,8 @@ export class Drive extends PathApi implements DriveApi {
   readonly swarmHost: SwarmHost
   /** Where it is mounted; kept by whoever mounts. */
   readonly mountpoints: { dir: string; driver: string }[] = []
+  /** The folders that stay on this device. */
+  readonly local: LocalFolders<Drive>
   readonly #departure: Departure
   readonly #invitations: Invitations
   readonly #options: OpenOptions
@@ -91,10 +96,13 @@ export class Drive extends PathApi implements DriveApi {
       // Nothing is written until all of the store is known to be for this dfs.
       keepNearestTimes(opened.db)
       const parts = assemble(openDisk(systemPlatform(opened.dir, options.clock), opened, life), options)
+      const isAfterResync = opened.db.getMeta('anew') === 1
       start(parts)
       await parts.space.refill()
       parts.order.connect()
-      return new Drive(parts, options)
+      const drive = new Drive(parts, options)
+      await drive.local.start(isAfterResync)
+      return drive
     })
   }
 
@@ -114,8 +122,10 @@ export class Drive extends PathApi implements DriveApi {
     this.swarmHost = swarmHostOf(parts, this.#departure)
     const { keys, device, timers, clock, connection, notices } = parts
     this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, enrollInvited: (...given) => enrollInvited(this, ...given) }))
+    this.local = parts.life.own('intake', new LocalFolders<Drive>(parts, Drive))
     this.#departure.reopenNeeded.on(() => this.onResync())
     parts.journal.failed.on((e) => this.onStop(e))
+    this.local.failed.on((e) => this.onStop(e))
     parts.notices.on((notice) => this.onNotice(notice))
   }
 
@@ -223,6 +233,22 @@ export class Drive extends PathApi implements DriveApi {
 
   status(): Promise<DriveStatus> { return driveStatus(this) }
 
+  override async sync(options?: SyncOptions): Promise<void> { await Promise.all([super.sync(options), this.local.sync()]) }
+
+  async localFolders(): Promise<LocalPatterns & { folders: LocalFolder[] }> { return { ...this.local.patterns.status, folders: await this.local.list() } }
+
+  async addLocalPatterns(patterns: string[]): Promise<LocalPatterns> { return this.local.patterns.add(patterns) }
+
+  async removeLocalPatterns(patterns: string[]): Promise<LocalPatterns> { return this.local.patterns.remove(patterns) }
+
+  makeLocal(path: Path, options?: ConvertOptions, onProgress?: OnProgress): Promise<Conversion> { return this.local.make(path, options, onProgress) }
+
+  shareLocal(path: Path, options?: ConvertOptions, onProgress?: OnProgress): Promise<Conversion> { return this.local.share(path, options, onProgress) }
+
+  moveLocal(id: number, path: Path): Promise<void> { return this.local.move(id, path) }
+
+  deleteLocal(id: number): Promise<void> { return this.local.delete(id) }
+
   async conflicts(): Promise<Conflict[]> { return listConflicts(this) }
 
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return resolveConflict(this.paths, this, Buffer.from(path), keep) }
@@ -257,7 +283,7 @@ export class Drive extends PathApi implements DriveApi {
 
   checkBackup(name: string, options?: { data?: boolean }, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> { return this.backupJobs.check(name, options, onProgress, signal) }
 
-  fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return fsck(this, options, onProgress) }
+  async fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return this.local.fsck(await fsck(this, options, onProgress), options, onProgress) }
 
   scrub(options: { restart?: boolean } = {}, onProgress?: OnProgress): Promise<ScrubReport> { return this.repair.scrub(options, onProgress) }
 
@@ -283,7 +309,7 @@ export class Drive extends PathApi implements DriveApi {
     if (purgeHistory) await this.retention.purge()
     await this.retention.sweep()
     if (!keepHistory) await this.historyBudget.free()
-    return this.collector.run(onProgress)
+    return this.local.gc(await this.collector.run(onProgress), onProgress)
   }
 
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this), this) }

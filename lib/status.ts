@@ -121,6 +121,8 @@ interface StatusHost extends DeviceList {
 }
 
 export interface DriveStatusHost extends StatusHost {
+  /** Absent where a device has no mounts. */
+  readonly local?: { status(): Promise<DriveStatus['local']> }
   readonly keys: DriveKeys
   readonly engine: Pick<LogFollower, 'unsettled'> & Pick<OrderEngine, 'settled'> & Pick<DriveEngine, 'ownLog' | 'answersSoon'>
   readonly order: Pick<OrderServices, 'name' | 'voter'>
@@ -270,6 +272,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     history,
     backups,
     backupCopyMs,
+    local: await d.local?.status(),
     conflicts: countConflicts(d),
     suggestions: suggestionsFor(d),
     order: d.order.name,

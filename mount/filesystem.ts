@@ -126,6 +126,9 @@ export class Filesystem implements Operations {
     return E.ESTALE
   }
 
+  /** Tells the other mounts that this one has changed a name that is not in the tree (border.ts). */
+  named(parent: number, name: Buffer): void { this.#kernel.named(parent, name) }
+
   forget(node: number, nlookup: number): void {
     this.#kernel.forget(node, nlookup)
   }

@@ -48,7 +48,7 @@ const OTHER_TIER = new Set([
 /** Tests of durability, and those that compare a mount with the disk's file system. Other files may work in memory. */
 const ON_DISK = [
   ...within('crash', 'anew backend kill power-cut reopen'),
-  ...within('posix', 'fsrand past-cache addon-reads write-paths'),
+  ...within('posix', 'fsrand local-folders past-cache addon-reads write-paths'),
   ...within('unit', 'checkpoint journaled-writes mapped-sync redo segments'),
   'order/mounts',
   // These replace /dev, and with it /dev/shm.

@@ -2,11 +2,13 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import type { DriveApi, DriveStatus } from '../../lib/api.js'
+import type { LocalFolder } from '../../lib/api/local.js'
 import { Client } from '../../lib/client/client.js'
 import { connect } from '../../lib/client/connect.js'
 import { DISCOVERIES, type NetworkConfig } from '../../lib/config.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
+import { LOCAL_STORE } from '../../lib/local/store-names.js'
 import { listFiles, whyIrreplaceable } from '../../lib/placement/last-copy.js'
 import { eraseStore, isHalfErased } from '../../lib/service/discard/erase-store.js'
 import type { leaveDrive } from '../../lib/service/discard/leave-drive.js'
@@ -19,12 +21,14 @@ import { askYesOrNo, canAsk } from '../ask.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { leaveProgress } from '../leave-progress.js'
 import { ended, leaveCurrentFolder, leaving } from '../leave.js'
+import { sizeText } from '../local-text.js'
 import { addNetworkOptions } from '../network-options.js'
-import { formatBytes, visible, writeJson } from '../output.js'
+import { formatBytes, pathFields, visible, writeJson } from '../output.js'
 
 interface Options extends GlobalOptions {
   yes?: boolean
   force?: boolean
+  deleteLocal?: boolean
   lazy?: boolean
   wait?: string
   json?: boolean
@@ -38,12 +42,16 @@ interface Survey {
   hasOthers: boolean
   /** Why data may be lost. Only with --force, because each of these is a refusal otherwise. */
   risk?: string
+  /** The local folders, which no other device can take. Absent if they cannot be listed. */
+  local?: LocalFolder[] | undefined
 }
 
 type Left = Awaited<ReturnType<typeof leaveDrive>>
 
 /** Enough to find a device through the DHT. */
 const WAIT_S = 30
+/** `dfs local` lists all of them. */
+const MAX_NAMED_FOLDERS = 20
 const FORCE = 'or use --force to discard the device anyway'
 
 export function define(command: Command): void {
@@ -58,11 +66,15 @@ this device. A service of the store is uninstalled.
 It deletes nothing, and lists the files, if this device may have the last copy of a file. It also
 refuses to discard the last device that has the full key. If it is interrupted, run it again.
 
+Local folders (see \`dfs local\`) are not handed over. The command names them before it asks; with
+--yes, it deletes them only if you add --delete-local.
+
 Backups, and objects in a back end, are not deleted. For a device that is lost or stolen, see
 \`dfs devices remove\`.`,
       )
       .option('-y, --yes', 'do not ask for confirmation')
       .option('--force', 'hand over as much as possible, then delete the store even if data is lost')
+      .option('--delete-local', 'with --yes: also delete the local folders, which no other device has')
       .option('--lazy', 'unmount even if programs are using the drive; they get errors on their open files')
       .option('--wait <seconds>', `give up after this long without progress (default: ${WAIT_S})`)
       .option('--json', 'print one JSON object'),
@@ -87,13 +99,19 @@ async function discard(context: Context, options: Options): Promise<void> {
   const unit = unitOfStore(store)
   const removeService = unit && (await serviceRemoval(unit))
   const found: Survey = isResumed ? { hasOthers: false } : await survey(context, options)
-  if (!options.yes && !(await askYesOrNo(question(store, found, unit))))
+  const localLoss = isResumed ? undefined : localLossText(store, found.local)
+  const mayDeleteLocal = isResumed || options.force || options.deleteLocal || (localLoss !== undefined && !options.yes)
+  if (localLoss !== undefined && !mayDeleteLocal) throw localRefusal(localLoss)
+  if (!options.yes && !(await askYesOrNo(question(store, found, unit, localLoss))))
     throw fail('EINTR', 'canceled; nothing was changed')
 
   leaveCurrentFolder()
   const wasRunning = await stopDaemon(context, options)
   let left: Left | undefined
   try {
+    // A program may have created a local folder since the survey. Closing the store has removed an empty local store.
+    const lateLoss = mayDeleteLocal ? undefined : localLossText(store, undefined)
+    if (lateLoss !== undefined) throw fail('LAST_COPY', `only this device has ${lateLoss}; run dfs discard again`)
     if (found.status) left = await handOver(context, options, found, stallMs)
     if (context.signal.aborted) throw fail('EINTR', 'interrupted; nothing was deleted')
   } catch (error) {
@@ -104,11 +122,13 @@ async function discard(context: Context, options: Options): Promise<void> {
   }
   // Before the store is gone, because nothing else records where its objects are.
   tellRemains(context, found, left)
+  if (localLoss !== undefined) context.notice(`deleting ${localLoss}`)
   const otherFiles = await eraseStore(store, async () => removeService?.())
   if (options.json) {
     const { device, deviceName, backups = [] } = found.status ?? {}
     const remains = { backups: backups.map(({ name, address }) => ({ name, address })), otherFiles }
-    return writeJson({ store, device, deviceName, service: unit?.name, told: [], ...left, ...remains })
+    const localFolders = (found.local ?? []).map(({ path, files, bytes }) => ({ ...pathFields(path), files, bytes }))
+    return writeJson({ store, device, deviceName, service: unit?.name, told: [], ...left, ...remains, localFolders })
   }
   if (left?.told.length) context.say(`This device has left the drive, and ${visible(listOf(left.told))} confirmed it.`)
   if (left?.voters) context.say(`The voters are now: ${visible(left.voters.join(', '))}.`)
@@ -140,9 +160,10 @@ async function survey(context: Context, { force }: Options): Promise<Survey> {
     const last = whyIrreplaceable(devices)
     const why = isolation ?? last ?? (isCutOff ? 'no other device is connected' : undefined)
     const hasOthers = others.length > 0 && isolation === undefined
-    if (why === undefined) return { status, hasOthers }
+    const local = await localFoldersOf(drive)
+    if (why === undefined) return { status, hasOthers, local }
     const risk = `${why}${await soleFilesText(drive)}`
-    if (force) return { status, hasOthers, risk }
+    if (force) return { status, hasOthers, risk, local }
     if (isolation) throw fail('LAST_COPY', `nothing was deleted: ${risk}; copy out what you need, then use --force`)
     const advice = last ? 'add another device first' : 'start dfs on another device'
     throw fail('LAST_COPY', `nothing was deleted: ${risk}; ${advice}, ${FORCE}`)
@@ -175,11 +196,38 @@ async function soleFilesText(drive: DriveApi): Promise<string> {
   }
 }
 
-function question(store: string, { status, risk }: Survey, unit: Unit | undefined): string {
+async function localFoldersOf(drive: DriveApi): Promise<LocalFolder[] | undefined> {
+  try {
+    return (await drive.localFolders()).folders
+  } catch (error) {
+    // Their store may be damaged, a storage device has none, and an older daemon lacks the call.
+    if (isDfsError(error, 'EIO') || isDfsError(error, 'KEY_KIND') || isDfsError(error, 'EOPNOTSUPP')) return undefined
+    throw error
+  }
+}
+
+/** Names the local folders that would be deleted. Undefined if there are none. */
+function localLossText(store: string, folders: LocalFolder[] | undefined): string | undefined {
+  const dir = join(store, LOCAL_STORE)
+  if (!folders) return existsSync(dir) ? `the local folders in ${dir}` : undefined
+  if (folders.length === 0) return undefined
+  const largest = folders.toSorted((a, b) => b.bytes - a.bytes).slice(0, MAX_NAMED_FOLDERS)
+  const names = largest.map((folder) => `${folder.path.toString()} (${sizeText(folder)})`).join(', ')
+  const rest = folders.length - largest.length
+  return `the local ${folders.length > 1 ? 'folders' : 'folder'} ${names}${rest > 0 ? ` and ${rest} smaller ones` : ''}`
+}
+
+function localRefusal(localLoss: string): Error {
+  const advice = 'keep what you need with dfs local share PATH, and add --delete-local to delete the rest'
+  return fail('LAST_COPY', `nothing was deleted: only this device has ${localLoss}; ${advice}`)
+}
+
+function question(store: string, { status, risk }: Survey, unit: Unit | undefined, localLoss?: string): string {
   const backups = status?.backups?.map(({ name }) => name) ?? []
   const lines = [
     status && `${status.deviceName} will leave the drive ${status.name || status.drive}.`,
     `The keys and all data in ${store} will be deleted.`,
+    localLoss !== undefined && `This includes ${localLoss}, which no other device has.`,
     unit && `The service ${unit.name} will be uninstalled.`,
     backups.length > 0 &&
       `Only this device runs the ${backups.length > 1 ? 'backups' : 'backup'} ${backups.join(', ')}.`,

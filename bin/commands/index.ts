@@ -30,6 +30,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   { name: 'pin', arguments: '<paths...>', group: 'settings', summary: 'keep files on this device for offline use', load: () => import('./pin.js') },
   { name: 'unpin', arguments: '<paths...>', group: 'settings', summary: 'remove a pin', load: () => import('./unpin.js') },
   { name: 'evict', arguments: '<paths...>', group: 'settings', summary: 'free space by removing local copies of files', load: () => import('./evict.js') },
+  { name: 'local', arguments: '[action] [names...]', group: 'settings', summary: 'keep folders such as node_modules on one device', load: () => import('./local.js') },
   { name: 'backend', arguments: '[action] [address]', group: 'settings', summary: 'store data in S3 or on another file system', load: () => import('./backend.js') },
   { name: 'passphrase', arguments: '', group: 'settings', summary: 'set, change or remove the passphrase of the store', load: () => import('./passphrase.js') },
   { name: 'discard', arguments: '', group: 'settings', summary: 'hand over, leave the drive, and delete the store', load: () => import('./discard.js') },

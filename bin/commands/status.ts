@@ -8,6 +8,7 @@ import { writeChunks, writeChunksJson, type NextPage } from '../chunk-listing.js
 import { namesIn } from '../device-names.js'
 import { storeCommands } from '../here.js'
 import { formatStats, statsFields } from '../listing.js'
+import { refuseLocalPath } from '../local-text.js'
 import { pathFields, writeJson, writeLine, visible } from '../output.js'
 import { aboutStore } from '../own-store.js'
 import { formatPath, formatStatus } from '../status-text.js'
@@ -63,6 +64,7 @@ async function verdictOfOlder(drive: DriveApi, status: DriveStatus): Promise<Ver
 }
 
 async function showPath(context: Context, drive: DriveApi, path: Path, options: Options): Promise<void> {
+  await refuseLocalPath(context, drive, path)
   const stats = await drive.lstat(path)
   const copies = stats.type === 'file' ? await copiesOf(drive, path) : undefined
   const locality = stats.type === 'file' || stats.type === 'directory' ? await drive.locality(path) : undefined

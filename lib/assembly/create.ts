@@ -5,7 +5,7 @@ import { fail } from '../errors.js'
 import { DriveKeys } from '../keys/derive.js'
 import { chosenDeviceName } from '../keys/device-name.js'
 import { createDevice } from '../keys/device.js'
-import { createKeyFile } from '../keys/keyfile.js'
+import { createKeyFile, type PassphraseCost } from '../keys/keyfile.js'
 import { setOwnIncarnation } from '../log/log.js'
 import { checkOrder } from '../order/engines.js'
 import { checkNewSettings, foundOrder } from '../order/services/services-of.js'
@@ -25,6 +25,8 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   /** 'causal' (the default), 'raft', 'chain', or the address of an etcd cluster. Fixed for the life of the drive. */
   order?: string
   passphrase?: Buffer
+  /** The cost of deriving a key from the passphrase. The default suits a passphrase that a person has chosen. */
+  passphraseCost?: PassphraseCost
   /** The owner of the root directory. The default is the current user. */
   uid?: number
   gid?: number
@@ -100,7 +102,11 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
     journal.touched()
     await journal.durable()
     // Until `finished` is set, a store without a key file may be created again. After that it is left alone.
-    await createKeyFile(join(dir, 'keys'), { keys, device, ...(passphrase && { passphrase }) })
+    await createKeyFile(join(dir, 'keys'), {
+      keys,
+      device,
+      ...(passphrase && { passphrase, cost: options.passphraseCost }),
+    })
     db.setMeta('finished', 1)
     journal.touched()
     await journal.durable()

@@ -38,6 +38,7 @@ import {
 } from './fields.js'
 import { INVITATION_CALLS } from './invitations.js'
 import { KEY_CALLS } from './keys.js'
+import { LOCAL_CALLS } from './local.js'
 import { MEMBER_CALLS } from './members.js'
 import { abortSignal, cancelling, dir, entry, followed, path, progress } from './params.js'
 import { recordRequest } from './record-request.js'
@@ -153,6 +154,7 @@ export const DRIVE_CALLS = {
   },
   ...TRASH_CALLS,
   ...SNAPSHOT_CALLS,
+  ...LOCAL_CALLS,
   ...BACKUP_CALLS,
   ...INVITATION_CALLS,
   conflicts: {

@@ -1,7 +1,7 @@
 /**
  * Summarizes the state of a drive in the sentence with which `dfs status` and the web page begin.
  *
- * The level is 'safe' only if every file is known to be on at least two devices, and on as many as the drive asks for.
+ * The level is 'safe' only if every shared file is known to be on at least two devices, and on as many as the drive asks for.
  * Anything unknown counts against it. "Up to date" also requires a connection to another device: without one, this
  * device cannot know what it is missing.
  */
@@ -212,7 +212,9 @@ function redundancy(situation: Situation): Finding {
       known === 0 ? 'Some files are not known to be on any device' : 'Some files are only known to be on one device'
     return shortfall(situation, 'few-copies', 'No second copy', text, 'danger')
   }
-  const held = files === 0 ? `The drive has no files, and is on ${known} devices` : `All files are on ${known} devices`
+  const shared = situation.status.local ? 'shared files' : 'files'
+  const held =
+    files === 0 ? `The drive has no ${shared}, and is on ${known} devices` : `All ${shared} are on ${known} devices`
   if (placement && (known < placement.wanted || placement.copiesOwed > 0)) {
     const text =
       known < placement.wanted

@@ -9,6 +9,7 @@
  *
  * They are attributes of the root: a table of their own would need order, undo, snapshots and resync once more.
  */
+import { createHash } from 'node:crypto'
 import type { Clock, Timers } from '../clock.js'
 import { parseBytes, parseDuration } from '../util/units.js'
 import { fail } from '../errors.js'
@@ -133,6 +134,8 @@ const BEGUN = 'begun.'
 const PURGED = 'history-purged'
 /** Followed by the id of a key: the time when a copy of that key was checked, ms. */
 const KEY_CHECKED = 'key-checked.'
+/** Followed by a hash of its value: a pattern for local folders (lib/local/patterns.ts). */
+const LOCAL = 'local.'
 const FEATURE_NAME = /^[a-z][a-z0-9-]{0,31}$/
 
 /** Where the index keeps what the device is to say of itself, once it is one of the drive; '': it has. */
@@ -151,6 +154,7 @@ export class Settings {
   #values: Map<string, string> | undefined
   /** Asked before each op. */
   #retentionMs: number | undefined
+  #localPatterns: readonly string[] | undefined
   #isTelling = false
   /** All of them, when it was last told that something was set. */
   #told = ''
@@ -162,7 +166,7 @@ export class Settings {
   constructor(parts: SettingsParts) {
     this.#p = parts
     parts.tree.rows.rootXattrChanged.on(() => {
-      this.#values = this.#retentionMs = undefined
+      this.#values = this.#retentionMs = this.#localPatterns = undefined
       if (this.#isTelling) return
       this.#isTelling = true
       parts.timers.soon(() => {
@@ -210,6 +214,12 @@ export class Settings {
   get checkedKeys(): string[] { return [...this.#all().keys()].filter((name) => name.startsWith(KEY_CHECKED)).map((name) => name.slice(KEY_CHECKED.length)) }
 
   setKeyChecked(id: string, nowMs: number): void { this.#put(KEY_CHECKED + id, String(Math.floor(nowMs))) }
+
+  /** Returns the same array until a setting changes. */
+  get localPatterns(): readonly string[] { return (this.#localPatterns ??= [...this.#all()].flatMap(([name, value]) => (name.startsWith(LOCAL) ? value : []))) }
+
+  /** Each pattern is a setting of its own, so that the additions of several devices are merged. */
+  setLocalPattern(pattern: string, isOn: boolean): void { this.#put(LOCAL + createHash('sha256').update(pattern).digest('hex').slice(0, 32), isOn ? pattern : null) }
 
   /** The attribute by which a directory says it. */
   static readonly REPLICATION = Buffer.from('dfs.replication')

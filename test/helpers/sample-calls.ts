@@ -70,6 +70,13 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   snapshots: (c) => c.snapshots(),
   createSnapshot: (c, path) => c.createSnapshot('one', { path }, onProgress),
   removeSnapshot: (c) => c.removeSnapshot('one'),
+  localFolders: (c) => c.localFolders(),
+  addLocalPatterns: (c) => c.addLocalPatterns(['node_modules']),
+  removeLocalPatterns: (c) => c.removeLocalPatterns(['node_modules']),
+  makeLocal: (c, path) => c.makeLocal(path, { dryRun: true }, onProgress),
+  shareLocal: (c, path) => c.shareLocal(path, { dryRun: true }, onProgress),
+  moveLocal: (c, path) => c.moveLocal(5, path),
+  deleteLocal: (c) => c.deleteLocal(5),
   pin: (c, path) => c.pin(path),
   unpin: (c, path) => c.unpin(path),
   evict: (c, path) => c.evict(path, onProgress),
@@ -176,6 +183,7 @@ const RESULTS: Record<string, unknown> = {
   undelete: { files: 1, skippedPaths: [ODD] },
   snapshots: [{ name: 'one', path: ODD }],
   createSnapshot: { name: 'one', path: ODD },
+  localFolders: { patterns: ['node_modules'], folders: [{ id: 5, path: ODD }] },
   forgetPeer: false,
   moveOrder: true,
   prove: 'proof',
@@ -184,6 +192,7 @@ const RESULTS: Record<string, unknown> = {
   stop: LEFT,
 }
 const WITH_REPORT = 'status peers devices config restore fsck scrub mend gc pin evict locality chunksOf chain record'
+for (const name of ['addLocalPatterns', 'removeLocalPatterns', 'makeLocal', 'shareLocal']) RESULTS[name] = { name }
 const BACKUP_REPORTS = 'backups addBackup backupSets runBackup checkBackup'
 for (const name of [...WITH_REPORT.split(' '), ...BACKUP_REPORTS.split(' '), 'mount', 'http']) RESULTS[name] = { name }
 

@@ -37,13 +37,15 @@ export const FEATURES = {
   snapshots: 'creating snapshots',
   removal: 'removing devices',
   pause: 'telling other devices of a pause',
+  /** Never begins: it only tells which devices follow the patterns. */
+  local: 'folders that stay on one device',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'pause']
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'pause', 'local']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000
@@ -107,15 +109,21 @@ export class Features {
   require(feature: Feature): void {
     const { settings } = this.#p
     if (settings.hasBegun(feature)) return
-    const names = this.#others()
-      .filter(({ device }) => !(this.#greeted.get(device.toString('hex')) ?? settings.known(device)).includes(feature))
-      .map(({ name }) => name)
+    const names = this.lackedBy(feature)
     if (names.length > 0)
       throw fail(
         'EOPNOTSUPP',
         `${FEATURES[feature]} requires a newer version of dfs on ${names.join(', ')}; upgrade dfs there and let it sync, or set that device aside`,
       )
     settings.begin(feature)
+  }
+
+  /** The names of the members that are not known to support a feature. */
+  lackedBy(feature: Feature): string[] {
+    const { settings } = this.#p
+    return this.#others()
+      .filter(({ device }) => !(this.#greeted.get(device.toString('hex')) ?? settings.known(device)).includes(feature))
+      .map(({ name }) => name)
   }
 
   /** The features that have begun. */

@@ -9,6 +9,7 @@ import { existsSync } from 'node:fs'
 import { lstat, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { codeOf, fail } from '../../errors.js'
+import { LOCAL_STORE, REMOVED_LOCAL_STORE } from '../../local/store-names.js'
 import { StoreLock } from '../../store/lock.js'
 import { fsyncPath } from '../../util/fsync-path.js'
 
@@ -20,7 +21,7 @@ const withTemporary = (name: string): string[] => [`${name}.new`, name]
 const FILES = [
   ...['access', 'tokens.json', 'shares.json'].flatMap(withTemporary),
   ...['keys-lock.db', 'access-lock.db', 'tls-cert.pem', 'control.sock', 'http.sock', 'daemon.log', 'daemon.log.1'],
-  ...['quorum', 'backend-cache', 'backup-scratch', 'redo'],
+  ...['quorum', 'backend-cache', 'backup-scratch', 'redo', LOCAL_STORE, REMOVED_LOCAL_STORE],
   ...['anew.db', 'before.db', 'index.db'].flatMap(withJournals),
 ]
 const SEGMENT_FILE = /^(\d{8,}\.seg|clean\.json(\.new)?)$/

@@ -1,0 +1,33 @@
+/** Describes local folders for `dfs local`, `dfs status` and `dfs discard`. */
+import { existsSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import type { DriveApi, LocalStatus, Path } from '../lib/api.js'
+import { fail } from '../lib/errors.js'
+import { LOCAL_STORE } from '../lib/local/store-names.js'
+import { plural } from '../lib/status/wording.js'
+import type { Context } from './context.js'
+import { formatBytes } from './output.js'
+
+export function sizeText({ files, bytes }: { files: number; bytes: number }): string {
+  return `${plural(files, 'file')}, ${formatBytes(bytes)}`
+}
+
+export function localText(local: LocalStatus): string {
+  const orphans = local.orphans > 0 ? `; ${local.orphans} orphaned, see \`dfs local\`` : ''
+  return `${plural(local.folders, 'folder')} (${sizeText(local)}) with no second copy, history or backup${orphans}`
+}
+
+/** A path from the drive's root in normal form, as latin1 so that any bytes can be compared. */
+export function comparable(path: Path): string {
+  return posix.resolve('/', Buffer.from(path).toString('latin1'))
+}
+
+/** Throws ENOENT if mounts show a local folder at or above `path`, which the shared drive knows nothing about. */
+export async function refuseLocalPath({ config }: Context, drive: DriveApi, path: Path): Promise<void> {
+  if (config.node || !existsSync(join(config.store, LOCAL_STORE))) return
+  // An older daemon, or one that cannot open the local store, shows no local folders.
+  const { folders } = await drive.localFolders().catch(() => ({ folders: [] }))
+  const folder = folders.find((one) => !one.isOrphaned && `${comparable(path)}/`.startsWith(`${comparable(one.path)}/`))
+  if (folder)
+    throw fail('ENOENT', `${folder.path.toString()} is a local folder, which only this device has; see dfs local`)
+}

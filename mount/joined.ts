@@ -1,0 +1,257 @@
+/**
+ * Shows the shared drive and this device's local folders as one file system. A node number tells which of the two it
+ * belongs to, so most requests are simply passed on. border.ts handles the names where the two meet.
+ */
+import { ROOT_INO } from '../lib/tree/inode.js'
+import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
+import { Border, FIRST_LOCAL_COOKIE, type BorderDrive } from './border.js'
+import * as E from './errno.js'
+import type { Filesystem } from './filesystem.js'
+import { isLocal, type LocalOptions } from './local-files.js'
+import type {
+  Attr,
+  Caller,
+  Created,
+  DirSink,
+  Errno,
+  Interrupt,
+  Notifier,
+  Opened,
+  Operations,
+  Reply,
+  SetAttr,
+  StatFs,
+  Writing,
+} from './operations.js'
+
+export class Joined implements Operations {
+  readonly locks: MountLocks | undefined
+  readonly #shared: Filesystem
+  readonly #border: Border
+  readonly #folders: BorderDrive['local']
+
+  constructor(shared: Filesystem, drive: BorderDrive, options: LocalOptions = {}) {
+    this.#shared = shared
+    this.#border = new Border(shared, drive, options)
+    this.#folders = drive.local
+    this.locks = shared.locks && joinedLocks(shared.locks, this.#border)
+  }
+
+  init(notifier: Notifier | undefined): void {
+    this.#border.init(notifier)
+    this.#shared.init(notifier)
+  }
+
+  async destroy(): Promise<void> {
+    const results = await Promise.allSettled([this.#shared.destroy(), this.#border.destroy()])
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  // --- names --------------------------------------------------------------
+
+  lookup(parent: number, name: Buffer, caller: Caller): Reply<Attr> {
+    if (this.#isBorder(parent)) return this.#border.lookup(parent, name, caller)
+    return this.#of(parent).lookup(parent, name, caller)
+  }
+
+  readdir(node: number, cookie: number, sink: DirSink): Reply<0> {
+    if (cookie >= FIRST_LOCAL_COOKIE || this.#isBorder(node)) return this.#border.readdir(node, cookie, sink)
+    return this.#of(node).readdir(node, cookie, sink)
+  }
+
+  mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
+    const isAnchor = !isLocal(parent) && this.#folders.patterns.matches(name)
+    return (
+      this.#refusal(parent, name) ||
+      (isAnchor ? this.#border : this.#of(parent)).mkdir(parent, name, mode, umask, caller)
+    )
+  }
+
+  mknod(parent: number, name: Buffer, mode: number, rdev: number, umask: number, caller: Caller): Reply<Attr> {
+    return this.#refusal(parent, name) || this.#of(parent).mknod(parent, name, mode, rdev, umask, caller)
+  }
+
+  symlink(parent: number, name: Buffer, target: Buffer, caller: Caller): Reply<Attr> {
+    return this.#refusal(parent, name) || this.#of(parent).symlink(parent, name, target, caller)
+  }
+
+  link(node: number, parent: number, name: Buffer, caller: Caller): Reply<Attr> {
+    if (isLocal(node) !== isLocal(parent)) return E.EXDEV
+    return this.#refusal(parent, name) || this.#of(parent).link(node, parent, name, caller)
+  }
+
+  create(
+    parent: number,
+    name: Buffer,
+    mode: number,
+    flags: number,
+    umask: number,
+    caller: Caller,
+    answer?: (made: Created) => void,
+  ): Reply<Created> {
+    return this.#refusal(parent, name) || this.#of(parent).create(parent, name, mode, flags, umask, caller, answer)
+  }
+
+  unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
+    if (this.#isBorder(parent)) return this.#border.unlink(parent, name, caller)
+    return this.#of(parent).unlink(parent, name, caller)
+  }
+
+  rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> {
+    if (this.#folders.opened && !isLocal(parent)) return this.#border.rmdir(parent, name, caller)
+    return this.#of(parent).rmdir(parent, name, caller)
+  }
+
+  rename(
+    parent: number,
+    name: Buffer,
+    newParent: number,
+    newName: Buffer,
+    flags: number,
+    caller: Caller,
+    answer?: () => void,
+  ): Reply<0> {
+    const isOneSided = this.#folders.opened
+      ? isLocal(parent) && isLocal(newParent)
+      : !this.#folders.patterns.matches(newName)
+    if (!isOneSided) return this.#border.rename(parent, name, newParent, newName, flags, caller, answer)
+    return this.#of(parent).rename(parent, name, newParent, newName, flags, caller, answer)
+  }
+
+  // --- inodes -------------------------------------------------------------
+
+  forget(node: number, nlookup: number): void {
+    if (this.#isReplaced(node)) this.#border.replaced.delete(node)
+    this.#of(node).forget(node, nlookup)
+  }
+
+  getattr(node: number, fh: number | undefined, caller: Caller): Reply<Attr> {
+    return this.#isReplaced(node) ? E.ESTALE : this.#of(node).getattr(node, fh, caller)
+  }
+
+  setattr(node: number, set: SetAttr, caller: Caller): Reply<Attr> {
+    return this.#isReplaced(node) ? E.ESTALE : this.#of(node).setattr(node, set, caller)
+  }
+
+  readlink(node: number): Reply<Buffer> {
+    return this.#of(node).readlink(node)
+  }
+
+  setxattr(
+    node: number,
+    name: Buffer,
+    value: Buffer,
+    flags: number,
+    killSgid: boolean | undefined,
+    caller: Caller,
+  ): Reply<0> {
+    return this.#isReplaced(node) ? E.ESTALE : this.#of(node).setxattr(node, name, value, flags, killSgid, caller)
+  }
+
+  getxattr(node: number, name: Buffer, caller: Caller): Reply<Buffer> {
+    return this.#of(node).getxattr(node, name, caller)
+  }
+
+  listxattr(node: number, caller: Caller): Reply<Buffer> {
+    return this.#of(node).listxattr(node, caller)
+  }
+
+  removexattr(node: number, name: Buffer, caller: Caller): Reply<0> {
+    return this.#of(node).removexattr(node, name, caller)
+  }
+
+  // --- open files ---------------------------------------------------------
+
+  open(node: number, flags: number, killSuidGid: boolean, caller: Caller): Reply<Opened> {
+    return this.#of(node).open(node, flags, killSuidGid, caller)
+  }
+
+  tmpfile(parent: number, mode: number, flags: number, umask: number, caller: Caller): Reply<Created> {
+    return this.#of(parent).tmpfile(parent, mode, flags, umask, caller)
+  }
+
+  read(node: number, fh: number, offset: number, size: number, signal: Interrupt): Reply<Buffer | Buffer[]> {
+    return this.#of(node).read(node, fh, offset, size, signal)
+  }
+
+  write(node: number, fh: number, offset: number, data: Buffer, how: Writing): Reply<0> {
+    return this.#of(node).write(node, fh, offset, data, how)
+  }
+
+  flush(node: number, fh: number): Reply<0> {
+    return this.#of(node).flush(node, fh)
+  }
+
+  release(node: number, fh: number): Reply<0> {
+    return this.#of(node).release(node, fh)
+  }
+
+  fsync(node: number, fh: number, dataOnly: boolean, signal: Interrupt): Reply<0> {
+    return this.#of(node).fsync(node, fh, dataOnly, signal)
+  }
+
+  /** The names in a shared directory may be in both stores. The root stands for the whole file system. */
+  fsyncdir(node: number, signal: Interrupt): Reply<0> {
+    const posix = isLocal(node) ? undefined : this.#folders.opened?.local.posix
+    const reply = this.#of(node).fsyncdir(node, signal)
+    if (!posix) return reply
+    return Promise.all([reply, node === ROOT_INO ? posix.sync() : posix.syncNames()]).then(([errno]) => errno)
+  }
+
+  fallocate(node: number, fh: number, offset: number, length: number, mode: number, caller: Caller): Reply<0> {
+    return this.#of(node).fallocate(node, fh, offset, length, mode, caller)
+  }
+
+  lseek(node: number, fh: number, offset: number, whence: number): Reply<{ offset: number }> {
+    return this.#of(node).lseek(node, fh, offset, whence)
+  }
+
+  copyFileRange(
+    nodeIn: number,
+    fhIn: number,
+    offsetIn: number,
+    nodeOut: number,
+    fhOut: number,
+    offsetOut: number,
+    length: number,
+    caller: Caller,
+  ): Reply<{ bytes: number }> {
+    // On EXDEV the kernel reads and writes instead.
+    if (isLocal(nodeIn) !== isLocal(nodeOut)) return E.EXDEV
+    return this.#of(nodeIn).copyFileRange(nodeIn, fhIn, offsetIn, nodeOut, fhOut, offsetOut, length, caller)
+  }
+
+  /** Both stores are on the same disk. */
+  statfs(): Reply<StatFs> {
+    return this.#shared.statfs()
+  }
+
+  // --- inside -------------------------------------------------------------
+
+  #of(node: number): Operations {
+    return isLocal(node) ? this.#border.local : this.#shared
+  }
+
+  #isBorder(dir: number): boolean {
+    return !isLocal(dir) && !this.#border.isPlain(dir)
+  }
+
+  #isReplaced(node: number): boolean {
+    return this.#border.replaced.size > 0 && this.#border.replaced.has(node)
+  }
+
+  #refusal(dir: number, name: Buffer): Errno {
+    return this.#isBorder(dir) ? this.#border.refusal(dir, name) : 0
+  }
+}
+
+function joinedLocks(shared: MountLocks, border: Border): MountLocks {
+  const of = (node: number): MountLocks => (isLocal(node) ? border.local.locks : shared)
+  return {
+    isLocked: (node) => of(node).isLocked(node),
+    test: (request, isWrite) => of(request.ino).test(request, isWrite),
+    lock: (request, ...how) => of(request.ino).lock(request, ...how),
+    unlock: (request) => of(request.ino).unlock(request),
+    closed: (node, owner, isFlock) => of(node).closed(node, owner, isFlock),
+  }
+}
