@@ -11,7 +11,7 @@ export function parseSize(name: string, text: string, otherwise = '', isRate = f
 }
 
 /** Returns milliseconds. */
-function parseSpan(name: string, text: string): number {
+export function parseSpan(name: string, text: string): number {
   const span = readSpan(text)
   if ('problem' in span) throw usage(`${name}: '${text}' ${span.problem}`)
   if (span.value <= 0) throw usage(`${name} expects a duration greater than 0, not '${text}'`)

@@ -124,7 +124,7 @@ function processOf(pid: number): { started: string; hasEnded: boolean } | undefi
 /** Prints one line about the data that only this device has, if there is any. */
 export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): void {
   if (!onlyHere) return
-  const { files, bytes, paths, changes, connected } = onlyHere
+  const { files, bytes, paths, changes, connected, paused } = onlyHere
   const names = paths
     .slice(0, 3)
     .map((path) => visible(path))
@@ -133,6 +133,10 @@ export function tellOnlyHere(context: Context, onlyHere: OnlyHere | undefined): 
     files > 0
       ? `${files === 1 ? '1 file' : `${files} files`} (${formatBytes(bytes)}${names && `: ${names}${files > Math.min(3, paths.length) ? ', ...' : ''}`})`
       : `${changes === 1 ? '1 change' : `${changes} changes`} to names or attributes`
+  if (paused)
+    return context.say(
+      `Only this device has ${what}, because transfers are paused${paused === 'here' ? '' : ' on the other devices'}. To finish syncing, run dfs resume${paused === 'here' ? '' : ' there'}, and mount the drive again or run dfs serve.`,
+    )
   const why = connected > 0 ? 'the transfer to other devices did not finish in time' : 'no other device is connected'
   context.say(
     `Only this device has ${what}, because ${why}. To finish syncing, mount the drive again or run dfs serve. Another device must be online.`,

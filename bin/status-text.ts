@@ -19,6 +19,7 @@ import { historyText } from './history-text.js'
 import { localText } from './local-text.js'
 import { formatBytes, formatProgress, visible } from './output.js'
 import { formatAge } from './table.js'
+import { limitsText, meteredText } from './traffic-text.js'
 
 /** A row without a value is left out. A row without a label continues the one before it. */
 type Row = readonly [label: string, value: string | false | null | undefined]
@@ -104,6 +105,8 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
   const lostPaths = lost?.paths.slice(0, MAX_LOST_PATHS) ?? []
   if (lost && lost.files > lostPaths.length) lostPaths.push(`and ${lost.files - lostPaths.length} more`)
   const former = formerText(s)
+  const isPaused = ({ device }: DeviceStatus): boolean =>
+    s.peers.some((peer) => peer.device === device && peer.isPaused)
   return [
     ...listRows('Lost', lostPaths),
     ['Drive', s.name],
@@ -121,8 +124,13 @@ function summary(s: DriveStatus, devices: readonly DeviceStatus[], nameOf: NameO
       'Devices',
       devices
         .filter((device) => !device.isDiscarded)
-        .map((device) => `${nameOf(device)} (${ROLES[device.role]}${presence(device)})`),
+        .map(
+          (device) =>
+            `${nameOf(device)} (${ROLES[device.role]}${presence(device)}${isPaused(device) ? ', paused' : ''})`,
+        ),
     ),
+    ['Limits', s.traffic && limitsText(s.traffic)],
+    ['Metered', s.traffic && meteredText(s.traffic)],
     ['Voters', quorum && votersText(quorum)],
     ['Disk', `${formatBytes(disk.segments + disk.index + disk.wal)} used, ${formatBytes(disk.freeBytes)} free`],
     [

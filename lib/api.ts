@@ -116,7 +116,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'removed'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'removed' | 'paused'
   /** A few words. */
   title: string
   text: string
@@ -408,6 +408,8 @@ export interface OnlyHere {
   changes: number
   /** Devices that could take it now. */
   connected: number
+  /** The transfer did not finish because this device is paused, or all that could take it are. */
+  paused?: 'here' | 'there'
 }
 /** `stallMs`: gives up when nothing has moved for so long, default 5,000; `limitMs`: in any case, default none; `signal`: at once. */
 export interface HandOverOptions { limitMs?: number; stallMs?: number; signal?: AbortSignal }

@@ -237,3 +237,10 @@ export const MAX_ACKS = 16
 export const MAX_MEMBERSHIP_BYTES = 1536 * 1024
 /** Membership records that count. Merging them takes time that grows with the square of their number. */
 export const MAX_MEMBERSHIP_RECORDS = 1024
+
+/** Bandwidth limits. Below the least, a link's own traffic would take much of the limit, and a number probably lacks its unit. */
+export const MIN_LIMIT_BYTES_PER_S = 10 * 1024
+/** A rate is kept in 32 bits. */
+export const MAX_LIMIT_BYTES_PER_S = 2 * 2 ** 30
+/** A pause with an end. A longer one is probably a mistake. */
+export const MAX_PAUSE_MS = 365 * 86_400_000

@@ -100,7 +100,15 @@ export function assembleStorage(
   life.own('upkeep', share)
   life.own('upkeep', tiering)
 
-  const compactor = new Compactor({ db, chunks, store, journal, writing, isStored: (segment) => tiering.has(segment) })
+  const compactor = new Compactor({
+    db,
+    chunks,
+    store,
+    journal,
+    writing,
+    isStored: (segment) => tiering.has(segment),
+    isPaused: () => tiering.isPaused,
+  })
   let compacting: Promise<unknown> = Promise.resolve()
   /** Runs one compaction at a time. */
   const compact = (why: Round, report: GcReport, onProgress?: OnProgress): Promise<void> => {

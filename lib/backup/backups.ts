@@ -6,6 +6,7 @@ import type { OnProgress, Progress } from '../api/basics.js'
 import { fail } from '../errors.js'
 import { shownAddress } from '../store/backends/load.js'
 import { openCredentials, sealCredentials } from '../store/backends/providers.js'
+import type { TrafficRules } from '../traffic/traffic-rules.js'
 import { Alarm } from '../util/alarm.js'
 import { untilAborted } from '../util/until-aborted.js'
 import { BackupChecker } from './check.js'
@@ -25,6 +26,7 @@ export type BackupsHost = RunHost &
   LostDevicesHost & {
     /** The folder of the store. */
     readonly dir: string
+    readonly trafficRules: TrafficRules
     readonly notices: { emit(text: string): void }
   }
 
@@ -33,6 +35,8 @@ interface Job {
   name: string
   /** Jobs that change a backup or its target wait for the earlier ones. */
   isExclusive: boolean
+  /** For a job that a pause refuses or interrupts: what it does, to complete "cannot ...". */
+  transfer: string | undefined
   abort: AbortController
   progress: Progress | null
   onProgress: OnProgress | undefined
@@ -41,6 +45,7 @@ interface Job {
 
 interface JobOptions {
   isExclusive?: boolean
+  transfer?: string
   onProgress?: OnProgress | undefined
   signal?: AbortSignal | undefined
 }
@@ -59,6 +64,7 @@ export class Backups {
     this.#ticker = new Alarm(host.timers)
     const plans = JSON.parse((host.db.getMeta('backups') as string | undefined) ?? '[]') as BackupPlan[]
     this.#plans = new Map(plans.map((plan) => [plan.name, plan]))
+    host.trafficRules.changed.on(() => this.#stopIfPaused())
   }
 
   /** If this store is a read-only copy of a set, the time of that set. */
@@ -176,7 +182,7 @@ export class Backups {
 
   /** See BackupsApi.runBackup. */
   run(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
-    return this.#job(name, { onProgress, signal }, async (job) => {
+    return this.#job(name, { transfer: `run the backup ${name}`, onProgress, signal }, async (job) => {
       const plan = this.#planOf(name)
       const keys = this.#laterKeys()
       const onSafe = (timeMs: number): Promise<void> => {
@@ -212,7 +218,7 @@ export class Backups {
 
   /** See BackupsApi.checkBackup. */
   check(name: string, { data = false } = {}, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> {
-    return this.#job(name, { onProgress, signal }, (job) => {
+    return this.#job(name, { transfer: `check the backup ${name}`, onProgress, signal }, (job) => {
       const plan = this.#planOf(name)
       return this.#use(plan, job, async (target) => {
         const report = await new BackupChecker({
@@ -235,10 +241,18 @@ export class Backups {
     })
   }
 
+  /** An interrupted run does not count as a failure. It stays due, and the next one reuses what it has uploaded. */
+  #stopIfPaused(): void {
+    const { trafficRules } = this.#host
+    if (!trafficRules.isPaused) return
+    for (const { transfer, abort } of this.#jobs) if (transfer) abort.abort(trafficRules.pausedError(transfer))
+  }
+
   /** One at a time, to limit memory and disk traffic. */
   async #runDue(): Promise<void> {
     const { clock, journal } = this.#host
     for (const plan of this.#plans.values()) {
+      if (this.#host.trafficRules.isPaused) return
       if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs(), this.#lacksKey(plan)))
         continue
       // The plan records the failure.
@@ -281,10 +295,17 @@ export class Backups {
   }
 
   #use<T>({ address, credentials }: BackupPlan, job: Job, work: (target: Target) => Promise<T>): Promise<T> {
-    const { keys } = this.#host
+    const { keys, trafficRules } = this.#host
     const opened = openCredentials(keys.backendKey, Buffer.from(credentials, 'base64'))
     return Target.use(
-      { address, credentials: opened, keys, scratchDir: this.#scratchDir, signal: job.abort.signal },
+      {
+        address,
+        credentials: opened,
+        keys,
+        scratchDir: this.#scratchDir,
+        signal: job.abort.signal,
+        limits: trafficRules,
+      },
       work,
     )
   }
@@ -306,7 +327,8 @@ export class Backups {
   }
 
   async #job<T>(name: string, options: JobOptions, work: (job: Job) => Promise<T>): Promise<T> {
-    const { isExclusive = true, onProgress, signal } = options
+    const { isExclusive = true, transfer, onProgress, signal } = options
+    if (transfer && this.#host.trafficRules.isPaused) await this.#host.trafficRules.checkRunning(transfer)
     if (this.#isClosed) throw fail('EINTR', 'the drive is closing')
     const abort = new AbortController()
     const cancel = (): void => abort.abort(fail('EINTR', 'the backup was interrupted; earlier sets are not affected'))
@@ -317,7 +339,7 @@ export class Backups {
     this.#cleaning ??= rm(this.#scratchDir, { recursive: true, force: true }).catch(() => {})
     const turn = Promise.all([this.#cleaning, ...earlier.map(({ ended }) => ended)])
     const working = untilAborted(abort.signal, turn).then(() => work(job))
-    const job: Job = { name, isExclusive, abort, progress: null, onProgress, ended: working.catch(() => {}) }
+    const job: Job = { name, isExclusive, transfer, abort, progress: null, onProgress, ended: working.catch(() => {}) }
     this.#jobs.add(job)
     try {
       return await working

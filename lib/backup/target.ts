@@ -6,9 +6,10 @@ import sodium from 'sodium-native'
 import { fail, isDfsError, type DfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
-import { faultOf, type Backend, type Credentials, type StoredObject } from '../store/backends/backend.js'
+import { faultOf, type Backend, type Credentials, type Pace, type StoredObject } from '../store/backends/backend.js'
 import { loadModule, parseAddress, shownAddress } from '../store/backends/load.js'
 import { retrying } from '../store/backends/retry.js'
+import { Throttle, type Limits } from '../store/backends/throttle.js'
 import { freeNow } from '../util/free-now.js'
 import { Inventory } from './layout.js'
 
@@ -26,6 +27,8 @@ export interface TargetOptions {
   scratchDir: string
   /** Once it is aborted, calls throw its reason. */
   signal: AbortSignal
+  /** The bandwidth limits of the device, if it exists yet. */
+  limits?: Limits
 }
 
 export class Target {
@@ -36,11 +39,13 @@ export class Target {
   readBytes = 0
   readonly #backend: Backend
   readonly #options: TargetOptions
+  readonly #throttle: Throttle
   #hasAnswered = false
 
   private constructor(backend: Backend, options: TargetOptions) {
     this.#backend = backend
     this.#options = options
+    this.#throttle = new Throttle(options.limits, options.address)
     this.shown = shownAddress(options.address)
     this.signal = options.signal
     const hash = Buffer.alloc(32)
@@ -83,10 +88,16 @@ export class Target {
   /** `bytes` must not change until the call has ended. */
   async put(name: string, bytes: Buffer): Promise<StoredObject> {
     if (this.#backend.putBytes) {
-      await this.#request((backend) => backend.putBytes!(this.prefix + name, bytes, this.signal))
+      await this.#upload(bytes.length, (backend, pace) =>
+        backend.putBytes!(this.prefix + name, bytes, this.signal, pace),
+      )
     } else await this.#putAsFile(name, bytes)
     this.writtenBytes += bytes.length
     return { name, bytes: bytes.length }
+  }
+
+  #upload(bytes: number, put: (backend: Backend, pace: Pace) => Promise<void>): Promise<void> {
+    return this.#request((backend) => this.#throttle.put(backend, bytes, this.signal, (pace) => put(backend, pace)))
   }
 
   async #putAsFile(name: string, bytes: Buffer): Promise<void> {
@@ -95,7 +106,9 @@ export class Target {
     try {
       await mkdir(scratchDir, { recursive: true, mode: 0o700 })
       await writeFile(path, bytes, { mode: 0o600 })
-      await this.#request((backend) => backend.put(this.prefix + name, path, bytes.length, this.signal))
+      await this.#upload(bytes.length, (backend, pace) =>
+        backend.put(this.prefix + name, path, bytes.length, this.signal, pace),
+      )
     } finally {
       await rm(path, { force: true })
     }
@@ -106,7 +119,9 @@ export class Target {
     return this.#request(async (backend) => {
       if (offset >= bytes) return undefined
       try {
-        const read = await backend.read(this.prefix + name, offset, bytes - offset, this.signal)
+        const read = await this.#throttle.read(offset, bytes - offset, this.signal, (from, length) =>
+          backend.read(this.prefix + name, from, length, this.signal),
+        )
         this.readBytes += read.length
         return read
       } catch (error) {

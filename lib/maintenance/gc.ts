@@ -81,7 +81,7 @@ export interface CollectorHost {
   readonly pool: SealPool
   readonly posix: Posix
   readonly contentHashes: Pick<ContentHashes, 'across'>
-  readonly tiering?: { has(segment: number): boolean }
+  readonly tiering?: { has(segment: number): boolean; readonly isPaused?: boolean }
   readonly timers: Timers
   /** `history`: while what was is kept, a file that is cut anew would keep its former chunks, too. */
   readonly replica: Pick<Replica, 'isShared' | 'history'>
@@ -120,7 +120,7 @@ export class Collector {
     const isStored = (segment: number) => host.tiering?.has(segment) ?? false
     // Of what a back end has, too, the whole copy may go.
     const garbage = this.#garbage = new Garbage(() => store.usage(), (segment) => store.isHere(segment) && !isStored(segment))
-    this.#compactor = new Compactor({ db, chunks, store, journal, writing: flusher, isStored, removed: (path) => pool.forget(path), measured: (used) => garbage.measured(used) })
+    this.#compactor = new Compactor({ db, chunks, store, journal, writing: flusher, isStored, isPaused: () => host.tiering?.isPaused ?? false, removed: (path) => pool.forget(path), measured: (used) => garbage.measured(used) })
     this.#index = new IndexCompactor({ db, journal })
     this.#removals = new RecentRemovals(db, host.tree.rows, host.replica.history)
     chunks.useChanged.on((segment, bytes, isUsed) => garbage.note(segment, bytes, isUsed))

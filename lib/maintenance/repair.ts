@@ -12,6 +12,8 @@ import type { Device } from '../keys/device.js'
 import type { Members } from '../replica/members/members.js'
 import type { Owed } from './missing-chunks.js'
 import type { Tree } from '../tree/tree.js'
+import { fail } from '../errors.js'
+import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { filesOfChunks, pathsOfChunks } from './affected-paths.js'
 
 /** The first damage is reported after this time, with all that is found meanwhile and not mended. */
@@ -20,7 +22,7 @@ const NOTICE_MS = 10_000
 const MAX_NAMED_FILES = 200
 
 /** Of a device that reads the drive, or of one that cannot. */
-export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier'> {
+export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier'>, PausesHost {
   readonly chunks: ChunkTable
   readonly device: Pick<Device, 'publicKey'>
   readonly members: Pick<Members, 'all'>
@@ -81,6 +83,7 @@ export class Repair {
     // Counts what is mended after its end, too.
     const pass = await this.scrubber.run(options, onProgress)
     await this.repairProgress.settle(false, onProgress)
+    if (this.repairProgress.damaged().length > 0) this.#checkPauses()
     return { ...pass, left: await this.repairProgress.danger() }
   }
 
@@ -93,8 +96,15 @@ export class Repair {
     const { chunks: missing } = repairProgress.missing()
     await repairProgress.settle(true, onProgress)
     const left = await repairProgress.danger()
+    if (left.damaged + left.missing > 0) this.#checkPauses()
     const stillBad = new Set(repairProgress.damaged())
     return { damaged: bad.size, missing, mended: [...bad].filter((num) => !stillBad.has(num)).length, fetched: Math.max(0, missing - left.missing), left }
+  }
+
+  /** Data that a pause holds back must not be reported as data that no device has. */
+  #checkPauses(): void {
+    const reason = pauseReason(this.#p)
+    if (reason) throw fail('EBUSY', `some data on this device is damaged or missing, and cannot be fetched because ${reason}`)
   }
 
   #tell(): void {

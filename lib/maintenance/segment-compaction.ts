@@ -51,6 +51,8 @@ export interface CompactorParts {
   }
   /** A back end has the segment. */
   isStored(segment: number): boolean
+  /** Whether transfers are paused, so that a segment must not be downloaded to rewrite it. */
+  isPaused?(): boolean
   /** A segment has gone. */
   removed?(path: string): void
   /** All chunks were looked at: bytes of each segment that something refers to. */
@@ -110,8 +112,8 @@ export class Compactor {
         let bytes = 0
         const batch = rows.filter((r) => (bytes += r.len) <= BATCH_BYTES || r === rows[0])
         from = batch[batch.length - 1]!.num
-        let isAway = false
-        const read = await Promise.all(batch.map((r) => store.read(n, r.off, sealedLength(r.len)).catch((e: unknown) => void (isAway ||= isUnreachable(e)))))
+        let isAway = !store.isHere(n) && this.#p.isPaused?.() === true
+        const read = isAway ? [] : await Promise.all(batch.map((r) => store.read(n, r.off, sealedLength(r.len)).catch((e: unknown) => void (isAway ||= isUnreachable(e)))))
         if (isAway) {
           isReadable = false
           break

@@ -13,6 +13,7 @@ import { decodeZ32 } from '../keys/zbase32.js'
 import type { Replica } from '../replica/replica.js'
 import { Alarm } from '../util/alarm.js'
 import { Survey } from '../util/survey.js'
+import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { delay } from '../util/wait.js'
 import { Departures, type DeparturesHost } from './departures.js'
 import { Fleet } from './fleet.js'
@@ -41,9 +42,11 @@ const WAIT_MS = 200
 const OWED_EVERY = 5
 /** The status waits this long for other devices to say what they lack. */
 const LOST_MS = 500
+/** During a pause, a wait lasts only until the devices have reported what they have already. */
+const PAUSED_MS = 4000
 
 /** Read when it is used: parts of the drive may be made after this one. */
-export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'order'> {
+export interface PlacementHost extends KnownCopiesHost, Pick<DeparturesHost, 'order'>, PausesHost {
   readonly db: Database
   readonly keys: DriveKeys
   readonly device: Device
@@ -271,6 +274,7 @@ export class DrivePlacement {
     const waiting = this.progress.awaited()
     let owed = 0
     let lost = NOTHING_LOST
+    let unblockedMs = timers.nowMs()
     for (let n = 0; ; n++) {
       replica.journal.check()
       const awaited = waiting.devices(lost.byGroup)
@@ -282,6 +286,8 @@ export class DrivePlacement {
         if (waiting.devices(lost.byGroup).length === 0) break
         continue
       }
+      if (!awaited.every((peer) => this.#isHeldByPause(peer))) unblockedMs = timers.nowMs()
+      else if (timers.nowMs() - unblockedMs > PAUSED_MS) throw fail('EBUSY', `some data has not reached ${awaited.map((peer) => this.#nameOf(peer)).join(', ')}, because ${pauseReason(this.#p)}`)
       // These look at all chunks.
       if (onProgress && n % OWED_EVERY === 0) owed = (await this.progress.status())?.bytes ?? 0
       if (n % OWED_EVERY === OWED_EVERY - 1) lost = await this.#lost.get(WAIT_MS) ?? NOTHING_LOST
@@ -291,6 +297,15 @@ export class DrivePlacement {
     }
     if (lost.files > 0) throw lostError(lost)
     if (this.copies.remaining().some((d) => d.isLeaving)) await checkDrained(this.copies)
+  }
+
+  /** Whether a pause keeps data from reaching a device (in hex), as far as this one can tell. */
+  #isHeldByPause(peer: string): boolean {
+    const { device, trafficRules, connection } = this.#p
+    if (trafficRules?.isPaused) return true
+    const peers = connection?.network?.peers() ?? []
+    const concerned = peer === device.publicKey.toString('hex') ? peers : peers.filter((p) => decodeZ32(p.device).toString('hex') === peer)
+    return concerned.length > 0 && concerned.every(({ isPaused }) => isPaused)
   }
 
   /** As AwaitedParts.others. Beside the holders of a plan, these are devices whose offer is still to come. */

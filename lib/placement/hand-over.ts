@@ -49,6 +49,7 @@ export interface HandOverHost {
   readonly journal: Pick<Journal, 'entered'>
   readonly log: Pick<Log, 'headsById'>
   readonly reports: Pick<Reports, 'of'>
+  readonly trafficRules: { readonly isPaused: boolean }
   readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
 }
 
@@ -68,7 +69,14 @@ export class HandOver {
     const sole = await this.#give(options, onProgress)
     const left = { ...(await soles.files(sole)), changes: soles.changes(), connected: receipts.members.length }
     this.#toldMs = left.files > 0 || left.changes > 0 ? timers.nowMs() : -Infinity
-    return left
+    const paused = left.files > 0 ? this.#paused : undefined
+    return { ...left, ...(paused && { paused }) }
+  }
+
+  get #paused(): OnlyHere['paused'] {
+    if (this.#p.trafficRules.isPaused) return 'here'
+    const members = this.#p.connection.network?.peers().filter(({ role }) => role !== 'guest') ?? []
+    return members.length > 0 && members.every(({ isPaused }) => isPaused) ? 'there' : undefined
   }
 
   /**
@@ -101,6 +109,8 @@ export class HandOver {
         const nowMs = timers.nowMs()
         asking.next(nowMs)
         if (receipts.members.length === 0 || (!asking.mayBeTaken && soles.changes() === 0)) break
+        // Names are still sent during a pause. The first answers show which chunks the others have already.
+        if (this.#paused && soles.changes() === 0 && nowMs - startMs >= PASS_MS) break
         movement.look(nowMs, sole.nums.size)
         const idleMs = nowMs - movement.lastMs
         if (signal?.aborted || nowMs - startMs >= limitMs || idleMs >= stallMs) break

@@ -7,6 +7,7 @@
  */
 import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
 import { backupCopyNote } from './backup-warnings.js'
+import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
 
 export interface VerdictFacts {
@@ -42,6 +43,7 @@ const FULL_BYTES = 1 << 20
 /** Enough of an id for `dfs devices add`. */
 const ID_CHARS = 12
 const MAX_NAMED_GUESTS = 3
+const RESUME_THERE = 'Run `dfs resume` there.'
 
 /** Returns the most serious finding, with the rest in `others`. */
 export function verdictOf(facts: VerdictFacts): Verdict {
@@ -149,6 +151,8 @@ function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum
       'The disk of the store is full, so new data cannot be saved or received.',
       'Free some space on it. `dfs gc` releases the space of deleted files.',
     )
+  if (status.traffic?.pausedBy)
+    yield finding('warning', 'paused', 'Paused', `${pauseText(status.traffic)}.`, 'Run `dfs resume` to continue.')
   if (backend?.trouble)
     yield finding(
       backend.storedBytes > 0 ? 'danger' : 'warning',
@@ -224,6 +228,8 @@ function redundancy(situation: Situation): Finding {
   }
   if (!onlyHere) return finding('busy', 'checking', 'Checking', 'Checking whether other devices have all files.')
   const behind = lagging(situation)
+  if (behind.length > 0 && (status.traffic?.pausedBy || pausedAmong(situation, behind).length === behind.length))
+    return pausedFinding(situation, `${held}, but not on ${namesOf(behind)}`, behind)
   if (behind.length > 0) return finding('busy', 'syncing', 'Syncing', `${held}; still sending to ${namesOf(behind)}.`)
   const absent = (situation.connected.length > 0 ? holders : others).filter((d) => !d.isConnected)
   return finding(
@@ -308,6 +314,10 @@ function shortfall(
       )
     if (absent.length > 0) return stuck(lastSeenText(absent, nowMs), connectAdvice(situation, absent))
   }
+  if (status.traffic?.pausedBy) return stuck('transfers are paused')
+  const paused = pausedAmong(situation, taking)
+  if (paused.length > 0 && (placement || paused.length === taking.length))
+    return stuck(`transfers are paused on ${namesOf(paused)}`, RESUME_THERE)
   const left = placement?.secondsLeft ? ` Time left: ${formatSpan(placement.secondsLeft * 1000)}.` : ''
   return finding('busy', 'syncing', 'Syncing', `${text}; exchanging data with ${namesOf(taking)}.${left}`)
 }
@@ -343,6 +353,9 @@ function receiving(situation: Situation, what: string): Finding {
   const { status, others, connected, nowMs } = situation
   const absent = others.filter((d) => !d.isConnected)
   const text = `${what} has not reached this device yet`
+  const paused = pausedAmong(situation, connected)
+  const isFetching = paused.length < connected.length && Boolean(status.network?.wanted.askedBytes)
+  if (status.traffic?.pausedBy || (paused.length > 0 && !isFetching)) return pausedFinding(situation, text, paused)
   const isWaiting = absent.length > 0 && (connected.length === 0 || Boolean(status.network?.wanted.nowhere))
   return isWaiting
     ? finding(
@@ -353,6 +366,23 @@ function receiving(situation: Situation, what: string): Finding {
         connectAdvice(situation, absent),
       )
     : finding('busy', 'syncing', 'Syncing', `${text}.`)
+}
+
+function pausedAmong({ status }: Situation, devices: readonly DeviceStatus[]): DeviceStatus[] {
+  return devices.filter(({ device }) => status.peers.some((peer) => peer.device === device && peer.isPaused))
+}
+
+/** Completes `text`, which says what is waiting for this device to resume, or else for `paused`. */
+function pausedFinding({ status }: Situation, text: string, paused: readonly DeviceStatus[]): Finding {
+  return status.traffic?.pausedBy
+    ? finding('warning', 'incomplete', 'Incomplete', `${text}.`)
+    : finding(
+        'warning',
+        'incomplete',
+        'Incomplete',
+        `${text}; transfers are paused on ${namesOf(paused)}.`,
+        RESUME_THERE,
+      )
 }
 
 /** A storage device cannot read the drive, so it speaks only of what it holds itself. */

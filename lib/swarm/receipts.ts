@@ -12,13 +12,16 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import { Acks, MAX_WAIT_CHUNKS, type AckEffect, type Goal } from './acks.js'
 import type { Peer } from './messages.js'
 import { Signal } from '../util/signal.js'
+import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 import { Port } from '../util/port.js'
 
 const TICK_MS = 200
 /** What was not acknowledged in time is told so often at most. */
 const NOTICE_MS = 60_000
+/** A paused device sends no chunks, so it waits only for the others to say that they have them already. */
+const PAUSED_WAIT_MS = 3000
 
-export interface ReceiptsHost {
+export interface ReceiptsHost extends PausesHost {
   readonly timers: Timers
   readonly members: Pick<Members, 'get'>
   readonly chunks: Pick<ChunkTable, 'isUnused'>
@@ -80,6 +83,7 @@ export class Receipts implements AckSource {
   #one(goal: Goal, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.#isClosed) return Promise.reject(closed())
     if (signal?.aborted) return Promise.reject(interrupted())
+    if (goal.ids.length > 0 && this.#host.trafficRules?.isPaused) goal = { ...goal, waitMs: Math.min(goal.waitMs, PAUSED_WAIT_MS) }
     const token = this.#next++
     return new Promise<boolean>((resolve, reject) => {
       const abort = () => {
@@ -209,7 +213,8 @@ export class Receipts implements AckSource {
   #late(have: number, waiting: Waiting | undefined): void {
     if (!waiting) return
     const { count, waitMs } = waiting.goal
-    const text = `only ${have} of ${count} other devices confirmed the changes, with no progress for ${waitMs / 1000} s; the changes are saved on this device`
+    const paused = pauseReason(this.#host)
+    const text = `only ${have} of ${count} other devices confirmed the changes, with no progress for ${waitMs / 1000} s; the changes are saved on this device${paused ? `, but ${paused}` : ''}`
     waiting.reject(fail('EIO', text))
     if (this.#now() < this.#noticeAtMs) return
     this.#noticeAtMs = this.#now() + NOTICE_MS

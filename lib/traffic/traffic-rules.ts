@@ -5,6 +5,7 @@
 import type { TrafficApi, TrafficLimits, TrafficStatus } from '../api/traffic.js'
 import type { Clock, Timers } from '../clock.js'
 import { fail, type DfsError } from '../errors.js'
+import { MAX_LIMIT_BYTES_PER_S, MAX_PAUSE_MS, MIN_LIMIT_BYTES_PER_S } from '../limits.js'
 import type { Database } from '../store/index/database.js'
 import { Alarm } from '../util/alarm.js'
 import { Port } from '../util/port.js'
@@ -12,10 +13,6 @@ import { Signal } from '../util/signal.js'
 import { Bucket } from './bucket.js'
 import { MeteredWatch } from './metered-watch.js'
 
-/** Below this, a link's own traffic would take much of the limit, and a number probably lacks its unit. */
-const MIN_BYTES_PER_S = 10 * 1024
-const MAX_BYTES_PER_S = 2 * 2 ** 30
-const MAX_PAUSE_MS = 365 * 86_400_000
 /** The end of a pause is compared with the wall clock, because timers stand still while a machine sleeps. */
 const TICK_MS = 1000
 
@@ -119,7 +116,7 @@ export class TrafficRules implements TrafficApi {
     const { upBytesPerS = saved.upBytesPerS, downBytesPerS = saved.downBytesPerS } = limits
     const { limitsLan = saved.limitsLan, metered = saved.metered } = limits
     for (const rate of [upBytesPerS, downBytesPerS]) {
-      if (rate !== null && !(rate >= MIN_BYTES_PER_S && rate <= MAX_BYTES_PER_S))
+      if (rate !== null && !(rate >= MIN_LIMIT_BYTES_PER_S && rate <= MAX_LIMIT_BYTES_PER_S))
         throw fail('EINVAL', `a limit must be between 10K and 2G per second, not ${rate} bytes`)
     }
     const isMeteredAllowed = saved.isMeteredAllowed && limits.metered === undefined

@@ -16,6 +16,7 @@ import { formatSize, listOf } from '../../status/wording.js'
 import type { StoragePeer } from '../../storage-peer/storage-peer.js'
 import { headsHere } from '../../swarm/log-sync/heads.js'
 import { MAX_IDS } from '../../swarm/messages.js'
+import { pauseReason } from '../../traffic/paused-devices.js'
 import { delay, within } from '../../util/wait.js'
 
 const POLL_MS = 50
@@ -336,6 +337,8 @@ export class Withdrawal {
   }
 
   #advice(): string {
+    const paused = pauseReason(this.#device)
+    if (paused) return `${paused}, and try again`
     const full = this.#peers.filter(({ device }) => this.#device.reports.of(hexOf(device))?.isFull)
     if (full.length > 0) return `free some space on ${listOf(full.map(({ name }) => name))}, and try again`
     return 'start the devices that should store the data (a cache does not count), and try again'

@@ -11,7 +11,19 @@ export interface StoredObject {
   bytes: number
 }
 
+/** Keeps an upload within the device's bandwidth limits. */
+export interface Pace {
+  /** Whether there was an upload limit when the put began. */
+  readonly isLimited: boolean
+  /** Yields the same bytes, no faster than the upload limit allows. */
+  send(parts: AsyncIterable<Buffer>): AsyncIterable<Buffer>
+  /** Waits until the download limit allows this many bytes. */
+  receive(bytes: number): Promise<void>
+}
+
 export interface Backend {
+  /** `put` and `putBytes` send their data through `pace`. Otherwise, dfs keeps to a limit by waiting before each put. */
+  readonly usesPace?: boolean
   /** A notice for the user who chooses this back end. It is read after a first object has been put and removed. */
   readonly notice?: string | undefined
   /**
@@ -19,9 +31,9 @@ export interface Backend {
    * of this machine or of the provider, and `read` returns it. If the call rejects or the process dies, the object is
    * either absent or complete. The same bytes may be put again under the same name.
    */
-  put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void>
+  put(name: string, path: string, bytes: number, signal: AbortSignal, pace?: Pace): Promise<void>
   /** Like `put`, from memory. Backups use it if it exists, and otherwise write a temporary file. */
-  putBytes?(name: string, bytes: Buffer, signal: AbortSignal): Promise<void>
+  putBytes?(name: string, bytes: Buffer, signal: AbortSignal, pace?: Pace): Promise<void>
   /** Reads exactly `length` bytes at `offset`. Rejects with 'missing' if the object does not exist or is too short. */
   read(name: string, offset: number, length: number, signal: AbortSignal): Promise<Buffer>
   /** All objects whose names begin with `prefix`, in any order. The list may not reflect very recent changes. */

@@ -20,7 +20,8 @@ import {
 } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { BackendError, type Backend, type BackendModule, type StoredObject } from './backend.js'
+import { BackendError, type Backend, type BackendModule, type Pace, type StoredObject } from './backend.js'
+import { pacedStreamOf, type Body } from './body.js'
 
 const MARKER = '.dfs-backend'
 /** Suffix of files that are being written. */
@@ -28,6 +29,7 @@ const PART = '.part'
 const PARALLEL_STATS = 32
 
 export class FolderBackend implements Backend {
+  readonly usesPace = true
   readonly #dir: string
   readonly #isMarked: boolean
 
@@ -49,7 +51,8 @@ export class FolderBackend implements Backend {
     })
   }
 
-  put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
+  put(name: string, path: string, bytes: number, signal: AbortSignal, pace?: Pace): Promise<void> {
+    if (pace?.isLimited) return this.#write(name, { source: path, bytes, pace }, signal)
     return this.#store(name, signal, async (part) => {
       await copyFile(path, part, constants.COPYFILE_FICLONE)
       if ((await stat(part)).size > bytes) await truncate(part, bytes)
@@ -57,11 +60,18 @@ export class FolderBackend implements Backend {
     })
   }
 
-  putBytes(name: string, bytes: Buffer, signal: AbortSignal): Promise<void> {
+  putBytes(name: string, bytes: Buffer, signal: AbortSignal, pace?: Pace): Promise<void> {
+    return this.#write(name, { source: bytes, bytes: bytes.length, pace }, signal)
+  }
+
+  #write(name: string, body: Body, signal: AbortSignal): Promise<void> {
     return this.#store(name, signal, async (part) => {
       const file = await open(part, 'wx', 0o600)
       try {
-        for (let done = 0; done < bytes.length;) done += (await file.write(bytes, done)).bytesWritten
+        for await (const bytes of pacedStreamOf(body) as AsyncIterable<Buffer>) {
+          signal.throwIfAborted()
+          for (let done = 0; done < bytes.length;) done += (await file.write(bytes, done)).bytesWritten
+        }
         return file
       } catch (error) {
         await file.close()

@@ -2,11 +2,10 @@
  * Sends HTTP requests over persistent connections. Uses node:http instead of fetch, because a body from a file needs
  * its length in a header, and must not be sent before the server asks for it.
  */
-import { createReadStream } from 'node:fs'
 import http, { type IncomingHttpHeaders } from 'node:http'
 import https from 'node:https'
-import { Readable } from 'node:stream'
 import { BackendError } from './backend.js'
+import { pacedStreamOf, type Body } from './body.js'
 import { agentFor, firstHop, type Route } from './http-route.js'
 
 /** `isCut`: the body was truncated at the size limit. */
@@ -26,22 +25,6 @@ const STORING_IDLE_MS = 120_000
 const CONNECT_MS = 15_000
 /** A server that does not support 'Expect: 100-continue' gets the body after this delay. */
 const CONTINUE_MS = 1000
-
-/** The first `bytes` of a file, or bytes in memory. */
-export interface Body {
-  source: string | Buffer
-  bytes: number
-}
-
-const SLICE_BYTES = 1 << 20
-
-export function streamOf({ source, bytes }: Body): Readable {
-  if (typeof source === 'string') return createReadStream(source, { end: bytes - 1, highWaterMark: SLICE_BYTES })
-  const slices = Array.from({ length: Math.ceil(bytes / SLICE_BYTES) }, (_, i) =>
-    source.subarray(i * SLICE_BYTES, (i + 1) * SLICE_BYTES),
-  )
-  return Readable.from(slices)
-}
 
 export class HttpSender {
   readonly #route: Route
@@ -150,7 +133,7 @@ export class HttpSender {
       const begin = () => {
         if (isBegun || isAnswered || request.destroyed) return
         isBegun = true
-        const body = streamOf(file)
+        const body = pacedStreamOf(file)
         body.on('error', (e) => request.destroy(e))
         request.on('close', () => body.destroy())
         body.pipe(request)

@@ -4,6 +4,7 @@ import { openRandom, sealRandom } from '../../seal/random-nonce.js'
 import type { KnownBackend, ObjectTable } from '../object-table.js'
 import { BackendError, faultOf, type Backend, type Credentials, type Fault } from './backend.js'
 import { loadModule, parseAddress } from './load.js'
+import { Throttle, type Limits } from './throttle.js'
 import { Signal } from '../../util/signal.js'
 import type { EpochKey } from '../../keys/epochs.js'
 
@@ -26,7 +27,9 @@ export function openCredentials(key: EpochKey, sealed: Buffer): Credentials {
 
 export class Providers {
   readonly #key: EpochKey
+  readonly #limits: Limits
   readonly #abort = new AbortController()
+  #background = new AbortController()
   readonly #known = new Map<number, KnownBackend>()
   readonly #opened = new Map<number, Promise<Backend>>()
   /** Counted since the start. */
@@ -37,12 +40,29 @@ export class Providers {
   readonly troubled = new Signal()
 
   /** `key` seals credentials. */
-  constructor(key: EpochKey) {
+  constructor(key: EpochKey, limits: Limits) {
     this.#key = key
+    this.#limits = limits
   }
 
   get signal(): AbortSignal {
     return this.#abort.signal
+  }
+
+  /** For transfers of whole segments. It is aborted by `interrupt` as well as by `close`. */
+  get backgroundSignal(): AbortSignal {
+    return this.#background.signal
+  }
+
+  /** Aborts the transfers of whole segments that are running now. */
+  interrupt(): void {
+    if (this.signal.aborted) return
+    this.#background.abort(new BackendError('temporary', 'transfers were paused'))
+    this.#background = new AbortController()
+  }
+
+  throttleOf(id: number): Throttle {
+    return new Throttle(this.#limits, this.addressOf(id) ?? '')
   }
 
   /** Adds a back end, or replaces the one with the same id. */
@@ -73,21 +93,22 @@ export class Providers {
     return this.#known.get(id)?.address
   }
 
-  /** Returns the result of `work`. Records any fault except 'missing' in `trouble`. */
+  /** Returns the result of `work`. Records any fault except 'missing' in `trouble`, unless `signal` is aborted. */
   async call<T>(
     id: number,
     kind: RequestKind,
     work: (backend: Backend, signal: AbortSignal) => Promise<T>,
+    signal = this.signal,
   ): Promise<T> {
     try {
       const backend = await this.#open(id)
       this.requests[kind]++
-      const result = await work(backend, this.signal)
+      const result = await work(backend, signal)
       this.#note(undefined)
       return result
     } catch (error) {
       const fault = faultOf(error)
-      if (!this.signal.aborted)
+      if (!signal.aborted)
         this.#note(
           fault === 'missing'
             ? undefined
@@ -99,6 +120,7 @@ export class Providers {
 
   async close(): Promise<void> {
     this.#abort.abort(new BackendError('temporary', 'the store is closed'))
+    this.#background.abort(this.signal.reason)
     for (const opened of this.#opened.values())
       await opened.then(
         (b) => b.close?.(),

@@ -6,7 +6,7 @@ import { fail } from '../../errors.js'
 import type { SegmentObject } from '../object-table.js'
 import type { Lent } from '../segments/stored-segments.js'
 import { asFull, writeAll } from '../segments/write.js'
-import { faultOf } from './backend.js'
+import { faultOf, type Backend } from './backend.js'
 import { BlockCache } from './block-cache.js'
 import type { Providers } from './providers.js'
 import { RangeReader } from './range-reader.js'
@@ -47,7 +47,7 @@ export class RemoteSegments {
     rmSync(this.#dir, { recursive: true, force: true })
     mkdirSync(this.#dir, { mode: 0o700 })
     this.#reader = new RangeReader(this.blocks, (object, offset, length) =>
-      this.#request(object as SegmentObject, offset, length),
+      this.#request(object as SegmentObject, offset, length, 'reader', providers.signal),
     )
   }
 
@@ -111,6 +111,7 @@ export class RemoteSegments {
   /** Downloads the object into a new file and syncs it. The caller owns the file. */
   async download(object: SegmentObject): Promise<string> {
     const path = join(this.#dir, `${object.segment}-${this.#downloads++}`)
+    const signal = this.#providers.backgroundSignal
     const file = await open(path, 'w', 0o600)
     try {
       let next = 0
@@ -118,7 +119,7 @@ export class RemoteSegments {
         while (next < object.bytes) {
           const at = next
           next += PART_BYTES
-          const part = await this.#request(object, at, Math.min(PART_BYTES, object.bytes - at))
+          const part = await this.#request(object, at, Math.min(PART_BYTES, object.bytes - at), 'background', signal)
           await writeAll(file.fd, [part], at)
         }
       }
@@ -140,16 +141,25 @@ export class RemoteSegments {
     return path
   }
 
-  async #request(object: SegmentObject, offset: number, length: number): Promise<Buffer> {
-    const { signal, trouble } = this.#providers
+  async #request(
+    object: SegmentObject,
+    offset: number,
+    length: number,
+    urgency: 'reader' | 'background',
+    signal: AbortSignal,
+  ): Promise<Buffer> {
+    const { trouble } = this.#providers
     const forMs = trouble && Date.now() - trouble.sinceMs > READ_MS ? DOWN_MS : READ_MS
+    const throttle = this.#providers.throttleOf(object.backend)
+    const request = (from: number, bytes: number): Promise<Buffer> => {
+      const read = (backend: Backend) => backend.read(object.name, from, bytes, signal)
+      return retrying(() => this.#providers.call(object.backend, 'read', read, signal), forMs, signal)
+    }
     try {
-      return await retrying(
-        () =>
-          this.#providers.call(object.backend, 'read', (backend) => backend.read(object.name, offset, length, signal)),
-        forMs,
-        signal,
-      )
+      signal.throwIfAborted()
+      if (urgency === 'background') return await throttle.read(offset, length, signal, request)
+      await throttle.admitReader(length, signal)
+      return await request(offset, length)
     } catch (error) {
       if (faultOf(error) === 'missing')
         throw fail('EIO', `segment ${object.segment} is missing or incomplete in the back end`, error)

@@ -16,9 +16,11 @@ import {
   type Backend,
   type BackendModule,
   type Credentials,
+  type Pace,
   type StoredObject,
 } from './backend.js'
-import { HttpSender, MAX_ANSWER_BYTES, streamOf, type Answer, type Body } from './http-sender.js'
+import { streamOf, type Body } from './body.js'
+import { HttpSender, MAX_ANSWER_BYTES, type Answer } from './http-sender.js'
 import { errorIn, failure, faultIn, isWebPage, rangeIn, valueOf } from './s3-answers.js'
 
 export interface S3Place {
@@ -86,6 +88,7 @@ interface Request {
 }
 
 export class S3Backend implements Backend {
+  readonly usesPace = true
   notice: string | undefined
   readonly #place: S3Place
   readonly #keys: AccessKeys
@@ -111,12 +114,12 @@ export class S3Backend implements Backend {
       throw failure(answer, 'creating a bucket')
   }
 
-  put(name: string, path: string, bytes: number, signal: AbortSignal): Promise<void> {
-    return this.#put(name, { source: path, bytes }, signal)
+  put(name: string, path: string, bytes: number, signal: AbortSignal, pace?: Pace): Promise<void> {
+    return this.#put(name, { source: path, bytes, pace }, signal)
   }
 
-  putBytes(name: string, bytes: Buffer, signal: AbortSignal): Promise<void> {
-    return this.#put(name, { source: bytes, bytes: bytes.length }, signal)
+  putBytes(name: string, bytes: Buffer, signal: AbortSignal, pace?: Pace): Promise<void> {
+    return this.#put(name, { source: bytes, bytes: bytes.length, pace }, signal)
   }
 
   async #put(name: string, body: Body, signal: AbortSignal): Promise<void> {
@@ -139,11 +142,13 @@ export class S3Backend implements Backend {
   }
 
   /** Rejects unless the provider has exactly this object. */
-  async #readBack(name: string, { bytes, sha256 }: Upload, signal: AbortSignal): Promise<void> {
+  async #readBack(name: string, { bytes, sha256, pace }: Upload, signal: AbortSignal): Promise<void> {
     const hash = createHash('sha256')
     try {
       for (let at = 0; at < bytes; at += READ_BACK_BYTES) {
-        hash.update(await this.read(name, at, Math.min(READ_BACK_BYTES, bytes - at), signal))
+        const length = Math.min(READ_BACK_BYTES, bytes - at)
+        await pace?.receive(length)
+        hash.update(await this.read(name, at, length, signal))
       }
     } catch (error) {
       if (faultOf(error) !== 'missing') throw error

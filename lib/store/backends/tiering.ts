@@ -18,13 +18,14 @@ import type { BackendStatus, OnProgress, SetBackendOptions } from '../../api.js'
 import type { Timers } from '../../clock.js'
 import { slicer, turn } from '../../clock.js'
 import { fail, isDfsError } from '../../errors.js'
+import type { TrafficRules } from '../../traffic/traffic-rules.js'
 import { Alarm } from '../../util/alarm.js'
 import type { ChunkTable } from '../chunk-table.js'
 import type { Database } from '../index/database.js'
 import { hasBackend, ObjectTable, type SegmentObject } from '../object-table.js'
 import { scanSegment } from '../segments/scan.js'
 import type { SegmentStore } from '../segments/segments.js'
-import { faultOf } from './backend.js'
+import { faultOf, type Backend } from './backend.js'
 import { BLOCK_BYTES } from './block-cache.js'
 import { missingObjects } from './missing-objects.js'
 import { tryBackend } from './probe.js'
@@ -60,6 +61,7 @@ export interface TieringHost {
   readonly timers: Timers
   readonly space: { readonly isLow: boolean; take(bytes: number, dirtyBytes: number): void }
   readonly warnings: { set(key: string, text: string): void; clear(key: string): void }
+  readonly trafficRules: TrafficRules
   /** `forget` is called when the file at `path` is removed. */
   readonly pool?: { forget(path: string): void }
 }
@@ -93,7 +95,8 @@ export class Tiering {
   constructor(host: TieringHost) {
     this.#p = host
     this.#ticker = new Alarm(host.timers)
-    this.#providers = new Providers(host.keys.backendKey)
+    this.#providers = new Providers(host.keys.backendKey, host.trafficRules)
+    host.trafficRules.changed.on(() => (this.isPaused ? this.#providers.interrupt() : this.#work()))
     this.#providers.troubled.on(() => this.#warn())
     host.store.elsewhere = {
       read: (segment, offset, length) =>
@@ -134,6 +137,11 @@ export class Tiering {
         this.#planned.set(object.segment, object)
       else this.#drop(object)
     }
+  }
+
+  /** Segments are not moved during a pause. Ranges that programs read are still fetched. */
+  get isPaused(): boolean {
+    return this.#p.trafficRules.isPaused
   }
 
   /** Whether a back end has the segment, with or without a local copy. */
@@ -229,7 +237,7 @@ export class Tiering {
 
   /**
    * Resolves when all segments are at the target, including those that are being written now. Rejects on a failure that
-   * the user has to fix.
+   * the user has to fix, and with EBUSY during a pause.
    */
   async move(onProgress?: OnProgress): Promise<void> {
     const { store, journal } = this.#p
@@ -246,6 +254,7 @@ export class Tiering {
       for (const segment of mine) if (!left.has(segment)) mine.delete(segment)
       const { trouble } = this.#providers
       if (mine.size === 0 && (this.#dropped.size === 0 || trouble)) break
+      if (this.isPaused) await this.#p.trafficRules.checkRunning('move the data')
       if (trouble && trouble.fault !== 'temporary' && this.#lanes === 0)
         throw fail('EIO', `${trouble.why}; the remaining data stays where it is, and dfs will retry`)
       onProgress?.({
@@ -309,7 +318,7 @@ export class Tiering {
   makeRoom(): Promise<boolean> | undefined {
     if (this.#target === 0 || this.#isClosed) return undefined
     if (this.#dropCopies(TIGHT_BYTES)) return this.#freed()
-    if (this.#providers.trouble || this.#outstanding().size === 0) return undefined
+    if (this.#providers.trouble || this.isPaused || this.#outstanding().size === 0) return undefined
     this.#work()
     return this.#awaitCopy()
   }
@@ -373,7 +382,7 @@ export class Tiering {
     if (!this.#table || this.#p.journal.stopped) return
     this.#trim()
     this.#work()
-    if (this.#stored.size > 0 && this.#p.timers.nowMs() - this.#checkedMs > CHECK_EVERY_MS)
+    if (this.#stored.size > 0 && !this.isPaused && this.#p.timers.nowMs() - this.#checkedMs > CHECK_EVERY_MS)
       this.check().catch(() => {
         /* recorded in `trouble` */
       })
@@ -400,11 +409,14 @@ export class Tiering {
       this.#table &&
       !this.#isClosed &&
       !this.#p.journal.stopped &&
-      this.#lanes < LANES &&
+      !this.isPaused &&
+      // Under a limit, more lanes would only add to what an interruption wastes.
+      this.#lanes < (this.#p.trafficRules.up.bytesPerS > 0 ? 1 : LANES) &&
       this.#p.timers.nowMs() >= this.#retryAtMs
     ) {
       const job = this.#next()
       if (!job) break
+      const signal = this.#providers.backgroundSignal
       this.#lanes++
       this.#busy.add(job.of)
       job
@@ -413,7 +425,9 @@ export class Tiering {
           () => {
             this.#failures = 0
           },
-          (error: unknown) => this.#failed(error, job.of),
+          (error: unknown) => {
+            if (!signal.aborted) this.#failed(error, job.of)
+          },
         )
         .finally(() => {
           this.#lanes--
@@ -457,6 +471,7 @@ export class Tiering {
 
   async #upload(segment: number, backend: number): Promise<void> {
     const { store } = this.#p
+    const signal = this.#providers.backgroundSignal
     const { path, release } = await store.borrow(segment)
     const bytes = store.bytesOf(segment)
     // The segment was garbage collected while it was downloaded from another back end.
@@ -474,7 +489,11 @@ export class Tiering {
     try {
       this.#planned.set(segment, object)
       await this.#write(object)
-      await this.#providers.call(backend, 'put', (to, signal) => to.put(object.name, path, bytes, signal))
+      signal.throwIfAborted()
+      const throttle = this.#providers.throttleOf(backend)
+      const put = (to: Backend) =>
+        throttle.put(to, bytes, signal, (pace) => to.put(object.name, path, bytes, signal, pace))
+      await this.#providers.call(backend, 'put', put, signal)
     } finally {
       release()
     }

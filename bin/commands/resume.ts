@@ -1,0 +1,31 @@
+import type { Command } from 'commander'
+import { run, type GlobalOptions } from '../context.js'
+import { writeJson } from '../output.js'
+
+type Options = GlobalOptions & { json?: boolean }
+
+export function define(command: Command): void {
+  command
+    .description(
+      `Ends a pause, whether it came from \`dfs pause\` or from a metered connection. In the second case,
+dfs pauses again the next time that you switch from an unmetered connection to a metered one.
+Bandwidth limits stay in effect.`,
+    )
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  dfs resume`,
+    )
+    .action((options: Options) =>
+      run(command, async (context) => {
+        const drive = await context.drive()
+        const { pausedBy } = await drive.traffic()
+        const traffic = await drive.resume()
+        if (options.json) return writeJson(traffic)
+        if (pausedBy === null) return context.say('Background transfers were not paused.')
+        context.say(`Resumed background transfers${traffic.isMetered ? ', although the connection is metered' : ''}.`)
+      }),
+    )
+}
