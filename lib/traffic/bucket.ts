@@ -7,7 +7,7 @@
  */
 
 /** Unused allowance is kept for this long, which makes up for timers that fire late. */
-const BURST_MS = 100
+const BURST_MS = 300
 /**
  * Callers count payload. Packet headers add about 4 %, so with half of that a limit holds closely whether or not the
  * observer counts them.
