@@ -21,7 +21,7 @@ Exit codes:
   1    failure; the message gives the reason
   2    invalid usage, such as an unknown command or option, or a missing argument
   3    not found: a file, store, mount point, mount or service
-  4    busy: another program is using the store or the mount
+  4    busy: another program is using the store or the mount, or transfers are paused
   5    the store is damaged, or no device could supply some data
   6    the key or passphrase is missing or wrong
   7    this device has joined a drive, but has not connected to another device yet

@@ -10,6 +10,7 @@ const PACKAGES = {
   cc: 'gcc',
   chromium: 'chromium',
   curl: 'curl',
+  'dbus-daemon': 'dbus',
   etcd: 'etcd-server',
   fusermount3: 'fuse3',
   getfattr: 'attr',

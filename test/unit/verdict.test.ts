@@ -105,6 +105,29 @@ test('the everyday verdicts', (t) => {
   t.is(verdict([DESK_OFF]).text, 'Offline. All files are on 2 devices; desk was last seen 2 hours ago.')
 })
 
+test('a pause is named as the reason, and never counts as up to date', (t) => {
+  const traffic = { pausedBy: 'metered', pausedUntilMs: null } as DriveStatus['traffic']
+  const pausedDesk = { peers: [peer(DESK, { isPaused: true })] }
+  const said = ({ level, text }: Verdict): string => `${level}: ${text}`
+  t.is(
+    said(verdict([DESK], { traffic })),
+    'warning: Background transfers are paused because the connection is metered.',
+  )
+  t.is(
+    said(verdict([DESK], { ...TWELVE, traffic })),
+    'danger: 12 files (340 MiB) exist only on this device; transfers are paused.',
+  )
+  t.is(
+    said(verdict([DESK], { ...TWELVE, ...pausedDesk })),
+    'danger: 12 files (340 MiB) exist only on this device; transfers are paused on desk.',
+  )
+  t.is(
+    said(verdict([DESK, BOX], { ...OWED, ...pausedDesk })),
+    'warning: 3.0 MiB of data has not reached this device yet; transfers are paused on desk.',
+  )
+  t.is(said(verdict([DESK], pausedDesk)), 'safe: Up to date. All files are on 2 devices.')
+})
+
 test('each situation has its level and its code', (t) => {
   const full = { ...DESK, placement: { isFull: true } as NonNullable<DeviceStatus['placement']> }
   const onlyLaptop = { keepers: new Set([LAPTOP.device]) }

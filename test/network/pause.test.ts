@@ -1,0 +1,152 @@
+/** dfs pause and dfs resume between devices. `npm run bench:limit` measures the limits. */
+import test from 'brittle'
+import { randomBytes } from 'node:crypto'
+import { readFile, writeFile } from 'node:fs/promises'
+import type { TrafficStatus } from '../../lib/api.js'
+import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { LinkedDrive } from '../helpers/linked-drive.js'
+import { IS_LONG } from '../helpers/long.js'
+import { releasedDfs } from '../helpers/released.js'
+import { sleep } from '../helpers/run.js'
+import { until } from '../helpers/until.js'
+
+const MIB = 1 << 20
+const LOOPBACK = { NODE_HOST: '127.0.0.1' }
+const TIMEOUT = { timeout: 240_000 }
+const ONLY_LONG = { ...TIMEOUT, skip: !IS_LONG }
+
+/** Writes a file on one device, and waits until the other one knows its size. */
+async function share(from: TestDevice, to: TestDevice, name: string, bytes: number): Promise<Buffer> {
+  const content = randomBytes(bytes)
+  const { logicalBytes } = await to.status()
+  await writeFile(from.path(name), content, { flush: true })
+  await until(`${to.name} knows ${name}`, async () => (await to.status()).logicalBytes === logicalBytes + bytes)
+  return content
+}
+
+const owed = async (device: TestDevice): Promise<number> => (await device.status()).chunks.owedBytes
+
+test(
+  'a pause holds back content in both directions, but not names or reads, and survives a crash',
+  TIMEOUT,
+  async (t) => {
+    const [laptop, desk] = ['laptop', 'desk'].map((name) => new TestDevice(t, name, LOOPBACK))
+    await laptop.mount()
+    await joinDrive(laptop, desk)
+    await desk.mount()
+    await until('the devices are connected', async () => (await desk.status()).peers.length === 1)
+    t.ok(/^Background transfers are paused until \d{4}-/.test(await laptop.ok('pause', '--for', '2h')))
+    const note = await share(laptop, desk, 'note', 1000)
+    await share(laptop, desk, 'film', 2 * MIB)
+    const photo = await share(desk, laptop, 'photo', MIB)
+
+    await laptop.crash()
+    await laptop.mount()
+    await until('desk knows of the pause', async () => (await desk.status()).peers[0]?.isPaused)
+    await share(laptop, desk, 'later', 500)
+    const waiting = laptop.dfs(['sync', '--wait'])
+    const acked = laptop.dfs(['sync', '--acks', '1'])
+    const [here, there] = await Promise.all([laptop.ok('status'), desk.ok('status')])
+    t.ok(/^3 files .* only on this device; transfers are paused\./.test(here))
+    t.ok(here.includes('Background transfers are paused until'))
+    t.ok(there.includes('transfers are paused on laptop') && there.includes('laptop (connected, paused)'))
+    t.is((await waiting).code, 4)
+    t.ok((await waiting).stderr.includes('transfers are paused on this device'))
+    t.ok((await acked).stderr.includes('transfers are paused on this device'))
+    t.alike([await owed(laptop), await owed(desk)], [MIB, 2 * MIB + 1500], 'no content has moved')
+
+    t.ok((await readFile(desk.path('note'))).equals(note), 'a program reads from the paused device')
+    t.ok((await readFile(laptop.path('photo'))).equals(photo), 'a program reads on the paused device')
+    t.ok((await laptop.ok('unmount', laptop.dir)).includes('because transfers are paused'))
+
+    await laptop.mount()
+    t.is((await laptop.json<TrafficStatus>('resume')).pausedBy, null)
+    await until('the rest has arrived', async () => (await owed(desk)) === 0)
+  },
+)
+
+test('a paused device is not lost, and the others keep the copies that it lacks', TIMEOUT, async (t) => {
+  const laptop = await LinkedDrive.create(t)
+  const phone = await laptop.join(t, { cacheBytes: 64 * MIB })
+  await phone.write('/before', randomBytes(MIB))
+  await laptop.hears(phone)
+  await laptop.has('/before')
+  await laptop.drive.pause()
+  await phone.write('/during', randomBytes(MIB))
+  await laptop.hears(phone)
+  for (const path of ['/before', '/during']) await phone.drive.evict(path)
+  t.is((await phone.drive.locality('/before')).bytesHere, 0, 'the paused device proves what it has')
+  t.is((await phone.drive.locality('/during')).bytesHere, MIB, 'the last copy stays')
+  t.is((await phone.drive.copiesOf('/during')).isOnlyHere, true)
+  for (const { drive } of [laptop, phone]) {
+    const { lost, verdict } = await drive.status()
+    t.absent(lost)
+    t.not(verdict!.level, 'safe')
+  }
+
+  await phone.drive.pin('/before')
+  await laptop.drive.setLimits({ upBytesPerS: 4 * MIB, downBytesPerS: 4 * MIB })
+  await laptop.drive.pause({ forMs: 100 })
+  await Promise.all([laptop.has('/during'), phone.has('/before')])
+  t.is((await laptop.drive.traffic()).pausedBy, null, 'a timed pause ends by itself')
+})
+
+test('a paused storage device keeps its share, and receives it after the pause', ONLY_LONG, async (t) => {
+  const [desk, box] = ['desk', 'box'].map((name) => new TestDevice(t, name, LOOPBACK))
+  await desk.mount()
+  await joinDrive(desk, box, 'storage')
+  box.start('serve')
+  const { device } = await until('box is connected', async () => (await desk.status()).peers[0])
+  await desk.ok('devices', 'add', device, '--role', 'storage')
+  await desk.ok('config', 'set', 'replication', '2')
+  await desk.ok('config', 'set', 'lost-after', '2s')
+  await writeFile(desk.path('before'), randomBytes(MIB))
+  await desk.ok('sync', '--wait')
+  await box.ok('pause')
+  await writeFile(desk.path('during'), randomBytes(MIB), { flush: true })
+  t.ok((await desk.dfs(['sync', '--wait'])).stderr.includes('transfers are paused on box'))
+  t.ok((await box.dfs(['repair'])).stderr.includes('transfers are paused on this device'))
+  // Longer than a device waits for a chunk, and than the interval of audits.
+  await sleep(70_000)
+  const { placement } = (await desk.devices()).find(({ name }) => name === 'box')!
+  t.alike([placement!.isLost, placement!.isDoubted, placement!.share], [false, false, 1])
+  t.is((await box.status()).chunks.hereBytes, MIB)
+  t.is((await desk.status()).verdict!.level, 'danger')
+  await box.ok('resume')
+  await desk.ok('sync', '--wait')
+  t.is((await box.status()).chunks.hereBytes, 2 * MIB)
+})
+
+test('a released dfs can read from a paused device at any time, and catches up afterwards', ONLY_LONG, async (t) => {
+  const old = new TestDevice(t, 'old', LOOPBACK, await releasedDfs(t, '2c43fe2'))
+  const laptop = new TestDevice(t, 'laptop', LOOPBACK)
+  await old.mount()
+  await joinDrive(old, laptop)
+  await laptop.mount()
+  await laptop.ok('pause')
+  await share(laptop, old, 'film', 8 * MIB)
+  const photo = await share(laptop, old, 'photo', MIB)
+  // It would stop asking a device that is silent for 30 s.
+  await sleep(35_000)
+  t.is(await owed(old), 9 * MIB)
+  const reading = readFile(old.path('photo'))
+  await until('the old device has the photo', async () => (await owed(old)) === 8 * MIB, { limitMs: 20_000 })
+  t.ok((await reading).equals(photo))
+  await laptop.ok('resume')
+  await until('the rest has arrived', async () => (await owed(old)) === 0)
+})
+
+test('at the lowest limit, reads succeed and the largest chunks arrive', ONLY_LONG, async (t) => {
+  const laptop = await LinkedDrive.create(t)
+  const desk = await laptop.join(t)
+  await laptop.drive.setLimits({ upBytesPerS: 10_240 })
+  await desk.drive.setLimits({ downBytesPerS: 10_240 })
+  // A repeating pattern has no boundaries, so it is cut at the largest size.
+  await laptop.write('/pattern', Buffer.alloc(MIB, 'ab'))
+  await desk.hears(laptop)
+  await desk.has('/pattern')
+  const film = randomBytes(2 * MIB)
+  await laptop.write('/film', film)
+  await desk.hears(laptop)
+  t.ok((await desk.read('/film')).equals(film))
+})
