@@ -537,6 +537,7 @@ export class Filesystem implements Operations {
     const directIo = appends && !this.#isWriteback && (this.#drive.isShared || this.#kernel.isWatched)
     const endsQuietly = !mayWrite && this.locks?.isLocked(this.#names.nodeOf(inode.ino)) === false
     const fh = this.#handles.open({ file: this.#drive.files.open(inode, mayWrite), mayWrite, appends, isDirect: directIo })
+    this.#kernel.notifier?.readahead?.setShort(this.#drive.reader.prefetcher.wantsShortReads(inode))
     // Field by field: to copy an object takes as long as all the rest of an open.
     return { fh, directIo, keepCache: true, endsQuietly }
   }

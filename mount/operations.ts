@@ -134,6 +134,8 @@ export interface Notifier {
   drained(): Promise<void>
   /** Answers reads by itself where it is told what; absent: the driver hands over all of them. */
   readonly addonReader?: AddonReader | undefined
+  /** As kernel/readahead.ts; absent if the mount's read-ahead cannot be changed. */
+  readonly readahead?: { setShort(isShort: boolean): void } | undefined
 }
 
 export interface Operations {

@@ -65,7 +65,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   )
   const reader = life.own(
     'upkeep',
-    new ReadEngine({ tree, chunks, store, pool, sealer, files, source, arrivals, readDeadlineMs }),
+    new ReadEngine({ tree, timers, chunks, store, pool, sealer, files, source, arrivals, readDeadlineMs }),
   )
   const flusher: FlushEngine = new FlushEngine({
     tree,

@@ -140,6 +140,11 @@ export function openUpkeep(
   })
   // If the order does not merge content, a name refers only to the decided version.
   if (engine.rules.mergesContent) posix.standIns = former
+  reader.prefetcher.policy.bind({
+    isOn: () => replica.settings.get('prefetch') !== 'off',
+    isPaused: () => below.trafficRules.isPaused,
+    roomBytes: () => cache.roomBytes,
+  })
   reader.chunkUsed.on((chunk) => cache.used(chunk))
   arrivals.diskFull.on(() => cache.full())
   arrivals.diskFull.on(() => historyBudget.look())

@@ -10,6 +10,7 @@
  */
 import type { Inode } from '../tree/inode.js'
 import { DirtyMap, type DirtyRange } from './dirty.js'
+import type { RemoteRuns } from './prefetch/remote-runs.js'
 import type { Slab, SlabPool } from './slab.js'
 
 /** One file's share of a flush: its bytes as they were when it was taken. */
@@ -66,8 +67,9 @@ export class OpenFile {
   ahead = 0
   /** Where reading ahead has got to. */
   aheadTo = 0
-  /** What was read ahead last lies elsewhere. */
+  /** Reading ahead has met content that lies elsewhere. */
   isRemote = false
+  remoteRuns: RemoteRuns | undefined
 
   constructor(inode: Inode, pool: SlabPool) {
     this.inode = inode

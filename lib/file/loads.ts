@@ -60,6 +60,11 @@ export class Load {
     if (this.#fetch) this.giveUp(this.#fetch)
   }
 
+  /** For a load that was begun ahead of a reader who has gone elsewhere. */
+  dropIfUnawaited(): void {
+    if (this.#readers === 0 && this.#fetch) this.giveUp()
+  }
+
   giveUp(fetch = this.#fetch): void {
     this.#abandoned()
     fetch?.giveUp()

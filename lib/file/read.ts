@@ -5,13 +5,16 @@
  * sealed pieces opened on this thread, which costs less than waking another.
  * Sequential readers are read ahead: whole chunks are read and opened by the
  * workers, several in one go, into a bounded cache of plaintext, so that disk, opening and the
- * kernel's copying overlap. Chunks that are not here come whole, too (loads.ts).
+ * kernel's copying overlap. Chunks that are not here come whole, too (loads.ts),
+ * and prefetch/ decides which of them to fetch before they are read.
  */
+import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import { PAGE_BYTES } from '../util/block-pool.js'
 import { sendExtents } from '../util/socket-send.js'
 import type { Inode } from '../tree/inode.js'
-import type { Extent, ReadExtent, Rows } from '../tree/rows.js'
+import type { Extent, ReadExtent } from '../tree/rows.js'
+import type { Tree } from '../tree/tree.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
 import { pieceRange, sealedLength } from '../seal/chunk.js'
@@ -20,6 +23,8 @@ import type { Files } from './files.js'
 import type { OpenFile } from './file.js'
 import { Loads, type Load, type LoadHost } from './loads.js'
 import { Holding, Plain, PlainCache, RUN_BYTES } from './plain.js'
+import { Prefetcher } from './prefetch/prefetcher.js'
+import { RemoteRuns, type Ahead } from './prefetch/remote-runs.js'
 import { Reading } from './reading.js'
 import { packExtents } from './addon-reads.js'
 import { Views } from '../util/views.js'
@@ -32,11 +37,6 @@ const CACHE_BYTES = 24 << 20
 const UNREAD_BYTES = 20 << 20
 /** A reader that goes on sequentially is read ahead by this much at most. */
 const AHEAD_BYTES = 8 << 20
-/**
- * ...and by this much of what is elsewhere: at 200 MB/s a round trip of 80 ms, and beside it the rest of the cache for others. What
- * comes sealed is opened when it is there.
- */
-const REMOTE_AHEAD_BYTES = 16 << 20
 /** Sequential bytes after which reading ahead starts. */
 const AHEAD_AFTER = 64 << 10
 /** Reads up to this size are served on this thread when nothing is cached. */
@@ -47,12 +47,14 @@ const READ_ONCE = 4096
 const SEND_EXTENTS = 4096
 
 export interface ReadHost extends LoadHost {
-  readonly tree: { readonly rows: Rows }
+  readonly tree: Tree
+  readonly timers: Timers
   readonly files: Files
 }
 
 export class ReadEngine {
   readonly chunkUsed = new Signal<[chunk: number]>()
+  readonly prefetcher: Prefetcher
   readonly #host: ReadHost
   readonly #files: Files
   /** What nobody has read yet, and what somebody has: each the oldest first. */
@@ -62,6 +64,8 @@ export class ReadEngine {
   readonly #loads: Loads
   /** What the read being laid out waits for. */
   #joined: Load[] = []
+  /** Whether it waits for another device. */
+  #waitsForPeer = false
   /** What it uses. */
   #holding: Holding | undefined
   #scratch = Buffer.allocUnsafe(0)
@@ -71,6 +75,11 @@ export class ReadEngine {
     this.#host = host
     this.#files = host.files
     this.#loads = new Loads(host, (chunk, plain) => this.#keep(chunk, plain))
+    this.prefetcher = new Prefetcher({
+      tree: host.tree, timers: host.timers,
+      isMissing: (e) => !this.#isAtHand(e) && host.chunks.get(e.chunk)?.seg === ELSEWHERE,
+      fetch: (e) => this.#loads.start(e, 'ahead').bytes,
+    })
   }
 
   /** At most `size` bytes from `off`, in pieces; fewer only at the end of the file. EIO if a chunk is damaged or gone, or does not come in time. The bytes are good until the event loop turns (plain.ts). */
@@ -97,6 +106,7 @@ export class ReadEngine {
     const dirty = file?.dirty.ranges.length ? file : undefined
     const base = file ? file.base : Infinity
     const jobs: (Buffer | Promise<Buffer>)[] = []
+    this.#waitsForPeer = false
     try {
       if (dirty) this.#overlay(dirty, inode, off, end, base, jobs)
       else this.#stored(inode, off, end, base, jobs)
@@ -106,6 +116,7 @@ export class ReadEngine {
       throw error
     }
     if (ahead) this.#readAhead(inode, end, base)
+    if (file && deadline === undefined) this.#fetchAhead(file, inode, off, end, base)
     return this.#begun(jobs, deadline ?? performance.now() + waitMs)
   }
 
@@ -130,6 +141,7 @@ export class ReadEngine {
       return undefined
     }
     this.chunkUsed.emit(e.chunk)
+    this.prefetcher.noteRead(inode, size, false)
     return plain
   }
 
@@ -163,6 +175,7 @@ export class ReadEngine {
       at = e.off + e.len
     }
     if (here.length === 0) return 0
+    this.prefetcher.noteRead(inode, off === 0 ? Math.min(at, to) : 0, false)
     const segments = [...paths.keys()]
     const extents = packExtents(here.map((e) => ({ ...e, seg: segments.indexOf(e.seg) })), off, to)
     return sealer.entrust((key, ad) => sendExtents(socket, key, ad, extents, [...paths.values()]), here[0]!.h)
@@ -207,6 +220,7 @@ export class ReadEngine {
 
   /** What is being fetched is given up. */
   close(): void {
+    this.prefetcher.close()
     this.#loads.close()
   }
 
@@ -277,6 +291,7 @@ export class ReadEngine {
   #partOf(e: ReadExtent, from: number, to: number): Promise<Buffer> {
     const load = this.#loads.start(e, 'reader')
     this.#joined.push(load)
+    if (e.seg === ELSEWHERE) this.#waitsForPeer = true
     const holding = (this.#holding ??= new Holding())
     const part = load.bytes.then((plain) => {
       holding.add(plain)
@@ -334,22 +349,20 @@ export class ReadEngine {
   /** Starts loading what comes after `from`, up to a window that grows with the run. */
   #readAhead(inode: Inode, from: number, base: number): void {
     const file = this.#files.find(inode.ino)!
-    const window = Math.min(file.isRemote ? REMOTE_AHEAD_BYTES : AHEAD_BYTES, file.ahead * 4)
+    const window = Math.min(AHEAD_BYTES, file.ahead * 4)
     const to = Math.min(from + window, inode.size, base)
     // Asked for in steps, not at each read.
     if (file.aheadTo >= to || (file.aheadTo > from && file.aheadTo < inode.size && to - file.aheadTo < window / 4)) return
     const start = file.aheadTo > from && file.aheadTo <= to ? file.aheadTo : from
     file.aheadTo = to
-    file.isRemote = false
     let run: ReadExtent[] = []
     let runBytes = 0
     for (const e of this.#host.tree.rows.extents(inode.ino, start, to, 256)) {
-      if (e.seg === 0 || e.clen < 0 || this.#unread.has(e.chunk) || this.#seen.has(e.chunk) || this.#loads.find(e.chunk)) continue
-      if (e.seg === ELSEWHERE || !this.#host.store.isHere(e.seg) || this.#host.chunks.bad.has(e.chunk)) {
+      if (this.#isRemote(e)) {
         file.isRemote = true
-        this.#loads.start(e, 'ahead')
         continue
       }
+      if (e.seg === 0 || e.clen < 0 || this.#isAtHand(e)) continue
       const last = run[run.length - 1]
       if (last?.chunk === e.chunk) continue
       if (last && (runBytes + e.clen > RUN_BYTES || !follows(e, last))) {
@@ -362,6 +375,39 @@ export class ReadEngine {
       runBytes += e.clen
     }
     if (run.length > 0) this.#loads.ahead(run)
+  }
+
+  /** Tells the prefetcher of a read, and requests the content after it that is not on this device. */
+  #fetchAhead(file: OpenFile, inode: Inode, off: number, end: number, base: number): void {
+    const { prefetcher } = this
+    const waits = this.#waitsForPeer
+    const runFrom = Math.min(off, end - file.ahead)
+    const headBytes = prefetcher.noteRead(inode, runFrom === 0 ? end : 0, waits)
+    if (!waits && !file.isRemote && !file.remoteRuns) return
+    file.remoteRuns ??= new RemoteRuns(runFrom, off, headBytes)
+    const isJump = file.remoteRuns.read(off, end, prefetcher.mayGuess, (from, to) => this.#fetchRange(inode, from, Math.min(to, inode.size, base)))
+    if (isJump && waits) prefetcher.noteJump(inode)
+  }
+
+  #fetchRange(inode: Inode, from: number, to: number): Ahead[] {
+    const started: Ahead[] = []
+    for (const e of from < to ? this.#host.tree.rows.extents(inode.ino, from, to, 256) : []) {
+      if (!this.#isRemote(e) || this.#isAtHand(e)) continue
+      const { chunk } = e
+      this.#loads.start(e, 'ahead')
+      started.push({ end: e.off + e.len, cancel: () => this.#loads.find(chunk)?.dropIfUnawaited() })
+    }
+    return started
+  }
+
+  /** Whether the chunk has to come from another device or a back end. */
+  #isRemote(e: ReadExtent): boolean {
+    return e.seg !== 0 && e.clen >= 0 && (e.seg === ELSEWHERE || !this.#host.store.isHere(e.seg) || this.#host.chunks.bad.has(e.chunk))
+  }
+
+  /** Whether the chunk is in memory, or on its way there. */
+  #isAtHand({ chunk }: ReadExtent): boolean {
+    return this.#unread.has(chunk) || this.#seen.has(chunk) || this.#loads.find(chunk) !== undefined
   }
 }
 

@@ -85,6 +85,14 @@ export const SETTINGS = {
       return text
     },
   },
+  prefetch: {
+    about: 'whether a device downloads the files that a program will probably read next: "on" or "off"',
+    default: 'on',
+    normal: (text) => {
+      if (text !== 'on' && text !== 'off') throw fail('USAGE', `prefetch expects "on" or "off", not "${text}"`)
+      return text
+    },
+  },
 } satisfies Record<string, SettingRule>
 
 export type SettingName = keyof typeof SETTINGS

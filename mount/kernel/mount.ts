@@ -19,6 +19,7 @@ import { mountpointOf } from './mountpoint.js'
 import { mountAsUser, unmountAsUser } from './fusermount.js'
 import { KernelNotifier } from './notify.js'
 import { MAX_WRITE } from './protocol.js'
+import { Readahead } from './readahead.js'
 import { Session, type SessionOptions } from './session.js'
 
 const MS_RDONLY = 1, MS_NOSUID = 2, MS_NODEV = 4, MS_NOEXEC = 8, MS_NOATIME = 1024
@@ -90,7 +91,7 @@ export async function mountKernel({ dir, below, operations, options, session: se
     operations.destroy().catch(session.options.report).then(ended, ended)
   })
   if (device) connection.name(connectionOf(device))
-  notifier = new KernelNotifier(connection, connection)
+  notifier = new KernelNotifier(connection, connection, isRoot && device ? new Readahead(device, opts.readahead) : undefined)
   session.attach(connection, connection.offset)
   try {
     await Promise.race([session.ready, closed.then(() => { throw fail('MOUNT_FAILED', `${path} was unmounted while it was being mounted`) })])

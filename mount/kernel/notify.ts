@@ -35,7 +35,7 @@ export class KernelNotifier implements Notifier {
   /** One for all who wait: it goes on while there is anything, theirs included. */
   #draining: Promise<void> | undefined
 
-  constructor(queue: NotifyQueue, readonly addonReader?: AddonReader) {
+  constructor(queue: NotifyQueue, readonly addonReader?: AddonReader, readonly readahead?: Notifier['readahead']) {
     this.#queue = queue
   }
 
