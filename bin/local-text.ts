@@ -1,15 +1,26 @@
 /** Describes local folders for `dfs local`, `dfs status` and `dfs discard`. */
 import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
-import type { DriveApi, LocalStatus, Path } from '../lib/api.js'
+import type { DriveApi, LocalFolder, LocalStatus, Path } from '../lib/api.js'
 import { fail } from '../lib/errors.js'
 import { LOCAL_STORE } from '../lib/local/store-names.js'
 import { plural } from '../lib/status/wording.js'
 import type { Context } from './context.js'
 import { formatBytes } from './output.js'
 
+/** `dfs local` lists all of them. */
+const MAX_NAMED_FOLDERS = 20
+
 export function sizeText({ files, bytes }: { files: number; bytes: number }): string {
   return `${plural(files, 'file')}, ${formatBytes(bytes)}`
+}
+
+/** Names the largest of the folders. */
+export function foldersText(folders: readonly LocalFolder[]): string {
+  const largest = folders.toSorted((a, b) => b.bytes - a.bytes).slice(0, MAX_NAMED_FOLDERS)
+  const names = largest.map((folder) => `${folder.path.toString()} (${sizeText(folder)})`).join(', ')
+  const rest = folders.length - largest.length
+  return `the local ${folders.length > 1 ? 'folders' : 'folder'} ${names}${rest > 0 ? ` and ${rest} more` : ''}`
 }
 
 export function localText(local: LocalStatus): string {

@@ -200,7 +200,7 @@ export interface DriveStatus {
   former?: { bytes: number; waitsFor: { name: string; lastSeenMs: number | null }[]; retentionMs: number } | undefined
   /** The backups of this device. Absent on a storage device. */
   backups?: BackupStatus[]
-  /** Absent if this device has no local folders. They are not included in the other figures. */
+  /** Absent if this device has no local folders. Of the other figures, only `dirtyBytes` includes them. */
   local?: LocalStatus
   /** The store is a read-only copy of the backup from this time. */
   backupCopyMs?: number | undefined

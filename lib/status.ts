@@ -214,6 +214,8 @@ function historyWarnings(history: DriveStatus['history'], nowMs: number): string
 
 const HAS_REJECTED = 'this device has changes that a removed device made after its removal; it will drop them, and sync fully again, when it connects to a full device that never had them'
 
+const LOCAL_DAMAGED = 'files in local folders are damaged, and no other device has them; run `dfs fsck` to list them, then delete or recreate them'
+
 const NOT_REAPPLIED = 'local changes from before the last resync have not been reapplied yet, and no space is freed until they are; if this persists, see daemon.log in the store'
 
 /** The status waits this long for the disk, or for a quorum. */
@@ -257,11 +259,11 @@ async function count(d: DriveStatusHost, mayRepeat = true): Promise<Counts & { d
 }
 
 export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
-  const counts = await count(d)
+  const [counts, local] = await Promise.all([count(d), d.local?.status()])
   const head = d.log.head(d.replica.writtenLog)
   const common = await commonStatus(d, d.order.voter)
   const backups = d.backupJobs.list()
-  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups)]
+  const problems = [...common.warnings, ...(d.db.getMeta('anew') === 1 ? [NOT_REAPPLIED] : []), ...(d.replica.removedLogs.hasRejected && !d.membership.isRemoved ? [HAS_REJECTED] : []), ...backupWarnings(backups), ...(local?.isDamaged ? [LOCAL_DAMAGED] : [])]
   // This note and the one about history stay for long, so they do not count as problems.
   const { copyNote } = d.replica
   const history = d.historyBudget.status()
@@ -272,7 +274,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     history,
     backups,
     backupCopyMs,
-    local: await d.local?.status(),
+    ...(local && { local, dirtyBytes: counts.dirtyBytes + local.dirtyBytes }),
     conflicts: countConflicts(d),
     suggestions: suggestionsFor(d),
     order: d.order.name,

@@ -194,12 +194,7 @@ export class Border {
   /** Runs a call that may add an anchor to the shared directory `dir`. */
   async #inHolder<T>(dir: number, call: (holder: number) => Promise<T>): Promise<T> {
     const { anchors } = await this.#drive.local.open()
-    const holder = await anchors.hold(dir)
-    try {
-      return await call(nodeOf(holder))
-    } finally {
-      await anchors.release(holder)
-    }
+    return anchors.withHolder(dir, (holder) => call(nodeOf(holder)))
   }
 
   async #removeAnchor(dir: number, anchor: Meant, caller: Caller): Promise<Errno> {
@@ -212,7 +207,7 @@ export class Border {
   async #left(dir: number, { dir: holder, name }: Meant): Promise<void> {
     if (inodeAt(this.#drive, { dir, name })) announce(this.#drive, { dir, name })
     else this.#shared.named(dir, name)
-    await this.#anchors.release(inoOf(holder))
+    await this.#anchors.prune(inoOf(holder))
   }
 
   /**

@@ -21,7 +21,7 @@ import { askYesOrNo, canAsk } from '../ask.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
 import { leaveProgress } from '../leave-progress.js'
 import { ended, leaveCurrentFolder, leaving } from '../leave.js'
-import { sizeText } from '../local-text.js'
+import { foldersText } from '../local-text.js'
 import { addNetworkOptions } from '../network-options.js'
 import { formatBytes, pathFields, visible, writeJson } from '../output.js'
 
@@ -50,8 +50,6 @@ type Left = Awaited<ReturnType<typeof leaveDrive>>
 
 /** Enough to find a device through the DHT. */
 const WAIT_S = 30
-/** `dfs local` lists all of them. */
-const MAX_NAMED_FOLDERS = 20
 const FORCE = 'or use --force to discard the device anyway'
 
 export function define(command: Command): void {
@@ -210,11 +208,7 @@ async function localFoldersOf(drive: DriveApi): Promise<LocalFolder[] | undefine
 function localLossText(store: string, folders: LocalFolder[] | undefined): string | undefined {
   const dir = join(store, LOCAL_STORE)
   if (!folders) return existsSync(dir) ? `the local folders in ${dir}` : undefined
-  if (folders.length === 0) return undefined
-  const largest = folders.toSorted((a, b) => b.bytes - a.bytes).slice(0, MAX_NAMED_FOLDERS)
-  const names = largest.map((folder) => `${folder.path.toString()} (${sizeText(folder)})`).join(', ')
-  const rest = folders.length - largest.length
-  return `the local ${folders.length > 1 ? 'folders' : 'folder'} ${names}${rest > 0 ? ` and ${rest} smaller ones` : ''}`
+  return folders.length > 0 ? foldersText(folders) : undefined
 }
 
 function localRefusal(localLoss: string): Error {

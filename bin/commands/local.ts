@@ -5,7 +5,7 @@ import { fail } from '../../lib/errors.js'
 import { listOf, plural } from '../../lib/status/wording.js'
 import { askYesOrNo, canAsk } from '../ask.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
-import { comparable, sizeText } from '../local-text.js'
+import { comparable, foldersText, sizeText } from '../local-text.js'
 import { formatBytes, pathFields, progressLine, visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
@@ -161,8 +161,8 @@ async function deleteOrphans(context: Context, given: string[], { yes, all = fal
   const orphans = all
     ? (await drive.localFolders()).folders.filter(({ isOrphaned }) => isOrphaned)
     : await orphansAt(context, given)
-  const names = orphans.map((orphan) => `${visible(orphan.path)} (${sizeText(orphan)})`).join(', ')
-  if (orphans.length > 0) await confirm(context, yes, `${names} will be deleted, and cannot be restored`, 'Delete?')
+  const loss = `${visible(foldersText(orphans))} will be deleted for good`
+  if (orphans.length > 0) await confirm(context, yes, loss, 'Delete?')
   for (const { id } of orphans) {
     if (context.signal.aborted) throw fail('EINTR', 'interrupted')
     await drive.deleteLocal(id)
@@ -173,10 +173,10 @@ async function deleteOrphans(context: Context, given: string[], { yes, all = fal
 
 async function orphansAt(context: Context, given: string[]): Promise<LocalFolder[]> {
   const { folders } = await (await context.drive()).localFolders()
+  const byPath = new Map(folders.map((folder) => [comparable(folder.path), folder]))
   const found = new Set<LocalFolder>()
   for (const argument of given) {
-    const wanted = comparable(await context.path(argument))
-    const folder = folders.find(({ path }) => comparable(path) === wanted)
+    const folder = byPath.get(comparable(await context.path(argument)))
     if (!folder) throw fail('ENOENT', `${argument} is not a local folder; list them with dfs local`)
     if (!folder.isOrphaned) throw fail('EINVAL', `${argument} is not orphaned; use mv or rm in a mount instead`)
     found.add(folder)
@@ -188,7 +188,7 @@ async function orphansAt(context: Context, given: string[]): Promise<LocalFolder
 async function confirm(context: Context, yes = false, loss: string, question: string): Promise<void> {
   if (yes) return context.notice(loss)
   if (!canAsk()) throw usage(`${loss}; add --yes to confirm`)
-  if (!(await askYesOrNo(`${loss}.\n${question}`))) throw fail('EINTR', 'canceled; nothing was changed')
+  if (!(await askYesOrNo(`Warning: ${loss}.\n${question}`))) throw fail('EINTR', 'canceled; nothing was changed')
 }
 
 function fieldsOf(folder: LocalFolder): object {

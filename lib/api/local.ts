@@ -28,6 +28,10 @@ export interface LocalStatus {
   orphans: number
   files: number
   bytes: number
+  /** The part of the drive's `dirtyBytes` that is in local folders. */
+  dirtyBytes: number
+  /** Some of their data is known to be damaged. `fsck` names the files. */
+  isDamaged: boolean
 }
 
 export interface ConvertOptions {

@@ -9,6 +9,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { slicer } from '../clock.js'
+import { isDfsError } from '../errors.js'
 import { entriesOf } from '../history/snapshots/remove-tree.js'
 import { MAX_XATTR_VALUE_BYTES } from '../limits.js'
 import type { Log } from '../log/log.js'
@@ -55,6 +56,8 @@ export class Anchors {
   readonly #byDir = new Map<number, Holder>()
   /** The `named` numbers that currently stand for another directory. */
   readonly #merged = new Set<number>()
+  /** The calls of `withHolder` that are running. Their holders stay, even while they are empty. */
+  readonly #uses = new Set<{ dir: number }>()
 
   constructor(shared: SharedSide, local: Side) {
     this.#shared = shared
@@ -100,12 +103,19 @@ export class Anchors {
 
   async list(): Promise<Anchor[]> {
     const anchors: Anchor[] = []
-    for await (const { ino: holder, path } of this.#withPaths()) {
-      const dir = this.dirOf(holder)?.ino
-      for (const { name, ino } of entriesOf(this.#local.tree, holder))
-        anchors.push({ ino, place: { dir: holder, name }, path: Buffer.concat([path, SLASH, name]), dir })
-    }
+    for await (const { ino: dir, path } of this.#withPaths())
+      for (const { name, ino } of entriesOf(this.#local.tree, dir)) anchors.push(this.#anchor(ino, { dir, name }, path))
     return anchors
+  }
+
+  /** The local folder with this inode number in the local store. */
+  get(ino: number): Anchor | undefined {
+    const { tree } = this.#local
+    const folder = tree.get(ino)
+    const entry = folder?.nlink && this.#holders.has(folder.parent) && tree.rows.findName(folder.parent, ino)
+    if (!entry) return undefined
+    const place = { dir: entry.parent, name: tree.openName(entry.key, entry.name) }
+    return this.#anchor(ino, place, this.#pathOf(place.dir))
   }
 
   /** Translates a path of the local store into the path that the user knows. */
@@ -115,43 +125,42 @@ export class Anchors {
     return holder && this.#holders.has(holder.ino) ? [this.#pathOf(holder.ino).toString(), ...rest].join('/') : path
   }
 
-  /**
-   * Returns the holder for a new local folder in `dirIno`, and creates it if necessary. Call `release` afterwards.
-   * Throws ENOENT, EROFS and ENOSPC.
-   */
-  async hold(dirIno: number): Promise<number> {
-    // If a crash took the directory away, its number could be given to another one.
-    if (this.holderOf(dirIno) === 0) await this.#shared.posix.syncNames()
-    const { tree, posix } = this.#shared
-    const dir = tree.get(dirIno)
-    if (!dir?.isDir || dir.nlink === 0) throw error('ENOENT', 'the parent folder')
-    posix.systemFolder.refuseFrozen(dir)
-    const holder = this.holderOf(dir.ino) || (await this.#add(this.#nameOf(dir), this.#dirPath(dir, new Map())))
-    await this.#passOn(dir, holder)
-    return holder
+  /** Runs `work`, which may add a local folder to the shared directory `dir`. Throws ENOENT, EROFS and ENOSPC. */
+  async withHolder<T>(dir: number, work: (holder: number) => Promise<T>): Promise<T> {
+    const use = { dir }
+    let holder = 0
+    this.#uses.add(use)
+    try {
+      holder = await this.#holderFor(dir)
+      return await work(holder)
+    } finally {
+      this.#uses.delete(use)
+      await this.prune(holder)
+    }
   }
 
   /** Removes a holder if it is empty. */
-  async release(holderIno: number): Promise<void> {
+  async prune(holderIno: number): Promise<void> {
     const holder = this.#holders.get(holderIno)
     if (!holder || !this.#local.tree.rows.isEmptyDir(holderIno)) return
-    if ((await this.#local.posix.unlink(ROOT_INO, holder.name, true)) !== '') return
+    if ([...this.#uses].some(({ dir }) => this.holderOf(dir) === holderIno)) return
     this.#holders.delete(holderIno)
     const dir = this.#shared.tree.rows.resolve(holder.named)
     if (this.#merged.size > 0) this.#index()
     else if (this.#byDir.get(dir) === holder) this.#byDir.delete(dir)
+    try {
+      await this.#local.posix.unlink(ROOT_INO, holder.name, true)
+    } catch (cause) {
+      // It does no harm until the next session removes it.
+      if (!isDfsError(cause, 'ENOSPC')) throw cause
+    }
   }
 
-  /** Moves a folder of the local store to a place in the shared tree. Throws EEXIST, and as `hold`. */
+  /** Moves a folder of the local store to a place in the shared tree. Throws EEXIST, and as `withHolder`. */
   async attach(from: Place, to: Place): Promise<void> {
-    const holder = await this.hold(to.dir)
-    try {
-      await move(this.#local, from, { dir: holder, name: to.name })
-    } finally {
-      await this.release(holder)
-    }
+    await this.withHolder(to.dir, (holder) => move(this.#local, from, { dir: holder, name: to.name }))
     announce(this.#shared, to)
-    await this.release(from.dir)
+    await this.prune(from.dir)
   }
 
   /** Makes an anchor an orphan for good. Takes and returns its entry in the local store. */
@@ -161,7 +170,7 @@ export class Anchors {
     await move(this.#local, anchor, to)
     const dir = this.dirOf(holder)
     if (dir) announce(this.#shared, { dir: dir.ino, name })
-    await this.release(holder)
+    await this.prune(holder)
     return to
   }
 
@@ -173,7 +182,7 @@ export class Anchors {
   /** Removes incomplete copies and empty holders. Call it before the first conversion. */
   async clean(signal: AbortSignal): Promise<void> {
     const copies = [...entriesOf(this.#local.tree, ROOT_INO)].filter(({ name }) => isStaging(name))
-    for (const holder of [...this.#holders.keys()]) await this.release(holder)
+    for (const holder of [...this.#holders.keys()]) await this.prune(holder)
     for (const { name } of copies) await removeFolder(this.#local, { dir: ROOT_INO, name }, signal)
   }
 
@@ -205,6 +214,22 @@ export class Anchors {
       this.#byDir.set(dir.ino, Object.assign(holder, { name, named: dir.ino }))
       for (const anchor of this.in(dir.ino)) announce(this.#shared, { dir: dir.ino, name: anchor.name })
     }
+  }
+
+  #anchor(ino: number, place: Place, dirPath: Buffer): Anchor {
+    return { ino, place, path: Buffer.concat([dirPath, SLASH, place.name]), dir: this.dirOf(place.dir)?.ino }
+  }
+
+  async #holderFor(dirIno: number): Promise<number> {
+    // If a crash took the directory away, its number could be given to another one.
+    if (this.holderOf(dirIno) === 0) await this.#shared.posix.syncNames()
+    const { tree, posix } = this.#shared
+    const dir = tree.get(dirIno)
+    if (!dir?.isDir || dir.nlink === 0) throw error('ENOENT', 'the parent folder')
+    posix.systemFolder.refuseFrozen(dir)
+    const holder = this.holderOf(dir.ino) || (await this.#add(this.#nameOf(dir), this.#dirPath(dir, new Map())))
+    await this.#passOn(dir, holder)
+    return holder
   }
 
   async #add(name: Buffer, path: Buffer): Promise<number> {

@@ -43,7 +43,7 @@ export async function makeLocal(
         () => announce(local, { dir: directory.copy, name: nested.name }),
         () => {},
       )
-    await anchors.release(holder)
+    await anchors.prune(holder)
   }
   await local.posix.sync()
   const isOriginalRemoved = await copy.removeOriginals(from, (dir) => anchors.in(dir).length > 0)
@@ -71,7 +71,7 @@ export async function shareLocal({ shared, local, anchors }: Sides, place: Place
   // A half-removed folder must not hide the complete one.
   const orphan = await anchors.detach(anchor)
   const isOriginalRemoved = await copy.removeOriginals(orphan)
-  await anchors.release(orphan.dir)
+  await anchors.prune(orphan.dir)
   await local.posix.syncNames()
   return { ...counts, isOriginalRemoved }
 }

@@ -107,8 +107,8 @@ export class LocalFolders<D extends LocalDrive> {
     if (!this.opened) return undefined
     const counts = this.opened.anchors.count()
     if (counts.folders === 0) return undefined
-    const { files, logicalBytes } = await this.opened.local.status()
-    return { ...counts, files, bytes: logicalBytes }
+    const { files, logicalBytes, dirtyBytes, damaged } = await this.opened.local.status()
+    return { ...counts, files, bytes: logicalBytes, dirtyBytes, isDamaged: damaged > 0 }
   }
 
   /** Adds the check of the local store to the report of the shared drive. */
@@ -142,14 +142,16 @@ export class LocalFolders<D extends LocalDrive> {
     const { local, anchors } = await this.open()
     const all = await anchors.list()
     all.sort((a, b) => a.path.compare(b.path) || Number(!a.dir) - Number(!b.dir) || a.ino - b.ino)
-    const taken = new Set<string>()
+    /** The paths in use, each with the last number that was added to it. */
+    const taken = new Map<string, number>()
     const folders: LocalFolder[] = []
     for (const { ino, place, path, dir } of all) {
       const top = local.tree.get(ino)
       if (!top) continue
-      let shown = path.toString('latin1')
-      for (let n = 2; taken.has(shown); n++) shown = `${path.toString('latin1')} (${n})`
-      taken.add(shown)
+      const plain = path.toString('latin1')
+      let [shown, n] = [plain, taken.get(plain) ?? 1]
+      while (taken.has(shown)) shown = `${plain} (${++n})`
+      taken.set(shown, 1).set(plain, n)
       const sizes = new Map<number, number>()
       for await (const file of filesBelow(local.tree, top)) sizes.set(file.ino, file.size)
       folders.push({
@@ -179,6 +181,7 @@ export class LocalFolders<D extends LocalDrive> {
 
   /** As `make`, for a folder that a program is renaming. */
   makeAt(from: Place, to: Place): Promise<Conversion> {
+    this.#host.posix.systemFolder.refuseFrozen(inodeAt(this.#host, from)!)
     return this.#run(from.name, undefined, async (job) => makeLocal(await this.open(), from, to, job))
   }
 
@@ -201,15 +204,15 @@ export class LocalFolders<D extends LocalDrive> {
   }
 
   async move(id: number, path: Path): Promise<void> {
-    const { opened, orphan } = await this.#orphan(id)
     const place = await this.#placeOf(path)
+    const { opened, orphan } = this.#orphan(id)
     if (opened.anchors.at(place) ?? inodeAt(this.#host, place)) throw error('EEXIST', path)
     await this.#track(opened.anchors.attach(orphan.place, place))
     await opened.local.posix.syncNames()
   }
 
   async delete(id: number): Promise<void> {
-    const { opened, orphan } = await this.#orphan(id)
+    const { opened, orphan } = this.#orphan(id)
     // If its parent came back meanwhile, programs could start to use the half-deleted folder. On a full disk, though,
     // only deleting works.
     const place = await opened.anchors.detach(orphan.place).catch((cause: unknown) => {
@@ -217,7 +220,7 @@ export class LocalFolders<D extends LocalDrive> {
       return orphan.place
     })
     await this.#track(removeFolder(opened.local, place, this.#closing.signal))
-    await opened.anchors.release(place.dir)
+    await opened.anchors.prune(place.dir)
     await opened.local.posix.syncNames()
   }
 
@@ -265,9 +268,9 @@ export class LocalFolders<D extends LocalDrive> {
     return { dir, name: last }
   }
 
-  async #orphan(id: number): Promise<{ opened: OpenLocal<D>; orphan: Anchor }> {
+  #orphan(id: number): { opened: OpenLocal<D>; orphan: Anchor } {
     const { opened } = this
-    const orphan = (await opened?.anchors.list())?.find(({ ino }) => ino === id)
+    const orphan = opened?.anchors.get(id)
     if (!opened || !orphan) throw fail('ENOENT', 'there is no such local folder; list them with dfs local')
     if (orphan.dir !== undefined)
       throw fail('EINVAL', `${text(orphan.path)} is not orphaned; use mv or rm in a mount instead`)

@@ -60,8 +60,13 @@ export async function closeLocalStore(drive: LocalDrive, storeDir: string): Prom
     Database.settle(join(dir, 'index.db'))
     throw journal.stopped
   }
-  const isEmpty = tree.rows.isEmptyDir(ROOT_INO)
-  await drive.close()
+  let isEmpty: boolean
+  try {
+    // In a damaged index, the root may seem empty although there are files.
+    isEmpty = tree.rows.isEmptyDir(ROOT_INO) && (await drive.status()).files === 0
+  } finally {
+    await drive.close()
+  }
   const removed = join(storeDir, REMOVED_LOCAL_STORE)
   const remove = (): Promise<void> => rm(removed, { recursive: true, force: true })
   if (!isEmpty || !lstatSync(dir).isDirectory()) return

@@ -1,6 +1,7 @@
 /** The patterns, the conversions and the store of local folders, through the API. */
 import { randomBytes } from 'node:crypto'
 import { cpSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
@@ -53,7 +54,8 @@ test('a folder is the same after make and share', async (t) => {
   await drive.makeLocal('/p/d')
   t.alike(await localPaths(drive), ['/p/d'], 'a local folder inside moves along')
   t.alike(await describeTree(drive, '/p'), [])
-  t.alike((await drive.status()).local, { folders: 1, orphans: 0, files: expected.files, bytes: expected.bytes })
+  const { folders, files, bytes } = (await drive.status()).local!
+  t.alike([folders, files, bytes], [1, expected.files, expected.bytes])
   t.is(await codeOf(() => drive.makeLocal('/p/d')), 'EEXIST')
   t.is(await codeOf(() => drive.shareLocal('/p/d/sub')), 'EINVAL')
   t.alike((await drive.fsck({ data: true })).problems, [])
@@ -75,9 +77,9 @@ test('a conversion that is refused, disturbed or canceled changes nothing', asyn
   for (const [path, code] of Object.entries(refusals)) t.is(await codeOf(() => drive.makeLocal(path)), code, path)
   t.is(await codeOf(() => drive.shareLocal('/d')), 'ENOENT')
 
-  const open = await drive.open('/d/a', 'r+')
+  const writer = await drive.open('/d/a', 'r+')
   t.is(await codeOf(() => drive.makeLocal('/d')), 'EBUSY', 'open for writing')
-  await open.close()
+  await writer.close()
   let added: Promise<void> | undefined
   t.is(await codeOf(() => drive.makeLocal('/d', {}, () => void (added ??= drive.mkdir('/d/new')))), 'EBUSY')
   const cancel = new AbortController()
@@ -109,6 +111,41 @@ test('a file that changes after the copy has taken the name is kept', async (t) 
   t.alike(await drive.fs.readdir('/d'), ['late'])
   t.is(await drive.fs.readFile('/d/late', 'utf8'), 'new')
   t.ok((await drive.localFolders()).folders[0].hidesShared)
+})
+
+test('damage in a local folder is reported under its path', async (t) => {
+  const drive = await newDrive(t)
+  await writeFiles(drive, { '/p/d/file': randomBytes(1 << 20) })
+  await drive.makeLocal('/p/d')
+  const segments = join(drive.dir, LOCAL_STORE, 'segments')
+  const segment = await open(
+    join(
+      segments,
+      readdirSync(segments).find((name) => name.endsWith('.seg'))!,
+    ),
+    'r+',
+  )
+  await segment.write(randomBytes(16), 0, 16, 500_000).finally(() => segment.close())
+  t.is((await drive.fsck({ data: true })).problems[0].path, '/p/d/file')
+  t.ok((await drive.status()).warnings!.some((text) => text.startsWith('files in local folders are damaged')))
+  t.is(await codeOf(() => drive.shareLocal('/p/d')), 'EIO')
+  t.alike(await drive.fs.readdir('/p'), [])
+})
+
+test('if the local store fails, the drive is reopened with both stores', async (t) => {
+  let drive = await Drive.create(scratchDir(t))
+  t.teardown(() => drive.close(), { order: -1 })
+  await writeFiles(drive, { '/d/file': 'local' })
+  await drive.makeLocal('/d')
+  await writeFiles(drive, { '/shared': 'not flushed yet' })
+  const failure = new Error('the disk has failed')
+  const reported: Error[] = []
+  drive.onStop = (error) => reported.push(error)
+  drive.local.opened!.local.journal.stop(failure)
+  t.alike(reported, [failure])
+  drive = await drive.reopen()
+  t.is(await readLocal(drive, '/d', 'file'), 'local')
+  t.is(await drive.fs.readFile('/shared', 'utf8'), 'not flushed yet')
 })
 
 test('orphans are listed until they are moved or deleted', async (t) => {
