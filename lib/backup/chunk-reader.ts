@@ -6,11 +6,12 @@ import { chunkId, sealedLength } from '../seal/chunk.js'
 import { isUnreachable } from '../store/backends/unreachable.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { SegmentStore } from '../store/segments/segments.js'
+import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
 
 /** Chunks that are at most this far apart in a segment are read together. */
 const MAX_GAP_BYTES = 8192
 
-export interface ChunkReaderHost {
+export interface ChunkReaderHost extends PausesHost {
   readonly timers: Timers
   readonly chunks: ChunkTable
   readonly store: Pick<SegmentStore, 'read' | 'isHere'>
@@ -114,7 +115,7 @@ export class ChunkReader {
   async #fetch({ num, id, len }: ChunkPlace): Promise<Buffer | undefined> {
     const { timers, chunks, source, readDeadlineMs } = this.#host
     if (this.why !== undefined || this.#signal.aborted) return undefined
-    const fetch = new Fetch(source, id, sealedLength(len))
+    const fetch = new Fetch(inBackground(source), id, sealedLength(len))
     // On a slow link, a chunk may wait for a long time behind the others.
     const wait = (): void =>
       fetch.ahead(readDeadlineMs, () => (timers.nowMs() - this.#arrivedMs < readDeadlineMs ? wait() : fetch.giveUp()))
@@ -128,11 +129,20 @@ export class ChunkReader {
     } catch {
       this.failed.add(num)
       const here = chunks.bad.has(num) ? 'the data on this device is damaged' : 'the data is not on this device'
-      this.why ??= `${this.#backendFailure ?? here}, and no connected device has sent it`
+      const paused = pauseReason(this.#host)
+      this.why ??= `${this.#backendFailure ?? here}, and ${paused ?? 'no connected device has sent it'}`
       return undefined
     } finally {
       this.#fetches.delete(fetch)
     }
+  }
+}
+
+/** Marks the requests as background work, which a paused device does not serve (ChunkSwarm.fetch). */
+function inBackground(source: ChunkSource): ChunkSource {
+  return {
+    isVerified: source.isVerified,
+    fetch: (id, how) => source.fetch(id, Object.assign({ isBackground: true }, how)),
   }
 }
 

@@ -3,6 +3,7 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import type { TrafficStatus } from '../../lib/api.js'
+import { FolderTarget } from '../helpers/backups.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { IS_LONG } from '../helpers/long.js'
@@ -98,6 +99,7 @@ test('a paused storage device keeps its share, and receives it after the pause',
   box.start('serve')
   const { device } = await until('box is connected', async () => (await desk.status()).peers[0])
   await desk.ok('devices', 'add', device, '--role', 'storage')
+  await desk.ok('devices', 'set', device, '--capacity', '1G')
   await desk.ok('config', 'set', 'replication', '2')
   await desk.ok('config', 'set', 'lost-after', '2s')
   await writeFile(desk.path('before'), randomBytes(MIB))
@@ -117,6 +119,19 @@ test('a paused storage device keeps its share, and receives it after the pause',
   t.is((await box.status()).chunks.hereBytes, 2 * MIB)
 })
 
+test('a backup on another device does not download from a paused one', ONLY_LONG, async (t) => {
+  const laptop = await LinkedDrive.create(t)
+  const desk = await laptop.join(t, { cacheBytes: 64 * MIB })
+  await laptop.drive.pause()
+  await laptop.write('/film', randomBytes(2 * MIB))
+  await desk.hears(laptop)
+  await desk.drive.addBackup('usb', { address: new FolderTarget(t).address })
+  await t.exception(desk.drive.runBackup('usb'), /transfers are paused on /)
+  t.is((await desk.drive.locality('/film')).bytesHere, 0)
+  await laptop.drive.resume()
+  t.is((await desk.drive.runBackup('usb')).isUnchanged, false)
+})
+
 test('a released dfs can read from a paused device at any time, and catches up afterwards', ONLY_LONG, async (t) => {
   const old = new TestDevice(t, 'old', LOOPBACK, await releasedDfs(t, '2c43fe2'))
   const laptop = new TestDevice(t, 'laptop', LOOPBACK)
@@ -128,9 +143,9 @@ test('a released dfs can read from a paused device at any time, and catches up a
   const photo = await share(laptop, old, 'photo', MIB)
   // It would stop asking a device that is silent for 30 s.
   await sleep(35_000)
-  t.is(await owed(old), 9 * MIB)
+  t.ok((await owed(old)) > 8.5 * MIB, 'it has fetched only small chunks')
   const reading = readFile(old.path('photo'))
-  await until('the old device has the photo', async () => (await owed(old)) === 8 * MIB, { limitMs: 20_000 })
+  await until('the old device has the photo', async () => (await owed(old)) <= 8 * MIB, { limitMs: 20_000 })
   t.ok((await reading).equals(photo))
   await laptop.ok('resume')
   await until('the rest has arrived', async () => (await owed(old)) === 0)

@@ -113,7 +113,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   // --- for readers --------------------------------------------------------
 
-  fetch(id: Buffer, how: { urgency: ReadUrgency; signal: AbortSignal }): Promise<Buffer> {
+  /** `isBackground`: no program will read it, so it must not bypass a pause. */
+  fetch(id: Buffer, how: { urgency: ReadUrgency; signal: AbortSignal; isBackground?: boolean }): Promise<Buffer> {
     if (this.#isClosed) return Promise.reject(fail('EIO', 'the drive is being closed'))
     // Nobody could come who has it: no reason to keep a program waiting.
     if (this.#peers.size === 0 && this.#drive.members.all().length === 0) return Promise.reject(fail('EIO', 'the data is not on this device, and the drive has no other devices'))
@@ -134,7 +135,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         }
         reject(fail('EIO', 'the request for the chunk was canceled'))
       }, { once: true })
-      this.#want(id, how.urgency)
+      this.#want(id, how.isBackground && this.#traffic.hasExcludedPeer ? 'pin' : how.urgency)
     })
   }
 

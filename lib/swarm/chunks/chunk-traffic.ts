@@ -119,6 +119,11 @@ export class ChunkTraffic {
     return rank >= RANK.pin && (this.#rules?.isPaused === true || this.#peers.get(peer)?.told?.isPaused !== false)
   }
 
+  /** Whether a pause rules out any peer for background work. */
+  get hasExcludedPeer(): boolean {
+    return [...this.#peers.keys()].some((peer) => this.excludes(peer, RANK.pin))
+  }
+
   /** Whether the download limit allows another request now. If not, `wake` follows. */
   mayAsk(peer: Peer, rank: Rank): boolean {
     const down = this.#rules?.down
@@ -146,8 +151,7 @@ export class ChunkTraffic {
    */
   get smallUrgency(): Urgency | undefined {
     const peers = [...this.#peers.keys()]
-    const excluded = peers.filter((peer) => this.excludes(peer, RANK.pin))
-    if (excluded.length > 0) return excluded.length === peers.length ? undefined : 'pin'
+    if (this.hasExcludedPeer) return peers.every((peer) => this.excludes(peer, RANK.pin)) ? undefined : 'pin'
     return this.#asked.bytesPerS > 0 || peers.some((peer) => this.isSlowed(peer)) ? 'ahead' : 'reader'
   }
 
