@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus, TrafficApi } from './api.js'
+import type { DeviceStatus, FileCopies, PeerStatus, DriveStatus, QuorumStatus } from './api.js'
 import type { Clock, Timers } from './clock.js'
 import type { DriveKeys } from './keys/derive.js'
 import type { Device } from './keys/device.js'
@@ -29,6 +29,8 @@ import type { SoleCopies } from './placement/sole-copies.js'
 import type { Space } from './store/space.js'
 import type { Tiering } from './store/backends/tiering.js'
 import type { VerifiedHead } from './replica/snapshot/manifest.js'
+import { pauseReason, type PausesHost } from './traffic/paused-devices.js'
+import type { TrafficRules } from './traffic/traffic-rules.js'
 import { within } from './util/wait.js'
 import type { Warnings } from './util/warnings.js'
 import { countAll, type Counts } from './store/counts.js'
@@ -117,7 +119,8 @@ interface StatusHost extends DeviceList {
   readonly repair: Pick<Repair, 'status' | 'repairProgress'>
   readonly warnings: Warnings
   readonly tiering: Pick<Tiering, 'status'>
-  readonly trafficRules: Pick<TrafficApi, 'traffic'>
+  readonly trafficRules: Pick<TrafficRules, 'traffic' | 'isPaused'>
+  readonly connection: PausesHost['connection']
 }
 
 export interface DriveStatusHost extends StatusHost {
@@ -290,6 +293,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const verdict = verdictOf({
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key))),
+    lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
     isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon, hasProblem: problems.length > 0 || d.replica.isAnother,
   })
   return { verdict, ...status }

@@ -26,6 +26,8 @@ export interface VerdictFacts {
   hasProblem?: boolean
   /** On a storage device: the bytes that it is meant to hold and does not have. */
   missingBytes?: number
+  /** Pinned data is missing, and a pause keeps it from being requested. */
+  lacksPinned?: boolean
 }
 
 /** The facts, and the other enrolled devices that the drive still counts on. */
@@ -342,7 +344,7 @@ function arrival(situation: Situation): Finding | undefined {
   if (!placement && cache.limitBytes === null && chunks.owed > 0)
     return receiving(situation, `${formatSize(chunks.owedBytes)} of data`)
   if (placement?.lacking) return receiving(situation, 'Some data')
-  if (network?.wanted.pins) return receiving(situation, 'Some pinned data')
+  if (network?.wanted.pins || situation.lacksPinned) return receiving(situation, 'Some pinned data')
   const ahead = connected.filter((d) => peers.some((p) => p.device === d.device && p.owedFromPeer > 0))
   return ahead.length > 0
     ? finding('busy', 'syncing', 'Syncing', `Receiving changes from ${namesOf(ahead)}.`)

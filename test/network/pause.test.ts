@@ -86,6 +86,9 @@ test('a paused device is not lost, and the others keep the copies that it lacks'
   }
 
   await phone.drive.pin('/before')
+  await until('the status says that the pin is not met', async () =>
+    (await phone.drive.status()).verdict!.others.some(({ text }) => /^Some pinned data .* paused on /.test(text)),
+  )
   await laptop.drive.setLimits({ upBytesPerS: 4 * MIB, downBytesPerS: 4 * MIB })
   await laptop.drive.pause({ forMs: 100 })
   await Promise.all([laptop.has('/during'), phone.has('/before')])
