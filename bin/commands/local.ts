@@ -26,13 +26,13 @@ export function define(command: Command): void {
 a mount, but exists only on the device where it was created. It has no second copy, no history and
 no backup. Commands such as dfs ls, and the gateways, do not see it.
 
-  list              show the patterns and this device's local folders (the default)
-  add NAME...       make new folders with these names local, on all devices; * and ? are wildcards
-  remove NAME...    remove patterns; existing local folders stay local
-  make PATH         turn a shared folder into a local one, which deletes it on other devices
-  share PATH        turn a local folder into a shared one
-  move PATH TO      put an orphaned folder back into the mount
-  delete PATH...    delete orphaned folders
+  list              Show the patterns and this device's local folders (the default).
+  add NAME...       Make new folders with these names local, on all devices; * and ? are wildcards.
+  remove NAME...    Remove patterns; existing local folders stay local.
+  make PATH         Turn a shared folder into a local one, which deletes it on other devices.
+  share PATH        Turn a local folder into a shared one.
+  move PATH TO      Put an orphaned folder back into the mount.
+  delete PATH...    Delete orphaned folders.
 
 A local folder is orphaned if its parent is deleted on another device. It is kept and listed until
 you move or delete it.`,

@@ -216,3 +216,9 @@ function acl(...entries: [tag: number, perm: number, id?: number][]): Buffer {
   })
   return out
 }
+
+test('an ordinary user owns the local folders that they create', async (t) => {
+  const { sh } = await setUp(t, { prepare: async (drive) => void (await drive.addLocalPatterns(['cache'])) })
+  t.is(await sh('mkdir cache; touch cache/file; stat -c %u:%g cache cache/file'), `${HERE}:${HERE}\n`.repeat(2))
+  t.is(await sh('ln cache/file link 2>&- || echo local'), 'local\n')
+})
