@@ -4,6 +4,7 @@ import type { NetworkInterfaceInfo } from 'node:os'
 import { Drive } from '../../lib/drive.js'
 import type { Backend } from '../../lib/store/backends/backend.js'
 import { Throttle } from '../../lib/store/backends/throttle.js'
+import { ChunkExchange, type ExchangeEffect } from '../../lib/swarm/chunks/chunk-exchange.js'
 import { isOnLan } from '../../lib/swarm/net/address.js'
 import { Bucket } from '../../lib/traffic/bucket.js'
 import { backedUpDrive, describe, FolderTarget, restoredTree, writeRandom } from '../helpers/backups.js'
@@ -60,6 +61,24 @@ test('buckets on the same memory share their debt, which is bounded, and forgive
   t.is(hours(one.take(1000 * HOUR_MS)), 100)
   other.bytesPerS = 2000
   t.is(one.debtMs, 0)
+})
+
+test('a pause takes requests back, and resuming repeats them without waiting for the next search', (t) => {
+  let isPaused = false
+  const missing = [[{ id: Buffer.alloc(32, 1), sealedBytes: 1000 }]]
+  const exchange = new ChunkExchange({
+    nextMissing: () => missing.pop() ?? [],
+    likelyHolders: () => [],
+    traffic: { excludes: () => isPaused, mayAsk: () => true, asked: () => {}, isSlowed: () => false },
+  })
+  const sent = (effects: ExchangeEffect[]): string[] =>
+    effects.map((e) => (e.type === 'send' ? e.message.type : e.type))
+  t.alike(sent(exchange.peerUp(0, 'desk', true)), ['wantChunks'])
+  isPaused = true
+  t.alike(sent(exchange.pauseChanged(1)), ['cancelChunks'])
+  t.alike(sent(exchange.tick(HOUR_MS)), [])
+  isPaused = false
+  t.alike(sent(exchange.pauseChanged(HOUR_MS)), ['wantChunks'])
 })
 
 test('a private address behind a tunnel is not on the local network', (t) => {

@@ -471,8 +471,14 @@ export class ChunkExchange {
     return best ?? (isBusy ? 'busy' : undefined)
   }
 
+  /** Some peer is connected, and no pause rules it out. */
+  get #hasBackgroundPeer(): boolean {
+    for (const peer of this.#peers.keys()) if (!this.#host.traffic?.excludes(peer, RANK.background)) return true
+    return false
+  }
+
   #park(want: Want): void {
-    if (this.#pulled.has(want) && this.#peers.size > 0) {
+    if (this.#pulled.has(want) && this.#hasBackgroundPeer) {
       // The host names it again when its turn comes; others are not held up by it.
       this.#out.push({ type: 'failed', id: want.id, urgency: URGENCIES[want.rank]!, why: 'nobody' })
       this.#forget(want)
@@ -509,7 +515,7 @@ export class ChunkExchange {
   /** The background is pulled as it is worked off, so that memory does not grow with what is missing. */
   #pull(): void {
     if (this.#peers.size === 0 || this.#pullAtMs > this.#nowMs || this.#pulled.size > LOW_BACKGROUND) return
-    if ([...this.#peers.keys()].every((peer) => this.#host.traffic?.excludes(peer, RANK.background))) return
+    if (!this.#hasBackgroundPeer) return
     const limit = MAX_BACKGROUND - this.#pulled.size
     const missing = this.#host.nextMissing(limit)
     if (missing.length === 0) this.#pullAtMs = this.#nowMs + PULL_AGAIN_MS
