@@ -135,7 +135,7 @@ function cell(runs: Result[]): string {
   if (runs.length === 0) return '-'
   const seconds = median(runs.map((r) => r.seconds))
   const megabytes = median(runs.map((r) => r.bytes)) / 1e6
-  return `${seconds.toFixed(seconds < 1 ? 2 : 1)} s, ${megabytes.toFixed(megabytes < 1 ? 2 : 1)} MB`
+  return `${seconds.toFixed(seconds < 1 ? 2 : 1)} s, ${megabytes < 1 ? `${Math.round(megabytes * 1000)} kB` : `${megabytes.toFixed(1)} MB`}`
 }
 
 function chosen(option: string, text: string, known: string[]): string[] {

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { Filesystem } from '../../mount/filesystem.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
-import { driveElsewhere } from '../helpers/elsewhere.js'
+import { driveElsewhere, takeAway } from '../helpers/elsewhere.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { shell } from '../helpers/run.js'
@@ -109,7 +109,7 @@ test('within a file', LONG, async (t) => {
     const { ino } = await file.stat()
     const idAt = (off: number): string =>
       drive.chunks.identity(drive.tree.rows.extents(ino, off, off + 1)[0].chunk)!.id.toString('hex')
-    return { file, source, wantOf: (off: number) => source.wanted.find(({ id }) => id === idAt(off)) }
+    return { drive, file, source, wantOf: (off: number) => source.wanted.find(({ id }) => id === idAt(off)) }
   }
 
   await t.test('a seek cancels what was requested for the old place', async (t) => {
@@ -135,6 +135,16 @@ test('within a file', LONG, async (t) => {
     t.ok(wantOf(5 * MIB - 1), 'at once')
     await readMib(4 * MIB, 128 * KIB)
     t.absent(wantOf(6 * MIB), 'and no more')
+  })
+
+  await t.test('a second pass over content that was evicted is read ahead again', async (t) => {
+    const { drive, file, source, wantOf } = await open(t)
+    for (let at = 0; at < 24 * MIB; at += MIB) await file.read(at, MIB)
+    await drive.arrivals.close()
+    await takeAway(drive, source)
+    source.wanted.length = 0
+    for (let at = 0; at < 2 * MIB; at += MIB) await file.read(at, MIB)
+    t.ok(wantOf(4 * MIB))
   })
 
   await t.test('two readers at different places are both read ahead', async (t) => {

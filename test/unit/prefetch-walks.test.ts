@@ -201,6 +201,11 @@ test('guesses on a link with a round trip of 50 ms', { timeout: 120_000 }, async
     }
   })
 
+  await t.test('a program that reads only the ends of files gets no heads', async (t) => {
+    const far = await (await new Far(drive).read(photos, 1, 768 * KIB - 1)).rest()
+    t.absent(photos.some((photo) => far.isFetched(photo)))
+  })
+
   await t.test('single files are no reason to guess', async (t) => {
     const far = new Far(drive)
     const files = [

@@ -31,8 +31,8 @@ const STOP_MS = 5000
 /** After this long, the program is forgotten. */
 const FORGET_MS = 30_000
 const SLICE_MS = 2
-/** Sizes of files whose heads are worth sparing. In larger ones, the kernel's long reads make seeking faster. */
-const SHORT_READS_BYTES = { above: 128 << 10, upTo: 64 << 20 }
+/** The kernel reads a file of up to this size whole in any case. */
+const SMALL_FILE_BYTES = 128 << 10
 
 /** Says whether to guess, and how much. */
 export interface PrefetchPolicy {
@@ -114,7 +114,7 @@ export class Prefetcher {
 
   /** Whether the kernel should read ahead only a little in this file, and leave the rest to the guesses. */
   wantsShortReads({ ino, size }: Inode): boolean {
-    if (size <= SHORT_READS_BYTES.above || size > SHORT_READS_BYTES.upTo) return false
+    if (size <= SMALL_FILE_BYTES) return false
     const isElsewhere = this.#host.tree.rows.extents(ino, size - 1, size).at(0)?.seg === ELSEWHERE
     return isElsewhere && this.policy.to.isOn()
   }

@@ -8,9 +8,11 @@ const MAX_WINDOW_BYTES = 16 << 20
 /** The window opens after this many bytes, and is WINDOW_TIMES as large as what was read. */
 const WINDOW_AFTER_BYTES = 64 << 10
 const WINDOW_TIMES = 4
-const MAX_EXPECTED_BYTES = 2 << 20
+const MAX_EXPECTED_BYTES = 4 << 20
 /** A read may skip this much and still continue a run: the kernel leaves out the pages that it has. */
 const GAP_BYTES = 64 << 10
+/** A read may lag this much, since parallel reads overtake each other. Content further back may have been evicted. */
+const LATE_BYTES = 2 << 20
 /** Several programs may read one file at different places. */
 const MAX_RUNS = 4
 
@@ -49,7 +51,9 @@ export class RemoteRuns {
 
   /** Notes a read of [off, end), and fetches ahead of it. Returns true if it begins a new run. */
   read(off: number, end: number, mayGuess: boolean, fetch: FetchRange): boolean {
-    const known = this.#runs.find((run) => off >= run.from && off <= run.end + GAP_BYTES)
+    const known = this.#runs.find(
+      (run) => off >= Math.max(run.from, run.end - LATE_BYTES) && off <= run.end + GAP_BYTES,
+    )
     const run = known ?? this.#jump(off, end, mayGuess)
     if (this.#runs[0] !== run) this.#runs = [run, ...this.#runs.filter((other) => other !== run)].slice(0, MAX_RUNS)
     const expectedEnd = run.from + run.expectedBytes

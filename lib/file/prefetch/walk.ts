@@ -210,14 +210,17 @@ export class Walk implements Guesser {
   #bytesToGuess(file: Inode): number {
     const head = this.headBytes(this.#last.at(-1)!)
     const longest = Math.max(...[...this.#recent.values()].map(({ reach }) => reach))
+    // Like tail, the program does not read files from their start.
+    if (longest === 0) return 0
     const bytes = head || Math.max(MIN_WHOLE_BYTES, 4 * longest)
     return Math.min(file.size, bytes, MAX_WHOLE_BYTES, this.#host.horizonBytes / 2)
   }
 
   #guess(file: Inode): void {
-    if (file.size === 0 || this.#recent.has(file.ino) || this.#ahead.has(file.ino)) return
+    const length = this.#bytesToGuess(file)
+    if (length === 0 || this.#recent.has(file.ino) || this.#ahead.has(file.ino)) return
     let bytes = this.#guessed.get(file.ino)
-    const extents = this.#host.tree.rows.extents(file.ino, 0, this.#bytesToGuess(file), MAX_EXTENTS)
+    const extents = this.#host.tree.rows.extents(file.ino, 0, length, MAX_EXTENTS)
     if (bytes === undefined && !extents.some(({ seg }) => seg === ELSEWHERE)) return
     this.#extents = extents.filter((extent) => this.#host.isMissing(extent)).reverse()
     const missingBytes = this.#extents.reduce((sum, { clen }) => sum + clen, 0)
