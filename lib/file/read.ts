@@ -11,6 +11,7 @@
 import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import { PAGE_BYTES } from '../util/block-pool.js'
+import { BoundedMap } from '../util/bounded-map.js'
 import { sendExtents } from '../util/socket-send.js'
 import type { Inode } from '../tree/inode.js'
 import type { Extent, ReadExtent } from '../tree/rows.js'
@@ -45,6 +46,7 @@ const DIRECT_BYTES = 64 << 10
 const READ_ONCE = 4096
 /** Extents that one `send` takes at most. */
 const SEND_EXTENTS = 4096
+const REMOTE_FILES = 64
 
 export interface ReadHost extends LoadHost {
   readonly tree: Tree
@@ -62,6 +64,8 @@ export class ReadEngine {
   readonly #seen = new PlainCache()
   readonly #readOnce = new Set<number>()
   readonly #loads: Loads
+  /** Of large files. They outlast a handle, because media servers and the gateways open a file again for each range. */
+  readonly #remoteRuns = new BoundedMap<number, RemoteRuns>(REMOTE_FILES)
   /** What the read being laid out waits for. */
   #joined: Load[] = []
   /** Whether it waits for another device. */
@@ -383,8 +387,12 @@ export class ReadEngine {
     const waits = this.#waitsForPeer
     const runFrom = Math.min(off, end - file.ahead)
     const headBytes = prefetcher.noteRead(inode, runFrom === 0 ? end : 0, waits)
-    if (!waits && !file.isRemote && !file.remoteRuns) return
-    file.remoteRuns ??= new RemoteRuns(runFrom, off, headBytes)
+    if (runFrom > 0) file.remoteRuns ??= this.#remoteRuns.touch(inode.ino)
+    if (!file.remoteRuns) {
+      if (!waits && !file.isRemote) return
+      file.remoteRuns = new RemoteRuns(runFrom, off, headBytes)
+      if (inode.size > RUN_BYTES) this.#remoteRuns.set(inode.ino, file.remoteRuns)
+    }
     const isJump = file.remoteRuns.read(off, end, prefetcher.mayGuess, (from, to) => this.#fetchRange(inode, from, Math.min(to, inode.size, base)))
     if (isJump && waits) prefetcher.noteJump(inode)
   }

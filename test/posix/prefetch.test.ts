@@ -147,6 +147,17 @@ test('within a file', LONG, async (t) => {
     t.ok(wantOf(4 * MIB))
   })
 
+  await t.test('a program that opens the file again for each range is read ahead', async (t) => {
+    const { drive, file, wantOf } = await open(t)
+    await file.close()
+    for (let at = 8 * MIB; at < 9 * MIB; at += 128 * KIB) {
+      const again = await drive.open('/film')
+      await again.read(at, 128 * KIB)
+      await again.close()
+    }
+    t.ok(wantOf(11 * MIB))
+  })
+
   await t.test('two readers at different places are both read ahead', async (t) => {
     const { file, wantOf } = await open(t)
     for (let at = 0; at < MIB; at += 128 * KIB) for (const from of [0, 12 * MIB]) await file.read(from + at, 128 * KIB)

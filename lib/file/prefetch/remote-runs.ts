@@ -1,5 +1,5 @@
 /**
- * Decides how far to fetch ahead within one open file whose content is elsewhere. A run is a series of reads that
+ * Decides how far to fetch ahead within one file whose content is elsewhere. A run is a series of reads that
  * continue each other. The window grows with the run, but a run that is expected to end, because the previous one did,
  * is fetched up to that end at once and no further.
  */
