@@ -72,6 +72,20 @@ export interface SyncOptions {
   signal?: AbortSignal
 }
 
+export interface WatchEvent {
+  /** 'rename': a name has appeared or disappeared. 'change': content or attributes have changed. */
+  type: 'rename' | 'change'
+  /** Relative to the watched folder, or the last name of the watched path itself. Null if events were lost. */
+  name: Buffer | null
+}
+
+export interface Watch {
+  /** Waits for events, and returns all that are there. Returns none after `close`. Throws if the drive has gone. */
+  next(): Promise<WatchEvent[]>
+  /** May be called twice. */
+  close(): Promise<void>
+}
+
 export interface FileHandle {
   stat(): Promise<Stats>
   /** At most `length` bytes from `offset`; fewer only at the end of the file. */
@@ -625,6 +639,8 @@ export interface DriveApi extends BackupsApi, InvitationsApi, KeysApi, LocalApi,
   opendirThen?(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent>
   /** Calls back after names, attributes or content of what is in a directory have changed, until the function that it gives is called. Absent: through a daemon. */
   onChange?(dir: Path, changed: () => void): () => void
+  /** Reports changes to a file, or in a folder, wherever they are made. ENOENT; EOPNOTSUPP if the daemon is too old. */
+  watch?(path: Path, options?: { recursive?: boolean }): Promise<Watch>
   /**
    * Brings a file back as it was, or a directory with all that was in it; what is there besides stays. A file that is there gets
    * the content that it had as its next version. ENOENT if there was nothing, or nothing is known of that time; EEXIST if something else

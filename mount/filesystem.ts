@@ -94,7 +94,7 @@ export class Filesystem implements Operations {
   // --- names --------------------------------------------------------------
 
   lookup(parent: number, name: Buffer, { pid }: Caller): Reply<Attr> {
-    if (!this.#isCloseToOpen) return this.#lookup(parent, name, pid)
+    if (!this.#isCloseToOpen || this.#kernel.isReplay(pid)) return this.#lookup(parent, name, pid)
     const copy = Buffer.from(name)
     return this.#drive.order.follower!.caughtUp().then(() => this.#kernel.ordered?.mostlyTold()).then(() => this.#lookup(parent, copy, pid))
   }
@@ -153,11 +153,12 @@ export class Filesystem implements Operations {
 
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
     const ino = this.#kernel.behind(parent, name)
-    return this.#inOrder(caller, this.#unnamed(parent, name, this.#names.unlink(parent, name), () => this.#kernel.changed(ino)))
+    return this.#inOrder(caller, this.#unnamed(parent, name, this.#names.unlink(parent, name), ino, false))
   }
 
   rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> {
-    return this.#inOrder(caller, this.#unnamed(parent, name, this.#drive.posix.unlink(parent, name, true)))
+    const ino = this.#kernel.behind(parent, name)
+    return this.#inOrder(caller, this.#unnamed(parent, name, this.#drive.posix.unlink(parent, name, true), ino, true))
   }
 
   rename(parent: number, name: Buffer, newParent: number, newName: Buffer, flags: number, caller: Caller, answer?: () => void): Reply<0> {
@@ -169,6 +170,7 @@ export class Filesystem implements Operations {
       this.#kernel.named(parent, name, moved)
       this.#kernel.named(newParent, newName, flags & RENAME_EXCHANGE ? other : 0)
       for (const ino of inos) this.#kernel.changed(ino)
+      this.#kernel.events[flags & RENAME_EXCHANGE ? 'exchanged' : 'moved'](parent, name, newParent, newName, inos[0], inos[1])
     }))
   }
 
@@ -222,6 +224,7 @@ export class Filesystem implements Operations {
         this.#kernel.ends.forget(node)
       }
       this.#kernel.changed(ino, size === undefined ? -1 : Math.min(size, before), 0, size !== undefined && size < before)
+      if (size === undefined) this.#kernel.events.changed('attributes', ino)
       return this.#kernel.attr(inode, node)
     })
   }
@@ -237,7 +240,7 @@ export class Filesystem implements Operations {
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
     killSgid ??= !keeps(caller)(this.#drive.tree.get(ino)?.gid ?? 0)
-    return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#kernel.changed(ino))
+    return errno(this.#drive.posix.setXattr(ino, name, value, flags, killSgid), () => this.#kernel.changedXattr(ino))
   }
 
   getxattr(node: number, name: Buffer, _caller: Caller): Reply<Buffer> {
@@ -257,7 +260,7 @@ export class Filesystem implements Operations {
     const ino = this.#names.inodeOf(node)
     if (!isXattrName(name)) return unknownName(name)
     if (isVirtualXattr(name)) return E.EPERM
-    return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#kernel.changed(ino))
+    return errno(this.#drive.posix.setXattr(ino, name, null, 0, false), () => this.#kernel.changedXattr(ino))
   }
 
   // --- open files ---------------------------------------------------------
@@ -301,6 +304,7 @@ export class Filesystem implements Operations {
     const made = result instanceof Promise ? Buffer.from(name) : name
     const reply = mapped(result, (i) => {
       this.#kernel.named(parent, made)
+      this.#kernel.events.created(parent, made, i)
       return this.#created(i, flags)
     })
     // Another device, or another program while this one waited, has made the file. On ESTALE the kernel looks the name up again (fs/namei.c, do_filp_open).
@@ -315,6 +319,7 @@ export class Filesystem implements Operations {
   release(_ino: number, fh: number): Reply<0> {
     const handle = this.#handles.release(fh)
     if (handle) this.#drive.posix.release(handle.file, handle.mayWrite)
+    if (handle?.mayWrite) this.#kernel.events.changed('closed', handle.file.inode.ino)
     return 0
   }
 
@@ -504,15 +509,17 @@ export class Filesystem implements Operations {
       this.#kernel.held.add(node)
       this.#kernel.named(parent, name)
       also()
+      this.#kernel.events.created(parent, name, inode)
       return node === inode.ino && inode.nlink > 0 ? inode : this.#kernel.attr(inode, node)
     })
   }
 
-  #unnamed(parent: number, name: Buffer, outcome: Soon<'' | DfsErrorCode>, also: () => void = () => {}): Reply<0> {
+  #unnamed(parent: number, name: Buffer, outcome: Soon<'' | DfsErrorCode>, ino: number, isDir: boolean): Reply<0> {
     if (outcome instanceof Promise) name = Buffer.from(name)
     return errno(outcome, () => {
       this.#kernel.named(parent, name)
-      also()
+      if (!isDir) this.#kernel.changed(ino)
+      this.#kernel.events.removed(parent, name, ino, isDir)
     })
   }
 

@@ -7,10 +7,13 @@
  */
 import type { Drive } from '../lib/drive.js'
 import { ROOT_INO, type Inode } from '../lib/tree/inode.js'
+import type { EventReporter } from '../lib/vfs/tree-events.js'
 import type { Watcher } from '../lib/vfs/watchers.js'
 import { within } from '../lib/util/wait.js'
 import { BelievedEnds } from './believed-ends.js'
 import { DoubleRenames } from './double-renames.js'
+import { MountEvents } from './events/mount-events.js'
+import type { KnownNodes } from './events/routes.js'
 import { GrownFiles, HOLD_MS } from './grown-files.js'
 import { HeldInodes } from './lookup-counts.js'
 import { MergedDirs } from './merged-directories.js'
@@ -24,7 +27,7 @@ import { ToldBlocks } from './told-blocks.js'
 /** Longest wait of an append for an invalidation that may itself be waiting for that append. */
 const LOCKED_MS = 2
 
-type ViewedDrive = Pick<Drive, 'posix' | 'tree' | 'order'>
+type ViewedDrive = Pick<Drive, 'posix' | 'tree' | 'order' | 'local'>
 
 export class KernelView {
   /** Lookups that the kernel has not yet forgotten. */
@@ -37,6 +40,8 @@ export class KernelView {
     (ino) => this.#drive.tree.rows.resolve(ino),
     (ino) => this.held.has(ino),
   )
+  /** Reports this mount's changes to the programs that watch the drive in other ways. */
+  readonly events: EventReporter
   /** Undefined if the driver cannot send notifications. */
   notifier: Notifier | undefined
   /** These two exist only on a drive with strong order. */
@@ -47,11 +52,13 @@ export class KernelView {
   readonly #blocks = new ToldBlocks()
   readonly #holder = (ino: number) => this.#nodes(ino).some((node) => this.held.has(node))
   #watcher: Watcher | null = null
+  #raised: MountEvents | undefined
   #unwatch = (): void => {}
 
   constructor(drive: ViewedDrive, names: ShownNames) {
     this.#drive = drive
     this.#names = names
+    this.events = drive.posix.watchers.eventsOf(() => this.#watcher)
   }
 
   /** Starts to follow changes that come from elsewhere: other devices, the command line, other mounts. */
@@ -67,7 +74,10 @@ export class KernelView {
         (ino) => this.held.has(ino),
       )
     }
+    const raised = notifier.replayer && new MountEvents(this.#drive, this.#knownNodes(), notifier, notifier.replayer)
+    this.#raised = raised
     this.#watcher = {
+      happened: raised && ((events) => raised.add(events)),
       rebound: (was, is) => {
         if (this.renames && !this.#drive.tree.get(was)?.isDir) this.renames.rebound(was, is)
       },
@@ -97,6 +107,12 @@ export class KernelView {
   close(): void {
     this.#drive.posix.holders.delete(this.#holder)
     this.#unwatch()
+    this.#raised?.close()
+  }
+
+  /** Whether a request comes from the thread that raises events. */
+  isReplay(pid: number): boolean {
+    return pid === this.notifier?.replayer?.pid
   }
 
   /** The attributes to give the kernel for `inode`, which it knows as `node`. A stand-in appears to have a name. */
@@ -140,6 +156,12 @@ export class KernelView {
   changed(ino: number, from = -1, length = 0, isShorter = false): void {
     if (ino === 0 || !this.isWatched) return
     this.#drive.posix.watchers.tell(this.#watcher, (w) => w.inodeChanged(ino, from, length, isShorter))
+    if (from >= 0) this.events.changed('modified', ino)
+  }
+
+  changedXattr(ino: number): void {
+    this.changed(ino)
+    this.events.changed('attributes', ino)
   }
 
   /** Returns the inode of a name that is about to change, for `changed`, or 0 if there is none or no other watcher. */
@@ -176,6 +198,22 @@ export class KernelView {
 
   #knows(node: number): boolean {
     return node === ROOT_INO || this.held.has(node)
+  }
+
+  #knownNodes(): KnownNodes {
+    const nodeOf = (ino: number): number => this.merged.shown(this.#names.nodeOf(this.#drive.tree.rows.resolve(ino)))
+    return {
+      nodeOf,
+      knows: (ino) => this.#knows(nodeOf(ino)),
+      hold: (node) => this.held.add(node),
+      shownAt: ({ dir, name }) => {
+        const found = this.#names.lookup(dir, name)
+        return typeof found === 'string' ? 0 : found.ino
+      },
+      isCovered: (entry) => this.#drive.local.opened?.anchors.at(entry) !== undefined,
+      dropFormerNames: () => this.moved.dropAll(),
+      isNamed: (inode) => inode.nlink > 0 || this.#names.hasName(inode.ino),
+    }
   }
 
   /** Invalidates a name in the node `dir` that now refers to something else; see Watcher.entryChanged. */

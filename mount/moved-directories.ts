@@ -46,6 +46,17 @@ export class MovedDirs {
     if (this.#dirs.size > 0) this.#dirs.delete(ino)
   }
 
+  /** Drops all old names now, and resolves when the kernel has done so. */
+  async dropAll(): Promise<void> {
+    const nowMs = performance.now()
+    const all = [...this.#dirs]
+    await Promise.all(all.flatMap(([, moved]) => {
+      if (moved.state instanceof Promise) return [moved.state]
+      return moved.untilMs < nowMs ? [] : [(moved.state = moved.drop())]
+    }))
+    for (const [ino, moved] of all) if (this.#dirs.get(ino) === moved) this.#dirs.delete(ino)
+  }
+
   /** A look-up found it. What to wait for before that is answered. */
   asked(ino: number): Promise<void> | undefined {
     const moved = this.#dirs.size > 0 ? this.#dirs.get(ino) : undefined

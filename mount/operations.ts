@@ -21,6 +21,7 @@
 
 import type { AddonReader } from '../lib/file/addon-reads.js'
 import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
+import type { Replayer } from './events/replay.js'
 
 /** As returned by lookup and friends. The tree's cached inode is passed as it is; drivers only read it. */
 export interface Attr {
@@ -136,6 +137,8 @@ export interface Notifier {
   readonly addonReader?: AddonReader | undefined
   /** As kernel/readahead.ts; absent if the mount's read-ahead cannot be changed. */
   readonly readahead?: { setShort(isShort: boolean): void } | undefined
+  /** Raises inotify events. Absent if they are turned off. */
+  readonly replayer?: Replayer | undefined
 }
 
 export interface Operations {

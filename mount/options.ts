@@ -18,6 +18,8 @@ export interface MountOptions {
   flush: boolean
   /** Close-to-open consistency, on a drive that a quorum orders (ordered-caches.ts). */
   cto: boolean
+  /** Raise inotify events for changes that are not made through this mount. */
+  events: boolean
   /** A mount that is not root's shows the drive's creator as the mounting user (idmap.ts). */
   idMap: boolean
   /** How long a read waits for content that is on other devices, and a sync for their acknowledgements, seconds. */
@@ -73,6 +75,8 @@ export const mountOptionTable: readonly Option[] = [
   flag('flush', 'make close(2) wait until the data is in the store, and report write errors', 'off', o => (o.flush = true)),
   flag('cto', 'close-to-open consistency between mounts with this option; requires strong order, and costs a round trip for each path component', 'off', o => (o.cto = true)),
   flag('nocto', 'no close-to-open consistency: changes from other devices appear a few milliseconds later', 'on', o => (o.cto = false)),
+  flag('events', 'report changes from other devices, commands and servers to programs that use inotify', 'events', o => (o.events = true)),
+  flag('noevents', 'report only the changes that are made through this mount', 'events', o => (o.events = false)),
   {
     name: 'idmap=on|off', meaning: "map the user and group of the drive's creator to those of the mounting user; does not apply to root", default: 'on',
     apply(options, value) {
@@ -90,7 +94,7 @@ export const mountOptionTable: readonly Option[] = [
 export function defaultMountOptions(uid = process.getuid?.() ?? 0): MountOptions {
   return {
     allowOther: uid === 0, suid: false, dev: false, readOnly: false, noExec: false, noAtime: false, writeback: false,
-    readahead: READAHEAD_KIB, flush: false, cto: false, idMap: true, timeout: TIMEOUT_S, acks: 0, confirms: 0, spin: SPIN_US,
+    readahead: READAHEAD_KIB, flush: false, cto: false, events: true, idMap: true, timeout: TIMEOUT_S, acks: 0, confirms: 0, spin: SPIN_US,
   }
 }
 

@@ -98,6 +98,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
     replicatedSync,
   })
   const contentHashes = life.own('upkeep', new ContentHashes({ ...below, files, reader }))
+  life.own('upkeep', posix.watchers)
   const unfinished = new Unfinished(db, () => journal.touched())
 
   store.keptBlocks = space

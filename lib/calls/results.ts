@@ -1,5 +1,5 @@
 /** The encoding of results that contain bytes. Names and paths are sent as Latin-1, which holds every byte. */
-import type { Conflict, ConflictSide, Dirent, OnlyHere, Path, VersionLog } from '../api.js'
+import type { Conflict, ConflictSide, Dirent, OnlyHere, Path, VersionLog, WatchEvent } from '../api.js'
 import { packPath, unpackPath } from './fields.js'
 
 /** An answer has either a JSON value or a payload. */
@@ -39,6 +39,22 @@ export interface DirectoryBatch {
 export const directoryBatch = converted(
   ({ batch, done }: DirectoryBatch) => ({ batch: batch.map((e) => ({ ...e, name: toText(e.name) })), done }),
   ({ batch, done }) => ({ batch: batch.map((e) => ({ ...e, name: toBytes(e.name) })), done }),
+)
+
+/** The events of the watch with this handle. */
+export interface WatchBatch {
+  handle: number
+  events: WatchEvent[]
+}
+
+export const watchBatches = converted(
+  (list: WatchBatch[]) =>
+    list.map((batch) => ({ ...batch, events: batch.events.map((e) => ({ ...e, name: e.name && toText(e.name) })) })),
+  (list) =>
+    list.map(({ handle, events }) => ({
+      handle,
+      events: events.map((e) => ({ ...e, name: e.name === null ? null : toBytes(e.name) })),
+    })),
 )
 
 const packSide = (side: ConflictSide) => ({ ...side, path: toText(side.path) })

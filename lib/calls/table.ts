@@ -86,6 +86,7 @@ export const DRIVE_CALLS = {
     rest: { name: 'stat', summary: 'Get the type and attributes of a path' },
   },
   opendir: { access: 'read-folder', params: [path, options({ after: since(1, withDefault(count, 0)) })] },
+  watch: { access: 'read-folder', params: [path, options({ recursive: flag })] },
   open: {
     access: 'read-folder',
     writesIf: ({ flags }) => flags !== undefined && flags !== 'r',
@@ -419,6 +420,7 @@ export const OTHER_CALLS = {
   truncate: { access: 'write-folder', params: [handle, arg('size', count)] },
   fsync: { access: 'write-folder', params: [handle, syncOptions] },
   close: { access: 'read-folder', params: [handle] },
+  watchEvents: { access: 'read-folder', params: [abortSignal], result: results.watchBatches },
 
   makeFiles: {
     access: 'owner',

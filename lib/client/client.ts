@@ -6,7 +6,7 @@
  * DAEMON_UNREACHABLE, and files opened through it are closed by the daemon.
  */
 import type { Socket } from 'node:net'
-import type { Dirent, DriveApi, DriveStatus, FileHandle, OnProgress, Path, Progress } from '../api.js'
+import type { Dirent, DriveApi, DriveStatus, FileHandle, OnProgress, Path, Progress, Watch } from '../api.js'
 import { packParams, type Call } from '../calls/call.js'
 import type { Outgoing } from '../calls/fields.js'
 import { plain, type DirectoryBatch } from '../calls/results.js'
@@ -24,6 +24,7 @@ import type { MountAnswer } from './mounting.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
 import { connectNode, type NodeAddress } from './node.js'
 import { RemoteFile } from './remote-file.js'
+import { RemoteWatches } from './remote-watches.js'
 import type { SmallFile, TakesFiles } from '../transfer/small-files.js'
 import { compareProgram } from '../util/program.js'
 
@@ -40,7 +41,7 @@ interface Waiting {
 }
 
 /** The methods that only forward a call. The class makes them from the call table. */
-type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'status'>
+type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'status' | 'watch'>
 export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
 
 export class Client implements DriveApi, TakesFiles {
@@ -55,6 +56,10 @@ export class Client implements DriveApi, TakesFiles {
   #waiting = new Map<number, Waiting>()
   #queue: (() => void)[] = []
   #nextId = 1
+  readonly #watches = new RemoteWatches({
+    fetch: () => this.#invoke('watchEvents'),
+    close: async (handle) => { if (!this.#end) await this.#invoke('close', handle) },
+  })
   #end: DfsError | undefined
   readonly #node: string | undefined
   /** CALLS_VERSION of the daemon. */
@@ -121,6 +126,10 @@ export class Client implements DriveApi, TakesFiles {
   async open(path: Path, flags?: string, mode?: number): Promise<FileHandle> {
     const handle = await this.#invoke('open', path, flags, mode)
     return new RemoteFile((call, args, payload) => this.#call(call, { args: { handle, ...args }, payload }))
+  }
+
+  watch(path: Path, options?: { recursive?: boolean }): Promise<Watch> {
+    return this.#watches.add(this.#invoke('watch', path, options))
   }
 
   async makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean> {

@@ -431,6 +431,7 @@ export class FormerContent implements ReplacedFiles {
       if (t.handles !== 'none') t.handles = 'former'
     } else this.#shown.delete(file.ino)
     for (const { parent, name } of namesOf(tree, file)) posix.watchers.tell(null, (w) => w.entryChanged(parent, name))
+    if (!isShown) posix.watchers.events.written(file.ino, t.standIn)
     if (!wasFormer && t.handles !== 'former') return
     const formerSize = tree.get(t.standIn)?.size ?? 0
     tree.rows.contentChanges(file.ino)
@@ -585,6 +586,7 @@ export class FormerContent implements ReplacedFiles {
     if (isRedirected) posix.watchers.tell(null, (w) => w.inodeChanged(of, 0, 0, true))
     posix.watchers.tell(null, (w) => w.entryChanged(dir.ino, aside))
     posix.watchers.tell(null, (w) => w.inodeChanged(ino, -1, 0))
+    posix.watchers.events.rebound(dir.ino, aside)
     // Hard links stay together. Should this fail, the remaining names have the new version.
     for (const other of others) posix.watchers.tell(null, (w) => w.entryChanged(other.parent, other.name))
     for (const other of others) {

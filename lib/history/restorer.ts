@@ -183,8 +183,8 @@ export class Restorer {
     const linked = this.#options.relinks && this.#source.inode(ino).nlink > 0 ? ino : this.#made.get(ino)
     if (there === undefined && linked !== undefined) {
       created(await posix.link(linked, goal.parent, goal.name), goal.path)
-      this.#announce(goal)
       posix.watchers.tell(null, (w) => w.inodeChanged(linked, -1, 0))
+      this.#announce(goal, { ino: linked, isDir: false })
       this.report.files++
       return
     }
@@ -216,6 +216,7 @@ export class Restorer {
       if (outcome !== '') throw fail(outcome, `cannot write ${text(path)}`)
     }
     posix.watchers.tell(null, (w) => w.inodeChanged(to, 0, 0, content.size < sizeBefore))
+    posix.watchers.events.written(to)
     this.report.files++
     this.report.bytes += content.size
   }
@@ -239,15 +240,16 @@ export class Restorer {
     if (!made.isLink && (made.mode !== mode || made.gid !== gid)) {
       created(await posix.setattr(made.ino, { mode: mode & 0o7777, uid, gid }), path)
     }
-    this.#announce(goal)
+    this.#announce(goal, made)
     if ((mode & S_IFMT) === S_IFDIR) this.report.directories++
     return made.ino
   }
 
-  #announce({ parent, name }: Goal): void {
+  #announce({ parent, name }: Goal, made: { ino: number; isDir: boolean }): void {
     const { watchers } = this.#host.posix
     watchers.tell(null, (w) => w.entryChanged(parent, name, 0))
     watchers.tell(null, (w) => w.inodeChanged(parent, -1, 0))
+    watchers.events.created(parent, name, made)
   }
 }
 

@@ -82,7 +82,7 @@ interface Writing {
 }
 
 export function fsOf(drive: DriveApi): DriveFs {
-  /** The first scans of watchers that are starting. Calls wait for them, or a scan could take a change for old state. */
+  /** The watches that are starting. Calls wait for them, so that their changes are reported. */
   const scans = new Set<Promise<unknown>>()
   const holdCallsFor = (scan: Promise<unknown>): void => {
     scans.add(scan)

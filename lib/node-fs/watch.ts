@@ -1,124 +1,55 @@
-/**
- * `watch` of node:fs/promises. A remote drive does not notify programs of changes, so this polls, and pauses longer
- * when a scan takes longer. A file that appears and disappears between two scans is not reported.
- */
-import type { DriveApi, Stats } from '../api.js'
+/** `watch` of node:fs/promises. */
+import type { DriveApi, Watch } from '../api.js'
 import { isDfsError } from '../errors.js'
 import { encoded } from './arguments.js'
-import { entriesOf } from './directory.js'
 import { abortError, checkAborted, described } from './errors.js'
-import { nameOf } from './paths.js'
+import { pollPath, type WatchEvent, type WatchOptions } from './poll.js'
 
-export interface WatchOptions {
-  recursive?: boolean
-  persistent?: boolean
-  encoding?: BufferEncoding | 'buffer' | null
-  signal?: AbortSignal
-}
-export interface WatchEvent {
-  eventType: 'rename' | 'change'
-  filename: string | Buffer | null
-}
-
-const MIN_PAUSE_MS = 250
-/** The pause after a scan is at least this many times as long as the scan. */
-const PAUSE_SHARE = 10
-/** On one machine, a drive's clock stays this close to `Date.now()` (SystemClock in clock.ts). */
-const CLOCK_TOLERANCE_MS = 5
-
-/** The result of a scan: the entries by name (latin1), with the fields that reveal a change. */
-type Look = Map<string, { ino: number; state: string; ctimeMs: number }>
+/** The longest delay that Node's timers accept. */
+const FOREVER_MS = 2 ** 31 - 1
 
 /**
- * Yields the changes from the first `next()` on. `onStart` receives the first scan: a change that is made after it has
- * settled is reported whatever the clocks say.
+ * Yields the changes from the first `next()` on. `onStart` receives a promise: every change that is made after it has
+ * settled is reported.
  */
 export async function* watchPath(
   drive: DriveApi,
   path: Buffer,
-  { recursive = false, persistent = true, encoding, signal }: WatchOptions,
-  onStart: (scan: Promise<unknown>) => void,
+  options: WatchOptions,
+  onStart: (start: Promise<unknown>) => void,
 ): AsyncGenerator<WatchEvent> {
+  const { recursive = false, persistent = true, encoding, signal } = options
   checkAborted(signal)
-  const event = (eventType: WatchEvent['eventType'], name: string): WatchEvent => ({
-    eventType,
-    filename: encoded(Buffer.from(name, 'latin1'), encoding ?? 'utf8'),
-  })
-  const scan = firstLook(drive, path, recursive)
-  onStart(scan)
-  const first = await scan.catch((error: unknown) => {
+  const start = startWatch(drive, path, recursive)
+  let scanned!: (scan?: Promise<unknown>) => void
+  const scan = new Promise<unknown>((resolve) => (scanned = resolve))
+  onStart(start.then((watch) => watch ?? scan))
+  const watch = await start
+  if (!watch) return void (yield* pollPath(drive, path, options, scanned))
+  const stop = (): void => void watch.close().catch(() => {})
+  const keepAlive = persistent ? setInterval(() => {}, FOREVER_MS) : undefined
+  signal?.addEventListener('abort', stop)
+  try {
+    while (!signal?.aborted) {
+      for (const { type, name } of await watch.next()) {
+        if (signal?.aborted) break
+        yield { eventType: type, filename: name && encoded(name, encoding ?? 'utf8') }
+      }
+    }
+    throw abortError(signal)
+  } finally {
+    signal?.removeEventListener('abort', stop)
+    clearInterval(keepAlive)
+    stop()
+  }
+}
+
+/** Returns undefined if the drive is served by an older version of dfs, which cannot report changes. */
+async function startWatch(drive: DriveApi, path: Buffer, recursive: boolean): Promise<Watch | undefined> {
+  try {
+    return await drive.watch?.(path, { recursive })
+  } catch (error) {
+    if (isDfsError(error, 'EOPNOTSUPP')) return undefined
     throw described(error, 'watch', path)
-  })
-  for (const name of first.changed) yield event('rename', name)
-  let before = first.found
-  for (let lookMs = 0; ;) {
-    await pause(Math.max(MIN_PAUSE_MS, PAUSE_SHARE * lookMs), persistent, signal)
-    const startMs = performance.now()
-    const now = await look(drive, path, recursive).catch((error: unknown) => {
-      // The watched path was removed, and may be created again.
-      if (isDfsError(error, 'ENOENT')) return new Map() as Look
-      throw error
-    })
-    lookMs = performance.now() - startMs
-    for (const name of before.keys()) if (!now.has(name)) yield event('rename', name)
-    for (const [name, { ino, state }] of now) {
-      const old = before.get(name)
-      if (old?.ino !== ino) yield event('rename', name)
-      else if (old.state !== state) yield event('change', name)
-    }
-    before = now
   }
-}
-
-/**
- * The first scan, and the entries that were changed while it ran. Only their ctimes reveal those, and ctimes come from
- * the clock of the device that made the change, so this is an estimate.
- */
-async function firstLook(
-  drive: DriveApi,
-  path: Buffer,
-  isRecursive: boolean,
-): Promise<{ found: Look; changed: string[] }> {
-  const startMs = Date.now()
-  const top = await drive.stat(path)
-  const found = await look(drive, path, isRecursive, top)
-  if (top.type !== 'directory') return { found, changed: [] }
-  // A ctime close to the start could be from either side of it. It counts only if the folder has changed since.
-  const hasChanged = (await drive.stat(path).catch(() => undefined))?.ctimeMs !== top.ctimeMs
-  const fromMs = startMs + (hasChanged ? -CLOCK_TOLERANCE_MS : CLOCK_TOLERANCE_MS)
-  const toMs = Date.now() + CLOCK_TOLERANCE_MS
-  const changed = [...found].filter(([, { ctimeMs }]) => ctimeMs > fromMs && ctimeMs <= toMs).map(([name]) => name)
-  return { found, changed }
-}
-
-/** `top` is the result of a `stat` of the path, if the caller has one. */
-async function look(drive: DriveApi, path: Buffer, isRecursive: boolean, top?: Stats): Promise<Look> {
-  const found: Look = new Map()
-  const note = (name: Buffer, stats: Stats): void => {
-    const { ino, type, mode, size, mtimeMs, ctimeMs } = stats
-    // A change inside a folder does not count as a change of the folder.
-    const state = type === 'directory' ? String(mode) : [mode, size, mtimeMs, ctimeMs].join(' ')
-    found.set(name.toString('latin1'), { ino, ctimeMs, state })
-  }
-  const stats = top ?? (await drive.stat(path))
-  if (stats.type !== 'directory') note(nameOf(path), stats)
-  else for await (const { below, stats: own } of entriesOf(drive, path, isRecursive)) note(below, own)
-  return found
-}
-
-/** Rejects with Node's AbortError if the signal is aborted. */
-function pause(ms: number, isPersistent: boolean, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      clearTimeout(timer)
-      reject(abortError(signal!))
-    }
-    const timer = setTimeout(() => {
-      signal?.removeEventListener('abort', abort)
-      resolve()
-    }, ms)
-    if (!isPersistent) timer.unref()
-    if (signal?.aborted) abort()
-    else signal?.addEventListener('abort', abort, { once: true })
-  })
 }

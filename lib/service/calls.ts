@@ -3,15 +3,16 @@
  * and directories that its client opened, and closes them when the client goes away.
  */
 import { fail } from '../errors.js'
-import type { Dirent, DriveApi, DriveStatus, FileHandle, Path } from '../api.js'
+import type { Dirent, DriveApi, DriveStatus, FileHandle, Path, Watch } from '../api.js'
 import { dispatch, type Call, type ParamsOf } from '../calls/call.js'
 import type { Args, Incoming } from '../calls/fields.js'
 import { plain, type Reply } from '../calls/results.js'
-import { CONTROL_CALLS, type CallName, type OTHER_CALLS, type Rows } from '../calls/table.js'
+import { CONTROL_CALLS, OTHER_CALLS, type CallName, type Rows } from '../calls/table.js'
 import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-request.js'
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
 import { MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
 import { makeSmallFiles } from '../transfer/small-files.js'
+import { SessionWatches } from './session-watches.js'
 
 /** What the daemon itself offers beside its drive. */
 export interface ServiceApi {
@@ -31,9 +32,10 @@ export interface ServiceApi {
 }
 
 /** `mayWrite`: opened to be written. */
-type Handle = { file: FileHandle; mayWrite: boolean } | { entries: AsyncIterator<Dirent> }
+type Handle = { file: FileHandle; mayWrite: boolean } | { entries: AsyncIterator<Dirent> } | { watch: Watch }
 
 export class Session {
+  readonly watches = new SessionWatches()
   #service: ServiceApi
   #handles = new Map<number, Handle>()
   /** Names under which its client is building something. */
@@ -84,6 +86,7 @@ export class Session {
       }
       const id = this.#nextHandle++
       this.#handles.set(id, handle)
+      if ('watch' in handle) void this.watches.follow(id, handle.watch)
       return id
     } finally {
       this.#opening--
@@ -106,6 +109,7 @@ export class Session {
   async release(id: number): Promise<boolean> {
     const handle = this.#handles.get(id)
     this.#handles.delete(id)
+    if (handle && 'watch' in handle) this.watches.forget(id)
     if (handle) await release(handle)
     return handle !== undefined && 'file' in handle && handle.mayWrite
   }
@@ -140,6 +144,7 @@ function keyOf(path: Path): string {
 
 async function release(handle: Handle): Promise<void> {
   if ('file' in handle) await handle.file.close()
+  else if ('watch' in handle) await handle.watch.close()
   else await handle.entries.return?.()
 }
 
@@ -161,6 +166,13 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   },
   open: (session, path, flags, mode) =>
     session.add(async () => ({ file: await session.drive.open(path, flags, mode), mayWrite: flags !== undefined && flags !== 'r' })),
+  watch: (session, path, options) => session.add(async () => ({ watch: await session.drive.watch!(path, options) })),
+  async watchEvents({ service, watches }, signal) {
+    await watches.wait(signal)
+    // The token may have been revoked during the wait.
+    await service.permit?.(OTHER_CALLS.watchEvents, {})
+    return watches.take()
+  },
   read: (session, handle, offset, length) => session.file(handle).read(offset, Math.min(length, MAX_PAYLOAD_BYTES)),
   write: (session, handle, offset, data) => session.file(handle).write(offset, data),
   fstat: (session, handle) => session.file(handle).stat(),

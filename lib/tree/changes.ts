@@ -15,6 +15,8 @@ export class ChangeSet {
   readonly dentries = new Map<number, Map<string, Named | null>>()
   /** Where extents of a file were touched. */
   readonly ranges = new Map<number, { from: number; to: number }>()
+  /** The first name of each new inode: its key in latin1, and the sealed name. */
+  readonly firstNames = new Map<number, { parent: number; key: string; name: Buffer }>()
 
   inode(ino: number, inode: Inode | null): void {
     if (this.inodes.has(ino)) return
@@ -26,6 +28,10 @@ export class ChangeSet {
     if (!names) this.dentries.set(parent, (names = new Map()))
     const k = key.toString('latin1')
     if (!names.has(k)) names.set(k, old)
+  }
+
+  named(parent: number, key: Buffer, name: Buffer, ino: number): void {
+    if (this.inodes.get(ino) === null && !this.firstNames.has(ino)) this.firstNames.set(ino, { parent, key: key.toString('latin1'), name })
   }
 
   hasDentry(parent: number, key: Buffer): boolean {

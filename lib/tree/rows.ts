@@ -351,6 +351,7 @@ export class Rows {
    */
   setDentry(parent: number, key: Buffer, name: Buffer, ino: number, op = 0, old?: Named | null): void {
     if (this.recorder || this.changes) this.#note(parent, key, old)
+    this.changes?.named(parent, key, name, ino)
     this.follower?.dentry()
     this.#dentries.set(parent, key, name, ino, op)
   }

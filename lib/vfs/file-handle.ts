@@ -11,7 +11,7 @@ import { statsOf } from './stats.js'
 import type { SyncWishes } from './sync-wishes.js'
 
 export interface HandleHost {
-  readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'standIns'>
+  readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'standIns' | 'watchers'>
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
   changed(inode: Inode, from?: number, length?: number, isShorter?: boolean): void
@@ -107,6 +107,8 @@ export class Handle implements FileHandle {
     if (this.#closed) return
     this.#closed = true
     this.#api.posix.release(this.file, this.#writes)
+    if (this.#writes && !(this instanceof Unnamed))
+      this.#api.posix.watchers.events.changed('closed', this.file.inode.ino)
   }
 }
 

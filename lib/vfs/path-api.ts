@@ -2,7 +2,7 @@
  * The path half of the public API: finds inodes by path, checks nothing about
  * permissions (whoever holds the store may do everything), and calls lib/posix.
  */
-import type { Dirent, EvictReport, FileHandle, HashedFile, Locality, OnProgress, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile, WholeFile } from '../api.js'
+import type { Dirent, EvictReport, FileHandle, HashedFile, Locality, OnProgress, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile, Watch, WholeFile } from '../api.js'
 import type { SyncWishes } from './sync-wishes.js'
 import type { Cache } from '../cache/cache.js'
 import type { ContentHashes } from './content-hashes.js'
@@ -19,8 +19,10 @@ import type { Database } from '../store/index/database.js'
 import { type Inode, ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { FLAGS, Handle, Unnamed } from './file-handle.js'
+import { watchPath } from './path-watch.js'
 import { beside, bytes, DOTDOT, error, split, text } from './paths.js'
 import { statsOf, typeOf } from './stats.js'
+import type { EventReporter } from './tree-events.js'
 import { ACL_ACCESS, ACL_DEFAULT } from '../tree/acl.js'
 import { startsWith } from '../util/short-bytes.js'
 
@@ -108,7 +110,7 @@ export class PathApi {
       // Somebody else has made it meanwhile.
       if (made === 'EEXIST' && !spec.exclusive) return this.open(path, flags, mode)
       inode = await this.#want(made, path)
-      this.#named(found)
+      this.#created(found, inode)
     }
     if (inode.isDir) throw error('EISDIR', path)
     if (!inode.isFile) throw fail('EOPNOTSUPP', `${text(path)} is not a regular file`)
@@ -130,8 +132,7 @@ export class PathApi {
     if (!options.recursive) {
       const found = this.#find(path, false)
       if (found.inode) throw error('EEXIST', path)
-      await this.#want(this.posix.make(found.parent.ino, found.name, mode, 0, this.#owner()), path)
-      this.#named(found)
+      this.#created(found, await this.#want(this.posix.make(found.parent.ino, found.name, mode, 0, this.#owner()), path))
       return
     }
     let at = '/'
@@ -143,8 +144,7 @@ export class PathApi {
         const made = await this.posix.make(found.parent.ino, found.name, mode, 0, this.#owner())
         // Somebody else has made it meanwhile.
         if (made === 'EEXIST') return this.mkdir(path, options)
-        await this.#want(made, next)
-        this.#named(found)
+        this.#created(found, await this.#want(made, next))
       }
       at = next.toString('latin1')
     }
@@ -168,6 +168,7 @@ export class PathApi {
       await this.#ok(this.posix.unlink(found.parent.ino, found.name, true), path)
       this.#named(found)
       this.changed(found.inode)
+      this.#events.removed(found.parent.ino, found.name, found.inode.ino, true)
     } else {
       if (found.inode.isDir && !options.recursive) throw error('EISDIR', path)
       await this.#remove(found.parent, found.name, found.inode, path)
@@ -186,6 +187,7 @@ export class PathApi {
     this.#named(b)
     this.changed(a.inode)
     if (b.inode) this.changed(b.inode)
+    this.#events.moved(a.parent.ino, a.name, b.parent.ino, b.name, a.inode.ino, b.inode?.ino)
   }
 
   async link(existing: Path, path: Path): Promise<void> {
@@ -193,15 +195,14 @@ export class PathApi {
     const found = this.#find(path, false)
     if (found.inode) throw error('EEXIST', path)
     await this.#want(this.posix.link(inode.ino, found.parent.ino, found.name), path)
-    this.#named(found)
     this.changed(inode)
+    this.#created(found, inode)
   }
 
   async symlink(target: Path, path: Path): Promise<void> {
     const found = this.#find(path, false)
     if (found.inode) throw error('EEXIST', path)
-    await this.#want(this.posix.make(found.parent.ino, found.name, S_IFLNK | 0o777, 0, this.#owner(), { target: bytes(target) }), path)
-    this.#named(found)
+    this.#created(found, await this.#want(this.posix.make(found.parent.ino, found.name, S_IFLNK | 0o777, 0, this.#owner(), { target: bytes(target) }), path))
   }
 
   async readlink(path: Path): Promise<Buffer> {
@@ -211,15 +212,15 @@ export class PathApi {
   }
 
   async chmod(path: Path, mode: number): Promise<void> {
-    this.changed(await this.#want(this.posix.setattr(this.#inode(path, true).ino, { mode: mode & 0o7777 }), path))
+    this.#changedAttributes(await this.#want(this.posix.setattr(this.#inode(path, true).ino, { mode: mode & 0o7777 }), path))
   }
 
   async chown(path: Path, uid: number, gid: number): Promise<void> {
-    this.changed(await this.#want(this.posix.setattr(this.#inode(path, false).ino, { uid, gid }), path))
+    this.#changedAttributes(await this.#want(this.posix.setattr(this.#inode(path, false).ino, { uid, gid }), path))
   }
 
   async utimes(path: Path, atimeMs: number, mtimeMs: number): Promise<void> {
-    this.changed(await this.#want(this.posix.setattr(this.#inode(path, false).ino, { atime: fromMs(atimeMs), mtime: fromMs(mtimeMs) }), path))
+    this.#changedAttributes(await this.#want(this.posix.setattr(this.#inode(path, false).ino, { atime: fromMs(atimeMs), mtime: fromMs(mtimeMs) }), path))
   }
 
   told(): Promise<void> { return this.posix.watchers.told() }
@@ -232,6 +233,12 @@ export class PathApi {
       entryChanged: (parent) => { if (parent === ino) changed() },
       inodeChanged: (of) => { if (of === ino || this.tree.get(of)?.parent === ino) changed() },
     })
+  }
+
+  async watch(path: Path, { recursive = false }: { recursive?: boolean } = {}): Promise<Watch> {
+    const { parent, name, inode } = this.#find(path, true)
+    if (!inode) throw error('ENOENT', path)
+    return watchPath(this, { parent, name, inode }, recursive)
   }
 
   async pin(path: Path): Promise<Locality> {
@@ -273,7 +280,8 @@ export class PathApi {
     const made = there ? undefined : this.posix.makeWhole(parent.ino, name, this.#owner(), { data, xattrs, mtime })
     if (made !== undefined) {
       const whole = await this.#want(made, path)
-      this.#named({ parent, name })
+      this.#created({ parent, name }, whole)
+      this.#events.written(whole.ino)
       return statsOf(whole)
     }
     const inode = await this.#want(this.posix.makeUnlinked(parent.ino, 0o644, 0, this.#owner()), path)
@@ -305,7 +313,8 @@ export class PathApi {
       // Somebody else was quicker.
       if (linked === 'EEXIST' && how === 'replace') return this.#place(inode, path, how, check)
       await this.#want(linked, path)
-      this.#named({ parent, name })
+      this.#created({ parent, name }, inode)
+      this.#events.written(inode.ino)
       return statsOf(inode)
     }
     if (there.isFile) await this.#takeOver(there, inode, path)
@@ -316,6 +325,9 @@ export class PathApi {
     this.unfinished.ended(temporary)
     this.#named({ parent, name })
     this.changed(there)
+    this.#events.created(parent.ino, temporary, inode)
+    this.#events.moved(parent.ino, temporary, parent.ino, name, inode.ino, there.ino)
+    this.#events.written(inode.ino)
     return statsOf(inode)
   }
 
@@ -359,7 +371,7 @@ export class PathApi {
     if (value.length > MAX_XATTR_VALUE_BYTES) throw error('E2BIG', path)
     const inode = this.#inode(path, false)
     await this.#ok(this.posix.setXattr(inode.ino, name, value, 0, false), path)
-    this.changed(inode)
+    this.#changedAttributes(inode)
   }
 
   async temporary(path: Path): Promise<Path> {
@@ -383,6 +395,19 @@ export class PathApi {
   /** Mounts keep copies: `inode` has changed, its attributes alone or content from `from` on. */
   changed(inode: Inode, from = -1, length = 0, isShorter = false): void {
     this.posix.watchers.tell(null, (w) => w.inodeChanged(inode.ino, from, length, isShorter))
+    if (from >= 0 && inode.nlink > 0) this.#events.changed('modified', inode.ino)
+  }
+
+  get #events(): EventReporter { return this.posix.watchers.events }
+
+  #changedAttributes(inode: Inode): void {
+    this.changed(inode)
+    this.#events.changed('attributes', inode.ino)
+  }
+
+  #created(at: { parent: Inode; name: Buffer }, inode: Inode): void {
+    this.#named(at)
+    this.#events.created(at.parent.ino, at.name, inode)
   }
 
   /** Of what is made. An ordinary user counts as the drive's creator, as on a mount (mount/idmap.ts). */
@@ -414,6 +439,7 @@ export class PathApi {
     await this.#ok(this.posix.unlink(parent.ino, name, inode.isDir), path)
     this.#named({ parent, name })
     this.changed(inode)
+    this.#events.removed(parent.ino, name, inode.ino, inode.isDir)
     return true
   }
 

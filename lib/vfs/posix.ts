@@ -102,7 +102,10 @@ export class Posix {
     this.watchers = new Watchers(host)
     this.systemFolder = new SystemFolder(host.tree)
     host.files.flushed.on((inode) => this.watchers.flushed(inode))
-    this.copies = new OpenCopies(host, (parent, name) => this.watchers.tell(null, (w) => w.entryChanged(parent, name, 0)))
+    this.copies = new OpenCopies(host, (parent, name) => {
+      this.watchers.tell(null, (w) => w.entryChanged(parent, name, 0))
+      this.watchers.events.rebound(parent, name)
+    })
   }
 
   /** Ops of other devices were applied, just now. */

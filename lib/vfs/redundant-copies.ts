@@ -167,6 +167,7 @@ export class RedundantCopies {
       const end = file.size
       await files.append(file, lines)
       posix.watchers.tell(null, (w) => w.inodeChanged(file.ino, end, 0))
+      posix.watchers.events.written(file.ino)
       await files.flush(open)
     } finally {
       files.release(open, true)
@@ -198,5 +199,6 @@ export class RedundantCopies {
       time: clock.now(),
     })
     posix.watchers.tell(null, (w) => w.entryChanged(place.parent, name))
+    posix.watchers.events.removed(place.parent, name, copy.ino, false)
   }
 }

@@ -3,6 +3,8 @@ import { isSame, seen, type ChangeSet } from '../tree/changes.js'
 import { S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { within } from '../util/wait.js'
+import { remoteEvents, type Rebinding } from './remote-events.js'
+import { EventReporter, type TreeEvent } from './tree-events.js'
 
 /** Longest wait for kernel cache invalidation after an API call. */
 const TOLD_MS = 500
@@ -24,6 +26,10 @@ export interface Watcher {
   merged?(from: number, to: number): void
   /** All writes to the file are in the tree, so its block count is exact from now on. */
   flushed?(inode: Inode): void
+  /** Describes the changes for programs that watch folders. Called after the other notifications about them. */
+  happened?: ((events: readonly TreeEvent[]) => void) | undefined
+  /** The drive is being closed. */
+  ended?(): void
   /** Resolves once the watcher has processed all notifications so far. */
   told?(): Promise<void>
 }
@@ -31,11 +37,22 @@ export interface Watcher {
 export class Watchers {
   /** Incremented whenever watchers are notified of a change. */
   count = 0
+  /** Reports the changes that this device makes other than through a mount. */
+  readonly events: EventReporter
   readonly #all = new Set<Watcher>()
   readonly #host: { readonly tree: Tree }
 
   constructor(host: { readonly tree: Tree }) {
     this.#host = host
+    this.events = this.eventsOf(() => null)
+  }
+
+  /** Returns a reporter for the changes of the watcher `by`, which is not told of them itself. */
+  eventsOf(by: () => Watcher | null): EventReporter {
+    return new EventReporter(this.#host, {
+      isHeard: () => this.isAny(by()),
+      report: (events) => this.#report(by(), events),
+    })
   }
 
   /** Returns a function that removes the watcher. */
@@ -59,6 +76,10 @@ export class Watchers {
     for (const w of this.#all) if (w !== by) what(w)
   }
 
+  close(): void {
+    for (const w of this.#all) w.ended?.()
+  }
+
   flushed(inode: Inode): void {
     for (const w of this.#all) w.flushed?.(inode)
   }
@@ -78,6 +99,7 @@ export class Watchers {
     if (this.#all.size === 0) return
     const { tree } = this.#host
     const { rows } = tree
+    const rebindings: Rebinding[] | undefined = [...this.#all].some((w) => w.happened) ? [] : undefined
     for (const [ino, old] of changes.inodes) {
       const to = old ? rows.resolve(ino) : ino
       if (to !== ino) this.tell(null, (w) => w.merged?.(ino, to))
@@ -88,6 +110,7 @@ export class Watchers {
         const now = rows.named(parent, key)
         if ((now?.ino ?? 0) === (old?.ino ?? 0)) continue
         const name = tree.openName(key, (now ?? old)!.name)
+        rebindings?.push({ dir: parent, name, was: old?.ino ?? 0, is: now?.ino ?? 0 })
         const before = old && changes.inodes.get(old.ino)
         const dir = before && (before.mode & S_IFMT) === S_IFDIR ? tree.get(old.ino) : undefined
         const moved = dir && dir.nlink > 0 ? dir.ino : 0
@@ -109,5 +132,10 @@ export class Watchers {
         this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }
+    if (rebindings) this.#report(null, remoteEvents(tree, changes, rebindings))
+  }
+
+  #report(by: Watcher | null, events: readonly TreeEvent[]): void {
+    for (const w of this.#all) if (w !== by) w.happened?.(events)
   }
 }

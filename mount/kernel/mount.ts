@@ -2,7 +2,7 @@
  * Mounts a file system through /dev/fuse: with mount(2) as root, with the setuid
  * helper fusermount3 as anyone else.
  *
- * Nothing here touches the mount itself, once it is there: a synchronous call of
+ * This thread never touches the mount itself, once it is there: a synchronous call of
  * ours into it would wait for ourselves.
  */
 import { promises as fs, openSync } from 'node:fs'
@@ -20,6 +20,7 @@ import { mountAsUser, unmountAsUser } from './fusermount.js'
 import { KernelNotifier } from './notify.js'
 import { MAX_WRITE } from './protocol.js'
 import { Readahead } from './readahead.js'
+import { KernelReplayer } from './replayer.js'
 import { Session, type SessionOptions } from './session.js'
 
 const MS_RDONLY = 1, MS_NOSUID = 2, MS_NODEV = 4, MS_NOEXEC = 8, MS_NOATIME = 1024
@@ -73,12 +74,16 @@ export async function mountKernel({ dir, below, operations, options, session: se
 
   let notifier!: KernelNotifier
   const session = new Session(operations, { writeback: opts.writeback, noflush: !opts.flush && !opts.cto, keepsNames: !opts.cto, ...sessionOptions }, () => notifier)
+  const replayer = new KernelReplayer({ path, device, allowOther: opts.allowOther }, session.replays, session.options.report)
+  // The kernel refuses replayed calls on a read-only mount. With its writeback cache, it would store their times in the drive.
+  const hasEvents = opts.events && !opts.readOnly && !opts.writeback
   let ended!: () => void
   const closed = new Promise<void>(resolve => (ended = resolve))
   let isOver = false
   const end = () => {
     isOver = true
     notifier.close()
+    replayer.close()
     session.abandon()
     connection.stop()
   }
@@ -91,7 +96,7 @@ export async function mountKernel({ dir, below, operations, options, session: se
     operations.destroy().catch(session.options.report).then(ended, ended)
   })
   if (device) connection.name(connectionOf(device))
-  notifier = new KernelNotifier(connection, connection, isRoot && device ? new Readahead(device, opts.readahead) : undefined)
+  notifier = new KernelNotifier(connection, connection, isRoot && device ? new Readahead(device, opts.readahead) : undefined, hasEvents ? replayer : undefined)
   session.attach(connection, connection.offset)
   try {
     await Promise.race([session.ready, closed.then(() => { throw fail('MOUNT_FAILED', `${path} was unmounted while it was being mounted`) })])
@@ -121,11 +126,11 @@ export async function mountKernel({ dir, below, operations, options, session: se
         throw fail('MOUNTPOINT_BUSY', `${path} was unmounted but is still in use; close the programs that use it`)
       }
       if (isRoot) {
-        const result = await native().unmount(path, lazy ? MNT_DETACH : 0)
+        const result = await replayer.paused(() => native().unmount(path, lazy ? MNT_DETACH : 0))
         if (result === -EBUSY) throw fail('MOUNTPOINT_BUSY', `${path} is in use; close the programs that use it, or unmount with --lazy`)
         if (result < 0 && result !== -EINVAL) throw fail('MOUNT_FAILED', `cannot unmount ${path}: ${errnoText(-result)}`)
       } else {
-        await unmountAsUser(path, lazy)
+        await replayer.paused(() => unmountAsUser(path, lazy))
       }
       if (!lazy && wait) await closed
     },

@@ -11,6 +11,7 @@
  * directories need repeated notifications.
  */
 import type { AddonReader } from '../../lib/file/addon-reads.js'
+import type { Replayer } from '../events/replay.js'
 import type { Notifier } from '../operations.js'
 import { EXPIRE_ONLY, Notify, OUT_HEADER, putU64 } from './protocol.js'
 import { Repeats } from './repeated-notifications.js'
@@ -35,7 +36,7 @@ export class KernelNotifier implements Notifier {
   /** One for all who wait: it goes on while there is anything, theirs included. */
   #draining: Promise<void> | undefined
 
-  constructor(queue: NotifyQueue, readonly addonReader?: AddonReader, readonly readahead?: Notifier['readahead']) {
+  constructor(queue: NotifyQueue, readonly addonReader?: AddonReader, readonly readahead?: Notifier['readahead'], readonly replayer?: Replayer) {
     this.#queue = queue
   }
 

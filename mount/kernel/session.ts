@@ -14,13 +14,14 @@
 import { isDfsError } from '../../lib/errors.js'
 import { Views } from '../../lib/util/views.js'
 import { EINTR, EINVAL, EIO, ENAMETOOLONG, ENOENT, ENOSYS, ERANGE, errnoOf } from '../errno.js'
-import { READ_IN_ADDON, type Caller, type Created, type Notifier, type Opened, type Operations, type Reply, type SetAttr } from '../operations.js'
+import { READ_IN_ADDON, type Attr, type Caller, type Created, type Notifier, type Opened, type Operations, type Reply, type SetAttr } from '../operations.js'
 import { DirentSink } from './dirents.js'
 import { attributes, copied, copied64, created, data, done, entry, lookedUp, missing, nameTtl, opened, openedDir, passing, size32, sought, statfs, xattr, type Encode } from './encode.js'
 import { NEWEST, negotiate, type Agreed } from './init.js'
 import { flushed, getLock, lockFound, released, setLock, type Lockers } from './lock-requests.js'
 import { Waiting, type Asked } from './pending-requests.js'
 import { PendingCall } from './interrupt.js'
+import { isPlaceholder, ReplayRequests } from './replay-requests.js'
 import {
   FSYNC_FDATASYNC, Fattr, GETATTR_FH, INIT_OUT, IN_HEADER, In, MAX_WRITE, OPEN_KILL_SUIDGID, OUT_HEADER, Op, PAGE,
   ROOT_ID, SETXATTR_ACL_KILL_SGID, WRITE_CACHE, WRITE_KILL_SUIDGID, getI64, getU64,
@@ -73,6 +74,7 @@ export class Session {
   readonly out = new Uint32Array(this.reply)
   readonly outBytes = Buffer.from(this.reply)
   readonly options: SessionOptions
+  readonly replays: ReplayRequests
   /** Whether closing a file is to wait for its content. */
   readonly #flushes: boolean
   readonly #operations: Operations
@@ -92,6 +94,7 @@ export class Session {
 
   constructor(operations: Operations, options: Partial<SessionOptions> = {}, makeNotifier?: () => Notifier) {
     this.#operations = operations
+    this.replays = new ReplayRequests(operations)
     this.options = { ...sessionDefaults, ...options }
     this.#flushes = !this.options.noflush
     this.#makeNotifier = makeNotifier
@@ -141,17 +144,24 @@ export class Session {
   }
 
   #dispatch(w: Uint32Array, b: number, lo: number, hi: number, length: number): number {
+    if (this.replays.claims(w, b)) {
+      this.header(lo, hi, 0)
+      const reply = this.replays.answer(this, { words: w, base: b, name: skip => this.#name(skip, length) })
+      if (reply !== undefined) return reply
+    }
     const ops = this.#operations
     const node = getU64(w, b + In.NODEID)
     const body = b + In.BODY
     switch (w[b + In.OPCODE]) {
-      case Op.LOOKUP:
-        return this.#answer(lo, hi, ops.lookup(node, this.#name(0, length), this.#caller()), lookedUp)
+      case Op.LOOKUP: {
+        const name = this.#name(0, length)
+        return this.#answer(lo, hi, ops.lookup(node, name, this.#caller()), this.replays.isContested(node, name) ? uncached : lookedUp)
+      }
       case Op.FORGET:
-        ops.forget(node, getU64(w, body))
+        this.#forget(node, getU64(w, body))
         return 0
       case Op.BATCH_FORGET:
-        for (let i = 0, at = body + 2; i < w[body]!; i++, at += 4) ops.forget(getU64(w, at), getU64(w, at + 2))
+        for (let i = 0, at = body + 2; i < w[body]!; i++, at += 4) this.#forget(getU64(w, at), getU64(w, at + 2))
         return 0
       case Op.GETATTR:
         return this.#answer(lo, hi, ops.getattr(node, w[body]! & GETATTR_FH ? getU64(w, body + 2) : undefined, this.#caller()), attributes)
@@ -265,6 +275,10 @@ export class Session {
   }
 
   // -- requests ------------------------------------------------------------------------------------------------------
+
+  #forget(node: number, nlookup: number): void {
+    if (!isPlaceholder(node)) this.#operations.forget(node, nlookup)
+  }
 
   #caller(): Caller {
     const w = this.#in
@@ -519,6 +533,7 @@ export class Session {
   }
 }
 
+const uncached: Encode<Attr> = (to, attr) => entry(to, Object.create(attr, { ttlSeconds: { value: 0 } }) as Attr)
 const openedCached: Encode<Opened> = (to, open) => opened(to, { ...open, directIo: false })
 const createdCached: Encode<Created> = (to, made) => created(to, { ...made, directIo: false })
 

@@ -10,7 +10,7 @@
  * Waiting requests fail with EIO, as on a timeout. EINTR would not work: programs that retry immediately would be in
  * their next request by the time the kernel freezes them.
  *
- *   calm       no request has waited for long
+ *   calm       no request has waited for long, and no change has been replayed
  *   watching   subscribed to logind, and holding an inhibitor
  *   sleeping   logind has announced a suspend: current and new waits fail until it reports that the machine is awake
  */
@@ -51,6 +51,7 @@ export class SleepWatch {
   #inhibitor: ChildProcess | undefined
   #awake: NodeJS.Timeout | undefined
   #quiet: NodeJS.Timeout | undefined
+  readonly #postponed: (() => void)[] = []
 
   constructor(options: Partial<SleepOptions> = {}) {
     this.#options = { patienceMs: 1000, calmMs: 60_000, longestMs: 60_000, ...options }
@@ -72,12 +73,25 @@ export class SleepWatch {
     }
   }
 
+  /**
+   * Call this before each short call that this process makes on its own mount. Starts watching, and returns a promise
+   * if the call must wait until the machine is awake again.
+   */
+  whenAwake(): Promise<void> | undefined {
+    if (this.#state === 'sleeping') return new Promise((resolve) => this.#postponed.push(resolve))
+    this.#lastMs = performance.now()
+    if (this.#state === 'calm') this.#watch()
+    this.#look()
+    return undefined
+  }
+
   close(): void {
     clearTimeout(this.#awake)
     clearTimeout(this.#quiet)
     this.#unwatch()
     this.#release()
     this.#state = 'calm'
+    for (const resume of this.#postponed.splice(0)) resume()
   }
 
   /** Checks the waits periodically, as long as there are any or the state is 'watching'. */
@@ -132,6 +146,7 @@ export class SleepWatch {
       if (this.#state !== 'sleeping') return
       this.#state = 'watching'
       for (const wait of this.#waits) clearTimeout(wait.timer)
+      for (const resume of this.#postponed.splice(0)) resume()
       this.#inhibit()
       return this.#look()
     }

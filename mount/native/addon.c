@@ -2,6 +2,7 @@
  * Entry point of the addon: plain C against Node-API and libuv, both of which node exports.
  * Each module has a header of its own, and includes only the headers of the modules that it uses.
  */
+#include "replay.h"
 #include "seal.h"
 #include "send.h"
 #include "session.h"
@@ -27,5 +28,6 @@ NAPI_MODULE_INIT() {
   system_init(env, exports);
   seal_init(env, exports);
   send_init(env, exports);
+  replay_init(env, exports);
   return exports;
 }

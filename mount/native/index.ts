@@ -49,6 +49,11 @@ export interface Native {
   socketPair(): [number, number] | number
   /** The descriptor that was sent over `socket` (SCM_RIGHTS); does not wait. */
   receiveFd(socket: number): number
+  /**
+   * Starts the thread of replay.c, which serves the commands on `socket` until its other end is closed. The thread first
+   * sends its id, or a negated errno. The caller closes `socket` after that.
+   */
+  replayOn(socket: number): number
   close(fd: number): number
   /** fallocate(2). mode: 0, or a sum of FALLOC_FL_KEEP_SIZE 1, PUNCH_HOLE 2, ZERO_RANGE 16. Blocks this thread. */
   fallocate(fd: number, mode: number, offset: number, length: number): number

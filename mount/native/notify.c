@@ -104,8 +104,7 @@ static message *next(worker *w) {
   return NULL;
 }
 
-/* Closes all descriptors in this thread's own table except `fd`. */
-static void close_others(int fd) {
+void close_others(int fd) {
   bool done = syscall(SYS_close_range, (unsigned)fd + 1, ~0U, 0U) == 0;
   if (done && fd > 0) done = syscall(SYS_close_range, 0U, (unsigned)fd - 1, 0U) == 0;
   if (done) return;

@@ -12,3 +12,5 @@ int64_t notifier_push(notifier *n, uint32_t key, const void *message, size_t len
 int64_t notifier_pending(notifier *n);
 /* Drops the queued messages. A write may block for long, so the threads end by themselves and free the notifier. */
 void notifier_stop(notifier *n);
+/* Closes all descriptors except `fd`. The calling thread must have a descriptor table of its own. */
+void close_others(int fd);

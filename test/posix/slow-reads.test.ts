@@ -5,11 +5,14 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Drive, OpenOptions } from '../../lib/drive.js'
 import { Filesystem } from '../../mount/filesystem.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { sleepWatch } from '../../mount/kernel/sleep.js'
+import { need } from '../helpers/programs.js'
+import { until } from '../helpers/until.js'
+import { Watching } from '../helpers/watching.js'
 import { driveElsewhere, type Elsewhere } from '../helpers/elsewhere.js'
 import { ended, mountpoint } from '../helpers/memmount.js'
 import { sleep } from '../helpers/run.js'
@@ -90,6 +93,23 @@ test('before the machine sleeps, what waits for other devices ends: nobody in su
   t.is(await Promise.race([after.done, sleep(1500)]), undefined, 'awake: it waits again')
   hurry(source)
   t.alike((await after.done).out, content)
+})
+
+test('no change is replayed while the machine goes to sleep', { timeout: 60_000 }, async (t) => {
+  need('inotifywait')
+  const { drive, path } = await setUp(t, Buffer.from('1'))
+  sleepWatch.close()
+  const bus = await fakeBus(t)
+  const watching = await Watching.inotify(t, [dirname(path)])
+  await drive.mkdir('/before')
+  await Promise.all([watching.before('/before'), bus.matched])
+  bus.say(true)
+  await until('the suspend is announced', () => sleepWatch.whenAwake() !== undefined)
+  await drive.mkdir('/asleep')
+  await sleep(200)
+  t.absent(watching.has('/asleep'))
+  bus.say(false)
+  t.alike(await watching.before('/asleep'), [], 'its event comes afterwards')
 })
 
 /** The system's message bus, as far as it is asked, with a systemd-logind that says when the machine goes to sleep. */

@@ -1,19 +1,22 @@
-/** The start of `drive.fs.watch`, on a drive whose clock differs from the program's. */
+/** The start of `drive.fs.watch` when it has to poll, on a drive whose clock differs from the program's. */
 import test, { type Assert } from 'brittle'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DriveApi, Path } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
+import { fail } from '../../lib/errors.js'
 import { fsOf } from '../../lib/node-fs/drive-fs.js'
 import { scratchDir } from '../helpers/scratch.js'
 
 const SCAN_MS = 50
 
 /** A drive with the file /w/old. Its `fs` sees ctimes that are `aheadMs` late, and takes a while to list a folder. */
-async function watched(t: Assert, aheadMs: number) {
+async function watched(t: Assert, aheadMs: number, isPolled = true) {
   const drive = await Drive.create(join(scratchDir(t), 'store'))
   t.teardown(() => drive.close())
-  const slow: Pick<DriveApi, 'stat' | 'opendir'> = {
+  const slow: Pick<DriveApi, 'stat' | 'opendir' | 'watch'> = {
+    // An older daemon refuses the call.
+    watch: (path) => (isPolled ? Promise.reject(fail('EOPNOTSUPP', 'too old')) : drive.watch(path)),
     async stat(path: Path) {
       const stats = await drive.stat(path)
       return { ...stats, ctimeMs: stats.ctimeMs + aheadMs }
@@ -69,7 +72,7 @@ for (const aheadMs of [-60_000, 2, 60_000]) {
 }
 
 test('watch reports an entry that is created through the drive right after its start', async (t) => {
-  const { drive, eventsOf } = await watched(t, -2)
+  const { drive, eventsOf } = await watched(t, -2, false)
   t.ok((await eventsOf(() => drive.mkdir('/w/new'))).includes('rename new'))
 })
 

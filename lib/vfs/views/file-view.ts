@@ -278,8 +278,10 @@ export class FileView {
   #drop(): void {
     const clones = [...this.clones.values()]
     if (clones.length > 0 || this.isRedirected) this.tellNames()
+    const original = this.clones.get('')?.of?.inode
     for (const suffix of [...this.clones.keys()]) this.setClone(suffix, undefined)
     this.isDiverged = false
+    if (original) this.#host.posix.watchers.events.written(original.ino)
     for (const { inode } of clones) if (inode.flags & NEVER_LINKED) this.#host.posix.forget(inode.ino)
   }
 

@@ -263,6 +263,7 @@ export class ViewTree {
   /** Notifies the mounts that a name has changed. */
   #changed(place: Place): Place {
     this.#host.posix.watchers.tell(null, (w) => w.entryChanged(place.dir, place.name))
+    this.#host.posix.watchers.events.rebound(place.dir, place.name)
     return place
   }
 
