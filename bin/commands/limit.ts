@@ -6,6 +6,7 @@ import { parseSize } from '../amounts.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { writeJson, writeLine } from '../output.js'
 import { limitsText, meteredText } from '../traffic-text.js'
+import { withTraffic } from '../with-traffic.js'
 
 type Options = GlobalOptions & {
   up?: string
@@ -51,8 +52,7 @@ Examples:
           metered: options.metered,
         }
         const isChange = Object.values(limits).some((value) => value !== undefined)
-        const drive = await context.drive()
-        const traffic = await (isChange ? drive.setLimits(limits) : drive.traffic())
+        const traffic = await withTraffic(context, (device) => (isChange ? device.setLimits(limits) : device.traffic()))
         if (options.json) return writeJson(traffic)
         const text = [
           `Limits:  ${limitsText(traffic) ?? 'none'}`,

@@ -1,9 +1,10 @@
 import type { Command } from 'commander'
+import { MAX_PAUSE_MS } from '../../lib/limits.js'
 import { pauseText } from '../../lib/status/pause-text.js'
 import { parseSpan } from '../amounts.js'
 import { run, usage, type GlobalOptions } from '../context.js'
 import { writeJson } from '../output.js'
-import { MAX_PAUSE_MS } from '../../lib/limits.js'
+import { withTraffic } from '../with-traffic.js'
 
 type Options = GlobalOptions & { for?: string; json?: boolean }
 
@@ -30,7 +31,7 @@ Examples:
         const forMs = options.for === undefined ? undefined : parseSpan('--for', options.for)
         if (forMs !== undefined && forMs > MAX_PAUSE_MS)
           throw usage(`--for expects at most one year, not '${options.for}'; omit it to pause until dfs resume`)
-        const traffic = await (await context.drive()).pause({ forMs })
+        const traffic = await withTraffic(context, (device) => device.pause({ forMs }))
         if (options.json) return writeJson(traffic)
         context.say(`${pauseText(traffic)}. Run dfs resume to continue${forMs === undefined ? '' : ' sooner'}.`)
       }),

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { run, type GlobalOptions } from '../context.js'
 import { writeJson } from '../output.js'
+import { withTraffic } from '../with-traffic.js'
 
 type Options = GlobalOptions & { json?: boolean }
 
@@ -20,9 +21,10 @@ Examples:
     )
     .action((options: Options) =>
       run(command, async (context) => {
-        const drive = await context.drive()
-        const { pausedBy } = await drive.traffic()
-        const traffic = await drive.resume()
+        const [{ pausedBy }, traffic] = await withTraffic(context, async (device) => [
+          await device.traffic(),
+          await device.resume(),
+        ])
         if (options.json) return writeJson(traffic)
         if (pausedBy === null) return context.say('Background transfers were not paused.')
         context.say(`Resumed background transfers${traffic.isMetered ? ', although the connection is metered' : ''}.`)
