@@ -1,20 +1,25 @@
-/** Converting a folder loses nothing if the daemon is killed or the disk is full. */
+/** Converting a folder loses nothing if the process is killed or the disk is full. */
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'brittle'
+import { fileURLToPath } from 'node:url'
+import test, { type Assert } from 'brittle'
 import { Client } from '../../lib/client/client.js'
-import { localPaths } from '../helpers/local-folders.js'
+import { Drive } from '../../lib/drive.js'
+import { localPaths, readLocal } from '../helpers/local-folders.js'
 import { IS_LONG } from '../helpers/long.js'
-import { isAlive, kill, withMount, type TestMount } from '../helpers/mount.js'
-import { must, run, sleep } from '../helpers/run.js'
-import { codeOf } from '../helpers/scratch.js'
+import { must, run } from '../helpers/run.js'
+import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
-import { until } from '../helpers/until.js'
+import { writeFiles } from '../helpers/snapshots.js'
 
-const LONG = { timeout: 600_000 }
+const LONG = { timeout: IS_LONG ? 1_500_000 : 120_000 }
 const AS_ROOT = { ...LONG, skip: process.getuid!() !== 0 }
-const ROUNDS = IS_LONG ? 40 : 2
+const CHILD = fileURLToPath(new URL('local-folders-child.js', import.meta.url))
+const CONVERSIONS = ['makeLocal', 'shareLocal'] as const
+const NAMES = ['a', 'b', 'c']
+
+type Conversion = (typeof CONVERSIONS)[number]
 
 async function fill(dir: string, files: number, bytesEach: number): Promise<string> {
   mkdirSync(dir, { recursive: true })
@@ -29,47 +34,49 @@ function digest(dir: string): string {
   return hash.digest('hex')
 }
 
-async function connect(mount: TestMount): Promise<Client> {
-  return (await Client.connect(mount.store!))!
+/** Returns what the kill has left besides the complete folder, or undefined if the conversion ended before `step`. */
+async function killed(t: Assert, convert: Conversion, step: number, committed: string): Promise<string | undefined> {
+  const store = scratchDir(t)
+  let drive = await Drive.create(store)
+  await writeFiles(drive, Object.fromEntries(NAMES.map((name) => [`/d/${name}`, name])))
+  if (convert === 'shareLocal') await drive.makeLocal('/d')
+  await drive.close()
+  const { code, signal, stderr } = await run(process.execPath, [CHILD, store, convert, String(step), committed])
+  if (code !== 0 && signal !== 'SIGKILL') throw new Error(stderr)
+  drive = await Drive.open(store)
+  try {
+    await drive.gc()
+    const paths = await localPaths(drive)
+    const isLocal = paths.includes('/d')
+    const read = (name: string) => (isLocal ? readLocal(drive, '/d', name) : drive.fs.readFile(`/d/${name}`, 'utf8'))
+    t.alike(
+      await Promise.all(NAMES.map(read)),
+      NAMES,
+      `${convert}, step ${step}, after a commit of the ${committed} store`,
+    )
+    t.alike((await drive.fsck({ data: true })).problems, [])
+    const shared = await drive.fs.readdir('/')
+    t.ok(shared.length === 0 || shared.join() === 'd', 'no partial copy stays')
+    if (signal !== 'SIGKILL') return undefined
+    return isLocal && shared.length > 0 ? 'both' : paths.includes('/d orphaned') ? 'orphan' : 'nothing'
+  } finally {
+    await drive.close()
+  }
 }
 
-test('kill -9 during make and share leaves the whole folder under its name', LONG, async (t) => {
-  const mount = await withMount(t)
-  const folder = join(mount.dir, 'd')
-  const expected = await fill(folder, 300, 5000)
-  for (let round = 0; round < ROUNDS; round++) {
-    let client = await connect(mount)
-    const pid = await mount.pid()
-    const isLocal = (await localPaths(client)).includes('/d')
-    if (isLocal !== (round % 2 === 1)) await (isLocal ? client.shareLocal('/d') : client.makeLocal('/d'))
-    // From the end of the copy on: that is when the names change.
-    const delayMs = Math.random() * 40
-    await new Promise<void>((resolve, reject) => {
-      const convert = round % 2 === 1 ? 'shareLocal' : 'makeLocal'
-      client[convert]('/d', {}, ({ done, total }) => done === total && resolve()).then(() => resolve(), reject)
-    })
-    await sleep(delayMs)
-    kill(pid)
-    await until('the daemon is dead', () => !isAlive(pid))
-    await client.close()
-    await mount.mount()
-    t.is(digest(folder), expected, `round ${round}, after ${Math.round(delayMs)} ms`)
+test('kill -9 while the original is being removed leaves the whole folder under its name', LONG, async (t) => {
+  t.is(await killed(t, 'makeLocal', 11, 'shared'), 'both')
+  t.is(await killed(t, 'shareLocal', 11, 'local'), 'orphan')
+})
 
-    rmSync(`${folder} (shared)`, { recursive: true, force: true })
-    client = await connect(mount)
-    for (const { id, isOrphaned } of (await client.localFolders()).folders) if (isOrphaned) await client.deleteLocal(id)
-    await until('partial copies are gone', async () => {
-      const { files, local } = await client.status()
-      return files + (local?.files ?? 0) === 300
-    })
-    t.alike((await client.fsck({ data: true })).problems, [])
-    await client.close()
-  }
+test('so does kill -9 at any other step of a conversion', { ...LONG, skip: !IS_LONG }, async (t) => {
+  for (const convert of CONVERSIONS)
+    for (const committed of ['shared', 'local']) for (let step = 1; await killed(t, convert, step, committed); step++);
 })
 
 test('on a full disk, make and share fail and change nothing', AS_ROOT, async (t) => {
   const mount = await onSmallDisk(t, 'tmpfs', 200)
-  const client = await connect(mount)
+  const client = (await Client.connect(mount.store!))!
   t.teardown(() => client.close(), { order: -1 })
   const [folder, filler] = [join(mount.dir, 'd'), join(mount.disk, 'filler')]
   const fillDisk = async (leftMib: number): Promise<void> => {
@@ -78,7 +85,7 @@ test('on a full disk, make and share fail and change nothing', AS_ROOT, async (t
     await run('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M'])
     await must('truncate', ['-s', `-${leftMib}M`, filler])
   }
-  for (const convert of ['makeLocal', 'shareLocal'] as const) {
+  for (const convert of CONVERSIONS) {
     // New data each time, because a store does not write the chunks that it still has.
     const expected = await fill(folder, 8, 2 << 20)
     for (const leftMib of [0, 10, 24]) {

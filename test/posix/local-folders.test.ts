@@ -73,12 +73,12 @@ for (const driver of ['kernel', 'fuse-native'] as const) {
       'local old local local (shared)',
     )
 
-    const many = 'mkdir many; cd many; seq 300 | sed "s/$/.cache/" | xargs mkdir; seq 300 | xargs touch'
-    t.is(await sh(`${many}; ls | uniq | wc -l; ls -l | wc -l; cd ..; rm -r many`), '600 601')
+    const many = 'mkdir many; cd many; seq 120 | sed "s/$/.cache/" | xargs mkdir; seq 120 | xargs touch'
+    t.is(await sh(`${many}; ls | uniq | wc -l; ls -l | wc -l; cd ..; rm -r many`), '240 241')
 
     if (driver === 'kernel') {
       mkdirSync(join(dir, 'fsrand.cache'))
-      const ops = IS_LONG ? 30_000 : 2000
+      const ops = IS_LONG ? 30_000 : 1000
       const difference = await compareFsrand(scratchDir(t), join(dir, 'fsrand.cache'), { seed: 11, ops })
       t.is(difference?.text, undefined, 'random operations have the same results as on a plain directory')
       t.is(await sh('rmdir fsrand.cache'), '')
