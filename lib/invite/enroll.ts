@@ -10,7 +10,15 @@ import type { Feature } from '../replica/members/features.js'
 import type { Settings } from '../tree/settings.js'
 
 /** Every version of dfs that can take an invitation knows these. */
-const FEATURES_OF_INVITED: readonly Feature[] = ['append', 'locks', 'saves', 'history', 'snapshots', 'removal']
+const FEATURES_OF_INVITED: readonly Feature[] = [
+  'append',
+  'locks',
+  'saves',
+  'history',
+  'snapshots',
+  'removal',
+  'hashes',
+]
 
 export interface EnrollHost extends MemberKeysHost {
   readonly members: Members

@@ -21,7 +21,10 @@ import { Tree, type TreeSealer } from '../tree/tree.js'
 interface Split {
   seq: number
   firstOp: number
-  inos: ReadonlySet<number>
+  /** Whether an inode of this log may have been created after `seq`. */
+  isCreated(ino: number): boolean
+  /** False if the other devices may have some of the ops from `firstOp` on. */
+  isExact: boolean
 }
 
 export class FormerIndex {
@@ -81,21 +84,38 @@ export class FormerIndex {
   /** Notes where a former log diverges from the copy that the other devices have. */
   #compare(inc: number): void {
     const known = this.#replica.log.find(this.log.incarnationId(inc))
-    let seq = known < 0 ? undefined : lastCommon({ log: this.log, inc }, { log: this.#replica.log, inc: known })
-    // The others have dropped the entries needed to compare. Use a fork found earlier, or the last entry of our own log
-    // that they were known to have.
-    const parted = seq === undefined && known >= 0 ? this.#forks.partedAt(this.log.incarnationId(inc)) : undefined
-    if (parted !== undefined) seq = Math.max(this.log.head(inc).first, parted) - 1
-    else if (seq === undefined && known >= 0 && this.isOwn(inc)) {
-      const id = this.log.incarnationId(inc)
-      seq = Math.max(this.log.head(inc).first - 1, Math.min(this.#forks.sharedUpTo(id), this.#forks.limitOf(id)))
-    }
-    if (seq === undefined || seq >= Math.min(this.log.head(inc).seq, this.#replica.log.head(known).seq)) return
+    if (known < 0) return
+    const { first, seq: last } = this.log.head(inc)
+    const end = Math.min(last, this.#replica.log.head(known).seq)
+    const { same, differs } = lastCommon({ log: this.log, inc }, { log: this.#replica.log, inc: known })
+    if (same === end) return
+    // Without the entry where the histories part, any number of this log may mean something else.
+    if (differs !== undefined && (differs < first || (same > 0 && same < first - 1)))
+      return void this.splits.set(inc, { seq: first - 1, firstOp: 1, isCreated: () => true, isExact: false })
+    const isExact = differs === same + 1
+    // An entry of ours that may be shared is reapplied, because a needless copy is better than a lost change.
+    const shared =
+      isExact || (same > 0 && (differs !== undefined || this.isOwn(inc))) ? same : this.#guess(inc, differs)
+    const seq = Math.max(first - 1, shared)
+    if (seq >= end) return
     const inos = new Set<number>()
-    for (let s = seq + 1; s <= this.log.head(inc).seq; s++) {
+    for (let s = seq + 1; s <= last; s++) {
       for (const op of this.log.ops(inc, s)) if (op.type === 'create') inos.add(op.ino)
     }
-    this.splits.set(inc, { seq, firstOp: headerIn(this.log.stored(inc, seq + 1, 1)[0].signed).firstOp, inos })
+    const { firstOp } = headerIn(this.log.stored(inc, seq + 1, 1)[0].signed)
+    this.splits.set(inc, { seq, firstOp, isCreated: (ino) => inos.has(ino), isExact })
+  }
+
+  /**
+   * The last shared entry of a log whose hashes do not show it, because an older version of dfs dropped them. This is
+   * the entry before a fork that was found earlier, or the last entry of our own log that others were known to have.
+   */
+  #guess(inc: number, differs = Infinity): number {
+    const id = this.log.incarnationId(inc)
+    const parted = this.#forks.partedAt(id)
+    if (parted !== undefined) return Math.min(parted, differs) - 1
+    const confirmed = this.isOwn(inc) ? Math.min(this.#forks.sharedUpTo(id), this.#forks.limitOf(id)) : Infinity
+    return differs <= confirmed && differs < Infinity ? 0 : confirmed
   }
 
   /** Whether an incarnation of the former index belongs to this device. */
@@ -112,7 +132,7 @@ export class FormerIndex {
 
   /** The inode of the new index for a former inode number, if it still has a name. */
   now(ino: number): Inode | undefined {
-    const n = this.splits.get(Math.floor(ino / INO_HIGH))?.inos.has(ino) ? undefined : this.number(ino)
+    const n = this.splits.get(Math.floor(ino / INO_HIGH))?.isCreated(ino) ? undefined : this.number(ino)
     const inode = n === undefined ? undefined : this.#replica.tree.get(n)
     return inode && inode.nlink > 0 ? inode : undefined
   }

@@ -20,7 +20,10 @@ export interface ReapplyParts {
   now: Tree
   /** Id of an incarnation by its index in the former log. */
   incarnationId(index: number): Buffer
-  /** Other devices know incarnations that the former log does not, so one of them may be a copy of this device. */
+  /**
+   * Other devices may have some of the appends already. They know incarnations that the former log does not, and one of
+   * those may be a copy of this device. Or it is uncertain where the two histories of a log part.
+   */
   mayHaveCopies: boolean
   /** Whether the op was recovered after a crash. If this store is a copy, the original has recovered the op too. */
   isRecovered(id: number): boolean

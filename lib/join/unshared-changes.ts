@@ -85,6 +85,7 @@ export class UnsharedChanges {
       const known = this.#replica.log.find(this.#old.log.incarnationId(inc))
       const head = this.#old.log.head(inc)
       const common = this.#old.splits.get(inc)?.seq ?? (known < 0 ? 0 : this.#replica.log.head(known).seq)
+      if (this.#old.isOwn(inc) && head.first > 1) this.#gatherDroppedNames(inc)
       for (let s = Math.max(head.first, common + 1); s <= seq; s++) {
         const { firstOp } = headerIn(this.#old.log.stored(inc, s, 1)[0].signed)
         this.#old.log.ops(inc, s).forEach((op, i) => {
@@ -110,6 +111,25 @@ export class UnsharedChanges {
         : !this.#old.isThere(version) && this.#old.isOwn(Math.floor(version / INO_HIGH))
       if (isOwn || this.#old.tree.rows.allExtents(ino).every((e) => this.#old.chunks.get(e.chunk)!.seg !== ELSEWHERE))
         this.#touch(ino)
+    }
+  }
+
+  /**
+   * A device that has set all others aside drops entries that they never received. Their names are found in the tree,
+   * like their content. Their removals and changes of attributes leave no trace, and are not reapplied.
+   */
+  #gatherDroppedNames(inc: number): void {
+    const [kept] = this.#old.log.stored(inc, this.#old.log.head(inc).first, 1)
+    const firstKept = inc * INO_HIGH + (kept ? headerIn(kept.signed).firstOp : INO_HIGH)
+    if (kept && this.#old.isThere(firstKept - 1)) return
+    const names = this.#old.db.sql
+      .prepare('SELECT ino, abs(op) FROM dentry WHERE abs(op) >= ? AND abs(op) < ?')
+      .raw(true)
+    for (const [ino, op] of names.all(inc * INO_HIGH, firstKept) as [number, number][]) {
+      if (this.#old.isThere(op)) continue
+      const touched = this.#touch(ino)
+      touched.isNamed = true
+      touched.isCreated ||= !this.#old.now(ino)
     }
   }
 

@@ -10,6 +10,7 @@ import type { Database, Statement } from '../store/index/database.js'
 import { fail } from '../errors.js'
 import { decodeOp, type InodeCodec, type Op } from './ops.js'
 import { Reader } from '../util/codec.js'
+import { DroppedHashes } from './dropped-hashes.js'
 import { entryAad, entryHash, hashOf, headerIn, type EntryHeader } from './entry.js'
 
 /**
@@ -39,6 +40,7 @@ export interface EntrySealer {
 }
 
 export class Log {
+  readonly dropped: DroppedHashes
   readonly #db: Database
   readonly #sealer: EntrySealer
   readonly #insert: Statement
@@ -53,6 +55,7 @@ export class Log {
   constructor(db: Database, sealer: EntrySealer) {
     this.#db = db
     this.#sealer = sealer
+    this.dropped = new DroppedHashes(db)
     this.#insert = db.sql.prepare('INSERT INTO log VALUES (?,?,?,?,?)') as unknown as Statement
     this.#hashAt = db.sql.prepare('SELECT hash FROM log WHERE inc = ? AND seq = ?').raw(true) as unknown as Statement
     this.#setHead = db.sql.prepare('INSERT OR REPLACE INTO log_head VALUES (?,?,?,?,?)') as unknown as Statement
@@ -204,6 +207,7 @@ export class Log {
       first = r.seq + 1
     }
     if (first === head.first) return
+    this.dropped.keep(inc, head.first, first)
     this.#db.sql.prepare('DELETE FROM log WHERE inc = ? AND seq < ?').run(inc, first)
     const next = { ...head, first, bytes }
     this.#heads.set(inc, next)

@@ -448,7 +448,7 @@ export class Replica {
     if (!keys.canWrite) throw fail('KEY_KIND', 'creating a snapshot requires the full key')
     this.share()
     this.journal.commit()
-    const source = new SnapshotSource(db.reader())
+    const source = new SnapshotSource(db.reader(), this.settings.hasBegun('hashes'))
     try {
       const id = Buffer.alloc(SNAPSHOT_ID_BYTES)
       sodium.randombytes_buf(id)

@@ -39,6 +39,7 @@ export const FEATURES = {
   pause: 'telling other devices of a pause',
   /** Never begins: it only tells which devices follow the patterns. */
   local: 'folders that stay on one device',
+  hashes: 'recovering the changes of restored devices',
 } as const
 
 export type Feature = keyof typeof FEATURES

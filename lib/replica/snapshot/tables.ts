@@ -10,6 +10,7 @@
 import type Sqlite from 'better-sqlite3'
 import { fail } from '../../errors.js'
 import { Reader, Writer } from '../../util/codec.js'
+import { DroppedHashes, SHORT_HASH_BYTES } from '../../log/dropped-hashes.js'
 import { S_IFDIR, S_IFMT } from '../../log/fields.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
 import type { Database } from '../../store/index/database.js'
@@ -69,6 +70,10 @@ export const TABLES: Table[] = [
   { name: 'stamp', columns: ['height', 'n', 'ino', 'version', 'stamp'], query: 'SELECT height,n,ino,version,stamp FROM stamp' },
   { name: 'record_file', columns: ['op', 'key', 'name', 'height', 'gone'], query: 'SELECT op,key,name,height,gone FROM record_file' },
   { name: 'record', columns: ['file', 'n', 'op', 'data', 'height'], query: 'SELECT file,n,op,data,height FROM record' },
+  {
+    name: 'dropped_hash', columns: ['inc', 'seq', 'hash'],
+    query: `SELECT inc,seq,hash FROM dropped_hash UNION ALL SELECT l.inc,l.seq,substr(l.hash,1,${SHORT_HASH_BYTES}) FROM log l WHERE l.seq < ifnull(${LOG_FROM}, l.seq + 1)`,
+  },
 ]
 
 /** Rows that are read in one turn of the loop: some milliseconds. */
@@ -79,12 +84,14 @@ const ROWS_SHARE = 0.6
 /** A consistent read of the index as it was committed when this was made. Close it. */
 export class SnapshotSource {
   readonly #sql: Sqlite.Database
+  readonly #withHashes: boolean
   /** About what `rows` will give. */
   readonly totalBytes: number
 
-  /** `sql`: a connection of its own (Database.reader), closed with this. */
-  constructor(sql: Sqlite.Database) {
+  /** `sql`: a connection of its own (Database.reader), closed with this. `withHashes`: all members know the table `dropped_hash`. */
+  constructor(sql: Sqlite.Database, withHashes = false) {
     this.#sql = sql
+    this.#withHashes = withHashes
     this.#sql.pragma('temp_store = MEMORY')
     this.#sql.exec('BEGIN')
     // Counting rows would take as long as reading them.
@@ -99,6 +106,7 @@ export class SnapshotSource {
   *rows(): Generator<{ table: number; rows: Buffer }> {
     const w = new Writer(ROWS_BYTES + 65536)
     for (let table = 0; table < TABLES.length; table++) {
+      if (TABLES[table]!.name === 'dropped_hash' && !this.#withHashes) continue
       for (const row of this.#sql.prepare(TABLES[table]!.query).raw(true).iterate() as Iterable<unknown[]>) {
         for (const v of row) putValue(w, v)
         if (w.length < ROWS_BYTES) continue
@@ -126,11 +134,13 @@ export class SnapshotSink {
   readonly #insert
 
   constructor(db: Database) {
+    DroppedHashes.createTable(db)
     this.#insert = TABLES.map((t) => db.sql.prepare(`INSERT OR REPLACE INTO ${t.name}(${t.columns.map((c) => `"${c}"`).join(',')}) VALUES (${t.columns.map(() => '?').join(',')})`))
   }
 
   /** Empties the tables: what an earlier attempt has left. */
   static clear(db: Database): void {
+    DroppedHashes.createTable(db)
     for (const t of TABLES) db.sql.exec(t.name === 'meta' ? `DELETE FROM meta WHERE key IN (${META_LIST})` : `DELETE FROM ${t.name}`)
   }
 
@@ -173,6 +183,7 @@ const NONSENSE: [what: string, query: string][] = [
   ['an extent is malformed or refers to missing data', "SELECT 1 FROM extent e WHERE NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = e.chunk) OR NOT EXISTS (SELECT 1 FROM inode i WHERE i.ino = e.ino)"],
   ['an append record is malformed', "SELECT 1 FROM appended WHERE typeof(op) != 'integer' OR typeof(off) != 'integer' OR typeof(len) != 'integer' OR typeof(root) != 'integer' OR off < 0 OR len < 1 OR root < 0"],
   ['a chunk record is malformed', "SELECT 1 FROM chunk WHERE typeof(id) != 'blob' OR length(id) != 32 OR typeof(h) != 'blob' OR length(h) != 32 OR typeof(len) != 'integer' OR len < 1"],
+  ['the hash of a dropped entry is malformed', `SELECT 1 FROM dropped_hash WHERE typeof(seq) != 'integer' OR seq < 1 OR typeof(hash) != 'blob' OR length(hash) != ${SHORT_HASH_BYTES}`],
   ['a log record is malformed', "SELECT 1 FROM log_head l WHERE typeof(seq) != 'integer' OR typeof(hash) != 'blob' OR length(hash) != 32 OR NOT EXISTS (SELECT 1 FROM incarnation i WHERE i.idx = l.inc)"],
 ]
 

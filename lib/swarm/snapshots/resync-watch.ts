@@ -156,7 +156,12 @@ export class AnewWatch {
 
   /** Somebody with the other history who can give it. */
   #apartFrom(): [Peer, LogName] | undefined {
-    return [...this.#others].find(([peer]) => this.isWriter(peer))
+    return [...this.#others].find(([peer]) => this.isWriter(peer) && !this.#isLeftBehind(peer))
+  }
+
+  /** Whether a peer must resync because this device has set it aside. Yielding to it would make each wait for the other. */
+  #isLeftBehind(peer: Peer): boolean {
+    return this.#p.drive.replica.fencing?.isAway(this.#p.peers.get(peer)!.link.peer) === true && !this.#goesOnWithoutUs(peer)
   }
 
   #why(): string | undefined {

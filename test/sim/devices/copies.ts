@@ -74,6 +74,8 @@ async function copies(world: World): Promise<Result> {
     if (world.chance(0.8)) world.net.connectAll()
   })
   await world.run(20_000, () => world.devices.every((d) => d.live))
+  // These devices lack the part that begins features. Odd seeds run as a drive with an older member does.
+  if (world.seed % 2 === 0) world.devices[0].s.replica.settings.begin('hashes')
   const happens = new Copies(world, clones)
   const copying = world.between(8, 60)
   const crashes = world.chance(0.5) ? world.between(30, 300) : Infinity

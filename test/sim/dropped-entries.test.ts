@@ -1,0 +1,133 @@
+/** A resync keeps a device's changes, even if the entries that would identify them have been dropped from the logs. */
+import test from 'brittle'
+import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../lib/tree/inode.js'
+import type { SimDevice } from './devices/device.js'
+import { dump } from './devices/dump.js'
+import { World } from './devices/world.js'
+
+/** Entries that a device has received are acknowledged after a minute, and become final soon after that. */
+const FINAL_MS = 100_000
+
+function put(d: SimDevice, name: string, content = name): void {
+  const time = d.clock.now()
+  const attributes = { mode: S_IFREG | 0o644, uid: 1, gid: 1, rdev: 0, time }
+  if (d.lookup(ROOT_INO, name) === 0)
+    d.submit({ type: 'create', parent: ROOT_INO, name: Buffer.from(name), ino: d.newIno(), ...attributes })
+  const ino = d.lookup(ROOT_INO, name)
+  const base = d.s.replica.tree.get(ino)!.version
+  const parts = { chunks: [d.chunk(content)], pieces: [{ off: 0, len: 100, chunk: 0, coff: 0 }] }
+  d.submit({ type: 'content', ino, base, cut: 0, size: 100, ...parts, mtime: time, ctime: time })
+  d.s.replica.journal.commit()
+}
+
+function remove(d: SimDevice, name: string): void {
+  const ino = d.lookup(ROOT_INO, name)
+  d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from(name), ino, dir: false, time: d.clock.now() })
+}
+
+const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
+
+type Test = { teardown(fn: () => void): void }
+
+async function threeDevices(t: Test) {
+  const world = new World(1)
+  t.teardown(() => world.close())
+  const [ada, bob, cyd] = ['ada', 'bob', 'cyd'].map((name) => world.add(name))
+  const wait = (ms: number) => world.run(world.net.nowMs + ms)
+  ada.create()
+  for (const d of [bob, cyd]) d.boot()
+  world.net.every(500, () => world.net.connectAll())
+  await world.run(30_000, () => world.devices.every((d) => d.live))
+  await wait(3000)
+  ada.s.replica.settings.begin('hashes')
+  for (const name of ['kept', 'edited', 'removed']) put(ada, name)
+  await wait(3000)
+  return { world, wait, ada, bob, cyd }
+}
+
+/** Returns three devices. Ada and bob have just been put back to a state that cyd has long left behind. */
+async function restored(t: Test) {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  const backups = [ada, bob].map((d) => d.disk.copy())
+
+  put(ada, 'edited', 'second version')
+  remove(ada, 'removed')
+  for (const name of numbered('original', 40)) put(ada, name)
+  await wait(FINAL_MS)
+
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  for (const [i, d] of [ada, bob].entries()) {
+    d.crash(0)
+    d.putBack(backups[i])
+    d.boot()
+  }
+  await wait(3000)
+  return { world, wait, ada, bob, cyd }
+}
+
+test('changes after a restore survive a restart, although another restored device has confirmed them', async (t) => {
+  const { world, wait, ada, bob, cyd } = await restored(t)
+  for (const name of numbered('restored', 3)) put(ada, name)
+  await wait(10_000)
+  t.ok(bob.lookup(ROOT_INO, 'restored 2'), 'bob has accepted them')
+  ada.leave()
+  ada.boot()
+  await wait(10_000)
+
+  world.net.heal()
+  await wait(3 * FINAL_MS)
+  const expected = ['edited', 'kept', ...numbered('original', 40), ...numbered('restored', 3)].sort()
+  for (const d of [ada, bob, cyd]) t.alike(d.names(ROOT_INO), expected, `${d.name} has both histories, and no copies`)
+  t.alike(dump(ada), dump(cyd))
+})
+
+test('two histories that have set each other aside, and dropped the entry where they part, are merged', async (t) => {
+  const { world, wait, ada, bob, cyd } = await restored(t)
+  // Both sides set the other aside, so their entries become final.
+  for (let day = 0; day < 70; day++) {
+    world.warp(1)
+    if (day < 30) put(ada, `restored ${day}`)
+    for (const d of [bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
+    await wait(1000)
+  }
+  await wait(2 * FINAL_MS)
+  const { log, journal } = ada.s.replica
+  t.ok(log.head(journal.incarnation).first > 15, 'ada has dropped the first entries that she wrote after the restore')
+
+  world.net.heal()
+  await wait(4 * FINAL_MS)
+  for (const d of [ada, bob, cyd]) {
+    const names = d.names(ROOT_INO)
+    const missing = [...numbered('original', 40), ...numbered('restored', 30)].filter((name) => !names.includes(name))
+    t.alike(missing, [], `${d.name} has both histories`)
+    t.is(names.filter((name) => name.startsWith('kept')).length, 1, 'an unchanged file gets no copy')
+  }
+})
+
+test('names without content survive when a device that was on its own has dropped their entries', async (t) => {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  const made = { parent: ROOT_INO, uid: 1, gid: 1, rdev: 0, time: cyd.clock.now() }
+  cyd.submit({ type: 'create', ...made, name: Buffer.from('empty file'), ino: cyd.newIno(), mode: S_IFREG | 0o644 })
+  cyd.submit({ type: 'create', ...made, name: Buffer.from('empty folder'), ino: cyd.newIno(), mode: S_IFDIR | 0o755 })
+  const link = { name: Buffer.from('link'), target: Buffer.from('kept'), mode: S_IFLNK | 0o777 }
+  cyd.submit({ type: 'create', ...made, ...link, ino: cyd.newIno() })
+  const from = { parent: ROOT_INO, name: Buffer.from('edited'), ino: cyd.lookup(ROOT_INO, 'edited') }
+  const to = { newParent: ROOT_INO, newName: Buffer.from('renamed'), over: 0, exchange: false }
+  t.is(cyd.submit({ type: 'rename', ...from, ...to, time: made.time }), '')
+  remove(ada, 'removed')
+  for (let day = 0; day < 70; day++) {
+    world.warp(1)
+    for (const d of [ada, bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
+    await wait(1000)
+  }
+  await wait(2 * FINAL_MS)
+  const { log, journal } = cyd.s.replica
+  t.ok(log.head(journal.incarnation).first > 15, 'cyd has dropped the entries')
+
+  world.net.heal()
+  await wait(2 * FINAL_MS)
+  const diaries = ['diary of ada', 'diary of bob', 'diary of cyd']
+  for (const d of [ada, cyd])
+    t.alike(d.names(ROOT_INO), [...diaries, 'empty file', 'empty folder', 'kept', 'link', 'renamed'])
+})
