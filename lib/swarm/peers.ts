@@ -15,8 +15,8 @@ import { isDfsError } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { certify, type Certificate } from '../keys/certificate.js'
 import { Audit } from '../placement/audit.js'
-import { Backoff } from '../util/backoff.js'
-import { BoundedMap } from '../util/bounded-map.js'
+import { CutOff } from './cut-off.js'
+import { LogEnds } from './log-sync/log-ends.js'
 import { AnewWatch } from './snapshots/resync-watch.js'
 import { ChunkSwarm } from './chunks/chunk-swarm.js'
 import { ForkWatch } from './log-sync/fork-watch.js'
@@ -47,13 +47,8 @@ import { MemberGate } from './member-gate.js'
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
 /** Entries of our own that are pushed at a time. */
 const MAX_PUSHED = 64
-/** Who lied is not let in for so long, twice as long the next time, at most this long. */
-const FIRST_CUT_OFF_MS = 2000
-const MAX_CUT_OFF_MS = 3_600_000
 /** A store that goes on as another device compares its logs with those of others for so long at most; who does the same says nothing. */
 const COMPARE_MS = 10_000
-/** So many of them are remembered. */
-const MAX_LIARS = 1024
 const TOO_OLD = 'its version of dfs is too old for this drive'
 const NO_MESSAGE = 'it sent an invalid message'
 const FALSE_CERTIFICATE = 'it sent a certificate that the drive did not sign'
@@ -65,8 +60,7 @@ export class Peers {
   readonly #gate: MemberGate
   readonly #sync: LogSync
   readonly #peers = new Map<Peer, Connected>()
-  /** Who was cut off, the last one last. */
-  readonly #liars = new BoundedMap<Peer, { times: number; untilMs: number }>(MAX_LIARS)
+  readonly #liars = new CutOff()
   readonly #snapshots: SnapshotSender
   readonly chunks: ChunkSwarm
   /** Of a device that keeps snapshots. */
@@ -89,8 +83,7 @@ export class Peers {
   readonly #garbageCollector: ReleaseLink
   readonly #factors: FactorLink
   readonly #streams: Streams | undefined
-  /** As the sync was told: the logs that were ended, and where. */
-  readonly #ends = new Map<number, number>()
+  readonly #ends: LogEnds
   /** They end subscriptions. */
   readonly #stops: ((() => void) | undefined)[] = []
   /** What a person should know: a lying peer, a fork. */
@@ -188,7 +181,8 @@ export class Peers {
     const { features } = drive
     // They would take for a lie what comes next.
     this.#stops.push(features?.changed.on(() => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }))
-    this.#endLogs()
+    this.#ends = new LogEnds({ drive, peers: this.#peers, find: (name) => this.#find(name), end: (name, seq) => this.#do(this.#sync.end(this.#now(), name, seq)) })
+    this.#ends.update()
     this.#ticker = new Ticker(drive.timers, PACE, () => this.#tick())
   }
 
@@ -199,12 +193,9 @@ export class Peers {
     const own = () => (keys.canWrite ? certify(keys, { device: device.publicKey, role: keys.kind, name: deviceName }) : undefined)
     const view = this.#drive.replica.roster?.view
     const { digest, pass } = this.#drive.membership
-    const standing = digest && { digest, pass, hasRejected: this.#hasRejected }
+    const standing = digest && { digest, pass, hasRejected: this.#ends.hasRejected }
     return writeHello({ standing, kind: keys.kind, name: deviceName, certificate: members.bytesOf(device.publicKey) ?? own(), ...(view && { view }), features: KNOWN, takesStreams: this.#streams !== undefined })
   }
-
-  /** A storage device keeps rejected entries without applying them. */
-  get #hasRejected(): boolean { return !this.#drive.kept && this.#drive.replica.removedLogs.hasRejected }
 
   status(): PeerStatus[] {
     return [...this.#peers].map(([peer, { link, hello, certificate }]) => {
@@ -250,7 +241,7 @@ export class Peers {
     const peer = link.peer.toString('hex')
     const hello = readHello(link.hello)
     if (this.#isClosed || !hello) return link.close('protocol')
-    if ((this.#liars.get(peer)?.untilMs ?? 0) > this.#now()) return link.close('lying')
+    if (this.#liars.has(peer, this.#now())) return link.close('lying')
     if (this.#peers.has(peer)) this.#down(peer)
     if (!this.#gate.admits(link, hello)) return
     link.onClose = () => this.#gate.left(link)
@@ -349,7 +340,7 @@ export class Peers {
       case 'have': case 'wantEntries': case 'entries': case 'entryPart': case 'noEntries': case 'certificates': case 'forked':
         if (m.type === 'entries') this.#twins.shown(m, m.entries)
         this.#do(this.#sync.message(this.#now(), peer, m as SyncMessage))
-        if (m.type === 'have') this.#endRemoved(m.logs)
+        if (m.type === 'have') this.#ends.offered(m.logs)
         if (this.#sync.isAwaited()) this.#drive.inbox.kick?.()
         return
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
@@ -504,11 +495,9 @@ export class Peers {
     this.#down(peer)
   }
 
-  /** For a while, which is longer each time: it may as well have been a fault, of its or of ours. */
   #cutOff(peer: Peer, name: string | undefined, why: string): void {
     this.onNotice(`disconnected the device ${name ?? peer.slice(0, 16)}: ${why}`)
-    const times = this.#liars.touch(peer)?.times ?? 0
-    this.#liars.set(peer, { times: times + 1, untilMs: this.#now() + Backoff.delayMs(FIRST_CUT_OFF_MS, MAX_CUT_OFF_MS, times) })
+    this.#liars.add(peer, this.#now())
   }
 
   // --- what became durable ------------------------------------------------
@@ -558,9 +547,9 @@ export class Peers {
 
   /** Whether something is under way. */
   #tick(): boolean {
-    this.#endLogs()
+    this.#ends.update()
     this.#twins.tick()
-    if (this.#drive.keys.canWrite && !this.#anew.taking) this.#endDeadlock()
+    if (this.#drive.keys.canWrite && !this.#anew.taking) this.#ends.endDeadlock()
     // Of another's history it is to be known what only this store has, before that is given up.
     if (!this.#drive.replica.isAnother || this.#hasCompared()) this.#anew.tick()
     this.#hush()
@@ -591,45 +580,6 @@ export class Peers {
     return this.#firstLinkMs !== undefined && (!this.#sync.isComparing || this.#now() - this.#firstLinkMs > COMPARE_MS)
   }
 
-  /** The sync asks for no more of logs that others have ended. */
-  #endLogs(): void {
-    const { replica: { fencing }, log } = this.#drive
-    for (const inc of fencing?.ended() ?? []) {
-      const end = fencing!.cap(inc)
-      if (this.#ends.get(inc) === end) continue
-      const isFirst = !this.#ends.has(inc)
-      this.#ends.set(inc, end)
-      if (log.head(inc).seq === 0) {
-        if (isFirst) this.#meetAnew(log.deviceOf(inc))
-        continue
-      }
-      this.#do(this.#sync.end(this.#now(), { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, end))
-    }
-  }
-
-  #endDeadlock(): void {
-    const { replica, device, journal } = this.#drive
-    try {
-      if (!journal.stopped) replica.removedLogs.endDeadlock(device.publicKey, (other) => this.#peers.get(other.toString('hex'))?.hello.standing?.hasRejected === true)
-    } catch (e) {
-      // At the limit of records, both go on with what they have.
-      if (!isDfsError(e)) throw e
-    }
-  }
-
-  /** The same for the logs of removed devices, which this device may not know. */
-  #endRemoved(logs: readonly LogName[]): void {
-    const { membership, replica: { fencing, removedLogs } } = this.#drive
-    if (!membership.digest) return
-    for (const name of logs) {
-      const inc = this.#find(name)
-      if (inc >= 0 && fencing?.isEnded(inc) && removedLogs.endOf(name) === Infinity) continue
-      // A device with rejected entries takes as many as the entries of members need.
-      const end = this.#hasRejected && inc >= 0 && !fencing!.isEnded(inc) ? Infinity : inc >= 0 && fencing ? fencing.cap(inc) : removedLogs.endOf(name)
-      this.#do(this.#sync.end(this.#now(), name, end))
-    }
-  }
-
   /** Before this device writes it has what others have, if any of them is there. */
   #catchUp(): void {
     const { localLog } = this.#drive.replica
@@ -637,12 +587,6 @@ export class Peers {
     if (!this.#isBehind) this.onNotice('this store was copied, restored from a backup or set up from a storage device; writes will wait up to 10 s while it catches up with the other devices')
     this.#isBehind = true
     if (this.#sync.hasCaughtUp) localLog.caughtUp()
-  }
-
-  /** A newcomer whose log is not taken: it may not take ours either, and learns of it by the handshake. */
-  #meetAnew(device: Buffer): void {
-    const link = this.#peers.get(device.toString('hex'))?.link
-    if (link) this.#drive.journal.settle().then(() => link.close('the device is resyncing'), () => { /* stopped; every caller learns from check() */ })
   }
 
   /** While somebody listens, changes are made known at once. */
