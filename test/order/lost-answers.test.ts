@@ -1,7 +1,7 @@
 /** Choosing voters, with real members that execute a request but whose response is lost. */
 import test from 'brittle'
 import { symlinkSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { systemTimers } from '../../lib/clock.js'
 import { DEADLINE_EXCEEDED, GrpcError } from '../../lib/order/quorum/etcd-client.js'
 import { MemberAdmin } from '../../lib/order/quorum/member/admin.js'
@@ -17,7 +17,7 @@ function lost(): never {
 }
 
 test(
-  'a device becomes a voter although the answers to both steps are lost',
+  'a voter is added and removed although responses are lost, and connections fail',
   { skip: !HAS_ETCD, timeout: 90_000 },
   async (t) => {
     const [a, b] = ['a', 'b'].map((id) => {
@@ -62,5 +62,25 @@ test(
       },
     })
     t.alike((await a.member.view())?.ids.sort(), ['a', 'b'])
+
+    let connections = 0
+    await changeVoters({
+      own: 'a',
+      wanted: ['a'],
+      timers: systemTimers,
+      nameOf: (id) => id,
+      isConnected: () => true,
+      onProgress: () => {},
+      admin: async (id) => {
+        // Nothing listens while a member restarts. This hits the first listing, and the first attempt to remove.
+        const socket = [1, 5].includes(++connections) ? 'nowhere' : (id === 'b' ? b : a).folder.clientSocket()
+        const admin = await MemberAdmin.at(`unix:${resolve(a.folder.path, socket)}`)
+        const remove = admin.remove.bind(admin)
+        admin.remove = (member) => remove(member).then(lost)
+        return admin
+      },
+      request: () => Promise.resolve({ isMember: true }),
+    })
+    t.alike((await a.member.view())?.ids, ['a'])
   },
 )

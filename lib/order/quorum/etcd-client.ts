@@ -49,6 +49,11 @@ export function isTimeout(error: unknown): boolean {
   return error instanceof GrpcError && error.code === DEADLINE_EXCEEDED
 }
 
+/** Whether the member could not be reached, or cannot serve the request for now. */
+export function isUnavailable(error: unknown): boolean {
+  return isTimeout(error) || (error instanceof GrpcError && error.code === UNAVAILABLE)
+}
+
 /** The TLS files and credentials for connecting to a member. */
 export type EtcdAccess = Omit<EtcdAddress, 'endpoints' | 'prefix'>
 

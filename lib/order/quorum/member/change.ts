@@ -7,6 +7,7 @@
 import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
 import type { Member } from '../etcd-api.js'
+import { isUnavailable } from '../etcd-client.js'
 import { delay } from '../../../util/wait.js'
 import type { MemberAdmin } from './admin.js'
 import { idOf, peerUrl } from './folder.js'
@@ -21,6 +22,8 @@ const ELECTION_MS = 15_000
  * is given up.
  */
 const FAILING_MS = 8000
+/** A member is unreachable while it restarts, which it does when the round trips to the other voters change. */
+const RESTART_MS = 5000
 const POLL_MS = 200
 const REBUILD = 'if those voters are permanently lost, run dfs quorum rebuild --force'
 
@@ -47,7 +50,8 @@ export function isWorking(answer: QuorumAnswer | undefined): boolean {
  * if a new voter fails to start.
  */
 export async function changeVoters(p: ChangeParts): Promise<void> {
-  const listed = await using(p, undefined, (admin) => admin.members()).catch((e: Error) => {
+  const list = () => using(p, undefined, (admin) => admin.members())
+  const listed = await retrying(p, RESTART_MS, list).catch((e: Error) => {
     throw fail('EIO', `${e.message}; ${REBUILD}`, e)
   })
   const members = new Map(listed.map((m) => [idOf(m), m]))
@@ -217,16 +221,30 @@ async function remove(p: ChangeParts, member: Member, voting: ReadonlySet<string
   const others = [...voting].filter((one) => one !== id && p.isConnected(one))
   const other = others.find((one) => p.wanted.includes(one)) ?? others[0]
   if (other === undefined) throw fail('USAGE', `${p.nameOf(id)} is the only connected voter; add another voter first`)
-  await using(p, other, async (admin) => {
-    // Transfer the leadership first, or the cluster would have no leader for a second.
+  const attempt = async (admin: MemberAdmin) => {
     const [{ leader }, members] = await Promise.all([admin.status(), admin.members()])
+    // An earlier attempt may have succeeded even though its response was lost.
+    if (!members.some((m) => m.id === member.id)) return
+    // Transfer the leadership first, or the cluster would have no leader for a second.
     const next = members.find((m) => idOf(m) === other)
     if (leader === member.id && next && p.isConnected(id))
       await using(p, id, (leading) => leading.moveLeader(next.id)).catch(() => {})
     await admin.remove(member.id)
-  })
+  }
+  await retrying(p, ELECTION_MS, () => using(p, other, attempt))
   // A device that is offline finds out when it reconnects.
   if (p.isConnected(id)) await p.request(id, { ask: 'leave' }).catch(() => {})
+}
+
+/** Repeats `attempt` for up to `limitMs` while it fails because a member or the leader is unavailable. */
+async function retrying<T>(p: ChangeParts, limitMs: number, attempt: () => Promise<T>): Promise<T> {
+  for (const untilMs = p.timers.nowMs() + limitMs; ; await delay(p.timers, POLL_MS)) {
+    try {
+      return await attempt()
+    } catch (e) {
+      if (!isUnavailable((e as Error).cause) || p.timers.nowMs() > untilMs) throw e
+    }
+  }
 }
 
 async function using<T>(p: ChangeParts, id: string | undefined, work: (admin: MemberAdmin) => Promise<T>): Promise<T> {
