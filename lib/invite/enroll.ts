@@ -18,6 +18,8 @@ const FEATURES_OF_INVITED: readonly Feature[] = [
   'snapshots',
   'removal',
   'hashes',
+  'pause',
+  'local',
 ]
 
 export interface EnrollHost extends MemberKeysHost {
