@@ -196,9 +196,11 @@ export class Anchors {
   /** Records the current paths of the directories, for orphans and for `reattach`. */
   async savePaths(): Promise<void> {
     const { tree, posix } = this.#local
-    for await (const { ino, path } of this.#withPaths())
-      if (!tree.getXattr(tree.get(ino)!, PATH_XATTR)?.equals(path))
+    for await (const { ino, path } of this.#withPaths()) {
+      const holder = tree.get(ino)
+      if (holder && !tree.getXattr(holder, PATH_XATTR)?.equals(path))
         await posix.setXattr(ino, PATH_XATTR, path, 0, false)
+    }
   }
 
   /** A resync recreates the directories that only this device had, with other ids. Finds them by their paths. */

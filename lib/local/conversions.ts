@@ -47,6 +47,7 @@ export async function makeLocal(
   }
   await local.posix.sync()
   const isOriginalRemoved = await copy.removeOriginals(from, (dir) => anchors.in(dir).length > 0)
+  if (isOriginalRemoved) shared.posix.watchers.events.removed(from.dir, from.name, 0, true)
   await shared.posix.syncNames()
   return { files: copy.files, bytes: copy.bytes, isOriginalRemoved }
 }
@@ -70,6 +71,7 @@ export async function shareLocal({ shared, local, anchors }: Sides, place: Place
   if (!copy.isInPlace) return { ...counts, isOriginalRemoved: false }
   // A half-removed folder must not hide the complete one.
   const orphan = await anchors.detach(anchor)
+  shared.posix.watchers.events.rebound(place.dir, place.name)
   const isOriginalRemoved = await copy.removeOriginals(orphan)
   await anchors.prune(orphan.dir)
   await local.posix.syncNames()

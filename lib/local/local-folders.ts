@@ -5,6 +5,7 @@
 import { join } from 'node:path'
 import type { FsckReport, GcReport, OnProgress, Path } from '../api.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalStatus } from '../api/local.js'
+import type { Timers } from '../clock.js'
 import { fail, isDfsError, understood } from '../errors.js'
 import type { Device } from '../keys/device.js'
 import { MAX_NAME_BYTES } from '../limits.js'
@@ -15,6 +16,7 @@ import type { Space } from '../store/space.js'
 import { ROOT_INO } from '../tree/inode.js'
 import { DOT_DFS } from '../tree/system-folder.js'
 import { filesBelow } from '../tree/walk.js'
+import { Alarm } from '../util/alarm.js'
 import { Signal } from '../util/signal.js'
 import type { Warnings } from '../util/warnings.js'
 import type { PathApi } from '../vfs/path-api.js'
@@ -28,12 +30,15 @@ import { inodeAt, removeFolder, type Place } from './side.js'
 import { LOCAL_STORE } from './store-names.js'
 
 const UNAVAILABLE = 'local folders'
+/** After a shared directory is renamed, the paths of the local folders are recorded with this delay. */
+const SAVE_PATHS_MS = 10_000
 
 export type LocalFoldersHost = SharedSide &
   Sides['shared'] &
   PatternsHost & {
     readonly dir: string
     readonly device: Device
+    readonly timers: Timers
     readonly space: Pick<Space, 'takeMeta'>
     readonly journal: Pick<Journal, 'stopped'>
     readonly replica: Pick<Replica, 'localLog'>
@@ -55,6 +60,7 @@ export class LocalFolders<D extends LocalDrive> {
   readonly #host: LocalFoldersHost
   readonly #opener: DriveOpener<D>
   #opening: Promise<OpenLocal<D>> | undefined
+  readonly #saving: Alarm
   readonly #closing = new AbortController()
   /** The work that `close` must wait for. */
   readonly #jobs = new Set<Promise<unknown>>()
@@ -62,6 +68,7 @@ export class LocalFolders<D extends LocalDrive> {
   constructor(host: LocalFoldersHost, opener: DriveOpener<D>) {
     this.#host = host
     this.#opener = opener
+    this.#saving = new Alarm(host.timers)
     this.patterns = new Patterns(host)
   }
 
@@ -89,6 +96,7 @@ export class LocalFolders<D extends LocalDrive> {
   async close(): Promise<void> {
     if (this.#closing.signal.aborted) return
     this.#closing.abort()
+    this.#saving.close()
     while (this.#jobs.size > 0) await Promise.allSettled(this.#jobs)
     if (!this.opened) return
     // Older paths only make the list of orphans less exact.
@@ -228,14 +236,14 @@ export class LocalFolders<D extends LocalDrive> {
 
   async #open(): Promise<OpenLocal<D>> {
     const shared = this.#host
-    const { dir, device, warnings, inbox } = shared
+    const { dir, device, warnings } = shared
     const isNew = !hasLocalStore(dir)
     if (isNew) shared.space.takeMeta()
     let local: D | undefined
     try {
       local = await openLocalStore(this.#opener, dir, device)
       const anchors = new Anchors(shared, local)
-      inbox.applied.on((_arrived, changes) => anchors.received(changes))
+      this.#follow(anchors)
       local.journal.failed.on((cause) => this.failed.emit(cause))
       warnings.clear(UNAVAILABLE)
       return (this.opened = { shared, local, anchors })
@@ -245,6 +253,22 @@ export class LocalFolders<D extends LocalDrive> {
       if (!isNew) warnings.set(UNAVAILABLE, failure.message)
       throw failure
     }
+  }
+
+  /** Keeps the anchors up to date with the shared tree. */
+  #follow(anchors: Anchors): void {
+    const { tree, inbox } = this.#host
+    const renamed = (ino = 0): void => {
+      if (this.#saving.isSet) return
+      const inode = tree.get(ino)
+      if (inode?.isDir && inode.nlink > 0)
+        this.#saving.after(SAVE_PATHS_MS, () => this.#inBackground(anchors.savePaths()))
+    }
+    tree.accepted.on((op) => op.type === 'rename' && renamed(op.ino))
+    inbox.applied.on((_arrived, changes) => {
+      anchors.received(changes)
+      for (const names of changes.dentries.values()) for (const former of names.values()) renamed(former?.ino)
+    })
   }
 
   /** The place of `path` in the shared tree, for a change. */

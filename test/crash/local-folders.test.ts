@@ -88,7 +88,7 @@ test('on a full disk, make and share fail and change nothing', AS_ROOT, async (t
   for (const convert of CONVERSIONS) {
     // New data each time, because a store does not write the chunks that it still has.
     const expected = await fill(folder, 8, 2 << 20)
-    for (const leftMib of [0, 10, 24]) {
+    for (const leftMib of IS_LONG ? [0, 10, 24] : [24]) {
       await fillDisk(leftMib)
       t.is(await codeOf(() => client[convert]('/d')), 'ENOSPC', `${convert} with ${leftMib} MiB left`)
       t.is(digest(folder), expected)

@@ -9,8 +9,10 @@ import { becomeAnother } from '../../lib/keys/another-device.js'
 import { changePassphrase } from '../../lib/keys/keyfile.js'
 import { LOCAL_STORE } from '../../lib/local/store-names.js'
 import { localPaths, readLocal } from '../helpers/local-folders.js'
+import { IS_LONG } from '../helpers/long.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { describeTree, linkedInodes, newDrive, writeFiles } from '../helpers/snapshots.js'
+import { until } from '../helpers/until.js'
 
 const CHEAP = { passes: 1, memoryBytes: 8192 }
 
@@ -166,6 +168,21 @@ test('orphans are listed until they are moved or deleted', async (t) => {
   await drive.rename('/p', '/q')
   t.alike(await localPaths(drive), ['/back', '/q/d'])
   t.is(await readLocal(drive, '/back', 'file'), 'first')
+})
+
+test('an orphan has the path that its parent had last', { skip: !IS_LONG }, async (t) => {
+  const drive = await newDrive(t)
+  await writeFiles(drive, { '/p/d/file': '' })
+  await drive.makeLocal('/p/d')
+  const { local, anchors } = drive.local.opened!
+  const holder = local.tree.get(anchors.holderOf((await drive.stat('/p')).ino))!
+  await drive.rename('/p', '/q')
+  await until(
+    'the new path is recorded',
+    () => local.tree.getXattr(holder, Buffer.from('dfs.path'))?.toString() === '/q',
+  )
+  await drive.rm('/q', { recursive: true })
+  t.alike(await localPaths(drive), ['/q/d orphaned'])
 })
 
 test('local folders are encrypted, and survive a new passphrase, a copy and a new identity', async (t) => {
