@@ -26,8 +26,10 @@ const MAX_PENDING = 65_536
 const LARGE_BYTES = 1 << 20
 const QUIET_MS = 1500
 
+type EventsDrive = Pick<Drive, 'posix' | 'tree' | 'order'>
+
 export class MountEvents {
-  readonly #drive: Pick<Drive, 'posix' | 'tree'>
+  readonly #drive: EventsDrive
   readonly #nodes: KnownNodes
   readonly #notifier: Notifier
   readonly #finder: NameFinder
@@ -39,13 +41,13 @@ export class MountEvents {
   readonly #summarized = new Set<number>()
   /** The modification time that each moved file had when the move was reported. */
   readonly #movedAt = new WeakMap<NameEvent, string | undefined>()
-  /** The large files that count as closed when their timer expires. */
+  /** The files that count as closed when their timer expires. */
   readonly #closing = new Map<number, NodeJS.Timeout>()
   /** The number of waiting events for which names have been prepared. */
   #prepared = 0
   #state: 'idle' | 'running' | 'closed' = 'idle'
 
-  constructor(drive: Pick<Drive, 'posix' | 'tree'>, nodes: KnownNodes, notifier: Notifier, replayer: Replayer) {
+  constructor(drive: EventsDrive, nodes: KnownNodes, notifier: Notifier, replayer: Replayer) {
     const { tree } = drive
     this.#drive = drive
     this.#nodes = nodes
@@ -100,7 +102,10 @@ export class MountEvents {
   #isClosedLater({ ino, isAssumed }: InodeEvent): boolean {
     clearTimeout(this.#closing.get(ino))
     this.#closing.delete(ino)
-    if (!isAssumed || (this.#drive.tree.get(ino)?.size ?? 0) < LARGE_BYTES) return false
+    const size = this.#drive.tree.get(ino)?.size ?? 0
+    // With strong order, a new name arrives before the content.
+    const mayGrow = size >= LARGE_BYTES || (size === 0 && Boolean(this.#drive.order.follower))
+    if (!isAssumed || !mayGrow) return false
     const expired = (): void => {
       this.#closing.delete(ino)
       this.#queue.add({ type: 'closed', ino })

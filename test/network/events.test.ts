@@ -128,7 +128,7 @@ test('programs that watch a mount are told of changes from elsewhere', LONG, asy
     t.is(await events(() => drive.rm('/w/api2')), 'DELETE w/api2')
   })
 
-  await t.test('a large file is closed once, when it is complete', async (t) => {
+  await t.test('a large file that arrives in parts is closed in the end', async (t) => {
     const writer = await a.shell()
     await writer.ask('exec 3> w/large; head -c 6M /dev/urandom >&3')
     await watching.before('MODIFY')

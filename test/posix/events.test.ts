@@ -150,6 +150,18 @@ test('an ordinary user gets events, and can unmount or kill the daemon in the mi
     t.teardown(() => client.close(), { force: true })
     t.is(eventThreads(client.pid), 0, 'the thread starts with the first event')
     const watching = await Watching.inotify(t, [dir], prefix)
+    for (const [name, mode, uid] of [
+      [`${round}-read-only`, 0o444, NOBODY],
+      [`${round}-foreign`, 0o644, 1234],
+    ] as const) {
+      await client.fs.writeFile(`/${name}`, '1', { mode })
+      await client.chown(`/${name}`, uid, uid)
+      await watching.before(`ATTRIB ${dir}/${name}`)
+      await asUser('cat', join(dir, name))
+      await client.fs.appendFile(`/${name}`, '2')
+      await watching.before(`CLOSE_WRITE,CLOSE ${dir}/${name}`)
+      t.is(await asUser('cat', join(dir, name)), '12', 'the user need not be allowed to write a file')
+    }
     const file = { mode: 0o644, atimeMs: 1, mtimeMs: 1, data: Buffer.from('1') }
     for (let batch = 0; batch < 10; batch++) {
       const names = Array.from({ length: 100 }, (_, i) => Buffer.from(`${round}-${batch}-${i}`))
