@@ -1,20 +1,33 @@
 /**
  * Limits the guessed bytes that are requested and have not arrived. Bytes that are already on the link cannot be
- * overtaken, so the limit is kept near what the link needs to stay busy: it grows while answers take little longer than
- * the quickest one, and shrinks once they queue up. LEDBAT (RFC 6817) yields to other traffic by the same signal.
+ * overtaken, so the limit is twice what the link carries in a round trip, as in TCP BBR. It is computed from the highest
+ * rate and the quickest answer, which a busy processor does not distort.
  */
 const FIRST_BYTES = 256 << 10
 const MIN_BYTES = 64 << 10
 const MAX_BYTES = 8 << 20
-/** An answer has queued if it took this many times as long as the quickest, plus JITTER_MS. */
-const QUEUED_TIMES = 1.5
-const JITTER_MS = 20
+/** Added to the round trip, so that a very short link stays busy while either device does other work. */
+const JITTER_MS = 5
+/** After this time, a lower rate replaces the highest one. */
+const RATE_MS = 3000
 const MAX_WORTH_BYTES = 128 << 10
 
+/** A request in flight. */
+export interface Flight {
+  readonly bytes: number
+  readonly sentMs: number
+  /** All bytes that had arrived when it was sent. */
+  readonly arrivedBytes: number
+  /** It used up the limit. Otherwise a low rate only shows that little was requested. */
+  readonly isFilling: boolean
+}
+
 export class FlightLimit {
-  #limitBytes = FIRST_BYTES
   #flyingBytes = 0
+  #arrivedBytes = 0
+  #minBytes = FIRST_BYTES
   #quickestMs = Infinity
+  #highest: { bytesPerMs: number; atMs: number } | undefined
 
   get hasRoom(): boolean {
     return this.#flyingBytes < this.#limitBytes
@@ -25,24 +38,36 @@ export class FlightLimit {
     return Math.min(MAX_WORTH_BYTES, this.#limitBytes / 2)
   }
 
-  requested(bytes: number): void {
+  requested(bytes: number, nowMs: number): Flight {
     this.#flyingBytes += bytes
+    return { bytes, sentMs: nowMs, arrivedBytes: this.#arrivedBytes, isFilling: !this.hasRoom }
   }
 
-  arrived(bytes: number, tookMs: number): void {
-    this.#flyingBytes -= bytes
+  arrived(flight: Flight, nowMs: number): void {
+    this.#flyingBytes -= flight.bytes
+    this.#arrivedBytes += flight.bytes
+    const tookMs = Math.max(1, nowMs - flight.sentMs)
+    const bytesPerMs = (this.#arrivedBytes - flight.arrivedBytes) / tookMs
     this.#quickestMs = Math.min(this.#quickestMs, tookMs)
-    const hasQueued = tookMs > this.#quickestMs * QUEUED_TIMES + JITTER_MS
-    this.#limitBytes = Math.max(MIN_BYTES, Math.min(MAX_BYTES, this.#limitBytes + (hasQueued ? -bytes / 2 : bytes)))
+    if (flight.isFilling) this.#minBytes = MIN_BYTES
+    const highest = this.#highest
+    if (!highest || bytesPerMs >= highest.bytesPerMs || (flight.isFilling && nowMs - highest.atMs > RATE_MS))
+      this.#highest = { bytesPerMs, atMs: nowMs }
   }
 
-  failed(bytes: number): void {
-    this.#flyingBytes -= bytes
+  failed(flight: Flight): void {
+    this.#flyingBytes -= flight.bytes
   }
 
   /** Forgets the measurements, because the device may be on another network by the next use. */
   reset(): void {
-    this.#limitBytes = FIRST_BYTES
+    this.#minBytes = FIRST_BYTES
     this.#quickestMs = Infinity
+    this.#highest = undefined
+  }
+
+  get #limitBytes(): number {
+    const carriedBytes = this.#highest ? this.#highest.bytesPerMs * (this.#quickestMs + JITTER_MS) : 0
+    return Math.max(this.#minBytes, Math.min(MAX_BYTES, 2 * carriedBytes))
   }
 }

@@ -172,15 +172,14 @@ export class Prefetcher {
 
   async #fetch(extent: ReadExtent): Promise<void> {
     const { timers } = this.#host
-    const sentMs = timers.nowMs()
-    this.#flight.requested(extent.clen)
+    const flight = this.#flight.requested(extent.clen, timers.nowMs())
     try {
       await this.#host.fetch(extent)
     } catch {
       // A program that reads the chunk requests it again. Until the next read, nothing takes its place.
-      return this.#flight.failed(extent.clen)
+      return this.#flight.failed(flight)
     }
-    this.#flight.arrived(extent.clen, timers.nowMs() - sentMs)
+    this.#flight.arrived(flight, timers.nowMs())
     this.#wake()
   }
 
