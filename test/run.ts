@@ -303,6 +303,8 @@ function environment(mark: string): NodeJS.ProcessEnv {
   delete rest.NODE_EXTRA_CA_CERTS
   const [name, value] = mark.split('=')
   // No test tells the world of its drives.
+  // Tests write to mounts that their own process serves, which must not start an inhibitor (mount/kernel/sleep.ts).
+  rest.DBUS_SYSTEM_BUS_ADDRESS = 'unix:path=/dev/null/no-bus'
   return { ...rest, DFS_DISCOVERY: 'none', [name!]: value }
 }
 

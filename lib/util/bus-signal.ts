@@ -2,6 +2,7 @@
  * A minimal D-Bus client that listens for one signal, or follows one property, on the system bus.
  * Source: D-Bus Specification, "Authentication Protocol" and "Message Protocol".
  */
+import { existsSync } from 'node:fs'
 import { createConnection } from 'node:net'
 
 export interface BusSignal {
@@ -101,6 +102,14 @@ export function watchBusNumber(
   return bus.close
 }
 
+export function hasBus(): boolean {
+  return existsSync(busPath(process.env))
+}
+
+function busPath(env: NodeJS.ProcessEnv): string {
+  return /^unix:path=([^,;]+)/.exec(env['DBUS_SYSTEM_BUS_ADDRESS'] ?? '')?.[1] ?? DEFAULT_PATH
+}
+
 /** Makes `calls` once the bus has accepted the connection. `send` may be used from the first message on. */
 function connect(
   calls: readonly Call[],
@@ -108,7 +117,7 @@ function connect(
   onEnd: () => void,
   env: NodeJS.ProcessEnv,
 ): { send: (call: Call) => void; close: () => void } {
-  const socket = createConnection(/^unix:path=([^,;]+)/.exec(env['DBUS_SYSTEM_BUS_ADDRESS'] ?? '')?.[1] ?? DEFAULT_PATH)
+  const socket = createConnection(busPath(env))
   let isOpen = false
   let serial = 0
   let pending: Buffer = Buffer.alloc(0)

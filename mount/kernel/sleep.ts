@@ -16,7 +16,7 @@
  */
 import { spawn, type ChildProcess } from 'node:child_process'
 import type { Socket } from 'node:net'
-import { watchBus } from '../../lib/util/bus-signal.js'
+import { hasBus, watchBus } from '../../lib/util/bus-signal.js'
 
 const SIGNAL = {
   path: '/org/freedesktop/login1',
@@ -126,8 +126,12 @@ export class SleepWatch {
   /**
    * While the inhibitor runs, logind delays a suspend, by default for 5 s (InhibitDelayMaxSec=). The inhibitor exits
    * when its stdin closes, so it cannot outlive this process.
+   *
+   * This process must have no file of its own mounts open for writing. The child would close it at execve(2), and wait
+   * for this thread to answer the FLUSH request while this thread waits for the child.
    */
   #inhibit(): void {
+    if (!hasBus()) return
     const inhibitor = spawn(
       'systemd-inhibit',
       ['--what=sleep', '--mode=delay', '--who=dfs', '--why=programs are waiting for data from other devices', 'cat'],
