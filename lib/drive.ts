@@ -5,10 +5,9 @@
  * `close` may be called twice. A store has one owner: it is locked while open.
  */
 import { join } from 'node:path'
-import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FileHandle, FsckReport, AddBackupOptions, BackupCheck, BackupContents, BackupReport, BackupStatus,
-  CreateSnapshotOptions, Dirent, GcOptions, GcReport, Snapshot, TrashListing, TrashOptions, UndeleteOptions, UndeleteReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, RestoreOptions, RestoreReport, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport,
+  GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
-import type { TrafficLimits, TrafficStatus } from './api/traffic.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
 import type { SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
@@ -17,6 +16,7 @@ import { Departure } from './assembly/departure.js'
 import { lifetimeOf, openDisk } from './assembly/disk.js'
 import { systemPlatform } from './assembly/platform.js'
 import { swarmHostOf } from './assembly/swarm-host.js'
+import { UpkeepApi } from './assembly/upkeep-api.js'
 import type { Clock } from './clock.js'
 import { fail } from './errors.js'
 import { enrollGuest, enrollInvited } from './invite/enroll.js'
@@ -38,7 +38,7 @@ import type { DriveNetwork, SwarmHost } from './swarm/host.js'
 import { addPeers, forgetPeer } from './swarm/known-peers.js'
 import { ROOT_INO } from './tree/inode.js'
 import { listConflicts, resolveConflict } from './vfs/conflicts.js'
-import { PathApi, text } from './vfs/path-api.js'
+import { text } from './vfs/path-api.js'
 import { issueKey, keyIdentifier, listKeys } from './membership/member-keys.js'
 import { planRemoval, removeDevice } from './invite/removals.js'
 import type { MemberName, RemovalPlan, RemoveOptions } from './api/members.js'
@@ -56,7 +56,7 @@ export interface OpenOptions extends OpenDirectoryOptions, Pick<AssemblyOptions,
 /** The parts are internal: programs use the methods. */
 export interface Drive extends Parts {}
 
-export class Drive extends PathApi implements DriveApi {
+export class Drive extends UpkeepApi implements DriveApi {
   readonly fs: DriveFs = fsOf(this)
   /** What the network needs of the drive. */
   readonly swarmHost: SwarmHost
@@ -153,14 +153,6 @@ export class Drive extends PathApi implements DriveApi {
 
   async peers(): Promise<PeerStatus[]> { return this.network?.peers() ?? [] }
 
-  traffic(): Promise<TrafficStatus> { return this.trafficRules.traffic() }
-
-  pause(options?: { forMs?: number }): Promise<TrafficStatus> { return this.trafficRules.pause(options) }
-
-  resume(): Promise<TrafficStatus> { return this.trafficRules.resume() }
-
-  setLimits(limits: Partial<TrafficLimits>): Promise<TrafficStatus> { return this.trafficRules.setLimits(limits) }
-
   async addPeers(addresses: string[]): Promise<void> { addPeers(this, addresses) }
 
   async forgetPeer(address: string): Promise<boolean> { return forgetPeer(this, address) }
@@ -254,34 +246,6 @@ export class Drive extends PathApi implements DriveApi {
   resolveConflict(path: Path, keep: Keep): Promise<Buffer[]> { return resolveConflict(this.paths, this, Buffer.from(path), keep) }
 
   async versions(path: Path, options: { limit?: number; recursive?: boolean } = {}): Promise<VersionLog> { return this.retention.versions(Buffer.from(path), options.limit, this.order.placeOf, options.recursive) }
-
-  trash(path?: Path, options?: TrashOptions): Promise<TrashListing> { return this.trashCan.trash(path, options) }
-
-  undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport> { return this.trashCan.undelete(path, options, onProgress) }
-
-  openThen(path: Path, atMs: number): Promise<FileHandle> { return this.retention.open(Buffer.from(path), atMs) }
-
-  opendirThen(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent> { return this.pastFolders.opendir(path, atMs, options) }
-
-  snapshots(): Promise<Snapshot[]> { return this.namedSnapshots.snapshots() }
-
-  createSnapshot(name: string, options?: CreateSnapshotOptions, onProgress?: OnProgress): Promise<Snapshot> { return this.namedSnapshots.createSnapshot(name, options, onProgress) }
-
-  removeSnapshot(name: string): Promise<void> { return this.namedSnapshots.removeSnapshot(name) }
-
-  restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> { return this.retention.restore(Buffer.from(path), options, onProgress) }
-
-  async backups(): Promise<BackupStatus[]> { return this.backupJobs.list() }
-
-  addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> { return this.backupJobs.add(name, options) }
-
-  removeBackup(name: string): Promise<void> { return this.backupJobs.remove(name) }
-
-  backupSets(name: string): Promise<BackupContents> { return this.backupJobs.sets(name) }
-
-  runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> { return this.backupJobs.run(name, onProgress, signal) }
-
-  checkBackup(name: string, options?: { data?: boolean }, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupCheck> { return this.backupJobs.check(name, options, onProgress, signal) }
 
   async fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return this.local.fsck(await fsck(this, options, onProgress), options, onProgress) }
 

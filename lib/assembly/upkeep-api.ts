@@ -1,0 +1,109 @@
+/** The calls of a drive that concern its history, its backups and its traffic. `Drive` adds the others. */
+import type {
+  AddBackupOptions,
+  BackupCheck,
+  BackupContents,
+  BackupReport,
+  BackupStatus,
+  CreateSnapshotOptions,
+  Dirent,
+  FileHandle,
+  RestoreOptions,
+  RestoreReport,
+  Snapshot,
+  TrashListing,
+  TrashOptions,
+  UndeleteOptions,
+  UndeleteReport,
+  OnProgress,
+  Path,
+} from '../api.js'
+import type { TrafficLimits, TrafficStatus } from '../api/traffic.js'
+import { PathApi } from '../vfs/path-api.js'
+import type { Parts } from './assemble.js'
+
+export class UpkeepApi extends PathApi {
+  declare readonly trafficRules: Parts['trafficRules']
+  declare readonly trashCan: Parts['trashCan']
+  declare readonly retention: Parts['retention']
+  declare readonly pastFolders: Parts['pastFolders']
+  declare readonly namedSnapshots: Parts['namedSnapshots']
+  declare readonly backupJobs: Parts['backupJobs']
+
+  traffic(): Promise<TrafficStatus> {
+    return this.trafficRules.traffic()
+  }
+
+  pause(options?: { forMs?: number }): Promise<TrafficStatus> {
+    return this.trafficRules.pause(options)
+  }
+
+  resume(): Promise<TrafficStatus> {
+    return this.trafficRules.resume()
+  }
+
+  setLimits(limits: Partial<TrafficLimits>): Promise<TrafficStatus> {
+    return this.trafficRules.setLimits(limits)
+  }
+
+  trash(path?: Path, options?: TrashOptions): Promise<TrashListing> {
+    return this.trashCan.trash(path, options)
+  }
+
+  undelete(path: Path, options?: UndeleteOptions, onProgress?: OnProgress): Promise<UndeleteReport> {
+    return this.trashCan.undelete(path, options, onProgress)
+  }
+
+  openThen(path: Path, atMs: number): Promise<FileHandle> {
+    return this.retention.open(Buffer.from(path), atMs)
+  }
+
+  opendirThen(path: Path, atMs: number, options?: { after?: number }): AsyncIterable<Dirent> {
+    return this.pastFolders.opendir(path, atMs, options)
+  }
+
+  snapshots(): Promise<Snapshot[]> {
+    return this.namedSnapshots.snapshots()
+  }
+
+  createSnapshot(name: string, options?: CreateSnapshotOptions, onProgress?: OnProgress): Promise<Snapshot> {
+    return this.namedSnapshots.createSnapshot(name, options, onProgress)
+  }
+
+  removeSnapshot(name: string): Promise<void> {
+    return this.namedSnapshots.removeSnapshot(name)
+  }
+
+  restore(path: Path, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
+    return this.retention.restore(Buffer.from(path), options, onProgress)
+  }
+
+  async backups(): Promise<BackupStatus[]> {
+    return this.backupJobs.list()
+  }
+
+  addBackup(name: string, options: AddBackupOptions): Promise<{ notices: string[] }> {
+    return this.backupJobs.add(name, options)
+  }
+
+  removeBackup(name: string): Promise<void> {
+    return this.backupJobs.remove(name)
+  }
+
+  backupSets(name: string): Promise<BackupContents> {
+    return this.backupJobs.sets(name)
+  }
+
+  runBackup(name: string, onProgress?: OnProgress, signal?: AbortSignal): Promise<BackupReport> {
+    return this.backupJobs.run(name, onProgress, signal)
+  }
+
+  checkBackup(
+    name: string,
+    options?: { data?: boolean },
+    onProgress?: OnProgress,
+    signal?: AbortSignal,
+  ): Promise<BackupCheck> {
+    return this.backupJobs.check(name, options, onProgress, signal)
+  }
+}
