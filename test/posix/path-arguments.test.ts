@@ -102,7 +102,7 @@ test('in a folder of the mount, names are those of that folder: every command', 
 })
 
 test('through symlinks, bind mounts and odd names', LONG, async (t) => {
-  const { at, refused, mnt, dir } = await setUp(t)
+  const { at, refused, mnt, dir, dfs } = await setUp(t)
   symlinkSync(join(mnt, 'photos'), join(dir, 'machine'))
   symlinkSync(join(mnt, 'photos/a'), join(mnt, 'absolute'))
   symlinkSync('photos', join(mnt, 'relative'))
@@ -135,7 +135,12 @@ test('through symlinks, bind mounts and odd names', LONG, async (t) => {
       await at(dir, 'mv', '/photos', '/moved')
       await at(dir, 'mkdir', '/photos')
       writeFileSync(join(mnt, 'photos/a'), 'another')
-      t.ok((await refused(bound, 'cat', 'a')).includes('no longer exists'), 'never what has the former name')
+      // The bind mount follows the folder once the move has been replayed as an event.
+      const { stdout, stderr } = await dfs(['cat', 'a'], { cwd: bound })
+      t.ok(
+        stdout === 'photo' || (stdout === '' && stderr.includes('no longer exists')),
+        'never what has the former name',
+      )
       t.is(await at(bound, 'cat', '/photos/a'), 'another', 'all else works there')
       await at(dir, 'rm', '-r', '/photos')
       await at(dir, 'mv', '/moved', '/photos')
