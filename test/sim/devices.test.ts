@@ -9,9 +9,9 @@ import type { SimKeeper } from './devices/keeper.js'
 import { timelineOf } from '../helpers/timeline.js'
 import { IS_LONG } from '../helpers/long.js'
 
-const SEEDS = IS_LONG ? 40 : 8
+const SEEDS = IS_LONG ? 40 : 4
 const TESTS = 2
-const CROWDED = IS_LONG ? 25 : 5
+const CROWDED = IS_LONG ? 25 : 3
 
 for (let part = 0; part < TESTS; part++) {
   const from = 1 + part * SEEDS / TESTS

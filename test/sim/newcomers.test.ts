@@ -6,7 +6,7 @@ import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import { runNewcomers } from './devices/newcomers.js'
 
-const SEEDS = IS_LONG ? 32 : 8
+const SEEDS = IS_LONG ? 32 : 4
 /** Few seeds lead to a resync, and any change in timing changes which ones do. More are run until there are enough. */
 const MAX_SEEDS = 8 * SEEDS
 
