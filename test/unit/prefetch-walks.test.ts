@@ -1,14 +1,13 @@
 /** The prefetcher's guesses for the ways in which programs go through a tree, on a simulated link. */
 import test from 'brittle'
 import type { Assert } from 'brittle'
-import { createHash } from 'node:crypto'
 import { dirname } from 'node:path'
 import type { Timers } from '../../lib/clock.js'
 import type { Drive } from '../../lib/drive.js'
 import { Prefetcher } from '../../lib/file/prefetch/prefetcher.js'
-import { DriveKeys } from '../../lib/keys/derive.js'
 import type { ReadExtent } from '../../lib/tree/rows.js'
 import { driveElsewhere, Elsewhere, takeAway } from '../helpers/elsewhere.js'
+import { fixKey } from '../helpers/fixed-key.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { random } from '../helpers/tree.js'
 
@@ -155,15 +154,10 @@ function below(t: Assert, value: number, limit: number, what: string): void {
 }
 
 test('guesses on a link with a round trip of 50 ms', { timeout: 120_000 }, async (t) => {
-  // The key decides the order of listings and the boundaries of chunks, and so every figure below.
-  const create = Object.getOwnPropertyDescriptor(DriveKeys, 'create')!
-  DriveKeys.create = () => DriveKeys.fromRoot(Buffer.alloc(32, 1))
-  const { drive } = await driveElsewhere(scratchDir(t), {}).finally(() =>
-    Object.defineProperty(DriveKeys, 'create', create),
-  )
+  const randomBytes = fixKey(t, 1)
+  const { drive } = await driveElsewhere(scratchDir(t), {})
   t.teardown(() => drive.close())
   const rand = random(1)
-  const randomBytes = (outputLength: number) => createHash('shake128', { outputLength }).update(`${rand()}`).digest()
   const folders = ['/src']
   while (folders.length < 30) folders.push(`${folders[Math.floor(rand() ** 2 * folders.length)]}/d${folders.length}`)
   for (const folder of [...folders, '/photos']) await drive.mkdir(folder)
