@@ -6,7 +6,7 @@ export interface Pending {
   readonly ino: number
   /** Undefined if only the content or the attributes have changed. */
   readonly event: NameEvent | undefined
-  /** With an `event`, only the creation of a file has any: it was then modified and closed. */
+  /** Empty if there is an `event`, unless that created a file which was then modified and closed. */
   readonly changes: Set<InodeEvent['type']>
   /** See InodeEvent. */
   replaced: number

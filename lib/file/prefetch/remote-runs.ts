@@ -75,7 +75,7 @@ export class RemoteRuns {
     const last = this.#runs.at(0)
     let expectedBytes = 0
     if (last) {
-      // What was requested for the old place would delay the new one.
+      // Requests for the previous position would delay this read.
       for (const chunk of last.ahead.splice(0))
         if (chunk.end <= off || chunk.end > off + MAX_WINDOW_BYTES) chunk.cancel()
       last.fetchedTo = last.end
