@@ -104,10 +104,13 @@ export class Inode {
   /** As a new one, to the tree; what is held and unflushed stays. */
   reset(): this {
     const p = this.pending ?? this
-    p.size = 0
+    p.size = p.mtime = p.mtimeNs = p.ctime = p.ctimeNs = 0
     this.mode = this.nlink = this.uid = this.gid = this.rdev = this.parent = this.version = this.flags = this.bytes = 0
     return this
   }
+
+  /** The size and times that the tree has. The fields of the inode itself include unflushed writes. */
+  get stored(): Pending { return this.pending ?? this }
 
   get isDir(): boolean { return (this.mode & S_IFMT) === S_IFDIR }
   get isFile(): boolean { return (this.mode & S_IFMT) === S_IFREG }

@@ -30,7 +30,7 @@ export class MergeCopies {
       nsec: 0,
     })
     const copy = this.duplicate(inode, ino)
-    copy.size = view.size
+    copy.stored.size = view.size
     copy.version = inode.version
     copy.nlink = 1
     copy.parent = dir.ino
@@ -42,17 +42,20 @@ export class MergeCopies {
     this.#rows.setConflict(ino, { of: inode.ino, op: id })
   }
 
-  /** A new inode with the attributes of `inode`, without content or name. */
+  /**
+   * A new inode with the attributes of `inode`, without content or name. If an op is being reapplied, it may be the
+   * object that a program is still writing to, so set its size through `stored`.
+   */
   duplicate(inode: Inode, ino: number): Inode {
     const view = inode.pending ?? inode
     const copy = this.#rows.add(ino)
     copy.mode = inode.mode
     copy.uid = inode.uid
     copy.gid = inode.gid
-    copy.atime = copy.mtime = view.mtime
-    copy.atimeNs = copy.mtimeNs = view.mtimeNs
-    copy.ctime = view.ctime
-    copy.ctimeNs = view.ctimeNs
+    copy.atime = copy.stored.mtime = view.mtime
+    copy.atimeNs = copy.stored.mtimeNs = view.mtimeNs
+    copy.stored.ctime = view.ctime
+    copy.stored.ctimeNs = view.ctimeNs
     if (inode.flags & HAS_XATTRS)
       for (const n of this.#tree.xattrNames(inode)) this.#tree.putXattr(copy, n, this.#tree.getXattr(inode, n)!)
     return copy

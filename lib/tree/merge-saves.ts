@@ -181,7 +181,7 @@ export class MergeSaves {
     if (!view || rows.get(spareOf(id))) return undefined
     const { size, extents } = this.#seenBy(inode, view)
     const standIn = this.#steps.duplicate(inode, spareOf(id))
-    standIn.size = size
+    standIn.stored.size = size
     for (const e of extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
     return standIn
   }

@@ -328,12 +328,12 @@ export class Merge {
     copy.mode = before ? like.mode : S_IFREG | 0o600
     copy.uid = like.uid
     copy.gid = like.gid
-    copy.atime = copy.mtime = time.sec
-    copy.atimeNs = copy.mtimeNs = time.nsec
+    copy.atime = copy.stored.mtime = time.sec
+    copy.atimeNs = copy.stored.mtimeNs = time.nsec
     if (before) {
       // What it is like, and where, hangs on the original: its row is in the undo record, so that what changes that does not pass this by.
       this.#rows.touch(like)
-      copy.size = before.size
+      copy.stored.size = before.size
       copy.version = version
       copy.flags |= like.flags & WAS_APPENDED_TO
       for (const e of before.extents) this.#rows.addExtent(copy, e.off, e.len, e.chunk, e.coff)

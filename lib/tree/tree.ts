@@ -482,4 +482,6 @@ function stampAll(inode: Inode, t: Time): void {
   inode.atime = t.sec
   inode.atimeNs = t.nsec
   stamp(inode, t)
+  inode.stored.mtime = t.sec
+  inode.stored.mtimeNs = t.nsec
 }

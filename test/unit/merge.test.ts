@@ -999,3 +999,27 @@ test('other kinds of nodes stand beside each other too', (t) => {
   t.alike(d.names(), ['m', conflict('m', 2), 'n', conflict('n', 1)].sort())
   t.is(d.t.tree.get(d.child('m'))!.mode & S_IFDIR, S_IFDIR)
 })
+
+test('a conflict copy keeps its content when a merge makes it again while a program is writing to it', (t) => {
+  const world = new World(t)
+  const file = world.a.make('f')
+  const { earlier, later } = world.part(world.b)
+  const third = new TestDevice(5, 2000)
+  t.teardown(() => third.close())
+  third.pull(earlier)
+  third.write(file, 3)
+  earlier.write(file, 1)
+  later.write(file, 2)
+  for (const d of [third, earlier, later]) d.commit()
+  exchangeAll([earlier, later])
+  const copy = later.t.rows.get([...later.t.rows.conflictsOf(file)!][0]!)!
+  copy.pins++
+  copy.begin()
+  copy.size = 5000
+  later.pull(third)
+  t.is(copy.size, 5000, 'the program still sees its write')
+  copy.end()
+  t.is(copy.size, 100)
+  exchangeAll([third, earlier, later])
+  compareAll([third, earlier, later])
+})
