@@ -26,6 +26,8 @@ export class Household {
     const peers = this.#running().map((device) => device.address)
     if (peers.length === 0) {
       const drive = await Drive.create(dir)
+      // These tests depend on which device has which content, so a cache must not fetch files on a guess.
+      await drive.setConfig('prefetch', 'off')
       await drive.setCache(cacheBytes ?? null).finally(() => drive.close())
     } else {
       await prepareJoin(dir, await this.#running()[0].drive.key('full'), {
