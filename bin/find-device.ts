@@ -56,12 +56,8 @@ function described(d: DeviceStatus): string {
 }
 
 /** Describes when the device was last seen. */
-export function seen({ isThisDevice, isConnected, lastSeenMs }: DeviceStatus): string {
-  return isThisDevice
-    ? 'this device'
-    : isConnected
-      ? 'connected'
-      : lastSeenMs === null
-        ? 'never'
-        : formatAge(lastSeenMs)
+export function seen({ isThisDevice, isConnected, isIndirect, lastSeenMs }: DeviceStatus): string {
+  if (isThisDevice) return 'this device'
+  if (isConnected) return isIndirect ? 'connected through others' : 'connected'
+  return lastSeenMs === null ? 'never' : formatAge(lastSeenMs)
 }

@@ -154,9 +154,9 @@ function backupText({ name, progress, lastSuccessMs }: BackupStatus): string {
   return `${name} (${lastSuccessMs === null ? 'not run yet' : formatAge(lastSuccessMs)})`
 }
 
-function presence({ isThisDevice, isConnected, isAway, lastSeenMs }: DeviceStatus): string {
+function presence({ isThisDevice, isConnected, isIndirect, isAway, lastSeenMs }: DeviceStatus): string {
   if (isThisDevice) return 'this device'
-  if (isConnected) return 'connected'
+  if (isConnected) return isIndirect ? 'connected through others' : 'connected'
   return `${isAway ? 'set aside, ' : ''}${lastSeenMs === null ? 'never seen' : `last seen ${formatAge(lastSeenMs)}`}`
 }
 

@@ -299,6 +299,8 @@ export interface DeviceStatus {
   role: PeerStatus['role']
   isThisDevice: boolean
   isConnected: boolean
+  /** It is connected only through other devices, so it is not among the peers. */
+  isIndirect?: true
   /** When it was connected last, or wrote last, as far as is known here; milliseconds since 1970. */
   lastSeenMs: number | null
   /** It was silent for so long that nobody waits for it; when it comes back it begins anew. */
@@ -352,6 +354,8 @@ export interface NetworkStatus {
   refused: Record<string, number>
   /** Chunks that are wanted now, and by whom: programs that wait, read-ahead, pins, the background; those that nobody who is connected has; bytes asked for, and not taken over yet. */
   wanted: { readers: number; ahead: number; pins: number; background: number; nowhere: number; askedBytes: number; heldBytes: number }
+  /** The messages that this device has sent since its network started, by type. Absent from an older daemon. */
+  sent?: Record<string, { messages: number; bytes: number }>
 }
 
 export interface FsckProblem {

@@ -230,6 +230,8 @@ export const MAX_HAVE_LOGS = 1024
 export const MAX_FILE_CHUNKS = 2048
 /** A piece of a snapshot: long enough to be efficient, short enough that it is sent in some milliseconds. */
 export const MAX_SNAPSHOT_PIECE_BYTES = 512 * 1024
+/** Devices whose link lists and reports are passed on: five times as many as have been simulated. */
+export const MAX_MESH_DEVICES = 1024
 /** Other devices that a sync may wait for. */
 export const MAX_ACKS = 16
 

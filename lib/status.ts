@@ -57,6 +57,7 @@ export interface DeviceList {
   readonly members: Members
   readonly membership: Membership
   readonly reports: Pick<Reports, 'stageOf'>
+  readonly network?: Pick<DriveNetwork, 'indirect'> | null
   /** `asides`: absent on a device that cannot read who was set aside. */
   readonly replica: Pick<Replica, 'forks'> & Partial<Pick<Replica, 'fencing'>>
 }
@@ -65,6 +66,7 @@ export interface DeviceList {
 export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] {
   const own = encodeZ32(d.device.publicKey)
   const connected = new Map(peers.map((p) => [p.device, p]))
+  const indirect = new Set(d.network?.indirect().map(({ device }) => device))
   const seen = lastSeen(d.db)
   const wrote = new Map<string, number>()
   for (const inc of d.log.heads().keys()) {
@@ -72,10 +74,10 @@ export function listDevices(d: DeviceList, peers: PeerStatus[]): DeviceStatus[] 
     wrote.set(device, Math.max(wrote.get(device) ?? 0, d.log.lastClockMs(inc)))
   }
   const one = (device: string, name: string, role: DeviceStatus['role']): DeviceStatus => {
-    const isHere = device === own || connected.has(device)
+    const isHere = device === own || connected.has(device) || indirect.has(device)
     const isDiscarded = device !== own && d.reports.stageOf(decodeZ32(device).toString('hex')) === 'left'
     return {
-      device, name, role, isThisDevice: device === own, isConnected: connected.has(device),
+      device, name, role, isThisDevice: device === own, isConnected: isHere && device !== own, ...(indirect.has(device) && { isIndirect: true as const }),
       isAway: isDiscarded || (d.replica.fencing?.isAway(decodeZ32(device)) ?? false), ...(isDiscarded && { isDiscarded }),
       lastSeenMs: isHere ? d.clock.nowMs() : Math.max(seen.get(device) ?? 0, wrote.get(device) ?? 0) || null,
     }

@@ -61,8 +61,8 @@ const NEW_THREADS = within('network', 'change link')
 
 /** The slowest files, slowest first. Each has its own process and starts early, so that it does not delay the end. */
 const SLOWEST = [
-  ...within('sim', 'devices race newcomers copies'),
-  ...within('network', 'service daemons hostile-peer storage-peer storage-hostile placement staying releases'),
+  ...within('sim', 'devices race newcomers copies many'),
+  ...within('network', 'service daemons many hostile-peer storage-peer storage-hostile placement staying releases'),
   'posix/drivers',
   ...within('crash', 'bad-input-store bad-input-disk'),
   ...within('network', 'storage-restore acks cluster history scrub set-aside restored steady-files factors'),

@@ -27,7 +27,7 @@ import type { UpkeepOptions } from './upkeep.js'
 
 export type StorageOptions = UpkeepOptions &
   Pick<SealedParts, 'keepLogBytes' | 'renewBytes'> &
-  Pick<SwarmHost, 'random' | 'freshMs'>
+  Pick<SwarmHost, 'random' | 'freshMs' | 'meshShape'>
 
 export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'reports' | 'factors'> {
   /** The sealed metadata. The next four are its parts. */
@@ -49,7 +49,7 @@ export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'repo
 /** Builds and starts the parts. If this throws, close those that exist with the disk's lifetime. */
 export function assembleStorage(
   disk: Disk,
-  { graceMs, keepLogBytes, renewBytes, random, freshMs }: StorageOptions,
+  { graceMs, keepLogBytes, renewBytes, random, freshMs, meshShape }: StorageOptions,
 ): StorageParts {
   const { platform, life, keys, db, store, space, chunks, timers, replaced, notices, connection } = disk
   const kept = new SealedReplica({ ...disk, driveId: keys.driveId, keepLogBytes, renewBytes })
@@ -176,6 +176,7 @@ export function assembleStorage(
     voter,
     random,
     freshMs,
+    meshShape,
     source: new SourceSlot(null),
     get deviceName() {
       return deviceNameIn(db)

@@ -20,6 +20,8 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     keys,
     device,
     timers,
+    clock,
+    settings: replica.settings,
     chunks,
     store,
     space,
@@ -50,7 +52,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
 export function swarmHostOf(
   parts: Parts,
   restarts: Restarts,
-  tuning: Pick<SwarmHost, 'random' | 'freshMs'> = {},
+  tuning: Pick<SwarmHost, 'random' | 'freshMs' | 'meshShape'> = {},
 ): SwarmHost {
   const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
   const { delegations, follower, voter } = order

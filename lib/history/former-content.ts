@@ -61,7 +61,9 @@ export interface FormerContentHost {
   readonly keys: { readonly canWrite: boolean }
   readonly cache: Pick<Cache, 'keepsEverything' | 'roomBytes' | 'pins'>
   /** Connected devices. */
-  readonly connection: { readonly network: { peers(): PeerStatus[] } | null }
+  readonly connection: {
+    readonly network: { peers(): PeerStatus[]; indirect(): { device: string; isDialable: boolean }[] } | null
+  }
 }
 
 export class FormerContent implements ReplacedFiles {
@@ -261,6 +263,7 @@ export class FormerContent implements ReplacedFiles {
     if (journal.stopped) return
     if (this.#tracked.size === 0) return this.#warn()
     const peers = new Set(network?.peers().map((peer) => peer.device))
+    for (const { device, isDialable } of network?.indirect() ?? []) if (isDialable) peers.add(device)
     const isOver = this.#slice(SLICE_MS)
     const toPin: Inode[] = []
     // Files that do not fit into this time slice come first in the next one.

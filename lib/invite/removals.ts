@@ -24,7 +24,7 @@ export interface RemovalHost {
   readonly order: Pick<OrderServices, 'checkRemoval' | 'remove'>
   readonly tiering: Pick<Tiering, 'status'>
   readonly backupJobs: Pick<Backups, 'list'>
-  readonly network: Pick<DriveNetwork, 'peers'> | null
+  readonly network: Pick<DriveNetwork, 'peers' | 'indirect'> | null
 }
 
 export async function planRemoval(host: RemovalHost, id: string, options: RemoveOptions = {}): Promise<RemovalPlan> {
@@ -125,7 +125,10 @@ function deviceNotices(host: RemovalHost, removed: readonly Member[], staying: r
     peers.find((peer) => peer.device === encodeZ32(key))
   const others = staying.filter(({ key, kind }) => kind !== 'key' && !key.equals(device.publicKey))
   const namesOf = (members: readonly Member[]): string[] => members.map((member) => described(host, member).name)
-  const absent = namesOf(others.filter(({ key }) => !peerOf(key) && !replica.settings.isDiscarded(key)))
+  const connected = new Set([...peers, ...(network?.indirect() ?? [])].map((one) => one.device))
+  const absent = namesOf(
+    others.filter(({ key }) => !connected.has(encodeZ32(key)) && !replica.settings.isDiscarded(key)),
+  )
   const tooOld = namesOf(
     others.filter(({ key, role }) => {
       const features = peerOf(key)?.features ?? (role === 'storage' ? ['removal'] : replica.settings.known(key))

@@ -27,6 +27,8 @@ const COMMIT_AFTER_MS = 1000
 /** With others listening: so soon after a change that comes alone, and at the latest while changes keep coming. */
 const LIVE_COMMIT_MS = 4
 const LIVE_COMMIT_LONGEST_MS = 80
+/** While many devices write, at the latest after this long. The commit is synced at once, so a power cut loses no more than otherwise. */
+const ROUND_COMMIT_MS = 3000
 /**
  * ...or when this many ops or bytes of them have gathered, so that a commit never
  * holds the loop for long. Not less: names and hashes are random keys, and each
@@ -115,6 +117,8 @@ export class Journal {
   /** No entry was made since the session began, or since the last link was lost. Lost entries may come back, and have the next numbers. */
   #isFirstBatch = true
   readonly #mayBeBehind: () => boolean
+  /** While many devices write, they apply each other's entries only this often, so committing sooner would gain nothing. */
+  roundMs = 0
   /** A quorum keeps what is committed here: nothing is lost if the index is behind. */
   isKeptElsewhere = false
   /** Used while others are listening. */
@@ -267,7 +271,7 @@ export class Journal {
   #change(): void {
     this.#changed = true
     if (this.#timer.isSet) return
-    this.#timer.after(!this.#isLive ? COMMIT_AFTER_MS : this.isKeptElsewhere ? KEPT_MS : this.#livePace.next(this.#timers.nowMs()), () => this.#endSoon())
+    this.#timer.after(!this.#isLive ? COMMIT_AFTER_MS : this.isKeptElsewhere ? KEPT_MS : Math.min(this.roundMs, ROUND_COMMIT_MS) || this.#livePace.next(this.#timers.nowMs()), () => this.#endSoon())
   }
 
   /** The time for the next entry has come. */

@@ -36,6 +36,8 @@ const MOVED_BYTES = 4096
 interface Acknowledgements {
   readonly members: string[]
   hasSaid(peer: string): boolean
+  /** Links devices that would store the chunks. Undefined unless one of them is being dialed. */
+  reachKeepers(ids: readonly Buffer[], count: number): Promise<void> | undefined
   readonly network: Port<{ keeps(peer: string, id: Buffer): boolean; askWho(peer: string, ids: Buffer[]): void }>
   watch(heard: (ids: readonly Buffer[], isHeld: boolean) => void): () => void
 }
@@ -199,7 +201,10 @@ class Asking {
         continue
       }
       const takers = peers.filter((peer) => receipts.network.to.keeps(peer, known.id))
-      if (takers.length === 0) continue
+      if (takers.length === 0) {
+        if (receipts.reachKeepers([known.id], 1)) this.#found = true
+        continue
+      }
       this.#found = true
       this.#open.set(known.id.toString('latin1'), takers.length)
       for (const peer of takers) asked.get(peer)!.push(known.id)

@@ -124,6 +124,9 @@ export function writeReport(r: Report, driveId: Buffer, secretKey: Buffer): Buff
   return Buffer.concat([body, signature])
 }
 
+/** The clock of a report that has been verified. */
+export function clockOf(bytes: Buffer): number { return new Reader(bytes.subarray(32)).uint() }
+
 /** EIO for what no device has signed. */
 export function readReport(bytes: Buffer, driveId: Buffer): Report {
   if (bytes.length > MAX_REPORT_BYTES || bytes.length <= SIGNATURE_BYTES) throw fail('EIO', 'holding report has an invalid length')

@@ -19,6 +19,8 @@ import { Signal } from '../util/signal.js'
 const EVERY_MS = 500
 const LOGS_MS = 2000
 const COST_TIMES = 20
+/** Every device receives every report, so on a large drive each reports less often. Even less while chunks are missing, which a report lists. */
+const MS_PER_DEVICE = { whole: 100, lacking: 400 }
 /** A process that was stopped in the middle of a tick measures a cost that it did not have. */
 const MAX_PAUSE_MS = 10_000
 /** Reports go into the index so often: some kilobytes each, and a new one of each device every two seconds. */
@@ -152,8 +154,8 @@ export class Reports {
     this.#p.touched()
   }
 
-  /** Says what is here if it has changed. */
-  tick(): void {
+  /** Says what is here if it has changed. `crowd`: the number of devices that are present, if they are many. */
+  tick(crowd = 0): void {
     const { clock, timers, ownShare } = this.#p
     const nowMs = timers.nowMs()
     if (nowMs >= this.#flushAtMs) this.flush()
@@ -162,6 +164,7 @@ export class Reports {
     const logs = [...this.#p.logs()].join(' ')
     this.#pauseAfter(nowMs)
     if (state === this.#state && (logs === this.#logs || nowMs - this.#madeAtMs < LOGS_MS)) return
+    if (crowd > 0 && nowMs - this.#madeAtMs < crowd * MS_PER_DEVICE[this.#isLacking ? 'lacking' : 'whole']) return
     this.#making = true
     const made = this.#make(Math.max(Math.floor(clock.nowMs()), this.#lastMs + 1))
     this.#pauseAfter(nowMs)
@@ -175,6 +178,11 @@ export class Reports {
       this.#keep(made.device.toString('hex'), made, bytes)
       this.received.emit(bytes, '')
     }, () => { /* stopped; every caller learns from check() */ })
+  }
+
+  get #isLacking(): boolean {
+    const { ownShare, chunks, keepsEverything } = this.#p
+    return ownShare.plan ? ownShare.size > 0 : keepsEverything() && chunks.lackedCount > 0
   }
 
   #pauseAfter(startMs: number): void {

@@ -92,10 +92,18 @@ export class ServedNetwork implements DriveNetwork {
     return this.#swarm.peers()
   }
 
+  indirect(): ReturnType<DriveNetwork['indirect']> {
+    return this.#swarm.indirect()
+  }
+
+  linkAll(): void {
+    this.#swarm.linkAll()
+  }
+
   /** Undefined for a moment after the network's thread had to be started again. */
   async status(): Promise<NetworkStatus | undefined> {
     const status = await this.#swarm.net.status()
-    return status && { ...networkStatus(status, this.#config), wanted: this.#swarm.chunks.wanted }
+    return status && { ...networkStatus(status, this.#config), wanted: this.#swarm.chunks.wanted, sent: this.#swarm.counts.sent }
   }
 
   dial(addresses: readonly string[]): void {
@@ -116,7 +124,7 @@ export class ServedNetwork implements DriveNetwork {
     return this.#swarm.close()
   }
 
-  #note(devices = this.peers().map((p) => p.device)): void {
+  #note(devices = [...this.peers(), ...this.indirect()].map((p) => p.device)): void {
     const { db, journal, clock } = this.#drive
     if (devices.length === 0 || journal.stopped) return
     noteSeen(db, devices, clock.nowMs())

@@ -1,7 +1,7 @@
 /** What the swarm needs of the device that it connects: a Drive, or what a simulator has in its place. */
 import type { Cache } from '../cache/cache.js'
 import type { Repair } from '../maintenance/repair.js'
-import type { Timers } from '../clock.js'
+import type { Clock, Timers } from '../clock.js'
 import type { ChunkSource } from '../file/fetch.js'
 import type { Inbox } from '../replica/inbox.js'
 import type { Linked } from './snapshots/download.js'
@@ -30,11 +30,17 @@ import type { Arrived } from '../order/engine.js'
 import type { Link, MeetingPlace } from './net/link.js'
 import type { Signal } from '../util/signal.js'
 import type { Membership } from '../membership/membership.js'
+import type { Settings } from '../tree/settings.js'
+import type { MeshShape } from './mesh/topology.js'
 import type { ChunkTrafficHost } from './chunks/chunk-traffic.js'
 
 /** What a daemon gives a drive to reach others by (service/network.ts). */
 export interface DriveNetwork {
   peers(): PeerStatus[]
+  /** The ids of the devices that are present only through others. `isDialable`: a link can be made when one is needed. */
+  indirect(): { device: string; isDialable: boolean }[]
+  /** Links all of those devices, and keeps the links for a while. */
+  linkAll(): void
   status(): Promise<NetworkStatus | undefined>
   /** Tried from now on, until it is closed. */
   dial(addresses: readonly string[]): void
@@ -50,6 +56,11 @@ export interface SwarmHost extends ChunkTrafficHost {
   readonly device: Pick<Device, 'publicKey' | 'secretKey'>
   readonly deviceName: string
   readonly timers: Timers
+  readonly clock: Pick<Clock, 'nowMs'>
+  /** Absent on a device that cannot read the drive. */
+  readonly settings?: Pick<Settings, 'get'>
+  /** Absent: MESH_SHAPE. The simulator uses a smaller one. */
+  readonly meshShape?: MeshShape
   readonly log: Log
   readonly journal: Journal
   readonly members: Members

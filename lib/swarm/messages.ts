@@ -12,6 +12,7 @@ import { MAX_CHUNK_BYTES, MAX_ENTRY_OPS_BYTES } from '../limits.js'
 import type { LogName } from '../log/log.js'
 import type { PieceKind } from '../replica/snapshot/snapshot.js'
 import type { LockMessage } from '../vfs/locks/delegations.js'
+import type { MeshMessage } from './mesh/mesh-messages.js'
 import type { StreamMessage } from './net/stream-messages.js'
 import { sealedLength } from '../seal/chunk.js'
 import { OPS_OVERHEAD_BYTES, SIGNATURE_BYTES } from '../seal/entry.js'
@@ -247,7 +248,7 @@ export interface Factors { type: 'factors'; buckets: { bucket: number; chunks: {
 export type PlacementMessage = PlanMessage | ReportMessage | AskFactors | Factors
 export type ReleaseMessage = AskReleases | Releases
 export type PeerMessage = Status | Records | Bye
-export type Message = StreamMessage | LockMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
+export type Message = StreamMessage | LockMessage | MeshMessage | SyncMessage | SnapshotMessage | ChunkMessage | CustodyMessage | PlacementMessage | ReleaseMessage | PeerMessage
 
 /** Map key of an id or a log's name. */
 export function keyOf(id: Buffer): string {

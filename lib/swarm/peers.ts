@@ -16,6 +16,7 @@ import { encodeZ32 } from '../keys/zbase32.js'
 import { certify, type Certificate } from '../keys/certificate.js'
 import { Audit } from '../placement/audit.js'
 import { CutOff } from './cut-off.js'
+import { DurableLogs } from './log-sync/durable-logs.js'
 import { LogEnds } from './log-sync/log-ends.js'
 import { AnewWatch } from './snapshots/resync-watch.js'
 import { ChunkSwarm } from './chunks/chunk-swarm.js'
@@ -24,7 +25,7 @@ import { readHello, writeHello, type Hello } from './hello.js'
 import type { Giver } from '../replica/inbox.js'
 import type { SwarmHost } from './host.js'
 import { LostTail } from './log-sync/lost-tail.js'
-import { MAX_ENTRIES, MAX_ENTRIES_BYTES, type Chunk, type HeldLog, type Message, type Peer, type SignedEntry, type SyncMessage } from './messages.js'
+import type { Chunk, Message, Peer, SignedEntry, SyncMessage } from './messages.js'
 import type { LogName } from '../log/log.js'
 import type { Link } from './net/link.js'
 import { SnapshotKeeper } from './snapshots/keeper.js'
@@ -42,18 +43,21 @@ import { Ticker } from '../util/ticker.js'
 import { TwinWatch } from './log-sync/twin-watch.js'
 import { Signal } from '../util/signal.js'
 import { MemberGate } from './member-gate.js'
+import { Gatherer } from './mesh/gatherer.js'
+import { Inflow } from './mesh/inflow.js'
+import { LogNumbers } from './mesh/log-numbers.js'
+import { Mesh } from './mesh/mesh.js'
+import { MessageCounts } from './message-counts.js'
 
 /** The step machines are asked for what is due so often; seldom while nothing comes, goes, or is waited for. */
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
-/** Entries of our own that are pushed at a time. */
-const MAX_PUSHED = 64
 /** A store that goes on as another device compares its logs with those of others for so long at most; who does the same says nothing. */
 const COMPARE_MS = 10_000
 const TOO_OLD = 'its version of dfs is too old for this drive'
 const NO_MESSAGE = 'it sent an invalid message'
 const FALSE_CERTIFICATE = 'it sent a certificate that the drive did not sign'
 
-interface Connected { link: Link; hello: Hello; certificate: Certificate | undefined; giver: Giver }
+interface Connected { link: Link; hello: Hello; certificate: Certificate | undefined; giver: Giver; numbers: LogNumbers }
 
 export class Peers {
   readonly #drive: SwarmHost
@@ -63,13 +67,18 @@ export class Peers {
   readonly #liars = new CutOff()
   readonly #snapshots: SnapshotSender
   readonly chunks: ChunkSwarm
+  readonly mesh: Mesh
+  readonly #announcing: Gatherer
+  readonly #inflow: Inflow
+  readonly counts = new MessageCounts()
   /** Of a device that keeps snapshots. */
   readonly #keeper: SnapshotKeeper | undefined
-  #durable: Map<number, number>
+  readonly #logs: DurableLogs
   readonly #ticker: Ticker
   /** As the others were told. */
   #keepsEverything: boolean | undefined
   #isClosed = false
+  #isSettling = false
   #firstLinkMs: number | undefined
   /** It was told that changes wait. */
   #isBehind = false
@@ -95,22 +104,21 @@ export class Peers {
     this.#drive = drive
     const { device, log, journal } = drive
     this.#gate = new MemberGate({ membership: drive.membership, timers: drive.timers, durable: () => journal.settle() })
-    this.#durable = log.heads()
+    const mesh = this.mesh = new Mesh({
+      drive, peers: this.#peers, send: (peer, m) => this.#send(peer, m, m.kind === 'report' ? 'bulk' : 'now'), lying: (peer, why) => this.#lying(peer, why),
+    })
+    this.#announcing = new Gatherer(drive.timers, () => mesh.gatherMs, () => this.#do(this.#sync.announce(this.#now())))
+    this.#inflow = new Inflow(drive.timers, () => this.#do(this.#sync.deliver(this.#now())))
+    const logs = this.#logs = new DurableLogs(drive)
     const own = () => ({ incarnation: log.incarnationId(journal.incarnation), device: device.publicKey })
     this.#sync = new LogSync({
-      held: () => this.#held([...this.#durable.keys()]),
-      hashOf: (name, seq) => {
-        const inc = this.#find(name)
-        return inc < 0 ? undefined : log.hashAt(inc, seq) ?? (log.head(inc).seq === seq ? log.head(inc).hash : undefined)
-      },
+      held: () => logs.held(),
+      hashOf: (name, seq) => logs.hashOf(name, seq),
       isSupplied: () => drive.follower?.isFlowing === true,
+      defers: (bytes) => this.#inflow.defers(bytes),
       certificates: () => drive.members.certificates(),
       forks: () => drive.replica.forks.all().map((proof) => ({ type: 'forked', ...proof })),
-      read: (name, from, to, limitBytes) => {
-        const inc = this.#find(name)
-        if (inc < 0 || from < log.head(inc).first) return []
-        return log.stored(inc, from, limitBytes).slice(0, Math.max(0, Math.min(to, this.#durable.get(inc) ?? 0, from + MAX_ENTRIES - 1) - from + 1))
-      },
+      read: (name, from, to, limitBytes) => logs.read(name, from, to, limitBytes),
       queuedBytes: (peer) => this.#peers.get(peer)?.link.queuedBytes ?? 0,
     }, own())
     this.#snapshots = new SnapshotSender(drive, {
@@ -118,8 +126,12 @@ export class Peers {
       queuedBytes: (peer) => this.#peers.get(peer)?.link.queuedBytes ?? 0,
     })
     this.chunks = new ChunkSwarm(drive, {
+      mesh,
       send: (peer, m, priority) => this.#send(peer, m, priority),
-      sendFile: (peer, head, file) => this.#peers.get(peer)?.link.sendFile(head, file),
+      sendFile: (peer, head, file) => {
+        this.counts.add('chunk', head.length + file.length)
+        this.#peers.get(peer)?.link.sendFile(head, file)
+      },
       queuedBytes: (peer) => this.#peers.get(peer)?.link.queuedBytes ?? 0,
       lying: (peer, why) => this.#lying(peer, why),
       describe: (peer) => { const p = this.#peers.get(peer); return p && { address: p.link.address, features: p.hello.features } },
@@ -129,10 +141,14 @@ export class Peers {
     this.#stops.push(
       journal.synced.on((heads) => this.#onDurable(heads)),
       drive.inbox.applied.on((arrived) => {
+        this.#inflow.applied()
         this.chunks.changed(arrived ?? [])
         drive.delegations?.wake()
       }),
       drive.inbox.chunksNamed?.on((author, ids) => this.chunks.named(author, ids)),
+      drive.delegations?.network.bind(mesh),
+      drive.voter?.dialing.bind(mesh),
+      mesh.departed.on((peer) => this.left.emit(encodeZ32(Buffer.from(peer, 'hex')))),
     )
     this.#keeper = drive.kept && new SnapshotKeeper({
       holder: drive.kept, timers: drive.timers, keys: drive.keys, send: (peer, m, priority) => this.#send(peer, m, priority),
@@ -140,8 +156,8 @@ export class Peers {
     const notice = (text: string) => this.onNotice(text)
     this.#stops.push(drive.receipts?.network.bind(this.chunks), drive.receipts?.notices.on(notice))
     this.#lost = new LostTail({
-      drive, notice, isGuest: (peer) => !this.#peers.get(peer)?.certificate, isOwn: (name) => this.#find(name) === journal.incarnation,
-      isStuck: () => this.#stuck().some((s) => this.#find(s.log) === journal.incarnation), isBehind: (but) => this.#sync.isBehindOwn(but),
+      drive, notice, isGuest: (peer) => !this.#peers.get(peer)?.certificate, isOwn: (name) => this.#logs.find(name) === journal.incarnation,
+      isStuck: () => this.#stuck().some((s) => this.#logs.find(s.log) === journal.incarnation), isBehind: (but) => this.#sync.isBehindOwn(but),
       onRenew: (incarnation) => {
         this.#sync.setOwn({ incarnation, device: device.publicKey })
         drive.receipts?.renewed()
@@ -152,13 +168,13 @@ export class Peers {
       noteShared: () => this.#noteShared(),
     })
     this.#forks = new ForkWatch({
-      drive, notice, find: (name) => this.#find(name), ours: () => this.#lost.renew(), lied: (peer, name, why) => this.#do(this.#sync.lied(this.#now(), peer, name, why)),
+      drive, notice, find: (name) => this.#logs.find(name), ours: () => this.#lost.renew(), lied: (peer, name, why) => this.#do(this.#sync.lied(this.#now(), peer, name, why)),
       proven: (proof) => { if (!this.#isClosed) this.#do(this.#sync.forked(this.#now(), proof)) },
       parted: (peer, log, seq, givesWay) => this.#parted(peer, log, seq, givesWay),
     })
     this.#twins = new TwinWatch({ drive })
     this.#gossip = drive.ownShare && drive.reports && new PlanGossip({
-      ownShare: drive.ownShare, reports: drive.reports, peers: this.#peers, isWriter: drive.keys.canWrite,
+      ownShare: drive.ownShare, reports: drive.reports, peers: this.#peers, isWriter: drive.keys.canWrite, mesh, self: device.publicKey.toString('hex'),
       send: (peer, m) => this.#send(peer, m, 'bulk'), planChanged: () => this.chunks.planChanged(), random: drive.random ?? Math.random, nowMs: () => this.#now(),
     })
     this.#audit = drive.ownShare && drive.reports && drive.fleet && new Audit({
@@ -166,7 +182,7 @@ export class Peers {
       ask: (peer, id) => this.chunks.audit(peer, id), isInFile: (num) => drive.isInFile!(num), doubted: (peer) => drive.fleet!.doubt(Buffer.from(peer, 'hex')),
     })
     this.#garbageCollector = new ReleaseLink({
-      drive, peers: this.#peers, isReplaced: () => this.#anew.taking !== null, send: (peer, m) => this.#send(peer, m, 'bulk'),
+      drive, mesh, peers: this.#peers, isReplaced: () => this.#anew.taking !== null, send: (peer, m) => this.#send(peer, m, 'bulk'),
       holds: (peer, log, seq) => this.#sync.holds(peer, log, seq),
     })
     this.#factors = new FactorLink({ drive, peers: this.#peers, nowMs: () => this.#now(), send: (peer, m) => this.#send(peer, m, 'bulk') })
@@ -181,7 +197,7 @@ export class Peers {
     const { features } = drive
     // They would take for a lie what comes next.
     this.#stops.push(features?.changed.on(() => { for (const { link, hello } of [...this.#peers.values()]) if (features.refuses(link.peer, hello)) link.close(TOO_OLD) }))
-    this.#ends = new LogEnds({ drive, peers: this.#peers, find: (name) => this.#find(name), end: (name, seq) => this.#do(this.#sync.end(this.#now(), name, seq)) })
+    this.#ends = new LogEnds({ drive, peers: this.#peers, find: (name) => this.#logs.find(name), end: (name, seq) => this.#do(this.#sync.end(this.#now(), name, seq)) })
     this.#ends.update()
     this.#ticker = new Ticker(drive.timers, PACE, () => this.#tick())
   }
@@ -220,6 +236,9 @@ export class Peers {
     this.#isClosed = true
     this.#gate.close()
     this.#ticker.stop()
+    this.#announcing.close()
+    this.#inflow.close()
+    this.mesh.close()
     this.#lost.close()
     for (const stop of this.#stops) stop?.()
     this.#drive.source.provider = null
@@ -258,7 +277,7 @@ export class Peers {
     const giver: Giver = {
       agrees: (log, seq) => this.#sync.agrees(peer, log, seq), took: (log, seq) => this.#sync.took(peer, log, seq), holds: (log, seq) => this.#sync.holds(peer, log, seq),
     }
-    this.#peers.set(peer, { link, hello, certificate: this.#drive.members.get(link.peer), giver })
+    this.#peers.set(peer, { link, hello, certificate: this.#drive.members.get(link.peer), giver, numbers: new LogNumbers() })
     link.onMessage = (bytes) => this.#onMessage(peer, link, bytes)
     link.onLent = (bytes, giveBack) => this.#onLent(peer, link, bytes, giveBack)
     link.onDrain = () => {
@@ -274,6 +293,7 @@ export class Peers {
     this.#firstLinkMs ??= this.#now()
     this.#hush()
     this.#do(this.#sync.peerUp(this.#now(), peer, this.#drive.replica.isAnother === true))
+    this.mesh.up(peer)
     this.chunks.peerUp(peer)
     this.#gossip?.up(peer)
     this.#mayGive(peer)
@@ -296,6 +316,8 @@ export class Peers {
     const { link, giver } = this.#peers.get(peer) ?? {}
     this.#peers.delete(peer)
     if (link) this.#gate.left(link)
+    this.mesh.down(peer)
+    this.#gossip?.bulletins.down(peer)
     this.#streams?.down(peer)
     this.#drive.delegations?.down(peer)
     // What it could not show to be written upon our history, nobody can show any more.
@@ -335,10 +357,20 @@ export class Peers {
       this.#lying(peer, NO_MESSAGE)
       return
     }
-    this.#moved(m)
+    this.#moved(peer, m)
+    const { numbers } = this.#peers.get(peer)!
+    if (m.type === 'lockAnswer' || m.type === 'askChunks') this.#inflow.hurry()
+    if (m.type === 'have') numbers.received(m)
+    if (m.type === 'advances') m = numbers.expand(m) ?? m
     switch (m.type) {
+      case 'advances': return this.#lying(peer, NO_MESSAGE)
+      case 'bulletinOffer': case 'wantBulletins': case 'bulletin': return (m.kind === 'links' ? this.mesh : this.#gossip?.bulletins)?.message(peer, m)
       case 'have': case 'wantEntries': case 'entries': case 'entryPart': case 'noEntries': case 'certificates': case 'forked':
         if (m.type === 'entries') this.#twins.shown(m, m.entries)
+        if (m.type === 'entries' && this.mesh.isCrowd) {
+          this.#inflow.arrived(m.device)
+          this.#pace()
+        }
         this.#do(this.#sync.message(this.#now(), peer, m as SyncMessage))
         if (m.type === 'have') this.#ends.offered(m.logs)
         if (this.#sync.isAwaited()) this.#drive.inbox.kick?.()
@@ -397,7 +429,10 @@ export class Peers {
         case 'suspect': this.#forks.suspected(e.peer, e.log, e.seq, e.headers, e.first, this.#peers.get(e.peer)?.hello.kind === 'storage'); break
         case 'ownAhead': if (this.#drive.replica.localLog) this.#lost.ahead(e.peer, e.log, e.seq); break
         // Of a device that can read, AnewWatch sees to it.
-        case 'needSnapshot': this.#keeper?.lacking(e.peer); break
+        case 'needSnapshot':
+          this.#keeper?.lacking(e.peer)
+          if (![...this.#peers.keys()].some((peer) => this.#anew.isWriter(peer))) void this.mesh.reachWriters()
+          break
         case 'receipt':
           this.#drive.replica.confirm?.(e.log.incarnation, e.seq)
           this.#drive.receipts?.entry(e.peer, e.seq)
@@ -417,7 +452,15 @@ export class Peers {
     this.#lost.came(log)
     if (verdict.then === 'forked') this.#forks.came(log, verdict.accepted, entries[verdict.accepted - from + 1]!.signed)
     // Whoever waits for our receipt need not wait for the next change here.
-    if (verdict.accepted >= from && !this.#drive.journal.stopped) this.#drive.journal.settle().catch(() => { /* stopped; every caller learns from check() */ })
+    if (verdict.accepted >= from && !this.#drive.journal.stopped) this.#settle()
+  }
+
+  /** The verdicts of one slice come in the same turn, and share one sync. */
+  #settle(): void {
+    if (this.#isSettling) return
+    this.#isSettling = true
+    this.#drive.journal.settle().catch(() => { /* stopped; every caller learns from check() */ })
+    queueMicrotask(() => { this.#isSettling = false })
   }
 
   /** Two that both go on as another device, with nobody else there, would wait for each other: the one with the smaller key gives first. */
@@ -436,7 +479,7 @@ export class Peers {
     if (this.#drive.follower) return this.#drive.follower.parted(connected.certificate?.name ?? connected.hello.name)
     // Of the histories of a removed device, the one that its remover had stays.
     const end = this.#drive.replica.removedLogs.endOf(log)
-    const [weHold, theyHold] = [this.#drive.log.head(this.#find(log)).seq >= end, this.#sync.holds(peer, log, end)]
+    const [weHold, theyHold] = [this.#drive.log.head(this.#logs.find(log)).seq >= end, this.#sync.holds(peer, log, end)]
     if (weHold !== theyHold && !kept && connected.hello.kind !== 'storage') givesWay = theyHold
     if (!givesWay || this.#drive.replica.isAnother) return
     if (kept) this.#drive.timers.soon(() => { if (!this.#isClosed) this.#cutBack(log, seq) })
@@ -449,8 +492,8 @@ export class Peers {
   #cutBack(name: LogName, seq: number): void {
     const { log, kept } = this.#drive
     const incs = kept!.giveWay(name, seq)
-    for (const inc of incs) this.#durable.set(inc, log.head(inc).seq)
-    this.#do(this.#sync.cutBack(this.#now(), incs.map((inc) => ({ name: { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, seq: log.head(inc).seq })), this.#held(incs)))
+    this.#logs.cutBack(incs)
+    this.#do(this.#sync.cutBack(this.#now(), incs.map((inc) => ({ name: { incarnation: log.incarnationId(inc), device: log.deviceOf(inc) }, seq: log.head(inc).seq })), this.#logs.held(incs)))
   }
 
   /** What a peer says of its logs is not signed: only who may write is believed. */
@@ -480,6 +523,7 @@ export class Peers {
       return
     }
     this.#drive.share()
+    this.mesh.enrolled()
     for (const [peer, p] of this.#peers) {
       p.certificate = members.get(p.link.peer)
       this.#mayGive(peer)
@@ -503,42 +547,12 @@ export class Peers {
   // --- what became durable ------------------------------------------------
 
   #onDurable(heads: ReadonlyMap<number, number>): void {
-    const { log, journal } = this.#drive
-    const changed: number[] = []
-    let ownFrom = 0
-    for (const [inc, seq] of heads) {
-      const before = this.#durable.get(inc) ?? 0
-      if (seq <= before) continue
-      this.#durable.set(inc, seq)
-      if (inc === journal.incarnation) ownFrom = before + 1
-      else changed.push(inc)
-    }
-    if (this.#peers.size === 0 && ownFrom === 0 && changed.length === 0) return
-    if (ownFrom > 0) {
-      const [held] = this.#held([journal.incarnation])
-      // Where there is more than a message takes, peers are told and ask for the rest.
-      const from = held ? Math.max(ownFrom, held.seq - MAX_PUSHED + 1) : 0
-      const entries = held ? log.stored(journal.incarnation, from, MAX_ENTRIES_BYTES).slice(0, held.seq - from + 1) : []
-      if (held && from + entries.length - 1 === held.seq) this.#do(this.#sync.localEntries(this.#now(), held, from, entries))
-      else if (held) this.#do(this.#sync.localEntries(this.#now(), held, held.seq + 1, []))
-    }
-    if (changed.length > 0) this.#do(this.#sync.durable(this.#now(), this.#held(changed)))
-  }
-
-  #held(incs: number[]): HeldLog[] {
-    const { log } = this.#drive
-    return incs.flatMap((inc) => {
-      const seq = this.#durable.get(inc) ?? 0
-      const head = log.head(inc)
-      const hash = head.seq === seq ? head.hash : log.hashAt(inc, seq)
-      return seq > 0 && hash ? [{ incarnation: log.incarnationId(inc), device: log.deviceOf(inc), first: Math.min(head.first, seq + 1), seq, hash }] : []
-    })
-  }
-
-  #find(name: LogName): number {
-    const { log } = this.#drive
-    const inc = log.find(name.incarnation)
-    return inc >= 0 && log.deviceOf(inc).equals(name.device) ? inc : -1
+    const { own, others } = this.#logs.advance(heads)
+    if (own) this.#do(this.#sync.localEntries(this.#now(), own.held, own.from, own.entries))
+    if (others.length === 0) return
+    if (!this.mesh.isCrowd) return this.#do(this.#sync.durable(this.#now(), others))
+    this.#do(this.#sync.gather(this.#now(), others, (name) => name.device.toString('hex')))
+    this.#announcing.request()
   }
 
   // --- time and the rest --------------------------------------------------
@@ -554,7 +568,9 @@ export class Peers {
     if (!this.#drive.replica.isAnother || this.#hasCompared()) this.#anew.tick()
     this.#hush()
     this.#catchUp()
-    for (const { link } of this.#peers.values()) this.#drive.replica.heard?.(link.peer)
+    for (const peer of [...this.#peers.keys(), ...this.mesh.indirect]) this.#drive.replica.heard?.(Buffer.from(peer, 'hex'))
+    if (this.#anew.taking && !this.#anew.isServed) void this.mesh.reachWriters()
+    this.mesh.tick()
     const { keepsEverything } = this.#drive
     if (keepsEverything !== this.#keepsEverything) this.chunks.statusChanged()
     this.#keepsEverything = keepsEverything
@@ -593,13 +609,23 @@ export class Peers {
   #pace(): void {
     const { journal, files } = this.#drive
     files.isLive = journal.isLive = this.#peers.size > 0
+    journal.roundMs = this.#inflow.roundMs
   }
 
   #send(peer: Peer, m: Message, priority: 'now' | 'bulk'): void {
-    this.#moved(m)
-    this.#peers.get(peer)?.link.send(encode(m), priority)
+    // The peer waits for all entries that the answer lists.
+    if (m.type === 'lockAnswer') this.#do(this.#sync.announce(this.#now(), peer))
+    const short = m.type === 'have' ? this.#peers.get(peer)?.numbers.sending(m) : undefined
+    if (short && this.mesh.isCrowd && this.mesh.knowsMesh(peer)) m = short
+    this.#moved(peer, m)
+    const bytes = encode(m)
+    this.counts.add(m.type, bytes.length)
+    this.#peers.get(peer)?.link.send(bytes, priority)
   }
 
-  /** Something may follow upon a message, but for reports, which come and go all the time. */
-  #moved(m: Message): void { if (m.type !== 'report') this.#ticker.touch() }
+  /** Something may follow upon a message, but for reports and other bulletins, which come and go all the time. */
+  #moved(peer: Peer, m: Message): void {
+    this.mesh.used(peer, m.type)
+    if (m.type !== 'report' && m.type !== 'bulletin' && m.type !== 'bulletinOffer' && m.type !== 'wantBulletins') this.#ticker.touch()
+  }
 }

@@ -38,6 +38,12 @@ export interface ChunkQueries {
   /** As AckHost.keeps. */
   keeps(peer: Peer, id: Buffer): boolean
   askWho(peer: Peer, ids: Buffer[]): void
+  /** Links devices that are reached only through others. Absent without a network. See chunks/holder-search.ts. */
+  readonly search?: {
+    readonly mesh: { readonly dialable: Peer[]; reach(devices: readonly Peer[]): Promise<void> | undefined }
+    likely(id: Buffer): Peer[]
+    reachKeepers(ids: readonly Buffer[], count: number): Promise<void> | undefined
+  }
 }
 
 export class Receipts implements AckSource {
@@ -85,6 +91,7 @@ export class Receipts implements AckSource {
     if (signal?.aborted) return Promise.reject(interrupted())
     if (goal.ids.length > 0 && this.#host.trafficRules?.isPaused) goal = { ...goal, waitMs: Math.min(goal.waitMs, PAUSED_WAIT_MS) }
     const token = this.#next++
+    void this.reachKeepers(goal.ids, goal.count)
     return new Promise<boolean>((resolve, reject) => {
       const abort = () => {
         this.#waiting.delete(token)
@@ -102,8 +109,11 @@ export class Receipts implements AckSource {
   /** Devices that are connected, but for guests. */
   get members(): Peer[] { return this.#acks.members }
 
-  /** Devices that are connected and have said what they keep, guests included. */
-  get peers(): Peer[] { return [...this.#said] }
+  /** Devices that are connected and have said what they keep, guests included, and those that can be linked when they are asked. */
+  get peers(): Peer[] { return [...this.#said, ...this.network.to.search?.mesh.dialable ?? []] }
+
+  /** As HolderSearch.reachKeepers. */
+  reachKeepers(ids: readonly Buffer[], count: number): Promise<void> | undefined { return this.network.to.search?.reachKeepers(ids, count) }
 
   /** The last entry of our own log that one of the devices has. */
   get head(): number { return this.#acks.head }
@@ -118,13 +128,31 @@ export class Receipts implements AckSource {
   }
 
   /** Whether a connected device is meant to keep this chunk. */
-  isKept(id: Buffer): boolean { return this.members.some((peer) => this.network.to.keeps(peer, id)) }
+  isKept(id: Buffer): boolean { return this.members.some((peer) => this.network.to.keeps(peer, id)) || this.reachKeepers([id], 1) !== undefined }
 
   /**
    * Asks connected devices which of these chunks they hold, be it only in a cache. Resolves to the ids (as latin1) that
    * one of them holds, and those that all of them lack. An id in neither set was not answered within `waitMs`.
    */
-  poll(peers: readonly Peer[], ids: Buffer[], waitMs: number): Promise<{ held: Set<string>; lacked: Set<string> }> {
+  async poll(peers: readonly Peer[], ids: Buffer[], waitMs: number): Promise<{ held: Set<string>; lacked: Set<string> }> {
+    const { search } = this.network.to
+    const dialable = new Set(search?.mesh.dialable)
+    const found = await this.#poll(peers.filter((peer) => !dialable.has(peer)), ids, waitMs)
+    // Devices are linked only for the chunks that are still in question, first those that probably have them.
+    for (let rest = peers.filter((peer) => dialable.has(peer)); rest.length > 0 && found.lacked.size > 0;) {
+      const open = ids.filter((id) => found.lacked.has(id.toString('latin1')))
+      const likely = new Set(open.flatMap((id) => search!.likely(id)))
+      const next = rest.some((peer) => likely.has(peer)) ? rest.filter((peer) => likely.has(peer)) : rest
+      rest = rest.filter((peer) => !next.includes(peer))
+      await search!.mesh.reach(next)
+      const { held, lacked } = await this.#poll(next, open, waitMs)
+      for (const key of held) found.held.add(key)
+      found.lacked = lacked
+    }
+    return found
+  }
+
+  #poll(peers: readonly Peer[], ids: Buffer[], waitMs: number): Promise<{ held: Set<string>; lacked: Set<string> }> {
     const held = new Set<string>()
     const lacked = new Set<string>()
     const open = new Map(ids.map((id) => [id.toString('latin1'), new Set(peers)]))

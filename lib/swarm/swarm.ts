@@ -5,9 +5,10 @@
  * Owns the Net and the links. `close` may be called twice.
  */
 import type { PeerStatus } from '../api.js'
-import { decodeZ32 } from '../keys/zbase32.js'
+import { decodeZ32, encodeZ32 } from '../keys/zbase32.js'
 import type { ChunkSwarm } from './chunks/chunk-swarm.js'
-import type { SwarmHost } from './host.js'
+import type { DriveNetwork, SwarmHost } from './host.js'
+import { ownAddresses } from './net/address.js'
 import type { NetOptions } from './net/link.js'
 import { Net } from './net/net.js'
 import { Peers } from './peers.js'
@@ -32,6 +33,7 @@ export class Swarm {
     peers.onNotice = (text) => this.onNotice(text)
     this.left = peers.left
     this.net = new Net({ ...options, limits, device, driveId: keys.driveId, topic: keys.topic, proofKey: keys.proofKey, hello: () => peers.hello(), members: !!drive.voter, circle: circleOf(membership, keys) })
+    peers.mesh.dialing.bind({ own: () => ({ port: this.net.port, hosts: this.net.port > 0 ? ownAddresses(options.host) : [] }), steer: (steering) => this.net.steer(steering) })
     this.#stopWatching = membership.changed.on(() => this.net.setCircle(circleOf(membership, keys)))
     this.net.onLink = (link) => {
       peers.up(link)
@@ -45,10 +47,19 @@ export class Swarm {
 
   get chunks(): ChunkSwarm { return this.#peers.chunks }
 
+  get counts(): Peers['counts'] { return this.#peers.counts }
+
   /** USAGE if the port cannot be had. */
   ready(): Promise<void> { return this.net.ready() }
 
   peers(): PeerStatus[] { return this.#peers.status() }
+
+  indirect(): ReturnType<DriveNetwork['indirect']> {
+    const { indirect, dialable } = this.#peers.mesh
+    return indirect.map((device) => ({ device: encodeZ32(Buffer.from(device, 'hex')), isDialable: dialable.includes(device) }))
+  }
+
+  linkAll(): void { this.#peers.mesh.reachAll() }
 
   /** A certificate that was made here: everybody is told. */
   announce(certificate: Buffer): void { this.#peers.announce(certificate) }

@@ -7,6 +7,7 @@ import type { AppliedLog, LogName } from '../log/log.js'
 import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
 import type { Hello } from './hello.js'
 import type { SwarmHost } from './host.js'
+import type { Mesh } from './mesh/mesh.js'
 import type { Peer, ReleaseMessage, Releases } from './messages.js'
 
 /** A device that is busy takes its time. */
@@ -14,6 +15,7 @@ const ANSWER_MS = 30_000
 
 export interface ReleaseLinkHost {
   drive: SwarmHost
+  mesh?: Pick<Mesh, 'dialable' | 'isWriter' | 'reach'>
   peers: ReadonlyMap<Peer, { certificate: Certificate | undefined; hello?: Pick<Hello, 'features'> }>
   /** Whether a peer says that it holds a log up to an entry. */
   holds(peer: Peer, log: LogName, seq: number): boolean
@@ -45,7 +47,18 @@ export class ReleaseLink {
   /** An older dfs would take the fields about history for a malformed message. */
   #knowsAutoHistory(peer: Peer): boolean { return this.#p.peers.get(peer)?.hello?.features?.includes('history') ?? false }
 
+  /** The device with the longest history may be one that is reached only through others. */
   async #ask(ids: Buffer[], withoutHistory: boolean): Promise<Releases | undefined> {
+    const { mesh, drive } = this.#p
+    const indirect = mesh?.dialable.filter((device) => mesh.isWriter(device)) ?? []
+    for (const device of indirect) drive.garbageCollector!.keepers.seen(device)
+    const answer = await this.#askPeers(ids, withoutHistory)
+    if (answer || indirect.length === 0 || this.#isClosed) return answer
+    await mesh!.reach(indirect)
+    return this.#askPeers(ids, withoutHistory)
+  }
+
+  async #askPeers(ids: Buffer[], withoutHistory: boolean): Promise<Releases | undefined> {
     const { keepers } = this.#p.drive.garbageCollector!
     if (this.#asking) return undefined
     const full = [...this.#p.peers].filter(([, p]) => p.certificate?.role === 'full').map(([peer]) => peer)

@@ -12,6 +12,7 @@ import { MAX_BUCKET_CHUNKS, MAX_COPIES, MAX_MEMBERSHIP_BYTES, MAX_MEMBERSHIP_REC
 import { Writer } from '../util/codec.js'
 import { encodeStreamMessage, readStreamMessage, STREAM_TYPES } from './net/stream-messages.js'
 import { LOCK_TYPES, readLockMessage, writeLockMessage } from './lock-messages.js'
+import { MESH_TYPES, readMeshMessage, writeMeshMessage } from './mesh/mesh-messages.js'
 import { Strict, wrong } from './net/strict-reader.js'
 import { FACTOR_BUCKETS } from '../placement/factor-table.js'
 import { BYE_REASONS, DEVICE_BYTES, HASH_BYTES, ID_BYTES, INCARNATION_BYTES, MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, MAX_ENTRIES, MAX_ENTRIES_BYTES, MAX_ENTRY_BYTES, MAX_FORKED_HEADER_BYTES, MAX_IDS, MAX_PART_BYTES, MAX_SEALED_CHUNK_BYTES, MAX_SEALED_OPS_BYTES, MAX_SIGNED_HEADER_BYTES, MAX_SNAPSHOT_CREDIT_BYTES, MAX_SNAPSHOT_META_BYTES, MIN_SEALED_CHUNK_BYTES, MIN_SEALED_OPS_BYTES, MIN_SIGNED_HEADER_BYTES, NONCE_BYTES, SNAPSHOT_REFUSALS, URGENCIES, entryBytes, type HeldLog, type Message, type SignedEntry } from './messages.js'
@@ -26,7 +27,7 @@ const TYPES = {
   wantChunks: 16, chunk: 17, noChunks: 18, cancelChunks: 19,
   haveChunks: 20, askChunks: 21, challenge: 22, proof: 23,
   status: 24, bye: 25, hurryChunks: 26, plan: 27, report: 28, askReleases: 29, releases: 30, askFactors: 31, factors: 15, records: 38,
-  ...STREAM_TYPES, ...LOCK_TYPES,
+  ...STREAM_TYPES, ...LOCK_TYPES, ...MESH_TYPES,
 } as const satisfies Record<Message['type'], number>
 
 const NAMES = new Map<number, Message['type']>(Object.entries(TYPES).map(([name, n]) => [n, name as Message['type']]))
@@ -130,6 +131,7 @@ export function encode(m: Message): Buffer {
       break
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return encodeStreamMessage(m)
     case 'lockAsk': case 'lockAnswer': writeLockMessage(w, m); break
+    case 'advances': case 'bulletinOffer': case 'wantBulletins': case 'bulletin': writeMeshMessage(w, m); break
     case 'bye': w.byte(BYE_REASONS.indexOf(m.reason)); break
   }
   return w.take()
@@ -216,6 +218,7 @@ function decodeAs(type: Message['type'], r: Strict, bytes: Buffer): Message {
     }
     case 'streamOpen': case 'streamData': case 'streamCredit': case 'streamFinish': return readStreamMessage(type, r)
     case 'lockAsk': case 'lockAnswer': return readLockMessage(type, r)
+    case 'advances': case 'bulletinOffer': case 'wantBulletins': case 'bulletin': return readMeshMessage(type, r)
     case 'bye': return { type, reason: r.oneOf(BYE_REASONS) }
   }
 }

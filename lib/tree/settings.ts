@@ -85,6 +85,14 @@ export const SETTINGS = {
       return text
     },
   },
+  links: {
+    about: 'connections of each device on a drive with more than 8 devices: "few" to reach most devices through others, or "all" to connect to every device',
+    default: 'few',
+    normal: (text) => {
+      if (text !== 'few' && text !== 'all') throw fail('USAGE', `links expects "few" or "all", not "${text}"`)
+      return text
+    },
+  },
   prefetch: {
     about: 'whether a device downloads the files that a program will probably read next: "on" or "off"',
     default: 'on',

@@ -57,6 +57,8 @@ export class LinkedDrive {
     }))
     const network: DriveNetwork = {
       peers: () => swarm.peers(),
+      indirect: () => swarm.indirect(),
+      linkAll: () => swarm.linkAll(),
       status: async () => undefined,
       dial: () => {},
       announce: () => {},

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { MAX_COPIES } from '../../lib/limits.js'
 import { valueOf } from '../../lib/placement/factor-table.js'
 import { BYE_REASONS, MAX_ENTRY_BYTES, MAX_SNAPSHOT_CREDIT_BYTES, SNAPSHOT_REFUSALS, URGENCIES, type Message } from '../../lib/swarm/messages.js'
+import { BULLETIN_KINDS } from '../../lib/swarm/mesh/mesh-messages.js'
 import { STREAM_WINDOW_BYTES } from '../../lib/swarm/net/stream-messages.js'
 import { STREAM_ENDS } from '../../lib/order/quorum/member/link.js'
 import { LOCK_ANSWERS } from '../../lib/vfs/locks/delegations.js'
@@ -15,6 +16,8 @@ const name = { incarnation: bytes(16, 16), device: bytes(32, 32) }
 const ids = fc.array(bytes(32, 32), { minLength: 1, maxLength: 20 })
 const type = <T extends Message['type']>(t: T) => fc.constant(t)
 
+const kind = fc.constantFrom(...BULLETIN_KINDS)
+const shortKey = bytes(8, 8).map((key) => key.toString('hex'))
 const held = fc.record({ ...name, seq, back: uint, hash: bytes(32, 32) })
   .map(({ back, ...log }) => ({ ...log, first: Math.max(1, log.seq + 1 - back) }))
 const entry = fc.record({ signed: bytes(65, 300), sealed: bytes(40, 300) })
@@ -57,6 +60,10 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ type: type('streamFinish'), stream: seq, isOpener: fc.boolean(), isBroken: fc.boolean() }),
   fc.record({ type: type('lockAsk'), request: seq, name: bytes(16, 24), inode: bytes(24, 24), isWrite: fc.boolean(), waits: fc.boolean() }),
   fc.record({ type: type('lockAnswer'), request: seq, answer: fc.constantFrom(...LOCK_ANSWERS), logs: fc.array(fc.record({ ...name, seq }), { maxLength: 5 }) }),
+  fc.record({ type: type('advances'), logs: fc.array(fc.tuple(uint, held).map(([log, { seq, first, hash }]) => ({ log, seq, first, hash })), { minLength: 1, maxLength: 10 }) }),
+  fc.record({ type: type('bulletinOffer'), kind, versions: fc.array(fc.record({ device: shortKey, clockMs: uint }), { maxLength: 10 }) }),
+  fc.record({ type: type('wantBulletins'), kind, devices: fc.array(shortKey, { maxLength: 10 }) }),
+  fc.record({ type: type('bulletin'), kind, packed: bytes(1, 200) }),
   fc.record({ type: type('bye'), reason: fc.constantFrom(...BYE_REASONS) }),
 )
 

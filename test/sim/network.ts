@@ -62,6 +62,8 @@ export class SimNetwork {
   readonly random: () => number
   /** Bytes that arrived, and messages. */
   arrived = { bytes: 0, messages: 0 }
+  /** Whether `connectAll` connects two nodes. */
+  isDialed: (a: string, b: string) => boolean = () => true
   readonly #options: Required<NetworkOptions>
   readonly #nodes = new Map<string, SimHandlers>()
   readonly #links = new Map<string, SimLink>()
@@ -159,7 +161,7 @@ export class SimNetwork {
   /** Everybody with everybody. */
   connectAll(): void {
     const names = this.nodes
-    for (const [i, a] of names.entries()) for (const b of names.slice(i + 1)) this.connect(a, b)
+    for (const [i, a] of names.entries()) for (const b of names.slice(i + 1)) if (this.isDialed(a, b)) this.connect(a, b)
   }
 
   /** Only nodes of one group can be connected, until `heal`. */

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { chunkId, plainLength } from '../../lib/seal/chunk.js'
 import { systemTimers } from '../../lib/clock.js'
 import { ELSEWHERE } from '../../lib/store/chunk-table.js'
+import { Mesh } from '../../lib/swarm/mesh/mesh.js'
 import { ChunkSwarm } from '../../lib/swarm/chunks/chunk-swarm.js'
 import { proofOf } from '../../lib/swarm/chunks/confirm-copies.js'
 import type { SwarmHost } from '../../lib/swarm/host.js'
@@ -20,13 +21,15 @@ function device(sealed: Buffer[], read: (segment: number, offset: number) => Buf
   const sent: Message[] = []
   const files: { head: Uint8Array; offset: number }[] = []
   const host = {
+    device: { publicKey: Buffer.alloc(32) }, keys: { driveId: Buffer.alloc(32) }, membership: {},
     timers: { ...systemTimers, after: (_: number, run: () => void) => systemTimers.after(0, run) }, members: { all: () => [], get: () => ({}) }, source: { provider: null },
     chunks: { bad: new Set<number>(), spare: { revived: new Signal() }, findById: (id: Buffer) => ids.findIndex((i) => i.equals(id)) + 1, get: (num: number) => rows[num - 1] && { ...rows[num - 1] }, identity: (num: number) => rows[num - 1], elsewhere: () => [] },
     arrivals: { keep: async () => true, kept: new Signal() }, space: { freeBytes: () => 0 }, files: { dirtyBytes: 0 },
     journal: { stopped: null, incarnation: 1, end: () => {}, settle: () => Promise.resolve() }, log: { heads: () => new Map([[1, 3], [2, 5]]), incarnationId: (inc: number) => Buffer.from([inc]), deviceOf: () => Buffer.alloc(32) }, replica: {},
     store: { isHere: () => true, pathOf: (n: number) => `segment ${n}`, read: async (segment: number, offset: number) => read(segment, offset), usage: () => new Map() },
   } as unknown as SwarmHost
-  const chunks = new ChunkSwarm(host, { send: (_, m) => void sent.push(m), sendFile: (_, head, { offset }) => void files.push({ head, offset }), queuedBytes: () => 0, lying: () => {}, haveAll: (heads) => haveAll(heads) })
+  const mesh = new Mesh({ drive: host, peers: new Map(), send: () => {}, lying: () => {} })
+  const chunks = new ChunkSwarm(host, { mesh, send: (_, m) => void sent.push(m), sendFile: (_, head, { offset }) => void files.push({ head, offset }), queuedBytes: () => 0, lying: () => {}, haveAll: (heads) => haveAll(heads) })
   chunks.peerUp('p')
   sent.length = 0
   return { chunks, ids, rows, sent, files }

@@ -7,7 +7,7 @@ import { AddressBook } from '../../lib/swarm/net/address-book.js'
 import { formatAddress, type Address } from '../../lib/swarm/net/address.js'
 import { Allowance } from '../../lib/swarm/net/token-bucket.js'
 import type { Conn } from '../../lib/swarm/net/conn.js'
-import { Dialer } from '../../lib/swarm/net/dialer.js'
+import { Dialer, type Entry } from '../../lib/swarm/net/dialer.js'
 import { decodeRecords, encodeRecords } from '../../lib/swarm/net/address-record.js'
 
 function dialer(t: Assert, linked: Set<string> = new Set()) {
@@ -17,7 +17,7 @@ function dialer(t: Assert, linked: Set<string> = new Set()) {
       dialled.push(entry.text)
       return Promise.reject(new Error('nobody there'))
     },
-    hasTcp: (peer) => linked.has(peer),
+    isNeedless: (peer) => linked.has(peer),
   })
   t.teardown(() => dialer.close())
   return { dialer, dialled }
@@ -47,7 +47,7 @@ test('a link that is cut again and again is dialled again at once; one that was 
         d.connected(entry, 'peer')
         setTimeout(() => d.ended(entry, reason, 100), 10)
       },
-      hasTcp: () => false,
+      isNeedless: () => false,
     })
     d.add({ host: '203.0.113.7', port: 4977 }, 'given')
     for (let ms = 0; ms < 60_000; ms += 10) {
@@ -141,4 +141,28 @@ test('what a peer tells of others is tried, not passed on, and bounded', (t) => 
   for (let i = 0; i < 100; i++) b.heard(liar, encodeRecords(Array.from({ length: MAX_TOLD_RECORDS }, (_, k) => record(10 + k, [`10.1.${i}.${k}`]))))
   t.ok(learned.length <= TOLD_RECORDS_AT_ONCE, `${learned.length}`)
   t.exception(() => b.heard(liar, Buffer.of(9, 1, 2)), /damaged/)
+})
+
+test('dials that meet members do not count as a flood, so many devices on one host are all reached', (t) => {
+  const dialed: Entry[] = []
+  const d = new Dialer({ dial: async (entry) => void dialed.push(entry), isNeedless: () => false })
+  t.teardown(() => d.close())
+  for (let port = 1; port <= 50; port++) d.add({ host: '203.0.113.7', port }, 'peer', `device ${port}`)
+  t.is(dialed.length, HEARSAY_DIALS_AT_ONCE)
+  for (const entry of dialed) {
+    d.begun(entry)
+    d.connected(entry, `device ${entry.address.port}`)
+  }
+  t.is(dialed.length, 50)
+})
+
+test('a device that is reached through others is dialed as soon as it is needed, even if dead ones have used up the limit', (t) => {
+  const spared = new Set(['needed'])
+  const { dialer: d, dialled } = dialer(t, spared)
+  d.add({ host: '203.0.113.7', port: 4977 }, 'peer', 'needed')
+  for (let port = 1; port <= 50; port++) d.add({ host: '203.0.113.7', port }, 'peer', `dead ${port}`)
+  t.absent(dialled.includes('203.0.113.7:4977'))
+  spared.clear()
+  d.hurry('needed')
+  t.is(dialled.at(-1), '203.0.113.7:4977')
 })

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { DeviceLink, StreamHost } from '../../lib/order/quorum/member/link.js'
 import { MAX_PEER_STREAMS, STREAM_WINDOW_BYTES, type StreamMessage } from '../../lib/swarm/net/stream-messages.js'
+import { Port } from '../../lib/util/port.js'
 import { Streams } from '../../lib/swarm/streams/streams.js'
 
 const PEERS = ['aa'.repeat(32), 'bb'.repeat(32)]
@@ -21,6 +22,8 @@ function pair(): [Side, Side] {
   const sides = PEERS.map((_, i): Side => {
     const side = { accepted: [], sent: [], lies: [] } as unknown as Side
     const host: StreamHost = {
+      needed: [],
+      dialing: new Port({ reach: () => undefined }),
       begin: () => {},
       up: (link) => {
         side.link = link

@@ -40,13 +40,15 @@ export const FEATURES = {
   /** Never begins: it only tells which devices follow the patterns. */
   local: 'folders that stay on one device',
   hashes: 'recovering the changes of restored devices',
+  /** Never begins: it is used on each link whose two ends know it. */
+  mesh: 'reaching devices through others',
 } as const
 
 export type Feature = keyof typeof FEATURES
 export const KNOWN = Object.keys(FEATURES) as Feature[]
 
 /** Features that begin when they are first used, so that a drive that never uses them refuses no device for them. */
-const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'pause', 'local']
+const ON_DEMAND: readonly Feature[] = ['history', 'snapshots', 'removal', 'pause', 'local', 'mesh']
 
 /** Interval between checks of the membership. */
 const LOOK_MS = 5000

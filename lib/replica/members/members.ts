@@ -12,6 +12,8 @@ export class Members {
   readonly #touched: () => void
   readonly #known = new Map<string, { certificate: Certificate; bytes: Buffer }>()
 
+  readonly #verified = new Set<string>()
+
   /** One became known; within the open transaction. */
   readonly added = new Signal<[certificate: Certificate]>()
 
@@ -26,8 +28,13 @@ export class Members {
     this.#touched = touched
     for (const r of db.sql.prepare('SELECT certificate FROM device').all() as { certificate: Buffer }[]) {
       const certificate = readCertificate(r.certificate, driveId)
-      if (certificate) this.#known.set(certificate.device.toString('latin1'), { certificate, bytes: r.certificate })
+      if (certificate) this.#keep(certificate, r.certificate)
     }
+  }
+
+  #keep(certificate: Certificate, bytes: Buffer): void {
+    this.#known.set(certificate.device.toString('latin1'), { certificate, bytes })
+    this.#verified.add(bytes.toString('latin1'))
   }
 
   /** Undefined for a device that has been removed. */
@@ -61,13 +68,14 @@ export class Members {
 
   /** False: not signed by the authority, known, or not what the membership records say. The first one of a device counts. */
   add(bytes: Buffer): boolean {
+    if (this.#isKnown(bytes)) return false
     const certificate = readCertificate(bytes, this.#driveId)
     if (!certificate || this.author(certificate.device)) return false
     const { standing } = this.#membership
     const listed = standing.listed(certificate.device)
     if (listed ? listed.role !== certificate.role : !this.#counts(certificate) && !standing.removalOf(certificate.device)) return false
     this.#db.sql.prepare('INSERT OR REPLACE INTO device VALUES (?,?)').run(certificate.device, bytes)
-    this.#known.set(certificate.device.toString('latin1'), { certificate, bytes: Buffer.from(bytes) })
+    this.#keep(certificate, Buffer.from(bytes))
     this.added.emit(certificate)
     this.#touched()
     this.#membership.reconcile()
@@ -75,7 +83,10 @@ export class Members {
   }
 
   /** Whether the bytes are a certificate of this drive, known or not. */
-  isValid(bytes: Buffer): boolean { return readCertificate(bytes, this.#driveId) !== undefined }
+  isValid(bytes: Buffer): boolean { return this.#isKnown(bytes) || readCertificate(bytes, this.#driveId) !== undefined }
+
+  /** Every link begins with all certificates, and verifying each again would take long on a large drive. */
+  #isKnown(bytes: Buffer): boolean { return this.#verified.has(bytes.toString('latin1')) }
 
   /** The devices that may write. */
   writers(): Certificate[] { return this.all().filter((c) => c.role === 'full') }

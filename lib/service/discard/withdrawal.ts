@@ -401,6 +401,8 @@ export class Withdrawal {
 
   async #pause(ms: number): Promise<void> {
     // A device that reaches nobody announces nothing, so that a refusal leaves no trace.
+    // Any device may be the one that has to take over some of the data.
+    this.#device.network?.linkAll()
     if (this.#peers.length > 0) this.#device.reports.tick()
     await delay(this.#device.timers, ms)
     this.#check()

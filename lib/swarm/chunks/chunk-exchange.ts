@@ -75,6 +75,12 @@ export interface ChunkHost {
    * while peers are connected.
    */
   nextMissing(limit: number): WantedChunk[]
+  /** Like `nextMissing`, for chunks that have become available (spreading.ts). Called often. */
+  nextAvailable?(limit: number): WantedChunk[]
+  /** Whether to wait for a likely holder that is busy, instead of trying a peer that may not have the chunk yet. */
+  prefersHolders?(): boolean
+  /** No peer can provide a chunk now. */
+  missed?(id: Buffer, urgency: Urgency): void
   /** Peers that should hold the chunk, by placement or by what they said; empty if nothing is known. */
   likelyHolders(id: Buffer): Iterable<Peer>
   /** Pauses and limits. Absent: there are none. */
@@ -290,6 +296,8 @@ export class ChunkExchange {
     return { asked: this.#askedBytes, verifying: this.#verifyingBytes, untaken: this.#untakenBytes }
   }
 
+  isWanted(id: Buffer): boolean { return this.#wants.get(id) !== undefined }
+
   /** Of all wants, whether they were asked for or not. */
   get wantedBytes(): number { return this.#wants.bytes }
 
@@ -454,9 +462,14 @@ export class ChunkExchange {
 
   /** Who will have sent it first; 'busy' if those who may have it can be asked for no more now; undefined if there is nobody. */
   #choose(want: Want): Peer | 'busy' | undefined {
+    return (this.#host.prefersHolders?.() ? this.#chooseAmong(want, want.holders) : undefined) ?? this.#chooseAmong(want, this.#peers.keys())
+  }
+
+  #chooseAmong(want: Want, peers: Iterable<Peer>): Peer | 'busy' | undefined {
     let best: Peer | undefined, bestMs = Infinity, isBusy = false
     const bytes = this.#likelyBytes(want)
-    for (const [peer, holder] of this.#peers) {
+    for (const peer of peers) {
+      const holder = this.#peers.get(peer)!
       if (want.asks.has(peer) || (this.#wrong.get(peer) ?? 0) >= MAX_WRONG) continue
       if (holder.avoidUntilMs > this.#nowMs || (want.notBefore.get(peer) ?? 0) > this.#nowMs) continue
       if (this.#host.traffic?.excludes(peer, want.rank)) continue
@@ -478,6 +491,7 @@ export class ChunkExchange {
   }
 
   #park(want: Want): void {
+    if (want.rank < RANK.pin || this.#hasBackgroundPeer) this.#host.missed?.(want.id, URGENCIES[want.rank]!)
     if (this.#pulled.has(want) && this.#hasBackgroundPeer) {
       // The host names it again when its turn comes; others are not held up by it.
       this.#out.push({ type: 'failed', id: want.id, urgency: URGENCIES[want.rank]!, why: 'nobody' })
@@ -514,12 +528,17 @@ export class ChunkExchange {
 
   /** The background is pulled as it is worked off, so that memory does not grow with what is missing. */
   #pull(): void {
-    if (this.#peers.size === 0 || this.#pullAtMs > this.#nowMs || this.#pulled.size > LOW_BACKGROUND) return
-    if (!this.#hasBackgroundPeer) return
+    if (this.#peers.size === 0 || this.#pulled.size > LOW_BACKGROUND || !this.#hasBackgroundPeer) return
+    this.#addPulled(this.#host.nextAvailable?.(MAX_BACKGROUND - this.#pulled.size) ?? [])
+    if (this.#pullAtMs > this.#nowMs || this.#pulled.size > LOW_BACKGROUND) return
     const limit = MAX_BACKGROUND - this.#pulled.size
     const missing = this.#host.nextMissing(limit)
     if (missing.length === 0) this.#pullAtMs = this.#nowMs + PULL_AGAIN_MS
-    for (const chunk of missing.slice(0, limit)) {
+    this.#addPulled(missing.slice(0, limit))
+  }
+
+  #addPulled(chunks: WantedChunk[]): void {
+    for (const chunk of chunks) {
       if (!this.#wants.get(chunk.id)) this.#pulled.add(this.#add(chunk, chunk.isPinned ? RANK.pin : RANK.background, Infinity))
     }
   }

@@ -21,6 +21,10 @@ import { Giving, type GivingLinks } from './chunk-reader.js'
 import { ChunkTraffic, type TrafficLinks } from './chunk-traffic.js'
 import type { SwarmHost } from '../host.js'
 import { headsHere, type LogHead } from '../log-sync/heads.js'
+import type { Mesh } from '../mesh/mesh.js'
+import { CrowdChunks } from './crowd-chunks.js'
+import type { HolderSearch } from './holder-search.js'
+import type { NewChunk } from './spreading.js'
 import { KnownHolders } from './known-holders.js'
 import { keyOf, type Chunk, type ChunkMessage, type CustodyMessage, type Peer, type Status, type Urgency } from '../messages.js'
 import { Missing } from './missing.js'
@@ -32,13 +36,14 @@ const NO_PLAN = Buffer.alloc(32)
 const CAUGHT_UP_TIMES = 30
 const CAUGHT_UP_MS = 100
 /** Chunks that came and are told to others when they are durable here; what is more they find out when they ask. */
-const MAX_ANNOUNCED = 4096
+const MAX_ANNOUNCED = 32_768
 /** Then a small chunk takes its turn with all others. */
 const SMALL_WAIT_MS = 30_000
 /** Missing chunks that are searched for small ones in one turn of the loop. */
 const SCAN_ROWS = 2048
 
 export interface ChunkLinks extends GivingLinks, TrafficLinks {
+  readonly mesh: Mesh
   lying(peer: Peer, why: string): void
   /** Peers that have each of these logs durably up to there. */
   haveAll(heads: readonly LogHead[]): Peer[]
@@ -63,6 +68,9 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   readonly #confirmer: Confirmer
   readonly #known = new KnownHolders()
   readonly #small: SmallFirst
+  readonly #crowd: CrowdChunks
+  /** Chunks that have arrived and are being stored, by `keyOf`. */
+  readonly #storing = new Set<string>()
   readonly #peers = new Set<Peer>()
   #kept: number[] = []
   #isAnnouncing = false
@@ -81,8 +89,16 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#traffic = new ChunkTraffic(drive, links, { wake: () => this.#wake(), changed: () => { this.statusChanged(); this.#pauseChanged() } })
     this.#exchange = new ChunkExchange({
       traffic: this.#traffic,
-      nextMissing: (limit) => this.#missing.next(limit),
-      likelyHolders: (id) => [...this.#known.of(id), ...drive.ownShare?.plan?.holdersOf(id) ?? []].filter((peer) => this.#peers.has(peer)),
+      nextMissing: (limit) => this.#nextMissing(limit),
+      nextAvailable: (limit) => this.#crowd.spreading.next(limit),
+      prefersHolders: () => links.mesh.isCrowd,
+      missed: (id, urgency) => this.search.missed(id, urgency !== 'background'),
+      likelyHolders: (id) => this.search.likely(id).filter((peer) => this.#peers.has(peer)),
+    })
+    this.#crowd = new CrowdChunks({
+      drive, mesh: links.mesh, known: this.#known, peers: this.#peers, isPaused: (peer) => this.#traffic.isPeerPaused(peer), keeps: (peer, id) => this.keeps(peer, id),
+      isLacking: (id) => this.#isLacking(id), isWanted: (id) => this.#exchange.isWanted(id), announce: () => void this.#announce(),
+      available: ({ id, len, fileBytes }) => { if (len > 0) this.#small.named(id, len, fileBytes) },
     })
     this.#missing = new Missing(drive)
     this.#small = new SmallFirst((id) => this.#isLacking(id))
@@ -102,7 +118,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#stopHearing = drive.arrivals.kept.on((nums) => {
       if (this.#peers.size === 0 || this.#kept.length >= MAX_ANNOUNCED) return
       this.#kept.push(...nums)
-      void this.#announce()
+      this.#crowd.announceSoon()
     })
     if (drive.cache) drive.cache.holders = this
     this.#stopFetching = drive.ownShare?.moreToFetch.on(() => this.moreMissing())
@@ -110,6 +126,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#stopReviving = drive.chunks.spare.revived.on(() => drive.timers.soon(() => { if (!this.#isClosed) this.moreMissing() }))
     if (drive.repair) drive.repair.repairProgress.chunkFetcher = this
   }
+
+  get search(): HolderSearch { return this.#crowd.search }
 
   // --- for readers --------------------------------------------------------
 
@@ -149,8 +167,17 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     })
   }
 
+  #nextMissing(limit: number): WantedChunk[] {
+    for (;;) {
+      const missing = this.#missing.next(limit)
+      const due = missing.filter(({ id }) => !this.#crowd.spreading.has(id) && !this.#storing.has(keyOf(id)))
+      if (due.length > 0 || missing.length === 0) return due
+    }
+  }
+
   /** It should be here, and is not. */
   #isLacking(id: Buffer): boolean {
+    if (this.#storing.has(keyOf(id))) return false
     const { chunks, cache, ownShare } = this.#drive
     const num = chunks.findById(id)
     if (num === 0 || chunks.get(num)?.seg !== ELSEWHERE) return false
@@ -177,6 +204,8 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (!this.#isScanning) this.#scanForSmall(0)
     this.#do(this.#exchange.peerUp(this.#now(), peer, false))
     this.#drive.cache?.pins?.peerUp()
+    const held = this.#crowd.peerUp()
+    if (held.length > 0) this.askWho(peer, held)
   }
 
   /** Finds small content that an interrupted transfer has left missing, from chunk number `after` on. */
@@ -185,7 +214,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     const mayLack = ownShare?.plan ? ownShare.size > 0 : cache?.keepsEverything ?? true
     const rows = mayLack && !this.#isClosed && !journal.stopped ? chunks.elsewhere(after, SCAN_ROWS) : []
     for (const { id, len, isNeeded } of rows) {
-      if (isNeeded && len > 0 && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
+      if (isNeeded && len > 0 && !this.#crowd.spreading.has(id) && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
     }
     if (rows.length > 0) this.#hurrySmall()
     this.#isScanning = rows.length === SCAN_ROWS
@@ -216,6 +245,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   tick(): void {
     for (const peer of this.#traffic.takeImpatient()) this.#giving.refuseOne(peer)
+    if (this.#crowd.spreading.tick(this.#exchange.wantedBytes === 0 && this.#storing.size === 0)) this.moreMissing()
     this.#do(this.#exchange.tick(this.#now()))
     this.#ask(this.#possession.tick(this.#now()))
   }
@@ -223,23 +253,24 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   /** Entries of others were applied: chunks may be missing that were not known before. */
   changed(arrived: Arrived[]): void {
     const { log } = this.#drive
-    let any = false
+    const named = new Map<Peer, NewChunk[]>()
     for (const a of arrived) {
       const call = a.ops[0]
       const author = (call?.type === 'call' ? call.device : log.deviceOf(a.inc)).toString('hex')
       for (const op of a.ops) {
         if (op.type !== 'content') continue
-        for (const c of op.chunks) {
-          any = true
-          this.#known.add(author, c.id)
-          this.#small.named(c.id, c.len, op.appends ? Infinity : op.size)
-        }
+        if (op.chunks.length > 0 && !named.has(author)) named.set(author, [])
+        for (const { id, len } of op.chunks) named.get(author)!.push({ id, len, fileBytes: op.appends ? Infinity : op.size })
       }
     }
+    const isAnyMissing = [...named].map(([author, chunks]) => this.#crowd.named(author, chunks)).includes(true)
     this.#drive.cache?.pins?.changed()
-    if (!any) return
+    if (named.size > 0) this.#fetchNew(isAnyMissing)
+  }
+
+  #fetchNew(isAnyMissing: boolean): void {
     this.#hurrySmall()
-    this.#do(this.#exchange.moreMissing(this.#now()))
+    this.#do(isAnyMissing ? this.#exchange.moreMissing(this.#now()) : this.#exchange.wake(this.#now()))
   }
 
   pinnedMissing(missing: readonly { num: number; fileBytes: number }[]): void {
@@ -261,9 +292,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   /** A device has named these in what cannot be read here: as `changed`. */
   named(device: Buffer, ids: Buffer[]): void {
-    const author = device.toString('hex')
-    for (const id of ids) this.#known.add(author, id)
-    this.#do(this.#exchange.moreMissing(this.#now()))
+    this.#fetchNew(this.#crowd.named(device.toString('hex'), ids.map((id) => ({ id, len: 0 }))))
   }
 
   /** As `message`; `giveBack` is called once, when its bytes are used no more. */
@@ -301,6 +330,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     this.#confirmer.close()
     this.#giving.close()
     this.#traffic.close()
+    this.#crowd.close()
     this.#stopHearing()
     this.#stopFetching?.()
     this.#stopReviving()
@@ -317,7 +347,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   }
 
   /** Somebody waits, or was asked for something. */
-  get isBusy(): boolean { return this.#waiters.size > 0 || this.#exchange.bytes.asked > 0 }
+  get isBusy(): boolean { return this.#waiters.size > 0 || this.#exchange.bytes.asked > 0 || this.#crowd.spreading.isWaiting }
 
   peerState(peer: Peer): Pick<PeerStatus, 'chunksAsked' | 'chunksWaiting' | 'isPaused'> {
     return { chunksAsked: this.#exchange.peerState(peer)?.asks ?? 0, chunksWaiting: this.#giving.waiting(peer), ...(this.#traffic.isPeerPaused(peer) && { isPaused: true }) }
@@ -328,7 +358,9 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   /** Whether a peer shows that it has a chunk, of which our own copy is here; undefined: that could not be found out. */
   audit(peer: Peer, id: Buffer): Promise<Audited | undefined> { return this.#confirmer.audit(peer, id) }
 
-  confirm(chunks: { id: Buffer }[], copies: number): Promise<boolean[]> {
+  async confirm(chunks: { id: Buffer }[], copies: number): Promise<boolean[]> {
+    const reaching = this.search.reachKeepers(chunks.map(({ id }) => id), copies)
+    if (reaching) await reaching
     return this.#confirmer.confirm(chunks, copies)
   }
 
@@ -382,18 +414,18 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
 
   /** What has come, once the index says durably that it is here: others may count on it. What comes meanwhile is next. */
   async #announce(): Promise<void> {
-    if (this.#isAnnouncing) return
+    if (this.#isAnnouncing || this.#kept.length === 0) return
     this.#isAnnouncing = true
     try {
-      while (this.#kept.length > 0) {
-        const ids = this.#kept.flatMap((num) => this.#drive.chunks.identity(num)?.id ?? [])
-        this.#kept = []
-        if (!(await this.#durable())) return
-        this.#ask(this.#possession.announce(this.#peers, ids.filter((id) => this.#giving.has(id))))
-      }
+      const ids = this.#kept.flatMap((num) => this.#drive.chunks.identity(num)?.id ?? [])
+      this.#kept = []
+      if (!(await this.#durable())) return
+      const here = ids.filter((id) => this.#giving.has(id))
+      for (const peer of this.#peers) this.#ask(this.#possession.announce([peer], this.#crowd.newsFor(peer, here)))
     } finally {
       this.#isAnnouncing = false
     }
+    if (this.#kept.length > 0) this.#crowd.announceSoon()
   }
 
   /** Which of these are here, as the index says durably, and to be held by so many devices, if that is asked. */
@@ -418,12 +450,16 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     for (const e of effects) {
       switch (e.type) {
         case 'send': this.#links.send(e.peer, e.message, e.priority); break
-        case 'check': void this.#check(e.peer, e.copies, e.ids); break
+        case 'check':
+          if (this.#crowd.asked(e.peer, e.ids)) this.#fetchNew(false)
+          void this.#check(e.peer, e.copies, e.ids)
+          break
         case 'prove': void this.#prove(e.peer, e.id, e.nonce); break
         case 'holds':
           for (const id of e.ids) this.#known.add(e.peer, id)
           this.#confirmer.said(e.peer, e.ids, e.copies)
           this.#drive.receipts?.chunks(e.peer, e.ids)
+          if (this.#crowd.announced(e.peer, e.ids)) this.#hurrySmall()
           this.#do(this.#exchange.peerHolds(this.#now(), e.peer, e.ids))
           break
         case 'lacks':
@@ -455,6 +491,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       case 'verify': this.#do(this.#exchange.verified(this.#now(), e.token, chunkId(e.sealed).equals(e.id))); break
       case 'arrived':
         this.#confirmer.gave(e.peer, e.id)
+        this.#crowd.arrived(e.peer, e.id, e.urgency)
         this.#arrived(e.id, e.sealed)
         break
       case 'failed': this.#failed(e.id, e.why); break
@@ -472,6 +509,9 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
     if (lent) this.#lent = undefined
     const num = this.#drive.chunks.findById(id)
     const ownShare = num === 0 ? Promise.resolve(false) : this.#drive.arrivals.keep(num, sealed)
+    this.#storing.add(key)
+    const stored = () => { this.#storing.delete(key) }
+    ownShare.then(stored, stored)
     if (waiters) {
       for (const w of waiters) w.resolve(sealed)
       // What waits for the disk is counted there.

@@ -28,6 +28,8 @@ export class Agreement {
    * side has dropped them.
    */
   search: { lo: number; hi: number; theirs: Buffer | undefined } | null = null
+  /** The peer's entries match those of a batch that the host is judging, up to `upTo`. */
+  traced: { batch: object; upTo: number } | undefined
   /** The search has found the first entry that differs. */
   isApart = false
   /** A received entry is waiting until it is known whether the peer's entry `wanted` matches ours. */

@@ -189,7 +189,7 @@ export class LogComparison {
     const agreed = log?.claims.get(peer)?.agreed
     if (!log || !agreed || seq <= agreed.upTo) return true
     this.compare(peer, log)
-    if (seq <= agreed.upTo) return true
+    if (seq <= agreed.upTo || (!agreed.search && this.#vouches(log, agreed, seq))) return true
     this.isAwaited = true
     if (agreed.search) return false
     for (const { agreed: other } of log.claims.values()) {
@@ -201,8 +201,43 @@ export class LogComparison {
     return false
   }
 
+  /**
+   * Whether a hash that the peer has announced leads back to our entry `seq` through entries that are still waiting
+   * here. Without this, logs that were fetched from different peers would wait for each other.
+   */
+  #vouches(log: LogGaps, agreed: Agreement, seq: number): boolean {
+    const batch = log.checking
+    if (batch && agreed.traced?.batch === batch && seq <= agreed.traced.upTo) return true
+    const point = agreed.points.find((one) => one.seq >= seq)
+    const waiting = point && log.waitingUpTo(point.seq)
+    if (!point || !waiting) return false
+    let { seq: at, hash } = point
+    for (const entry of waiting.reverse()) {
+      const link = chainLinkOf(entry)
+      if (!link?.hash.equals(hash)) return false
+      hash = link.previous
+      at--
+    }
+    if (!this.#hashOf(log.name, at)?.equals(hash) && at > 0) return false
+    agreed.agree(at)
+    // The host asks only about entries that it has applied or is applying, and those are in its batch.
+    if (batch) agreed.traced = { batch, upTo: Math.min(point.seq, batch.to) }
+    return seq <= (batch ? agreed.traced!.upTo : at)
+  }
+
   /** Notes that entry `seq` of a log came from this peer, and chains onto ours. */
   took(peer: Peer, name: LogName, seq: number): void {
     this.#claims.find(name)?.claims.get(peer)?.agreed.agree(seq)
   }
+}
+
+const chainLinks = new WeakMap<SignedEntry, { hash: Buffer; previous: Buffer } | undefined>()
+
+/** The hashes of an entry and of the one before it. Undefined if the header is malformed. */
+function chainLinkOf(entry: SignedEntry): { hash: Buffer; previous: Buffer } | undefined {
+  if (!chainLinks.has(entry)) {
+    const previous = headerOf(entry.signed)?.previous
+    chainLinks.set(entry, previous && { hash: entryHash(entry.signed), previous })
+  }
+  return chainLinks.get(entry)
 }

@@ -81,6 +81,8 @@ export class LogGaps {
     return false
   }
 
+  get gotBytes(): number { return this.got.reduce((n, run) => n + run.bytes, 0) }
+
   get isIdle(): boolean {
     return this.durable === 0 && this.delivered === 0 && this.claims.size === 0 && this.asked.length === 0 && this.got.length === 0 && !this.checking && !this.isForked
   }
@@ -88,6 +90,16 @@ export class LogGaps {
   /** Entry `seq` came, or was asked for. */
   isUnderWay(seq: number): boolean {
     return this.asked.some((run) => run.from <= seq && seq <= run.to) || this.got.some((run) => run.from <= seq && seq <= run.to)
+  }
+
+  /** The entries that the host is judging and those that follow here, up to `seq`. Undefined unless all of them have come. */
+  waitingUpTo(seq: number): SignedEntry[] | undefined {
+    const runs: Got[] = []
+    for (const run of this.checking ? [this.checking, ...this.got] : this.got) {
+      if (run.from > seq || (runs.length > 0 && run.from !== runs.at(-1)!.to + 1)) break
+      runs.push(run)
+    }
+    return runs.length > 0 && runs.at(-1)!.to >= seq ? runs.flatMap((run) => run.entries.slice(0, seq - run.from + 1)) : undefined
   }
 
   /** Entries that fit a request of so many bytes, as far as one can tell. */

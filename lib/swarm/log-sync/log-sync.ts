@@ -3,7 +3,7 @@
  * events in, effects out; no I/O, clock or thread of its own.
  *
  * - Devices tell each other what they hold durably (`have`), whole at connect
- *   and then what changed.
+ *   and then what changed. Among many devices, changes are gathered until `announce`.
  * - The author of an entry pushes it to everybody it is connected to. Whoever
  *   sees in a `have` that somebody holds more asks for it, different ranges of
  *   different peers at the same time: so gaps are filled, and so entries
@@ -35,6 +35,8 @@ export interface LogStore extends EntryReader {
   hashOf(log: LogName, seq: number): Buffer | undefined
   /** Whether new entries come by another way just now: then peers are not asked for them. */
   isSupplied?(): boolean
+  /** Asked when so many bytes of a log are ready. If it returns true, they wait until the host calls `deliver`. */
+  defers?: (bytes: number) => boolean
   /** All device certificates. */
   certificates(): Buffer[]
   /** All proofs of forks. */
@@ -46,6 +48,8 @@ interface PeerState {
   isKnown: boolean
   /** Our own log was pushed to it up to here. */
   pushed: number
+  /** The logs that have changed since it was last told, by `logKey`. */
+  readonly untold: Map<string, HeldLog>
 }
 
 export class LogSync {
@@ -75,7 +79,7 @@ export class LogSync {
   peerUp(nowMs: number, peer: Peer, isQuiet = false): SyncEffect[] {
     this.#intake.nowMs = nowMs
     if (this.#peers.has(peer)) throw new Error(`invariant: ${peer} is connected already`)
-    this.#peers.set(peer, { isKnown: false, pushed: 0 })
+    this.#peers.set(peer, { isKnown: false, pushed: 0, untold: new Map() })
     this.#intake.addPeer(peer)
     this.#intake.isQuiet = isQuiet
     if (isQuiet) return this.#end()
@@ -114,6 +118,8 @@ export class LogSync {
     const log = this.#intake.settle(held)
     if (this.#intake.isQuiet || this.#isSilent) return this.#end()
     for (const [peer, state] of this.#peers) {
+      // It accepts the entries only when it knows that we have what they have seen.
+      this.#tell(peer)
       const has = Math.max(state.pushed, log.claims.get(peer)?.seq ?? 0)
       const fresh = has >= from ? entries.slice(has + 1 - from) : entries
       const canPush = state.isKnown && has >= from - 1 && fresh.length <= MAX_ENTRIES
@@ -128,6 +134,13 @@ export class LogSync {
     return this.#end()
   }
 
+  /** Hands on the entries that were deferred. */
+  deliver(nowMs: number): SyncEffect[] {
+    this.#intake.nowMs = nowMs
+    this.#intake.proceed(false)
+    return this.#end()
+  }
+
   /** What the host made of the last `deliver` of a log. */
   verdict(nowMs: number, name: LogName, verdict: Verdict): SyncEffect[] {
     this.#intake.nowMs = nowMs
@@ -137,10 +150,37 @@ export class LogSync {
 
   /** Entries of others that were accepted became durable, or old ones were dropped: what is held of these logs now. Everybody is told. */
   durable(nowMs: number, logs: HeldLog[]): SyncEffect[] {
-    this.#intake.nowMs = nowMs
-    for (const held of logs) this.#intake.settle(held)
-    if (!this.#intake.isQuiet) for (const peer of this.#peers.keys()) this.#sendHave(peer, logs, false)
+    this.#note(nowMs, logs)
+    return this.announce(nowMs)
+  }
+
+  /** As `durable`, but only the authors of the logs are told, because they may be waiting for the receipt. The others are told by `announce`. */
+  gather(nowMs: number, logs: HeldLog[], authorOf: (log: LogName) => Peer): SyncEffect[] {
+    this.#note(nowMs, logs)
+    for (const held of logs) if (this.#peers.get(authorOf(held))?.untold.delete(logKey(held))) this.#sendHave(authorOf(held), [held], false)
     return this.#end()
+  }
+
+  /** Tells one peer, or all, what was gathered. */
+  announce(nowMs: number, only?: Peer): SyncEffect[] {
+    this.#intake.nowMs = nowMs
+    for (const peer of only === undefined ? this.#peers.keys() : [only]) this.#tell(peer)
+    return this.#end()
+  }
+
+  #note(nowMs: number, logs: HeldLog[]): void {
+    this.#intake.nowMs = nowMs
+    for (const held of logs) {
+      const { key } = this.#intake.settle(held)
+      if (!this.#intake.isQuiet) for (const { untold } of this.#peers.values()) untold.set(key, held)
+    }
+  }
+
+  #tell(peer: Peer): void {
+    const untold = this.#peers.get(peer)?.untold
+    if (!untold?.size) return
+    this.#sendHave(peer, [...untold.values()], false)
+    untold.clear()
   }
 
   /** Logs are shorter than they were, for others have another history: everybody is told, and the rest is asked for again. */
@@ -326,7 +366,7 @@ export class LogSync {
 
   #end(drained?: Peer): SyncEffect[] {
     if (drained !== undefined && this.#peers.has(drained)) this.#server.serve(drained, (m) => this.#send(drained, m))
-    this.#intake.proceed(this.#store.isSupplied?.() !== true)
+    this.#intake.proceed(this.#store.isSupplied?.() !== true, this.#store.defers)
     const out = this.#out
     this.#out = []
     return out

@@ -50,6 +50,8 @@ export interface DhtOptions {
   /** Its topic must stay the same. */
   circle(): Circle | undefined
   hasLinks(): boolean
+  /** Whether a device (its key in hex) is reached through others, and is not to be dialed. */
+  isSpared(peer: string): boolean
   /** Public keys of devices that may relay: those that are linked, and not through others. */
   relays(): Buffer[]
   onStream(stream: UdxStream, guard: FrameGuard, origin: { role: Role; host: string; port: number }): void
@@ -83,7 +85,7 @@ export class Dht {
     this.#relay = new Relay(this.#dht, user.publicKey)
     // `isForced`: without one it came to nothing.
     const relayThrough = (isForced: boolean | undefined) => (isForced && !meeting && relays().length > 0 ? relays() : null)
-    this.#swarm = new HastySwarm({ keyPair: device, dht: this.#dht, maxPeers: MAX_CONNECTIONS, maxParallel: 8, backoffs: BACKOFFS_MS, relayThrough }, this.#relay)
+    this.#swarm = new HastySwarm({ keyPair: device, dht: this.#dht, maxPeers: MAX_CONNECTIONS, maxParallel: 8, backoffs: BACKOFFS_MS, relayThrough }, this.#relay, options.isSpared)
     this.#limitHandshakes()
     // Its own quick test of whether it can be reached from outside races with the bootstrap, and loses on a small DHT: minutes of hole punching.
     // With this second test, two devices behind routers that give each connection another port are linked after 7 s on
@@ -109,6 +111,14 @@ export class Dht {
       this.#joined.delete(name)
       this.#swarm.leavePeer(peer)
     }
+  }
+
+  /** The device is known to be running, so earlier failures say nothing. */
+  hurry(peer: Buffer): void {
+    const info = this.#swarm.peers.get(b4a.toString(peer, 'hex'))
+    if (info) info.attempts = 0
+    this.want(peer, false)
+    this.want(peer, true)
   }
 
   /** Through a third device. */

@@ -5,7 +5,7 @@
  * the network comes back all are tried at once.
  *
  * State of an entry: waiting (a timer runs) -> dialling -> connected -> waiting; or resting: its devices are linked by TCP
- * anyway, or it is this device itself.
+ * anyway, are reached through others, or it is this device itself.
  *
  * What only hearsay names (nobody was ever reached there) is dialled so often of one host: whoever may tell addresses cannot
  * make devices flood somebody.
@@ -57,12 +57,17 @@ export interface Entry {
   failures: number
   lastError: string | undefined
   timer: NodeJS.Timeout | undefined
+  /** The next dial is for a device that is known to be running. Such dials have their own limit, which dead devices cannot use up. */
+  isHurried?: boolean
+  /** The limit that its last dial was charged to, or that it waits for. */
+  limit?: { allowance: Allowance; isWaiting: boolean } | undefined
 }
 
 export interface DialerEvents {
   /** Calls begun() if there is a connection, rejects if there is none. */
   dial(entry: Entry): Promise<void>
-  hasTcp(peer: string): boolean
+  /** The device is linked by TCP, or reached through others. */
+  isNeedless(peer: string): boolean
 }
 
 export class Dialer {
@@ -107,6 +112,27 @@ export class Dialer {
     entry.hasEverConnected = true
     entry.isMet = true
     entry.lastError = undefined
+    // A dial that has met a member was no flood.
+    const allowance = entry.limit?.allowance
+    entry.limit = undefined
+    allowance?.giveBack()
+    const next = allowance && [...this.#entries.values()].find(({ limit, state }) => state === 'waiting' && limit?.isWaiting && limit.allowance === allowance)
+    if (next) this.#tryNow(next)
+  }
+
+  /** The device is known to be running, and a link to it is needed now. */
+  hurry(peer: string): void {
+    for (const entry of this.#entries.values()) {
+      if (!entry.peers.has(peer) || entry.state === 'dialling' || entry.state === 'connected') continue
+      entry.failures = 0
+      entry.isHurried = true
+      this.#tryNow(entry)
+    }
+  }
+
+  #tryNow(entry: Entry): void {
+    clearTimeout(entry.timer)
+    this.#try(entry)
   }
 
   /** A connection that dial() made has ended. */
@@ -161,12 +187,13 @@ export class Dialer {
 
   #try(entry: Entry): void {
     if (this.#isClosed || this.#entries.get(entry.text) !== entry) return
-    if (entry.peers.size > 0 && [...entry.peers].every((peer) => this.#events.hasTcp(peer))) {
+    if (entry.peers.size > 0 && [...entry.peers].every((peer) => this.#events.isNeedless(peer))) {
       entry.state = 'resting'
       return
     }
     if (!this.#mayDial(entry)) return this.#wait(entry, HEARSAY_WAIT_MS, HEARSAY_WAIT_MS)
     entry.state = 'dialling'
+    entry.isHurried = false
     this.#events.dial(entry).catch((error: Error) => this.#failed(entry, error.message, 0))
   }
 
@@ -181,12 +208,14 @@ export class Dialer {
     else this.#wait(entry)
   }
 
-  #mayDial({ address, from, hasEverConnected }: Entry): boolean {
+  #mayDial(entry: Entry): boolean {
+    const { address, from, hasEverConnected, isHurried } = entry
     if (from === 'given' || hasEverConnected) return true
-    const host = networkOf(address.host)
+    const host = `${networkOf(address.host)}${isHurried ? ' hurried' : ''}`
     const allowance = this.#hearsay.touch(host) ?? new Allowance(HEARSAY_DIALS_AT_ONCE, HEARSAY_DIALS_PER_S)
     this.#hearsay.set(host, allowance)
-    return allowance.take()
+    entry.limit = { allowance, isWaiting: !allowance.take() }
+    return !entry.limit.isWaiting
   }
 
   /** Of the told ones, one that never connected and fails gives way. */

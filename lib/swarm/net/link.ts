@@ -4,6 +4,7 @@
  * lib/limits.ts the bounds that are named here.
  */
 
+import type { Address } from './address.js'
 import type { SharedLimits } from './link-limit.js'
 
 export interface NetOptions {
@@ -61,6 +62,14 @@ export interface Circle {
  * drive's network (meeting-doors.ts).
  */
 export type Meeting = { side: 'host'; sharedPort: number } | { side: 'visitor' }
+
+/** Which devices to dial on a drive with many (../mesh/mesh.ts). Devices are public keys in hex. */
+export interface Steering {
+  /** They are reached through others, and are not dialed. */
+  spared: string[]
+  /** They are not linked, and should be. `isPresent`: the device is known to be running. */
+  sought: { device: string; isPresent: boolean; addresses: Address[] }[]
+}
 
 /** What distinguishes a meeting place from the network of the drive. */
 export type MeetingPlace = Pick<NetOptions, 'device' | 'driveId' | 'topic' | 'proofKey' | 'hello'>
@@ -144,7 +153,7 @@ export interface NetStatus {
   /** Connections whose handshake is not over. */
   halfOpen: number
   /** Addresses tried, with what came of it last. */
-  dials: { address: string; from: 'given' | 'kept' | 'peer' | 'lan'; /** resting: its device is linked by TCP already, or it is this one. */ state: 'waiting' | 'dialling' | 'connected' | 'resting'; failures: number; lastError: string | undefined }[]
+  dials: { address: string; from: 'given' | 'kept' | 'peer' | 'lan'; /** resting: its device is linked by TCP already, is reached through others, or it is this one. */ state: 'waiting' | 'dialling' | 'connected' | 'resting'; failures: number; lastError: string | undefined }[]
   /** Connections refused since the start, by reason. */
   refused: Record<string, number>
 }

@@ -17,7 +17,7 @@ import { copyInto } from '../../util/block-pool.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { parseAddress } from './address.js'
 import { bytesAt, giveBack, makeLentMemory, type LentMemory } from './shared-messages.js'
-import type { Circle, Link, MeetingPlace, NetOptions, NetStatus, Priority, Via } from './link.js'
+import type { Circle, Link, MeetingPlace, NetOptions, NetStatus, Priority, Steering, Via } from './link.js'
 import type { LaneIndex } from './packet.js'
 import { giveable, Outbox, type FromWorker, type NetSetup, type ToWorker } from './worker-messages.js'
 
@@ -53,6 +53,7 @@ export class Net {
   #state: State = 'starting'
   #port = 0
   #circle: Circle | undefined
+  #steering: Steering | undefined
   #ready: Promise<void> | undefined
   #settleReady: { resolve(): void; reject(error: Error): void } | undefined
   #closing: Promise<void> | undefined
@@ -131,6 +132,11 @@ export class Net {
   setCircle(circle: Circle | undefined): void {
     this.#circle = circle
     this.#out.push({ type: 'circle', circle })
+  }
+
+  steer(steering: Steering): void {
+    this.#steering = steering
+    this.#out.push({ type: 'steer', steering })
   }
 
   get links(): Link[] { return [...this.#links.values()] }
@@ -228,6 +234,7 @@ export class Net {
         this.#port = message.port
         if (this.#state === 'starting') this.#state = 'open'
         if (this.#meetings.size > 0) this.#tellDoors()
+        if (this.#steering) this.steer(this.#steering)
         return this.#settleReady?.resolve()
       case 'failed':
         if (this.#state === 'starting') {

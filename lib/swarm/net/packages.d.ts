@@ -129,7 +129,7 @@ declare module 'hyperswarm' {
     readonly dht: DHT
     readonly server: Server
     /** By public key in hex. `topics`: those under which a lookup has found it. */
-    readonly peers: ReadonlyMap<string, { readonly topics: readonly Buffer[] }>
+    readonly peers: ReadonlyMap<string, { readonly topics: readonly Buffer[]; attempts: number }>
     join(topic: Uint8Array, options?: { server?: boolean; client?: boolean }): Discovery
     /** Keeps trying to reach this device. */
     joinPeer(publicKey: Uint8Array): void

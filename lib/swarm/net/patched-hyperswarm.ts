@@ -1,5 +1,5 @@
 /**
- * Hyperswarm, but for three things. Who connects to be relayed (relay.ts) is no peer. Its timers end when nothing is left
+ * Hyperswarm, but for four things. It does not dial the devices that are reached through others. Who connects to be relayed (relay.ts) is no peer. Its timers end when nothing is left
  * to be tried again. And where two devices reach for each other at once, hyperswarm keeps the attempt of the one that the
  * keys name, even if that one has been at it for seconds and gets nowhere, and turns away the other's connection, which is
  * there. That is what becomes of a device whose router has given it other ports: the others reach for it where it was, and
@@ -16,9 +16,11 @@ const HOPEFUL_MS = 1500
 export class HastySwarm extends Hyperswarm {
   readonly #startedMs = new WeakMap<SecretStream, number>()
   readonly #relay: Relay
+  readonly #isSpared: (peer: string) => boolean
 
-  constructor(options: ConstructorParameters<typeof Hyperswarm>[0], relay: Relay) {
+  constructor(options: ConstructorParameters<typeof Hyperswarm>[0], relay: Relay, isSpared: (peer: string) => boolean) {
     super(options)
+    this.#isSpared = isSpared
     this.#relay = relay
     // Once one has begun, it would wake the processor up to three times a second for good.
     const { _sTimer, _mTimer, _lTimer, _xTimer } = this._timer
@@ -26,6 +28,7 @@ export class HastySwarm extends Hyperswarm {
   }
 
   protected override _connect(peer: { publicKey: Buffer }, isQueued: boolean): void {
+    if (this.#isSpared(peer.publicKey.toString('hex'))) return
     super._connect(peer, isQueued)
     const attempt = this._allConnections.get(peer.publicKey)
     if (attempt && !this.#startedMs.has(attempt)) this.#startedMs.set(attempt, performance.now())

@@ -19,6 +19,9 @@ export class Allowance {
     return true
   }
 
+  /** Undoes a `take`. */
+  giveBack(): void { this.#left = Math.min(this.#most, this.#left + 1) }
+
   left(nowMs = performance.now()): number {
     this.#left = Math.min(this.#most, this.#left + ((nowMs - this.#atMs) / 1000) * this.#perSecond)
     this.#atMs = nowMs

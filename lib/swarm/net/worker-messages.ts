@@ -1,6 +1,6 @@
 /** What the main thread and the network's thread say to each other. Bytes are transferred, copies, or lie in lent memory (shared-messages.ts). */
 import type { LentMemory, Place } from './shared-messages.js'
-import type { Circle, Meeting, NetStatus, Via } from './link.js'
+import type { Circle, Meeting, NetStatus, Steering, Via } from './link.js'
 import type { SharedLimits } from './link-limit.js'
 import type { Door } from './meeting-doors.js'
 import type { LaneIndex } from './packet.js'
@@ -41,6 +41,7 @@ export type ToWorker =
   | { type: 'hello'; id: number; bytes: Uint8Array }
   | { type: 'peer'; address: string }
   | { type: 'circle'; circle: Circle | undefined }
+  | { type: 'steer'; steering: Steering }
   /** All meeting places that share the port from now on. */
   | { type: 'doors'; doors: Door[] }
   | { type: 'status'; id: number }

@@ -19,7 +19,7 @@ import { FileRanges } from './file-ranges.js'
 import type { FrameGuard } from './frame-guard.js'
 import { HttpRelay } from './http-relay.js'
 import { Lender } from './shared-messages.js'
-import type { Circle, NetStatus, Via } from './link.js'
+import type { Circle, NetStatus, Steering, Via } from './link.js'
 import { Mdns } from './mdns.js'
 import { DOOR_HOST, MeetingDoors } from './meeting-doors.js'
 import { MemberStreams } from './member-streams.js'
@@ -62,6 +62,9 @@ class Network implements ConnOwner {
   readonly #members: MemberStreams | undefined
   #dht: Dht | undefined
   #circle: Circle | undefined
+  #spared: ReadonlySet<string> = new Set()
+  /** The last item of Steering.sought for each device, as JSON. */
+  #sought = new Map<string, string>()
   /** Restarts of the DHT, one at a time. */
   #dhtRestart = Promise.resolve()
   #mdns: Mdns | undefined
@@ -106,7 +109,7 @@ class Network implements ConnOwner {
     }, setup.meeting !== undefined)
     this.#dialer = new Dialer({
       dial: (entry) => this.#dial(entry),
-      hasTcp: (peer) => this.#board.hasTcp(peer),
+      isNeedless: (peer) => this.#isNeedless(peer),
     })
     this.#book = new AddressBook({
       publicKey: this.publicKey,
@@ -174,6 +177,8 @@ class Network implements ConnOwner {
         return
       case 'circle':
         return this.#setCircle(message.circle)
+      case 'steer':
+        return this.#steer(message.steering)
       case 'status':
         return this.#out.push({ type: 'status', id: message.id, status: this.#status() })
       case 'stop':
@@ -229,8 +234,27 @@ class Network implements ConnOwner {
     })
   }
 
+  /** Whether there is no reason to dial a device. */
+  #isNeedless(peer: string): boolean { return this.#spared.has(peer) || this.#board.hasTcp(peer) }
+
+  #steer({ spared, sought }: Steering): void {
+    const before = { spared: this.#spared, sought: this.#sought }
+    this.#spared = new Set(spared)
+    this.#sought = new Map(sought.map((one) => [one.device, JSON.stringify(one)]))
+    for (const name of spared) if (!before.spared.has(name)) this.#peerChanged(Buffer.from(name, 'hex'))
+    for (const name of before.spared) if (!this.#spared.has(name)) this.#peerChanged(Buffer.from(name, 'hex'))
+    for (const { device, isPresent, addresses } of sought) {
+      if (before.sought.get(device) === this.#sought.get(device)) continue
+      const key = Buffer.from(device, 'hex')
+      for (const address of addresses) this.#learn(address, key)
+      if (!isPresent) continue
+      this.#dialer.hurry(device)
+      if (!this.#isStranger(key) && !this.#isNeedless(device)) this.#dht?.hurry(key)
+    }
+  }
+
   #wantMembers(): void {
-    for (const name of this.#circle?.devices ?? []) if (name !== this.publicKey.toString('hex')) this.#dht?.want(Buffer.from(name, 'hex'), !this.#board.hasTcp(name))
+    for (const name of this.#circle?.devices ?? []) if (name !== this.publicKey.toString('hex')) this.#dht?.want(Buffer.from(name, 'hex'), !this.#isNeedless(name))
   }
 
   #own(): { port: number; hosts: string[] } {
@@ -321,9 +345,9 @@ class Network implements ConnOwner {
 
   #peerChanged(peer: Buffer): void {
     const name = peer.toString('hex')
-    const hasTcp = this.#board.hasTcp(name)
-    if (!this.#isStranger(peer)) this.#dht?.want(peer, !hasTcp)
-    if (!hasTcp) this.#dialer.peerChanged(name)
+    const isNeedless = this.#isNeedless(name)
+    if (!this.#isStranger(peer)) this.#dht?.want(peer, !isNeedless)
+    if (!isNeedless) this.#dialer.peerChanged(name)
   }
 
   #learnAddresses(conn: Conn): void {
@@ -378,6 +402,7 @@ class Network implements ConnOwner {
       meeting,
       circle: () => this.#circle,
       proofKey: this.member.proofKey,
+      isSpared: (peer) => this.#spared.has(peer),
       hasLinks: () => this.#board.links > 0,
       relays: () => [...this.#numbers.keys()].filter((conn) => this.#place(conn).via !== 'relayed' && !this.#isStranger(conn.peer)).map((conn) => conn.peer),
       onStream: (stream, guard, origin) => this.#connect(stream, guard, { transport: 'udx', ...origin }),

@@ -9,6 +9,7 @@
  */
 import type { Timers } from '../../clock.js'
 import type { AppliedLog } from '../../log/log.js'
+import { Port } from '../../util/port.js'
 import { RecentMap } from '../../util/recent-map.js'
 import type { LockMode } from './mount-locks.js'
 
@@ -48,6 +49,15 @@ export interface DelegationsHost {
   /** Makes all local writes available to other devices, and returns the log positions that this device has applied. */
   handOver(file: FileKey): Promise<AppliedLog[]>
   hasApplied(logs: AppliedLog[]): boolean
+}
+
+/** The port through which the network links the writers that this device reaches only through others. */
+export interface IndirectWriters {
+  /** Whether the drive has devices that are reached only through others. */
+  readonly hasIndirect: boolean
+  readonly indirect: readonly string[]
+  /** Resolves when the writers are linked, or cannot be. Undefined if there is nothing to wait for. */
+  reachWriters(): Promise<void> | undefined
 }
 
 /** A device that does not answer within this time is skipped. */
@@ -118,6 +128,7 @@ interface Attempt {
 }
 
 export class Delegations {
+  readonly network = new Port<IndirectWriters>({ hasIndirect: false, indirect: [], reachWriters: () => undefined })
   readonly #host: DelegationsHost
   readonly #partners = new Map<string, Partner>()
   readonly #questions = new Map<number, Question>()
@@ -141,12 +152,13 @@ export class Delegations {
     this.wake()
   }
 
-  isLinked(device: string): boolean {
-    return this.#partners.has(device)
+  /** Whether a device is linked, or connected through others. */
+  isConnected(device: string): boolean {
+    return this.#partners.has(device) || this.network.to.indirect.includes(device)
   }
 
   get isAlone(): boolean {
-    return this.#partners.size === 0
+    return this.#partners.size === 0 && !this.network.to.hasIndirect
   }
 
   message(device: string, m: LockMessage): void {
@@ -168,6 +180,7 @@ export class Delegations {
 
   /** Whether programs may lock the file without asking. */
   has(file: FileKey, mode: LockMode): boolean {
+    if (this.network.to.reachWriters()) return false
     for (const partner of this.#partners.values()) if (!partner.permits(file, mode)) return false
     return true
   }
@@ -191,6 +204,8 @@ export class Delegations {
    * not arrive.
    */
   async acquire(file: FileKey, mode: LockMode, waits: boolean): Promise<'' | 'EAGAIN' | 'ENOLCK'> {
+    const reaching = this.network.to.reachWriters()
+    if (reaching) await reaching
     const other = [...this.#attempts].find((attempt) => isSame(attempt.file, file))
     if (other) {
       await this.#until(() => !this.#attempts.has(other), Infinity)

@@ -98,7 +98,7 @@ export class DeviceLocks {
 
   /** Whether a program on another device may be using a database without this device knowing of its locks. */
   mayBeUsing(device: Buffer): boolean {
-    return !this.#isDelegating && this.delegations.isLinked(device.toString('hex'))
+    return !this.#isDelegating && this.delegations.isConnected(device.toString('hex'))
   }
 
   get #isDelegating(): boolean {

@@ -48,6 +48,7 @@ export class Copies {
 export async function runCopies(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.isCrowded = options.isCrowded ?? false
   // Logs are long compared with what is done in so short a time.

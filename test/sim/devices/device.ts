@@ -210,10 +210,11 @@ export class SimDevice {
       },
     }
     const files = { dirtyBytes: 0, isLive: false }
-    const host = drive ? swarmHostOf(drive, restarts, { random, freshMs: world.graces!.freshMs }) : metadataHostOf(parts, {
-      ...stand, files, random, source: { provider: null }, arrivals: new Arrivals({ ...parts, files, flusher: { guard: () => () => {} } }),
+    const host = drive ? swarmHostOf(drive, restarts, { random, freshMs: world.graces!.freshMs, meshShape: world.meshShape }) : metadataHostOf(parts, {
+      ...stand, files, random, meshShape: world.meshShape, source: { provider: null }, arrivals: new Arrivals({ ...parts, files, flusher: { guard: () => () => {} } }),
     }, restarts)
     const peers = new Peers(host)
+    world.steer(this, peers, timers)
     peers.onNotice = (text) => {
       this.notices.push(text)
       world.noticed(this, text)
@@ -253,6 +254,7 @@ export class SimDevice {
   }
 
   #join(): void {
+    this.world.spared.delete(this.name)
     const timers = this.world.timers()
     const disk = this.disk
     disk.image = undefined

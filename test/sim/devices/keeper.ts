@@ -64,10 +64,11 @@ export class SimKeeper implements SimNode {
     const life = new Lifetime()
     const disk = openDisk(simPlatform(world, this.disk, clock, timers), { dir: NO_DIR, keys: this.keys, device: this.device, db, store: store.asStore }, life)
     const { chunks, kept: sealed, journal, garbageCollector, swarmHost } = assembleStorage(disk, {
-      ...world.graces, keepLogBytes: world.keepLogBytes, renewBytes: RENEW_BYTES, random: () => world.random(),
+      ...world.graces, keepLogBytes: world.keepLogBytes, renewBytes: RENEW_BYTES, random: () => world.random(), meshShape: world.meshShape,
     })
     journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
     const peers = new Peers(swarmHost)
+    world.steer(this, peers, timers)
     peers.onNotice = (text) => world.noticed(this, text)
     this.live = { life, timers, db, store, chunks, sealed, membership: disk.membership, peers, garbageCollector }
     world.onKeeperBoot(this)

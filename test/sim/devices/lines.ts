@@ -27,6 +27,7 @@ const HEAL_MS = 300_000
 export async function runLines(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.keepLogBytes = 1 << 20
   world.graces = {

@@ -14,6 +14,7 @@ const NEW = ['fay', 'gus', 'hal']
 export async function runNewcomers(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.onBoot = options.sabotage ?? (() => {})
   try {

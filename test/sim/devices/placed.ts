@@ -19,6 +19,7 @@ const PLACED_MS = 900_000
 export async function runPlaced(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.isPlaced = true
   world.isSlow = options.isSlow ?? false

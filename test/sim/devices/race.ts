@@ -27,6 +27,7 @@ const STATE_MS = 6000
 export async function runRace(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.graces = { graceMs: world.between(1500, 4000), freshMs: 1000, stating: { settleMs: 500, afterMs: 2000 }, jobMs: world.pick([20, 200, 1000]) }
   try {

@@ -17,6 +17,7 @@ export const VARIANTS = ['all write', 'one is away', 'two at once', 'each other'
 export async function runRemoval(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.isCrowded = options.isCrowded ?? false
   world.onBoot = options.sabotage ?? (() => {})

@@ -23,6 +23,8 @@ export interface Options {
   retentionMs?: number
   /** See World.hasAutoHistory. */
   hasAutoHistory?: boolean
+  /** See World.isSparse. */
+  isSparse?: boolean
   /** Breaks a device once it is up: to see that it is noticed. */
   sabotage?: (d: SimDevice) => void
   /** The same of a storage-only device. */
@@ -38,6 +40,7 @@ const STATE_MS = 95_000
 export async function run(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.isCrowded = options.isCrowded ?? false
   world.order = options.order ?? 'causal'
@@ -58,6 +61,7 @@ export async function run(seed: number, options: Options = {}): Promise<Result> 
 export async function runAway(seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.hasAutoHistory = options.hasAutoHistory ?? false
+  world.isSparse = options.isSparse ?? false
   world.isVerbose = options.isVerbose ?? false
   world.retentionMs = options.retentionMs ?? 0
   world.onBoot = options.sabotage ?? (() => {})

@@ -11,6 +11,8 @@ import { DriveKeys } from '../../../lib/keys/derive.js'
 import { INO_HIGH, type Op } from '../../../lib/log/ops.js'
 import type { Outcome } from '../../../lib/tree/tree.js'
 import type { Message } from '../../../lib/swarm/messages.js'
+import type { MeshShape } from '../../../lib/swarm/mesh/topology.js'
+import type { Peers } from '../../../lib/swarm/peers.js'
 import { decode } from '../../../lib/swarm/wire.js'
 import { SimNetwork, seeded } from '../network.js'
 import './plans.js'
@@ -61,6 +63,13 @@ export class World {
   retentionMs = 0
   /** Whether the drive is created with `retention auto`, as the command line does. */
   hasAutoHistory = false
+  /** Whether three devices already behave like many: each keeps links to only two others, and gathers its announcements. */
+  isSparse = false
+  /** The devices that each node does not dial, by the node's name. */
+  readonly spared = new Map<string, ReadonlySet<string>>()
+  /** Called when a node wants to dial a device that is present. */
+  onSought: (from: SimNode, to: SimNode) => void = (from, to) => this.net.connect(from.name, to.name)
+  maxEvents = MAX_EVENTS
   /** Sealed bytes of each log that are kept when nobody needs them any more. */
   keepLogBytes = KEEP_LOG_BYTES
   /** Set: devices are whole drives (whole.ts), for which this is short. */
@@ -72,6 +81,7 @@ export class World {
   onEvent: () => void = () => {}
   events = 0
   counts: Record<string, number> = {}
+  readonly sentBytes = new Map<SimNode, number>()
   #warpMs = 0
   readonly #lateness: () => number
   #digest = new blake.Blake3Hasher() as unknown as { update(b: Buffer | string): unknown; digestBuffer(): Buffer }
@@ -93,6 +103,7 @@ export class World {
     sodium.randombytes_buf = (out: Buffer) => { for (let i = 0; i < out.length; i++) out[i] = Math.floor(bytes() * 256) }
     const slow = this.chance(0.2)
     this.net = new SimNetwork({ seed, delayMs: slow ? [50, 800] : [1, 40], bytesPerMs: slow ? 50 : 10_000 })
+    this.net.isDialed = (a, b) => this.dials(a, b) || this.dials(b, a)
   }
 
   // --- chance and time ----------------------------------------------------
@@ -132,7 +143,7 @@ export class World {
       await new Promise((resolve) => setImmediate(resolve))
       this.onEvent()
       if (this.#failure) throw this.#failure
-      if (++this.events > MAX_EVENTS) this.violated(`there is no end to it: ${this.events} events`)
+      if (++this.events > this.maxEvents) this.violated(`there is no end to it: ${this.events} events`)
       if (isDone()) return true
     }
     this.net.run(untilMs)
@@ -148,6 +159,32 @@ export class World {
   }
 
   node(name: string): SimNode { return [...this.devices, ...this.keepers].find((d) => d.name === name)! }
+
+  get meshShape(): MeshShape | undefined { return this.isSparse ? { fullMesh: 2, rings: 1, minLinks: 1 } : undefined }
+
+  dials(from: string, to: string): boolean {
+    const spared = this.spared.get(from)
+    return !spared?.size || !spared.has(this.node(to).publicKey.toString('hex'))
+  }
+
+  /** Lets a node that has just started decide whom it dials. */
+  steer(node: SimNode, peers: Peers, timers: Timers): void {
+    this.spared.delete(node.name)
+    let before = new Set<string>()
+    peers.mesh.dialing.bind({
+      own: () => ({ port: 0, hosts: [] }),
+      steer: ({ spared, sought }) => {
+        this.spared.set(node.name, new Set(spared))
+        const present = new Set(sought.filter(({ isPresent }) => isPresent).map(({ device }) => device))
+        const fresh = [...this.devices, ...this.keepers].filter((other) => {
+          const key = other.publicKey.toString('hex')
+          return present.has(key) && !before.has(key)
+        })
+        before = present
+        for (const other of fresh) timers.after(this.between(5, 200), () => this.onSought(node, other))
+      },
+    })
+  }
 
   get hasChain(): boolean { return this.order !== 'causal' }
 
@@ -220,6 +257,7 @@ export class World {
       this.net.send(from.name, to.name, b, priority)
     }
     this.count(m.type)
+    this.sentBytes.set(from, (this.sentBytes.get(from) ?? 0) + bytes.length)
   }
 
   /** What leaves a device is durable there. */

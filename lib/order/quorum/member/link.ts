@@ -2,6 +2,7 @@
  * How the quorum uses the links between devices. Implemented in lib/swarm/streams/ and lib/swarm/net/member-streams.ts.
  */
 import type { Duplex } from 'node:stream'
+import type { Port } from '../../../util/port.js'
 
 /**
  * Where a stream leads on the other device: to its member's peer socket (`member`), to its member's client socket
@@ -30,6 +31,10 @@ export interface StreamHost {
    * socket at `path`.
    */
   begin(listen: (id: string, path: string) => void): void
+  /** The keys, in hex, of the devices to which this one needs direct links. */
+  readonly needed: readonly string[]
+  /** Links devices (keys in hex) that are reached only through others. */
+  readonly dialing: Port<{ reach(devices: readonly string[]): Promise<void> | undefined }>
   up(link: DeviceLink): void
   down(link: DeviceLink): void
   /** Accepts a stream that `link` has opened. Destroying the stream notifies the other side. */

@@ -11,6 +11,7 @@ import type { Timers } from '../../../clock.js'
 import { fail } from '../../../errors.js'
 import { decodeZ32, encodeZ32 } from '../../../keys/zbase32.js'
 import { Alarm } from '../../../util/alarm.js'
+import { Port } from '../../../util/port.js'
 import type { Warnings } from '../../../util/warnings.js'
 import { EtcdSequencer, type EtcdMember, type EtcdParts } from '../etcd.js'
 import { MemberAdmin } from './admin.js'
@@ -69,6 +70,9 @@ export class RaftQuorum implements StreamHost {
   #eraCluster: string | undefined
   #slowAnswers = 0
   #staysUntilMs = 0
+  /** The devices that a running `change` makes voters. */
+  #candidates: readonly string[] = []
+  readonly dialing: StreamHost['dialing'] = new Port({ reach: () => undefined })
   #listenFor: ((id: string, path: string) => void) | undefined
 
   constructor(host: RaftHost) {
@@ -123,6 +127,10 @@ export class RaftQuorum implements StreamHost {
     return this.#view
   }
 
+  get needed(): string[] {
+    return [...this.#view.ids, ...this.#view.learners, ...this.#candidates].map(hexOf)
+  }
+
   /** This device always counts as connected. */
   isConnected(id: string): boolean {
     return id === this.#id || this.#links.has(id)
@@ -157,6 +165,8 @@ export class RaftQuorum implements StreamHost {
     nameOf: (id: string) => string,
     onProgress?: (text: string, done: number) => void,
   ): Promise<void> {
+    this.#candidates = wanted
+    await this.dialing.to.reach(wanted.map(hexOf))
     await changeVoters({
       own: this.#id,
       wanted,
@@ -166,6 +176,8 @@ export class RaftQuorum implements StreamHost {
       admin: (id) => this.#admin(id),
       request: (id, request) => this.#request(id, request),
       onProgress: onProgress ?? (() => {}),
+    }).finally(() => {
+      this.#candidates = []
     })
     // A refresh in progress may have started before the change.
     await this.#looking
@@ -447,4 +459,8 @@ export class RaftQuorum implements StreamHost {
     const not = (id: string) => id !== this.#id
     this.#know({ ...this.#view, ids: this.#view.ids.filter(not), learners: this.#view.learners.filter(not) })
   }
+}
+
+function hexOf(id: string): string {
+  return decodeZ32(id).toString('hex')
 }
