@@ -33,6 +33,8 @@ export class SimPlacing implements Placed {
   readonly #p: Omit<Disk & Metadata, 'device' | 'store'> & { device: SimDevice; store: SimStore }
   #sinceMs = 0
   #isWorking = false
+  /** Surplus chunks to pass over. Like the cache, this goes on after those that others did not confirm. */
+  #refused = 0
 
   constructor(device: SimDevice, parts: Disk & Metadata, store: SimStore) {
     this.#p = { ...parts, device, store }
@@ -83,10 +85,11 @@ export class SimPlacing implements Placed {
     }
     const { plan } = this.ownShare
     if (plan && this.ownShare.isLaid && this.cache.holders && timers.nowMs() - this.#sinceMs > GRACE_MS) {
-      const surplus = (db.sql.prepare(`SELECT num, id FROM chunk WHERE seg <> ${ELSEWHERE} AND refs > 0`).all() as { num: number; id: Buffer }[]).filter((c) => !plan.isMine(c.id)).slice(0, BATCH)
+      const surplus = (db.sql.prepare(`SELECT num, id FROM chunk WHERE seg <> ${ELSEWHERE} AND refs > 0`).all() as { num: number; id: Buffer }[]).filter((c) => !plan.isMine(c.id)).slice(this.#refused, this.#refused + BATCH)
       const sinceMs = timers.nowMs()
       const watch = chunks.watch()
       const confirmed = await this.cache.holders.confirm(surplus, EVICT_COPIES).finally(() => watch.stop())
+      this.#refused = surplus.length < BATCH ? 0 : this.#refused + confirmed.filter((isHeld) => !isHeld).length
       if (device.live?.replica !== replica || this.ownShare.plan !== plan) return
       surplus.forEach((c, i) => {
         // What is dead meanwhile others have dropped.
