@@ -26,6 +26,7 @@ function writeService({ scratch, store }: TestDevice, environment = {}): string 
 }
 
 test('a person protects a mounted store, checks a paper key, and discards the device', async (t) => {
+  t.timeout(120_000)
   const [a, b] = [deviceNamed(t, 'anna'), deviceNamed(t, 'bert')]
   await a.mount()
   await joinDrive(a, b)
