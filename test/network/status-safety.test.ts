@@ -16,7 +16,12 @@ const LONG = { timeout: 120_000 }
 
 /** These devices have no daemon, so show their connections to the status as a daemon would. */
 async function verdictOf({ drive, swarm }: Device): Promise<Verdict> {
-  const network = { peers: () => swarm.peers(), indirect: () => [], status: async () => undefined, close: async () => {} }
+  const network = {
+    peers: () => swarm.peers(),
+    indirect: () => [],
+    status: async () => undefined,
+    close: async () => {},
+  }
   drive.network ??= network as unknown as Drive['network']
   return (await drive.status()).verdict!
 }
