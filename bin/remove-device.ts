@@ -1,6 +1,7 @@
 /** `dfs devices remove`: explains what a removal does, asks, and reports which devices have heard of it. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DeviceStatus, DriveApi, MemberName, RemovalPlan } from '../lib/api.js'
+import { replacementKey } from '../lib/invite/replacement-key.js'
 import { listFiles } from '../lib/placement/last-copy.js'
 import { askYesOrNo, canAsk } from './ask.js'
 import { usage, type Context } from './context.js'
@@ -28,9 +29,7 @@ export async function removeDevice(context: Context, given: string, options: Rem
     return context.say('Nothing was removed.')
   const connected = (await drive.devices()).filter(({ isConnected }) => isConnected)
   const removed = await drive.removeDevice(id, { isForced })
-  const hasFullKey = (await drive.memberKeys()).some(({ role }) => role === 'full')
-  const endsFullKey = removed.some(({ isKey, role }) => isKey && role === 'full')
-  const key = endsFullKey && !hasFullKey ? await drive.key('full') : undefined
+  const key = await replacementKey(drive, removed)
   const uninformed = await awaitInformed(drive, connected)
   if (options.json) return writeJson({ ...plan, removed, key, uninformed: uninformed.map(({ device }) => device) })
   context.say(`Removed ${label(removed[0])}. From now on, this device encrypts with a new secret.`)

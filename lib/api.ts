@@ -97,6 +97,11 @@ export interface FileHandle {
    * other end is slow. Nobody else may write there meanwhile. EIO: the connection has ended.
    */
   sendTo?(socket: number, offset: number, length: number): Promise<number>
+  /**
+   * A digest that changes with the content, and that copies of the content usually share. It reads no content. Throws EBUSY if the file
+   * keeps changing. Absent through a daemon, and for previous versions.
+   */
+  identify?(): Promise<Buffer>
   /** Of a file that was opened with 'a': to its end, whatever `offset` is. */
   write(offset: number, data: Buffer): Promise<void>
   truncate(size: number): Promise<void>

@@ -1,21 +1,24 @@
 import type { Command } from 'commander'
+import { tooOld } from '../../lib/client/other-version.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import type { AccessFile } from '../../lib/gateway/access-file.js'
-import { idOf, Shares, type Share } from '../../lib/gateway/shares.js'
+import { checkShareable, DEFAULT_UPLOAD_BYTES, idOf, Shares, type Share } from '../../lib/gateway/shares.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { rooted } from '../../lib/node-fs/paths.js'
 import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
-import { parseExpiry } from '../amounts.js'
+import { parseExpiry, parseSize } from '../amounts.js'
 import { baseOf, httpBase, OPEN_NETWORK } from '../http-base.js'
 import { httpRequest } from '../http-options.js'
-import { visible, writeJson, writeLine } from '../output.js'
+import { formatBytes, visible, writeJson, writeLine } from '../output.js'
 import { writeTable } from '../table.js'
 
 type Options = GlobalOptions & {
   expires: string
   password?: boolean
   passwordFile?: string
+  upload?: boolean
+  limit?: string
   list?: boolean
   end?: string
   json?: boolean
@@ -29,12 +32,17 @@ browser, but cannot change anything. This device serves the link, so it must be 
 daemon running. The link stops working when it expires, or when the file or folder is deleted or
 renamed.
 
+With --upload, anyone with the link can add files to a folder instead. They cannot see or replace
+the files that are in it.
+
 By default, links work only on this machine. To use them from other machines, first run \`dfs http
 on 0.0.0.0:4000 --tls\`. On a terminal, the link is then also shown as a QR code.`,
     )
     .option('--expires <time>', 'how long the link works, such as 30min, 12h, 7d, 4w or never', '7d')
     .option('--password', 'protect the link with a password, which you type twice')
     .option('--password-file <file>', 'read that password from a file, or - for standard input')
+    .option('--upload', 'let others add files to the folder, without seeing its contents')
+    .option('--limit <size>', 'the total size that an upload link accepts, such as 500M (default: 1G)')
     .option('--list', 'list the share links and whether they work')
     .option('--end <id>', 'revoke a link; --list shows the ids')
     .option('--json', 'print JSON')
@@ -44,6 +52,7 @@ on 0.0.0.0:4000 --tls\`. On a terminal, the link is then also shown as a QR code
 Examples:
   dfs share /photos/summer
   dfs share --expires 4w --password /plans.pdf
+  dfs share --upload --limit 5G /photos/wedding
   dfs share --list
   dfs share --end 3f09ab`,
     )
@@ -51,6 +60,10 @@ Examples:
       run(command, async (context) => {
         if ([path, options.list, options.end].filter((one) => one !== undefined).length !== 1)
           throw usage('share requires exactly one of PATH, --list and --end ID')
+        if (options.upload && path === undefined) throw usage('--upload requires the path of a folder')
+        if (options.limit !== undefined && !options.upload) throw usage('--limit requires --upload')
+        const limitBytes = options.limit === undefined ? DEFAULT_UPLOAD_BYTES : parseSize('--limit', options.limit)
+        const uploadBytes = options.upload ? limitBytes : undefined
         const access = await openAccess(context)
         const shares = new Shares(access)
         if (options.list) return list(context, access, options)
@@ -58,14 +71,17 @@ Examples:
           return context.say(`Revoked the link to ${visible(shares.end(options.end).path)}.`)
         const { daemon, local, outer } = await httpBase(context, access)
         const meant = rooted(await context.path(path!, 'followed'))
-        const { type } = await daemon.stat(meant)
-        if (type !== 'file' && type !== 'directory')
-          throw fail('EOPNOTSUPP', `${path} is a ${type}, which cannot be shared`)
+        await checkShareable(daemon, meant, { shown: path!, isUpload: options.upload === true })
+        if (options.upload && !daemon.servesUploadLinks) throw tooOld((await daemon.status()).pid, undefined)
         const expiresMs = parseExpiry(context, options.expires)
         const password = await passwordOf(options)
-        const share = await shares.create(meant, { expiresMs, ...(password !== undefined && { password }) })
+        const share = await shares.create(meant, {
+          expiresMs,
+          uploadBytes,
+          ...(password !== undefined && { password }),
+        })
         const url = addressOf(share, outer ?? local)
-        if (options.json) return writeJson({ id: idOf(share), url, expiresMs })
+        if (options.json) return writeJson({ id: idOf(share), url, expiresMs, upload: share.upload })
         if (process.stdout.isTTY && outer) process.stdout.write(`${(await import('uqr')).renderUnicodeCompact(url)}\n`)
         await writeLine(url)
         if (!outer) context.notice(OPEN_NETWORK)
@@ -85,6 +101,7 @@ async function list(context: Context, access: AccessFile, { json }: Options): Pr
     hasPassword: share.password !== undefined,
     endedMs: share.endedMs ?? null,
     isServed: Boolean(served),
+    upload: share.upload,
   }))
   if (!served && rows.some(({ endedMs }) => endedMs === null))
     context.notice('share links do not work while the HTTP server is off; start it with dfs http on')
@@ -92,9 +109,12 @@ async function list(context: Context, access: AccessFile, { json }: Options): Pr
   if (rows.length === 0) return context.say('Nothing is shared.')
   await writeTable([
     ['ID', 'PATH', 'EXPIRES', 'LINK'],
-    ...rows.map(({ id, path, url, expiresMs, endedMs }) => {
+    ...rows.map(({ id, path, url, expiresMs, endedMs, upload }) => {
       if (endedMs !== null) return [id, visible(path), 'ended', 'the file or folder was deleted or renamed']
-      return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), url]
+      const link = upload
+        ? `${url} (uploads: ${formatBytes(upload.usedBytes)} of ${formatBytes(upload.limitBytes)})`
+        : url
+      return [id, visible(path), expiresMs === null ? 'never' : new Date(expiresMs).toISOString(), link]
     }),
   ])
 }

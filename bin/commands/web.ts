@@ -30,7 +30,13 @@ Examples:
         const access = await openAccess(context)
         const { local, outer } = await httpBase(context, access)
         const expiresMs = Date.now() + LOGIN_MS
-        const { secret } = createToken(access, { name: 'dfs web', mayWrite: true, kind: 'login', expiresMs })
+        const { secret } = createToken(access, {
+          name: 'dfs web',
+          mayWrite: true,
+          kind: 'login',
+          isOwner: true,
+          expiresMs,
+        })
         const url = `${local}/#login=${secret}`
         if (options.json) return writeJson({ url, expiresMs, ...(outer && { outerUrl: `${outer}/#login=${secret}` }) })
         // Always print the address, because there may be no browser here. A script that reads the output gets nothing

@@ -185,6 +185,8 @@ export class Client implements DriveApi, TakesFiles {
 
   /** Whether the daemon keeps tokens and links in the sealed file. */
   get sealsAccess(): boolean { return this.#calls >= 2 }
+  /** An older daemon would serve an upload link as a link for reading. */
+  get servesUploadLinks(): boolean { return this.#calls >= 4 }
 
   // --- calls ----------------------------------------------------------------
 

@@ -2,6 +2,7 @@
  * The file `access` of a store: tokens, links and the TLS key, sealed with a key of the drive. Commands change it with
  * or without a daemon, and a daemon sees each change at its next request.
  */
+import { createHmac } from 'node:crypto'
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, isDfsError } from '../errors.js'
@@ -50,6 +51,11 @@ export class AccessFile {
       this.#stamp = undefined
       return result
     })
+  }
+
+  /** A key for another file of the servers. Undefined if the plain files are in use. */
+  subkey(purpose: string): Buffer | undefined {
+    return this.#key && createHmac('sha256', this.#key).update(`dfs ${purpose}`).digest()
   }
 
   /** Seals the plain files of release 2c43fe2, if there are any. */

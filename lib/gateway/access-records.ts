@@ -23,6 +23,8 @@ export interface Token extends Scope {
   accessKeyId?: string
   /** Marks a session that the daemon's user started on this machine. It is valid for that user only. */
   isLocal?: true
+  /** Marks a login from `dfs web`, and its session unless that is open to eavesdroppers. It may manage devices. */
+  isOwner?: true
   /** For a session or a login: the token that it was created with. */
   from?: string
 }
@@ -54,6 +56,8 @@ export interface Share extends Pick<Origin, 'makers'> {
   /** null: never. */
   expiresMs: number | null
   password?: { salt: string; hash: string }
+  /** Set for an upload link, whose visitors can add files to the folder but cannot read it. */
+  upload?: { limitBytes: number; usedBytes: number }
   /** What the path led to when it was last checked (link-watch.ts). */
   target?: LinkTarget
   /** When the path was found to be vacant, or to lead to something else. */

@@ -45,17 +45,26 @@ export function addArchive(app: FastifyInstance, whole: () => DriveApi): void {
   )
 }
 
-/** For the visitor of a link. Omits symlinks that lead out of the folder, because they reveal unshared paths. */
-export function sendSharedArchive(drive: DriveApi, path: Buffer, reply: FastifyReply): Promise<FastifyReply> {
+/**
+ * For the visitor of a link. `name` is that of the archive. Omits symlinks that lead out of the selected folders,
+ * because they reveal unshared paths.
+ */
+export function sendSharedArchive(
+  drive: DriveApi,
+  paths: readonly Buffer[],
+  name: Buffer,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const isRoot = paths.every((path) => path.length === 1)
   const leadsOut = ({ name, mode, content }: ZipEntry): boolean => {
     if ((mode & constants.S_IFMT) !== constants.S_IFLNK) return false
     const target = (content as Buffer).toString('latin1')
-    // Every name begins with the name of the shared folder, unless that is the root.
-    const folders = name.split('/').slice(path.length === 1 ? 0 : 1, -1)
+    // Every name begins with the name of a selected folder, unless that is the root.
+    const folders = name.split('/').slice(isRoot ? 0 : 1, -1)
     return posix.isAbsolute(target) || posix.join(...folders, target).split('/')[0] === '..'
   }
-  return sendArchive(nameOf(path), reply, async function* () {
-    for await (const entry of selection(drive, [path])) if (!leadsOut(entry)) yield entry
+  return sendArchive(name, reply, async function* () {
+    for await (const entry of selection(drive, paths)) if (!leadsOut(entry)) yield entry
   })
 }
 

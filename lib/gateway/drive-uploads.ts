@@ -242,6 +242,8 @@ export class DriveUploads extends DataStore {
     const drive = scopedTo(this.#drive(), { folder: wish.scope }, FOLDER)
     const content = contentAt(id)
     await drive.keepHash?.(content, hash)
+    const mtimeMs = mtimeIn(entry.metadata?.mtimeMs)
+    if (mtimeMs !== undefined) await drive.utimes(content, Date.now(), mtimeMs)
     let { path } = wish
     if (wish.replace) await place(drive, content, await writtenAt(drive, path), 'replace')
     else path = await placeFreely(drive, content, path, size, hash)
@@ -293,6 +295,11 @@ export class DriveUploads extends DataStore {
       if (!isDfsError(error, 'ENOTEMPTY') && !isDfsError(error, 'ENOENT')) throw error
     }
   }
+}
+
+/** Parses the `mtimeMs` of an upload's metadata. Undefined if it is missing or invalid. */
+export function mtimeIn(text: string | null | undefined): number | undefined {
+  return /^-?\d{1,15}$/.test(text ?? '') ? Number(text) : undefined
 }
 
 function contentAt(id: string): string {

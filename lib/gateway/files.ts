@@ -16,6 +16,8 @@ import { send } from './outgoing.js'
 import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
+import type { Size } from './thumbnails/job.js'
+import { sourceAt, THUMBNAIL_OPTION, type Thumbnails } from './thumbnails/thumbnails.js'
 
 const PREFIX = '/files'
 /** Limit on the folder entries in one response. */
@@ -48,7 +50,7 @@ interface Target {
   drive: () => DriveApi
 }
 
-export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
+export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails: Thumbnails): void {
   const { base } = app.site
   /** The request's path, and the drive confined to its scope. `isItself`: the request does not follow a symlink. */
   const target = async (request: FastifyRequest, isItself = false): Promise<Target> => {
@@ -57,7 +59,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     return { path, drive: () => scopedTo(whole(), request.scope) }
   }
 
-  app.route<{ Querystring: { after?: number; limit?: number; locality?: boolean; atMs?: number } }>({
+  app.route<{ Querystring: { after?: number; limit?: number; locality?: boolean; atMs?: number; thumbnail?: Size } }>({
     method: ['GET', 'HEAD'],
     url: `${PREFIX}/:path`,
     schema: {
@@ -76,6 +78,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
             description:
               'For each file, include the bytes on this device (`here`), the bytes only on other devices (`elsewhere`) and the pin state (`pinned`)',
           },
+          thumbnail: THUMBNAIL_OPTION,
           atMs: {
             type: 'number',
             description: 'Read the file or list the folder as it was at this time, in milliseconds since 1970',
@@ -85,14 +88,15 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
     },
     handler: async (request, reply) => {
       const { path, drive } = await target(request)
-      const { after = 0, limit = DEFAULT_ENTRIES, locality, atMs } = request.query
+      const { after = 0, limit = DEFAULT_ENTRIES, locality, atMs, thumbnail } = request.query
       if (atMs !== undefined) {
         checkWhole(request.scope)
         const past = drive()
         if (!past.openThen || !past.opendirThen) throw fail('EOPNOTSUPP', 'history is not available on this device')
         const file = await past.openThen(path, atMs).catch((error: unknown) => {
-          if (!isDfsError(error, 'EISDIR')) throw error
+          if (thumbnail || !isDfsError(error, 'EISDIR')) throw error
         })
+        if (file && thumbnail) return thumbnails.send({ file, path, isElsewhere: false }, thumbnail, request, reply)
         if (file) return send(file, path, request, reply, { hash: async () => null })
         if (locality) throw fail('EINVAL', 'locality describes the present, and cannot be combined with atMs')
         return list({ opendir: (_, options) => past.opendirThen!(path, atMs, options) }, path, {
@@ -104,6 +108,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi): void {
           }),
         })
       }
+      if (thumbnail) return thumbnails.send(await sourceAt(drive(), path), thumbnail, request, reply)
       const stats = await drive().stat(path)
       if (stats.type === 'directory')
         return list(drive(), path, {

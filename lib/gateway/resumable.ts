@@ -8,7 +8,7 @@ import { fail } from '../errors.js'
 import { checkScope } from './address.js'
 import { join } from '../transfer/host.js'
 import { failureOf, urlOf, FAULT } from './answers.js'
-import { DriveUploads } from './drive-uploads.js'
+import { DriveUploads, mtimeIn } from './drive-uploads.js'
 import { digestField, digestIn } from './incoming.js'
 import { folderFor, nameIn, targetOptions, type Target } from './upload.js'
 
@@ -85,7 +85,7 @@ export async function addResumable(
       schema: {
         summary: 'Start a resumable upload (tus 1.0)',
         description:
-          'Send the `filename` in Upload-Metadata. To have the complete file verified, send Repr-Digest (sha-256). The final response gives the URL of the file in Content-Location.',
+          'Send the `filename` in Upload-Metadata, and optionally the modification time as `mtimeMs`. To have the complete file verified, send Repr-Digest (sha-256). The final response gives the URL of the file in Content-Location.',
         querystring: targetOptions,
       },
     },
@@ -97,7 +97,10 @@ export async function addResumable(
         )
       const { replace = false } = request.query
       const folder = await folderFor(drive(), request)
-      const path = join(folder, nameIn(metadataOf(request)['filename'] ?? undefined))
+      const { filename, mtimeMs } = metadataOf(request)
+      const path = join(folder, nameIn(filename ?? undefined))
+      if (mtimeMs !== undefined && mtimeIn(mtimeMs) === undefined)
+        throw fail('EINVAL', 'mtimeMs in Upload-Metadata must be a whole number of milliseconds since 1970')
       const id = randomUUID()
       await uploads.expect(id, {
         path,

@@ -18,17 +18,20 @@ import { ControlGate } from './control.js'
 import { addFiles, Changed, routeOf } from './files.js'
 import { addFind } from './find.js'
 import { Guard, isReading, type Verdict } from './guard.js'
+import { addLinks, linkMessage } from './link-routes.js'
 import { LinkWatch } from './link-watch.js'
 import { listen, listening, makeApp, type Listening, type ListenOptions } from './listener.js'
 import { Metrics } from './metrics.js'
+import { addOwnerRoutes } from './owner-routes.js'
 import { Page } from './page.js'
 import { addPlots } from './plots.js'
 import { reachOf, type Reach } from './reach.js'
 import { addResumable } from './resumable.js'
 import { listenRelayed } from './relayed.js'
 import { addSession } from './session.js'
-import { addShares, linkMessage } from './share-routes.js'
+import { addShares } from './share-routes.js'
 import { Shares } from './shares.js'
+import { Thumbnails } from './thumbnails/thumbnails.js'
 import { TokenBook, type Grant, type Scope } from './tokens.js'
 import { addUpload } from './upload.js'
 
@@ -117,7 +120,10 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     if (failure)
       return reply
         .code(failure.status)
-        .send({ ...failure.body, ...(request.routeOptions.config.isLink && { message: linkMessage(error) }) })
+        .send({
+          ...failure.body,
+          ...(request.routeOptions.config.isLink && { message: linkMessage(error, request.method) }),
+        })
     const { statusCode = 500, message } = error as { statusCode?: number; message: string }
     if (statusCode < 500) return reply.code(statusCode).send({ code: 'USAGE', message })
     if (!request.raw.aborted) onFault(`${request.method} ${request.routeOptions.url}`, error)
@@ -135,11 +141,13 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       security: [{ token: [] }],
     },
   })
+  const thumbnails = new Thumbnails(access)
+  app.addHook('onClose', async () => thumbnails.close())
   await app.register(async (files) => {
     // The body is the file's content, whatever its Content-Type is.
     files.removeAllContentTypeParsers()
     files.addContentTypeParser('*', (_request, payload, done) => done(null, payload))
-    addFiles(files, drive)
+    addFiles(files, drive, thumbnails)
   })
   addByHash(app, drive)
   addFind(app, drive)
@@ -163,7 +171,10 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       onFault('saving the state of share links', error)
     }
   })
-  addShares(app, { host, shares: new Shares(access), watch, site, page, reach })
+  const links = { host, shares: new Shares(access), watch, site }
+  addShares(app, { ...links, reach })
+  addLinks(app, { ...links, page, thumbnails })
+  await app.register(async (owner) => addOwnerRoutes(owner, host))
   addArchive(app, drive)
   await app.register(async (upload) => addUpload(upload, drive))
   await app.register(async (resumable) =>

@@ -27,6 +27,8 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
     return {
       mayWrite: scope.mayWrite && keyKind === 'full',
       folder: scope.folder,
+      isLoggedIn: scope.token?.kind === 'session',
+      isOwner: scope.token?.isOwner === true && keyKind === 'full',
       drive: name,
       device,
       deviceName,
@@ -39,7 +41,7 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
     {
       schema: {
         summary: 'Get the permissions of the caller',
-        description: 'Returns {mayWrite, folder, drive, device, deviceName}.',
+        description: 'Returns {mayWrite, folder, isLoggedIn, isOwner, drive, device, deviceName}.',
       },
     },
     about,
@@ -65,12 +67,13 @@ export function addSession(app: FastifyInstance, { guard, tokens, access, site, 
       const isLocal = await guard.isOwnUser(request.raw)
       const session = tokens.logIn(request.body.secret, {
         name: browserOf(headers['user-agent']),
+        isSecure: site.isSecure(headers),
         ...(isLocal && { isLocal }),
       })
       if (!session)
         throw fail('EACCES', 'the login link or token is invalid, expired or already used; get a new link with dfs web')
       setCookie(site, request, reply, session.secret, session.token)
-      return about({ scope: session.token })
+      return about({ scope: { ...session.token, token: tokens.find(session.secret) } })
     },
   )
 

@@ -1,9 +1,10 @@
 /**
- * Links: anyone who has one may read a file or folder until it expires. The access file keeps their secrets, so that a
- * link can be shown again.
+ * Links: anyone who has one may read a file or folder, or add files to a folder, until it expires. The access file
+ * keeps their secrets, so that a link can be shown again.
  */
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { promisify } from 'node:util'
+import type { DriveApi } from '../api.js'
 import { DfsError, fail } from '../errors.js'
 import { pathFields } from '../util/names.js'
 import type { AccessFile } from './access-file.js'
@@ -15,10 +16,15 @@ export type { Share }
 export interface ShareOptions {
   expiresMs: number | null
   password?: string
+  /** Makes it an upload link, which accepts this many bytes in total. */
+  uploadBytes?: number | undefined
   /** The token that creates the link. */
   maker?: TokenRecord | undefined
 }
 
+export const DEFAULT_UPLOAD_BYTES = 1 << 30
+/** Every uploaded file counts as at least this large, so that the limit also bounds the number of files. */
+export const MIN_UPLOAD_BYTES = 4096
 const SECRET_BYTES = 16
 const ID_CHARS = 6
 const MAX_SHARES = 10_000
@@ -42,8 +48,10 @@ export class Shares {
     this.#access = access
   }
 
-  /** `path` must be absolute. Throws USAGE if the password is empty or too long. */
-  async create(path: Buffer, { expiresMs, password, maker }: ShareOptions): Promise<Share> {
+  /** `path` must be absolute. Throws USAGE if the password is empty or too long, or the limit too small. */
+  async create(path: Buffer, { expiresMs, password, uploadBytes, maker }: ShareOptions): Promise<Share> {
+    if (uploadBytes !== undefined && uploadBytes < MIN_UPLOAD_BYTES)
+      throw fail('USAGE', `the limit of an upload link must be at least ${MIN_UPLOAD_BYTES} bytes`)
     if (password !== undefined && (password === '' || password.length > MAX_PASSWORD_CHARS))
       throw fail('USAGE', `the password must have 1 to ${MAX_PASSWORD_CHARS} characters`)
     const salt = randomBytes(SECRET_BYTES).toString('hex')
@@ -59,6 +67,7 @@ export class Shares {
         createdMs: Date.now(),
         expiresMs: earlier(expiresMs, limitMs),
         ...(hashed && { password: hashed }),
+        ...(uploadBytes !== undefined && { upload: { limitBytes: uploadBytes, usedBytes: 0 } }),
         ...(makers && { makers }),
       }
       const all = records.shares.filter(isListed)
@@ -83,6 +92,14 @@ export class Shares {
     if (!found || !isWorking(found))
       throw new LinkError('ENOENT', 'this link is invalid or no longer active; ask the sender for a new one')
     return found
+  }
+
+  /** Counts bytes against the limit of an upload link. */
+  charge({ secret }: Share, bytes: number): void {
+    this.#access.update(({ shares }) => {
+      const upload = shares.find((share) => share.secret === secret)?.upload
+      if (upload) upload.usedBytes += bytes
+    })
   }
 
   /** Revokes a link, given its id or its whole secret. */
@@ -120,6 +137,19 @@ export class Shares {
     const given = Buffer.from(proof ?? '')
     return given.length === expected.length && timingSafeEqual(given, expected)
   }
+}
+
+/** Throws unless this device can make a link to the path. `shown` is the path as the user gave it. */
+export async function checkShareable(
+  drive: Pick<DriveApi, 'stat' | 'status'>,
+  path: Buffer,
+  { shown, isUpload }: { shown: string; isUpload: boolean },
+): Promise<void> {
+  const { type } = await drive.stat(path)
+  if (type !== 'file' && type !== 'directory') throw fail('EOPNOTSUPP', `${shown} is a ${type}, which cannot be shared`)
+  if (!isUpload) return
+  if (type !== 'directory') throw fail('ENOTDIR', `an upload link requires a folder, but ${shown} is a file`)
+  if ((await drive.status()).keyKind !== 'full') throw fail('EROFS', 'an upload link requires a device that can write')
 }
 
 export function isWorking(share: Share): boolean {

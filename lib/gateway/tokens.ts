@@ -17,7 +17,9 @@ export interface Grant extends Scope {
   token?: TokenRecord
 }
 
-export type TokenOptions = Partial<Pick<Token, 'name' | 'mayWrite' | 'folder' | 'expiresMs' | 'kind' | 'isLocal'>> & {
+export type TokenOptions = Partial<
+  Pick<Token, 'name' | 'mayWrite' | 'folder' | 'expiresMs' | 'kind' | 'isLocal' | 'isOwner'>
+> & {
   /** The token that creates this one. */
   maker?: TokenRecord | undefined
 }
@@ -118,8 +120,14 @@ export class TokenBook {
       : undefined
   }
 
-  /** Starts a session from a token or a one-time login secret. `isLocal`: the request comes from the daemon's user. */
-  logIn(secret: string, session: Pick<TokenOptions, 'name' | 'isLocal'>): NewToken | undefined {
+  /**
+   * Starts a session from a token or a one-time login secret. `isLocal`: the request comes from the daemon's user.
+   * `isSecure`: it came over HTTPS.
+   */
+  logIn(
+    secret: string,
+    { isSecure, ...session }: Pick<TokenOptions, 'name' | 'isLocal'> & { isSecure?: boolean },
+  ): NewToken | undefined {
     const matching = (records: AccessRecords): TokenRecord | undefined => {
       const found = match(records, secret)
       return found?.isLocal && !session.isLocal ? undefined : found
@@ -138,6 +146,7 @@ export class TokenBook {
           folder: maker.folder,
           expiresMs,
           kind: 'session',
+          ...(isLogin && maker.isOwner && (session.isLocal || isSecure) && { isOwner: true }),
           maker,
         })
         if (isLogin) records.tokens = records.tokens.filter((token) => token !== maker)
@@ -157,7 +166,7 @@ export class TokenBook {
 }
 
 function add(records: AccessRecords, options: TokenOptions): NewToken {
-  const { name = '', mayWrite = false, folder = '/', expiresMs = null, kind, isLocal, maker } = options
+  const { name = '', mayWrite = false, folder = '/', expiresMs = null, kind, isLocal, isOwner, maker } = options
   const origin = originOf(records, maker)
   const all = records.tokens.filter(isValid)
   const [first] = origin.makers ?? []
@@ -188,6 +197,7 @@ function add(records: AccessRecords, options: TokenOptions): NewToken {
     expiresMs: earlier(expiresMs, origin.limitMs),
     ...(kind && { kind }),
     ...(isLocal && { isLocal }),
+    ...(isOwner && { isOwner }),
     ...(maker && maker.kind !== 'login' && { from: maker.id }),
     ...(isS3 && { accessKeyId: `DFS${randomBytes(S3_ID_BYTES).toString('hex').toUpperCase()}` }),
   }

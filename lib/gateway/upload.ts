@@ -109,12 +109,8 @@ export async function placeFreely(
   size: number,
   hash: string,
 ): Promise<Buffer> {
-  const slash = wanted.lastIndexOf('/')
-  const dot = wanted.lastIndexOf('.')
-  const end = dot > slash + 1 ? dot : wanted.length
   for (let n = 0; n < MAX_TRIES; n++) {
-    const path =
-      n === 0 ? wanted : Buffer.concat([wanted.subarray(0, end), Buffer.from(` (${n})`), wanted.subarray(end)])
+    const path = n === 0 ? wanted : numbered(wanted, n)
     try {
       await place(drive, temporary, path, 'create')
       return path
@@ -132,6 +128,13 @@ export async function placeFreely(
     'EEXIST',
     `${wanted.toString()} and ${MAX_TRIES} numbered variants of it already exist; choose another name`,
   )
+}
+
+/** `/a.jpg` and 1 give `/a (1).jpg`. */
+export function numbered(path: Buffer, suffix: number | string): Buffer {
+  const dot = path.lastIndexOf('.')
+  const end = dot > path.lastIndexOf('/') + 1 ? dot : path.length
+  return Buffer.concat([path.subarray(0, end), Buffer.from(` (${suffix})`), path.subarray(end)])
 }
 
 /** The file name that a browser or curl sent, without its folders. Throws EINVAL unless it is a valid name. */

@@ -82,7 +82,7 @@ export class ContentHashes {
 
   /** Stores `hash` for the file's current content. Throws EBUSY if the file keeps changing. */
   async keep(inode: Inode, hash: Buffer): Promise<void> {
-    await this.#keepFor(inode, hash, await this.#digestOf(inode))
+    await this.#keepFor(inode, hash, await this.digestOf(inode))
   }
 
   /**
@@ -92,7 +92,7 @@ export class ContentHashes {
   async of(inode: Inode): Promise<Buffer | undefined> {
     const value = this.#p.tree.getXattr(inode, NAME)
     if (value?.length !== VALUE_BYTES) return undefined
-    return (await this.#digestOf(inode)).equals(value.subarray(HASH_BYTES)) ? value.subarray(0, HASH_BYTES) : undefined
+    return (await this.digestOf(inode)).equals(value.subarray(HASH_BYTES)) ? value.subarray(0, HASH_BYTES) : undefined
   }
 
   /**
@@ -176,6 +176,15 @@ export class ContentHashes {
     }
   }
 
+  /** A digest of the file's extents, which changes with its content. Throws EBUSY if the file keeps changing. */
+  async digestOf(inode: Inode): Promise<Buffer> {
+    const known = this.#digests.get(inode.ino)
+    if (known?.size === inode.size && !this.#p.files.find(inode.ino)?.isDirty) return known.digest
+    const digest = await this.#steady(inode, () => this.#digestExtents(inode))
+    this.#digests.set(inode.ino, { size: inode.size, digest })
+    return digest
+  }
+
   close(): void {
     for (const stop of this.#stops) stop()
     this.#index?.close()
@@ -229,14 +238,6 @@ export class ContentHashes {
       }
     }
     throw fail('EBUSY', 'cannot compute the hash, because the file keeps changing; try again later')
-  }
-
-  async #digestOf(inode: Inode): Promise<Buffer> {
-    const known = this.#digests.get(inode.ino)
-    if (known?.size === inode.size && !this.#p.files.find(inode.ino)?.isDirty) return known.digest
-    const digest = await this.#steady(inode, () => this.#digestExtents(inode))
-    this.#digests.set(inode.ino, { size: inode.size, digest })
-    return digest
   }
 
   /** Digests the file's size and extents. Adjacent parts of an extent that was split count as one extent. */

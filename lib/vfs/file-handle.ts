@@ -5,6 +5,7 @@ import type { OpenFile } from '../file/file.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
 import type { Inode } from '../tree/inode.js'
+import type { ContentHashes } from './content-hashes.js'
 import type { Posix } from './posix.js'
 import { error, text } from './paths.js'
 import { statsOf } from './stats.js'
@@ -14,6 +15,7 @@ export interface HandleHost {
   readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'standIns' | 'watchers'>
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
+  readonly contentHashes: Pick<ContentHashes, 'digestOf'>
   changed(inode: Inode, from?: number, length?: number, isShorter?: boolean): void
   readonly wishes: SyncWishes
 }
@@ -64,6 +66,10 @@ export class Handle implements FileHandle {
 
   sendTo(socket: number, offset: number, length: number): Promise<number> {
     return this.#api.reader.send(this.#content(), offset, length, socket)
+  }
+
+  identify(): Promise<Buffer> {
+    return this.#api.contentHashes.digestOf(this.#content())
   }
 
   /** The returned buffers are only valid during the current turn of the event loop. */
