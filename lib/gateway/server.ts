@@ -118,12 +118,10 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
     if (error instanceof Changed) return reply.code(412).send(error.body)
     const failure = failureOf(error)
     if (failure)
-      return reply
-        .code(failure.status)
-        .send({
-          ...failure.body,
-          ...(request.routeOptions.config.isLink && { message: linkMessage(error, request.method) }),
-        })
+      return reply.code(failure.status).send({
+        ...failure.body,
+        ...(request.routeOptions.config.isLink && { message: linkMessage(error, request.method) }),
+      })
     const { statusCode = 500, message } = error as { statusCode?: number; message: string }
     if (statusCode < 500) return reply.code(statusCode).send({ code: 'USAGE', message })
     if (!request.raw.aborted) onFault(`${request.method} ${request.routeOptions.url}`, error)

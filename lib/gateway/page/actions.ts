@@ -1,9 +1,13 @@
 /** The page's file actions, with undo. */
-import { addressOf, ask, below, call, homePlace, nameOf, parentOf, pathArg, urlOf } from './api.js'
+import { addressOf, ask, call, hasStatus } from './api.js'
 import { plural } from './format.js'
 import type { Item } from './listing.js'
 import { mayLose } from './losing.js'
 import { notify } from './notices.js'
+import { below, homePlace, movedTo, nameOf, parentOf, pathArg, urlOf, withSuffix } from './places.js'
+
+/** The server refuses longer headers. */
+const MAX_URL_CHARS = 60_000
 
 export async function remove(items: readonly Item[]): Promise<void> {
   if (!(await mayLose('Delete'))) return
@@ -28,10 +32,7 @@ export async function rename(from: string, to: string): Promise<void> {
 export async function moveInto(items: readonly { place: string }[], folder: string): Promise<void> {
   const moved = items
     .filter(({ place }) => parentOf(place) !== folder)
-    .map(({ place }) => ({
-      from: place,
-      to: `${folder ? `${folder}/` : ''}${place.slice(place.lastIndexOf('/') + 1)}`,
-    }))
+    .map(({ place }) => ({ from: place, to: movedTo(folder, place) }))
   for (const { from, to } of moved) await move(from, to)
   if (moved.length > 0)
     notify(`Moved ${plural(moved.length, 'item')} to “${nameOf(folder) || 'All files'}”.`, async () => {
@@ -43,8 +44,7 @@ async function move(from: string, to: string): Promise<void> {
   try {
     await ask('MOVE', urlOf(from), undefined, { destination: urlOf(to), overwrite: 'F' })
   } catch (error) {
-    if ((error as { status?: number }).status === 412)
-      throw new Error(`“${nameOf(to)}” already exists. Choose another name.`)
+    if (hasStatus(error, 412)) throw new Error(`“${nameOf(to)}” already exists. Choose another name.`)
     throw error
   }
 }
@@ -53,16 +53,42 @@ export async function makeFolder(folder: string, name: string): Promise<void> {
   await call('mkdir', pathArg(below(folder, name)))
 }
 
-/** The download URL: a single file, or an archive of the items. */
-export function downloadUrl(items: readonly Item[]): string {
-  const [first] = items
-  if (items.length === 1 && first.type === 'file') return first.url
-  return addressOf(`/archive?${items.map(({ place }) => `path=/${place}`).join('&')}`)
+export async function copyInto(items: readonly { place: string }[], folder: string): Promise<void> {
+  for (const { place } of items) {
+    const copy = (to: string): Promise<Response> =>
+      ask('COPY', urlOf(place), undefined, { destination: urlOf(to), overwrite: 'F' })
+    await underFreeName(movedTo(folder, place), copy)
+  }
+  notify(`Copied ${plural(items.length, 'item')} to “${nameOf(folder) || 'All files'}”.`)
 }
 
-export function download(url: string, name = ''): void {
+/**
+ * Calls `create` with 'a.txt', 'a (copy).txt', 'a (copy 2).txt' and so on, for as long as it fails with status 412.
+ * Returns the place that was free.
+ */
+export async function underFreeName(
+  wanted: string,
+  create: (place: string) => Promise<unknown>,
+  isTaken = false,
+): Promise<string> {
+  for (let n = isTaken ? 1 : 0; ; n++) {
+    const place = n === 0 ? wanted : withSuffix(wanted, n === 1 ? 'copy' : `copy ${n}`)
+    try {
+      await create(place)
+      return place
+    } catch (error) {
+      if (!hasStatus(error, 412)) throw error
+    }
+  }
+}
+
+/** Downloads a single file, or an archive of the items. `base` is the address of a share link. */
+export function download(items: readonly Item[], base = addressOf('')): void {
+  const isFile = items.length === 1 && items[0].type === 'file'
+  const url = isFile ? items[0].url : `${base}/archive?${items.map(({ place }) => `path=/${place}`).join('&')}`
+  if (url.length > MAX_URL_CHARS) throw new Error('Too many items for one download. Download the whole folder instead.')
   const link = document.createElement('a')
   link.href = url
-  link.download = name
+  link.download = isFile ? items[0].name : ''
   link.click()
 }

@@ -1,9 +1,10 @@
 /**
- * Bundles the page into dist/lib/gateway/page. The names of scripts and styles contain a content hash, so that browsers
+ * Bundles the page into dist/lib/gateway/page. The names of its files contain a content hash, so that browsers
  * can cache them.
  */
 import { build } from 'esbuild'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -35,7 +36,29 @@ const first = (name) => [
     .flatMap(({ path }) => first(path)),
 ]
 const parts = [...new Set(first(script))]
+const icon = addAsset('icon', '.png', readFileSync(join(here, 'icon.png')))
+// Its addresses are relative to /page/, so that they also work below the path of a proxy.
+const manifest = {
+  name: 'dfs',
+  start_url: '../',
+  scope: '../',
+  display: 'standalone',
+  background_color: '#fbfbfa',
+  theme_color: '#fbfbfa',
+  icons: ['any', 'maskable'].map((purpose) => ({ src: icon, sizes: '512x512', type: 'image/png', purpose })),
+}
+const links = {
+  icon,
+  'apple-touch-icon': icon,
+  manifest: addAsset('app', '.webmanifest', JSON.stringify(manifest)),
+}
 const html = readFileSync(join(here, 'index.html'), 'utf8')
+  .replace(
+    '<!-- icons -->',
+    Object.entries(links)
+      .map(([rel, name]) => `<link rel="${rel}" href="/page/${name}">`)
+      .join('\n  '),
+  )
   .replace('<!-- styles -->', `<link rel="stylesheet" href="/page/${basename(cssBundle)}">`)
   .replace(
     '<!-- scripts -->',
@@ -47,9 +70,15 @@ const html = readFileSync(join(here, 'index.html'), 'utf8')
       )
       .join('\n  '),
   )
-mkdirSync(out, { recursive: true })
 writeFileSync(join(out, 'index.html'), html)
 const bytes = [...parts, cssBundle].reduce((sum, name) => sum + metafile.outputs[name].bytes, 0)
 const limit = 150_000
 if (bytes > limit)
   throw new Error(`the first view of the page takes ${bytes} bytes of scripts and styles; ${limit} are the most`)
+
+/** Returns the name of the new file. */
+function addAsset(stem, extension, content) {
+  const name = `${stem}-${createHash('sha256').update(content).digest('hex').slice(0, 8)}${extension}`
+  writeFileSync(join(out, name), content)
+  return name
+}

@@ -1,8 +1,9 @@
 /** Shows the latest blocks of a drive with a chain, and the coins of each device. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { addressOf, get, type ChainView, type Member } from './api.js'
+import { addressOf, get } from './api.js'
 import { ago, number, plural } from './format.js'
+import type { ChainView, Member } from './types.js'
 
 const LOOK_MS = 5000
 

@@ -1,12 +1,15 @@
 /** Shows two versions side by side or, for text, their differences. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { placeOfPath, urlOf, type Version } from './api.js'
 import { Dialog } from './dialog.js'
 import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
 import type { Item } from './listing.js'
-import { Preview, readText, type Shown } from './preview.js'
+import { hasThumbnail, type Shown } from './pictures.js'
+import { placeOfPath, urlOf } from './places.js'
+import { Preview } from './preview.js'
+import { readText } from './text/read-text.js'
+import type { Version } from './types.js'
 
 const MAX_LINES = 20_000
 
@@ -53,12 +56,12 @@ export function Pair({ left, right }: { left: Half; right?: Half }): JSX.Element
   useEffect(() => {
     let isOver = false
     set(undefined)
-    if (right && /\.(png|jpe?g|gif|webp|avif|bmp|mp4|webm|mov|pdf|mp3|wav)$/i.test(left.file.name)) return undefined
-    void Promise.all([readText(left.file), right ? readText(right.file) : undefined]).then(
+    if (!right || hasThumbnail(left.file.name) || /\.(bmp|pdf|mp3|wav)$/i.test(left.file.name)) return undefined
+    void Promise.all([readText(left.file.url), readText(right.file.url)]).then(
       async ([before, now]) => {
-        if (before === undefined || now === undefined || before.split('\n', MAX_LINES).length === MAX_LINES) return
+        if (!before || !now || before.text.split('\n', MAX_LINES).length === MAX_LINES) return
         const { diffLines } = await import('diff')
-        if (!isOver) set(diffLines(before, now))
+        if (!isOver) set(diffLines(before.text, now.text))
       },
       () => {},
     )

@@ -1,31 +1,21 @@
 /** Shows files that were changed on two devices at once: both sides, and a choice that can be undone. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import {
-  addressOf,
-  call,
-  get,
-  nameOf,
-  parentOf,
-  pathArg,
-  placeOfPath,
-  textOf,
-  urlOf,
-  type Conflict,
-  type Session,
-  type Side,
-} from './api.js'
+import { call, get, queryOf } from './api.js'
 import { bringBack } from './actions.js'
 import { Pair, type Half } from './compare.js'
-import { bytes, exactly } from './format.js'
+import { authorOf } from './device-names.js'
+import { bytes, exactly, sentence } from './format.js'
 import { Icon } from './icons.js'
 import { mayLose } from './losing.js'
 import { attempt, notify } from './notices.js'
+import { nameOf, parentOf, pathArg, placeOfPath, textOf, urlOf } from './places.js'
+import type { Conflict, Session, Side } from './types.js'
 
 export function Conflicts({ session, onChanged }: { session: Session; onChanged(): void }): JSX.Element {
   const [all, set] = useState<Conflict[]>()
   const load = async (): Promise<void> => {
-    set(await get(addressOf('/api/conflicts')))
+    set(await get(queryOf('conflicts')))
     onChanged()
   }
   useEffect(() => attempt(load), [])
@@ -76,9 +66,9 @@ function Choice({
   // "Mine" is the side that this device wrote, or else the side with the plain name.
   const mine = plain && aside.isThisDevice && !plain.isThisDevice ? aside : (plain ?? aside)
   const keepOnly = (side: Side): void =>
-    settle(side === mine ? 'mine' : 'theirs', `Kept the version of “${name}” from ${by(side)}.`)
+    settle(side === mine ? 'mine' : 'theirs', `Kept the version of “${name}” from ${authorOf(side)}.`)
   const half = (side: Side): Half => ({
-    title: `${by(side)}, ${exactly(side.mtimeMs)}`,
+    title: `${authorOf(side)}, ${exactly(side.mtimeMs)}`,
     file: { name, size: side.size, url: urlOf(placeOfPath(side)) },
   })
   return (
@@ -93,7 +83,7 @@ function Choice({
       <ul class="sides">
         {sides.map((side) => (
           <li key={side.path}>
-            <strong>{capital(by(side))}</strong>
+            <strong>{sentence(authorOf(side))}</strong>
             <span class="quiet">
               {exactly(side.mtimeMs)}
               {side.type === 'file' && `, ${bytes(side.size)}`}
@@ -123,12 +113,4 @@ function Choice({
       </p>
     </article>
   )
-}
-
-function by({ isThisDevice, deviceName }: Side): string {
-  return isThisDevice ? 'this device' : deviceName || 'another device'
-}
-
-function capital(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1)
 }

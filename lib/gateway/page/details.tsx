@@ -1,22 +1,33 @@
 /** The details of one file: where its content is, its earlier versions, and the actions for both. */
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { addressOf, call, get, pathArg, placeOfPath, work, type Session, type Version, type VersionLog } from './api.js'
 import { bringBack } from './actions.js'
-import { bytes, day, exactly, time } from './format.js'
+import { call, get, queryOf, work } from './api.js'
+import { Compare } from './compare.js'
+import { authorOf, deviceLabel } from './device-names.js'
+import { bytes, dayAndTime, exactly, plural } from './format.js'
 import { Icon } from './icons.js'
 import type { Item } from './listing.js'
+import { useLoaded } from './loading.js'
 import { attempt, notify } from './notices.js'
-import { Compare } from './compare.js'
+import { pathArg, placeOfPath } from './places.js'
 import { Preview } from './preview.js'
+import type { Session, Version, VersionLog } from './types.js'
 
 /** Interval between progress checks while a pinned file is being fetched. */
 const COMING_MS = 1000
+const HOLDERS_MS = 3000
 
 interface Locality {
   bytesHere: number
   bytesElsewhere: number
   pinned: 'no' | 'itself' | 'below'
+}
+
+interface Copies {
+  /** Null for a file without data. */
+  copies: number | null
+  devices: { device: string; name: string }[]
 }
 
 export interface DetailsProps {
@@ -41,7 +52,7 @@ export function Details({ item, session, keepsAll, onClose, onShare, onView, onC
       </header>
       {item.type === 'file' && !isGone && !item.elsewhere && (
         <button type="button" class="glance" aria-label={`View ${item.name}`} onClick={onView}>
-          <Preview file={item} small key={item.url} />
+          <Preview file={item} isSmall key={item.url} />
         </button>
       )}
       <dl>
@@ -81,8 +92,7 @@ function Place({
 }): JSX.Element | null {
   const [place, set] = useState<Locality>()
   const [doing, setDoing] = useState('')
-  const load = (): Promise<void> =>
-    get<Locality>(addressOf(`/api/locality?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}`)).then(set)
+  const load = (): Promise<void> => get<Locality>(queryOf('locality', pathArg(item.place))).then(set)
   useEffect(() => {
     void load().catch(() => {})
   }, [item.place, item.here])
@@ -123,6 +133,7 @@ function Place({
         {pinned === 'itself' && ' Pinned.'}
         {pinned === 'below' && ' Pinned through its folder.'}
       </p>
+      {item.type === 'file' && <Holders place={item.place} session={session} />}
       {keepsAll && bytesElsewhere === 0 && (
         <p class="quiet">
           This device keeps all files.{' '}
@@ -170,11 +181,36 @@ function Place({
   )
 }
 
+function Holders({ place, session }: { place: string; session: Session }): JSX.Element | null {
+  const { value } = useLoaded<Copies>(queryOf('copies', pathArg(place)), HOLDERS_MS)
+  if (!value || value.copies === null) return null
+  const { copies, devices } = value
+  return (
+    <>
+      <ul class="holders" aria-label="Devices that have this file">
+        {devices.map(({ device, name }) => (
+          <li class="badge" key={device}>
+            {deviceLabel(device, name)}
+            {device === session.device && ' · this device'}
+          </li>
+        ))}
+      </ul>
+      <p class={copies < 2 ? 'caution' : 'quiet'}>
+        {copies === 0
+          ? 'No device is known to have all of this file.'
+          : copies === 1
+            ? 'There is only one copy of this file.'
+            : `Every part of this file is on ${copies > devices.length ? 'at least ' : ''}${plural(copies, 'device')}.`}
+      </p>
+    </>
+  )
+}
+
 async function free(item: Item): Promise<void> {
-  const { bytesEvicted, bytesUnconfirmed } = (await work('evict', pathArg(item.place), () => {})) as {
-    bytesEvicted: number
-    bytesUnconfirmed: number
-  }
+  const { bytesEvicted, bytesUnconfirmed } = await work<Record<'bytesEvicted' | 'bytesUnconfirmed', number>>(
+    'evict',
+    pathArg(item.place),
+  )
   notify(
     bytesEvicted > 0
       ? `Freed ${bytes(bytesEvicted)}. The data is still on other devices.`
@@ -226,9 +262,7 @@ function Versions({
   const [compared, compare] = useState<Version>()
   useEffect(() => {
     let isOver = false
-    get<VersionLog>(
-      addressOf(`/api/versions?pathBase64=${encodeURIComponent(pathArg(item.place).pathBase64)}&limit=100`),
-    ).then(
+    get<VersionLog>(queryOf('versions', { ...pathArg(item.place), limit: '100' })).then(
       (got) => {
         if (!isOver) set(got)
       },
@@ -276,10 +310,9 @@ function Versions({
           return (
             <li key={`${event.timeMs} ${event.what} ${i}`}>
               <div>
-                <strong>{isNow ? 'Now' : `${day(event.timeMs)}, ${time(event.timeMs)}`}</strong>
+                <strong>{isNow ? 'Now' : dayAndTime(event.timeMs)}</strong>
                 <span class="quiet">
-                  {SAID[event.what] ?? event.what} on{' '}
-                  {event.isThisDevice ? 'this device' : event.deviceName || 'another device'}
+                  {SAID[event.what] ?? event.what} on {authorOf(event)}
                   {event.size !== null && isFile ? `, ${bytes(event.size)}` : ''}
                 </span>
               </div>

@@ -1,7 +1,19 @@
 /** A modal dialog that uses the browser's `<dialog>` element, which traps the focus and closes on Escape. */
-import type { ComponentChildren, JSX } from 'preact'
-import { useEffect, useId, useRef } from 'preact/hooks'
+import type { ComponentChildren, JSX, RefObject } from 'preact'
+import { useEffect, useId, useLayoutEffect, useRef } from 'preact/hooks'
 import { Icon } from './icons.js'
+import { Notices } from './notices.js'
+
+/** A ref for a `<dialog>` that is open for as long as it is rendered. */
+export function useModal(): RefObject<HTMLDialogElement | null> {
+  const own = useRef<HTMLDialogElement>(null)
+  useLayoutEffect(() => {
+    const dialog = own.current!
+    dialog.showModal()
+    return () => dialog.close()
+  }, [])
+  return own
+}
 
 export function Dialog({
   title,
@@ -14,13 +26,8 @@ export function Dialog({
   children: ComponentChildren
   wide?: boolean
 }): JSX.Element {
-  const own = useRef<HTMLDialogElement>(null)
+  const own = useModal()
   const id = useId()
-  useEffect(() => {
-    const dialog = own.current!
-    dialog.showModal()
-    return () => dialog.close()
-  }, [])
   return (
     <dialog
       ref={own}
@@ -43,6 +50,7 @@ export function Dialog({
         </header>
         {children}
       </div>
+      <Notices />
     </dialog>
   )
 }

@@ -1,478 +1,323 @@
 /** The file browser: shows one folder at a time, with the actions for the selected items. */
 import type { JSX } from 'preact'
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import {
-  addressOf,
-  below,
-  homePlace,
-  lines,
-  nameOf,
-  parentOf,
-  pathArg,
-  placeOf,
-  textOf,
-  type Entry,
-  type Session,
-} from './api.js'
-import { download, downloadUrl, makeFolder, moveInto, remove, rename } from './actions.js'
-import { Details } from './details.js'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import { copyInto, download, makeFolder, moveInto, remove, rename } from './actions.js'
+import { addressOf, get, hasStatus, queryOf } from './api.js'
 import { Prompt } from './dialog.js'
+import { upload } from './drive-upload.js'
+import { Crumbs, Nothing, SelectionBar, Tool, ViewSwitch } from './folder-bars.js'
 import { plural } from './format.js'
-import { Icon, type IconName } from './icons.js'
-import { keyOf, sorted, useDeleted, useFolder, type Item, type Order } from './listing.js'
-import { attempt, complain } from './notices.js'
+import { Icon } from './icons.js'
+import { sorted, useDeleted, useRoutedFolder, type Item, type Order } from './listing.js'
+import { lazy, useLoaded } from './loading.js'
+import { Menu, type Action, type Point } from './menu.js'
+import { attempt } from './notices.js'
+import { PastBanner, restoreFrom, TimeDialog } from './past.js'
 import { PickFolder } from './pick-folder.js'
+import { below, homePlace, nameOf, parentOf, pathArg, placeOfPath, snapshotOf } from './places.js'
+import { goTo, replaceWith, returnTo, type Route } from './route.js'
 import { Rows } from './rows.js'
-import { ShareDialog } from './share.js'
-import { pickedBy, pickedFrom, upload } from './uploads.js'
+import { FoundCount, SearchBox, useFound } from './search.js'
+import { ShareDialog } from './share-dialog.js'
+import type { FileType, Session, Share } from './types.js'
+import { pickedFrom, UploadButton, type Picked } from './uploads.js'
 import { Viewer } from './viewer.js'
 
-type Asking = { what: 'name' | 'folder' | 'move' } | { what: 'share'; place: string }
+const Details = lazy(async () => (await import('./views.js')).Details)
 
-export function Files({
-  place,
-  session,
-  keepsAll,
-  isAllHere,
-}: {
-  place: string
+/** The open dialog or menu. */
+type Asking =
+  | { what: 'folder' | 'time' }
+  | { what: 'share' | 'name'; item: Item }
+  | { what: 'Move' | 'Copy'; items: readonly Item[] }
+  | { what: 'menu'; items: readonly Item[]; at: Point }
+
+export interface FilesProps {
+  route: Route
   session: Session
   keepsAll: boolean
   isAllHere: boolean
-}): JSX.Element {
-  const folder = useFolder(place, { withPlaces: !isAllHere })
-  const deleted = useDeleted(place, folder)
-  const [showsDeleted, setShowsDeleted] = useState(false)
+}
+
+export function Files(props: FilesProps): JSX.Element {
   const [order, setOrder] = useState<Order>({ by: 'name', isDown: false })
+  // The key resets the selection, the search and the scroll position.
+  return <Folder {...props} order={order} onOrder={setOrder} key={`${props.route.place} ${props.route.atMs}`} />
+}
+
+function Folder({
+  route,
+  session,
+  keepsAll,
+  isAllHere,
+  order,
+  onOrder,
+}: FilesProps & { order: Order; onOrder(order: Order): void }): JSX.Element {
+  const { place, atMs } = route
+  const snapshot = snapshotOf(place)
+  const isPresent = atMs === undefined && snapshot === undefined
+  const mayWrite = session.mayWrite && isPresent
+  const title = nameOf(place) || session.drive || 'All files'
+  const folder = useRoutedFolder(place, { withPlaces: !isAllHere, atMs, isLive: isPresent })
+  const deleted = useDeleted(place, folder, isPresent)
+  const links = useLoaded<Share[]>(isPresent ? addressOf('/shares') : undefined)
+  const [showsDeleted, setShowsDeleted] = useState(false)
   const [isGrid, setGrid] = useState(localStorage.getItem('view') === 'grid')
   const [words, setWords] = useState('')
-  const found = useFound(place, words)
+  const [changes, setChanges] = useState(0)
+  const found = useFound(place, words, changes)
   const [selected, select] = useState<ReadonlySet<string>>(new Set())
-  const [detailed, detail] = useState<string>()
-  const [viewed, view] = useState<string>()
   const [asking, ask] = useState<Asking>()
-  const search = useRef<HTMLInputElement>(null)
   const all = found?.items ?? folder.items
   const items = useMemo(
     () => sorted(showsDeleted && !found ? [...all, ...deleted] : all, order),
     [all, deleted, showsDeleted, order, found],
   )
+  const shared = useMemo(
+    () => new Set(links.value?.filter(({ endedMs }) => endedMs === null).map(placeOfPath)),
+    [links.value],
+  )
   const chosen = items.filter((item) => selected.has(item.place))
-  const alive = chosen.filter((item) => item.deletedMs === undefined)
-  const files = useMemo(() => items.filter((item) => item.type === 'file' && item.deletedMs === undefined), [items])
-  const viewedAt = files.findIndex((file) => file.place === viewed)
-  const detailedItem = items.find((item) => item.place === detailed)
-  const { mayWrite } = session
-
+  const viewed = items.find((item) => item.place === route.view)
+  const detailed = items.find((item) => item.place === route.details)
   useEffect(() => {
-    select(new Set())
-    detail(undefined)
-    setWords('')
-    document.title = `${nameOf(place) || session.drive || 'Files'} – dfs`
-  }, [place])
-  useEffect(() => {
-    const onKey = (event: KeyboardEvent): void => {
-      if (event.key !== '/' || (event.target as Element).matches('input, textarea, select')) return
-      event.preventDefault()
-      search.current?.focus()
-    }
-    window.addEventListener('keydown', onKey)
-    return () => window.removeEventListener('keydown', onKey)
+    document.title = `${title} – dfs`
   }, [])
 
-  const open = (item: Item): void => {
-    if (item.deletedMs !== undefined) return detail(item.place)
-    if (item.type === 'directory') location.hash = `#/${item.place}`
-    else view(item.place)
+  const reload = (): void => {
+    folder.reload()
+    setChanges((n) => n + 1)
   }
-  const removeThem = (those: readonly Item[]): void =>
+  const change = (action: () => Promise<void>): void => {
+    ask(undefined)
+    select(new Set())
+    attempt(() => action().finally(reload))
+  }
+  const add = (picked: Picked[]): void => attempt(() => upload(place, picked))
+  const detail = (item: Item): void => (route.details ? replaceWith : goTo)({ place, details: item.place })
+  const open = (item: Item): void =>
     attempt(async () => {
-      select(new Set())
-      if (those.some((item) => item.place === detailed)) detail(undefined)
-      await remove(those)
-      folder.reload()
+      if (item.deletedMs !== undefined) return detail(item)
+      const type = item.type === 'symlink' && isPresent ? await targetTypeOf(item) : item.type
+      goTo(type === 'directory' || type === 'symlink' ? { place: item.place, atMs } : { ...route, view: item.place })
     })
+  const actionsFor = (those: readonly Item[]): Action[] => {
+    const alive = those.filter((item) => item.deletedMs === undefined)
+    const one = alive.length === 1 ? alive[0] : undefined
+    const isAny = alive.length > 0
+    const actions: (Action | false | undefined)[] = [
+      // The server makes no archives of past folders.
+      (atMs === undefined ? isAny : one?.type === 'file') && {
+        icon: 'download',
+        text: 'Download',
+        run: () => attempt(async () => download(alive)),
+      },
+      mayWrite &&
+        one &&
+        one.type !== 'symlink' && { icon: 'link', text: 'Share', run: () => ask({ what: 'share', item: one }) },
+      mayWrite && one && { icon: 'rename', text: 'Rename', run: () => ask({ what: 'name', item: one }) },
+      mayWrite && isAny && { icon: 'move', text: 'Move', run: () => ask({ what: 'Move', items: alive }) },
+      session.mayWrite &&
+        atMs === undefined &&
+        isAny && { icon: 'copy', text: 'Copy', run: () => ask({ what: 'Copy', items: alive }) },
+      mayWrite && isAny && { icon: 'trash', text: 'Delete', run: () => change(() => remove(alive)) },
+      session.mayWrite &&
+        atMs !== undefined && {
+          icon: 'undo',
+          text: 'Restore',
+          run: () => attempt(() => restoreFrom(alive, atMs, place)),
+        },
+      isPresent && those.length === 1 && { icon: 'info', text: 'Details', run: () => detail(those[0]) },
+      found &&
+        one && {
+          icon: 'folder',
+          text: 'Open folder',
+          run: () => {
+            setWords('')
+            goTo({ place: parentOf(one.place) })
+          },
+        },
+    ]
+    return actions.filter((action) => action !== false && action !== undefined)
+  }
   const onKey = (event: KeyboardEvent, item: Item | undefined): void => {
-    const those = alive.length > 0 ? alive : item && item.deletedMs === undefined ? [item] : []
-    if (event.key === 'Backspace' && place !== homePlace()) location.hash = `#/${parentOf(place)}`
-    else if (!mayWrite || those.length === 0) return
-    else if (event.key === 'Delete') removeThem(those)
-    else if (event.key === 'F2') {
-      select(new Set([those[0].place]))
-      ask({ what: 'name' })
-    } else return
+    const wanted = { Delete: 'Delete', F2: 'Rename' }[event.key]
+    const action = actionsFor(chosen.length > 0 || !item ? chosen : [item]).find(({ text }) => text === wanted)
+    if (event.key === 'Backspace' && place !== (snapshot ?? homePlace())) goTo({ place: parentOf(place), atMs })
+    else if (action) action.run()
+    else return
     event.preventDefault()
   }
-  const move = (those: readonly { place: string }[], to: string): void =>
-    attempt(async () => {
-      select(new Set())
-      await moveInto(those, to)
-      folder.reload()
-    })
+  const onMenu = (item: Item, at: Point): void => {
+    const those = selected.has(item.place) ? chosen : [item]
+    if (actionsFor(those).length > 0) ask({ what: 'menu', items: those, at })
+  }
   const onDrop = (to: string, event: DragEvent): void => {
     const dragged = event.dataTransfer!.getData('application/x-dfs')
-    if (dragged) return move(selected.has(dragged) ? alive : [{ place: dragged }], to)
-    attempt(async () => upload(to, await pickedFrom(event.dataTransfer!)))
+    const those = selected.has(dragged) ? chosen.filter((item) => item.deletedMs === undefined) : [{ place: dragged }]
+    if (!dragged) attempt(async () => upload(to, await pickedFrom(event.dataTransfer!)))
+    else if (!those.some((item) => item.place === to)) change(() => moveInto(those, to))
   }
-  const setView = (grid: boolean): void => {
-    setGrid(grid)
-    localStorage.setItem('view', grid ? 'grid' : 'list')
-  }
+  const close = (): void => ask((now) => (now === asking ? undefined : now))
+  const error = found ? found.error : folder.error
 
   return (
     <main
-      class={detailedItem ? 'files with-details' : 'files'}
-      onDragOver={(event) => {
-        if (mayWrite) event.preventDefault()
-      }}
+      class={detailed ? 'files with-details' : 'files'}
+      onDragOver={(event) => mayWrite && event.preventDefault()}
       onDrop={(event) => {
         event.preventDefault()
         if (mayWrite) onDrop(place, event)
       }}
     >
       <div class="bar">
-        <Crumbs place={place} name={session.drive || 'All files'} top={homePlace()} />
-        <div class="search">
-          <Icon name="search" />
-          <input
-            ref={search}
-            type="search"
-            placeholder="Search by name"
-            aria-label="Search by name"
-            value={words}
-            onInput={(event) => setWords(event.currentTarget.value)}
-            onKeyDown={(event) => {
-              if (event.key === 'Escape') setWords('')
-            }}
-          />
-        </div>
+        <Crumbs place={place} name={session.drive || 'All files'} top={snapshot ?? homePlace()} atMs={atMs} />
+        {atMs === undefined && <SearchBox words={words} onWords={setWords} />}
       </div>
-      {chosen.length > 0 ? (
-        <div class="tools selection" role="toolbar" aria-label="Selected files">
-          <button type="button" class="icon-only" aria-label="Clear selection" onClick={() => select(new Set())}>
-            <Icon name="close" />
-          </button>
-          <strong>{plural(chosen.length, 'item')}</strong>
-          {alive.length > 0 && (
-            <Tool
-              icon="download"
-              text="Download"
-              onClick={() => {
-                const url = downloadUrl(alive)
-                if (url.length > 60_000)
-                  complain(new Error('Too many items for one download. Download the whole folder instead.'))
-                else download(url, alive.length === 1 ? alive[0].name : '')
-              }}
-            />
-          )}
-          {alive.length > 0 && mayWrite && (
-            <>
-              {alive.length === 1 && (
-                <Tool icon="link" text="Share" onClick={() => ask({ what: 'share', place: alive[0].place })} />
-              )}
-              {alive.length === 1 && <Tool icon="rename" text="Rename" onClick={() => ask({ what: 'name' })} />}
-              <Tool icon="move" text="Move" onClick={() => ask({ what: 'move' })} />
-              <Tool icon="trash" text="Delete" onClick={() => removeThem(alive)} />
-            </>
-          )}
-          {chosen.length === 1 && <Tool icon="info" text="Details" onClick={() => detail(chosen[0].place)} />}
+      {atMs !== undefined && <PastBanner place={place} atMs={atMs} mayWrite={session.mayWrite} />}
+      {snapshot && (
+        <div class="banner">
+          <Icon name="archive" />
+          <p>This is a snapshot, which cannot be changed. To restore files, copy them to the drive.</p>
         </div>
+      )}
+      {chosen.length > 0 ? (
+        <SelectionBar
+          count={chosen.length}
+          actions={actionsFor(chosen)}
+          onAll={() => select(new Set(items.map((item) => item.place)))}
+          onNone={() => select(new Set())}
+        />
       ) : (
         <div class="tools" role="toolbar" aria-label="Folder">
-          {mayWrite && <Upload folder={place} />}
-          {mayWrite && <Tool icon="add" text="New folder" onClick={() => ask({ what: 'folder' })} />}
+          {mayWrite && (
+            <>
+              <UploadButton text="Upload" onPicked={add} />
+              <UploadButton text="Upload folder" isFolder onPicked={add} />
+              <Tool icon="add" text="New folder" run={() => ask({ what: 'folder' })} />
+            </>
+          )}
           <span class="quiet count">{folder.isWhole ? plural(folder.items.length, 'item') : 'Loading…'}</span>
           {deleted.length > 0 && (
             <button
               type="button"
-              class="plain"
+              class="plain wide-only"
               aria-pressed={showsDeleted}
               onClick={() => setShowsDeleted(!showsDeleted)}
             >
-              <Icon name="time" />
-              <span>
-                {showsDeleted ? 'Hide' : 'Show'} {deleted.length} deleted
-              </span>
+              <Icon name="trash" />
+              {showsDeleted ? 'Hide' : 'Show'} {deleted.length} deleted
             </button>
           )}
-          <span class="views" role="group" aria-label="View">
-            <button
-              type="button"
-              class="icon-only"
-              aria-label="List view"
-              aria-pressed={!isGrid}
-              onClick={() => setView(false)}
-            >
-              <Icon name="list" />
-            </button>
-            <button
-              type="button"
-              class="icon-only"
-              aria-label="Grid view"
-              aria-pressed={isGrid}
-              onClick={() => setView(true)}
-            >
-              <Icon name="grid" />
-            </button>
-          </span>
-        </div>
-      )}
-      {found && (
-        <p class="quiet found" role="status">
-          {found.isWhole ? `${plural(found.items.length, 'item')} found` : 'Searching…'} in “
-          {nameOf(place) || 'all files'}” and its subfolders
-        </p>
-      )}
-      <div class="content">
-        {items.length === 0 && (found ? found.isWhole : folder.isWhole) ? (
-          <Nothing error={found ? undefined : folder.error} isSearch={found !== undefined} mayWrite={mayWrite} />
-        ) : (
-          <Rows
-            items={items}
+          {homePlace() === '' && !snapshot && (
+            <Tool icon="time" text="History" class="plain" run={() => ask({ what: 'time' })} />
+          )}
+          <ViewSwitch
             isGrid={isGrid}
             order={order}
-            selected={selected}
-            label={nameOf(place) || 'All files'}
-            onOrder={setOrder}
+            onOrder={onOrder}
+            onGrid={(grid) => {
+              setGrid(grid)
+              localStorage.setItem('view', grid ? 'grid' : 'list')
+            }}
+          />
+        </div>
+      )}
+      {found && !error && <FoundCount found={found} folder={title} />}
+      <div class="content">
+        {error ? (
+          <Nothing icon="alert" text={error.message}>
+            <a class="button" href="#/">
+              Back to all files
+            </a>
+          </Nothing>
+        ) : items.length === 0 && found?.state === 'all' ? (
+          <Nothing icon="search" text="No files or folders match your search." />
+        ) : items.length === 0 && !found && folder.isWhole ? (
+          <Nothing icon="folder" text="This folder is empty.">
+            {mayWrite && <p class="quiet">Drop files here, or choose “Upload”.</p>}
+          </Nothing>
+        ) : (
+          <Rows
+            {...{ items, isGrid, order, selected, shared, atMs, onOrder, onKey, onMenu }}
+            label={title}
+            showsFolders={found !== undefined}
             onSelect={select}
             onOpen={open}
-            onKey={onKey}
             {...(mayWrite && { onDropOn: (item: Item, event: DragEvent) => onDrop(item.place, event) })}
           />
         )}
-        {detailedItem && (
+        {detailed && (
           <Details
-            item={detailedItem}
+            item={detailed}
             session={session}
             keepsAll={keepsAll}
-            onClose={() => detail(undefined)}
-            onShare={() => ask({ what: 'share', place: detailedItem.place })}
-            onView={() => view(detailedItem.place)}
-            onChanged={folder.reload}
+            onClose={() => returnTo({ place })}
+            onShare={() => ask({ what: 'share', item: detailed })}
+            onView={() => goTo({ ...route, view: detailed.place })}
+            onChanged={reload}
           />
         )}
       </div>
-      {viewedAt >= 0 && (
-        <Viewer files={files} at={viewedAt} onAt={(at) => view(files[at].place)} onClose={() => view(undefined)}>
-          <button
-            type="button"
-            onClick={() => {
-              detail(viewed)
-              view(undefined)
-            }}
-          >
-            <Icon name="time" />
-            <span class="wide-only">Versions</span>
-          </button>
-          {mayWrite && (
-            <button
-              type="button"
-              onClick={() => {
-                ask({ what: 'share', place: viewed! })
-                view(undefined)
-              }}
-            >
-              <Icon name="link" />
-              <span class="wide-only">Share</span>
-            </button>
-          )}
-        </Viewer>
+      <Viewer items={items} route={route} mayEdit={mayWrite}>
+        {isPresent && <Tool icon="info" text="Details" run={() => returnTo({ place, details: route.view })} />}
+        {mayWrite && viewed?.type === 'file' && (
+          <Tool icon="link" text="Share" run={() => ask({ what: 'share', item: viewed })} />
+        )}
+      </Viewer>
+      {asking?.what === 'menu' && (
+        <Menu
+          label={asking.items.length === 1 ? asking.items[0].name : plural(asking.items.length, 'item')}
+          at={asking.at}
+          actions={actionsFor(asking.items)}
+          onClose={close}
+        />
       )}
-      {asking?.what === 'share' && <ShareDialog place={asking.place} onClose={() => ask(undefined)} />}
+      {asking?.what === 'time' && <TimeDialog place={place} atMs={atMs} onClose={close} />}
+      {asking?.what === 'share' && <ShareDialog item={asking.item} onCreated={links.reload} onClose={close} />}
       {asking?.what === 'folder' && (
         <Prompt
           title="New folder"
           label="Name"
           value=""
           action="Create"
-          onClose={() => ask(undefined)}
-          onDone={(name) => {
-            ask(undefined)
-            attempt(async () => {
-              await makeFolder(place, name)
-              folder.reload()
-            })
-          }}
+          onClose={close}
+          onDone={(name) => change(() => makeFolder(place, name))}
         />
       )}
-      {asking?.what === 'name' && alive[0] && (
+      {asking?.what === 'name' && (
         <Prompt
           title="Rename"
           label="New name"
-          value={alive[0].name}
+          value={asking.item.name}
           action="Rename"
-          onClose={() => ask(undefined)}
-          onDone={(name) => {
-            const from = alive[0].place
-            ask(undefined)
-            select(new Set())
-            attempt(async () => {
-              await rename(from, below(parentOf(from), name))
-              folder.reload()
-            })
-          }}
+          onClose={close}
+          onDone={(name) =>
+            name === asking.item.name
+              ? close()
+              : change(() => rename(asking.item.place, below(parentOf(asking.item.place), name)))
+          }
         />
       )}
-      {asking?.what === 'move' && (
+      {(asking?.what === 'Move' || asking?.what === 'Copy') && (
         <PickFolder
-          without={alive}
-          start={place}
-          onClose={() => ask(undefined)}
-          onDone={(to) => {
-            ask(undefined)
-            move(alive, to)
-          }}
+          verb={asking.what}
+          without={asking.items}
+          start={snapshot ? homePlace() : place}
+          onClose={close}
+          onDone={(to) => change(() => (asking.what === 'Move' ? moveInto : copyInto)(asking.items, to))}
         />
       )}
     </main>
   )
 }
 
-export function Tool({ icon, text, onClick }: { icon: IconName; text: string; onClick(): void }): JSX.Element {
-  return (
-    <button type="button" onClick={onClick}>
-      <Icon name={icon} />
-      <span>{text}</span>
-    </button>
-  )
-}
-
-function Upload({ folder }: { folder: string }): JSX.Element {
-  const files = useRef<HTMLInputElement>(null)
-  const whole = useRef<HTMLInputElement>(null)
-  const take = (event: { currentTarget: HTMLInputElement }): void => {
-    upload(folder, pickedBy(event.currentTarget))
-    event.currentTarget.value = ''
+async function targetTypeOf({ name, place }: Item): Promise<FileType> {
+  try {
+    return (await get<{ type: FileType }>(queryOf('stat', pathArg(place)))).type
+  } catch (error) {
+    if (hasStatus(error, 404))
+      throw new Error(`The symbolic link “${name}” points to something that is not in the drive.`)
+    throw error
   }
-  return (
-    <>
-      <button type="button" class="primary" onClick={() => files.current!.click()}>
-        <Icon name="upload" />
-        <span>Upload</span>
-      </button>
-      <button type="button" class="wide-only" onClick={() => whole.current!.click()}>
-        <Icon name="folder" />
-        <span>Upload folder</span>
-      </button>
-      <input
-        ref={files}
-        class="unseen"
-        type="file"
-        multiple
-        tabIndex={-1}
-        aria-label="Files to upload"
-        onChange={take}
-      />
-      <input
-        ref={(input) => {
-          whole.current = input
-          input?.setAttribute('webkitdirectory', '')
-        }}
-        class="unseen"
-        type="file"
-        tabIndex={-1}
-        aria-label="Folder to upload"
-        onChange={take}
-      />
-    </>
-  )
-}
-
-export function Crumbs({
-  place,
-  name,
-  top = '',
-  href = (to) => `#/${to}`,
-}: {
-  place: string
-  name: string
-  top?: string
-  href?: (place: string) => string
-}): JSX.Element {
-  const parts = place
-    .split('/')
-    .filter(Boolean)
-    .map((_, i, all) => all.slice(0, i + 1).join('/'))
-  return (
-    <nav class="crumbs" aria-label="Folder">
-      <ol>
-        {['', ...parts]
-          .filter((part) => part.length >= top.length)
-          .map((part) => {
-            const text = part === '' ? name : nameOf(part)
-            return (
-              <li key={part}>
-                {part === place ? (
-                  <h1 aria-current="page" title={textOf(part)}>
-                    {text}
-                  </h1>
-                ) : (
-                  <a href={href(part)}>{text}</a>
-                )}
-              </li>
-            )
-          })}
-      </ol>
-    </nav>
-  )
-}
-
-function Nothing({ error, isSearch, mayWrite }: { error: unknown; isSearch: boolean; mayWrite: boolean }): JSX.Element {
-  if (error)
-    return (
-      <div class="nothing">
-        <Icon name="alert" size={44} />
-        <p>{(error as Error).message}</p>
-        <a class="button" href="#/">
-          Back to all files
-        </a>
-      </div>
-    )
-  if (isSearch)
-    return (
-      <div class="nothing">
-        <Icon name="search" size={44} />
-        <p>No files or folders match your search.</p>
-      </div>
-    )
-  return (
-    <div class="nothing">
-      <Icon name="folder" size={44} />
-      <p>This folder is empty.</p>
-      {mayWrite && <p class="quiet">Drop files here, or choose “Upload”.</p>}
-    </div>
-  )
-}
-
-/** Searches below a folder for files whose names contain all the words. Undefined while `words` is empty. */
-function useFound(place: string, words: string): { items: Item[]; isWhole: boolean } | undefined {
-  const [found, set] = useState<{ items: Item[]; isWhole: boolean }>()
-  const wanted = words.trim()
-  useEffect(() => {
-    if (!wanted) return set(undefined)
-    const leaving = new AbortController()
-    const timer = setTimeout(() => {
-      const run = async (): Promise<void> => {
-        const answer = await fetch(
-          addressOf(`/find?words=${encodeURIComponent(wanted)}&${new URLSearchParams(pathArg(place))}`),
-          { signal: leaving.signal },
-        )
-        const items: Item[] = []
-        for await (const line of lines(answer.body!)) {
-          const one = JSON.parse(line) as Entry | { searched: number }
-          if ('searched' in one) set({ items, isWhole: true })
-          else items.push({ ...one, place: placeOf(one.url), key: keyOf(one.name) })
-          if (items.length % 20 === 1) set({ items: [...items], isWhole: false })
-        }
-      }
-      run().catch((error: unknown) => {
-        if (!leaving.signal.aborted) complain(error)
-      })
-    }, 200)
-    return () => {
-      clearTimeout(timer)
-      leaving.abort()
-    }
-  }, [place, wanted])
-  return found
 }

@@ -13,6 +13,15 @@ export function bytes(count: number): string {
   }).format(value)
 }
 
+/** Parses a typed limit, which counts in `unit` bytes. An empty text means no limit. Throws if it is not a number. */
+export function limitIn(text: string, unit: number): number | null {
+  if (text.trim() === '') return null
+  const limit = Math.round(Number(text.replace(',', '.')) * unit)
+  if (!(limit > 0 && Number.isSafeInteger(limit)))
+    throw new Error(`“${text}” is not a positive number. Leave the field empty for no limit.`)
+  return limit
+}
+
 export function number(count: number): string {
   return new Intl.NumberFormat().format(count)
 }
@@ -28,13 +37,18 @@ export function when(ms: number): string {
   return date.toDateString() === new Date().toDateString() ? TIME.format(date) : DATE.format(date)
 }
 
+/** Such as 'Yesterday, 14:30'. */
+export function dayAndTime(ms: number): string {
+  return `${day(ms)}, ${time(ms)}`
+}
+
 export function exactly(ms: number): string {
   return WHOLE.format(new Date(ms))
 }
 
-export function day(ms: number): string {
+function day(ms: number): string {
   const days = Math.round((new Date(ms).setHours(0, 0, 0, 0) - new Date().setHours(0, 0, 0, 0)) / 86_400_000)
-  return days > -7 && days <= 0 ? capital(AGO.format(days, 'day')) : DATE.format(new Date(ms))
+  return days > -7 && days <= 0 ? sentence(AGO.format(days, 'day')) : DATE.format(new Date(ms))
 }
 
 export function time(ms: number): string {
@@ -58,6 +72,7 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${number(count)} ${count === 1 ? one : many}`
 }
 
-function capital(text: string): string {
+/** Starts a text with a capital letter. */
+export function sentence(text: string): string {
   return text.charAt(0).toLocaleUpperCase() + text.slice(1)
 }

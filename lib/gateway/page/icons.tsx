@@ -34,6 +34,14 @@ const PATHS = {
   fork: 'M7 4v5a4 4 0 0 0 4 4h2a4 4 0 0 1 4 4v3M7 20V9M17 4v3M15 6l2-2.500 2 2.500',
   phone: 'M8 3h8a1 1 0 0 1 1 1v16a1 1 0 0 1-1 1H8a1 1 0 0 1-1-1V4a1 1 0 0 1 1-1zM11 18h2',
   undo: 'M8 5L4 9l4 4M4 9h10a6 6 0 0 1 0 12h-3',
+  copy: 'M9 9h10a1 1 0 0 1 1 1v10a1 1 0 0 1-1 1H9a1 1 0 0 1-1-1V10a1 1 0 0 1 1-1zM5 15H4V4a1 1 0 0 1 1-1h10v2',
+  sort: 'M7 5v14M4 16l3 3 3-3M13 7h8M13 12h6M13 17h4',
+  all: 'M2.500 12.500l4 4L14 8M12 16l.5.5L21 8',
+  play: 'M8 5.500v13L19 12z',
+  pause: 'M9 5v14M15 5v14',
+  code: 'M8 7l-5 5 5 5M16 7l5 5-5 5',
+  symlink: 'M7 3h7l4 4v12a2 2 0 0 1-2 2H7a2 2 0 0 1-2-2V5a2 2 0 0 1 2-2zM9 16l5-5M10.500 10.500h4v4',
+  exit: 'M10 4H6a1 1 0 0 0-1 1v14a1 1 0 0 0 1 1h4M15 8l4 4-4 4M19 12H10',
   info: 'M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16zM12 11v5M12 8h.01',
 } as const
 
@@ -48,8 +56,8 @@ export function Icon({ name, size = 20 }: { name: IconName; size?: number }): JS
 }
 
 const BY_ENDING: [RegExp, IconName][] = [
-  [/\.(png|jpe?g|gif|webp|avif|bmp|ico|heic|svg|tiff?|raw|dng|cr2|nef)$/i, 'image'],
-  [/\.(mp4|m4v|webm|mov|mkv|avi)$/i, 'video'],
+  [/\.(png|jpe?g|gif|webp|avif|bmp|ico|heic|heif|hif|svg|tiff?|raw|dng|cr2|nef)$/i, 'image'],
+  [/\.(mp4|m4v|webm|mov|3gp|mkv|avi)$/i, 'video'],
   [/\.(mp3|m4a|ogg|opus|flac|wav)$/i, 'audio'],
   [
     /\.(txt|md|log|csv|json|pdf|docx?|odt|rtf|html?|xml|ya?ml|toml|ini|[jt]sx?|mjs|py|rs|go|c|h|cpp|java|sh|css|sql)$/i,
@@ -59,5 +67,6 @@ const BY_ENDING: [RegExp, IconName][] = [
 ]
 
 export function iconOf(name: string, type: string): IconName {
+  if (type === 'symlink') return 'symlink'
   return type === 'directory' ? 'folder' : (BY_ENDING.find(([ending]) => ending.test(name))?.[1] ?? 'file')
 }

@@ -1,19 +1,11 @@
 /** The live listing of a folder. It is loaded in pages, and reloaded whenever the folder changes. */
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import {
-  addressOf,
-  get,
-  homePlace,
-  nameOf,
-  parentOf,
-  pathArg,
-  placeOf,
-  placeOfPath,
-  urlOf,
-  type Entry,
-  type Listing,
-  type VersionLog,
-} from './api.js'
+import { ApiError, ask, queryOf } from './api.js'
+import { watchFolder } from './changes.js'
+import { useLoaded } from './loading.js'
+import { homePlace, nameOf, parentOf, pathArg, placeOf, placeOfPath, urlOf } from './places.js'
+import { replaceWith } from './route.js'
+import type { Entry, Listing, VersionLog } from './types.js'
 
 export interface Item extends Entry {
   place: string
@@ -36,92 +28,107 @@ const MAX_EVENTS = 1000
 export interface Folder {
   items: Item[]
   isWhole: boolean
-  error: unknown
+  error: Error | undefined
   reload: () => void
 }
 
-/**
- * `base` is the address of the link, for a folder that is shared by a link. Set `withPlaces` if some content may be on
- * other devices: each entry then says whether its content is.
- */
-export function useFolder(place: string, { base = '', withPlaces = false } = {}): Folder {
-  const [state, set] = useState<{ place: string; items: Item[]; isWhole: boolean; error: unknown }>({
-    place,
-    items: [],
-    isWhole: false,
-    error: undefined,
-  })
-  const [turn, setTurn] = useState(0)
-  const shown = useRef('')
-  useEffect(() => {
-    const leaving = new AbortController()
-    const load = async (): Promise<void> => {
-      let items: Item[] = []
-      for (let after: number | null = 0; after !== null && !leaving.signal.aborted;) {
-        const page: Listing = await get(
-          `${urlOf(place, base || undefined)}?limit=${after === 0 ? FIRST_ENTRIES : PAGE_ENTRIES}&after=${after}${withPlaces ? '&locality=true' : ''}`,
-        )
-        items = [
-          ...items,
-          ...page.entries
-            .filter(({ name }) => !IN_MAKING.test(name))
-            .map((entry) => ({ ...entry, place: placeOf(entry.url), key: keyOf(entry.name) })),
-        ]
-        after = page.next
-        // On a reload, keep the old listing until the new one is complete.
-        if (!leaving.signal.aborted && (after === null || shown.current !== place))
-          set({ place, items, isWhole: after === null, error: undefined })
-      }
-      shown.current = place
+const LOADING = { items: [], isWhole: false, error: undefined }
+
+export interface FolderOptions {
+  /** The address of the link, for a folder that is shared by a link. */
+  base?: string
+  /** Each entry says whether its content is on other devices. */
+  withPlaces?: boolean
+  /** Lists the folder as it was at this time. */
+  atMs?: number | undefined
+  /** Reloads the listing when the folder changes. */
+  isLive?: boolean
+}
+
+export function itemOf(entry: Entry): Item {
+  return { ...entry, place: placeOf(entry.url), key: keyOf(entry.name) }
+}
+
+export function isInMaking(name: string): boolean {
+  return IN_MAKING.test(name)
+}
+
+/** Yields the items so far after each page. Throws an ApiError with the code ENOTDIR if the place is a file. */
+export async function* pagesOf(
+  place: string,
+  { base, withPlaces, atMs }: FolderOptions = {},
+  signal?: AbortSignal,
+): AsyncGenerator<{ items: Item[]; isWhole: boolean }> {
+  const options = atMs === undefined ? (withPlaces ? '&locality=true' : '') : `&atMs=${atMs}`
+  let items: Item[] = []
+  for (let after: number | null = 0; after !== null;) {
+    const url = `${urlOf(place, base)}?limit=${after === 0 ? FIRST_ENTRIES : PAGE_ENTRIES}&after=${after}${options}`
+    const answer = await ask('GET', url, undefined, {}, signal)
+    if (answer.headers.has('content-disposition')) {
+      await answer.body?.cancel()
+      throw new ApiError(400, 'ENOTDIR', `“${nameOf(place)}” is not a folder.`)
     }
-    load().catch((error: unknown) => {
-      if (!leaving.signal.aborted) set({ place, items: [], isWhole: true, error })
-    })
-    return () => leaving.abort()
-  }, [place, turn, base, withPlaces])
-  useEffect(() => {
-    if (base) return undefined
-    const changes = new EventSource(addressOf(`/changes?${new URLSearchParams(pathArg(place))}`))
-    changes.addEventListener('changed', () => setTurn((n) => n + 1))
-    // Reload after a reconnect, because changes may have been missed.
-    let wasLost = false
-    changes.addEventListener('error', () => {
-      wasLost = true
-    })
-    changes.addEventListener('open', () => {
-      if (wasLost) setTurn((n) => n + 1)
-    })
-    return () => changes.close()
-  }, [place, base])
-  const isStale = state.place !== place
-  return {
-    items: isStale ? [] : state.items,
-    isWhole: !isStale && state.isWhole,
-    error: isStale ? undefined : state.error,
-    reload: () => setTurn((n) => n + 1),
+    const page = (await answer.json()) as Listing
+    items = [...items, ...page.entries.filter(({ name }) => !isInMaking(name)).map(itemOf)]
+    after = page.next
+    yield { items, isWhole: after === null }
   }
 }
 
-/** The items that were deleted from a folder and can be restored. */
-export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'items' | 'isWhole'>): Item[] {
-  const [log, set] = useState<{ place: string; events: VersionLog['events'] }>({ place, events: [] })
+export function useFolder(place: string, options: FolderOptions = {}): Folder {
+  const { base, withPlaces, atMs, isLive } = options
+  const id = `${place} ${atMs}`
+  const [state, set] = useState<Omit<Folder, 'reload'> & { id: string }>()
+  const reload = useRef(() => {})
   useEffect(() => {
-    if (!isWhole || homePlace() !== '') return undefined
-    let isOver = false
-    get<VersionLog>(addressOf(`/api/versions?${new URLSearchParams(pathArg(place))}&limit=${MAX_EVENTS}`)).then(
-      ({ events }) => {
-        if (!isOver) set({ place, events })
-      },
-      () => {
-        /* no history is available */
-      },
-    )
-    return () => {
-      isOver = true
+    const leaving = new AbortController()
+    let isShown = state?.id === id
+    let isLoading = false
+    let isOutdated = false
+    // A change during a load does not interrupt it. Otherwise, a large and busy folder would never appear.
+    const load = async (): Promise<void> => {
+      isOutdated = true
+      if (isLoading) return
+      for (isLoading = true; isOutdated && !leaving.signal.aborted; isShown = true) {
+        isOutdated = false
+        try {
+          // On a reload, keep the old listing until the new one is complete.
+          for await (const page of pagesOf(place, options, leaving.signal))
+            if (page.isWhole || !isShown) set({ id, ...page, error: undefined })
+        } catch (error) {
+          if (!leaving.signal.aborted) set({ id, items: [], isWhole: true, error: error as Error })
+        }
+      }
+      isLoading = false
     }
-  }, [place, items, isWhole])
+    reload.current = () => void load()
+    void load()
+    const stop = isLive ? watchFolder(place, reload.current) : undefined
+    return () => {
+      leaving.abort()
+      stop?.()
+    }
+  }, [id, base, withPlaces, isLive])
+  return { ...(state?.id === id ? state : LOADING), reload: () => reload.current() }
+}
+
+/** Like `useFolder`, for the folder in the address. If that turns out to be a file, it is opened in the viewer. */
+export function useRoutedFolder(place: string, options: FolderOptions): Folder {
+  const folder = useFolder(place, options)
+  const isFile = place !== '' && folder.error instanceof ApiError && folder.error.code === 'ENOTDIR'
+  useEffect(() => {
+    if (isFile) replaceWith({ place: parentOf(place), view: place, atMs: options.atMs })
+  }, [isFile, place])
+  return isFile ? { ...folder, ...LOADING } : folder
+}
+
+/** The items that were deleted from a folder and can be restored. */
+export function useDeleted(place: string, { items, isWhole }: Folder, isWanted: boolean): Item[] {
+  const query = queryOf('versions', { ...pathArg(place), limit: String(MAX_EVENTS) })
+  const { value: log, reload } = useLoaded<VersionLog>(isWanted && isWhole && homePlace() === '' ? query : undefined)
+  useEffect(reload, [items])
   return useMemo(() => {
-    if (log.place !== place) return []
+    if (!log) return []
     const there = new Set(items.map((item) => item.place))
     const gone = new Map<string, Item>()
     const seen = new Set<string>()
@@ -129,7 +136,7 @@ export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'item
       const at = placeOfPath(event)
       if (parentOf(at) !== place || at === place || seen.has(at)) continue
       seen.add(at)
-      if (event.what === 'deleted' && !there.has(at) && !IN_MAKING.test(nameOf(at)))
+      if (event.what === 'deleted' && !there.has(at) && !isInMaking(nameOf(at)))
         gone.set(at, {
           name: nameOf(at),
           type: event.type,
@@ -149,7 +156,7 @@ export function useDeleted(place: string, { items, isWhole }: Pick<Folder, 'item
  * A key for natural sort order: 9 comes before 10, and case and accents are ignored. Comparing with Intl takes ten
  * times as long, and a folder may have 100,000 entries.
  */
-export function keyOf(name: string): string {
+function keyOf(name: string): string {
   return name
     .normalize('NFKD')
     .replace(/\p{M}/gu, '')

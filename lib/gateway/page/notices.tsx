@@ -1,6 +1,7 @@
 /** Short messages at the bottom of the window. They are announced to screen readers, and may have an Undo button. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
+import { sentence } from './format.js'
 import { Icon } from './icons.js'
 
 interface Notice {
@@ -13,11 +14,12 @@ interface Notice {
 const LASTS_MS = 10_000
 let notices: Notice[] = []
 let count = 0
-let tell: (all: Notice[]) => void = () => {}
+/** The page and every open dialog can show the notices. The last one does, because it covers the others. */
+const outlets: ((all: Notice[]) => void)[] = []
 
 function change(all: Notice[]): void {
   notices = all
-  tell(all)
+  for (const show of outlets) show(show === outlets.at(-1) ? all : [])
 }
 
 function drop(id: number): void {
@@ -25,11 +27,11 @@ function drop(id: number): void {
 }
 
 export function notify(text: string, undo?: () => Promise<void>): void {
-  show({ id: ++count, text, isError: false, ...(undo && { undo }) })
+  add({ id: ++count, text, isError: false, ...(undo && { undo }) })
 }
 
 export function complain(error: unknown): void {
-  show({ id: ++count, text: error instanceof Error ? sentence(error.message) : String(error), isError: true })
+  add({ id: ++count, text: error instanceof Error ? sentence(error.message) : String(error), isError: true })
 }
 
 /** Runs the action of a button, and shows a notice if it fails. */
@@ -37,21 +39,19 @@ export function attempt(action: () => Promise<unknown>): void {
   void action().catch(complain)
 }
 
-function show(notice: Notice): void {
+function add(notice: Notice): void {
   change([...notices.slice(-2), notice])
   setTimeout(() => drop(notice.id), LASTS_MS)
 }
 
-function sentence(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1)
-}
-
 export function Notices(): JSX.Element {
-  const [all, set] = useState(notices)
-  useEffect(() => {
-    tell = set
+  const [all, set] = useState<Notice[]>([])
+  useLayoutEffect(() => {
+    outlets.push(set)
+    change(notices)
     return () => {
-      tell = () => {}
+      outlets.splice(outlets.indexOf(set), 1)
+      change(notices)
     }
   }, [])
   return (

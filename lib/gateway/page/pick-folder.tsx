@@ -1,25 +1,28 @@
-/** A dialog for choosing the destination folder of a move. */
+/** A dialog for choosing the destination folder of a move or a copy. */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { homePlace, nameOf, parentOf } from './api.js'
 import { Dialog } from './dialog.js'
 import { Icon } from './icons.js'
 import { sorted, useFolder, type Item } from './listing.js'
+import { Pending } from './loading.js'
+import { homePlace, nameOf, parentOf } from './places.js'
 
-/** `without` lists the items being moved. They are hidden, because a folder cannot be moved into itself. */
+/** `without` lists the items being moved or copied. They are hidden, because a folder cannot be put into itself. */
 export function PickFolder({
+  verb,
   without,
   start,
   onDone,
   onClose,
 }: {
+  verb: 'Move' | 'Copy'
   without: readonly Item[]
   start: string
   onDone(place: string): void
   onClose(): void
 }): JSX.Element {
   const [place, go] = useState(start)
-  const { items, isWhole } = useFolder(place)
+  const { items, isWhole, error } = useFolder(place)
   const folders = useMemo(
     () =>
       sorted(
@@ -30,7 +33,7 @@ export function PickFolder({
   )
   const name = nameOf(place) || 'All files'
   return (
-    <Dialog title="Move to" onClose={onClose}>
+    <Dialog title={`${verb} to`} onClose={onClose}>
       <p class="where">
         {place !== homePlace() && (
           <button type="button" class="icon-only" aria-label="Parent folder" onClick={() => go(parentOf(place))}>
@@ -44,19 +47,26 @@ export function PickFolder({
           <li key={folder.place}>
             <button type="button" class="plain" onClick={() => go(folder.place)}>
               <Icon name="folder" />
-              {folder.name}
+              <span>{folder.name}</span>
               <Icon name="next" size={16} />
             </button>
           </li>
         ))}
-        {isWhole && folders.length === 0 && <li class="quiet">No subfolders.</li>}
+        {folders.length === 0 && (
+          <li>{isWhole && !error ? <p class="quiet">No subfolders.</p> : <Pending error={error} />}</li>
+        )}
       </ul>
       <footer>
         <button type="button" onClick={onClose}>
           Cancel
         </button>
-        <button type="button" class="primary" disabled={place === start} onClick={() => onDone(place)}>
-          Move to “{name}”
+        <button
+          type="button"
+          class="primary"
+          disabled={verb === 'Move' && without.every((item) => parentOf(item.place) === place)}
+          onClick={() => onDone(place)}
+        >
+          {verb} here
         </button>
       </footer>
     </Dialog>

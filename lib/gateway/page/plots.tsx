@@ -1,9 +1,11 @@
 /** Charts of the last hour and the last day. */
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
-import { addressOf, get, type Sample } from './api.js'
+import { addressOf } from './api.js'
 import { bytes } from './format.js'
+import { Pending, useLoaded } from './loading.js'
+import type { Sample, Status } from './types.js'
 
 interface Recent {
   everyMs: number
@@ -25,19 +27,16 @@ interface Kind {
 const sum = (samples: readonly Sample[], key: 'in' | 'out'): number =>
   samples.reduce((all, sample) => all + sample[key], 0)
 
-export default function Plots(): JSX.Element {
-  const [recent, set] = useState<Recent>()
+export function Plots({ status }: { status: Status }): JSX.Element {
+  const { value: recent, error } = useLoaded<Recent>(addressOf('/history'), 10_000)
   const [span, setSpan] = useState<'hour' | 'day'>('hour')
-  useEffect(() => {
-    const load = (): void => {
-      void get<Recent>(addressOf('/history')).then(set, () => {})
-    }
-    load()
-    const timer = setInterval(load, 10_000)
-    return () => clearInterval(timer)
-  }, [])
-  if (!recent) return <p class="quiet">Loading…</p>
-  const samples = recent[span]
+  // The server samples storage at most once a minute, so the last sample gets the figures of the status.
+  const now = { usedBytes: status.cache.usedBytes, freeBytes: status.disk.freeBytes }
+  const samples = useMemo(
+    () => (recent?.[span] ?? []).map((sample, i, all) => (i === all.length - 1 ? { ...sample, ...now } : sample)),
+    [recent, span, now.usedBytes, now.freeBytes],
+  )
+  if (!recent) return <Pending error={error} />
   const perSecond = (count: number): number => count / ((span === 'hour' ? recent.everyMs : recent.everyMs * 30) / 1000)
   const kinds: Kind[] = [
     {

@@ -1,20 +1,24 @@
 /** Shows the files of a folder as a list or as tiles with thumbnails. Only the visible rows are rendered. */
-import type { HTMLAttributes, JSX } from 'preact'
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { bytes, exactly, when } from './format.js'
-import { Icon, iconOf } from './icons.js'
+import type { JSX } from 'preact'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { Line, Tile } from './cells.js'
 import type { Item, Order } from './listing.js'
+import { pointBelow, type Point } from './menu.js'
 
 const ROW_PX = 44
-const TILE_PX = 168
-const TILE_WIDTH_PX = 152
+/** A row with a second line of text. */
+const TALL_ROW_PX = 56
+/** In a narrower list, the size and the date go below the name. */
+const NARROW_PX = 600
+const MIN_TILE_PX = 164
+const MIN_NARROW_TILE_PX = 112
+/** The height of a line of text in a tile. */
+const CAPTION_PX = 24
 /** The left and right margins of the grid together. */
-const EDGES_PX = 36
+const EDGES_PX = 20
 /** Rows that are rendered above and below the visible ones. */
 const SPARE_ROWS = 8
-/** Larger pictures are not fetched for a tile. */
-const MAX_TILE_BYTES = 20e6
-const PICTURE = /\.(png|jpe?g|gif|webp|avif|bmp|ico)$/i
+const SPARE_TILE_ROWS = 1
 
 export interface RowsProps {
   items: readonly Item[]
@@ -22,41 +26,43 @@ export interface RowsProps {
   order: Order
   selected: ReadonlySet<string>
   label: string
+  /** The places that have a share link. */
+  shared?: ReadonlySet<string>
+  /** Each item shows the folder that it is in. */
+  showsFolders?: boolean
+  atMs?: number | undefined
   onOrder(order: Order): void
   onSelect(places: Set<string>): void
   onOpen(item: Item): void
+  onMenu?(item: Item, at: Point): void
   onKey?(event: KeyboardEvent, item: Item | undefined): void
   onDropOn?(item: Item, event: DragEvent): void
 }
 
-export function Rows({
-  items,
-  isGrid,
-  order,
-  selected,
-  label,
-  onOrder,
-  onSelect,
-  onOpen,
-  onKey,
-  onDropOn,
-}: RowsProps): JSX.Element {
+export function Rows(props: RowsProps): JSX.Element {
+  const { items, isGrid, order, selected, label, showsFolders, onOrder, onSelect, onOpen, onMenu, onKey } = props
   const own = useRef<HTMLDivElement>(null)
-  const [view, setView] = useState({ top: 0, height: 800, width: 1000 })
+  const [view, setView] = useState({ top: 0, height: 0, width: 0 })
   const [active, setActive] = useState(0)
   /** The index at which a selection with Shift starts. */
   const anchor = useRef(0)
-  const columns = isGrid ? Math.max(1, Math.floor((view.width - EDGES_PX) / TILE_WIDTH_PX)) : 1
-  const rowPx = isGrid ? TILE_PX : ROW_PX
+  const isNarrow = view.width < NARROW_PX
+  const room = view.width - EDGES_PX
+  const columns = isGrid ? Math.max(1, Math.floor(room / (isNarrow ? MIN_NARROW_TILE_PX : MIN_TILE_PX))) : 1
+  const tilePx = Math.max(1, Math.floor(room / columns))
+  const linePx = isNarrow || showsFolders ? TALL_ROW_PX : ROW_PX
+  const rowPx = isGrid ? tilePx + CAPTION_PX * (showsFolders ? 2 : 1) : linePx
   const rowCount = Math.ceil(items.length / columns)
-  const from = Math.max(0, Math.floor(view.top / rowPx) - SPARE_ROWS)
-  const to = Math.min(rowCount, Math.ceil((view.top + view.height) / rowPx) + SPARE_ROWS)
+  const spare = isGrid ? SPARE_TILE_ROWS : SPARE_ROWS
+  const from = Math.max(0, Math.floor(view.top / rowPx) - spare)
+  const to = view.width === 0 ? 0 : Math.min(rowCount, Math.ceil((view.top + view.height) / rowPx) + spare)
   const current = Math.min(active, items.length - 1)
 
   useLayoutEffect(() => {
     const box = own.current!
     const measure = (): void => setView({ top: box.scrollTop, height: box.clientHeight, width: box.clientWidth })
     const observer = new ResizeObserver(measure)
+    measure()
     observer.observe(box)
     box.addEventListener('scroll', measure, { passive: true })
     return () => {
@@ -64,9 +70,6 @@ export function Rows({
       box.removeEventListener('scroll', measure)
     }
   }, [])
-  useEffect(() => {
-    setActive(0)
-  }, [label])
 
   const go = (index: number, event: { shiftKey: boolean; ctrlKey: boolean; metaKey: boolean }): void => {
     const next = Math.max(0, Math.min(items.length - 1, index))
@@ -107,6 +110,8 @@ export function Rows({
     else if (event.key === 'Enter' && item) onOpen(item)
     else if (event.key === ' ' && item) toggle(current)
     else if (event.key === 'a' && (event.ctrlKey || event.metaKey)) onSelect(new Set(items.map(({ place }) => place)))
+    else if ((event.key === 'ContextMenu' || (event.key === 'F10' && event.shiftKey)) && item && onMenu)
+      onMenu(item, pointBelow(document.getElementById(`item-${current}`) ?? own.current!))
     else if (event.key === 'Escape' && selected.size > 0) onSelect(new Set())
     else return onKey?.(event, item)
     event.preventDefault()
@@ -114,6 +119,8 @@ export function Rows({
   const onClick = (event: MouseEvent, index: number): void => {
     const item = items[index]
     const isPick = (event.target as Element).closest('.pick') !== null
+    const more = (event.target as Element).closest('.more button')
+    if (more) return onMenu?.(item, pointBelow(more))
     if (event.shiftKey) return (event.preventDefault(), go(index, event))
     if (isPick || event.ctrlKey || event.metaKey) return (event.preventDefault(), toggle(index))
     setActive(index)
@@ -126,15 +133,11 @@ export function Rows({
   for (let row = from; row < to; row++) {
     const cells = items.slice(row * columns, row * columns + columns).map((item, column) => {
       const index = row * columns + column
-      const props: CellProps = {
-        item,
-        index,
-        isSelected: selected.has(item.place),
-        isActive: index === current,
-        onClick,
-        ...(onDropOn && { onDropOn }),
-      }
-      return isGrid ? <Tile {...props} key={item.place} /> : <Line {...props} key={item.place} />
+      const Cell = isGrid ? Tile : Line
+      const isSelected = selected.has(item.place)
+      return (
+        <Cell {...{ item, index, isSelected, isActive: index === current, rows: props, onClick }} key={item.place} />
+      )
     })
     drawn.push(
       isGrid ? (
@@ -148,16 +151,17 @@ export function Rows({
   }
   return (
     <>
-      {!isGrid && <Heads order={order} onOrder={onOrder} />}
+      {!isGrid && !isNarrow && <Heads order={order} onOrder={onOrder} />}
       <div
         ref={own}
-        class={isGrid ? 'rows grid' : 'rows'}
+        class={`rows${isGrid ? ' grid' : ''}${isNarrow ? ' narrow' : ''}`}
+        style={{ '--row': `${rowPx}px`, '--tile': `${tilePx}px` }}
         role="grid"
         tabIndex={0}
         aria-label={label}
         aria-multiselectable="true"
         aria-rowcount={rowCount}
-        {...(items.length > 0 && { 'aria-activedescendant': `item-${current}` })}
+        {...(current >= from * columns && current < to * columns && { 'aria-activedescendant': `item-${current}` })}
         onKeyDown={onKeyDown}
       >
         <div role="rowgroup" style={{ height: `${rowCount * rowPx}px`, paddingTop: `${from * rowPx}px` }}>
@@ -188,121 +192,4 @@ function Heads({ order, onOrder }: Pick<RowsProps, 'order' | 'onOrder'>): JSX.El
       {head('mtimeMs', 'Modified')}
     </div>
   )
-}
-
-interface CellProps {
-  item: Item
-  index: number
-  isSelected: boolean
-  isActive: boolean
-  onClick(event: MouseEvent, index: number): void
-  onDropOn?(item: Item, event: DragEvent): void
-}
-
-function common(
-  { item, index, isSelected, isActive, onClick, onDropOn }: CellProps,
-  name: string,
-): HTMLAttributes<HTMLDivElement> {
-  const takes = onDropOn && item.type === 'directory' && item.deletedMs === undefined
-  return {
-    id: `item-${index}`,
-    'aria-selected': isSelected,
-    class: `${name}${isSelected ? ' selected' : ''}${isActive ? ' active' : ''}${item.deletedMs === undefined ? '' : ' deleted'}`,
-    onClick: (event) => onClick(event, index),
-    draggable: item.deletedMs === undefined,
-    onDragStart: (event) => event.dataTransfer?.setData('application/x-dfs', item.place),
-    ...(takes && {
-      onDragOver: (event) => {
-        event.preventDefault()
-        event.currentTarget.classList.add('over')
-      },
-      onDragLeave: (event) => event.currentTarget.classList.remove('over'),
-      onDrop: (event) => {
-        event.preventDefault()
-        event.stopPropagation()
-        event.currentTarget.classList.remove('over')
-        onDropOn(item, event)
-      },
-    }),
-  }
-}
-
-function Line(props: CellProps): JSX.Element {
-  const { item, index, isSelected } = props
-  return (
-    <div role="row" aria-rowindex={index + 1} {...common(props, 'row')}>
-      <span role="gridcell" class="pick">
-        <span class="tick">{isSelected && <Icon name="check" size={14} />}</span>
-        <Icon name={iconOf(item.name, item.type)} />
-      </span>
-      <span role="gridcell" class="name">
-        <Name item={item} />
-      </span>
-      <span role="gridcell" class="state">
-        <State item={item} />
-      </span>
-      <span role="gridcell" class="size">
-        {item.type === 'file' ? bytes(item.size) : ''}
-      </span>
-      <span role="gridcell" class="changed" title={exactly(item.mtimeMs)}>
-        {when(item.mtimeMs)}
-      </span>
-    </div>
-  )
-}
-
-function Tile(props: CellProps): JSX.Element {
-  const { item, isSelected } = props
-  const hasPicture =
-    PICTURE.test(item.name) && item.size <= MAX_TILE_BYTES && !item.elsewhere && item.deletedMs === undefined
-  return (
-    <div role="gridcell" {...common(props, 'tile')}>
-      <span class="pick">
-        <span class="tick">{isSelected && <Icon name="check" size={14} />}</span>
-      </span>
-      <span class="picture">
-        {hasPicture ? (
-          <img src={item.url} alt="" loading="lazy" decoding="async" />
-        ) : (
-          <Icon name={iconOf(item.name, item.type)} size={44} />
-        )}
-      </span>
-      <Name item={item} />
-      <State item={item} />
-    </div>
-  )
-}
-
-function Name({ item }: { item: Item }): JSX.Element {
-  // A real link, so that a middle click opens the folder in a new tab.
-  return item.type === 'directory' && item.deletedMs === undefined ? (
-    <a href={`#/${item.place}`} tabIndex={-1} title={item.name}>
-      {item.name}
-    </a>
-  ) : (
-    <span title={item.name}>{item.name}</span>
-  )
-}
-
-function State({ item }: { item: Item }): JSX.Element | null {
-  if (item.deletedMs !== undefined) return <span class="badge">Deleted</span>
-  if (item.elsewhere)
-    return (
-      <span class="mark" title="Not on this device; downloaded when you open it">
-        <Icon name="cloud" size={16} />
-        <span class="unseen">not on this device</span>
-      </span>
-    )
-  if (item.pinned && item.pinned !== 'no')
-    return (
-      <span class="mark" title="Pinned to this device">
-        <Icon name="pin" size={16} />
-        <span class="unseen">pinned to this device</span>
-      </span>
-    )
-  return null
-}
-
-export function isPicture(name: string): boolean {
-  return PICTURE.test(name)
 }

@@ -1,5 +1,5 @@
 /** The verdict on the drive's data. The daemon computes it (lib/status/verdict.ts), so it matches `dfs status`. */
-import type { Status, Verdict } from './api.js'
+import type { Status, Verdict } from './types.js'
 
 const UNKNOWN: Verdict = {
   level: 'warning',

@@ -1,25 +1,34 @@
 /** The view that visitors of a share link see. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { ask, get, placeOf, type FileType } from './api.js'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import { download } from './actions.js'
+import { ask, get } from './api.js'
 import { typed } from './dialog.js'
-import { Crumbs } from './files.js'
-import { bytes, exactly, plural } from './format.js'
+import { Crumbs, Nothing, SelectionBar, ViewSwitch } from './folder-bars.js'
+import { bytes, plural, sentence, when } from './format.js'
 import { Icon } from './icons.js'
-import { sorted, useFolder, type Item, type Order } from './listing.js'
+import { sorted, useRoutedFolder, type Order } from './listing.js'
+import { lazy } from './loading.js'
+import { attempt } from './notices.js'
+import { hasThumbnail } from './pictures.js'
 import { Preview } from './preview.js'
+import { goTo, type Route } from './route.js'
 import { Rows } from './rows.js'
+import type { FileType } from './types.js'
 import { Viewer } from './viewer.js'
+
+const UploadLink = lazy(async () => (await import('./views.js')).UploadLink)
 
 interface About {
   isLocked: boolean
   name: string
-  type: FileType
+  type: FileType | 'upload'
+  leftBytes: number
   size: number
   expiresMs: number | null
 }
 
-export function Shared({ base, place }: { base: string; place: string }): JSX.Element {
+export function Shared({ base, route }: { base: string; route: Route }): JSX.Element {
   const [about, set] = useState<About>()
   const [why, setWhy] = useState('')
   const load = (): void => {
@@ -33,6 +42,8 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
     )
   }
   useEffect(load, [base])
+  // With the manifest, a shortcut on the home screen would lead to the login instead of this link.
+  useEffect(() => document.querySelector('link[rel=manifest]')?.remove(), [])
   const unlock = (event: SubmitEvent): void => {
     ask('POST', base, { password: typed(event, 'password') }).then(load, (error: Error) => setWhy(error.message))
   }
@@ -47,7 +58,7 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
             <input name="password" type="password" required autoFocus />
           </label>
           <p class="wrong" role="alert">
-            {why}
+            {sentence(why)}
           </p>
           <button class="primary">Open</button>
         </form>
@@ -60,7 +71,7 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
         <div>
           <Icon name="alert" size={40} />
           <h1>This link is not available</h1>
-          <p>{why}</p>
+          <p>{sentence(why)}</p>
         </div>
       </main>
     )
@@ -70,8 +81,10 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
         <p class="quiet">Loading…</p>
       </main>
     )
-  const until = about.expiresMs === null ? '' : `· expires on ${exactly(about.expiresMs)}`
-  if (about.type === 'directory') return <Folder about={about} base={base} place={place} until={until} />
+  const until = about.expiresMs === null ? '' : `· until ${when(about.expiresMs)}`
+  if (about.type === 'upload') return <UploadLink base={base} leftBytes={about.leftBytes} until={until} />
+  if (about.type === 'directory')
+    return <Folder about={about} base={base} route={route} until={until} key={route.place} />
   const file = { name: about.name, size: about.size, url: `${base}/files` }
   return (
     <main class="shared">
@@ -85,7 +98,7 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
           <span>Download</span>
         </a>
       </header>
-      <div class="alone">
+      <div class="shown">
         <Preview file={file} />
       </div>
     </main>
@@ -95,54 +108,70 @@ export function Shared({ base, place }: { base: string; place: string }): JSX.El
 function Folder({
   about,
   base,
-  place,
+  route,
   until,
 }: {
   about: About
   base: string
-  place: string
+  route: Route
   until: string
 }): JSX.Element {
-  const { items: all, isWhole } = useFolder(place, { base })
+  const { place } = route
+  const { items: all, isWhole, error } = useRoutedFolder(place, { base })
   const [order, setOrder] = useState<Order>({ by: 'name', isDown: false })
+  const [wantsGrid, setGrid] = useState<boolean>()
   const [selected, select] = useState<ReadonlySet<string>>(new Set())
-  const [viewed, view] = useState<string>()
-  const items = sorted(all, order)
-  const files = items.filter((item) => item.type === 'file')
-  const at = files.findIndex((file) => file.place === viewed)
-  const open = (item: Item): void => {
-    if (item.type === 'directory') location.hash = `#/${placeOf(item.url)}`
-    else view(item.place)
-  }
+  // A link does not follow symlinks, and serves no special files.
+  const items = useMemo(
+    () =>
+      sorted(
+        all.filter(({ type }) => type === 'file' || type === 'directory'),
+        order,
+      ),
+    [all, order],
+  )
+  const isAlbum = useMemo(() => 2 * all.filter(({ name }) => hasThumbnail(name)).length > all.length, [all])
+  const isGrid = wantsGrid ?? isAlbum
+  const chosen = items.filter((item) => selected.has(item.place))
+  const name = about.name || 'Shared files'
   return (
     <main class="files">
-      <div class="bar">
-        <Crumbs place={place} name={about.name || 'Shared files'} />
-        <a class="button primary" href={`${base}/archive?path=/${place}`}>
+      <div class="bar unwrapped">
+        <Crumbs place={place} name={name} />
+        <a class="button primary" href={`${base}/archive?path=/${place}`} download>
           <Icon name="download" />
           <span>Download all</span>
         </a>
       </div>
-      <div class="tools">
-        <span class="quiet">
-          {isWhole ? plural(items.length, 'item') : 'Loading…'} {until}
-        </span>
-      </div>
-      <div class="content">
-        <Rows
-          items={items}
-          isGrid={false}
-          order={order}
-          selected={selected}
-          label={about.name || 'Shared files'}
-          onOrder={setOrder}
-          onSelect={select}
-          onOpen={open}
+      {chosen.length > 0 ? (
+        <SelectionBar
+          count={chosen.length}
+          actions={[{ icon: 'download', text: 'Download', run: () => attempt(async () => download(chosen, base)) }]}
+          onAll={() => select(new Set(items.map((item) => item.place)))}
+          onNone={() => select(new Set())}
         />
-      </div>
-      {at >= 0 && (
-        <Viewer files={files} at={at} onAt={(next) => view(files[next].place)} onClose={() => view(undefined)} />
+      ) : (
+        <div class="tools" role="toolbar" aria-label="Folder">
+          <span class="quiet count">
+            {isWhole ? plural(items.length, 'item') : 'Loading…'} {until}
+          </span>
+          <ViewSwitch isGrid={isGrid} order={order} onGrid={setGrid} onOrder={setOrder} />
+        </div>
       )}
+      <div class="content">
+        {isWhole && items.length === 0 ? (
+          <Nothing icon={error ? 'alert' : 'folder'} text={error?.message ?? 'This folder is empty.'} />
+        ) : (
+          <Rows
+            {...{ items, isGrid, order, selected }}
+            label={name}
+            onOrder={setOrder}
+            onSelect={select}
+            onOpen={(item) => goTo(item.type === 'directory' ? { place: item.place } : { place, view: item.place })}
+          />
+        )}
+      </div>
+      <Viewer items={items} route={route} />
     </main>
   )
 }

@@ -1,49 +1,22 @@
-/** The status view: data safety, devices, traffic, maintenance and settings. */
-import type { ComponentType, JSX } from 'preact'
+/** The status view: data safety, traffic, maintenance and settings. */
+import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import {
-  addressOf,
-  call,
-  get,
-  work,
-  type Device,
-  type Finding,
-  type Progress,
-  type Session,
-  type Setting,
-  type Status,
-} from './api.js'
+import { call, get, queryOf, work } from './api.js'
 import { Chain } from './chain.js'
 import { typed } from './dialog.js'
-import { ago, bytes, number, plural } from './format.js'
+import { ago, bytes, limitIn, number, plural, sentence } from './format.js'
 import { Icon } from './icons.js'
+import { lazy } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { safetyOf } from './safety.js'
-
-const LINKS: Record<string, string> = {
-  lan: 'local network',
-  tcp: 'direct',
-  holepunched: 'internet, direct',
-  relayed: 'internet, relayed',
-}
+import type { Finding, Progress, Session, Setting, Status } from './types.js'
+import { WithCommands } from './with-commands.js'
 
 const ICONS = { safe: 'shield', busy: 'time', warning: 'alert', danger: 'alert' } as const
 
-const ROLES: Record<string, string> = { 'read-only': 'read-only', storage: 'storage device', guest: 'not enrolled' }
+const Plots = lazy(async () => (await import('./plots.js')).Plots)
 
-export function StatusView({
-  status,
-  devices,
-  session,
-}: {
-  status: Status | undefined
-  devices: readonly Device[]
-  session: Session
-}): JSX.Element {
-  const [Plots, setPlots] = useState<ComponentType>()
-  useEffect(() => {
-    void import('./plots.js').then((part) => setPlots(() => part.default))
-  }, [])
+export function StatusView({ status, session }: { status: Status | undefined; session: Session }): JSX.Element {
   if (!status)
     return (
       <main class="sheet">
@@ -69,7 +42,7 @@ export function StatusView({
         <p class="hint" key={text}>
           <Icon name="alert" />
           <span>
-            <WithCommands text={text.charAt(0).toUpperCase() + text.slice(1)} />
+            <WithCommands text={sentence(text)} />
           </span>
         </p>
       ))}
@@ -77,15 +50,9 @@ export function StatusView({
         The drive has {plural(status.files, 'file')} ({bytes(status.logicalBytes)}). This device stores{' '}
         {bytes(status.cache.usedBytes)} and has {bytes(status.disk.freeBytes)} free.
       </p>
-      <h2>Devices</h2>
-      <ul class="cards devices">
-        {devices.map((device) => (
-          <DeviceCard device={device} status={status} key={device.device} />
-        ))}
-      </ul>
       {status.order === 'chain' && <Chain />}
       <h2>Recent activity</h2>
-      {Plots ? <Plots /> : <p class="quiet">Loading…</p>}
+      <Plots status={status} />
       {session.mayWrite && (
         <>
           <Space status={status} />
@@ -110,48 +77,15 @@ function Statement({ finding: { text, advice } }: { finding: Finding }): JSX.Ele
   )
 }
 
-/** Shows the parts of a text that are in backticks as code. */
-function WithCommands({ text }: { text: string }): JSX.Element {
-  return <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}</>
-}
-
-function DeviceCard({ device, status }: { device: Device; status: Status }): JSX.Element {
-  const peer = status.peers.find((one) => one.device === device.device)
-  const held = device.isThisDevice ? status.cache.usedBytes : device.placement?.heldBytes
-  const link = device.isThisDevice
-    ? 'this device'
-    : peer
-      ? `connected: ${LINKS[peer.via] ?? peer.via}, ${Math.round(peer.rttMs * 10) / 10} ms`
-      : device.isAway
-        ? `${device.isDiscarded ? 'discarded' : 'set aside'}; other devices no longer wait for it`
-        : device.lastSeenMs
-          ? `not connected; last seen ${ago(device.lastSeenMs)}`
-          : 'not connected'
-  return (
-    <li>
-      <span class={device.isThisDevice || peer ? 'dot on' : 'dot'} aria-hidden="true" />
-      <div>
-        <strong>{device.name || device.device.slice(0, 8)}</strong>
-        <span class="quiet">{link}</span>
-      </div>
-      <span class="quiet">
-        {[ROLES[device.role], held != null && `stores ${bytes(held)}`, device.placement?.isLeaving && 'being drained']
-          .filter(Boolean)
-          .join(', ')}
-      </span>
-    </li>
-  )
-}
-
 const GB = 1e9
 
 /** How much of the drive's content this device keeps. */
 function Space({ status }: { status: Status }): JSX.Element {
   const { limitBytes } = status.cache
   const save = (event: SubmitEvent): void => {
-    const gigabytes = Number(typed(event, 'limit').replace(',', '.'))
-    const limit = gigabytes > 0 ? Math.round(gigabytes * GB) : null
+    const text = typed(event, 'limit')
     attempt(async () => {
+      const limit = limitIn(text, GB)
       await call('setCache', { bytes: limit })
       notify(
         limit === null
@@ -227,7 +161,7 @@ function Maintenance({ status }: { status: Status }): JSX.Element {
       try {
         notify(
           task.said(
-            (await work(task.name, {}, (progress) => set({ name: task.name, progress, stop }), stop.signal)) as Report,
+            await work<Report>(task.name, {}, (progress) => set({ name: task.name, progress, stop }), stop.signal),
           ),
         )
       } catch (error) {
@@ -278,7 +212,7 @@ function Maintenance({ status }: { status: Status }): JSX.Element {
 
 function Settings(): JSX.Element {
   const [all, set] = useState<Setting[]>([])
-  const load = async (): Promise<void> => set(await get(addressOf('/api/config')))
+  const load = async (): Promise<void> => set(await get(queryOf('config')))
   useEffect(() => attempt(load), [])
   const save = (event: SubmitEvent, setting: Setting): void => {
     const value = typed(event, 'value').trim()

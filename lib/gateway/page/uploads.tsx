@@ -1,31 +1,26 @@
-/**
- * Uploads to the drive. A file appears only when it is complete, and an interrupted upload resumes where it stopped.
- */
+/** The queue of uploads, and the panel that shows its progress. */
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { addressOf, below, call, pathArg } from './api.js'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { bytes, plural } from './format.js'
 import { Icon } from './icons.js'
 import { complain, notify } from './notices.js'
 
+/** Sends one file. It must reject when the signal is aborted. */
+export type Send = (onProgress: (sentBytes: number) => void, signal: AbortSignal) => Promise<void>
+
 interface Task {
   file: File
-  folder: string
+  send: Send
   sent: number
   state: 'waiting' | 'sending' | 'done' | 'failed'
   why?: string
-  abort?: () => void
+  stop: AbortController
 }
 
 const AT_ONCE = 3
-const RETRY_MS = [0, 1000, 3000, 5000, 10_000, 20_000, 30_000, 60_000]
-/** Below the limit that nginx puts on a request by default. */
-const SMALL_REQUEST_BYTES = 1_000_000
-/** Lowered once a proxy has refused a request for its size. */
-let chunkSize = Infinity
+export const CANCELED = 'the upload was canceled'
 let tasks: Task[] = []
 let tell: () => void = () => {}
-const folders = new Map<string, Promise<void>>()
 
 /** `path` is the file's folder relative to the upload's destination, such as 'trip/day 1'. */
 export interface Picked {
@@ -33,11 +28,10 @@ export interface Picked {
   path: string
 }
 
-export function upload(folder: string, picked: readonly Picked[]): void {
-  if (picked.length === 0) return
+export function enqueue(uploads: readonly { file: File; send: Send }[]): void {
+  if (uploads.length === 0) return
   if (tasks.every(({ state }) => state === 'done' || state === 'failed')) tasks = []
-  for (const { file, path } of picked)
-    tasks.push({ file, folder: path.split('/').filter(Boolean).reduce(below, folder), sent: 0, state: 'waiting' })
+  for (const upload of uploads) tasks.push({ ...upload, sent: 0, state: 'waiting', stop: new AbortController() })
   void pump()
 }
 
@@ -52,13 +46,17 @@ async function pump(): Promise<void> {
       if (done > 0) notify(`Uploaded ${plural(done, 'file')}.`)
       if (failed.length > 0)
         complain(new Error(`${plural(failed.length, 'file')} could not be uploaded: ${failed[0].why}`))
-      folders.clear()
     }
     return
   }
   if (sending >= AT_ONCE) return
   next.state = 'sending'
-  void send(next)
+  const onProgress = (sent: number): void => {
+    next.sent = sent
+    tell()
+  }
+  void next
+    .send(onProgress, next.stop.signal)
     .then(
       () => {
         next.state = 'done'
@@ -70,65 +68,6 @@ async function pump(): Promise<void> {
     )
     .then(pump)
   void pump()
-}
-
-async function send(task: Task): Promise<void> {
-  const { file, folder } = task
-  const { Upload } = await import('tus-js-client')
-  if (folder) {
-    if (!folders.has(folder)) folders.set(folder, call('mkdir', { ...pathArg(folder), parents: true }))
-    await folders.get(folder)
-  }
-  await new Promise<void>((resolve, reject) => {
-    const one = new Upload(file, {
-      endpoint: addressOf(`/uploads?to=/${folder.replace(/[&+#]/g, encodeURIComponent)}`),
-      chunkSize,
-      retryDelays: RETRY_MS,
-      metadata: { filename: file.name },
-      removeFingerprintOnSuccess: true,
-      onProgress: (sent) => {
-        task.sent = sent
-        tell()
-      },
-      onSuccess: () => resolve(),
-      onError: (error) => reject(new Error(reasonOf(error))),
-      onShouldRetry: (error) => {
-        const status = statusOf(error)
-        // A proxy that refuses a large request may close the connection before the browser has read its answer.
-        if ((status === 413 || status === 0) && one.options.chunkSize === Infinity) {
-          one.options.chunkSize = SMALL_REQUEST_BYTES
-          if (status === 413) chunkSize = SMALL_REQUEST_BYTES
-          return true
-        }
-        return status === 0 || status === 423 || status >= 502
-      },
-    })
-    task.abort = () => {
-      void one.abort(true)
-      reject(new Error('the upload was canceled'))
-    }
-    // Resume an earlier upload of the same file, even one from another day.
-    void one.findPreviousUploads().then(([before]) => {
-      if (before) one.resumeFromPreviousUpload(before)
-      one.start()
-    })
-  })
-}
-
-interface Answered {
-  originalResponse?: { getStatus(): number; getBody(): string } | null
-}
-
-function statusOf(error: unknown): number {
-  return (error as Answered).originalResponse?.getStatus() ?? 0
-}
-
-function reasonOf(error: Error): string {
-  try {
-    return (JSON.parse((error as Answered).originalResponse!.getBody()) as { message: string }).message
-  } catch {
-    return 'cannot reach dfs'
-  }
 }
 
 /** Collects the files of a drag-and-drop, including those in dropped folders. */
@@ -155,8 +94,41 @@ export async function pickedFrom(transfer: DataTransfer): Promise<Picked[]> {
   return out
 }
 
-export function pickedBy(input: HTMLInputElement): Picked[] {
-  return [...(input.files ?? [])].map((file) => ({ file, path: file.webkitRelativePath.replace(/[^/]*$/, '') }))
+/** A button that lets the user choose files, or a folder. */
+export function UploadButton({
+  text,
+  isFolder = false,
+  onPicked,
+}: {
+  text: string
+  isFolder?: boolean
+  onPicked(picked: Picked[]): void
+}): JSX.Element {
+  const input = useRef<HTMLInputElement>(null)
+  useLayoutEffect(() => {
+    input.current!.webkitdirectory = isFolder
+  }, [])
+  const take = (): void => {
+    onPicked([...input.current!.files!].map((file) => ({ file, path: file.webkitRelativePath.replace(/[^/]*$/, '') })))
+    input.current!.value = ''
+  }
+  return (
+    <>
+      <button type="button" class={isFolder ? 'secondary' : 'primary'} onClick={() => input.current!.click()}>
+        <Icon name={isFolder ? 'folder' : 'upload'} />
+        <span>{text}</span>
+      </button>
+      <input
+        ref={input}
+        class="unseen"
+        type="file"
+        multiple
+        tabIndex={-1}
+        aria-label={isFolder ? 'Folder to upload' : 'Files to upload'}
+        onChange={take}
+      />
+    </>
+  )
 }
 
 export function Uploads(): JSX.Element | null {
@@ -176,8 +148,8 @@ export function Uploads(): JSX.Element | null {
   const stop = (): void => {
     for (const task of open) {
       if (task.state === 'waiting') task.state = 'failed'
-      task.why ??= 'the upload was canceled'
-      task.abort?.()
+      task.why ??= CANCELED
+      task.stop.abort()
     }
     tell()
   }

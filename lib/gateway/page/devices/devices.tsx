@@ -1,0 +1,109 @@
+/** The devices of the drive. */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { call } from '../api.js'
+import { deviceLabel } from '../device-names.js'
+import { Prompt } from '../dialog.js'
+import { ago, bytes, sentence } from '../format.js'
+import { Pending } from '../loading.js'
+import { MenuButton, type Action } from '../menu.js'
+import { attempt } from '../notices.js'
+import type { Device, Session, Status } from '../types.js'
+import { Connect } from './connect.js'
+import { RemovalDialog } from './removal.js'
+import { Transfers } from './transfers.js'
+
+const LINKS: Record<string, string> = {
+  lan: 'over the local network',
+  tcp: 'directly',
+  holepunched: 'over the internet',
+  relayed: 'through a relay',
+}
+const ROLES: Record<string, string> = { 'read-only': 'read-only', storage: 'storage device', guest: 'not enrolled' }
+
+export interface DevicesProps {
+  status: Status | undefined
+  devices: readonly Device[]
+  session: Session
+  onChanged(): void
+}
+
+export function Devices({ status, devices, session, onChanged }: DevicesProps): JSX.Element {
+  const [asking, ask] = useState<{ what: 'name' | 'removal'; device: Device }>()
+  const close = (): void => ask(undefined)
+  const actionsFor = (device: Device): Action[] => {
+    const rename: Action = { icon: 'rename', text: 'Rename', run: () => ask({ what: 'name', device }) }
+    const remove: Action = { icon: 'trash', text: 'Remove', run: () => ask({ what: 'removal', device }) }
+    return session.isOwner && !device.isThisDevice ? [rename, remove] : [rename]
+  }
+  return (
+    <main class="sheet">
+      <h1>Devices</h1>
+      {!status && <Pending />}
+      <ul class="cards devices">
+        {status &&
+          devices.map((device) => {
+            const label = deviceLabel(device.device, device.name)
+            return (
+              <li key={device.device}>
+                <span class={device.isThisDevice || device.isConnected ? 'dot on' : 'dot'} aria-hidden="true" />
+                <div>
+                  <strong>{label}</strong>
+                  <span class="quiet">{sentence(factsOf(device, status).filter(Boolean).join(' · '))}</span>
+                </div>
+                {session.mayWrite && device.role !== 'guest' && (
+                  <MenuButton label={`Actions for ${label}`} actions={actionsFor(device)} />
+                )}
+              </li>
+            )
+          })}
+      </ul>
+      {session.mayWrite && (
+        <>
+          <Connect session={session} onJoined={onChanged} />
+          <h2>Transfers of this device</h2>
+          <Transfers />
+        </>
+      )}
+      {asking?.what === 'name' && (
+        <Prompt
+          title="Rename device"
+          label="New name"
+          value={asking.device.name}
+          action="Rename"
+          onClose={close}
+          onDone={(name) =>
+            attempt(() => call('setDevice', { device: asking.device.device, name }).then(close).then(onChanged))
+          }
+        />
+      )}
+      {asking?.what === 'removal' && (
+        <RemovalDialog
+          id={asking.device.device}
+          label={deviceLabel(asking.device.device, asking.device.name)}
+          onRemoved={onChanged}
+          onClose={close}
+        />
+      )}
+    </main>
+  )
+}
+
+function factsOf(device: Device, status: Status): (string | false | undefined)[] {
+  const held = device.isThisDevice ? status.cache.usedBytes : device.placement?.heldBytes
+  return [
+    connectionOf(device, status),
+    ROLES[device.role],
+    typeof held === 'number' && `stores ${bytes(held)}`,
+    device.placement?.isLeaving && 'being drained',
+  ]
+}
+
+function connectionOf(device: Device, { peers }: Status): string {
+  const peer = peers.find((one) => one.device === device.device)
+  if (device.isThisDevice) return 'this device'
+  if (peer) return `connected ${LINKS[peer.via] ?? peer.via}, ${Math.round(peer.rttMs * 10) / 10} ms`
+  if (device.isIndirect) return 'connected through other devices'
+  if (device.isAway) return `${device.isDiscarded ? 'discarded' : 'set aside'}; other devices no longer wait for it`
+  return device.lastSeenMs ? `not connected; last seen ${ago(device.lastSeenMs)}` : 'not connected'
+}

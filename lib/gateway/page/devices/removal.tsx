@@ -1,0 +1,100 @@
+/** Explains what the removal of a device does, removes it, and shows the new key if the old one no longer works. */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { Address } from '../address.js'
+import { addressOf, ask } from '../api.js'
+import { Dialog } from '../dialog.js'
+import { plural, sentence } from '../format.js'
+import { Pending, useLoaded } from '../loading.js'
+import { attempt, notify } from '../notices.js'
+import { WithCommands } from '../with-commands.js'
+
+interface Plan {
+  /** The device, followed by the keys that it has. */
+  removed: { name: string }[]
+  added: { name: string }[]
+  onlyThere: { files: number; paths: string[] }
+  notices: string[]
+}
+
+export function RemovalDialog({
+  id,
+  label,
+  onRemoved,
+  onClose,
+}: {
+  id: string
+  label: string
+  onRemoved(): void
+  onClose(): void
+}): JSX.Element {
+  const url = addressOf(`/devices/${id}`)
+  const { value: plan, error } = useLoaded<Plan>(`${url}/removal`)
+  const [isBusy, setBusy] = useState(false)
+  const [key, setKey] = useState<string>()
+  const remove = (): void => {
+    setBusy(true)
+    attempt(async () => {
+      const answer = await ask('DELETE', url).finally(() => setBusy(false))
+      const { key: replacement } = (await answer.json()) as { key?: string }
+      notify(`Removed “${label}”. Start your other devices soon, so that they learn of it.`)
+      onRemoved()
+      if (replacement) setKey(replacement)
+      else onClose()
+    })
+  }
+  if (key)
+    return (
+      <Dialog title="Save your new key" onClose={onClose}>
+        <p>
+          Your copies of the drive's key no longer work. Keep this one in a safe place, or print another with{' '}
+          <code>dfs key --print</code>.
+        </p>
+        <Address url={key} label="New key" />
+        <footer>
+          <button type="button" class="primary" onClick={onClose}>
+            Done
+          </button>
+        </footer>
+      </Dialog>
+    )
+  return (
+    // The dialog stays open during the removal, because its answer may contain the new key.
+    <Dialog title={`Remove “${label}”?`} onClose={() => isBusy || onClose()}>
+      <p>
+        The device keeps the data that it has, but can no longer read new data or change the drive. This cannot be
+        undone.
+      </p>
+      {plan ? <Consequences plan={plan} /> : <Pending error={error} />}
+      <footer>
+        <button type="button" disabled={isBusy} onClick={onClose}>
+          Cancel
+        </button>
+        <button type="button" class="danger" disabled={!plan || isBusy} onClick={remove}>
+          {isBusy ? 'Removing…' : 'Remove device'}
+        </button>
+      </footer>
+    </Dialog>
+  )
+}
+
+function Consequences({ plan: { removed, added, onlyThere, notices } }: { plan: Plan }): JSX.Element {
+  const names = (members: Plan['added']): string => members.map(({ name }) => name).join(', ')
+  return (
+    <>
+      {onlyThere.files > 0 && (
+        <p class="wrong">
+          No other device is known to have {plural(onlyThere.files, 'file')}: {onlyThere.paths.join(', ')}
+          {onlyThere.files > onlyThere.paths.length && ' and others'}.
+        </p>
+      )}
+      {removed.length > 1 && <p>It has these keys, which are removed with it: {names(removed.slice(1))}.</p>}
+      {added.length > 0 && <p>It has added these members, which stay unless you remove them: {names(added)}.</p>}
+      {notices.map((text) => (
+        <p class="quiet" key={text}>
+          <WithCommands text={sentence(text)} />
+        </p>
+      ))}
+    </>
+  )
+}

@@ -1,0 +1,99 @@
+/** Shows photos and videos through the server's thumbnails. */
+import type { JSX } from 'preact'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { ask } from './api.js'
+import { Icon, iconOf } from './icons.js'
+import { Pending } from './loading.js'
+
+/** The files of which the server can make a thumbnail. */
+const PHOTO = /\.(jpe?g|png|gif|webp|avif|tiff?|heic|heif|hif)$/i
+const VIDEO = /\.(mp4|m4v|mov|3gp|webm|mkv|avi)$/i
+/** The files that a browser can show as they are. */
+const NATIVE = /\.(png|jpe?g|gif|webp|avif|bmp|ico)$/i
+/** A smaller picture is shown as it is, which keeps its animation and its sharp edges. */
+const SMALL_BYTES = 300e3
+const MAX_SVG_BYTES = 10e6
+
+export interface Shown {
+  name: string
+  size: number
+  url: string
+  mtimeMs?: number
+  /** The bytes of it that are only on other devices. */
+  elsewhere?: number
+}
+
+export function isPicture(name: string): boolean {
+  return PHOTO.test(name) || NATIVE.test(name)
+}
+
+export function hasThumbnail(name: string): boolean {
+  return PHOTO.test(name) || VIDEO.test(name)
+}
+
+/** The fragment makes the browser load the picture again when the file has changed. */
+export function thumbnailOf({ url, mtimeMs, elsewhere }: Shown, size: 'small' | 'large'): string {
+  return `${url}${url.includes('?') ? '&' : '?'}thumbnail=${size}#${mtimeMs}${elsewhere ? '-elsewhere' : ''}`
+}
+
+/** The addresses to try for a picture in the viewer, best first. */
+export function sourcesOf(file: Shown): string[] {
+  const original = `${file.url}#${file.mtimeMs}`
+  const isOriginalBetter = /\.(gif|bmp|ico)$/i.test(file.name) || (NATIVE.test(file.name) && file.size < SMALL_BYTES)
+  if (isOriginalBetter) return [original]
+  return [thumbnailOf(file, 'large'), ...(NATIVE.test(file.name) ? [original] : [])]
+}
+
+/** A small square picture of a file, or its icon if there is none. */
+export function Thumbnail({ file }: { file: Shown }): JSX.Element {
+  const source = thumbnailOf(file, 'small')
+  const [failed, fail] = useState('')
+  const image = useRef<HTMLImageElement>(null)
+  useLayoutEffect(() => {
+    const { current } = image
+    // Cancels the request of a tile that has scrolled away, so that the visible ones need not wait for it.
+    return () => current?.removeAttribute('src')
+  }, [])
+  if (failed === source) return <Icon name={iconOf(file.name, 'file')} size={44} />
+  return (
+    <>
+      <img ref={image} src={source} alt="" decoding="async" draggable={false} onError={() => fail(source)} />
+      {VIDEO.test(file.name) && <Icon name="play" size={28} />}
+    </>
+  )
+}
+
+export function Picture({ file }: { file: Shown }): JSX.Element {
+  const [failed, set] = useState<string[]>([])
+  const source = sourcesOf(file).find((one) => !failed.includes(one))
+  if (!source) return <NoPreview name={file.name} />
+  return <img class="preview" src={source} alt={file.name} onError={() => set([...failed, source])} />
+}
+
+/**
+ * The server sends SVG only as a download. In an `img`, it can neither run scripts nor load anything. The address is a
+ * data URL, because a blob URL has this page's origin, and the user may open it in a new tab.
+ */
+export function Svg({ file }: { file: Shown }): JSX.Element {
+  const [source, set] = useState<string | null | undefined>(file.size > MAX_SVG_BYTES ? null : undefined)
+  useEffect(() => {
+    if (source === null) return
+    const reader = new FileReader()
+    reader.addEventListener('load', () => set(reader.result as string))
+    ask('GET', file.url, undefined, { range: `bytes=0-${MAX_SVG_BYTES}` })
+      .then(async (answer) => reader.readAsDataURL(new Blob([await answer.blob()], { type: 'image/svg+xml' })))
+      .catch(() => set(null))
+  }, [file.url, file.mtimeMs])
+  if (source === null) return <NoPreview name={file.name} />
+  if (source === undefined) return <Pending />
+  return <img class="preview drawing" src={source} alt={file.name} onError={() => set(null)} />
+}
+
+export function NoPreview({ name }: { name: string }): JSX.Element {
+  return (
+    <p class="quiet nothing">
+      <Icon name={iconOf(name, 'file')} size={44} />
+      No preview is available for this file.
+    </p>
+  )
+}

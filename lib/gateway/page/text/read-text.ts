@@ -1,0 +1,38 @@
+/** Downloads the start of a text file. */
+import { ask, hasStatus } from '../api.js'
+import { decode, encode, type Decoded } from './encoding.js'
+
+/** Only this much of a file is shown, and a larger one cannot be edited. */
+export const MAX_TEXT_BYTES = 1_000_000
+
+export interface TextFile extends Decoded {
+  /** The size of the whole file. */
+  size: number
+  etag: string
+  /** Saving the text unchanged would give the same bytes. That is not so with mixed line endings, for example. */
+  isExact: boolean
+}
+
+/** Returns undefined for a binary file. */
+export async function readText(url: string): Promise<TextFile | undefined> {
+  const answer = await ask('GET', url, undefined, { range: `bytes=0-${MAX_TEXT_BYTES - 1}` }).catch(
+    (error: unknown) => {
+      // An empty file has no range.
+      if (hasStatus(error, 416)) return ask('GET', url)
+      throw error
+    },
+  )
+  const all = new Uint8Array(await answer.arrayBuffer())
+  const size = Number(answer.headers.get('content-range')?.split('/')[1] ?? all.length)
+  const bytes = all.subarray(0, MAX_TEXT_BYTES)
+  const decoded = decode(bytes, size > bytes.length)
+  if (!decoded) return undefined
+  const again = encode(decoded)
+  const isExact = again?.length === bytes.length && again.every((byte, i) => byte === bytes[i])
+  return { ...decoded, size, etag: etagIn(answer), isExact }
+}
+
+/** A proxy that compresses a response marks its ETag as weak, which If-Match would never accept. */
+export function etagIn(answer: Response): string {
+  return (answer.headers.get('etag') ?? '').replace(/^W\//, '')
+}

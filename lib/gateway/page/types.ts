@@ -1,0 +1,166 @@
+/** The parts of the server's responses that the page uses. */
+
+export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
+
+/** `url` identifies the file even if its name is not valid UTF-8. */
+export interface Entry {
+  name: string
+  type: FileType
+  size: number
+  mtimeMs: number
+  url: string
+  here?: number
+  elsewhere?: number
+  pinned?: 'no' | 'itself' | 'below'
+}
+export interface Listing {
+  path: string
+  entries: Entry[]
+  next: number | null
+}
+export interface Session {
+  mayWrite: boolean
+  folder: string
+  isLoggedIn: boolean
+  /** May invite and remove devices. */
+  isOwner: boolean
+  drive: string
+  device: string
+  deviceName: string
+  /** All of the drive's content is on this device. */
+  isAllHere: boolean
+}
+export interface Peer {
+  device: string
+  name: string
+  via: string
+  address: string
+  rttMs: number
+}
+export interface Finding {
+  level: 'safe' | 'busy' | 'warning' | 'danger'
+  title: string
+  text: string
+  /** Commands are in backticks. */
+  advice?: string
+}
+export interface Verdict extends Finding {
+  others: Finding[]
+}
+export interface Status {
+  verdict?: Verdict | undefined
+  conflicts?: number
+  name: string
+  order?: string
+  deviceName: string
+  device: string
+  http?: string | null
+  keyKind: string
+  files: number
+  logicalBytes: number
+  warnings?: string[]
+  peers: Peer[]
+  mountpoints: { dir: string }[]
+  chunks: { hereBytes: number; owed: number; owedBytes: number }
+  cache: { limitBytes: number | null; usedBytes: number; pins: number }
+  disk: { freeBytes: number }
+  scrub: {
+    last: { endedMs: number; found: number; mended: number } | null
+    running: { bytes: number; totalBytes: number } | null
+  }
+}
+export interface Device {
+  device: string
+  name: string
+  role: string
+  isThisDevice: boolean
+  isConnected: boolean
+  isIndirect?: true
+  lastSeenMs: number | null
+  isAway: boolean
+  isDiscarded?: true
+  placement?: {
+    heldBytes: number | null
+    usedBytes: number | null
+    capacityBytes: number | null
+    zone: string
+    lacksBytes: number | null
+    isLeaving: boolean
+  }
+}
+export interface Version {
+  timeMs: number
+  what: string
+  path: string
+  pathBase64?: string
+  type: FileType
+  size: number | null
+  device: string | null
+  deviceName: string
+  isThisDevice: boolean
+}
+export interface VersionLog {
+  fromMs: number | null
+  retentionMs: number
+  events: Version[]
+}
+export interface Side {
+  path: string
+  pathBase64?: string
+  type: FileType
+  size: number
+  mtimeMs: number
+  device: string | null
+  deviceName: string
+  isThisDevice: boolean
+}
+export interface Conflict {
+  aside: Side
+  plain: Side | null
+}
+export interface Share {
+  id: string
+  path: string
+  pathBase64?: string
+  createdMs: number
+  expiresMs: number | null
+  endedMs: number | null
+  hasPassword: boolean
+  upload?: { limitBytes: number; usedBytes: number }
+  address?: string
+  url?: string
+}
+export interface Setting {
+  name: string
+  path?: string
+  value: string | null
+  default: string
+  about: string
+}
+export interface Member {
+  device: string
+  name: string
+  isThisDevice: boolean
+}
+export interface ChainView {
+  height: number
+  final: number
+  waiting: number
+  branches: { height: number; hash: string }[]
+  coins: (Member & { coins: number })[]
+  blocks: { height: number; hash: string; timeMs: number; miner: Member; changes: number; confirms: number }[]
+}
+export interface Sample {
+  timeMs: number
+  in: number
+  out: number
+  rttMs: number | null
+  usedBytes: number
+  freeBytes: number
+}
+export interface Progress {
+  phase: string
+  done: number
+  total: number
+  unit: string
+}
