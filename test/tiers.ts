@@ -68,7 +68,7 @@ const SLOWEST = [
   ...within('network', 'storage-restore acks cluster history scrub set-aside restored steady-files factors'),
   'unit/cli',
   ...within('order', 'etcd moves sequencer programs'),
-  ...within('gateway', 'page nodes load'),
+  ...within('gateway', 'page page-photos page-files page-manage nodes load'),
   ...within('unit', 'held node-fs'),
 ]
 

@@ -79,6 +79,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
               'For each file, include the bytes on this device (`here`), the bytes only on other devices (`elsewhere`) and the pin state (`pinned`)',
           },
           thumbnail: THUMBNAIL_OPTION,
+          v: { type: 'string', description: 'Any text, to keep a browser from reusing a picture that has changed' },
           atMs: {
             type: 'number',
             description: 'Read the file or list the folder as it was at this time, in milliseconds since 1970',

@@ -1,53 +1,12 @@
 /** The web page in a real browser, with two devices, one of which is killed during the test. */
-import test, { type Assert } from 'brittle'
-import axe from 'axe-core'
+import test from 'brittle'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Locator, Page } from 'playwright-core'
-import { browser, openPage } from '../helpers/browser.js'
-import { joinDrive, TestDevice } from '../helpers/devices.js'
-import { freePort } from '../helpers/ports.js'
+import { openPage } from '../helpers/browser.js'
+import { button, complaints, go, pick, rowOf, twoWithPage } from '../helpers/page.js'
 import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 240_000 }
-
-/** The accessibility violations that axe-core finds on the current page, in both colour schemes. */
-async function complaints(page: Page): Promise<string[]> {
-  const out: string[] = []
-  for (const colorScheme of ['light', 'dark'] as const) {
-    await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
-    const found = await page.evaluate<axe.AxeResults>(`(() => { ${axe.source}; return axe.run() })()`)
-    out.push(
-      ...found.violations.map(
-        ({ id, nodes }) =>
-          `${colorScheme} ${id}: ${nodes.map((node) => `${node.html} ${node.failureSummary}`).join('; ')}`,
-      ),
-    )
-  }
-  return out
-}
-
-const rowOf = (page: Page, name: string): Locator =>
-  page.getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
-const pick = (page: Page, name: string): Promise<void> => rowOf(page, name).locator('.pick').click()
-const button = (page: Page, name: string): Locator => page.getByRole('button', { name, exact: true })
-
-async function go(page: Page, view: string): Promise<void> {
-  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click()
-}
-
-async function twoWithPage(t: Assert): Promise<{ anna: TestDevice; bert: TestDevice; page: Page; problems: string[] }> {
-  const [anna, bert] = [new TestDevice(t, 'anna', { DFS_EVICT_AFTER_MS: '1' }), new TestDevice(t, 'bert')]
-  await anna.mount()
-  await anna.ok('config', 'set', 'retention', '30d')
-  await joinDrive(anna, bert)
-  await bert.mount()
-  await anna.ok('http', 'on', `127.0.0.1:${await freePort()}`)
-  const url = (await anna.ok('web', '--no-open')).trim()
-  const { page, problems } = await openPage(await browser(t), url)
-  await page.getByText('This folder is empty.').waitFor()
-  return { anna, bert, page, problems }
-}
 
 test('files, versions, places, conflicts, links and safety, with two devices of which one dies', LONG, async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
@@ -117,6 +76,10 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
     .click()
   await page.getByText('This device now keeps at most').waitFor()
   await page.getByText('Traffic').waitFor({ timeout: 30_000 })
+  await until('both show one figure', async () =>
+    /stores (.+?) and has.*Storage\1 used/.test((await page.locator('main').textContent())!),
+  )
+  t.pass('the storage plot agrees with the text above it')
   t.alike(await complaints(page), [], 'safety')
   await go(page, 'Files')
   await pick(page, 'film.bin')
@@ -130,6 +93,8 @@ test('files, versions, places, conflicts, links and safety, with two devices of 
   await rowOf(page, 'film.bin').getByText('not on this device').waitFor()
   await button(page, 'Pin to this device').click()
   await page.getByText('On this device. Pinned.').waitFor()
+  await page.getByRole('list', { name: 'Devices that have this file' }).getByText('bert').waitFor()
+  t.alike(await complaints(page), [], 'the details')
   t.pass('kept and freed by one click each')
 
   // Conflicts.

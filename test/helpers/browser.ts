@@ -4,6 +4,8 @@ import { spawnSync } from 'node:child_process'
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core'
 import { MissingProgram } from './programs.js'
 
+export const LAN_HOST = 'nas.test'
+
 /** Turns off Chromium's background connections, which would fail in bulk on a closed network. */
 const FLAGS = [
   '--disable-gpu',
@@ -12,6 +14,9 @@ const FLAGS = [
   '--disable-background-networking',
   '--disable-component-update',
   '--disable-sync',
+  // Unlike localhost, this name is not a secure context, so the page behaves as it does on a LAN.
+  `--host-resolver-rules=MAP ${LAN_HOST} 127.0.0.1`,
+  '--no-proxy-server',
 ]
 
 function chromiumPath(): string | undefined {

@@ -92,3 +92,15 @@ export function download(items: readonly Item[], base = addressOf('')): void {
   link.download = isFile ? items[0].name : ''
   link.click()
 }
+
+/** Whether a symlink leads to a folder. Throws a message for the user if it leads nowhere. */
+export async function leadsToFolder({ name, url }: Item): Promise<boolean> {
+  try {
+    return !(await ask('HEAD', url)).headers.has('content-disposition')
+  } catch (error) {
+    if (hasStatus(error, 0)) throw error
+    throw new Error(
+      `The symbolic link “${name}” points to something that is not in the drive, or that you cannot open.`,
+    )
+  }
+}

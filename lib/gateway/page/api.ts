@@ -43,6 +43,8 @@ export async function ask(
     answer = await fetch(url, {
       method,
       signal,
+      // Chromium would shorten a range to the size of the version that it has cached.
+      cache: 'no-store',
       headers: { ...(isJson && { 'content-type': 'application/json' }), accept: 'application/json', ...headers },
       ...(body !== undefined && { body: isJson ? JSON.stringify(body) : body }),
     })

@@ -35,7 +35,7 @@ interface Snapshot {
 }
 
 export function Backups({ session: { mayWrite } }: { session: Session }): JSX.Element {
-  const { value: backups, error, reload } = useLoaded<Backup[]>(queryOf('backups'), REFRESH_MS)
+  const { value: backups, error, reload } = useLoaded<Backup[]>(queryOf('backups'), { everyMs: REFRESH_MS })
   return (
     <main class="sheet">
       <h1>Backups</h1>
@@ -146,7 +146,7 @@ function scheduleOf(everyMs: number | null): string {
 }
 
 function Snapshots({ mayWrite }: { mayWrite: boolean }): JSX.Element {
-  const { value: snapshots, error, reload } = useLoaded<Snapshot[]>(queryOf('snapshots'), REFRESH_MS)
+  const { value: snapshots, error, reload } = useLoaded<Snapshot[]>(queryOf('snapshots'), { everyMs: REFRESH_MS })
   const [step, setStep] = useState<'naming' | 'creating'>()
   const create = (name: string): void => {
     setStep('creating')

@@ -5,7 +5,7 @@ import { Icon, iconOf, type IconName } from './icons.js'
 import type { Item } from './listing.js'
 import { Name } from './name.js'
 import { hasThumbnail, Thumbnail } from './pictures.js'
-import { parentOf, textOf } from './places.js'
+import { folderTextOf } from './places.js'
 import { hashOf } from './route.js'
 import type { RowsProps } from './rows.js'
 
@@ -68,14 +68,22 @@ export function Tile(props: CellProps): JSX.Element {
 }
 
 function common(
-  { item, index, isSelected, isActive, rows: { onDropOn, onMenu }, onClick }: CellProps,
+  { item, index, isSelected, isActive, rows: { onDropOn, onMenu, detailed }, onClick }: CellProps,
   name: string,
 ): HTMLAttributes<HTMLDivElement> {
   const isThere = item.deletedMs === undefined
   return {
     id: `item-${index}`,
     'aria-selected': isSelected,
-    class: `${name}${isSelected ? ' selected' : ''}${isActive ? ' active' : ''}${isThere ? '' : ' deleted'}`,
+    class: [
+      name,
+      isSelected && 'selected',
+      isActive && 'active',
+      item.place === detailed && 'detailed',
+      !isThere && 'deleted',
+    ]
+      .filter(Boolean)
+      .join(' '),
     onClick: (event) => onClick(event, index),
     onContextMenu: (event) => {
       if (!onMenu) return
@@ -114,7 +122,7 @@ function Title({ item, rows: { showsFolders, atMs } }: CellProps): JSX.Element {
       ) : (
         name
       )}
-      {showsFolders && <small class="folder">in /{textOf(parentOf(item.place))}</small>}
+      {showsFolders && <small class="folder">in {folderTextOf(item.place)}</small>}
     </>
   )
 }

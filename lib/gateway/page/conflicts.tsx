@@ -5,11 +5,11 @@ import { call, get, queryOf } from './api.js'
 import { bringBack } from './actions.js'
 import { Pair, type Half } from './compare.js'
 import { authorOf } from './device-names.js'
-import { bytes, exactly, sentence } from './format.js'
+import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
 import { mayLose } from './losing.js'
 import { attempt, notify } from './notices.js'
-import { nameOf, parentOf, pathArg, placeOfPath, textOf, urlOf } from './places.js'
+import { folderTextOf, nameOf, pathArg, placeOfPath, urlOf } from './places.js'
 import type { Conflict, Session, Side } from './types.js'
 
 export function Conflicts({ session, onChanged }: { session: Session; onChanged(): void }): JSX.Element {
@@ -77,13 +77,13 @@ function Choice({
         <Icon name="fork" />
         <div>
           <h2>{name}</h2>
-          <span class="quiet">in “{textOf(parentOf(place)) || 'All files'}”</span>
+          <span class="quiet">in {folderTextOf(place)}</span>
         </div>
       </header>
       <ul class="sides">
         {sides.map((side) => (
           <li key={side.path}>
-            <strong>{sentence(authorOf(side))}</strong>
+            <strong>{side.isThisDevice ? 'This device' : authorOf(side)}</strong>
             <span class="quiet">
               {exactly(side.mtimeMs)}
               {side.type === 'file' && `, ${bytes(side.size)}`}

@@ -51,9 +51,10 @@ export function Details({ item, session, keepsAll, onClose, onShare, onView, onC
         </button>
       </header>
       {item.type === 'file' && !isGone && !item.elsewhere && (
-        <button type="button" class="glance" aria-label={`View ${item.name}`} onClick={onView}>
+        <div class="glance">
           <Preview file={item} isSmall key={item.url} />
-        </button>
+          <button type="button" aria-label={`View ${item.name}`} onClick={onView} />
+        </div>
       )}
       <dl>
         {item.type === 'file' && (
@@ -182,7 +183,7 @@ function Place({
 }
 
 function Holders({ place, session }: { place: string; session: Session }): JSX.Element | null {
-  const { value } = useLoaded<Copies>(queryOf('copies', pathArg(place)), HOLDERS_MS)
+  const { value } = useLoaded<Copies>(queryOf('copies', pathArg(place)), { everyMs: HOLDERS_MS })
   if (!value || value.copies === null) return null
   const { copies, devices } = value
   return (

@@ -10,6 +10,8 @@ export function useModal(): RefObject<HTMLDialogElement | null> {
   useLayoutEffect(() => {
     const dialog = own.current!
     dialog.showModal()
+    // Otherwise, the close button would get the focus, and Enter would dismiss the dialog.
+    dialog.focus()
     return () => dialog.close()
   }, [])
   return own
@@ -31,6 +33,7 @@ export function Dialog({
   return (
     <dialog
       ref={own}
+      tabIndex={-1}
       class={wide ? 'wide' : ''}
       aria-labelledby={id}
       onCancel={(event) => {

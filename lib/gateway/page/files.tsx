@@ -1,8 +1,8 @@
 /** The file browser: shows one folder at a time, with the actions for the selected items. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { copyInto, download, makeFolder, moveInto, remove, rename } from './actions.js'
-import { addressOf, get, hasStatus, queryOf } from './api.js'
+import { copyInto, download, leadsToFolder, makeFolder, moveInto, remove, rename } from './actions.js'
+import { addressOf } from './api.js'
 import { Prompt } from './dialog.js'
 import { upload } from './drive-upload.js'
 import { Crumbs, Nothing, SelectionBar, Tool, ViewSwitch } from './folder-bars.js'
@@ -14,12 +14,12 @@ import { Menu, type Action, type Point } from './menu.js'
 import { attempt } from './notices.js'
 import { PastBanner, restoreFrom, TimeDialog } from './past.js'
 import { PickFolder } from './pick-folder.js'
-import { below, homePlace, nameOf, parentOf, pathArg, placeOfPath, snapshotOf } from './places.js'
+import { below, homePlace, nameOf, parentOf, placeOfPath, snapshotOf } from './places.js'
 import { goTo, replaceWith, returnTo, type Route } from './route.js'
 import { Rows } from './rows.js'
 import { FoundCount, SearchBox, useFound } from './search.js'
 import { ShareDialog } from './share-dialog.js'
-import type { FileType, Session, Share } from './types.js'
+import type { Session, Share } from './types.js'
 import { pickedFrom, UploadButton, type Picked } from './uploads.js'
 import { Viewer } from './viewer.js'
 
@@ -98,8 +98,8 @@ function Folder({
   const open = (item: Item): void =>
     attempt(async () => {
       if (item.deletedMs !== undefined) return detail(item)
-      const type = item.type === 'symlink' && isPresent ? await targetTypeOf(item) : item.type
-      goTo(type === 'directory' || type === 'symlink' ? { place: item.place, atMs } : { ...route, view: item.place })
+      const isFolder = item.type === 'symlink' ? await leadsToFolder(item) : item.type === 'directory'
+      goTo(isFolder ? { place: item.place, atMs } : { ...route, view: item.place })
     })
   const actionsFor = (those: readonly Item[]): Action[] => {
     const alive = those.filter((item) => item.deletedMs === undefined)
@@ -241,6 +241,7 @@ function Folder({
           <Rows
             {...{ items, isGrid, order, selected, shared, atMs, onOrder, onKey, onMenu }}
             label={title}
+            detailed={route.details}
             showsFolders={found !== undefined}
             onSelect={select}
             onOpen={open}
@@ -310,14 +311,4 @@ function Folder({
       )}
     </main>
   )
-}
-
-async function targetTypeOf({ name, place }: Item): Promise<FileType> {
-  try {
-    return (await get<{ type: FileType }>(queryOf('stat', pathArg(place)))).type
-  } catch (error) {
-    if (hasStatus(error, 404))
-      throw new Error(`The symbolic link “${name}” points to something that is not in the drive.`)
-    throw error
-  }
 }

@@ -10,7 +10,9 @@ export function bytes(count: number): string {
     unit: UNITS[step],
     unitDisplay: step === 0 ? 'long' : 'short',
     maximumFractionDigits: value < 10 && step > 0 ? 1 : 0,
-  }).format(value)
+  })
+    .format(value)
+    .replace(' ', '\u00A0')
 }
 
 /** Parses a typed limit, which counts in `unit` bytes. An empty text means no limit. Throws if it is not a number. */

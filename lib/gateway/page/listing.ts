@@ -125,8 +125,8 @@ export function useRoutedFolder(place: string, options: FolderOptions): Folder {
 /** The items that were deleted from a folder and can be restored. */
 export function useDeleted(place: string, { items, isWhole }: Folder, isWanted: boolean): Item[] {
   const query = queryOf('versions', { ...pathArg(place), limit: String(MAX_EVENTS) })
-  const { value: log, reload } = useLoaded<VersionLog>(isWanted && isWhole && homePlace() === '' ? query : undefined)
-  useEffect(reload, [items])
+  const url = isWanted && isWhole && homePlace() === '' ? query : undefined
+  const { value: log } = useLoaded<VersionLog>(url, { dependsOn: items })
   return useMemo(() => {
     if (!log) return []
     const there = new Set(items.map((item) => item.place))

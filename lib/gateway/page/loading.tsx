@@ -10,8 +10,15 @@ export interface Loaded<T> {
   reload(): void
 }
 
-/** Gets JSON from `url`, unless that is undefined. With `everyMs`, it does so repeatedly while the tab is visible. */
-export function useLoaded<T>(url: string | undefined, everyMs?: number): Loaded<T> {
+export interface LoadOptions {
+  /** Loads again at this interval while the tab is visible. */
+  everyMs?: number
+  /** Loads again when this value changes. */
+  dependsOn?: unknown
+}
+
+/** Gets JSON from `url`, unless that is undefined. */
+export function useLoaded<T>(url: string | undefined, { everyMs, dependsOn }: LoadOptions = {}): Loaded<T> {
   const [state, set] = useState<{ url: string; value?: T; error?: Error }>()
   const [turn, setTurn] = useState(0)
   useEffect(() => {
@@ -34,7 +41,7 @@ export function useLoaded<T>(url: string | undefined, everyMs?: number): Loaded<
       leaving.abort()
       clearTimeout(timer)
     }
-  }, [url, turn])
+  }, [url, turn, dependsOn])
   const current = state?.url === url ? state : undefined
   return { value: current?.value, error: current?.error, reload: () => setTurn((n) => n + 1) }
 }

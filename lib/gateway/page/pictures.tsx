@@ -31,14 +31,19 @@ export function hasThumbnail(name: string): boolean {
   return PHOTO.test(name) || VIDEO.test(name)
 }
 
-/** The fragment makes the browser load the picture again when the file has changed. */
-export function thumbnailOf({ url, mtimeMs, elsewhere }: Shown, size: 'small' | 'large'): string {
-  return `${url}${url.includes('?') ? '&' : '?'}thumbnail=${size}#${mtimeMs}${elsewhere ? '-elsewhere' : ''}`
+/** A browser reuses the pictures of a page without asking the server, so each version needs its own address. */
+function versionOf({ url, mtimeMs, size }: Shown): string {
+  return `${url}${url.includes('?') ? '&' : '?'}v=${mtimeMs ?? 0}-${size}`
+}
+
+export function thumbnailOf(file: Shown, size: 'small' | 'large'): string {
+  // The small thumbnail gets better once the file is on this device.
+  return `${versionOf(file)}${size === 'small' && file.elsewhere ? '-elsewhere' : ''}&thumbnail=${size}`
 }
 
 /** The addresses to try for a picture in the viewer, best first. */
 export function sourcesOf(file: Shown): string[] {
-  const original = `${file.url}#${file.mtimeMs}`
+  const original = versionOf(file)
   const isOriginalBetter = /\.(gif|bmp|ico)$/i.test(file.name) || (NATIVE.test(file.name) && file.size < SMALL_BYTES)
   if (isOriginalBetter) return [original]
   return [thumbnailOf(file, 'large'), ...(NATIVE.test(file.name) ? [original] : [])]

@@ -63,6 +63,11 @@ export function textOf(place: string): string {
   return new TextDecoder().decode(Uint8Array.from(bytesOf(place)))
 }
 
+/** The folder of a place, for display. */
+export function folderTextOf(place: string): string {
+  return place.includes('/') ? `/${textOf(parentOf(place))}` : 'All files'
+}
+
 export function nameOf(place: string): string {
   return textOf(place.slice(place.lastIndexOf('/') + 1))
 }

@@ -28,7 +28,7 @@ const sum = (samples: readonly Sample[], key: 'in' | 'out'): number =>
   samples.reduce((all, sample) => all + sample[key], 0)
 
 export function Plots({ status }: { status: Status }): JSX.Element {
-  const { value: recent, error } = useLoaded<Recent>(addressOf('/history'), 10_000)
+  const { value: recent, error } = useLoaded<Recent>(addressOf('/history'), { everyMs: 10_000 })
   const [span, setSpan] = useState<'hour' | 'day'>('hour')
   // The server samples storage at most once a minute, so the last sample gets the figures of the status.
   const now = { usedBytes: status.cache.usedBytes, freeBytes: status.disk.freeBytes }

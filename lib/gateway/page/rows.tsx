@@ -28,6 +28,8 @@ export interface RowsProps {
   label: string
   /** The places that have a share link. */
   shared?: ReadonlySet<string>
+  /** The place of the item whose details are shown. */
+  detailed?: string | undefined
   /** Each item shows the folder that it is in. */
   showsFolders?: boolean
   atMs?: number | undefined

@@ -11,7 +11,7 @@ import { Pending, useLoaded } from './loading.js'
 import { Name } from './name.js'
 import { attempt, notify } from './notices.js'
 import { HistoryOff } from './past.js'
-import { nameOf, parentOf, pathArg, placeOfPath, textOf } from './places.js'
+import { folderTextOf, nameOf, pathArg, placeOfPath } from './places.js'
 import type { FileType, Session } from './types.js'
 
 const FIRST_ENTRIES = 200
@@ -81,7 +81,7 @@ export function Trash({ session }: { session: Session }): JSX.Element {
                   <Name text={nameOf(place)} />
                 </strong>
                 <span class="quiet" title={exactly(entry.timeMs)}>
-                  {size} · deleted from /{textOf(parentOf(place))} {ago(entry.timeMs)} on {authorOf(entry)}
+                  Deleted {ago(entry.timeMs)} on {authorOf(entry)} · was in {folderTextOf(place)} · {size}
                 </span>
               </div>
               {session.mayWrite && (
@@ -110,7 +110,7 @@ async function undelete(place: string): Promise<void> {
     pathArg(place),
   )
   const remarks = [
-    `Restored “${nameOf(place)}” to /${textOf(parentOf(place))}.`,
+    `Restored “${nameOf(place)}” to ${folderTextOf(place)}.`,
     skipped > 0 && `Skipped ${plural(skipped, 'item')} whose place is taken.`,
     mayBeIncomplete && 'Some of its files may have expired from the history.',
   ]

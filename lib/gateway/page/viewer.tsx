@@ -77,6 +77,7 @@ function Stage({ items, at, route, mayEdit = false, children }: ViewerProps & { 
   return (
     <dialog
       ref={own}
+      tabIndex={-1}
       class="viewer"
       aria-label={file.name}
       onCancel={(event) => {

@@ -102,7 +102,7 @@ function factsOf(device: Device, status: Status): (string | false | undefined)[]
 function connectionOf(device: Device, { peers }: Status): string {
   const peer = peers.find((one) => one.device === device.device)
   if (device.isThisDevice) return 'this device'
-  if (peer) return `connected ${LINKS[peer.via] ?? peer.via}, ${Math.round(peer.rttMs * 10) / 10} ms`
+  if (peer) return `connected ${LINKS[peer.via] ?? peer.via}, ${Math.round(peer.rttMs * 10) / 10}\u00A0ms`
   if (device.isIndirect) return 'connected through other devices'
   if (device.isAway) return `${device.isDiscarded ? 'discarded' : 'set aside'}; other devices no longer wait for it`
   return device.lastSeenMs ? `not connected; last seen ${ago(device.lastSeenMs)}` : 'not connected'

@@ -25,7 +25,7 @@ interface Traffic {
 }
 
 export function Transfers(): JSX.Element {
-  const { value: traffic, error, reload } = useLoaded<Traffic>(queryOf('traffic'), REFRESH_MS)
+  const { value: traffic, error, reload } = useLoaded<Traffic>(queryOf('traffic'), { everyMs: REFRESH_MS })
   if (!traffic) return <Pending error={error} />
   const change = (name: string, args?: object): void => attempt(() => call(name, args).then(reload))
   const save = (event: SubmitEvent): void => {

@@ -8,6 +8,8 @@ export const MAX_TEXT_BYTES = 1_000_000
 export interface TextFile extends Decoded {
   /** The size of the whole file. */
   size: number
+  /** `text` is only the start of the file. */
+  isCut: boolean
   etag: string
   /** Saving the text unchanged would give the same bytes. That is not so with mixed line endings, for example. */
   isExact: boolean
@@ -25,11 +27,12 @@ export async function readText(url: string): Promise<TextFile | undefined> {
   const all = new Uint8Array(await answer.arrayBuffer())
   const size = Number(answer.headers.get('content-range')?.split('/')[1] ?? all.length)
   const bytes = all.subarray(0, MAX_TEXT_BYTES)
-  const decoded = decode(bytes, size > bytes.length)
+  const isCut = size > bytes.length
+  const decoded = decode(bytes, isCut)
   if (!decoded) return undefined
   const again = encode(decoded)
   const isExact = again?.length === bytes.length && again.every((byte, i) => byte === bytes[i])
-  return { ...decoded, size, etag: etagIn(answer), isExact }
+  return { ...decoded, size, isCut, etag: etagIn(answer), isExact }
 }
 
 /** A proxy that compresses a response marks its ETag as weak, which If-Match would never accept. */

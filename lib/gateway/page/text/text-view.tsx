@@ -43,10 +43,9 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
   }
   if (content === null || content instanceof Error) return isSmall ? <></> : <Pending error={content ?? undefined} />
   if (content === undefined) return isSmall ? <></> : <NoPreview name={name} />
-  const { text, size } = content
+  const { text, size, isCut } = content
   if (isSmall) return <pre class="preview text">{text.slice(0, GLANCE_CHARS)}</pre>
   const Formatted = /\.(md|markdown)$/i.test(name) ? Markdown : /\.(csv|tsv)$/i.test(name) ? Table : undefined
-  const isCut = size > MAX_TEXT_BYTES
   return (
     <div class="document">
       <p class="actions">

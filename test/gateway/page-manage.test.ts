@@ -1,0 +1,165 @@
+/** The trash, earlier states, backups, devices and logins, in a real browser with two devices. */
+import test from 'brittle'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { LAN_HOST, openPage } from '../helpers/browser.js'
+import { TestDevice } from '../helpers/devices.js'
+import { ask } from '../helpers/http.js'
+import { act, button, complaints, faultsIn, go, rowOf, twoWithPage } from '../helpers/page.js'
+import { until } from '../helpers/until.js'
+
+const LONG = { timeout: 240_000 }
+
+test('mistakes are undone with the trash, the history and snapshots; backups show their state', LONG, async (t) => {
+  const { anna, bert, page, problems } = await twoWithPage(t, { timezoneId: 'Asia/Kolkata' })
+  const bertHas = (path: string, text: string): Promise<boolean> =>
+    until(`${path} is "${text}"`, () => readFileSync(bert.path(path), 'utf8') === text)
+  mkdirSync(bert.path('thesis/figures'), { recursive: true })
+  writeFileSync(bert.path('thesis/intro.txt'), 'first draft')
+  writeFileSync(bert.path('thesis/figures/one.txt'), 'figure')
+  await bert.ok('sync', '--wait')
+  const thenMs = Math.floor(Date.now() / 1000) * 1000
+
+  await go(page, 'Backups')
+  await page.getByText('This device makes no backups.').waitFor()
+  await button(page, 'New snapshot').click()
+  await page.getByLabel('Name').fill('good state')
+  await button(page, 'Create').click()
+  await page.getByRole('link', { name: 'Browse' }).waitFor()
+  // The history combines writes that follow each other closely.
+  await until('that second is well over', () => Date.now() > thenMs + 2000)
+  writeFileSync(bert.path('thesis/intro.txt'), 'ruined')
+  rmSync(bert.path('thesis/figures'), { recursive: true })
+  await bert.ok('sync', '--wait')
+
+  await go(page, 'Trash')
+  await page.getByText(/on bert · was in \/thesis · 1 file/).waitFor()
+  t.alike(await complaints(page), [], 'the trash')
+  await button(page, 'Restore').click()
+  await page.getByText('The trash is empty.').waitFor()
+  await bertHas('thesis/figures/one.txt', 'figure')
+
+  await go(page, 'Files')
+  await rowOf(page, 'thesis').getByText('thesis').click()
+  await button(page, 'History').click()
+  const local = new Date(thenMs)
+    .toLocaleString('sv', { timeZone: 'Asia/Kolkata' })
+    .replace(' ', 'T')
+    .replace(/:00$/, '')
+  await page.getByLabel('Show this folder as it was at').fill(local)
+  t.alike(await complaints(page), [], 'choosing a time')
+  await button(page, 'Show').click()
+  await page.getByText('This is the folder as it was').waitFor()
+  await rowOf(page, 'intro.txt').locator('.name').click()
+  await page.getByRole('dialog').getByText('first draft').waitFor()
+  t.is(await button(page, 'Edit').count(), 0)
+  await page.keyboard.press('Escape')
+  t.alike(await complaints(page), [], 'a past folder')
+  await button(page, 'Restore this folder').click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Restore' }).click()
+  await bertHas('thesis/intro.txt', 'first draft')
+
+  await go(page, 'Backups')
+  await page.getByRole('link', { name: 'Browse' }).click()
+  await page.getByText('This is a snapshot').waitFor()
+  t.is(await button(page, 'Upload').count(), 0)
+  await act(page, 'thesis', 'Copy')
+  await button(page, 'Copy here').click()
+  await bertHas('thesis (copy)/intro.txt', 'first draft')
+  writeFileSync(bert.path('thesis (copy)/intro.txt'), 'a copy from a snapshot can be changed')
+  await go(page, 'Backups')
+  await button(page, 'Delete').click()
+  await button(page, 'Delete snapshot').click()
+  await until('the snapshot is gone', () => !existsSync(bert.path('.dfs/snapshots/good state')))
+
+  const target = join(anna.scratch, 'usb')
+  mkdirSync(target)
+  await anna.ok('backup', 'add', 'usb', target, '--every', 'never')
+  await page.getByText('No backup has completed yet.').waitFor()
+  await button(page, 'Back up now').click()
+  await page.getByText(/^Last backed up/).waitFor()
+  await button(page, 'Verify').click()
+  await page.getByText('The backup “usb” is intact.').waitFor()
+  renameSync(target, `${target} unplugged`)
+  await button(page, 'Back up now').click()
+  await page.getByText(/^Failed/).waitFor()
+  t.alike(await complaints(page), [], 'a failed backup')
+  t.alike(faultsIn(problems), [])
+})
+
+test('devices are invited, renamed, paused and removed; a login ends', LONG, async (t) => {
+  const { anna, bert, page, problems } = await twoWithPage(t)
+  const cleo = new TestDevice(t, 'cleo')
+  await go(page, 'Devices')
+  await button(page, 'Invite').click()
+  await page.getByLabel('Read only').check()
+  await button(page, 'Create invitation').click()
+  await page.getByAltText('QR code of the words').waitFor()
+  t.alike(await complaints(page), [], 'an invitation')
+  await cleo.ok(...(await page.getByLabel('Command').inputValue()).split(' ').slice(1))
+  await page.getByText('“cleo” has joined the drive.').waitFor()
+  await page.locator('.devices li', { hasText: 'cleo' }).getByText('read-only').waitFor()
+  await button(page, 'Invite').click()
+  await button(page, 'Create invitation').click()
+  await page.getByLabel('Command').waitFor()
+  const canceling = page.waitForResponse((answer) => answer.request().method() === 'DELETE')
+  await button(page, 'Close').click()
+  await canceling
+  t.alike(await anna.json('invite', '--cancel'), { canceled: 0 }, 'closing the dialog has canceled the invitation')
+
+  await act(page, 'cleo', 'Rename')
+  await page.getByLabel('New name').fill('bert')
+  await page.getByRole('dialog').getByRole('button', { name: 'Rename' }).click()
+  const bertId = (await bert.status()).device
+  const label = `bert (${bertId.slice(0, 8)})`
+  await page.getByText(label).waitFor()
+  t.alike(await complaints(page), [], 'two devices with one name')
+
+  await button(page, 'Pause').click()
+  await page.getByRole('menuitem', { name: 'For 1 hour' }).click()
+  await page.getByText('Transfers are paused until').waitFor()
+  await page.getByLabel('Upload limit').fill('fast')
+  await button(page, 'Save').click()
+  await page.getByText('“fast” is not a positive number.').waitFor()
+  await page.getByLabel('Upload limit').fill('2,5')
+  await button(page, 'Save').click()
+  await page.getByText('Saved the speed limits.').waitFor()
+  const { upBytesPerS, downBytesPerS, pausedBy } = await anna.json<Record<string, unknown>>('limit')
+  t.alike([upBytesPerS, downBytesPerS, pausedBy], [2_500_000, null, 'user'])
+  await button(page, 'Resume').click()
+  await page.getByText('Transfers are running').waitFor()
+
+  // No token may invite or remove, and neither may a browser that logged in with one.
+  const secret = (await anna.ok('token', 'create', '--write')).trim()
+  const { host, origin } = new URL(page.url())
+  const withToken = { headers: { authorization: `Bearer ${secret}` } }
+  const address = host.replace('localhost', '127.0.0.1')
+  t.is((await ask(address, 'POST', '/invitations', { ...withToken, body: { role: 'full' } })).status, 403)
+  t.is((await ask(address, 'DELETE', `/devices/${bertId}`, withToken)).status, 403)
+  t.is((await ask(address, 'DELETE', `/devices/${bertId}`)).status, 403)
+  const other = await openPage(page.context().browser()!, `${origin.replace('localhost', LAN_HOST)}/#login=${secret}`)
+  await go(other.page, 'Devices')
+  await button(other.page, 'Show login link').waitFor()
+  t.is(await button(other.page, 'Invite').count(), 0)
+  t.is(await other.page.evaluate(`fetch('/devices/${bertId}', { method: 'DELETE' }).then((a) => a.status)`), 403)
+  await button(other.page, 'Log out').click()
+  await other.page.getByRole('heading', { name: 'Log in to dfs' }).waitFor()
+  t.alike(await complaints(other.page), [], 'the login')
+  t.alike(await other.page.context().cookies(), [])
+
+  await act(page, label, 'Remove')
+  await page.getByText('It has these keys').waitFor()
+  t.alike(await complaints(page), [], 'a removal')
+  await button(page, 'Remove device').click()
+  t.ok((await page.getByLabel('New key', { exact: true }).inputValue()).length > 50)
+  await button(page, 'Done').click()
+  await until('bert is no member', async () => !(await anna.devices()).some(({ device }) => device === bertId))
+  await until('the page shows that', async () => (await page.locator('.devices li').count()) === 2)
+
+  for (const { id } of await anna.json<{ id: string }[]>('token', 'list')) await anna.ok('token', 'revoke', id)
+  await page.getByText('Your login has expired or was revoked.').waitFor()
+  t.is(await page.locator('.safety').count(), 0, 'a revoked browser shows no verdict')
+  await page.goto((await anna.ok('web', '--no-open')).trim())
+  await page.getByText('This folder is empty.').waitFor()
+  t.alike(faultsIn(problems), [])
+})
