@@ -80,6 +80,12 @@ function tryProgram(tree, work) {
   for (const command of ['create', 'fsck']) output(join(tree, 'bin/dfs'), [command], options)
 }
 
+/** sharp is optional for npm, so its binaries may be missing without any error from `npm ci`. */
+function tryThumbnails(tree) {
+  const home = join(tree, 'lib/dfs')
+  output(join(home, 'node'), ['-e', 'require("sharp"); require("exif-reader")'], { cwd: home })
+}
+
 function buildTarball(work, name, date) {
   const file = join(OUT, `${name}.tar.gz`)
   const neutral = ['--owner=0', '--group=0', '--numeric-owner', '--sort=name', `--mtime=@${Math.floor(date / 1000)}`]
@@ -101,6 +107,7 @@ try {
   const modules = runtimeModules()
   addProgram(tree, modules)
   tryProgram(tree, work)
+  tryThumbnails(tree)
   addCompletions(tree)
   await addManual(tree, modules, { version, date })
   rmSync(OUT, { recursive: true, force: true })

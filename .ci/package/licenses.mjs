@@ -14,10 +14,12 @@ const COMPILED_IN = {
   '@napi-rs/blake-hash': 'Includes the Rust implementations of BLAKE2 and BLAKE3, and napi-rs.',
 }
 
+const LIBVIPS = /\/@img\/sharp-libvips-[^/]+$/
+
 /** `modules`: the folders of the bundled npm packages. */
 export async function licenses(modules) {
   const packages = [...new Set([...modules, ...(await pageModules())])]
-    .map((dir) => ({ ...manifestOf(dir), text: licenseText(dir) }))
+    .map((dir) => ({ ...manifestOf(dir), text: LIBVIPS.test(dir) ? libvipsNotice(dir) : licenseText(dir) }))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
   return [
     section('dfs', readFileSync('LICENSE', 'utf8')),
@@ -56,6 +58,20 @@ function licenseText(dir) {
     .sort()
     .map((name) => readFileSync(join(dir, name), 'utf8'))
     .join('\n')
+}
+
+/** The shared library that sharp uses has no license file. Its README lists the libraries in it, and their terms. */
+function libvipsNotice(dir) {
+  const versions = Object.entries(JSON.parse(readFileSync(join(dir, 'versions.json'), 'utf8')))
+  const terms = ['LGPL-3', 'GPL-3'].map((name) => `/usr/share/common-licenses/${name}`)
+  return [
+    readFileSync(join(dir, 'README.md'), 'utf8'),
+    'You may replace this shared library. Its sources and build scripts are at https://github.com/lovell/sharp-libvips.',
+    `The versions are:\n${versions.map(([name, version]) => `  ${name} ${version}`).join('\n')}`,
+    ...(terms.every(existsSync)
+      ? terms.map((path) => readFileSync(path, 'utf8'))
+      : ['The LGPL is at https://www.gnu.org/licenses/lgpl-3.0.html.']),
+  ].join('\n\n')
 }
 
 /** For a package that has no license file: its declaration, and where to find the terms of that license. */

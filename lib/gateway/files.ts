@@ -17,7 +17,7 @@ import { copyWithin, moveWithin } from './relocate.js'
 import { scopedTo } from './scoped-drive.js'
 import { settle } from './settle.js'
 import type { Size } from './thumbnails/job.js'
-import { sourceAt, THUMBNAIL_OPTION, type Thumbnails } from './thumbnails/thumbnails.js'
+import { sourceAt, THUMBNAIL_OPTION, VERSION_OPTION, type Thumbnails } from './thumbnails/thumbnails.js'
 
 const PREFIX = '/files'
 /** Limit on the folder entries in one response. */
@@ -79,7 +79,7 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
               'For each file, include the bytes on this device (`here`), the bytes only on other devices (`elsewhere`) and the pin state (`pinned`)',
           },
           thumbnail: THUMBNAIL_OPTION,
-          v: { type: 'string', description: 'Any text, to keep a browser from reusing a picture that has changed' },
+          v: VERSION_OPTION,
           atMs: {
             type: 'number',
             description: 'Read the file or list the folder as it was at this time, in milliseconds since 1970',

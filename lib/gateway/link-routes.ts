@@ -18,7 +18,7 @@ import { scopedTo } from './scoped-drive.js'
 import type { ShareOptions } from './share-routes.js'
 import { idOf, LinkError, type Share } from './shares.js'
 import type { Size } from './thumbnails/job.js'
-import { sourceAt, THUMBNAIL_OPTION, ThumbnailError, type Thumbnails } from './thumbnails/thumbnails.js'
+import { sourceAt, THUMBNAIL_OPTION, ThumbnailError, VERSION_OPTION, type Thumbnails } from './thumbnails/thumbnails.js'
 import { UploadLinks } from './upload-links.js'
 
 const ROOT = Buffer.from('/')
@@ -96,6 +96,7 @@ export function addLinks(app: FastifyInstance, { host, shares, watch, site, page
       after: { type: 'integer', minimum: 0 },
       limit: { type: 'integer', minimum: 1, maximum: MAX_ENTRIES },
       thumbnail: THUMBNAIL_OPTION,
+      v: VERSION_OPTION,
     },
   }
 

@@ -24,7 +24,12 @@ export function Compare({
   onClose(): void
   onRestore?(): void
 }): JSX.Element {
-  const old: Shown = { name: item.name, size: then.size ?? 0, url: `${urlOf(placeOfPath(then))}?atMs=${then.timeMs}` }
+  const old: Shown = {
+    name: item.name,
+    size: then.size ?? 0,
+    mtimeMs: then.timeMs,
+    url: `${urlOf(placeOfPath(then))}?atMs=${then.timeMs}`,
+  }
   return (
     <Dialog title={item.name} onClose={onClose} wide>
       <Pair

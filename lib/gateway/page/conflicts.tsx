@@ -69,7 +69,7 @@ function Choice({
     settle(side === mine ? 'mine' : 'theirs', `Kept the version of “${name}” from ${authorOf(side)}.`)
   const half = (side: Side): Half => ({
     title: `${authorOf(side)}, ${exactly(side.mtimeMs)}`,
-    file: { name, size: side.size, url: urlOf(placeOfPath(side)) },
+    file: { name, size: side.size, mtimeMs: side.mtimeMs, url: urlOf(placeOfPath(side)) },
   })
   return (
     <article class="conflict" aria-label={name}>

@@ -18,7 +18,7 @@ export interface Shown {
   name: string
   size: number
   url: string
-  mtimeMs?: number
+  mtimeMs: number
   /** The bytes of it that are only on other devices. */
   elsewhere?: number
 }
@@ -31,9 +31,9 @@ export function hasThumbnail(name: string): boolean {
   return PHOTO.test(name) || VIDEO.test(name)
 }
 
-/** A browser reuses the pictures of a page without asking the server, so each version needs its own address. */
+/** The browser reuses pictures without asking the server, so each version needs its own address. */
 function versionOf({ url, mtimeMs, size }: Shown): string {
-  return `${url}${url.includes('?') ? '&' : '?'}v=${mtimeMs ?? 0}-${size}`
+  return `${url}${url.includes('?') ? '&' : '?'}v=${mtimeMs}-${size}`
 }
 
 export function thumbnailOf(file: Shown, size: 'small' | 'large'): string {

@@ -25,6 +25,7 @@ interface About {
   type: FileType | 'upload'
   leftBytes: number
   size: number
+  mtimeMs: number
   expiresMs: number | null
 }
 
@@ -85,7 +86,7 @@ export function Shared({ base, route }: { base: string; route: Route }): JSX.Ele
   if (about.type === 'upload') return <UploadLink base={base} leftBytes={about.leftBytes} until={until} />
   if (about.type === 'directory')
     return <Folder about={about} base={base} route={route} until={until} key={route.place} />
-  const file = { name: about.name, size: about.size, url: `${base}/files` }
+  const file = { name: about.name, size: about.size, mtimeMs: about.mtimeMs, url: `${base}/files` }
   return (
     <main class="shared">
       <header class="bar">

@@ -23,6 +23,11 @@ export const THUMBNAIL_OPTION = {
   description: 'Return a WebP picture of a photo or video: a small square, or the whole picture at screen size',
 }
 
+export const VERSION_OPTION = {
+  type: 'string',
+  description: 'Any text that changes with the file. With it, a browser may reuse a thumbnail for a day.',
+}
+
 const KINDS: [RegExp, Kind][] = [
   [/\.(jpe?g|png|gif|webp|avif|tiff?)$/i, 'image'],
   [/\.(heic|heif|hif)$/i, 'heic'],
@@ -76,7 +81,8 @@ export class Thumbnails {
     try {
       const picture = await whileConnected(reply.raw, (signal) => this.#get(source, size, signal))
       const etag = `"${createHash('sha256').update(picture).digest('base64url').slice(0, 22)}"`
-      reply.headers({ ...contentHeaders(Buffer.from('thumbnail.webp')), etag, 'cache-control': 'private, no-cache' })
+      const caching = 'v' in (request.query as object) ? 'private, max-age=86400' : 'private, no-cache'
+      reply.headers({ ...contentHeaders(Buffer.from('thumbnail.webp')), etag, 'cache-control': caching })
       const refused = conditionOf(request.headers, etag, Infinity, true)
       return await (refused ? reply.code(refused).send() : reply.send(picture))
     } finally {
