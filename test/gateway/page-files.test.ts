@@ -213,6 +213,17 @@ test('search, uploads, copies, symlinks and many tabs', LONG, async (t) => {
   await rowOf(page, 'latest').waitFor({ state: 'detached' })
   t.ok(existsSync(anna.path('bills/2026/invoice-0')), 'deleting a symlink keeps its target')
 
+  await page.getByRole('grid').press('Home')
+  for (const folder of ['bills', '2026']) {
+    await page.keyboard.press('Enter')
+    await page.getByRole('grid', { name: folder }).getByRole('row').first().waitFor()
+  }
+  await page.keyboard.press('Control+a')
+  const downloading = page.waitForEvent('download')
+  await button(page, 'Download').click()
+  t.is((await downloading).suggestedFilename(), '2026.zip', 'the keyboard leads through folders, and selects all')
+  await go(page, 'Files')
+
   const tabs = [page]
   while (tabs.length < 8) {
     const tab = await page.context().newPage()

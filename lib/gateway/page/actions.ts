@@ -82,10 +82,11 @@ export async function underFreeName(
   }
 }
 
-/** Downloads a single file, or an archive of the items. `base` is the address of a share link. */
-export function download(items: readonly Item[], base = addressOf('')): void {
+/** Downloads a single file, or an archive. `isAll`: the items are a whole folder. `base` is the address of a share link. */
+export function download(items: readonly Item[], isAll: boolean, base = addressOf('')): void {
   const isFile = items.length === 1 && items[0].type === 'file'
-  const url = isFile ? items[0].url : `${base}/archive?${items.map(({ place }) => `path=/${place}`).join('&')}`
+  const places = isAll && items.length > 1 ? [parentOf(items[0].place)] : items.map(({ place }) => place)
+  const url = isFile ? items[0].url : `${base}/archive?${places.map((place) => `path=/${place}`).join('&')}`
   if (url.length > MAX_URL_CHARS) throw new Error('Too many items for one download. Download the whole folder instead.')
   const link = document.createElement('a')
   link.href = url

@@ -37,7 +37,7 @@ interface Snapshot {
 export function Backups({ session: { mayWrite } }: { session: Session }): JSX.Element {
   const { value: backups, error, reload } = useLoaded<Backup[]>(queryOf('backups'), { everyMs: REFRESH_MS })
   return (
-    <main class="sheet">
+    <main class="sheet" tabIndex={0}>
       <h1>Backups</h1>
       {!backups && <Pending error={error} />}
       {backups?.length === 0 && (

@@ -20,7 +20,7 @@ export function Conflicts({ session, onChanged }: { session: Session; onChanged(
   }
   useEffect(() => attempt(load), [])
   return (
-    <main class="sheet">
+    <main class="sheet" tabIndex={0}>
       <h1>Conflicts</h1>
       {all?.length === 0 && (
         <p class="nothing quiet">

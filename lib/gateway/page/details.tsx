@@ -7,7 +7,7 @@ import { Compare } from './compare.js'
 import { authorOf, deviceLabel } from './device-names.js'
 import { bytes, dayAndTime, exactly, plural } from './format.js'
 import { Icon } from './icons.js'
-import type { Item } from './listing.js'
+import { isShareable, type Item } from './listing.js'
 import { useLoaded } from './loading.js'
 import { attempt, notify } from './notices.js'
 import { pathArg, placeOfPath } from './places.js'
@@ -66,7 +66,7 @@ export function Details({ item, session, keepsAll, onClose, onShare, onView, onC
         <dt>{isGone ? 'Deleted' : 'Modified'}</dt>
         <dd>{exactly(item.mtimeMs)}</dd>
       </dl>
-      {!isGone && session.mayWrite && (
+      {!isGone && session.mayWrite && isShareable(item) && (
         <p class="actions">
           <button type="button" onClick={onShare}>
             <Icon name="link" />

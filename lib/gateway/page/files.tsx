@@ -8,7 +8,7 @@ import { upload } from './drive-upload.js'
 import { Crumbs, Nothing, SelectionBar, Tool, ViewSwitch } from './folder-bars.js'
 import { plural } from './format.js'
 import { Icon } from './icons.js'
-import { sorted, useDeleted, useRoutedFolder, type Item, type Order } from './listing.js'
+import { isShareable, sorted, useDeleted, useRoutedFolder, type Item, type Order } from './listing.js'
 import { lazy, useLoaded } from './loading.js'
 import { Menu, type Action, type Point } from './menu.js'
 import { attempt } from './notices.js'
@@ -110,11 +110,11 @@ function Folder({
       (atMs === undefined ? isAny : one?.type === 'file') && {
         icon: 'download',
         text: 'Download',
-        run: () => attempt(async () => download(alive)),
+        run: () => attempt(async () => download(alive, !found && alive.length === folder.items.length)),
       },
       mayWrite &&
         one &&
-        one.type !== 'symlink' && { icon: 'link', text: 'Share', run: () => ask({ what: 'share', item: one }) },
+        isShareable(one) && { icon: 'link', text: 'Share', run: () => ask({ what: 'share', item: one }) },
       mayWrite && one && { icon: 'rename', text: 'Rename', run: () => ask({ what: 'name', item: one }) },
       mayWrite && isAny && { icon: 'move', text: 'Move', run: () => ask({ what: 'Move', items: alive }) },
       session.mayWrite &&
@@ -190,7 +190,7 @@ function Folder({
         />
       ) : (
         <div class="tools" role="toolbar" aria-label="Folder">
-          {mayWrite && (
+          {mayWrite && !folder.error && (
             <>
               <UploadButton text="Upload" onPicked={add} />
               <UploadButton text="Upload folder" isFolder onPicked={add} />

@@ -38,7 +38,7 @@ export function Crumbs({
     <nav class="crumbs" aria-label="Folder">
       <ol>
         {['', ...parts]
-          .filter((part) => part.length >= top.length)
+          .filter((part) => part.length >= top.length || part === place)
           .map((part) => {
             const text = part === '' ? name : nameOf(part)
             return (

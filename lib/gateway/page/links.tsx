@@ -19,7 +19,7 @@ export function Links({ session }: { session: Session }): JSX.Element {
       reload()
     })
   return (
-    <main class="sheet">
+    <main class="sheet" tabIndex={0}>
       <h1>Share links</h1>
       {!shares && <Pending error={error} />}
       {shares?.length === 0 && (

@@ -49,6 +49,11 @@ export function itemOf(entry: Entry): Item {
   return { ...entry, place: placeOf(entry.url), key: keyOf(entry.name) }
 }
 
+/** Share links serve neither symlinks nor special files. */
+export function isShareable({ type }: Item): boolean {
+  return type === 'file' || type === 'directory'
+}
+
 export function isInMaking(name: string): boolean {
   return IN_MAKING.test(name)
 }

@@ -5,7 +5,8 @@ import type { JSX } from 'preact'
 const END = /(\P{M}\p{M}*){4}(\.\w{1,5})?$/u
 const MIN_SPLIT_CHARS = 13
 
-export function Name({ text }: { text: string }): JSX.Element {
+export function Name({ text: name }: { text: string }): JSX.Element {
+  const text = name.replace(/\p{Cc}/gu, '\uFFFD')
   const at = text.length < MIN_SPLIT_CHARS ? text.length : (END.exec(text)?.index ?? text.length)
   return (
     <span class="file-name" dir="auto" title={text}>

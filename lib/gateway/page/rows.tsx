@@ -20,6 +20,9 @@ const EDGES_PX = 20
 const SPARE_ROWS = 8
 const SPARE_TILE_ROWS = 1
 
+/** Lets the list of the next folder take over the keyboard focus. */
+let hadFocus = false
+
 export interface RowsProps {
   items: readonly Item[]
   isGrid: boolean
@@ -65,9 +68,11 @@ export function Rows(props: RowsProps): JSX.Element {
     const measure = (): void => setView({ top: box.scrollTop, height: box.clientHeight, width: box.clientWidth })
     const observer = new ResizeObserver(measure)
     measure()
+    if (hadFocus && document.activeElement === document.body) box.focus()
     observer.observe(box)
     box.addEventListener('scroll', measure, { passive: true })
     return () => {
+      hadFocus = document.activeElement === box
       observer.disconnect()
       box.removeEventListener('scroll', measure)
     }

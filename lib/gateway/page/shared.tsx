@@ -7,7 +7,7 @@ import { typed } from './dialog.js'
 import { Crumbs, Nothing, SelectionBar, ViewSwitch } from './folder-bars.js'
 import { bytes, plural, sentence, when } from './format.js'
 import { Icon } from './icons.js'
-import { sorted, useRoutedFolder, type Order } from './listing.js'
+import { isShareable, sorted, useRoutedFolder, type Order } from './listing.js'
 import { lazy } from './loading.js'
 import { attempt } from './notices.js'
 import { hasThumbnail } from './pictures.js'
@@ -122,15 +122,7 @@ function Folder({
   const [order, setOrder] = useState<Order>({ by: 'name', isDown: false })
   const [wantsGrid, setGrid] = useState<boolean>()
   const [selected, select] = useState<ReadonlySet<string>>(new Set())
-  // A link does not follow symlinks, and serves no special files.
-  const items = useMemo(
-    () =>
-      sorted(
-        all.filter(({ type }) => type === 'file' || type === 'directory'),
-        order,
-      ),
-    [all, order],
-  )
+  const items = useMemo(() => sorted(all.filter(isShareable), order), [all, order])
   const isAlbum = useMemo(() => 2 * all.filter(({ name }) => hasThumbnail(name)).length > all.length, [all])
   const isGrid = wantsGrid ?? isAlbum
   const chosen = items.filter((item) => selected.has(item.place))
@@ -147,7 +139,13 @@ function Folder({
       {chosen.length > 0 ? (
         <SelectionBar
           count={chosen.length}
-          actions={[{ icon: 'download', text: 'Download', run: () => attempt(async () => download(chosen, base)) }]}
+          actions={[
+            {
+              icon: 'download',
+              text: 'Download',
+              run: () => attempt(async () => download(chosen, chosen.length === items.length, base)),
+            },
+          ]}
           onAll={() => select(new Set(items.map((item) => item.place)))}
           onNone={() => select(new Set())}
         />

@@ -19,14 +19,14 @@ const Plots = lazy(async () => (await import('./plots.js')).Plots)
 export function StatusView({ status, session }: { status: Status | undefined; session: Session }): JSX.Element {
   if (!status)
     return (
-      <main class="sheet">
+      <main class="sheet" tabIndex={0}>
         <h1>Status</h1>
         <p class="quiet">Loading…</p>
       </main>
     )
   const safety = safetyOf(status)
   return (
-    <main class="sheet">
+    <main class="sheet" tabIndex={0}>
       <h1>Status</h1>
       <p class={`verdict ${safety.level}`}>
         <Icon name={ICONS[safety.level]} size={28} />

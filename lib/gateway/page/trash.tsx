@@ -52,7 +52,7 @@ export function Trash({ session }: { session: Session }): JSX.Element {
   }
   const entries = trash?.entries.filter(({ path }) => !path.split('/').some(isInMaking)) ?? []
   return (
-    <main class="sheet">
+    <main class="sheet" tabIndex={0}>
       <h1>Trash</h1>
       {!trash && <Pending error={error} />}
       {trash?.fromMs === null && (

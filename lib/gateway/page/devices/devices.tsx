@@ -37,7 +37,7 @@ export function Devices({ status, devices, session, onChanged }: DevicesProps): 
     return session.isOwner && !device.isThisDevice ? [rename, remove] : [rename]
   }
   return (
-    <main class="sheet">
+    <main class="sheet" tabIndex={0}>
       <h1>Devices</h1>
       {!status && <Pending />}
       <ul class="cards devices">
