@@ -53,8 +53,8 @@ export function buildDeb({ work, root, version, date, out }) {
 /** The packages of the shared libraries that the binaries use, with the oldest versions that have all their symbols. */
 function libraries(work, root, files) {
   if (!hasProgram('dpkg-shlibdeps')) throw new PackageError('dpkg-shlibdeps not found; install the package dpkg-dev')
-  // The fuse-native driver is optional, so its library is only suggested.
-  const binaries = files.filter((file) => /(\/node|\.node)$/.test(file) && !file.includes('/fuse-native/'))
+  // The fuse-native driver is optional, so its library is only suggested. sharp brings its own libraries.
+  const binaries = files.filter((file) => /(\/node|\.node)$/.test(file) && !/\/(fuse-native|@img)\//.test(file))
   write(join(work, 'debian/control'), 'Source: dfs\n\nPackage: dfs\nArchitecture: any\n')
   const said = output('dpkg-shlibdeps', ['-O', ...binaries.map((file) => join(root, file))], { cwd: work })
   return /^shlibs:Depends=(.+)$/m.exec(said)[1]
