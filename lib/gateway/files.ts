@@ -168,8 +168,9 @@ export function addFiles(app: FastifyInstance, whole: () => DriveApi, thumbnails
         if (conditionOf(request.headers, now && etagOf(now), now?.mtimeMs ?? 0, false)) throw new Changed(path)
         await place(drive(), temporary, real, placing)
       })
-      await settle(drive(), 'names')
+      // Before the wait, so that the ETag cannot be that of a later write, which the client has not seen.
       const stats = await drive().stat(path)
+      await settle(drive(), 'names')
       return reply
         .code(before ? 200 : 201)
         .header('etag', etagOf(stats))

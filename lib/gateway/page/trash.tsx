@@ -51,6 +51,8 @@ export function Trash({ session }: { session: Session }): JSX.Element {
     )
   }
   const entries = trash?.entries.filter(({ path }) => !path.split('/').some(isInMaking)) ?? []
+  // `undelete` undoes the latest deletion of a path, so an older folder of the same name has to wait.
+  const latest = new Map([...entries].reverse().map((entry) => [placeOfPath(entry), entry]))
   return (
     <main class="sheet" tabIndex={0}>
       <h1>Trash</h1>
@@ -83,8 +85,13 @@ export function Trash({ session }: { session: Session }): JSX.Element {
                 <span class="quiet" title={exactly(entry.timeMs)}>
                   Deleted {ago(entry.timeMs)} on {authorOf(entry)} · was in {folderTextOf(place)} · {size}
                 </span>
+                {latest.get(place) !== entry && (
+                  <span class="quiet">
+                    Restore the newer item of this name first. The files of this one then appear here.
+                  </span>
+                )}
               </div>
-              {session.mayWrite && (
+              {session.mayWrite && latest.get(place) === entry && (
                 <button type="button" disabled={restoring !== undefined} onClick={() => restore(entry)}>
                   {restoring === entry ? 'Restoring…' : 'Restore'}
                 </button>
