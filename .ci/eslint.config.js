@@ -36,6 +36,7 @@ export default ts.config(
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: {
       '@typescript-eslint/explicit-module-boundary-types': 'error',
+      'no-restricted-imports': ['error', { name: 'fast-check', message: 'Import test/helpers/properties.ts instead.' }],
       // Brittle awaits its tests itself.
       '@typescript-eslint/no-floating-promises': ['error', { allowForKnownSafeCalls: ['test', 'TestFunction'] }],
       // A method may be async only because its interface requires it.

@@ -1,5 +1,4 @@
 /** Arbitrary messages of the swarm, for fast-check. */
-import fc from 'fast-check'
 import { MAX_COPIES } from '../../lib/limits.js'
 import { valueOf } from '../../lib/placement/factor-table.js'
 import { BYE_REASONS, MAX_ENTRY_BYTES, MAX_SNAPSHOT_CREDIT_BYTES, SNAPSHOT_REFUSALS, URGENCIES, type Message } from '../../lib/swarm/messages.js'
@@ -8,6 +7,7 @@ import { STREAM_WINDOW_BYTES } from '../../lib/swarm/net/stream-messages.js'
 import { STREAM_ENDS } from '../../lib/order/quorum/member/link.js'
 import { LOCK_ANSWERS } from '../../lib/vfs/locks/delegations.js'
 import { PIECE_KINDS } from '../../lib/replica/snapshot/snapshot.js'
+import fc from './properties.js'
 
 export const bytes = (min: number, max: number) => fc.uint8Array({ minLength: min, maxLength: max }).map((b) => Buffer.from(b))
 const uint = fc.oneof(fc.nat(300), fc.maxSafeNat())

@@ -3,7 +3,6 @@ import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import fc from 'fast-check'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { execWords, word } from '../../lib/service/systemd/unit-file.js'
 import { DFS } from '../helpers/cli.js'
@@ -11,6 +10,7 @@ import { hasProgram } from '../helpers/programs.js'
 import { sleep, type Ran } from '../helpers/run.js'
 import { Machine, USER, whyNoMachine } from '../helpers/systemd.js'
 import { until } from '../helpers/until.js'
+import fc from '../helpers/properties.js'
 
 const LONG = { timeout: 240_000 }
 const missing = await whyNoMachine()

@@ -1,9 +1,9 @@
 import test from 'brittle'
-import fc from 'fast-check'
 import { createCipheriv, randomBytes, randomInt } from 'node:crypto'
 import { Chunker, averageFor, chunkSizes } from '../../lib/seal/chunker.js'
 import { Gear, WINDOW_BYTES } from '../../lib/seal/gear.js'
 import { MAX_CHUNK_BYTES } from '../../lib/limits.js'
+import fc from '../helpers/properties.js'
 
 const chunker = new Chunker(Buffer.alloc(32, 1))
 

@@ -4,10 +4,10 @@
  * not final yet; and past the retention nothing of it is left.
  */
 import test from 'brittle'
-import fc from 'fast-check'
 import { exchangeAll, compareAll } from '../helpers/merging.js'
 import { Programs, TestDevice } from '../helpers/device.js'
 import { shownNow, shownThen } from '../helpers/past.js'
+import fc from '../helpers/properties.js'
 
 /** Every write is a step. */
 const FINE = { burstMs: -1, coarseBurstMs: -1, coarseAfterMs: Infinity }

@@ -4,8 +4,8 @@
  * what was written is there. More seeds: npm run test:merge -- --seeds N.
  */
 import test from 'brittle'
-import fc from 'fast-check'
 import { courseOf, runCourse } from '../helpers/merging.js'
+import fc from '../helpers/properties.js'
 
 const course = (steps: number, settles: boolean, distinct: boolean) => fc.record({
   devices: fc.integer({ min: 2, max: 4 }), steps: fc.integer({ min: 1, max: steps }), settles: fc.constant(settles), distinct: fc.constant(distinct),

@@ -3,7 +3,6 @@
  * same suite; ShuffleEngine stands for those that delay, refuse and reorder.
  */
 import test from 'brittle'
-import fc from 'fast-check'
 import type { Op } from '../../lib/log/ops.js'
 import type { OrderEngine } from '../../lib/order/engine.js'
 import { OrderReplica, type OrderHost } from '../helpers/order-replica.js'
@@ -12,6 +11,7 @@ import { INO_HIGH } from '../../lib/tree/inode.js'
 import { ShuffleEngine } from '../helpers/shuffle-engine.js'
 import { OpSource, TestTree } from '../helpers/tree.js'
 import { CausalEngine } from '../../lib/order/causal/engine.js'
+import fc from '../helpers/properties.js'
 
 /** An engine on the tree `a`; `order`: what is applied and stays, in the order in which it was; `logged`: what others are told. */
 interface Subject { engine: OrderEngine; order: readonly { id: number; op: Op }[]; logged: readonly Op[]; /** Applies `order` to another tree. */ replay(b: TestTree): Outcome[] }

@@ -1,5 +1,4 @@
 import test from 'brittle'
-import fc from 'fast-check'
 import { DriveKeys } from '../../lib/keys/derive.js'
 import { parseKey } from '../../lib/keys/capability.js'
 import { decodeZ32, encodeZ32 } from '../../lib/keys/zbase32.js'
@@ -8,6 +7,7 @@ import { ChunkSealer, PIECE, pieceRange, sealedLength } from '../../lib/seal/chu
 import { openSslPieces, sodiumPieces } from '../../lib/seal/pieces.js'
 import { NameSealer } from '../../lib/seal/name.js'
 import { ValueSealer } from '../../lib/seal/value.js'
+import fc from '../helpers/properties.js'
 
 const keys = DriveKeys.create()
 const sealer = new ChunkSealer(keys.forWorkers())

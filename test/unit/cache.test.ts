@@ -2,7 +2,6 @@
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import fc from 'fast-check'
 import { parseCache } from '../../bin/cache-option.js'
 import { isVirtualXattr } from '../../lib/cache/locality.js'
 import { Drive } from '../../lib/drive.js'
@@ -12,6 +11,7 @@ import { ChunkUse } from '../../lib/cache/chunk-use.js'
 import { FRESH_MS } from '../../lib/limits.js'
 import { Confirmer, proofOf } from '../../lib/swarm/chunks/confirm-copies.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import fc from '../helpers/properties.js'
 
 const START = { used: -1, num: 0 }
 

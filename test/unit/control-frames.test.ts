@@ -1,8 +1,8 @@
 import test from 'brittle'
-import fc from 'fast-check'
 import { packPath, unpackPath } from '../../lib/calls/fields.js'
 import { encodeFrame, FrameReader, MAX_HEADER_BYTES, MAX_PAYLOAD_BYTES, type Frame } from '../../lib/client/protocol.js'
 import { codeOf } from '../helpers/scratch.js'
+import fc from '../helpers/properties.js'
 
 /** Pushes `bytes` in pieces of the given sizes, over and over. */
 function readIn(bytes: Buffer, sizes: number[]): Frame[] {

@@ -1,6 +1,5 @@
 /** Which membership records count, and who gets which secret (docs/internals/removal.md). */
 import test from 'brittle'
-import fc from 'fast-check'
 import assert from 'node:assert'
 import { parseKey } from '../../lib/keys/capability.js'
 import { anotherDevice, createDevice, newIncarnation } from '../../lib/keys/device.js'
@@ -10,6 +9,7 @@ import { membershipStatus, membershipWarnings } from '../../lib/membership/membe
 import { readRecord, signRecord } from '../../lib/membership/record.js'
 import { gossip, Stores, type MemberStore } from '../helpers/members.js'
 import { codeOf } from '../helpers/scratch.js'
+import fc from '../helpers/properties.js'
 
 const NOW_MS = Date.UTC(2026, 0, 2)
 const keyNames = ({ membership }: MemberStore) => listKeys(membership).map(({ role }) => role)
@@ -206,7 +206,7 @@ test('any removals and invitations settle, and no device that stays uses a secre
         }
       }
     }),
-    { numRuns: Number(process.env.RUNS ?? 40), seed: Number(process.env.SEED ?? 1) },
+    { numRuns: Number(process.env.RUNS ?? 40) },
   )
   t.pass()
 })

@@ -1,6 +1,5 @@
 /** The parts that bound the links of a drive with many devices. test/sim/many and test/network/many test them together. */
 import test from 'brittle'
-import fc from 'fast-check'
 import { createHash } from 'node:crypto'
 import { deflateRawSync } from 'node:zlib'
 import { deviceFromSeed, newIncarnation } from '../../lib/keys/device.js'
@@ -13,6 +12,7 @@ import { shortKeyOf, type GossipMessage } from '../../lib/swarm/mesh/mesh-messag
 import { MESH_SHAPE, neighborsOf, surplusLinks, type Graph } from '../../lib/swarm/mesh/topology.js'
 import type { Have } from '../../lib/swarm/messages.js'
 import { SimNetwork } from '../sim/network.js'
+import fc from '../helpers/properties.js'
 
 const keyOf = (n: number) => createHash('sha256').update(String(n)).digest('hex')
 const keys = (count: number) => Array.from({ length: count }, (_, n) => keyOf(n))

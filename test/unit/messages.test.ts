@@ -3,7 +3,6 @@
  * that a stranger sends does more than throw a DfsError.
  */
 import test from 'brittle'
-import fc from 'fast-check'
 import assert from 'node:assert'
 import { isDfsError } from '../../lib/errors.js'
 import { MAX_MESSAGE_BYTES } from '../../lib/limits.js'
@@ -12,6 +11,7 @@ import { MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, MAX_ENTRIES, MAX_ENTRIES_BYTES
 import { MAX_HAVE_LOGS } from '../../lib/limits.js'
 import { decode, encode } from '../../lib/swarm/wire.js'
 import { anyMessage, bytes } from '../helpers/messages.js'
+import fc from '../helpers/properties.js'
 
 /** 'read', or 'refused' with a DfsError; anything else that is thrown is thrown on. */
 function outcome(input: Buffer): 'read' | 'refused' {

@@ -1,6 +1,5 @@
 /** The network's bytes without a network: what goes in comes out, and no bytes do harm. */
 import test from 'brittle'
-import fc from 'fast-check'
 import { randomBytes } from 'node:crypto'
 import { MAX_ADDRESS_CHARS, MAX_MESSAGE_BYTES, MAX_TOLD_ADDRESSES, MAX_TOLD_RECORDS, PACKET_BYTES } from '../../lib/limits.js'
 import { isDfsError } from '../../lib/errors.js'
@@ -12,6 +11,7 @@ import { bytesAt, giveBack, Lender, makeLentMemory } from '../../lib/swarm/net/s
 import { answer, hear, question } from '../../lib/swarm/net/mdns-packet.js'
 import { decodeRecords, encodeRecords } from '../../lib/swarm/net/address-record.js'
 import { Assembly, KIND, MAX_FRAME_BYTES, numbered, readBye, readCredit, readNumber } from '../../lib/swarm/net/packet.js'
+import fc from '../helpers/properties.js'
 
 const RUNS = { numRuns: 2000 }
 const bytes = (maxLength: number, minLength = 0) => fc.uint8Array({ minLength, maxLength }).map((b) => Buffer.from(b))

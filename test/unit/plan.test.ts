@@ -1,6 +1,5 @@
 /** The plan as bytes, what of it a device lacks, and what devices report. */
 import test from 'brittle'
-import fc from 'fast-check'
 import { randomBytes } from 'node:crypto'
 import sodium from 'sodium-native'
 import { systemTimers } from '../../lib/clock.js'
@@ -16,6 +15,7 @@ import { ELSEWHERE } from '../../lib/store/chunk-table.js'
 import { GB, placed } from '../helpers/placing.js'
 import { TestTree } from '../helpers/tree.js'
 import { until } from '../helpers/until.js'
+import fc from '../helpers/properties.js'
 
 const FIVE = [1, 2, 3, 4, 5].map((n) => placed(n, n * 100 * GB, n < 3 ? 'attic' : ''))
 

@@ -1,6 +1,5 @@
 /** Every value that is accepted can be read back, both by this device after a crash and by other devices. */
 import test, { type Assert } from 'brittle'
-import fc from 'fast-check'
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { MAX_TIME_S, MIN_TIME_S } from '../../lib/limits.js'
@@ -10,6 +9,7 @@ import { faultOf } from '../../lib/log/ranges.js'
 import { Database } from '../../lib/store/index/database.js'
 import { Drive } from '../../lib/drive.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import fc from '../helpers/properties.js'
 
 const RUNS = 3000
 

@@ -3,7 +3,6 @@ import test from 'brittle'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import fc from 'fast-check'
 import { loadConfig } from '../../lib/config.js'
 import { busyWatch } from '../../lib/service/busy.js'
 import { parseSpan } from '../../lib/service/systemd/units.js'
@@ -13,6 +12,7 @@ import { DFS, makeCli } from '../helpers/cli.js'
 import { need } from '../helpers/programs.js'
 import { run, sleep } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import fc from '../helpers/properties.js'
 
 const LONG = { timeout: 120_000 }
 const anyText = fc.string({ unit: 'grapheme', maxLength: 20 }).filter((text) => !text.includes('\0'))

@@ -5,10 +5,10 @@
  * seed replays.
  */
 import test from 'brittle'
-import fc from 'fast-check'
 import type { Conn, ConnState, Transport } from '../../lib/swarm/net/conn.js'
 import { NO_LINK, type Greeting } from '../../lib/swarm/net/handshake.js'
 import { Switchboard } from '../../lib/swarm/net/switchboard.js'
+import fc from '../helpers/properties.js'
 
 type Signal = { type: 'ready'; greeting: Greeting } | { type: 'use' } | { type: 'lost'; linkId: Buffer } | { type: 'bye'; reason: string } | { type: 'message'; linkId: Buffer } | { type: 'ping' } | { type: 'pong' }
 

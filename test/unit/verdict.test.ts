@@ -1,9 +1,9 @@
 /** The verdict with which `dfs status` and the web page begin. */
 import test from 'brittle'
-import fc from 'fast-check'
 import type { DeviceStatus, DriveStatus, PeerStatus, Verdict } from '../../lib/api.js'
 import { verdictInDaemon, verdictOf, type VerdictFacts } from '../../lib/status/verdict.js'
 import { formatSize, lastSeenText, listOf, plural } from '../../lib/status/wording.js'
+import fc from '../helpers/properties.js'
 
 const NOW_MS = 1_800_000_000_000
 const HOUR_MS = 3_600_000
