@@ -55,6 +55,20 @@ test('a file comes back as it was sent, whole and in ranges, and only if it has 
   t.alike(node.faults, [])
 })
 
+test('the ETag of a PUT is not that of a write that follows while it is being synced', async (t) => {
+  const node = await httpNode(t)
+  const { drive } = node
+  const syncNames = drive.syncNames.bind(drive)
+  drive.syncNames = async () => {
+    drive.syncNames = syncNames
+    await writeFile(drive, '/a.txt', 'written by someone else')
+    await syncNames()
+  }
+  const { headers } = await node.ask('PUT', '/files/a.txt', { body: 'first' })
+  const second = await node.ask('PUT', '/files/a.txt', { body: 'second', headers: { 'if-match': headers.etag! } })
+  t.is(second.status, 412)
+})
+
 test('a file that is replaced keeps its mode', async (t) => {
   const node = await httpNode(t)
   await writeFile(node.drive, '/run.sh', 'a')

@@ -87,6 +87,38 @@ test('mistakes are undone with the trash, the history and snapshots; backups sho
   t.alike(faultsIn(problems), [])
 })
 
+test('on a Raft drive, a text is edited, and two deleted folders of one name are both restored', LONG, async (t) => {
+  const { bert, page, problems } = await twoWithPage(t, {}, 'raft')
+  const bertHas = (path: string, text: string): Promise<boolean> =>
+    until(`${path} is "${text}"`, () => readFileSync(bert.path(path), 'utf8') === text)
+  for (const name of ['older', 'newer']) {
+    mkdirSync(bert.path('notes'))
+    writeFileSync(bert.path(`notes/${name}.txt`), name)
+    await bert.ok('sync', '--wait')
+    rmSync(bert.path('notes'), { recursive: true })
+    await bert.ok('sync', '--wait')
+  }
+
+  await go(page, 'Trash')
+  await page.getByText('Restore the newer item of this name first.').waitFor()
+  t.is(await button(page, 'Restore').count(), 1)
+  await button(page, 'Restore').click()
+  await bertHas('notes/newer.txt', 'newer')
+  await page.getByRole('listitem').filter({ hasText: 'older.txt' }).getByRole('button').click()
+  await bertHas('notes/older.txt', 'older')
+
+  await go(page, 'Files')
+  await rowOf(page, 'notes').getByText('notes').click()
+  await rowOf(page, 'older.txt').locator('.name').click()
+  await button(page, 'Edit').click()
+  for (const text of ['saved once', 'saved twice']) {
+    await page.getByLabel('Contents of older.txt').fill(text)
+    await button(page, 'Save').click()
+    await bertHas('notes/older.txt', text)
+  }
+  t.alike(faultsIn(problems), [])
+})
+
 test('devices are invited, renamed, paused and removed; a login ends', LONG, async (t) => {
   const { anna, bert, page, problems } = await twoWithPage(t)
   const cleo = new TestDevice(t, 'cleo')

@@ -1,16 +1,20 @@
 /** Upload links add files to a folder. They overwrite nothing, reveal nothing, and keep to their limit. */
 import test, { type Assert } from 'brittle'
+import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { readFile, writeFile } from '../../lib/client/whole-file.js'
+import { serveHttp } from '../../lib/gateway/server.js'
 import { createToken, revokeToken } from '../../lib/gateway/tokens.js'
 import { makeCli } from '../helpers/cli.js'
-import { httpNode, namesIn, type Answer, type Node } from '../helpers/http.js'
+import { namesIn, served, type Answer, type Node } from '../helpers/http.js'
+import { redAndBlue } from '../helpers/photos.js'
 import { freePort } from '../helpers/ports.js'
 import { need } from '../helpers/programs.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { smallDisk } from '../helpers/small-disk.js'
 import { until } from '../helpers/until.js'
 
 interface Inbox {
@@ -23,8 +27,8 @@ interface Inbox {
   leftBytes(): Promise<number>
 }
 
-async function inbox(t: Assert, options: object = {}): Promise<Inbox> {
-  const node = await httpNode(t)
+async function inbox(t: Assert, options: object = {}, store?: string): Promise<Inbox> {
+  const node = await served(t, serveHttp, store)
   await node.drive.mkdir('/inbox')
   const made = await node.ask('POST', '/shares', { body: { path: '/inbox', upload: true, ...options } })
   const { id, address } = made.json<{ id: string; address: string }>()
@@ -120,6 +124,31 @@ test('the limit counts finished and running uploads, but not failed ones', async
   t.alike(await namesIn(node, '/inbox'), ['empty', 'second'])
   const [{ upload }] = (await node.ask('GET', '/shares')).json<{ upload: object }[]>()
   t.alike(upload, { limitBytes: 100_000, usedBytes: 99_096 })
+})
+
+test('on a full disk, an upload fails without a trace, and thumbnails still work', async (t) => {
+  const started: Node[] = []
+  const disk = await smallDisk(t, 'tmpfs', 64, () => started[0]?.drive.close())
+  const { node, put, leftBytes } = await inbox(t, {}, join(disk, 'store'))
+  started.push(node)
+  t.is((await put('photo.jpg', await redAndBlue())).status, 204)
+  const kept = new Map<string, Buffer>()
+  for (let n = 0; ; n++) {
+    const [name, content, before] = [`file${n}`, randomBytes(4 << 20), await leftBytes()]
+    const answer = await put(name, content)
+    if (answer.status === 204) {
+      kept.set(name, content)
+      continue
+    }
+    t.alike([answer.status, answer.json<Error>().message], [507, 'cannot store the file (ENOSPC)'])
+    t.is(await leftBytes(), before, 'the refused file does not count against the limit')
+    break
+  }
+  t.ok(kept.size > 0)
+  t.alike(await namesIn(node, '/inbox'), [...kept.keys(), 'photo.jpg'].sort())
+  for (const [name, content] of kept) t.ok(content.equals(await readFile(node.drive, `/inbox/${name}`)), name)
+  t.is((await node.ask('GET', '/files/inbox/photo.jpg?thumbnail=small')).status, 200)
+  t.alike(node.faults, [])
 })
 
 test('revoking a link stops an upload that is running', async (t) => {

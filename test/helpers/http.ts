@@ -41,8 +41,8 @@ export async function httpNode(
 export async function served<S extends { address: string; close(): Promise<void> }>(
   t: Pick<Assert, 'teardown'>,
   start: (options: HttpOptions) => Promise<S>,
+  store = join(scratchDir(t), 'store'),
 ): Promise<Omit<Node, 'server'> & { server: S }> {
-  const store = join(scratchDir(t), 'store')
   const drive = await Drive.create(store)
   t.teardown(() => drive.close(), { order: 2 })
   const faults: unknown[] = []

@@ -40,8 +40,10 @@ export async function go(page: Page, view: string): Promise<void> {
 export async function twoWithPage(
   t: Assert,
   options: BrowserContextOptions = {},
+  order?: 'raft',
 ): Promise<{ anna: TestDevice; bert: TestDevice; page: Page; problems: string[] }> {
   const [anna, bert] = [new TestDevice(t, 'anna', { DFS_EVICT_AFTER_MS: '1' }), new TestDevice(t, 'bert')]
+  if (order) await anna.ok('create', '--order', order)
   await anna.mount()
   await anna.ok('config', 'set', 'retention', '30d')
   await joinDrive(anna, bert)
