@@ -115,7 +115,7 @@ test('an album is browsed through thumbnails, shared, and added to', { timeout: 
   await swipe(guest.page, -150)
   await guest.page.getByAltText('5.jpg').waitFor()
   await swipe(guest.page, -60, 200)
-  await swipe(guest.page, 150)
+  await swipe(guest.page, 190)
   await guest.page.getByAltText('4.jpg').waitFor()
   await guest.page.goBack()
   for (const name of ['2.jpg', '4.jpg']) await tileOf(guest.page, name).locator('.pick').tap()
