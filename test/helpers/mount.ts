@@ -195,7 +195,12 @@ export function dfs(args: string[], options: RunOptions = {}, program = DFS): Pr
  * For a shell that begins a mount namespace (unshare --mount): it lets go of what is mounted elsewhere. A mount that another
  * namespace holds too does not end when it is unmounted, and whoever unmounts it waits.
  */
-export const LET_GO = `grep ' - fuse' /proc/self/mountinfo | cut -d ' ' -f 5 | while read -r m; do umount -l "$(printf %b "$m")" || true; done`
+export const LET_GO = `grep ' - fuse' /proc/self/mountinfo | cut -d ' ' -f 5 | while read -r m; do [ "$m" = "$KEEP_MOUNT" ] || umount -l "$(printf %b "$m")" || true; done`
+
+/** The arguments with which `unshare` runs `command` in a mount namespace that keeps only the FUSE mount at `dir`. */
+export function keepingOnly(dir: string, ...command: string[]): string[] {
+  return ['--mount', '--propagation', 'private', 'sh', '-c', `KEEP_MOUNT=$1; shift; ${LET_GO} 2>/dev/null; exec "$@"`, 'sh', dir, ...command]
+}
 
 /** Process id of the daemon that has this store. */
 export async function daemonOf(store: string): Promise<number> {

@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client } from '../../lib/client/client.js'
 import { DFS, makeCli, type Cli } from '../helpers/cli.js'
-import { isAlive, isMounted } from '../helpers/mount.js'
+import { isAlive, isMounted, keepingOnly } from '../helpers/mount.js'
 import { must, run, sleep } from '../helpers/run.js'
 import { codeOf } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -98,16 +98,7 @@ test('a mount that others took away or hid is made again; files land in the driv
 test('unmount says who has the drive mounted elsewhere, and does not wait for ever', LONG, async (t) => {
   const { dir, mnt, client, dfs } = await start(t)
   const pid = client.pid
-  const container = await holder(
-    t,
-    'unshare',
-    '--mount',
-    '--propagation',
-    'private',
-    'sh',
-    '-c',
-    'echo in; exec sleep 100',
-  )
+  const container = await holder(t, 'unshare', ...keepingOnly(mnt, 'sh', '-c', 'echo in; exec sleep 100'))
   const { code, stdout, stderr } = await dfs(['unmount', '--wait', '1', mnt])
   t.is(code, 0)
   t.ok(stderr.includes(`${mnt} in the mount namespace of sleep (process ${container.pid})`), stderr)
@@ -135,7 +126,7 @@ test('unmount says who has the drive mounted elsewhere, and does not wait for ev
 test('a command in other mounts than the daemon does not say that all is well', LONG, async (t) => {
   const { dir, mnt, store, client } = await start(t)
   const other = join(dir, 'other')
-  const said = await run('unshare', ['--mount', '--propagation', 'private', process.execPath, DFS, 'mount', other], {
+  const said = await run('unshare', keepingOnly(mnt, process.execPath, DFS, 'mount', other), {
     env: { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none' },
   })
   t.is(said.code, 1)
