@@ -4,6 +4,7 @@ import type { Assert } from 'brittle'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { stat } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Drive, OpenOptions } from '../../lib/drive.js'
@@ -178,11 +179,14 @@ test('put over a file that is being read: the reader keeps its file, the next ge
   const { drive, source, path } = await setUp(t, old)
   const first = program(t, 'cat', path)
   await source.asked(1)
+  const { ino } = await stat(path)
   const fresh = randomBytes(MIB)
   const f = await drive.open('/temporary', 'w')
   await f.write(0, fresh)
   await f.close()
   await drive.rename('/temporary', '/f')
+  // Unlike a call through the daemon, this one returns before the kernel has dropped the old name.
+  await until('the mount shows the new file', async () => (await stat(path)).ino !== ino)
   t.ok((await program(t, 'cat', path).done).out.equals(fresh))
   hurry(source)
   t.ok((await first.done).out.equals(old))
