@@ -32,7 +32,7 @@ import type { VerifiedHead } from './replica/snapshot/manifest.js'
 import { pauseReason, type PausesHost } from './traffic/paused-devices.js'
 import type { TrafficRules } from './traffic/traffic-rules.js'
 import { within } from './util/wait.js'
-import type { Warnings } from './util/warnings.js'
+import { DIVERGED, type Warnings } from './util/warnings.js'
 import { countAll, type Counts } from './store/counts.js'
 import { countMissing } from './maintenance/missing-chunks.js'
 import type { Journal } from './log/journal.js'
@@ -296,7 +296,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
     status, devices: placedDevices(d, listDevices(d, status.peers)), nowMs: d.clock.nowMs(), daemon: d.network ? 'running' : 'stopped',
     keepers: new Set(copies.staying().filter((device) => copies.isKeeper(device)).map(({ key }) => encodeZ32(key))),
     lacksPinned: status.cache.pins > 0 && pauseReason(d) !== undefined && d.repair.repairProgress.missing().chunks > 0,
-    isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon, hasProblem: problems.length > 0 || d.replica.isAnother,
+    isShortOfRoom: d.journal.isShortOfRoom, lacksQuorum: d.keys.canWrite && !d.engine.answersSoon, hasDiverged: d.warnings.has(DIVERGED), hasProblem: problems.length > 0 || d.replica.isAnother,
   })
   return { verdict, ...status }
 }

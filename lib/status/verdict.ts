@@ -22,6 +22,8 @@ export interface VerdictFacts {
   isShortOfRoom?: boolean
   /** The drive has strong order, and no majority answers. */
   lacksQuorum?: boolean
+  /** The drive has strong order, and another device has a different history. */
+  hasDiverged?: boolean
   /** One of the warnings in the status is about a problem that still exists. */
   hasProblem?: boolean
   /** On a storage device: the bytes that it is meant to hold and does not have. */
@@ -116,7 +118,8 @@ function headline(first: Finding, { connected }: Situation): Finding {
 }
 
 /** Lost or damaged data, and parts that have stopped working. */
-function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum }: Situation): Generator<Finding> {
+function* faults(situation: Situation): Generator<Finding> {
+  const { status, daemon, connected, others, isShortOfRoom, lacksQuorum, hasDiverged } = situation
   const { lost, damaged, disk, backend, quorum, membership, onlyHere } = status
   if (membership?.removed)
     yield finding(
@@ -152,6 +155,13 @@ function* faults({ status, daemon, connected, others, isShortOfRoom, lacksQuorum
       'Disk full',
       'The disk of the store is full, so new data cannot be saved or received.',
       'Free some space on it. `dfs gc` releases the space of deleted files.',
+    )
+  if (hasDiverged)
+    yield finding(
+      'warning',
+      'diverged',
+      'Diverged',
+      'This device and another one have different histories, and cannot sync: see the warning below.',
     )
   if (status.traffic?.pausedBy)
     yield finding('warning', 'paused', 'Paused', `${pauseText(status.traffic)}.`, 'Run `dfs resume` to continue.')

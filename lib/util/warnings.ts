@@ -1,3 +1,6 @@
+/** The key of the warning that another device has a different history of the shared log. */
+export const DIVERGED = 'diverged'
+
 /**
  * Ongoing problems, which `dfs status` shows for as long as they last. One-off events go to the daemon's log instead
  * (onNotice).
@@ -8,6 +11,10 @@ export class Warnings {
   /** The warnings, in the order in which they were first set. */
   get all(): string[] {
     return [...this.#texts.values()]
+  }
+
+  has(key: string): boolean {
+    return this.#texts.has(key)
   }
 
   /** Sets the warning for `key`, replacing an earlier one. */

@@ -101,6 +101,7 @@ test('devices that went on differently after a restore both keep what they have'
   await makes(b, 'of bert')
   await a.mount('--peer', await b.address())
   await Promise.all([says(a, 'have diverged'), says(b, 'have diverged')])
+  t.is((await b.status()).verdict?.code, 'diverged')
   await a.ok('quorum', 'move', '--force')
   await makes(a, 'after')
   await says(b, 'being moved')

@@ -182,6 +182,7 @@ test('each situation has its level and its code', (t) => {
     ['a back end with data fails', verdict([DESK], troubled(MIB)), 'danger backend'],
     ['an empty back end fails', verdict([DESK], troubled(0)), 'warning backend'],
     ['conflicts', verdict([DESK], { conflicts: 2 }), 'warning conflicts'],
+    ['diverged', verdict([DESK], OWED, { hasDiverged: true }), 'warning diverged'],
     ['a warning', verdict([DESK], {}, { hasProblem: true }), 'warning attention'],
     ['a storage device', verdict([DESK], STORAGE), 'safe up-to-date'],
     [

@@ -22,7 +22,7 @@ import type { Database } from '../../store/index/database.js'
 import { ROOT_INO } from '../../tree/inode.js'
 import type { Settings } from '../../tree/settings.js'
 import { Alarm } from '../../util/alarm.js'
-import type { Warnings } from '../../util/warnings.js'
+import { DIVERGED, type Warnings } from '../../util/warnings.js'
 import type { Inbox } from '../../replica/inbox.js'
 import type { Replica } from '../../replica/replica.js'
 import { delay } from '../../util/wait.js'
@@ -303,8 +303,8 @@ export class Quorum {
   /** Warns that another device has a different history of the shared log. */
   parted(name: string): void {
     this.#p.warnings.set(
-      'history',
-      `${name} and this device have diverged because the etcd cluster was restored from a backup, or a removed device has interfered. ` +
+      DIVERGED,
+      `${name} and this device have diverged because the quorum was rebuilt or restored from a backup, or a removed device has interfered. ` +
         'Both keep their data. Choose one device and run `dfs quorum move --force` on it, copy the files that you need from the other device, then join the other device to the drive again',
     )
   }
