@@ -1,10 +1,14 @@
 /** Builds a device that can read its drive, from the lowest layer to the highest (docs/internals/architecture.md). */
 import { servicesOf } from '../order/services/services-of.js'
 import type { OrderOptions, OrderServices } from '../order/services/order-services.js'
+import { Alarm } from '../util/alarm.js'
 import { openContent, recover, type Content, type ContentOptions } from './content.js'
 import type { Disk } from './disk.js'
 import { openMetadata, startMetadata, type Metadata, type MetadataOptions } from './metadata.js'
 import { openUpkeep, type Upkeep, type UpkeepOptions } from './upkeep.js'
+
+/** Retry interval while the order engine defers upkeep. */
+const DEFERRED_MS = 5000
 
 export type AssemblyOptions = MetadataOptions & ContentOptions & OrderOptions & UpkeepOptions
 
@@ -22,7 +26,7 @@ export function assemble(disk: Disk, options: AssemblyOptions): Parts {
 
 /** Recovers from a crash, and starts the background work. Call it in the same event loop turn as `assemble`. */
 export function start(parts: Parts): void {
-  const { replaced, tree, journal, posix, order, tiering, placement, former, collector } = parts
+  const { replaced, tree, posix, order, tiering, placement, former, collector } = parts
   recover(parts)
   tiering.start(replaced !== undefined)
   startMetadata(parts)
@@ -35,8 +39,13 @@ export function start(parts: Parts): void {
   // Unlinked files were held open by programs of the previous session.
   for (const ino of tree.rows.orphans()) posix.forget(ino)
   collector.start()
+  clearLeftovers(parts, parts.life.own('intake', new Alarm(parts.timers)))
+}
+
+function clearLeftovers(parts: Parts, retry: Alarm): void {
+  if (parts.engine.defersUpkeep) return void retry.after(DEFERRED_MS, () => clearLeftovers(parts, retry))
   parts.clearLeftovers().catch((error: Error) => {
-    if (!journal.stopped)
+    if (!parts.journal.stopped)
       process.emitWarning(`cannot remove the temporary files of an interrupted copy: ${error.message}`)
   })
 }

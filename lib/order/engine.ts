@@ -128,6 +128,8 @@ export interface DriveEngine extends OrderEngine, LogFollower {
   readonly waiting: number
   /** Whether a change has its outcome soon. */
   readonly answersSoon: boolean
+  /** Whether changes that no user has asked for must wait, because they could split the drive's history. */
+  readonly defersUpkeep: boolean
 }
 
 /** What an engine needs that asks others before anything changes. */

@@ -101,7 +101,7 @@ export class DrivePlacement {
     })
     this.fleet = new Fleet({
       settings, members, ownShare, self, factors: this.factors, others: () => this.dirs.factors, nowMs: () => clock.nowMs(),
-      canSpeak: () => keys.canWrite && !journal.stopped && !p.life.isClosing && !replica.localLog.isHeld && !replica.isEnded && replica.mustBeginAnew === undefined && engine.answersSoon,
+      canSpeak: () => keys.canWrite && !journal.stopped && !p.life.isClosing && !replica.localLog.isHeld && !replica.isEnded && replica.mustBeginAnew === undefined && engine.answersSoon && !engine.defersUpkeep,
       diskBytes: () => (p.cache.givenBytes === null ? p.diskBytes : undefined),
       heardMs: (key) => replica.liveness.heardMs(key), isSure: (upMs) => replica.liveness.isSure(upMs), isAway: (key) => replica.fencing.isAway(key),
       onPlan: (isOther) => p.cache.planChanged(isOther), onNotice: (text) => p.onNotice(text),

@@ -325,7 +325,7 @@ export class Replica {
       if (this.isEnded || this.#isGivenUp) return
       const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld && !this.#p.membership.isRemoved
       if (hasSay) this.roster.review()
-      if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon) this.#noteOriginals()
+      if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
       if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS) === 0) return
       // A device that comes back makes much final at once.

@@ -3,6 +3,7 @@ import test, { type Assert } from 'brittle'
 import { existsSync, writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { QuorumStatus } from '../../lib/api.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { HAS_ETCD } from '../helpers/etcd.js'
@@ -10,11 +11,21 @@ import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const WITH_ETCD = { skip: !HAS_ETCD, timeout: 240_000 }
+/** Longer than the interval at which a device updates its offer of space. */
+const UPKEEP_MS = 3000
 
 const makes = (device: TestDevice, name: string) =>
   until(`${device.name} makes ${name}`, () => mkdir(device.path(name), { recursive: true }).then(() => true))
 const votersOf = async (device: TestDevice) =>
   (await device.json<QuorumStatus>('quorum')).voters.map(({ name }) => name).sort()
+const annasOffer = async (device: TestDevice) =>
+  (await device.devices()).find(({ name }) => name === 'anna')!.placement!.capacityBytes
+
+/** Whether all devices have offered space. That is the last change that they make by themselves. */
+async function hasRecords(device: TestDevice): Promise<boolean> {
+  const devices = await device.devices()
+  return devices.every(({ placement }) => placement?.capacityBytes)
+}
 
 /** Anna votes, and Bert does not. */
 async function pair(t: Assert, bertsEnvironment: NodeJS.ProcessEnv = {}): Promise<[TestDevice, TestDevice]> {
@@ -66,14 +77,37 @@ test(
   async (t) => {
     const [a, b] = await pair(t)
     t.is((await b.dfs(['quorum', 'rebuild', '--force'])).code, 2, 'not while the voter works')
+    await a.ok('config', 'set', 'replication', '2')
+    await until('both have made their records', async () => (await hasRecords(a)) && hasRecords(b))
     await a.unmount()
     await until('it is noticed', async () => (await b.status()).quorum?.mayLose === null)
     await b.ok('quorum', 'rebuild', '--force')
     await makes(b, 'after')
-    await a.mount('--peer', await b.address())
+    await b.unmount()
+    // A device with a cache withdraws its offer of space. In her old cluster, that would split the history.
+    await a.mount('--cache', '100M')
+    await until('her old cluster works', async () => (await a.status()).verdict?.code !== 'no-quorum')
+    await sleep(UPKEEP_MS)
+    t.ok(await annasOffer(a), 'she changes nothing while she is alone')
+    await b.mount('--peer', await a.address())
     await until('it has caught up', () => existsSync(a.path('after')))
     await until('it knows who votes', async () => (await votersOf(a)).join() === 'bert')
+    await until('she withdraws the offer now', async () => (await annasOffer(b)) === null)
     await makes(a, 'back')
     t.ok(await until('the new voter has it', () => existsSync(b.path('back'))))
   },
 )
+
+test('the only voter resumes its upkeep when it meets a device, or when a user writes', WITH_ETCD, async (t) => {
+  const [a, b] = await pair(t)
+  await a.ok('config', 'set', 'replication', '2')
+  await until('both have made their records', async () => (await hasRecords(a)) && hasRecords(b))
+  await a.unmount()
+  await a.mount('--cache', '100M', '--peer', await b.address())
+  t.ok(await until('she withdraws her offer', async () => (await annasOffer(b)) === null))
+  await b.unmount()
+  await a.unmount()
+  await a.mount('--cache', 'all')
+  await makes(a, 'alone')
+  t.ok(await until('she offers space again', () => annasOffer(a)))
+})

@@ -87,6 +87,7 @@ export class CausalEngine implements DriveEngine, LocalOps {
   readonly rules = { namesBindInodes: true, mergesContent: true, keepsWriteOrder: false }
   readonly ownLog: LocalOps = this
   readonly answersSoon = true
+  readonly defersUpkeep = false
   get revision(): number { return this.#applier.revision }
   get redone(): number { return this.#applier.redone }
   set appliesInPlace(isOn: boolean) { this.#applier.appliesInPlace = isOn }

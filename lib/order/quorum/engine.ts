@@ -34,6 +34,7 @@ import { Proposer } from './proposer.js'
 import type { Sequencer } from './sequencer.js'
 import { SubmissionOrder } from './submission-order.js'
 import { UndecidedChunks } from './undecided-chunks.js'
+import { Port } from '../../util/port.js'
 import { Signal } from '../../util/signal.js'
 
 /** Replaces the number of the last call of a session that has ended. */
@@ -48,6 +49,11 @@ const LOCKS = 'locks'
  */
 const LATE_CALL_MS = 60_000
 
+/** See DriveEngine.defersUpkeep. */
+export interface UpkeepPolicy {
+  isDeferred(): boolean
+}
+
 export class QuorumEngine implements DriveEngine {
   readonly name: string
   readonly rules = { namesBindInodes: false, mergesContent: false, keepsWriteOrder: true }
@@ -61,6 +67,7 @@ export class QuorumEngine implements DriveEngine {
   readonly unsettledMs = 0
   readonly proposer: Proposer
   readonly submissions: SubmissionOrder
+  readonly upkeep = new Port<UpkeepPolicy>({ isDeferred: () => false })
   readonly #host: EngineHost
   readonly #calls: CallHost
   readonly #undecided: UndecidedChunks
@@ -172,6 +179,10 @@ export class QuorumEngine implements DriveEngine {
 
   get answersSoon(): boolean {
     return this.proposer.isUp
+  }
+
+  get defersUpkeep(): boolean {
+    return this.upkeep.to.isDeferred()
   }
 
   /** Starts sending changes to the quorum. See Proposer.connect. */

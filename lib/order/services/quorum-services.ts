@@ -4,7 +4,7 @@ import { fail } from '../../errors.js'
 import { deviceKey } from '../../placement/drive-placement.js'
 import type { Database } from '../../store/index/database.js'
 import { Alarm } from '../../util/alarm.js'
-import type { QuorumEngine } from '../quorum/engine.js'
+import type { QuorumEngine, UpkeepPolicy } from '../quorum/engine.js'
 import { eraIn } from '../quorum/era.js'
 import { RAFT, RaftQuorum } from '../quorum/member/raft.js'
 import { FileLocks } from './file-locks.js'
@@ -51,7 +51,7 @@ export class QuorumServices extends QuorumReaderServices {
     this.#founding = founding
     const voter = (this.voter =
       founding?.voter ?? (engine.name === RAFT && !sequencer ? new RaftQuorum(host) : undefined))
-    if (voter) life.own('order', voter)
+    if (voter) engine.upkeep.bind(upkeepPolicy(host, engine, life.own('order', voter)))
     const quorum = (this.follower = life.own('order', new Quorum(host, engine, sequencer ?? voter?.sequencer)))
     const giveUp = life.own('order', new Alarm(timers))
     this.strictLocks = life.own('order', new FileLocks(host, engine, quorum))
@@ -103,5 +103,21 @@ export class QuorumServices extends QuorumReaderServices {
 
   override move({ address, force = false }: MoveOrderOptions): Promise<boolean> {
     return this.follower.move(address, force)
+  }
+}
+
+/**
+ * After a rebuild, a former voter can sync only if it has no change that the other devices lack. So a device makes no
+ * changes by itself while it is closing, or while it may have been replaced. Once a user has made a change in that
+ * state, waiting gains nothing.
+ */
+function upkeepPolicy({ life, replica, device }: OrderHost, engine: QuorumEngine, voter: Voter): UpkeepPolicy {
+  let witnessedCalls = engine.answered
+  voter.witnesses.lost.on(() => (witnessedCalls = engine.answered))
+  const couldOthersRebuild = (): boolean =>
+    replica.members.all().some((member) => member.role === 'full' && !member.device.equals(device.publicKey))
+  return {
+    isDeferred: () =>
+      life.isClosing || (voter.mayBeReplaced && engine.answered === witnessedCalls && couldOthersRebuild()),
   }
 }

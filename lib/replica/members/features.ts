@@ -61,7 +61,7 @@ export interface FeaturesHost {
     readonly members: Members
     readonly fencing: Pick<Fencing, 'isGone'>
     readonly liveness: Pick<Liveness, 'heardMs'>
-    readonly engine: Pick<DriveEngine, 'isShared' | 'ownLog' | 'answersSoon'>
+    readonly engine: Pick<DriveEngine, 'isShared' | 'ownLog' | 'answersSoon' | 'defersUpkeep'>
     readonly journal: Pick<Journal, 'stopped'>
     /** `isHeld`: this device may not write, because it is fetching a lost part of its own log. */
     readonly localLog: { readonly isHeld: boolean }
@@ -175,7 +175,7 @@ export class Features {
             settings.begin(feature)
       })
     } else if (!engine.ownLog && engine.answersSoon && members.get(publicKey) && this.#others().length > 0) {
-      this.#say(() => settings.setKnown(publicKey, KNOWN))
+      if (!engine.defersUpkeep) this.#say(() => settings.setKnown(publicKey, KNOWN))
     }
     const begun = this.begun.join(' ')
     if (begun === this.#told) return

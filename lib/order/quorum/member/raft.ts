@@ -23,6 +23,7 @@ import { OwnMember } from './own-member.js'
 import { isOutOfPace, RoundTrips } from './pace.js'
 import { findEtcd } from './program.js'
 import { answer, ask, type QuorumAnswer, type QuorumRequest } from './request.js'
+import { Witnesses } from './witnesses.js'
 
 /** The order of such a drive. */
 export const RAFT = 'raft'
@@ -57,6 +58,7 @@ export class RaftQuorum implements StreamHost {
   readonly #folder: QuorumFolder
   readonly #own: OwnMember
   readonly #links = new Map<string, DeviceLink>()
+  readonly witnesses: Witnesses
   readonly #forwarders = new Forwarders()
   readonly #roundTrips: RoundTrips
   #sequencer: EtcdSequencer | undefined
@@ -80,6 +82,7 @@ export class RaftQuorum implements StreamHost {
     this.#ticker = new Alarm(host.timers)
     this.#starter = new Alarm(host.timers)
     this.#id = encodeZ32(host.device.publicKey)
+    this.witnesses = new Witnesses(this.#id, this.#links)
     this.#folder = new QuorumFolder(host.dir)
     const { rttMs, ...voters } = this.#folder.readVoters()
     this.#roundTrips = new RoundTrips(rttMs ?? 0)
@@ -127,6 +130,12 @@ export class RaftQuorum implements StreamHost {
     return this.#view
   }
 
+  /** Whether this device is the only voter, and no connected device has confirmed that. */
+  get mayBeReplaced(): boolean {
+    const { ids } = this.#view
+    return ids.length === 1 && ids[0] === this.#id && this.witnesses.isEmpty
+  }
+
   get needed(): string[] {
     return [...this.#view.ids, ...this.#view.learners, ...this.#candidates].map(hexOf)
   }
@@ -154,6 +163,7 @@ export class RaftQuorum implements StreamHost {
 
   /** Refreshes the list of voters. */
   look(): Promise<void> {
+    if (this.mayBeReplaced) this.witnesses.find()
     return (this.#looking ??= this.#look().finally(() => {
       this.#looking = null
     }))
@@ -294,6 +304,7 @@ export class RaftQuorum implements StreamHost {
   down(link: DeviceLink): void {
     if (this.#links.get(link.id) !== link) return
     this.#links.delete(link.id)
+    this.witnesses.down(link)
     this.#forwarders.end(this.#folder.clientSocket(link.id))
     // Only a doubt, because other devices may still be connected to a majority.
     const why = this.#explain()

@@ -1,0 +1,43 @@
+/**
+ * Tracks the connected devices that still count this device as a voter.
+ *
+ * The only voter of a drive is a majority by itself, so its cluster keeps working even after another device has
+ * rebuilt the quorum without it. Only the other devices can tell it that it was replaced.
+ */
+import { Signal } from '../../../util/signal.js'
+import type { DeviceLink } from './link.js'
+import { ask } from './request.js'
+
+export class Witnesses {
+  /** Emitted when the last witness has disconnected. */
+  readonly lost = new Signal()
+  readonly #id: string
+  readonly #links: ReadonlyMap<string, DeviceLink>
+  readonly #agreeing = new Set<string>()
+
+  /** `id` is this device. `links` holds the connected devices by id, and is kept up to date by the caller. */
+  constructor(id: string, links: ReadonlyMap<string, DeviceLink>) {
+    this.#id = id
+    this.#links = links
+  }
+
+  get isEmpty(): boolean {
+    return this.#agreeing.size === 0
+  }
+
+  /** Asks the connected devices, unless one of them has agreed already. */
+  find(): void {
+    if (this.isEmpty) for (const link of this.#links.values()) void this.#ask(link)
+  }
+
+  down(link: DeviceLink): void {
+    if (this.#agreeing.delete(link.id) && this.isEmpty) this.lost.emit()
+  }
+
+  async #ask(link: DeviceLink): Promise<void> {
+    const ids = (await ask(link, { ask: 'voters' }).catch(() => undefined))?.voters?.ids
+    if (!Array.isArray(ids) || this.#links.get(link.id) !== link) return
+    // A device that has just joined knows no voters yet.
+    if (ids.length === 0 || ids.includes(this.#id)) this.#agreeing.add(link.id)
+  }
+}
