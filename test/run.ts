@@ -305,7 +305,7 @@ function environment(mark: string): NodeJS.ProcessEnv {
   // No test tells the world of its drives.
   // Tests write to mounts that their own process serves, which must not start an inhibitor (mount/kernel/sleep.ts).
   rest.DBUS_SYSTEM_BUS_ADDRESS = 'unix:path=/dev/null/no-bus'
-  return { ...rest, DFS_DISCOVERY: 'none', [name!]: value }
+  return { ...rest, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', [name!]: value }
 }
 
 await main()

@@ -32,7 +32,7 @@ export class DfsNode {
     this.dir = join(scratch, `${name}-mnt`)
     this.store = join(scratch, `${name}-store`)
     mkdirSync(this.dir)
-    this.#env = { DFS_DISCOVERY: 'none', NODE_ID: name, NODE_PORT: String(port), ...env }
+    this.#env = { DFS_DISCOVERY: 'none', ...(prefix.length === 0 && { NODE_HOST: '127.0.0.1' }), NODE_ID: name, NODE_PORT: String(port), ...env }
     this.#command = [...prefix, process.execPath, DFS, '--store', this.store]
   }
 

@@ -11,7 +11,7 @@ import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const QUIET = { onNotice() {} }
-const ALONE: NetworkConfig = { peers: [], discovery: [] }
+const ALONE: NetworkConfig = { peers: [], discovery: [], host: '127.0.0.1' }
 const LEFT = ['before.db', 'anew.db']
 
 /** Names and contents. */

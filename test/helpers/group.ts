@@ -38,7 +38,7 @@ export class Group {
   }
 
   #connect(drive: Drive): Promise<void> {
-    return ServedNetwork.start(drive, { peers: [], discovery: [] }, { onNotice() {} })
+    return ServedNetwork.start(drive, { peers: [], discovery: [], host: '127.0.0.1' }, { onNotice() {} })
   }
 
   async apart(): Promise<void> {

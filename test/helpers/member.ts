@@ -47,7 +47,7 @@ export class Member {
     this.#program = options.program ?? DFS
     this.#mountArgs = options.mountArgs ?? []
     const clean = Object.fromEntries(Object.entries(process.env).filter(([key]) => !/^(DFS|NODE)_/.test(key)))
-    this.#env = { ...clean, DFS_DISCOVERY: 'none', NODE_ID: name, NODE_PORT: String(port), ...options.env }
+    this.#env = { ...clean, DFS_DISCOVERY: 'none', ...(this.#prefix.length === 0 && { NODE_HOST: '127.0.0.1' }), NODE_ID: name, NODE_PORT: String(port), ...options.env }
     members.add(this)
   }
 

@@ -188,7 +188,7 @@ class StandIn implements TestMount {
 /** Runs the command line, without what this environment may say about a user's own drive. */
 export function dfs(args: string[], options: RunOptions = {}, program = DFS): Promise<Ran> {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(DFS|NODE)_/.test(name)))
-  return run(process.execPath, [program, ...args], { timeoutMs: COMMAND_TIMEOUT_MS, ...options, env: { ...env, DFS_DISCOVERY: 'none', ...options.env } })
+  return run(process.execPath, [program, ...args], { timeoutMs: COMMAND_TIMEOUT_MS, ...options, env: { ...env, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', ...options.env } })
 }
 
 /**

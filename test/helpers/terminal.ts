@@ -16,7 +16,7 @@ export async function onTerminal(
     .map((word) => shellWord(Buffer.from(word)))
     .join(' ')
   const { PATH, TEST_RUN } = process.env
-  const env = { PATH, TEST_RUN, HOME: device.scratch, DFS_DISCOVERY: 'none', ...device.env }
+  const env = { PATH, TEST_RUN, HOME: device.scratch, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', ...device.env }
   const child = spawn('script', ['-qec', command, '/dev/null'], { env, cwd: device.scratch })
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve))
   let screen = ''

@@ -10,7 +10,7 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const QUIET = { onNotice() {} }
-const ALONE: NetworkConfig = { peers: [], discovery: [] }
+const ALONE: NetworkConfig = { peers: [], discovery: [], host: '127.0.0.1' }
 
 async function portOf(drive: Drive): Promise<number> { return (await drive.network!.status())!.port }
 

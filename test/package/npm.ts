@@ -24,7 +24,10 @@ test(
       [],
     )
 
-    const options = { cwd: dir, env: { PATH: process.env.PATH, HOME: dir, DFS_DISCOVERY: 'none' } }
+    const options = {
+      cwd: dir,
+      env: { PATH: process.env.PATH, HOME: dir, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' },
+    }
     const dfs = (...args: string[]): Promise<string> => must(join(dir, 'bin/dfs'), args, options)
     await dfs('create')
     await dfs('put', join(REPOSITORY, 'LICENSE'), '/')

@@ -137,7 +137,10 @@ test('an ordinary user gets events, and can unmount or kill the daemon in the mi
   chmodSync(scratch, 0o755)
   mkdirSync(home)
   chownSync(home, NOBODY, NOBODY)
-  const options = { cwd: '/', env: { PATH: process.env.PATH, DFS_STORE: store, DFS_DISCOVERY: 'none', HOME: home } }
+  const options = {
+    cwd: '/',
+    env: { PATH: process.env.PATH, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1', HOME: home },
+  }
   const asUser = (...command: string[]): Promise<string> => must(prefix[0], [...prefix.slice(1), ...command], options)
   t.teardown(() => run(prefix[0], [...prefix.slice(1), process.execPath, DFS, 'stop', '--lazy'], options), {
     force: true,

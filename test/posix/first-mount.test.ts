@@ -54,7 +54,7 @@ test('root in a container without CAP_SYS_ADMIN gets no drive', { skip: !isRoot 
   need('setpriv')
   const cli = makeCli(t)
   const command = [process.execPath, DFS, '--store', cli.store, 'mount', join(cli.dir, 'drive')]
-  const env = { PATH: process.env.PATH, DFS_DISCOVERY: 'none' }
+  const env = { PATH: process.env.PATH, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' }
   const { stderr } = await run('setpriv', ['--bounding-set=-sys_admin', '--inh-caps=-sys_admin', ...command], { env })
   t.ok(stderr.includes('CAP_SYS_ADMIN'), stderr)
   t.absent(existsSync(cli.store))

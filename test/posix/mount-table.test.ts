@@ -127,7 +127,7 @@ test('a command in other mounts than the daemon does not say that all is well', 
   const { dir, mnt, store, client } = await start(t)
   const other = join(dir, 'other')
   const said = await run('unshare', keepingOnly(mnt, process.execPath, DFS, 'mount', other), {
-    env: { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none' },
+    env: { PATH: process.env.PATH, HOME: dir, DFS_STORE: store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' },
   })
   t.is(said.code, 1)
   t.ok(/namespace/.test(said.stderr), said.stderr)

@@ -51,7 +51,7 @@ async function unread(
   need('python3')
   const child: ChildProcess = spawn('python3', ['-c', SCRIPT, kind, state, process.execPath, DFS, ...args], {
     cwd: cli.dir,
-    env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' },
+    env: { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))

@@ -41,7 +41,7 @@ test('a daemon goes on without its program, and says when another is installed',
   mkdirSync(second)
   const dfs = (from: string, ...args: string[]) =>
     run(process.execPath, [join(from, 'dist/bin/dfs.js'), '--store', mount.store!, ...args], {
-      env: { ...process.env, DFS_DISCOVERY: 'none' },
+      env: { ...process.env, DFS_DISCOVERY: 'none', NODE_HOST: '127.0.0.1' },
       timeoutMs: 60_000,
     })
   const ok = async (from: string, ...args: string[]) => {

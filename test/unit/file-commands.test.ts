@@ -41,7 +41,13 @@ test('on a terminal put ends with the command that gets the files back', LONG, a
   const names = ['plain.txt', "it's $(touch x)", 'a\u001b[31m\nb']
   for (const name of names) writeFileSync(join(cli.dir, name), name)
   mkdirSync(join(cli.dir, 'folder'))
-  const env = { PATH: process.env.PATH, HOME: cli.dir, DFS_STORE: cli.store, DFS_DISCOVERY: 'none' }
+  const env = {
+    PATH: process.env.PATH,
+    HOME: cli.dir,
+    DFS_STORE: cli.store,
+    DFS_DISCOVERY: 'none',
+    NODE_HOST: '127.0.0.1',
+  }
   const onTerminal = async (...args: string[]): Promise<string> =>
     withoutProgress(
       await must(
