@@ -54,6 +54,25 @@ test('a thumbnail is scaled, rotated by EXIF, and follows the content of its fil
   t.alike(node.faults, [])
 })
 
+test('unusual JPEG files that browsers show get a thumbnail too', async (t) => {
+  const node = await httpNode(t)
+  const good = await redAndBlue()
+  // Panoramas from some phones have invalid scan parameters, or lack the end marker.
+  const oddScan = Buffer.from(good)
+  const scanAt = oddScan.indexOf(Buffer.of(0xff, 0xda))
+  oddScan[scanAt + oddScan.readUInt16BE(scanAt + 2)] = 0
+  const files = {
+    'scan.jpg': oddScan,
+    'unended.jpg': good.subarray(0, -2),
+    'motion.jpg': Buffer.concat([good, Buffer.alloc(5000, 'video')]),
+    'print.jpg': await sharp(good).withIccProfile('cmyk').toColourspace('cmyk').jpeg().toBuffer(),
+  }
+  for (const [name, content] of Object.entries(files)) {
+    await writeFile(node.drive, `/${name}`, content)
+    t.is(await shown(node, `/files/${name}`), 'webp 800x400 red blue blue', name)
+  }
+})
+
 test('a previous version has its own thumbnail', async (t) => {
   const node = await httpNode(t)
   await node.drive.setConfig('retention', '30d')
@@ -130,6 +149,12 @@ test('videos and HEIC photos get a picture from their converters', async (t) => 
     await writeFile(node.drive, `/${name}`, readFileSync(join(cwd, name)))
     t.is(await shown(node, `/files/${name}`), 'webp 256x128 red blue blue', name)
   }
+  // Phones store an upright video sideways, with a rotation matrix in its track header (ISO 14496-12, 8.3.2).
+  const upright = readFileSync(join(cwd, 'film.mp4'))
+  const matrixAt = upright.indexOf('tkhd') + 44
+  for (const [i, value] of [0, 1, 0, -1, 0].entries()) upright.writeInt32BE(value << 16, matrixAt + 4 * i)
+  await writeFile(node.drive, '/upright.mp4', upright)
+  t.is(await shown(node, '/files/upright.mp4'), 'webp 128x256 red red blue')
   await writeFile(node.drive, '/list.mp4', `ffconcat version 1.0\nfile '${join(cwd, 'film.mp4')}'\n`)
   t.ok((await shown(node, '/files/list.mp4')).startsWith('404'), 'a playlist is not followed')
   const scratches = renderers().map((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').at(-2)!)

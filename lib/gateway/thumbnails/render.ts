@@ -11,6 +11,8 @@ const LARGE_PX = 2048
 /** Enough for the 200 megapixels of some phones. */
 const MAX_PIXELS = 210e6
 const MAX_FRAME_BYTES = 64 << 20
+const JPEG_START = Buffer.of(0xff, 0xd8)
+const JPEG_END = Buffer.of(0xff, 0xd9)
 const TMPFS_MAGIC = 0x01021994
 /** All other decoders of libvips, such as the one for SVG, are turned off. */
 const LOADERS = ['Jpeg', 'Png', 'Webp', 'Nsgif', 'Tiff', 'Heif'].map((name) => `VipsForeignLoad${name}Buffer`)
@@ -24,7 +26,7 @@ export async function render(job: Job, scratch: string): Promise<Buffer> {
   const image = await (loading ??= loadSharp())
   switch (job.kind) {
     case 'image':
-      return scale(image(job.head).autoOrient(), job.size)
+      return scale(image(withEndMarker(job.head)).autoOrient(), job.size)
     case 'header':
       return scale(image(await embeddedIn(job.head, image)).autoOrient(), job.size)
     case 'heic':
@@ -45,6 +47,12 @@ async function loadSharp(): Promise<Open> {
   sharp.unblock({ operation: LOADERS })
   // Many real photos cause warnings, and browsers show them anyway.
   return (bytes) => sharp(bytes, { limitInputPixels: MAX_PIXELS, failOn: 'error' })
+}
+
+/** Some phones omit the end marker of a JPEG panorama, and libvips would reject the file as truncated. */
+function withEndMarker(bytes: Buffer): Buffer {
+  const isUnended = JPEG_START.equals(bytes.subarray(0, 2)) && !JPEG_END.equals(bytes.subarray(-2))
+  return isUnended ? Buffer.concat([bytes, JPEG_END]) : bytes
 }
 
 /** The result has no metadata, so it does not reveal where a photo was taken. */
