@@ -25,6 +25,9 @@ import { Viewer } from './viewer.js'
 
 const Details = lazy(async () => (await import('./views.js')).Details)
 
+/** Interval between updates of the marks on shared files. Links also expire, and are created elsewhere. */
+const LINKS_MS = 30_000
+
 /** The open dialog or menu. */
 type Asking =
   | { what: 'folder' | 'time' }
@@ -60,7 +63,7 @@ function Folder({
   const title = nameOf(place) || session.drive || 'All files'
   const folder = useRoutedFolder(place, { withPlaces: !isAllHere, atMs, isLive: isPresent })
   const deleted = useDeleted(place, folder, isPresent)
-  const links = useLoaded<Share[]>(isPresent ? addressOf('/shares') : undefined)
+  const links = useLoaded<Share[]>(isPresent ? addressOf('/shares') : undefined, { everyMs: LINKS_MS })
   const [showsDeleted, setShowsDeleted] = useState(false)
   const [isGrid, setGrid] = useState(localStorage.getItem('view') === 'grid')
   const [words, setWords] = useState('')

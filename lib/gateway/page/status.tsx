@@ -64,13 +64,13 @@ export function StatusView({ status, session }: { status: Status | undefined; se
   )
 }
 
-function Statement({ finding: { text, advice } }: { finding: Finding }): JSX.Element {
+function Statement({ finding: { code, text, advice } }: { finding: Finding }): JSX.Element {
   return (
     <span>
       {text}
       {advice && (
         <small class="advice">
-          <WithCommands text={advice} />
+          {code === 'conflicts' ? <a href="#conflicts">Review the conflicts</a> : <WithCommands text={advice} />}
         </small>
       )}
     </span>

@@ -39,6 +39,7 @@ export interface Peer {
 }
 export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
+  code?: string
   title: string
   text: string
   /** Commands are in backticks. */
