@@ -259,12 +259,15 @@ test('who comes back with the same lie again and again is not listened to for ev
   const notices = () => a.log.split('\n').filter((l) => l.includes('disconnected the device again:')).length
   liar.raw(garbage())
   await until('cut off', () => notices() === 1)
-  // It tries again at once, and again, and is not listened to.
-  await liar.until('is cut off again', () => liar.cuts > 2)
-  t.is(notices(), 1)
-  await liar.until('is let in again', () => {
+  // A banned peer is cut off without a notice. If it redials too late for one ban, its next lie earns it a longer one.
+  await until('it is refused unheard', () => {
     liar.raw(garbage())
-    return notices() > 1
+    return liar.cuts > notices()
+  })
+  const heard = notices()
+  await until('it is let in again', () => {
+    liar.raw(garbage())
+    return notices() > heard
   })
   await works(t, a, b, a.pid, 'a liar that comes back')
 })
