@@ -59,6 +59,11 @@ const ON_DISK = [
 /** Files that watch threads start or end. The processes of all others keep threads for the next drive. */
 const NEW_THREADS = within('network', 'change link')
 
+/** Files that drop the caches of the whole machine, which other tests observe. Nothing runs beside them. */
+const ALONE = ['posix/fsrand', 'posix/local-folders', 'order/mounts']
+/** A load that leaves no room for another file, however many processors there are. */
+const FULL_LOAD = 1e6
+
 /** The slowest files, slowest first. Each has its own process and starts early, so that it does not delay the end. */
 const SLOWEST = [
   ...within('sim', 'devices race newcomers copies many'),
@@ -86,14 +91,16 @@ export interface Batch {
 /** The files that `isWanted` accepts, in batches, in the order in which they should start. */
 export function batches(isWanted: (file: string, isQuick: boolean) => boolean): Batch[] {
   const all: Batch[] = []
-  for (const [name, { load, limitMinutes, ...suite }] of Object.entries(SUITES)) {
+  for (const [name, { limitMinutes, ...suite }] of Object.entries(SUITES)) {
     const filling = new Map<string, Batch>()
     for (const file of filesOf(name)) {
       const isQuick = suite.isQuick !== OTHER_TIER.has(file)
       if (!isWanted(file, isQuick)) continue
       const isOnDisk = ON_DISK.some((prefix) => file.startsWith(prefix))
       const keepsThreads = !NEW_THREADS.includes(file)
-      const kind = SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
+      const isAlone = ALONE.includes(file)
+      const load = isAlone ? FULL_LOAD : suite.load
+      const kind = isAlone || SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
       let batch = filling.get(kind)
       if (!batch || batch.files.length >= (isQuick ? QUICK_FILES_PER_PROCESS : suite.filesPerProcess)) {
         batch = { files: [], isQuick, isOnDisk, keepsThreads, load, limitMinutes }
