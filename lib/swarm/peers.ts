@@ -165,7 +165,7 @@ export class Peers {
     })
     this.#anew = new AnewWatch({
       drive, notice, peers: this.#peers, stuck: () => [...this.#stuck(), ...this.#unmergeable()], holds: (peer, log, seq) => this.#sync.holds(peer, log, seq), lags: (peer) => this.#sync.lags(peer),
-      noteShared: () => this.#noteShared(),
+      incomparable: (isBelieved) => this.#sync.incomparable(isBelieved), noteShared: () => this.#noteShared(),
     })
     this.#forks = new ForkWatch({
       drive, notice, find: (name) => this.#logs.find(name), ours: () => this.#lost.renew(), lied: (peer, name, why) => this.#do(this.#sync.lied(this.#now(), peer, name, why)),

@@ -131,3 +131,39 @@ test('names without content survive when a device that was on its own has droppe
   for (const d of [ada, cyd])
     t.alike(d.names(ROOT_INO), [...diaries, 'empty file', 'empty folder', 'kept', 'link', 'renamed'])
 })
+
+for (const isGiverOn of [true, false]) {
+  const giver = isGiverOn ? 'with' : 'without'
+  test(`a newcomer that has no entry of a forked log syncs with its author, ${giver} the other devices`, async (t) => {
+    const { world, wait, ada, bob, cyd } = await threeDevices(t)
+    const backup = ada.disk.copy()
+    for (const name of numbered('original', 5)) put(ada, name)
+    await wait(3 * FINAL_MS)
+    const incarnation = ada.s.replica.log.incarnationId(ada.s.replica.journal.incarnation)
+    ada.crash(0)
+    await wait(FINAL_MS)
+    const dan = world.add('dan')
+    dan.boot()
+    await wait(10_000)
+    const head = dan.s.replica.log.head(dan.s.replica.log.find(incarnation))
+    t.is(head.first, head.seq + 1, 'dan has only the hash of the last entry')
+
+    world.net.partition([['ada'], ['bob', 'cyd', 'dan']])
+    ada.putBack(backup)
+    ada.boot()
+    await wait(3000)
+    for (const name of numbered('restored', 20)) put(ada, name)
+    world.net.partition([
+      ['ada', 'dan'],
+      ['bob', 'cyd'],
+    ])
+    await wait(5000)
+    if (isGiverOn) world.net.heal()
+    await wait(2 * FINAL_MS)
+    const expected = ['edited', 'kept', 'removed', ...numbered('original', 5), ...numbered('restored', 20)].sort()
+    for (const d of [ada, dan]) t.alike(d.names(ROOT_INO), expected, `${d.name} has both histories`)
+    world.net.heal()
+    await wait(2 * FINAL_MS)
+    for (const d of [bob, cyd, dan]) t.alike(dump(d), dump(ada))
+  })
+}

@@ -127,6 +127,21 @@ export class Claims {
     return stuck
   }
 
+  /**
+   * The logs of which a believed peer has another history, but no entry, because it began with a snapshot. The two
+   * devices cannot compare entries, so the one that still has entries yields.
+   */
+  incomparable(isBelieved: (peer: Peer) => boolean): { log: LogName; peer: Peer }[] {
+    return [...this.#peers].flatMap(([peer, { apart }]) =>
+      [...apart].flatMap((key) => {
+        const log = this.byKey(key)
+        const claim = log?.claims.get(peer)
+        const yields = log && claim && claim.first > claim.seq && log.first <= log.durable && isBelieved(peer)
+        return yields ? { log: log.name, peer } : []
+      }),
+    )
+  }
+
   /** Whether a peer lacks entries that this device and another peer have. */
   lags(peer: Peer): boolean {
     for (const log of this.#logs.values()) {

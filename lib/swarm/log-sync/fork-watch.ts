@@ -66,7 +66,9 @@ export class ForkWatch {
     let ours = inc < 0 ? undefined : held.stored(inc, seq, 1)[0]?.signed
     // The peer has dropped the entry that differs. Its next one names another hash than that of ours.
     if (!ours && inc >= 0 && headers.length === 1 && held.head(inc).seq === seq - 1) ours = held.stored(inc, --seq, 1)[0]?.signed
-    const two = headers.length > 1 ? headers : ours ? [ours, headers[0]!] : []
+    // A device that began with a snapshot may have only the hash of a log's last entry. The lack of proof is not the peer's fault.
+    if (!ours && headers.length === 1) return
+    const two = headers.length > 1 ? headers : [ours!, headers[0]!]
     const isSigned = (signed: Buffer, by: Buffer) => held.isSignedBy(signed, by)
     const pair = [two, two.slice().reverse()].find(([one, other]) => one && other && isForkProof(log, one, other, isSigned))
     if (!pair) return this.#p.lied(peer, log, 'it reported a forked log without valid proof')

@@ -274,6 +274,9 @@ export class LogSync {
   /** As Claims.stuck. */
   stuck(isBelieved: (peer: Peer) => boolean): { log: LogName; seq: number }[] { return this.#intake.claims.stuck(isBelieved) }
 
+  /** See Claims.incomparable. */
+  incomparable(isBelieved: (peer: Peer) => boolean): { log: LogName; peer: Peer }[] { return this.#intake.claims.incomparable(isBelieved) }
+
   /** A link has room again. */
   drained(nowMs: number, peer: Peer): SyncEffect[] {
     this.#intake.nowMs = nowMs

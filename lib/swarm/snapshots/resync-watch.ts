@@ -22,6 +22,8 @@ export interface AnewWatchParts {
   peers: ReadonlyMap<Peer, { link: Link; hello: Hello; certificate: Certificate | undefined }>
   /** Logs of which nobody who may write has what comes next. */
   stuck(): { log: LogName; seq: number }[]
+  /** Logs of which a believed peer has another history, and no entry to show for it. */
+  incomparable(isBelieved: (peer: Peer) => boolean): { log: LogName; peer: Peer }[]
   /** Whether a peer holds a log up to an entry. */
   holds(peer: Peer, log: LogName, seq: number): boolean
   /** Whether a peer lacks entries that this device and other peers have. */
@@ -43,6 +45,8 @@ export class AnewWatch {
   #isEnded = false
   /** Devices to which this one gives way, and the logs of which they have another history. */
   readonly #others = new Map<Peer, LogName>()
+  /** The peers whose history cannot be compared with ours, and since when. */
+  #incomparable = new Map<Peer, number>()
   /** Only theirs is taken. */
   #givesWay = false
   /** This device has entries of a removed device that do not count. Only a peer without any can give metadata. */
@@ -106,6 +110,7 @@ export class AnewWatch {
   }
 
   tick(): void {
+    this.#yieldToIncomparable()
     if (this.#taking) {
       for (const peer of this.#p.peers.keys()) this.up(peer)
       return
@@ -124,6 +129,18 @@ export class AnewWatch {
     this.#hasRejected = this.#mustDropRejected()
     for (const peer of this.#p.peers.keys()) this.up(peer)
     this.#p.drive.beginResync!(this.#taking, (text) => this.#p.notice(text))
+  }
+
+  /** Nothing proves such a peer's history, so this device first waits for one that has the entries. */
+  #yieldToIncomparable(): void {
+    const { drive } = this.#p
+    // A shared log cannot be reapplied.
+    const found = drive.follower ? [] : this.#p.incomparable((peer) => this.isWriter(peer))
+    const nowMs = drive.timers.nowMs()
+    this.#incomparable = new Map(found.map(({ peer }) => [peer, this.#incomparable.get(peer) ?? nowMs]))
+    for (const { peer, log } of found) {
+      if (nowMs - this.#incomparable.get(peer)! >= STUCK_MS && (this.#taking || drive.mayBeginResync)) this.parted(peer, log)
+    }
   }
 
   /** Whose metadata is taken in place of ours. What was kept from before does not say that this device begins anew. */
