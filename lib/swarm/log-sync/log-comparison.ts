@@ -96,8 +96,8 @@ export class LogComparison {
   /** Handles an entry `next` from the peer that does not chain onto our entry `seq`. */
   parted(peer: Peer, log: LogGaps, seq: number, next: SignedEntry): void {
     if (!this.#claims.peers.has(peer)) return
-    if (seq === 0) return this.lied.emit(peer, log.name, 'it sent an invalid log entry (number 1)')
     if (this.#hashOf(log.name, seq + 1)) this.look(peer, log, seq + 1, next)
+    else if (seq === 0) this.lied.emit(peer, log.name, 'it sent an invalid log entry (number 1)')
     else this.#differs(peer, log, seq)
   }
 
