@@ -11,9 +11,11 @@ import { appendFile, mkdir, open, rename, writeFile } from 'node:fs/promises'
 import { once } from 'node:events'
 import { closeMembers, shaOf } from '../helpers/member.js'
 import { closeNetworks } from '../helpers/namespaces.js'
+import { need } from '../helpers/programs.js'
 import { compile } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
+import { Watching } from '../helpers/watching.js'
 import { playTrio, Trio } from './trio.js'
 
 const LONG = { timeout: 400_000 }
@@ -34,6 +36,7 @@ async function pair(t: Assert, joinArgs: string[] = []): Promise<Trio> {
 }
 
 test('what is open on one device shows what another does', LONG, async (t) => {
+  need('inotifywait')
   const trio = await pair(t)
   const [a, b] = [trio.member('a'), trio.member('b')]
 
@@ -63,6 +66,7 @@ test('what is open on one device shows what another does', LONG, async (t) => {
   await until('a missing name is there', () => existsSync(b.at('new')))
 
   // Somebody works in a directory that is renamed elsewhere.
+  const events = await Watching.inotify(t, [b.at('')])
   await mkdir(a.at('one/deep'), { recursive: true })
   await writeFile(a.at('one/deep/file'), 'in it')
   await until('the directory is on b', () => existsSync(b.at('one/deep/file')) && readFileSync(b.at('one/deep/file'), 'utf8') === 'in it')
@@ -71,6 +75,9 @@ test('what is open on one device shows what another does', LONG, async (t) => {
   let said = ''
   worker.stdout.setEncoding('utf8').on('data', (part: string) => { said += part })
   const asked = async (what: string) => {
+    // While the event for a rename is being raised, getcwd can return the former path (docs/reference/events.md).
+    await mkdir(a.at(what))
+    await events.before(what)
     const before = said.length
     worker.stdin.write('go\n')
     await until(what, () => said.slice(before).includes('\n'))
