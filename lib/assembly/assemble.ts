@@ -30,8 +30,6 @@ export function start(parts: Parts): void {
   recover(parts)
   tiering.start(replaced !== undefined)
   startMetadata(parts)
-  // An index that was filled from a snapshot has not counted the references of its automatic history yet.
-  parts.replica.history.isOn()
   placement.start()
   former.start()
   order.start()

@@ -71,4 +71,6 @@ export function startMetadata(parts: Disk & Metadata): void {
   parts.membership.reconcile()
   finishResync({ ...parts, former: platform.formerIndex(db) })
   features.start()
+  // An index that was filled from a snapshot has not counted the references of its automatic history yet.
+  replica.history.isOn()
 }

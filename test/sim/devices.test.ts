@@ -41,6 +41,11 @@ for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it pa
   })
 }
 
+test('a device that is restored from a storage device does not wait for the chunks of the automatic history', async (t) => {
+  t.timeout(60_000)
+  t.is((await run(6, { hasAutoHistory: true })).counts['restored from a keeper'], 1)
+})
+
 test('a seed replays exactly', async (t) => {
   t.timeout(60_000)
   for (const seed of IS_LONG ? [3, 38, 107] : [3]) t.is((await run(seed)).digest, (await run(seed)).digest)
