@@ -16,6 +16,7 @@ import type { Database } from '../store/index/database.js'
 import { S_IFMT, type Inode } from '../tree/inode.js'
 import { Rows } from '../tree/rows.js'
 import { Tree, type TreeSealer } from '../tree/tree.js'
+import { sharedPrefix, type SharedPrefix } from './shared-prefix.js'
 
 /** A log whose history differs on other devices. After entry `seq`, its numbers mean something else there. */
 interface Split {
@@ -35,6 +36,11 @@ export class FormerIndex {
   readonly recovered: readonly Recovered[]
   /** By incarnation, as numbered in the former index. */
   readonly splits = new Map<number, Split>()
+  /**
+   * Logs of other devices that show no sign of a fork, but are only proven to be shared in part. Their later changes
+   * are not reapplied, and this device's changes do not replace them.
+   */
+  readonly #unproven = new Map<number, SharedPrefix>()
   readonly #replica: Replica
   /** This device, and those whose store it has taken over. */
   readonly #own: Buffer[]
@@ -89,33 +95,72 @@ export class FormerIndex {
     const end = Math.min(last, this.#replica.log.head(known).seq)
     const { same, differs } = lastCommon({ log: this.log, inc }, { log: this.#replica.log, inc: known })
     if (same === end) return
+    const isParted = this.#forks.partedAt(this.log.incarnationId(inc)) !== undefined
+    const isSuspected = isParted || differs !== undefined || this.isOwn(inc)
+    // The copies agree up to the last hash that has not been thinned out.
+    if (same > 0 && !isSuspected) return
     // Without the entry where the histories part, any number of this log may mean something else.
     if (differs !== undefined && (differs < first || (same > 0 && same < first - 1)))
       return void this.splits.set(inc, { seq: first - 1, firstOp: 1, isCreated: () => true, isExact: false })
     const isExact = differs === same + 1
     // An entry of ours that may be shared is reapplied, because a needless copy is better than a lost change.
-    const shared =
-      isExact || (same > 0 && (differs !== undefined || this.isOwn(inc))) ? same : this.#guess(inc, differs)
-    const seq = Math.max(first - 1, shared)
-    if (seq >= end) return
+    const isBounded = isExact || (same > 0 && (differs !== undefined || this.isOwn(inc)))
+    const shared = isBounded ? same : this.#notedAsShared(inc, differs)
+    if (shared === undefined) this.#compareFiles(inc, known, isSuspected)
+    else if (shared < end) this.#splitAfter(inc, Math.max(first - 1, shared), isExact)
+  }
+
+  /** The last shared entry of a log, if this device learned it from its peers and still has the entries after it. */
+  #notedAsShared(inc: number, differs = Infinity): number | undefined {
+    const id = this.log.incarnationId(inc)
+    const parted = this.#forks.partedAt(id)
+    // A third device may have confirmed entries that the sender of the snapshot does not have.
+    if (parted === undefined && (!this.isOwn(inc) || this.#countDevices() > 2)) return undefined
+    const shared = parted === undefined ? this.#forks.sharedUpTo(id) : parted - 1
+    return shared >= this.log.head(inc).first - 1 && shared < differs ? shared : undefined
+  }
+
+  #countDevices(): number {
+    const keysIn = ({ sql }: Database): unknown[] => sql.prepare('SELECT hex(key) FROM device').pluck().all()
+    return new Set([this.db, this.#replica.db].flatMap(keysIn)).size
+  }
+
+  /** Handles a log whose entries cannot be compared. `known` is its incarnation in the new index. */
+  #compareFiles(inc: number, known: number, isSuspected: boolean): void {
+    const { db, tree } = this.#replica
+    const [old, now] = [
+      { db: this.db, tree: this.tree, inc },
+      { db, tree, inc: known },
+    ]
+    const prefix = sharedPrefix(old, now, (was, is) => this.isEqual(was, is), isSuspected)
+    if (!isSuspected && !prefix.isContradicted) return void this.#unproven.set(inc, prefix)
+    const { first, seq: last } = this.log.head(inc)
+    let seq = last
+    while (seq >= first && this.#firstOpOf(inc, seq) > prefix.lastOp) seq--
+    if (seq >= first) return this.#splitAfter(inc, seq, false)
+    const isCreated = (ino: number): boolean => ino % INO_HIGH > prefix.lastIno
+    this.splits.set(inc, { seq, firstOp: prefix.lastOp + 1, isCreated, isExact: false })
+  }
+
+  /** The former log must have all entries after `seq`. */
+  #splitAfter(inc: number, seq: number, isExact: boolean): void {
+    const last = this.log.head(inc).seq
+    if (seq === last) return
     const inos = new Set<number>()
     for (let s = seq + 1; s <= last; s++) {
       for (const op of this.log.ops(inc, s)) if (op.type === 'create') inos.add(op.ino)
     }
-    const { firstOp } = headerIn(this.log.stored(inc, seq + 1, 1)[0].signed)
-    this.splits.set(inc, { seq, firstOp, isCreated: (ino) => inos.has(ino), isExact })
+    this.splits.set(inc, { seq, firstOp: this.#firstOpOf(inc, seq + 1), isCreated: (ino) => inos.has(ino), isExact })
   }
 
-  /**
-   * The last shared entry of a log whose hashes do not show it, because an older version of dfs dropped them. This is
-   * the entry before a fork that was found earlier, or the last entry of our own log that others were known to have.
-   */
-  #guess(inc: number, differs = Infinity): number {
-    const id = this.log.incarnationId(inc)
-    const parted = this.#forks.partedAt(id)
-    if (parted !== undefined) return Math.min(parted, differs) - 1
-    const confirmed = this.isOwn(inc) ? Math.min(this.#forks.sharedUpTo(id), this.#forks.limitOf(id)) : Infinity
-    return differs <= confirmed && differs < Infinity ? 0 : confirmed
+  #firstOpOf(inc: number, seq: number): number {
+    return headerIn(this.log.stored(inc, seq, 1)[0].signed).firstOp
+  }
+
+  /** The id of the oldest op that a former log still has. All of its lower ids belong to dropped entries. */
+  firstKeptOp(inc: number): number {
+    const { first, seq } = this.log.head(inc)
+    return inc * INO_HIGH + (first <= seq ? this.#firstOpOf(inc, first) : INO_HIGH)
   }
 
   /** Whether an incarnation of the former index belongs to this device. */
@@ -132,7 +177,9 @@ export class FormerIndex {
 
   /** The inode of the new index for a former inode number, if it still has a name. */
   now(ino: number): Inode | undefined {
-    const n = this.splits.get(Math.floor(ino / INO_HIGH))?.isCreated(ino) ? undefined : this.number(ino)
+    const inc = Math.floor(ino / INO_HIGH)
+    const isUnproven = ino % INO_HIGH > (this.#unproven.get(inc)?.lastIno ?? Infinity)
+    const n = isUnproven || this.splits.get(inc)?.isCreated(ino) ? undefined : this.number(ino)
     const inode = n === undefined ? undefined : this.#replica.tree.get(n)
     return inode && inode.nlink > 0 ? inode : undefined
   }
@@ -152,6 +199,7 @@ export class FormerIndex {
     const before = this.log.find(this.#replica.log.incarnationId(inc))
     return (
       before >= 0 &&
+      op % INO_HIGH <= (this.#unproven.get(before)?.lastOp ?? Infinity) &&
       op % INO_HIGH < Math.min(this.#bounds.get(before) ?? 0, this.splits.get(before)?.firstOp ?? Infinity)
     )
   }

@@ -240,7 +240,7 @@ class Rebase {
     const { fields, xattrs, base, appended, isAppended } = this.#changes.touched.get(ino)!
     if (was.isFile && now.isFile && this.#changes.isChangedHere(was) && !this.#old.isEqual(was, now)) {
       // The version of a file does not tell all that was appended to it.
-      const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && !(now.flags & WAS_APPENDED_TO)
+      const extends_ = base !== undefined && this.#old.isThere(base) && this.#old.number(base) === now.version && this.#old.wasSeen(now.version) && !(now.flags & WAS_APPENDED_TO)
       const isOnlyAppended = this.#mayAppend && isAppended && appended.length > 0 && !this.#changes.others.has(ino)
       if (isOnlyAppended && this.#append(appended, was, now)) { /* the lines are in the file of the others */ } else if (extends_ || Math.floor(now.version / INO_HIGH) === this.#m.journal.incarnation) this.#write(was, now.ino)
       else this.#make(was, place?.parent ?? ROOT_INO, place?.name ?? Buffer.from('recovered'))

@@ -22,7 +22,7 @@ interface Touched {
   base: number | undefined
   /** This device's appends to it. */
   appended: Append[]
-  /** This device did not change its content in any other way. */
+  /** These appends are all that this device has done to its content. */
   isAppended: boolean
 }
 
@@ -119,9 +119,8 @@ export class UnsharedChanges {
    * like their content. Their removals and changes of attributes leave no trace, and are not reapplied.
    */
   #gatherDroppedNames(inc: number): void {
-    const [kept] = this.#old.log.stored(inc, this.#old.log.head(inc).first, 1)
-    const firstKept = inc * INO_HIGH + (kept ? headerIn(kept.signed).firstOp : INO_HIGH)
-    if (kept && this.#old.isThere(firstKept - 1)) return
+    const firstKept = this.#old.firstKeptOp(inc)
+    if (this.#old.isThere(firstKept - 1)) return
     const names = this.#old.db.sql
       .prepare('SELECT ino, abs(op) FROM dentry WHERE abs(op) >= ? AND abs(op) < ?')
       .raw(true)
@@ -131,6 +130,11 @@ export class UnsharedChanges {
       touched.isNamed = true
       touched.isCreated ||= !this.#old.now(ino)
     }
+  }
+
+  /** Whether the other devices lack an op whose entry has been dropped, so that only the former tree has its result. */
+  #isOnlyInTree(op: number): boolean {
+    return !this.#old.isThere(op) && op < this.#old.firstKeptOp(Math.floor(op / INO_HIGH))
   }
 
   /**
@@ -206,6 +210,7 @@ export class UnsharedChanges {
         return
       case 'content': {
         const t = this.#touch(op.appends ? this.#holderOf(op.ino, id) : op.ino)
+        if (t.base === undefined && this.#isOnlyInTree(op.base)) t.isAppended = false
         t.base ??= op.base
         if (op.appends) t.appended.push({ id, op })
         else t.isAppended = false

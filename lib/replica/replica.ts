@@ -111,8 +111,6 @@ export class Replica {
   #isGivenUp = false
   /** The last entry of our log that another device is known to hold. */
   #sure: { incarnation: Buffer; seq: number } | undefined
-  /** The end of this device's log when the store was opened. */
-  readonly #opened: { incarnation: number; seq: number }
   readonly #settling: Alarm
   readonly settings: Settings
   readonly roster: Roster
@@ -150,7 +148,6 @@ export class Replica {
       db, rows, log: this.log, sealer, clock: p.clock, timers: p.timers, drive: keys.driveId, incarnation: db.getMeta('incarnation') as number,
       room: p.space, context: () => this.engine.ownLog?.context() ?? [], mayBeBehind: () => this.engine.isShared && this.engine.ownLog !== undefined,
     })
-    this.#opened = { incarnation: journal.incarnation, seq: this.log.head(journal.incarnation).seq }
     this.history = new History({ db, chunks: p.chunks, rows, settings, nowMs: () => p.clock.nowMs(), touched: () => journal.touched(), gone })
     this.engine = p.makeEngine({
       tree: this.tree,
@@ -353,9 +350,6 @@ export class Replica {
    * before, in a time that this index does not know of: what is final to them began with another key.
    */
   lostTail(): void {
-    // The longer copy cannot contain what was written since the store was opened, even if a third device has accepted that.
-    const { incarnation, seq } = this.#opened
-    if (incarnation === this.journal.incarnation && this.forks.limit(this.log.incarnationId(incarnation), seq)) this.journal.touched('derived')
     if (this.#p.db.getMeta('shared_seq') !== this.log.head(this.journal.incarnation).seq) return
     this.#p.db.setMeta('predates_sharing', 1)
     this.#predatesSharing = true

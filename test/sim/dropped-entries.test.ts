@@ -3,6 +3,7 @@ import test from 'brittle'
 import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../lib/tree/inode.js'
 import type { SimDevice } from './devices/device.js'
 import { dump } from './devices/dump.js'
+import { withoutHashes } from './devices/without-hashes.js'
 import { World } from './devices/world.js'
 
 /** Entries that a device has received are acknowledged after a minute, and become final soon after that. */
@@ -20,18 +21,32 @@ function put(d: SimDevice, name: string, content = name): void {
   d.s.replica.journal.commit()
 }
 
+function append(d: SimDevice, name: string, line: string): void {
+  const [ino, time] = [d.lookup(ROOT_INO, name), d.clock.now()]
+  const base = d.s.replica.tree.get(ino)!.version
+  const parts = { chunks: [d.chunk(line)], pieces: [{ off: 0, len: 100, chunk: 0, coff: 0 }] }
+  d.submit({ type: 'content', appends: true, ino, base, cut: Infinity, size: 100, ...parts, mtime: time, ctime: time })
+  d.s.replica.journal.commit()
+}
+
 function remove(d: SimDevice, name: string): void {
   const ino = d.lookup(ROOT_INO, name)
   d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from(name), ino, dir: false, time: d.clock.now() })
+}
+
+function contentOf(d: SimDevice, name: string): string {
+  const { rows } = d.s.replica.tree
+  return String(rows.allExtents(d.lookup(ROOT_INO, name)).map((e) => rows.chunks.identity(e.chunk)!.h.toString('hex')))
 }
 
 const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
 
 type Test = { teardown(fn: () => void): void }
 
-async function threeDevices(t: Test) {
+async function threeDevices(t: Test, hasHashes = true) {
   const world = new World(1)
   t.teardown(() => world.close())
+  if (!hasHashes) world.onBoot = withoutHashes
   const [ada, bob, cyd] = ['ada', 'bob', 'cyd'].map((name) => world.add(name))
   const wait = (ms: number) => world.run(world.net.nowMs + ms)
   ada.create()
@@ -40,14 +55,14 @@ async function threeDevices(t: Test) {
   await world.run(30_000, () => world.devices.every((d) => d.live))
   await wait(3000)
   ada.s.replica.settings.begin('hashes')
-  for (const name of ['kept', 'edited', 'removed']) put(ada, name)
+  for (const name of ['edited', 'removed', 'kept']) put(ada, name)
   await wait(3000)
   return { world, wait, ada, bob, cyd }
 }
 
 /** Returns three devices. Ada and bob have just been put back to a state that cyd has long left behind. */
-async function restored(t: Test) {
-  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+async function restored(t: Test, hasHashes: boolean) {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t, hasHashes)
   const backups = [ada, bob].map((d) => d.disk.copy())
 
   put(ada, 'edited', 'second version')
@@ -65,44 +80,125 @@ async function restored(t: Test) {
   return { world, wait, ada, bob, cyd }
 }
 
-test('changes after a restore survive a restart, although another restored device has confirmed them', async (t) => {
-  const { world, wait, ada, bob, cyd } = await restored(t)
-  for (const name of numbered('restored', 3)) put(ada, name)
-  await wait(10_000)
-  t.ok(bob.lookup(ROOT_INO, 'restored 2'), 'bob has accepted them')
-  ada.leave()
-  ada.boot()
-  await wait(10_000)
+for (const hasHashes of [true, false]) {
+  const hashes = hasHashes ? 'with hashes' : 'without hashes'
 
-  world.net.heal()
-  await wait(3 * FINAL_MS)
-  const expected = ['edited', 'kept', ...numbered('original', 40), ...numbered('restored', 3)].sort()
-  for (const d of [ada, bob, cyd]) t.alike(d.names(ROOT_INO), expected, `${d.name} has both histories, and no copies`)
-  t.alike(dump(ada), dump(cyd))
-})
+  test(`${hashes}, changes after a restore survive a restart, although another restored device has confirmed them`, async (t) => {
+    const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
+    for (const name of numbered('restored', 3)) put(ada, name)
+    await wait(10_000)
+    t.ok(bob.lookup(ROOT_INO, 'restored 2'), 'bob has accepted them')
+    ada.leave()
+    ada.boot()
+    await wait(10_000)
 
-test('two histories that have set each other aside, and dropped the entry where they part, are merged', async (t) => {
-  const { world, wait, ada, bob, cyd } = await restored(t)
-  // Both sides set the other aside, so their entries become final.
-  for (let day = 0; day < 70; day++) {
-    world.warp(1)
-    if (day < 30) put(ada, `restored ${day}`)
-    for (const d of [bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
-    await wait(1000)
-  }
-  await wait(2 * FINAL_MS)
-  const { log, journal } = ada.s.replica
-  t.ok(log.head(journal.incarnation).first > 15, 'ada has dropped the first entries that she wrote after the restore')
+    world.net.heal()
+    await wait(3 * FINAL_MS)
+    const expected = ['edited', 'kept', ...numbered('original', 40), ...numbered('restored', 3)].sort()
+    for (const d of [ada, bob, cyd]) t.alike(d.names(ROOT_INO), expected, `${d.name} has both histories, and no copies`)
+    t.alike(dump(ada), dump(cyd))
+  })
 
-  world.net.heal()
-  await wait(4 * FINAL_MS)
-  for (const d of [ada, bob, cyd]) {
-    const names = d.names(ROOT_INO)
-    const missing = [...numbered('original', 40), ...numbered('restored', 30)].filter((name) => !names.includes(name))
-    t.alike(missing, [], `${d.name} has both histories`)
-    t.is(names.filter((name) => name.startsWith('kept')).length, 1, 'an unchanged file gets no copy')
-  }
-})
+  test(`${hashes}, two histories that have set each other aside, and dropped the entry where they part, are merged`, async (t) => {
+    const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
+    // Both sides set the other aside, so their entries become final.
+    for (let day = 0; day < 70; day++) {
+      world.warp(1)
+      if (day < 30) put(ada, `restored ${day}`)
+      for (const d of [bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
+      await wait(1000)
+    }
+    await wait(2 * FINAL_MS)
+    const { log, journal } = ada.s.replica
+    t.ok(log.head(journal.incarnation).first > 15, 'ada has dropped the first entries that she wrote after the restore')
+
+    world.net.heal()
+    await wait(4 * FINAL_MS)
+    for (const d of [ada, bob, cyd]) {
+      const names = d.names(ROOT_INO)
+      const missing = [...numbered('original', 40), ...numbered('restored', 30)].filter((name) => !names.includes(name))
+      t.alike(missing, [], `${d.name} has both histories`)
+      t.is(names.filter((name) => name.startsWith('kept')).length, 1, 'an unchanged file gets no copy')
+    }
+  })
+
+  test(`${hashes}, changes to the files of one history leave the files of the other alone`, async (t) => {
+    const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
+    for (const name of numbered('restored', 3)) put(ada, name)
+    await wait(10_000)
+    put(bob, 'restored 0', 'by bob')
+    for (const name of ['restored 1', 'restored 2']) remove(bob, name)
+    const written = contentOf(bob, 'restored 0')
+    const originals = (d: SimDevice) => numbered('original', 40).map((name) => contentOf(d, name))
+    const before = originals(cyd)
+    await wait(10_000)
+
+    world.net.heal()
+    await wait(3 * FINAL_MS)
+    for (const d of [ada, bob, cyd]) {
+      t.alike(originals(d), before)
+      t.is(contentOf(d, 'restored 0'), written)
+    }
+  })
+
+  test(`${hashes}, a restored device keeps all changes of a history that has become the longer one`, async (t) => {
+    const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
+    for (const name of numbered('restored', 60)) put(ada, name)
+    await wait(10_000)
+
+    world.net.heal()
+    await wait(3 * FINAL_MS)
+    const expected = ['edited', 'kept', ...numbered('original', 40), ...numbered('restored', 60)].sort()
+    for (const d of [ada, bob, cyd]) t.alike(d.names(ROOT_INO), expected)
+  })
+
+  test(`${hashes}, a device that was set aside keeps the files that their restored author has lost`, async (t) => {
+    const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
+    cyd.leave()
+    for (let day = 0; day < 70; day++) {
+      world.warp(1)
+      put(ada, `restored ${day}`)
+      await wait(1000)
+    }
+    await wait(2 * FINAL_MS)
+
+    cyd.boot()
+    world.net.heal()
+    await wait(4 * FINAL_MS)
+    const expected = [...numbered('original', 40), ...numbered('restored', 70)]
+    for (const d of [ada, bob, cyd])
+      t.alike(
+        expected.filter((name) => !d.lookup(ROOT_INO, name)),
+        [],
+      )
+  })
+
+  test(`${hashes}, a device that was only away brings back nothing that others have changed`, async (t) => {
+    const { world, wait, ada, cyd } = await threeDevices(t, hasHashes)
+    for (const name of ['newest', 'draft', 'temporary']) put(ada, name)
+    await wait(3000)
+    world.net.partition([['ada', 'bob'], ['cyd']])
+    put(cyd, 'edited', 'by cyd')
+    for (const name of ['removed', 'newest']) remove(cyd, name)
+    const written = contentOf(cyd, 'edited')
+    await wait(10_000)
+    cyd.leave()
+    remove(ada, 'temporary')
+    for (let day = 0; day < 70; day++) {
+      world.warp(1)
+      put(ada, 'draft', `day ${day}`)
+      await wait(1000)
+    }
+    await wait(2 * FINAL_MS)
+
+    cyd.boot()
+    world.net.heal()
+    await wait(2 * FINAL_MS)
+    t.is(world.counts['begun anew'], 1)
+    t.alike(ada.names(ROOT_INO), ['draft', 'edited', 'kept'])
+    t.is(contentOf(ada, 'edited'), written)
+  })
+}
 
 test('names without content survive when a device that was on its own has dropped their entries', async (t) => {
   const { world, wait, ada, bob, cyd } = await threeDevices(t)
@@ -130,6 +226,28 @@ test('names without content survive when a device that was on its own has droppe
   const diaries = ['diary of ada', 'diary of bob', 'diary of cyd']
   for (const d of [ada, cyd])
     t.alike(d.names(ROOT_INO), [...diaries, 'empty file', 'empty folder', 'kept', 'link', 'renamed'])
+})
+
+test('a file keeps its dropped changes, even if the remaining entries only append to it', async (t) => {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  put(cyd, 'edited', 'by cyd')
+  append(cyd, 'kept', 'first line')
+  for (let day = 0; day < 70; day++) {
+    world.warp(1)
+    for (const d of [ada, bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
+    await wait(1000)
+  }
+  await wait(2 * FINAL_MS)
+  const { log, journal } = cyd.s.replica
+  t.ok(log.head(journal.incarnation).first > 15, 'cyd has dropped the entries')
+  for (const name of ['edited', 'kept']) append(cyd, name, 'last line')
+  const written = ['edited', 'kept'].map((name) => contentOf(cyd, name))
+
+  world.net.heal()
+  await wait(2 * FINAL_MS)
+  const contents = ada.names(ROOT_INO).map((name) => contentOf(ada, name))
+  for (const content of written) t.ok(contents.includes(content))
 })
 
 for (const isGiverOn of [true, false]) {

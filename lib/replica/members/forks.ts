@@ -13,7 +13,6 @@ export class Forks {
     db.sql.exec('CREATE TABLE IF NOT EXISTS fork(incarnation BLOB NOT NULL, device BLOB NOT NULL, one BLOB NOT NULL, other BLOB NOT NULL, PRIMARY KEY(incarnation, device)) WITHOUT ROWID')
     db.sql.exec('CREATE TABLE IF NOT EXISTS parted(incarnation BLOB PRIMARY KEY, seq INTEGER NOT NULL) WITHOUT ROWID')
     db.sql.exec('CREATE TABLE IF NOT EXISTS in_common(incarnation BLOB PRIMARY KEY, seq INTEGER NOT NULL) WITHOUT ROWID')
-    db.sql.exec('CREATE TABLE IF NOT EXISTS common_limit(incarnation BLOB PRIMARY KEY, seq INTEGER NOT NULL) WITHOUT ROWID')
     for (const proof of db.sql.prepare('SELECT incarnation, device, one, other FROM fork').all() as ForkProof[]) this.#known.set(keyOf(proof), proof)
   }
 
@@ -42,16 +41,6 @@ export class Forks {
   /** Notes that peers have the same log up to entry `seq`. Within the open transaction. */
   share(incarnation: Buffer, seq: number): void {
     this.#db.sql.prepare('INSERT INTO in_common VALUES (?,?) ON CONFLICT(incarnation) DO UPDATE SET seq = max(seq, excluded.seq)').run(incarnation, seq)
-  }
-
-  /** Notes that a longer copy of a log shares no entry after `seq`. Returns whether that is new. Within the open transaction. */
-  limit(incarnation: Buffer, seq: number): boolean {
-    return this.#db.sql.prepare('INSERT OR IGNORE INTO common_limit VALUES (?,?)').run(incarnation, seq).changes > 0
-  }
-
-  /** The entry that `limit` has noted. */
-  limitOf(incarnation: Buffer): number {
-    return (this.#db.sql.prepare('SELECT seq FROM common_limit WHERE incarnation = ?').pluck().get(incarnation) as number | undefined) ?? Infinity
   }
 
   /** The last entry that `share` has noted; 0: none. */

@@ -75,7 +75,8 @@ export class ForkWatch {
     if (!isKnown) this.#proven(log, { type: 'forked', ...log, one: pair[0]!, other: pair[1]! })
     if (headers.length > 1 || !ours) return
     // For who does again what was written behind it: others may have dropped their entries by then.
-    replica.forks.part(log.incarnation, seq)
+    // If the previous hashes differ too, the histories part at an earlier entry that one side has dropped.
+    if (headerIn(ours).previous.equals(headerIn(headers[0]!).previous)) replica.forks.part(log.incarnation, seq)
     this.#p.drive.journal.touched('derived')
     const parting: Parting = { log, seq, ours, theirs: headers[0]!, ourFirst: held.head(inc).first, theirFirst: first, weStore: this.#p.drive.kept !== undefined, theyStore }
     this.#p.parted(peer, log, seq, givesWay(parting, device.publicKey, Buffer.from(peer, 'hex')))

@@ -7,6 +7,7 @@
 import type { SimDevice } from './device.js'
 import { Programs } from './programs.js'
 import { cut, settle, type Options, type Result } from './scenario.js'
+import { withoutHashes } from './without-hashes.js'
 import { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan']
@@ -53,7 +54,8 @@ export async function runCopies(seed: number, options: Options = {}): Promise<Re
   world.isCrowded = options.isCrowded ?? false
   // Logs are long compared with what is done in so short a time.
   world.keepLogBytes = 1 << 20
-  world.onBoot = options.sabotage ?? (() => {})
+  // Odd seeds run as a drive with an older member does.
+  world.onBoot = options.sabotage ?? (seed % 2 === 1 ? withoutHashes : () => {})
   try {
     return await copies(world)
   } finally {
@@ -75,8 +77,6 @@ async function copies(world: World): Promise<Result> {
     if (world.chance(0.8)) world.net.connectAll()
   })
   await world.run(20_000, () => world.devices.every((d) => d.live))
-  // These devices lack the part that begins features. Odd seeds run as a drive with an older member does.
-  if (world.seed % 2 === 0) world.devices[0].s.replica.settings.begin('hashes')
   const happens = new Copies(world, clones)
   const copying = world.between(8, 60)
   const crashes = world.chance(0.5) ? world.between(30, 300) : Infinity
