@@ -274,6 +274,7 @@ export class Roster {
     const isKnown = this.#incarnationsOf(device).some(
       (i) => i !== inc && this.#p.log.head(i).seq > 0 && !this.#p.fencing.isEnded(i),
     )
-    return device.equals(this.#p.device.publicKey) || this.#p.admission.isTaken(inc, device, context, isKnown)
+    // A former log of this device needs nobody to vouch for it, but it too must have seen what is final here.
+    return this.#p.admission.isTaken(inc, device, context, isKnown || device.equals(this.#p.device.publicKey))
   }
 }
