@@ -143,7 +143,11 @@ export class Inbox {
         then = 'later'
         break
       }
-      for (const [i] of context) if (log.head(i).seq === 0) replica.admission.name(i)
+      for (const [i, seen] of context) {
+        const has = log.head(i).seq
+        if (has === 0) replica.admission.name(i)
+        else if (seen > has && !log.deviceOf(i).equals(name.device)) replica.admission.buildOn(i, seen)
+      }
       this.#raise(inc, context)
       good.push({
         name, stored: entries[i]!,

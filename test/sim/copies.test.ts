@@ -9,7 +9,8 @@ test('devices that are put back to older states, or run twice, have one tree in 
   const counts: Record<string, number> = {}
   // In 28 a device did not hear that another had its lost entries back, and refused what that wrote from then on.
   // In 19 a device that has resynced is offered a former log of its own, which has not seen what is final by now.
-  for (const seed of IS_LONG ? [1, 2, 3, 4, 5, 6, 19, 28] : [1, 2, 19, 28]) {
+  // In 138 one device builds on entries in the middle of a log that the others cannot merge.
+  for (const seed of IS_LONG ? [1, 2, 3, 4, 5, 6, 19, 28, 138] : [1, 19, 28, 138]) {
     for (const [what, n] of Object.entries((await runCopies(seed)).counts)) counts[what] = (counts[what] ?? 0) + n
   }
   t.ok(

@@ -55,7 +55,10 @@ export class Admission {
   isBeginning = false
   /** Logs that others name. */
   readonly #named = new Set<number>()
-  readonly #refused = new Map<number, { device: Buffer; sinceMs: number }>()
+  /** For each log, the last entry that another device has built on. */
+  readonly #builtOn = new Map<number, number>()
+  /** `after` is the entry before the refused one. */
+  readonly #refused = new Map<number, { device: Buffer; sinceMs: number; after: number }>()
 
   /** Before a transaction is open. */
   constructor(p: AdmissionParts) {
@@ -88,6 +91,9 @@ export class Admission {
   /** A log that is taken names what it had of another. */
   name(inc: number): void { this.#named.add(inc) }
 
+  /** An accepted entry of another device than the log's author has seen the log up to `seq`. */
+  buildOn(inc: number, seq: number): void { this.#builtOn.set(inc, Math.max(seq, this.#builtOn.get(inc) ?? 0)) }
+
   /**
    * Whether a log that goes on here with an entry that had seen `context` is taken. `isKnown`: the device has written before. It has
    * seen what it has stated, unless it was put back to an older state, and nothing more is final without it.
@@ -97,7 +103,7 @@ export class Admission {
     // Whoever vouches: a restored device, for one, still has the welcome from when it joined.
     const isTaken = isVouchedFor && holds(context, this.#p.final())
     if (isTaken) this.#refused.delete(inc)
-    else if (!this.#refused.has(inc)) this.#refused.set(inc, { device, sinceMs: this.#p.nowMs() })
+    else if (!this.#refused.has(inc)) this.#refused.set(inc, { device, sinceMs: this.#p.nowMs(), after: context.get(inc) ?? 0 })
     return isTaken
   }
 
@@ -113,13 +119,16 @@ export class Admission {
     return false
   }
 
-  /** Devices whose log was not taken for so long that nobody will vouch for it. */
-  refused(): Buffer[] {
-    return [...this.#refused].filter(([inc, r]) => !this.#named.has(inc) && this.#p.nowMs() - r.sinceMs >= PATIENCE_MS).map(([, r]) => r.device)
+  /** Devices whose log was not taken for so long that nobody will vouch for it, unless that log has ended already. */
+  refused(isEnded: (inc: number) => boolean = () => false): Buffer[] {
+    return [...this.#refused].filter(([inc, r]) => !this.#isNeeded(inc) && !isEnded(inc) && this.#p.nowMs() - r.sinceMs >= PATIENCE_MS).map(([, r]) => r.device)
   }
 
   /** Logs that other devices have built on, and that this one cannot take. */
-  get unmergeable(): number[] { return [...this.#refused.keys()].filter((inc) => this.#named.has(inc)) }
+  get unmergeable(): number[] { return [...this.#refused.keys()].filter((inc) => this.#isNeeded(inc)) }
+
+  /** Whether accepted entries depend on a refused log. */
+  #isNeeded(inc: number): boolean { return this.#named.has(inc) || (this.#builtOn.get(inc) ?? 0) > this.#refused.get(inc)!.after }
 
   /** Its log was ended. */
   forget(device: Buffer): void {

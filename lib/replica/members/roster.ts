@@ -195,7 +195,7 @@ export class Roster {
 
   /** Ends the logs of newcomers that have not seen everything that became final without them. They resync. */
   #endRefused(): void {
-    for (const device of this.#p.admission.refused()) {
+    for (const device of this.#p.admission.refused((inc) => this.#p.fencing.isEnded(inc))) {
       this.#p.admission.forget(device)
       this.#welcome(device)
     }
