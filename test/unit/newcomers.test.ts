@@ -75,3 +75,17 @@ test('who only reads asks for what is final', (t) => {
   t.ok(takes([[1, 3]]))
   db.close()
 })
+
+test('a refused entry in the middle of a log ends that log once, unless another device has built on it', (t) => {
+  const db = Database.create(join(scratchDir(t), 'index.db'))
+  const { rule, state, takes } = rules(db)
+  state.final = new Map([[2, 6]])
+  t.absent(takes([[INC, 35], [2, 5]]))
+  state.nowMs = 60_000
+  rule.buildOn(INC, 35)
+  t.alike([rule.refused(), rule.unmergeable], [[DEVICE], []])
+  t.alike(rule.refused((inc) => inc === INC), [], 'the log has ended already')
+  rule.buildOn(INC, 36)
+  t.alike([rule.refused(), rule.unmergeable], [[], [INC]])
+  db.close()
+})
