@@ -224,6 +224,22 @@ class Rebase {
     return to
   }
 
+  /** The directory that `#dir` would use without creating one: the same inode, or else the directory at the same path. */
+  #existingDir(ino: number): Inode | undefined {
+    const { tree } = this.#old
+    const path = new Map<number, Buffer>()
+    let dir: Inode | undefined
+    while (!(dir = this.#old.now(ino))) {
+      const was = tree.get(ino)
+      const place = was && tree.rows.findName(was.parent, was.ino)
+      if (!place || path.has(ino) || tree.getXattr(was, SNAPSHOT_XATTR)) return undefined
+      path.set(ino, tree.openName(place.key, place.name))
+      ino = was.parent
+    }
+    for (const name of [...path.values()].reverse()) dir &&= this.#lookup(dir.ino, name)
+    return dir
+  }
+
   #freeName(parent: number, name: Buffer): Buffer {
     return this.#lookup(parent, name) ? this.#conflictName(parent, name) : name
   }
@@ -260,8 +276,9 @@ class Rebase {
   #divergedDatabases(): DivergedDatabase[] {
     const isChangedHere = (was: Inode) => this.#changes.isChangedHere(was)
     const changed = [...this.#names].filter(([ino]) => this.#old.tree.get(ino)?.isFile).flatMap(([, names]) => names)
+    const dirs = new Map([...new Set(changed.map(({ parent }) => parent))].map((ino) => [ino, this.#existingDir(ino)]))
     return divergedDatabases({
-      old: this.#old.tree, now: this.#m.tree, directoryNow: (ino) => this.#old.now(ino), isChangedHere,
+      old: this.#old.tree, now: this.#m.tree, directoryNow: (ino) => dirs.get(ino), isChangedHere,
       isChangedThere: (now) => !this.#wasSeen(now.version), isEqual: (was, now) => this.#old.isEqual(was, now),
       isWrittenByOthers: (was) => !this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     }, changed)

@@ -9,12 +9,12 @@ import { World } from './devices/world.js'
 /** Entries that a device has received are acknowledged after a minute, and become final soon after that. */
 const FINAL_MS = 100_000
 
-function put(d: SimDevice, name: string, content = name): void {
+function put(d: SimDevice, name: string, content = name, parent = ROOT_INO): void {
   const time = d.clock.now()
   const attributes = { mode: S_IFREG | 0o644, uid: 1, gid: 1, rdev: 0, time }
-  if (d.lookup(ROOT_INO, name) === 0)
-    d.submit({ type: 'create', parent: ROOT_INO, name: Buffer.from(name), ino: d.newIno(), ...attributes })
-  const ino = d.lookup(ROOT_INO, name)
+  if (d.lookup(parent, name) === 0)
+    d.submit({ type: 'create', parent, name: Buffer.from(name), ino: d.newIno(), ...attributes })
+  const ino = d.lookup(parent, name)
   const base = d.s.replica.tree.get(ino)!.version
   const parts = { chunks: [d.chunk(content)], pieces: [{ off: 0, len: 100, chunk: 0, coff: 0 }] }
   d.submit({ type: 'content', ino, base, cut: 0, size: 100, ...parts, mtime: time, ctime: time })
@@ -40,6 +40,16 @@ function contentOf(d: SimDevice, name: string): string {
 }
 
 const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
+
+/** Lets enough time pass for absent devices to be set aside, and for the entries of the others to be dropped. */
+async function passMonths(world: World, eachDay: (day: number) => void): Promise<void> {
+  for (let day = 0; day < 70; day++) {
+    world.warp(1)
+    eachDay(day)
+    await world.run(world.net.nowMs + 1000)
+  }
+  await world.run(world.net.nowMs + 2 * FINAL_MS)
+}
 
 type Test = { teardown(fn: () => void): void }
 
@@ -102,13 +112,10 @@ for (const hasHashes of [true, false]) {
   test(`${hashes}, two histories that have set each other aside, and dropped the entry where they part, are merged`, async (t) => {
     const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
     // Both sides set the other aside, so their entries become final.
-    for (let day = 0; day < 70; day++) {
-      world.warp(1)
+    await passMonths(world, (day) => {
       if (day < 30) put(ada, `restored ${day}`)
       for (const d of [bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
-      await wait(1000)
-    }
-    await wait(2 * FINAL_MS)
+    })
     const { log, journal } = ada.s.replica
     t.ok(log.head(journal.incarnation).first > 15, 'ada has dropped the first entries that she wrote after the restore')
 
@@ -155,12 +162,9 @@ for (const hasHashes of [true, false]) {
   test(`${hashes}, a device that was set aside keeps the files that their restored author has lost`, async (t) => {
     const { world, wait, ada, bob, cyd } = await restored(t, hasHashes)
     cyd.leave()
-    for (let day = 0; day < 70; day++) {
-      world.warp(1)
+    await passMonths(world, (day) => {
       put(ada, `restored ${day}`)
-      await wait(1000)
-    }
-    await wait(2 * FINAL_MS)
+    })
 
     cyd.boot()
     world.net.heal()
@@ -173,6 +177,33 @@ for (const hasHashes of [true, false]) {
       )
   })
 
+  for (const isShared of [true, false]) {
+    const folder = isShared ? 'a recent folder' : 'a folder that both sides have made'
+    test(`${hashes}, a write-ahead log in ${folder} stays with its own database`, async (t) => {
+      const { world, wait, ada, cyd } = await threeDevices(t, hasHashes)
+      const app = (d: SimDevice) => d.lookup(ROOT_INO, 'app')
+      const install = (d: SimDevice) => {
+        const attributes = { mode: S_IFDIR | 0o755, uid: 1, gid: 1, rdev: 0, time: d.clock.now() }
+        d.submit({ type: 'create', parent: ROOT_INO, name: Buffer.from('app'), ino: d.newIno(), ...attributes })
+        put(d, 'a.db', `made by ${d.name}`, app(d))
+      }
+      if (isShared) install(ada)
+      await wait(3000)
+      world.net.partition([['ada', 'bob'], ['cyd']])
+      if (!isShared) [ada, cyd].forEach(install)
+      for (const name of ['a.db', 'a.db-wal']) put(cyd, name, `${name} of cyd`, app(cyd))
+      await wait(10_000)
+      cyd.leave()
+      await passMonths(world, (day) => put(ada, 'a.db', `day ${day}`, app(ada)))
+
+      cyd.boot()
+      world.net.heal()
+      await wait(2 * FINAL_MS)
+      const names = ada.names(app(ada)).map((name) => name.replace(/\(conflict.*\)/, 'copy'))
+      t.alike(names, ['a copy.db', 'a copy.db-wal', 'a.db'])
+    })
+  }
+
   test(`${hashes}, a device that was only away brings back nothing that others have changed`, async (t) => {
     const { world, wait, ada, cyd } = await threeDevices(t, hasHashes)
     for (const name of ['newest', 'draft', 'temporary']) put(ada, name)
@@ -184,17 +215,14 @@ for (const hasHashes of [true, false]) {
     await wait(10_000)
     cyd.leave()
     remove(ada, 'temporary')
-    for (let day = 0; day < 70; day++) {
-      world.warp(1)
+    await passMonths(world, (day) => {
       put(ada, 'draft', `day ${day}`)
-      await wait(1000)
-    }
-    await wait(2 * FINAL_MS)
+    })
 
     cyd.boot()
     world.net.heal()
     await wait(2 * FINAL_MS)
-    t.is(world.counts['begun anew'], 1)
+    t.is(cyd.notices.filter((text) => text.includes('downloading the drive metadata')).length, 1, 'cyd has resynced')
     t.alike(ada.names(ROOT_INO), ['draft', 'edited', 'kept'])
     t.is(contentOf(ada, 'edited'), written)
   })
@@ -212,12 +240,9 @@ test('names without content survive when a device that was on its own has droppe
   const to = { newParent: ROOT_INO, newName: Buffer.from('renamed'), over: 0, exchange: false }
   t.is(cyd.submit({ type: 'rename', ...from, ...to, time: made.time }), '')
   remove(ada, 'removed')
-  for (let day = 0; day < 70; day++) {
-    world.warp(1)
+  await passMonths(world, (day) => {
     for (const d of [ada, bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
-    await wait(1000)
-  }
-  await wait(2 * FINAL_MS)
+  })
   const { log, journal } = cyd.s.replica
   t.ok(log.head(journal.incarnation).first > 15, 'cyd has dropped the entries')
 
@@ -233,12 +258,9 @@ test('a file keeps its dropped changes, even if the remaining entries only appen
   world.net.partition([['ada', 'bob'], ['cyd']])
   put(cyd, 'edited', 'by cyd')
   append(cyd, 'kept', 'first line')
-  for (let day = 0; day < 70; day++) {
-    world.warp(1)
+  await passMonths(world, (day) => {
     for (const d of [ada, bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
-    await wait(1000)
-  }
-  await wait(2 * FINAL_MS)
+  })
   const { log, journal } = cyd.s.replica
   t.ok(log.head(journal.incarnation).first > 15, 'cyd has dropped the entries')
   for (const name of ['edited', 'kept']) append(cyd, name, 'last line')

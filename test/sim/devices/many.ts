@@ -19,6 +19,7 @@ const WORK_MS = 5000
 export async function runMany(devices: number, seed: number, options: Options = {}): Promise<Result> {
   const world = new World(seed)
   world.isVerbose = options.isVerbose ?? false
+  world.onBoot = options.sabotage ?? (() => {})
   world.maxEvents = 100_000 * devices
   try {
     await new Crowd(world).run(devices)
