@@ -1,4 +1,4 @@
-/** For tests that depend on the order of listings or on the boundaries of chunks, which follow from the drive's key. */
+/** For tests that depend on the root's listing order or on chunk boundaries, which follow from the drive's key. */
 import type { Assert } from 'brittle'
 import { createHash } from 'node:crypto'
 import { DriveKeys } from '../../lib/keys/derive.js'

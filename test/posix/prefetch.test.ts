@@ -31,6 +31,13 @@ test('a device with a cache fetches ahead of programs', LONG, async (t) => {
     await home.drive.mkdir(folder)
     const contents = names(count).map(() => randomBytes(bytes))
     for (const [i, name] of names(count).entries()) await home.drive.fs.writeFile(`${folder}/${name}`, contents[i])
+    // Below the root, the order of a listing also depends on the folder's random id.
+    let listed = ''
+    for await (const { name } of home.drive.opendir(folder)) listed += `${name.toString()} `
+    if (listed.includes('100 101 ')) {
+      await home.drive.rm(folder, { recursive: true })
+      return fill(folder, count, bytes)
+    }
     await far.hears(home)
     home.served.length = 0
     return contents
