@@ -166,7 +166,8 @@ test('on the DHT, members find a device that was away and answer no removed one'
   // The owner has moved, so the others know no address of it.
   await anna.mount('--port', String((await freePorts(1))[0]))
   writeFileSync(anna.path('new'), 'new')
-  await thief.mount()
+  // Anna still dials the thief's former TCP address (docs/internals/threat-model.md), which would bypass the DHT.
+  await thief.mount('--port', String((await freePorts(1))[0]))
   await statusOf(anna, 'has refused the thief', ({ network }) => network!.refused['not a member'])
   t.absent((await thief.status()).membership)
   await thief.unmount()
