@@ -18,6 +18,8 @@ function listen({ drive }: MountedDevice) {
   const ear = {
     heard: 0,
     isDeaf: false,
+    /** Blocks this process, and so all devices, when the next message arrives. */
+    stallMs: 0,
     held: [] as [string, LockMessage][],
     open() {
       ear.isDeaf = false
@@ -26,6 +28,8 @@ function listen({ drive }: MountedDevice) {
   }
   delegations.message = (device, m) => {
     ear.heard++
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ear.stallMs)
+    ear.stallMs = 0
     if (ear.isDeaf) ear.held.push([device, m])
     else deliver(device, m)
   }
@@ -105,6 +109,8 @@ test('locks exclude each other among connected devices', LONG, async (t) => {
   t.alike(await a.drive.conflicts(), [])
 
   await onA.ask('exec 5<f; flock 5')
+  ears[0].stallMs = 2100
+  t.absent(await free(b), 'a stall of the asking process does not count against the holder')
   ears[0].isDeaf = true
   t.is(await onB.ask('exec 5<f; flock -n 5; echo $?; exec 5<&-'), '0', 'a device that does not answer is passed over')
   const heard = ears[1].heard

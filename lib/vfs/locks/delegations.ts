@@ -65,6 +65,7 @@ const ANSWER_MS = 2000
 /** A device that has answered gets this long to hand its changes over. */
 const HAND_OVER_MS = 10_000
 const PENDING_MS = 200
+const STEP_MS = 200
 /**
  * How long a holder waits for its programs to unlock before it answers 'busy', for non-blocking and blocking requests.
  */
@@ -304,20 +305,25 @@ export class Delegations {
     }
   }
 
-  /** Resolves when `isDone`, or after `limitMs`. */
+  /**
+   * Resolves when `isDone`, or after `limitMs`. The time is counted in steps, so that a stall of this process, during
+   * which it neither sends nor receives, uses up only one step of a partner's deadline.
+   */
   async #until(isDone: () => boolean, limitMs: number): Promise<void> {
     const { timers } = this.#host
     let isLate = false
-    // After a stall, answers that have arrived in the meantime are read first.
-    const cancel =
-      limitMs === Infinity
-        ? undefined
-        : timers.after(limitMs, () =>
-            timers.soon(() => {
-              isLate = true
-              this.wake()
-            }),
-          )
+    let cancel: (() => void) | undefined
+    const countDown = (leftMs: number): void => {
+      cancel = timers.after(Math.min(leftMs, STEP_MS), () => {
+        if (leftMs > STEP_MS) return countDown(leftMs - STEP_MS)
+        // Answers that have already arrived are read first.
+        timers.soon(() => {
+          isLate = true
+          this.wake()
+        })
+      })
+    }
+    if (limitMs !== Infinity) countDown(limitMs)
     while (!isDone() && !isLate)
       await new Promise<void>((resolve) => {
         this.#sleepers.push(resolve)
