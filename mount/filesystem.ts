@@ -277,7 +277,7 @@ export class Filesystem implements Operations {
     if (!inode) return E.ENOENT
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
-    if ((flags & O_ACCMODE) !== 0 && this.#names.isStale(inode)) return this.#stale(caller)
+    if ((flags & O_ACCMODE) !== 0 ? this.#names.isStale(inode) : this.#names.isDropped(inode)) return this.#stale(caller)
     if ((flags & O_ACCMODE) !== 0) {
       const { standIns, systemFolder } = this.#drive.posix
       systemFolder.refuseFrozen(inode)

@@ -9,9 +9,9 @@ import type { MakeOptions, NameOptions, Owner, Result, Soon } from '../lib/vfs/p
 import type { FileViews } from '../lib/vfs/views/file-views.js'
 
 export class ShownNames {
-  readonly #drive: Pick<Drive, 'posix' | 'tree' | 'order'>
+  readonly #drive: Pick<Drive, 'files' | 'posix' | 'tree' | 'order'>
 
-  constructor(drive: Pick<Drive, 'posix' | 'tree' | 'order'>) {
+  constructor(drive: Pick<Drive, 'files' | 'posix' | 'tree' | 'order'>) {
     this.#drive = drive
   }
 
@@ -38,6 +38,11 @@ export class ShownNames {
    */
   isStale(inode: Inode): boolean {
     return this.#drive.tree.isPutAway(inode) || this.#drive.order.views?.isAbandoned(inode) === true
+  }
+
+  /** Whether the inode is a frozen version that all programs have closed. A lock on it would exclude nobody. */
+  isDropped(inode: Inode): boolean {
+    return this.#drive.order.views?.isAbandoned(inode) === true && !this.#drive.files.find(inode.ino)?.opens
   }
 
   lookup(parent: number, name: Buffer): Result<Inode> {

@@ -126,6 +126,11 @@ export class LockTable {
     return this.#files.get(ino)?.held.find((h) => excludes(h, lock))
   }
 
+  /** Like `conflict`, but also considers the requests that are waiting. */
+  rival(ino: number, lock: Lock): Lock | undefined {
+    return this.conflict(ino, lock) ?? this.#files.get(ino)?.waiting.find((w) => excludes(w, lock))
+  }
+
   /** Removes all locks and waiting requests of a session. Returns the files that it had locked. */
   end(session: number): number[] {
     const inos: number[] = []

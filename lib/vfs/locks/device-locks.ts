@@ -7,10 +7,9 @@ import type { Timers } from '../../clock.js'
 import type { Files } from '../../file/files.js'
 import type { ReadEngine } from '../../file/read.js'
 import type { AppliedLog } from '../../log/log.js'
-import { LockTable } from '../../order/quorum/lock-table.js'
+import { LockTable, type Lock } from '../../order/quorum/lock-table.js'
 import type { Replica } from '../../replica/replica.js'
 import { isSqliteLock, isWalDatabase, SQLITE_HEADER_BYTES } from '../../tree/companions.js'
-import { plainName } from '../../tree/conflict-name.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
 import type { Settings } from '../../tree/settings.js'
 import type { FileView } from '../views/file-view.js'
@@ -55,6 +54,8 @@ export class DeviceLocks {
   readonly #views: FileViews
   readonly #table = new LockTable(undefined, MAX_LOCKS)
   readonly #locked = new Map<number, FileView>()
+  /** The locked files that had already lost their name in a merge when they were locked. */
+  readonly #displaced = new Set<FileView>()
   /** Programs that wait in the table. */
   readonly #asks = new Map<number, (result: LockResult) => void>()
   /** The journal mode of SQLite databases, at the version at which it was read. */
@@ -109,7 +110,9 @@ export class DeviceLocks {
   #test(call: Call): FoundLock | undefined | Promise<FoundLock | undefined> {
     const { session, request, mode } = call
     const here = () => {
-      const found = this.#table.conflict(request.ino, { ...request, session, isWrite: mode === 'write' })
+      const found =
+        this.#table.conflict(request.ino, { ...request, session, isWrite: mode === 'write' }) ??
+        this.#namesakeLock(call)
       return found && { ...found, isHere: true }
     }
     if (here() || this.#mayLock(call)) return here()
@@ -122,7 +125,7 @@ export class DeviceLocks {
   #lock(call: Call, onInterrupt: (stop: () => void) => void): LockResult | Promise<LockResult> {
     const { session, request } = call
     const turn = this.#table.isLocked(request.ino) ? undefined : (this.#caughtUp() ?? this.#turn(request.ino))
-    if (!turn && this.#mayLock(call)) return this.#take(call, onInterrupt)
+    if (!turn && !this.#namesakeLock(call) && this.#mayLock(call)) return this.#take(call, onInterrupt)
     // As in flock(2), a conversion first releases the existing lock.
     if (request.isFlock) this.#unlock(session, request)
     return new Promise((resolve, reject) => {
@@ -146,6 +149,11 @@ export class DeviceLocks {
   /** Gets the delegation that a call needs, and runs `take` in the same step. */
   async #acquire(call: Call, take: () => LockResult | Promise<LockResult> = () => ''): Promise<LockResult> {
     while (!call.isOver) {
+      if (this.#namesakeLock(call)) {
+        if (!call.waits) return 'EAGAIN'
+        await delay(this.#host.timers, RETRY_MS)
+        continue
+      }
       if (this.#mayLock(call)) return take()
       const view = this.#viewOf(call.request)!
       const mode = this.#neededMode(view, call)
@@ -162,6 +170,22 @@ export class DeviceLocks {
       await delay(this.#host.timers, RETRY_MS * (1 + Math.random()))
     }
     return 'EINTR'
+  }
+
+  /**
+   * A conflicting lock of this device on another file that stands for the same name, because devices have created that
+   * lock file concurrently. Two versions of a database are independent, so SQLite's locks are exempt.
+   */
+  #namesakeLock({ session, request, mode }: Call): Lock | undefined {
+    const view = this.#locked.size === 0 || isSqliteLock(request) ? undefined : this.#viewOf(request)
+    if (!view) return undefined
+    for (const other of this.#views.lostName(view) ? this.#locked.values() : this.#displaced) {
+      const lock =
+        other === view ? undefined : this.#table.rival(other.node, { ...request, session, isWrite: mode === 'write' })
+      const name = lock && this.#keyOf(other)?.name
+      if (name !== undefined && name === this.#keyOf(view)?.name) return lock
+    }
+    return undefined
   }
 
   /** Whether the call needs nothing from other devices. */
@@ -238,6 +262,7 @@ export class DeviceLocks {
     if (view && isSqliteLock(request)) this.#views.lockedBySqlite(view)
     if (view && !view.isLocked && this.#table.isLocked(ino)) {
       this.#locked.set(ino, view)
+      if (this.#views.lostName(view)) this.#displaced.add(view)
       this.#views.locked(view)
     }
     this.#changed(ino)
@@ -277,6 +302,7 @@ export class DeviceLocks {
     const view = this.#table.isLocked(ino) ? undefined : this.#locked.get(ino)
     if (view) {
       this.#locked.delete(ino)
+      this.#displaced.delete(view)
       this.#views.unlocked(view)
     }
     this.delegations.wake()
@@ -289,15 +315,9 @@ export class DeviceLocks {
   /** Undefined for a file that no other device knows. */
   #keyOf(view: FileView): FileKey | undefined {
     const { tree } = this.#host.replica
-    const main = view.clones.get('')?.of?.inode ?? view.main
+    const main = view.original
     if (!main || main.flags & NEVER_LINKED) return undefined
-    let place = view.names?.shown
-    if (main.size === 0 && tree.rows.conflicts.has(main.ino)) {
-      // Lock files that were created concurrently are still identified by their original name, even if they lost it.
-      const grave = tree.rows.orphan(main.ino)
-      if (grave && grave.name.length > 0) place ??= { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
-      place &&= { dir: place.dir, name: plainName(place.name) }
-    }
+    const place = this.#views.lostName(view) ?? view.names?.shown
     const inode = idOf(this.#host.replica, main)
     return { name: (place && tree.keyOf(place.dir, place.name)?.toString('latin1')) ?? inode, inode }
   }

@@ -1,7 +1,7 @@
 /**
  * Remembers the names under which programs opened files that a merge has since moved to a conflict name. SQLite takes
  * its first lock at the first statement, which may be long after it opened the file, and it looks for its journals
- * under the name that it opened.
+ * under the name that it opened. A lock file, too, stands for the name under which it was opened.
  */
 import type { Files } from '../../file/files.js'
 import type { ChangeSet } from '../../tree/changes.js'
@@ -25,10 +25,7 @@ export class DisplacedFiles {
 
   /** Ops of other devices were applied, and the mounts have been sent the changes. */
   received(changes: ChangeSet): void {
-    const {
-      replica: { tree },
-      posix,
-    } = this.#host
+    const { tree } = this.#host.replica
     if (tree.rows.conflicts.size === 0) return
     const displaced: number[] = []
     for (const [dir, names] of changes.dentries) {
@@ -38,13 +35,27 @@ export class DisplacedFiles {
         displaced.push(old.ino)
       }
     }
-    // Until a kernel has dropped the old name from its cache, a program can still open the file by it.
-    if (displaced.length > 0) void posix.watchers.told().then(() => displaced.forEach((ino) => this.released(ino)))
+    if (displaced.length > 0) void this.#forgetClosed(displaced)
   }
 
-  /** Forgets the former name of a file if it is not open. */
+  /** A handle of the file was closed. */
   released(ino: number): void {
-    if (this.#from.has(ino) && !this.#host.files.find(ino)?.opens) this.#from.delete(ino)
+    if (this.#from.has(ino) && !this.#isOpen(ino)) void this.#forgetClosed([ino])
+  }
+
+  /** Until a kernel has dropped the former name from its cache, a program can still open the file by it. */
+  async #forgetClosed(inos: readonly number[]): Promise<void> {
+    await this.#host.posix.watchers.told()
+    for (const ino of inos) if (!this.#isOpen(ino)) this.#from.delete(ino)
+  }
+
+  #isOpen(ino: number): boolean {
+    return (this.#host.files.find(ino)?.opens ?? 0) > 0
+  }
+
+  /** Returns the former name of a file. */
+  get(ino: number): Place | undefined {
+    return this.#from.get(ino)
   }
 
   /** Returns the former name of a file, once. */

@@ -68,6 +68,10 @@ export class FileView {
   get main(): Inode | undefined {
     return this.#host.replica.tree.get(this.#tree.nodes.inodeOf(this.node))
   }
+  /** The inode that other devices know the file by. It differs from `main` while the view is frozen. */
+  get original(): Inode | undefined {
+    return this.clones.get('')?.of?.inode ?? this.main
+  }
   get isFrozen(): boolean {
     return this.clones.has('')
   }
@@ -206,6 +210,8 @@ export class FileView {
         // A rename would take it off the list of conflicts. Displaced, it gets a free name and is listed.
         this.#removeSuperseded(main)
         this.#tree.vacate(places.get('')!)
+        // An empty file equals the placeholder that displaced it, so the merge has taken its name.
+        this.#tree.nameAgain(main.inode)
         home = this.#tree.placeOf(main.inode)!
         places.delete('')
       }

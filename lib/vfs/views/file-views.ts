@@ -13,7 +13,7 @@ import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
 import type { ChangeSet } from '../../tree/changes.js'
 import { JOURNALS, SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
-import { plainName } from '../../tree/conflict-name.js'
+import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
@@ -108,6 +108,22 @@ export class FileViews {
     )
   }
 
+  /**
+   * The name that a file has lost in a merge, if its locks still stand for that name: the file has been open since
+   * then, or it is a conflict copy that is empty or removed.
+   */
+  lostName(view: FileView): Place | undefined {
+    const { tree } = this.#host.replica
+    const inode = view.original
+    if (!inode || (inode.nlink > 0 && !tree.rows.conflicts.has(inode.ino))) return undefined
+    const grave = tree.rows.orphan(inode.ino)
+    let place = inode.size === 0 ? view.names?.home : undefined
+    if (grave && grave.name.length > 0) place = { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
+    const isCopy = place && (isConflictName(place.name) || tree.isPutAway(inode))
+    const lost = this.#displaced.get(inode.ino) ?? (isCopy ? place : undefined)
+    return lost && { dir: lost.dir, name: plainName(lost.name) }
+  }
+
   /** SQLite has locked the file. */
   lockedBySqlite(view: FileView): void {
     if (!view.isDatabase && !view.isFrozen && !view.isRedirected) this.#showWhereOpened(view)
@@ -161,9 +177,9 @@ export class FileViews {
   /** A handle of the inode was closed. */
   released(ino: number): void {
     if (!this.#host.files.find(ino)) this.#removedFrom.delete(ino)
-    this.#displaced.released(ino)
     const view = this.#byNode.size === 0 ? undefined : this.#byNode.get(this.nodes.nodeOf(ino))
     if (view) this.#update(view)
+    this.#displaced.released(ino)
   }
 
   /** A mount no longer knows the inode. */
