@@ -8,6 +8,7 @@ import { lastCommon } from '../log/last-common.js'
 import { Log, type EntrySealer as LogSealer } from '../log/log.js'
 import { INO_HIGH, type LocalChunk } from '../log/ops.js'
 import { recoveredIn, type Recovered } from '../log/recovered.js'
+import { DroppedAttributes } from '../replica/dropped-attributes.js'
 import { Forks } from '../replica/members/forks.js'
 import type { Replica } from '../replica/replica.js'
 import { EntrySealer } from '../seal/entry.js'
@@ -33,12 +34,13 @@ export class FormerIndex {
   readonly tree: Tree
   readonly chunks: ChunkTable
   readonly log: Log
+  readonly droppedAttributes: DroppedAttributes
   readonly recovered: readonly Recovered[]
   /** By incarnation, as numbered in the former index. */
   readonly splits = new Map<number, Split>()
   /**
    * Logs of other devices that show no sign of a fork, but are only proven to be shared in part. Their later changes
-   * are not reapplied, and this device's changes do not replace them.
+   * are kept apart (doubtful-files.ts), and this device's changes do not replace them.
    */
   readonly #unproven = new Map<number, SharedPrefix>()
   readonly #replica: Replica
@@ -67,6 +69,7 @@ export class FormerIndex {
     }
     this.log = new Log(old, opener)
     this.tree = new Tree({ rows: new Rows(old, this.chunks), sealer, incarnationId: (i) => this.log.incarnationId(i) })
+    this.droppedAttributes = new DroppedAttributes({ db: old, log: this.log, tree: this.tree, sealer })
     for (const [inc, bound] of old.sql
       .prepare('SELECT inc, final_op FROM seen UNION ALL SELECT inc, max(first + count) FROM placed GROUP BY inc')
       .raw(true)
@@ -78,6 +81,15 @@ export class FormerIndex {
     const isRemoved = (inc: number): boolean =>
       replica.removedLogs.endOf({ incarnation: this.log.incarnationId(inc), device: this.log.deviceOf(inc) }) < Infinity
     this.#removed = new Set([...this.log.heads().keys()].filter((inc) => isRemoved(inc) && !this.isOwn(inc)))
+  }
+
+  get hasUnprovenLogs(): boolean {
+    return this.#unproven.size > 0
+  }
+
+  /** Whether the other devices have an op with this number, which is not proven to be the same op. */
+  isUnproven(op: number): boolean {
+    return op % INO_HIGH > (this.#unproven.get(Math.floor(op / INO_HIGH))?.lastOp ?? Infinity) && this.isThere(op)
   }
 
   get hasRemovedLogs(): boolean {

@@ -26,6 +26,7 @@ import { HAS_XATTRS, ROOT_INO, S_IFLNK, S_IFMT, WAS_APPENDED_TO, type Inode } fr
 import { SNAPSHOT_XATTR, SystemFolder } from '../tree/system-folder.js'
 import type { Outcome, Tree, TreeSealer } from '../tree/tree.js'
 import { wholeContent } from '../tree/clone-content.js'
+import { keepDoubtfulFiles } from './doubtful-files.js'
 import { FormerIndex } from './former-index.js'
 import { keepGuarding } from './guarded-databases.js'
 import { ReadableContent, type Content } from './readable-content.js'
@@ -115,6 +116,10 @@ class Rebase {
       isOwn: (was) => this.#old.isOwn(Math.floor(was.version / INO_HIGH)),
     })
     this.#remove(removed, names, true)
+    keepDoubtfulFiles({
+      old: this.#old, replica: this.#m, submit: (op) => this.#submit(op),
+      isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
+    })
     this.#keepSnapshotTimes()
     this.#m.journal.commit()
     return this.#ops

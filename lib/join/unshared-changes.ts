@@ -49,6 +49,7 @@ export class UnsharedChanges {
   /** Reads the former logs and tree. Call it once, before anything else is used. */
   gather(): void {
     this.#gatherEntries()
+    this.#gatherDroppedAttributes()
     this.#gatherDisplaced()
   }
 
@@ -116,7 +117,7 @@ export class UnsharedChanges {
 
   /**
    * A device that has set all others aside drops entries that they never received. Their names are found in the tree,
-   * like their content. Their removals and changes of attributes leave no trace, and are not reapplied.
+   * like their content. Their removals leave no trace, and are not reapplied.
    */
   #gatherDroppedNames(inc: number): void {
     const firstKept = this.#old.firstKeptOp(inc)
@@ -129,6 +130,15 @@ export class UnsharedChanges {
       const touched = this.#touch(ino)
       touched.isNamed = true
       touched.isCreated ||= !this.#old.now(ino)
+    }
+  }
+
+  #gatherDroppedAttributes(): void {
+    for (const { ino, op, attribute } of this.#old.droppedAttributes.all()) {
+      if (this.#old.isThere(op)) continue
+      const { fields, xattrs } = this.#touch(ino)
+      if (typeof attribute === 'string') fields.add(attribute)
+      else xattrs.set(attribute.toString('latin1'), attribute)
     }
   }
 

@@ -196,7 +196,7 @@ export class Log {
   }
 
   /** Drops the oldest entries of `inc`, up to `upTo`, until at most `keepBytes` are left; the chain's head stays. */
-  truncate(inc: number, keepBytes: number, upTo = Infinity): void {
+  truncate(inc: number, keepBytes: number, upTo = Infinity, beforeDrop?: (from: number, to: number) => void): void {
     const head = this.head(inc)
     if (head.bytes <= keepBytes) return
     const sizes = this.#db.sql.prepare('SELECT seq, length(header) + length(ops) AS n FROM log WHERE inc = ? ORDER BY seq')
@@ -207,6 +207,7 @@ export class Log {
       first = r.seq + 1
     }
     if (first === head.first) return
+    beforeDrop?.(head.first, first)
     this.dropped.keep(inc, head.first, first)
     this.#db.sql.prepare('DELETE FROM log WHERE inc = ? AND seq < ?').run(inc, first)
     const next = { ...head, first, bytes }

@@ -28,6 +28,7 @@ import { Admission } from './members/admission.js'
 import type { ChunkRef } from '../log/ops.js'
 import { Liveness } from './members/liveness.js'
 import { writeHead, type SnapshotLog } from './snapshot/manifest.js'
+import { DroppedAttributes } from './dropped-attributes.js'
 import { LocalLog } from './local-log.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { EntrySealer, signEntry, verifyEntry } from '../seal/entry.js'
@@ -112,6 +113,7 @@ export class Replica {
   /** The last entry of our log that another device is known to hold. */
   #sure: { incarnation: Buffer; seq: number } | undefined
   readonly #settling: Alarm
+  readonly #droppedAttributes: DroppedAttributes
   readonly settings: Settings
   readonly roster: Roster
   readonly finality = new Port(ALWAYS_FINAL)
@@ -141,6 +143,7 @@ export class Replica {
       db, canWrite: keys.canWrite, nowMs: () => p.timers.nowMs(), welcomes: (device) => this.fencing.welcomes(device), final: () => this.engine.final(), stated: () => this.engine.stated(),
     })
     this.tree = new Tree({ rows, sealer: p.sealer, incarnationId: (i) => this.log.incarnationId(i) })
+    this.#droppedAttributes = new DroppedAttributes({ db, log: this.log, tree: this.tree, sealer: p.sealer })
     const settings = this.settings = new Settings({ tree: this.tree, clock: p.clock, timers: p.timers, submit: (op) => this.engine.submit(op) })
     this.applier = new OpApplier(this.tree, p.sealer, () => settings.hasBegun('saves'))
     const gone = (ino: number) => this.gone.emit(ino)
@@ -327,11 +330,19 @@ export class Replica {
       if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS) === 0) return
       // A device that comes back makes much final at once.
       this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
-      for (const inc of this.log.heads().keys()) this.log.truncate(inc, this.#p.keepLogBytes ?? KEEP_LOG_BYTES, engine.finalSeq(inc))
+      for (const inc of this.log.heads().keys()) this.#dropFinalEntries(inc)
       journal.touched()
     } catch (e) {
       journal.stop(e as Error)
     }
+  }
+
+  #dropFinalEntries(inc: number): void {
+    this.log.truncate(inc, this.#p.keepLogBytes ?? KEEP_LOG_BYTES, this.engine.finalSeq(inc), (from, to) => {
+      const own = [this.#p.device, ...this.#p.device.former ?? []]
+      if (this.fencing.isEmpty || !own.some(({ publicKey }) => publicKey.equals(this.log.deviceOf(inc)))) return
+      if (this.members.writers().some(({ device }) => this.roster.hasEnded(device))) this.#droppedAttributes.keep(inc, from, to)
+    })
   }
 
   // --- devices that are away ------------------------------------------------

@@ -34,11 +34,12 @@ function remove(d: SimDevice, name: string): void {
   d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from(name), ino, dir: false, time: d.clock.now() })
 }
 
-function contentOf(d: SimDevice, name: string): string {
+function contentOf(d: SimDevice, name: string, parent = ROOT_INO): string {
   const { rows } = d.s.replica.tree
-  return String(rows.allExtents(d.lookup(ROOT_INO, name)).map((e) => rows.chunks.identity(e.chunk)!.h.toString('hex')))
+  return String(rows.allExtents(d.lookup(parent, name)).map((e) => rows.chunks.identity(e.chunk)!.h.toString('hex')))
 }
 
+const isRecovered = (name: string) => name.startsWith('recovered (')
 const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix} ${i}`)
 
 /** Lets enough time pass for absent devices to be set aside, and for the entries of the others to be dropped. */
@@ -177,6 +178,25 @@ for (const hasHashes of [true, false]) {
       )
   })
 
+  test(`${hashes}, files that their restored author has lost survive, even if no file reveals the fork`, async (t) => {
+    const { world, wait, ada, cyd } = await restored(t, hasHashes)
+    const written = numbered('original', 40).map((name) => contentOf(cyd, name))
+    cyd.leave()
+    await passMonths(world, (day) => {
+      for (const hour of [1, 2, 3]) put(ada, 'diary', `${day} ${hour}`)
+    })
+
+    cyd.boot()
+    world.net.heal()
+    await wait(4 * FINAL_MS)
+    const dir = hasHashes ? ROOT_INO : ada.lookup(ROOT_INO, ada.names(ROOT_INO).find(isRecovered) ?? 'recovered')
+    t.alike(
+      numbered('original', 40).map((name) => dir && contentOf(ada, name, dir)),
+      written,
+    )
+    t.alike(dump(ada), dump(cyd))
+  })
+
   for (const isShared of [true, false]) {
     const folder = isShared ? 'a recent folder' : 'a folder that both sides have made'
     test(`${hashes}, a write-ahead log in ${folder} stays with its own database`, async (t) => {
@@ -223,10 +243,37 @@ for (const hasHashes of [true, false]) {
     world.net.heal()
     await wait(2 * FINAL_MS)
     t.is(cyd.notices.filter((text) => text.includes('downloading the drive metadata')).length, 1, 'cyd has resynced')
-    t.alike(ada.names(ROOT_INO), ['draft', 'edited', 'kept'])
+    const names = ada.names(ROOT_INO)
+    t.alike(
+      names.filter((name) => !isRecovered(name)),
+      ['draft', 'edited', 'kept'],
+    )
+    t.alike(
+      names.filter(isRecovered).map((name) => ada.names(ada.lookup(ROOT_INO, name))),
+      hasHashes ? [] : [['draft', 'temporary']],
+      'versions that may be the last copy are kept apart',
+    )
     t.is(contentOf(ada, 'edited'), written)
   })
 }
+
+test('a file that is kept apart keeps its path and the permissions of its folder', async (t) => {
+  const { world, wait, ada, cyd } = await threeDevices(t, false)
+  const [ino, attributes] = [ada.newIno(), { mode: S_IFDIR | 0o700, uid: 7, gid: 1, rdev: 0, time: ada.clock.now() }]
+  ada.submit({ type: 'create', parent: ROOT_INO, name: Buffer.from('private'), ino, ...attributes })
+  put(ada, 'diary', 'first', ino)
+  const written = contentOf(ada, 'diary', ino)
+  await wait(10_000)
+  cyd.leave()
+  await passMonths(world, (day) => put(ada, 'diary', `day ${day}`, ino))
+
+  cyd.boot()
+  await wait(2 * FINAL_MS)
+  const top = ada.lookup(ROOT_INO, ada.names(ROOT_INO).find(isRecovered)!)
+  const folder = ada.s.replica.tree.get(ada.lookup(top, 'private'))!
+  t.alike([folder.mode, folder.uid, contentOf(ada, 'diary', folder.ino)], [attributes.mode, 7, written])
+  t.alike(ada.names(ino), ['diary'])
+})
 
 test('names without content survive when a device that was on its own has dropped their entries', async (t) => {
   const { world, wait, ada, bob, cyd } = await threeDevices(t)
@@ -251,6 +298,39 @@ test('names without content survive when a device that was on its own has droppe
   const diaries = ['diary of ada', 'diary of bob', 'diary of cyd']
   for (const d of [ada, cyd])
     t.alike(d.names(ROOT_INO), [...diaries, 'empty file', 'empty folder', 'kept', 'link', 'renamed'])
+})
+
+test('attributes survive when a device that was on its own has dropped their entries', async (t) => {
+  const { world, wait, ada, bob, cyd } = await threeDevices(t)
+  const kept = (d: SimDevice) => ({ ino: d.lookup(ROOT_INO, 'kept'), ctime: d.clock.now() })
+  const tag = (d: SimDevice, name: string, value?: string) =>
+    d.submit({ type: 'xattr', ...kept(d), name: Buffer.from(`user.${name}`), value: value ? Buffer.from(value) : null })
+  for (const name of ['ours', 'theirs', 'removed']) tag(cyd, name, 'shared')
+  cyd.submit({ type: 'setattr', ...kept(cyd), uid: 2 })
+  await wait(3000)
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  for (const name of ['ours', 'added']) tag(cyd, name, 'cyd')
+  tag(cyd, 'removed')
+  cyd.submit({ type: 'setattr', ...kept(cyd), mode: 0o600 })
+  tag(ada, 'theirs', 'ada')
+  ada.submit({ type: 'setattr', ...kept(ada), uid: 3 })
+  await passMonths(world, (day) => {
+    for (const d of [ada, bob, cyd]) put(d, `diary of ${d.name}`, `day ${day}`)
+  })
+  const { log, journal } = cyd.s.replica
+  t.ok(log.head(journal.incarnation).first > 15, 'cyd has dropped the entries')
+  cyd.crash(0)
+  cyd.boot()
+
+  world.net.heal()
+  await wait(2 * FINAL_MS)
+  for (const d of [ada, cyd]) {
+    const { tree } = d.s.replica
+    const inode = tree.get(kept(d).ino)!
+    const tags = tree.xattrNames(inode).map((name) => `${String(name)}=${String(tree.getXattr(inode, name))}`)
+    t.alike(tags.sort(), ['user.added=cyd', 'user.ours=cyd', 'user.theirs=ada'])
+    t.alike([inode.mode & 0o777, inode.uid], [0o600, 3])
+  }
 })
 
 test('a file keeps its dropped changes, even if the remaining entries only append to it', async (t) => {

@@ -1,0 +1,69 @@
+/**
+ * Keeps the files that a resync cannot account for (shared-prefix.ts). Other devices have probably changed or removed
+ * them, but their author may also have lost them in a restore. They are copied into a folder of their own, so that they
+ * are neither lost nor back in the place from which somebody has removed them.
+ */
+import type { Op } from '../log/ops.js'
+import type { Replica } from '../replica/replica.js'
+import { ELSEWHERE } from '../store/chunk-table.js'
+import { conflictName } from '../tree/conflict-name.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import type { Outcome } from '../tree/tree.js'
+import type { FormerIndex } from './former-index.js'
+
+const ACCESS_ACL = Buffer.from('system.posix_acl_access')
+
+export interface DoubtfulFilesHost {
+  old: FormerIndex
+  replica: Replica
+  submit(op: Op): Outcome
+  isCopied(was: Inode): boolean
+  copy(was: Inode, parent: number, name: Buffer): void
+}
+
+type Row = [parent: number, key: Buffer, name: Buffer, ino: number, op: number]
+const NAMES = 'SELECT dentry.parent, key, name, ino, iif(version, version, abs(op)) FROM dentry JOIN inode USING (ino)'
+
+export function keepDoubtfulFiles(host: DoubtfulFilesHost): void {
+  const { old } = host
+  if (!old.hasUnprovenLogs) return
+  const rows: Row[] = []
+  for (const row of old.db.sql.prepare(NAMES).raw(true).iterate() as Iterable<Row>) {
+    if (old.isUnproven(row[4])) rows.push(row)
+  }
+  const dirs = new Map<number, number>()
+  for (const [parent, key, name, ino] of rows) {
+    const was = old.tree.get(ino)!
+    if (isOnlyHere(host, was)) host.copy(was, folderFor(host, parent, dirs), old.tree.openName(key, name))
+  }
+}
+
+function isOnlyHere(host: DoubtfulFilesHost, was: Inode): boolean {
+  const { old, replica } = host
+  if (!(was.isLink || (was.isFile && was.size > 0)) || host.isCopied(was)) return false
+  const now = replica.tree.get(old.number(was.ino) ?? 0)
+  if (now && now.nlink > 0 && old.isEqual(was, now)) return false
+  return old.tree.rows.allExtents(was.ino).every(({ chunk }) => old.chunks.get(chunk)!.seg !== ELSEWHERE)
+}
+
+/** Finds or creates the counterpart of a former folder. It has the same permissions, which protect the files in it. */
+function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number, number>): number {
+  if (dirs.has(ino)) return dirs.get(ino)!
+  const { old, replica } = host
+  const { tree, clock, journal, deviceName } = replica
+  const was = old.tree.get(ino)!
+  const place = ino === ROOT_INO ? undefined : old.tree.rows.findName(was.parent, ino)
+  const parent = place ? folderFor(host, place.parent, dirs) : ROOT_INO
+  const time = clock.now()
+  const at = (name: Buffer): Inode | undefined => tree.get(tree.lookup(tree.get(parent)!, name))
+  const isTaken = (name: Buffer): boolean => at(name)?.isDir === false
+  let name = place ? old.tree.openName(place.key, place.name) : Buffer.from('recovered')
+  if (!place || isTaken(name)) name = conflictName(name, deviceName, time.sec, isTaken)
+  const { mode, uid, gid } = was
+  if (!at(name)) host.submit({ type: 'create', parent, name, ino: journal.newIno(), mode, uid, gid, rdev: 0, time })
+  const folder = at(name)
+  const acl = old.tree.getXattr(was, ACCESS_ACL)
+  if (folder && acl) host.submit({ type: 'xattr', ino: folder.ino, name: ACCESS_ACL, value: acl, ctime: time })
+  dirs.set(ino, folder?.ino ?? parent)
+  return dirs.get(ino)!
+}
