@@ -108,6 +108,7 @@ class Rebase {
     const { conflicts } = this.#old.tree.rows
     missing.sort((a, b) => Number(conflicts.has(a)) - Number(conflicts.has(b)))
     for (const ino of missing) this.#bringBack(ino)
+    for (const ino of missing) this.#changeByPath(ino)
     for (const database of databases) this.#copyDatabase(database)
     keepGuarding({
       old: { db: this.#old.db, tree: this.#old.tree }, replica: this.#m, submit: (op) => void this.#submit(op),
@@ -276,6 +277,16 @@ class Rebase {
       this.#submit(op)
     }
     for (const name of xattrs.values()) this.#xattr(was, now, name)
+  }
+
+  /** Reapplies the attributes of an inode that has no known counterpart to the folder, or the equal file, at its path. */
+  #changeByPath(ino: number): void {
+    const was = this.#old.tree.get(ino)!
+    const { fields, xattrs } = this.#changes.touched.get(ino)!
+    const place = this.#names.get(ino)?.[0]
+    if (!place || fields.size + xattrs.size === 0 || this.#made.has(ino)) return
+    const there = was.isDir ? this.#existingDir(ino) : this.#lookup(this.#existingDir(place.parent)?.ino ?? 0, place.name)
+    if (there && (was.isDir ? there.isDir : this.#old.isEqual(was, there))) this.#change(ino, there, undefined)
   }
 
   #divergedDatabases(): DivergedDatabase[] {

@@ -275,6 +275,28 @@ test('a file that is kept apart keeps its path and the permissions of its folder
   t.alike(ada.names(ino), ['diary'])
 })
 
+test('without hashes, the newest folders and empty files keep the attributes set by a returning device', async (t) => {
+  const { world, wait, ada, cyd } = await threeDevices(t, false)
+  const modes = { folder: S_IFDIR | 0o755, empty: S_IFREG | 0o644 }
+  const made = { parent: ROOT_INO, uid: 1, gid: 1, rdev: 0, time: ada.clock.now() }
+  for (const [name, mode] of Object.entries(modes))
+    ada.submit({ type: 'create', ...made, name: Buffer.from(name), ino: ada.newIno(), mode })
+  await wait(3000)
+  world.net.partition([['ada', 'bob'], ['cyd']])
+  const tag = { name: Buffer.from('user.tag'), value: Buffer.from('cyd'), ctime: cyd.clock.now() }
+  for (const name of Object.keys(modes)) cyd.submit({ type: 'xattr', ino: cyd.lookup(ROOT_INO, name), ...tag })
+  await wait(10_000)
+  cyd.leave()
+  await passMonths(world, (day) => put(ada, 'diary', `day ${day}`))
+
+  cyd.boot()
+  world.net.heal()
+  await wait(2 * FINAL_MS)
+  const { tree } = ada.s.replica
+  for (const name of Object.keys(modes))
+    t.is(String(tree.getXattr(tree.get(ada.lookup(ROOT_INO, name))!, tag.name)), 'cyd')
+})
+
 test('names without content survive when a device that was on its own has dropped their entries', async (t) => {
   const { world, wait, ada, bob, cyd } = await threeDevices(t)
   world.net.partition([['ada', 'bob'], ['cyd']])
