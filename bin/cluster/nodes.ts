@@ -8,7 +8,7 @@ import { httpRequest } from '../http-options.js'
 import { startDaemon } from '../launch.js'
 import { clearDeadMount, freeFolder, freeStore } from '../recover.js'
 import { addressOf, type Node } from './folder.js'
-import { leaveCurrentFolder } from '../leave.js'
+import { ended, leaveCurrentFolder } from '../leave.js'
 
 const POLL_MS = 50
 
@@ -61,7 +61,7 @@ export async function stopNode(node: Node, { lazy, waitMs }: { lazy: boolean; wa
   const client = await Client.connect(node.store)
   try {
     await client?.stop({ lazy, waitMs })
-    await client?.closed
+    if (client) await ended(client)
   } finally {
     await client?.close()
   }
