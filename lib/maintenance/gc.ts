@@ -16,7 +16,7 @@
  */
 import { turn } from '../clock.js'
 import type { GcReport, OnProgress } from '../api.js'
-import { isDfsError } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import type { Timers } from '../clock.js'
 import type { FlushEngine } from '../file/flush.js'
 import type { Files } from '../file/files.js'
@@ -91,7 +91,7 @@ export class Collector {
   readonly #p: CollectorHost
   readonly #timers: Timers
   readonly #ticker: Alarm
-  #running: Promise<GcReport> | null = null
+  #running: Promise<unknown> | null = null
   readonly #compactor: Compactor
   readonly #index: IndexCompactor
   readonly #removals: RecentRemovals
@@ -99,10 +99,11 @@ export class Collector {
   #seenOp = 0
   #quietSince = 0
   #roundAt = 0
+  #isRoused = false
   /** The last round gave way to programs. */
   #isUnfinished = false
   readonly #garbage: Garbage
-  /** What the last round has left of it, and when it may be worth another. */
+  /** The garbage that a background round, and a round at rest, could not free. Only more than this is worth another. */
   #leftBytes = 0
   #stuckBytes = 0
   #endedMs = 0
@@ -149,19 +150,34 @@ export class Collector {
   }
 
   /** Something has become useless without an op: a round is made when it is quiet. */
-  rouse(): void { this.#roundAt = -1 }
+  rouse(): void { this.#isRoused = true }
 
-  /** One full round; a second call while one runs shares it. */
-  run(onProgress?: OnProgress): Promise<GcReport> {
-    return (this.#running ??= this.#round(true, onProgress).finally(() => { this.#running = null }))
+  /** One full round. It follows a round that is under way, which may have missed the latest deletions. */
+  async run(onProgress?: OnProgress): Promise<GcReport> {
+    while (this.#running) await this.#running.catch(() => {})
+    if (this.#stopped) throw fail('STORE_STOPPED', 'the store is closed')
+    return this.#occupy(() => this.#round(true, onProgress))
+  }
+
+  /** Runs `round` as the current one. No other may be running. */
+  #occupy<T>(round: () => Promise<T>): Promise<T> {
+    this.#garbage.newBytes = 0
+    return (this.#running = round().finally(() => {
+      this.#running = null
+      // Garbage counts as impossible to free only if it was there before this round, and is still there.
+      const { bytes, reclaimable, newBytes } = this.#garbage
+      const oldBytes = Math.max(0, bytes - newBytes)
+      this.#leftBytes = Math.min(this.#leftBytes, oldBytes)
+      this.#stuckBytes = Math.min(this.#stuckBytes, oldBytes)
+      this.#futileBytes = Math.min(this.#futileBytes, Math.max(0, reclaimable - newBytes))
+    }))
   }
 
   /** Gives the disk back what chunks took that are elsewhere now. Runs after what runs. */
   async shrink(): Promise<void> {
     while (this.#running) await this.#running.catch(() => {})
     if (this.#stopped || this.#p.journal.stopped) return
-    this.#running = this.#shrink().finally(() => { this.#running = null })
-    await this.#running
+    await this.#occupy(() => this.#shrink())
   }
 
   /** Small content is in the index. */
@@ -171,8 +187,7 @@ export class Collector {
   async spill(): Promise<void> {
     while (this.#running) await this.#running.catch(() => {})
     if (this.#stopped || this.#p.journal.stopped) return
-    this.#running = this.#spill(true).then(() => ({ chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 })).finally(() => { this.#running = null })
-    await this.#running
+    await this.#occupy(() => this.#spill(true))
   }
 
   async #shrink(): Promise<GcReport> {
@@ -229,9 +244,10 @@ export class Collector {
     if (this.#stopped || journal.stopped) return false
     const before = space.freeBytes(files.dirtyBytes)
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
-    this.#running = this.#give('full', report).then(() => report).finally(() => { this.#running = null })
-    await this.#running.catch((e: Error) => { if (!journal.stopped) process.emitWarning(`cannot free disk space: ${e.message}`) })
-    this.#futileBytes = this.#garbage.reclaimable
+    await this.#occupy(async () => {
+      await this.#give('full', report).catch((e: Error) => { if (!journal.stopped) process.emitWarning(`cannot free disk space: ${e.message}`) })
+      this.#futileBytes = this.#garbage.reclaimable
+    })
     if (report.segmentsDropped === 0) return false
     // Readers close the files a moment later.
     for (let waited = 0; waited < FREED_MS && space.freeBytes(files.dirtyBytes) <= before; waited += FREED_STEP_MS) {
@@ -256,7 +272,7 @@ export class Collector {
       this.#quietSince = now
     }
     if (this.#running || journal.stopped) return
-    if (now - this.#quietSince >= QUIET_MS && (op !== this.#roundAt || this.#isUnfinished)) this.#begin(() => this.#round(false))
+    if (now - this.#quietSince >= QUIET_MS && (op !== this.#roundAt || this.#isRoused || this.#isUnfinished)) this.#begin(() => this.#round(false))
     else if (now >= this.#restUntilMs && this.#isWorthIt(now)) this.#begin(() => this.#tidy(this.#p.space.isTight ? 'full' : 'idle'))
     else if (now >= this.#restUntilMs && now - this.#quietSince >= REST_MS && this.#isWasteful) this.#begin(() => this.#rest())
     else if (now - this.#quietSince >= QUIET_MS && this.#index.isWorthIt) this.#begin(() => this.#shrinkIndex())
@@ -285,27 +301,24 @@ export class Collector {
   }
 
   /** While programs write nothing: they come first. */
-  async #shrinkIndex(): Promise<GcReport> {
+  async #shrinkIndex(): Promise<void> {
     const { journal, files } = this.#p
     const op = journal.nextOpCounter
     await this.#index.run(() => this.#stopped || journal.nextOpCounter !== op || files.dirtyBytes > 0)
-    return { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
   }
 
   /** A round that nobody has asked for. */
-  #begin(round: () => Promise<GcReport>): void {
+  #begin(round: () => Promise<unknown>): void {
     const { journal } = this.#p
     const startedMs = this.#timers.nowMs()
-    this.#roundAt = journal.nextOpCounter
-    this.#running = round().finally(() => {
-      this.#running = null
+    this.#isRoused = false
+    this.#occupy(() => round().finally(() => {
       // What the round itself changed is no reason for the next.
       this.#roundAt = this.#seenOp = journal.nextOpCounter
       this.#endedMs = this.#timers.nowMs()
       this.#restUntilMs = this.#endedMs + (this.#endedMs - startedMs) * REST_TIMES
       this.#leftBytes = this.#garbage.bytes
-    })
-    this.#running.catch((e: Error) => process.emitWarning(`garbage collection failed: ${e.message}`))
+    })).catch((e: Error) => process.emitWarning(`garbage collection failed: ${e.message}`))
   }
 
   async #refill(): Promise<void> {

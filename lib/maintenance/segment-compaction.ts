@@ -157,7 +157,13 @@ export class Compactor {
         this.#p.measured?.(used)
         return live
       }
+      // Chunks that the scan has passed may gain or lose their references meanwhile.
+      const stopListening = this.#p.chunks.useChanged.on((seg, len, isUsed, num) => {
+        const bytes = sealedLength(len) + RECORD_BYTES
+        if (num <= from) used.set(seg, Math.max(0, (used.get(seg) ?? 0) + (isUsed ? bytes : -bytes)))
+      })
       await turn()
+      stopListening()
       if (this.#isStopped) return undefined
     }
   }

@@ -81,6 +81,7 @@ export class ChunkTable {
   readonly #remove: Statement
   readonly #removeInline: Statement
   readonly #move: Statement
+  readonly #unusedLength: Statement
 
   constructor(db: Database) {
     const sql = db.sql
@@ -99,12 +100,13 @@ export class ChunkTable {
     this.#inline = sql.prepare('SELECT data FROM chunk_inline WHERE num = ?').raw(true) as Statement
     this.#idOf = sql.prepare('SELECT id, h, len, refs, past FROM chunk WHERE num = ?').raw(true) as Statement
     this.#addRefs = sql.prepare(`UPDATE chunk SET refs = refs + ? WHERE num IN ${LISTED}`)
-    this.#turned = sql.prepare(`SELECT json_group_array(json_array(refs, seg, len)) FROM chunk
+    this.#turned = sql.prepare(`SELECT json_group_array(json_array(refs, seg, len, num)) FROM chunk
       WHERE num IN ${LISTED} AND seg > 0 AND +refs IN (0, ?)`).pluck()
     this.#knownOf = sql.prepare('SELECT value FROM json_each(?) WHERE EXISTS (SELECT 1 FROM chunk WHERE h48 = value)').pluck()
     this.#remove = sql.prepare('DELETE FROM chunk WHERE num = ?')
     this.#removeInline = sql.prepare('DELETE FROM chunk_inline WHERE num = ?')
     this.#move = sql.prepare('UPDATE chunk SET seg = ?, off = ? WHERE num = ?')
+    this.#unusedLength = sql.prepare('SELECT len FROM chunk WHERE num = ? AND refs = 0').pluck()
   }
 
   /** Number of the chunk whose plaintext has the keyed hash `h`; 0 if there is none. */
@@ -296,8 +298,8 @@ export class ChunkTable {
       const list = JSON.stringify(nums)
       this.#addRefs.run(delta, list)
       // These had references before or have some now, and not both.
-      const turned = JSON.parse(this.#turned.get(list, delta) as string) as [refs: number, seg: number, len: number][]
-      for (const [refs, seg, len] of turned) this.useChanged.emit(seg, len, refs > 0)
+      const turned = JSON.parse(this.#turned.get(list, delta) as string) as [refs: number, seg: number, len: number, num: number][]
+      for (const [refs, seg, len, num] of turned) this.useChanged.emit(seg, len, refs > 0, num)
     }
     this.#deltas.clear()
   }
@@ -317,8 +319,8 @@ export class ChunkTable {
   /** Told of chunks that lie in a segment now. */
   readonly stored = new Signal<[num: number]>()
 
-  /** Told when the last reference to a chunk in a segment has gone, or it has one again. */
-  readonly useChanged = new Signal<[seg: number, len: number, isUsed: boolean]>()
+  /** Told when the last reference to a chunk in a segment has gone, it has one again, or it moves there without one. */
+  readonly useChanged = new Signal<[seg: number, len: number, isUsed: boolean, num: number]>()
 
   /** Told of chunks that are no more. */
   readonly removed = new Signal<[num: number]>()
@@ -336,6 +338,8 @@ export class ChunkTable {
   relocate(num: number, seg: number, off: number): void {
     this.moved.emit()
     this.spare.across(num, () => this.#move.run(seg, off, num))
+    const unusedLength = seg > 0 ? this.#unusedLength.get(num) as number | undefined : undefined
+    if (unusedLength !== undefined) this.useChanged.emit(seg, unusedLength, false, num)
     this.#removeInline.run(num)
     if (this.bad.has(num)) return
     if (seg !== ELSEWHERE) this.ownShare?.came(num)

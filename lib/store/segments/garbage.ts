@@ -15,6 +15,8 @@ export class Garbage {
   readonly #isOnlyHere: (segment: number) => boolean
   /** All chunks have been scanned since the start. */
   isMeasured = false
+  /** The garbage that was noted since the collector last reset this. */
+  newBytes = 0
 
   /** `usage`: the size of each existing segment. `isOnlyHere`: whether it is on this disk and in no back end. */
   constructor(usage: () => ReadonlyMap<number, number>, isOnlyHere: (segment: number) => boolean = () => true) {
@@ -25,6 +27,7 @@ export class Garbage {
   /** Notes that a chunk of `plainBytes` has lost its last reference, or is referenced again. */
   note(segment: number, plainBytes: number, isUsed: boolean): void {
     const bytes = sealedLength(plainBytes) + RECORD_BYTES
+    if (!isUsed) this.newBytes += bytes
     this.#bytes.set(segment, Math.max(0, (this.#bytes.get(segment) ?? 0) + (isUsed ? -bytes : bytes)))
   }
 
