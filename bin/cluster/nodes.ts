@@ -1,6 +1,4 @@
 /** Starts, stops and kills the nodes of a cluster. */
-import { existsSync, readFileSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from '../../lib/client/client.js'
 import { canonicalDir, makeMountpoint } from '../../lib/service/mountpoint.js'
 import type { Context } from '../context.js'
@@ -9,8 +7,6 @@ import { startDaemon } from '../launch.js'
 import { clearDeadMount, freeFolder, freeStore } from '../recover.js'
 import { addressOf, type Node } from './folder.js'
 import { ended, leaveCurrentFolder } from '../leave.js'
-
-const POLL_MS = 50
 
 export interface StartOptions {
   mount: boolean
@@ -74,8 +70,7 @@ export async function killNode(node: Node): Promise<boolean> {
   const client = await Client.connect(node.store)
   if (!client) return false
   process.kill(client.pid, 'SIGKILL')
-  await client.closed
-  while (isAlive(client.pid)) await sleep(POLL_MS)
+  await ended(client)
   await clearMount(node)
   await freeStore(node.store)
   return true
@@ -84,16 +79,6 @@ export async function killNode(node: Node): Promise<boolean> {
 async function clearMount({ mountpoint }: Node): Promise<void> {
   await freeFolder(mountpoint)
   await clearDeadMount(await canonicalDir(mountpoint))
-}
-
-function isAlive(pid: number): boolean {
-  if (!existsSync(`/proc/${pid}`)) return false
-  try {
-    // A zombie counts as dead.
-    return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, 'latin1'))
-  } catch {
-    return false
-  }
 }
 
 /** Runs `work` with a client of the node's daemon. Returns undefined if the node is not running. */
