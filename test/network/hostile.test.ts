@@ -157,13 +157,19 @@ test('frames that are longer than they may be are not even begun', LONG, async (
     x.raw(header)
     await x.closed()
   }
+  // A refusal is counted when the stream has closed, which its other end may see first.
+  const refusals = (count: number) => until(`${count} refusals are counted`, async () => {
+    const { refused } = (await a.net.status())!
+    return Object.values(refused).reduce((sum, n) => sum + n, 0) >= count && refused
+  })
+  t.alike(await refusals(3), { 'frames that are too long': 3 })
+
   const flood = await attack(t, a, here.keys)
   for (let i = 0; i < 100; i++) flood.raw(Buffer.alloc(3 * 1000))
   await flood.closed()
-  // A refusal is counted when the stream has closed, which its other end may see first.
-  const refusals = async () => (await a.net.status())!.refused['frames that are too long']
-  await until('all refusals are counted', async () => await refusals() >= 4)
-  t.is(await refusals(), 4)
+  // The flood breaks two rules. The size of the first read decides whether its length or its first empty frame ends it.
+  const refused = await refusals(4)
+  t.is(refused['frames that are too long']! + (refused['a frame is too short'] ?? 0), 4)
   await stillServes(here, a)
 })
 

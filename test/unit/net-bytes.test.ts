@@ -1,7 +1,7 @@
 /** The network's bytes without a network: what goes in comes out, and no bytes do harm. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { MAX_ADDRESS_CHARS, MAX_MESSAGE_BYTES, MAX_TOLD_ADDRESSES, MAX_TOLD_RECORDS, PACKET_BYTES } from '../../lib/limits.js'
+import { MAX_ADDRESS_CHARS, MAX_MESSAGE_BYTES, MAX_TOLD_ADDRESSES, MAX_TOLD_RECORDS, MAX_UNPROVEN_BYTES, PACKET_BYTES } from '../../lib/limits.js'
 import { isDfsError } from '../../lib/errors.js'
 import { formatAddress, mayDial, networkOf, parseAddress } from '../../lib/swarm/net/address.js'
 import { Fifo } from '../../lib/swarm/net/fifo.js'
@@ -163,6 +163,14 @@ test('the guard sees the same frames however the stream is cut', (t) => {
   const header = Buffer.alloc(3)
   header.writeUIntLE(MAX_FRAME_BYTES.open, 0, 3)
   t.ok(opened.admits(header.subarray(0, 1)) && opened.admits(header.subarray(1)))
+})
+
+test('the guard limits the bytes that a peer sends before its proof, even in short frames', (t) => {
+  const [stranger, member] = [new FrameGuard(), new FrameGuard()]
+  member.proven()
+  for (const guard of [stranger, member]) t.ok(guard.admits(Buffer.alloc(MAX_UNPROVEN_BYTES - 1)) && guard.admits(Buffer.alloc(1)))
+  t.absent(stranger.admits(Buffer.alloc(1)))
+  t.ok(member.admits(Buffer.alloc(1)))
 })
 
 test('multicast answers are for members, and no bytes do harm', (t) => {
