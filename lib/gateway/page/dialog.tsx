@@ -1,6 +1,6 @@
 /** A modal dialog that uses the browser's `<dialog>` element, which traps the focus and closes on Escape. */
 import type { ComponentChildren, JSX, RefObject } from 'preact'
-import { useEffect, useId, useLayoutEffect, useRef } from 'preact/hooks'
+import { useId, useLayoutEffect, useRef } from 'preact/hooks'
 import { Icon } from './icons.js'
 import { Notices } from './notices.js'
 
@@ -82,7 +82,7 @@ export function Prompt({
   onClose: () => void
 }): JSX.Element {
   const field = useRef<HTMLInputElement>(null)
-  useEffect(() => {
+  useLayoutEffect(() => {
     const { current } = field
     current!.focus()
     // Select the name without its extension, which usually stays the same.

@@ -1,6 +1,6 @@
 /** Edits a text file. Saving never replaces someone else's change without asking. */
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { underFreeName } from '../actions.js'
 import { ask, hasStatus } from '../api.js'
 import { mayLose } from '../losing.js'
@@ -29,10 +29,13 @@ export function Editor({
   const field = useRef<HTMLTextAreaElement>(null)
   const [isChanged, setChanged] = useState(drafts.has(url))
   const [isSaving, setSaving] = useState(false)
-  useEffect(() => {
+  // An ordinary effect runs after the next paint, and would overwrite anything typed until then.
+  useLayoutEffect(() => {
     field.current!.value = start.text
     field.current!.setSelectionRange(0, 0)
     field.current!.focus()
+  }, [])
+  useEffect(() => {
     return () => {
       if (drafts.has(url)) notify(`Your changes to “${name}” are not saved. Open the file again to continue editing.`)
     }
