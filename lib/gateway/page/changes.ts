@@ -15,13 +15,12 @@ export function watchFolder(place: string, onChange: () => void): () => void {
   /** The tabs that were used after this one. */
   const later = new Set<unknown>()
   let stream: EventSource | undefined
-  let mayHaveMissed = false
 
   const open = (): void => {
     stream = new EventSource(addressOf(`/changes?${new URLSearchParams(pathArg(place))}`))
     stream.addEventListener('changed', onChange)
-    stream.addEventListener('error', () => (mayHaveMissed = true))
-    stream.addEventListener('open', () => mayHaveMissed && onChange())
+    // A stream does not report what changed before it opened, so list the folder again, even the first time.
+    stream.addEventListener('open', onChange)
   }
   const isStreaming = (): boolean => stream !== undefined && stream.readyState !== EventSource.CLOSED
   const claim = (): void => {
@@ -32,7 +31,6 @@ export function watchFolder(place: string, onChange: () => void): () => void {
   tabs.addEventListener('message', ({ data }) => {
     if (later.add(data).size < MAX_STREAMS) return
     stream?.close()
-    mayHaveMissed = true
   })
   const timer = setInterval(() => {
     if (isStreaming() || document.hidden) return
