@@ -4,13 +4,12 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
 import { act, button, rowOf, twoWithPage } from '../helpers/page.js'
 
-/** Types into the next element that matches the selector, as soon as it is in the document. */
+/** Types wherever the page has put the focus, as soon as an element that matches the selector appears. */
 async function typeOnArrival(page: Page, selector: string, text: string): Promise<void> {
   await page.evaluate(`new MutationObserver((_, observer) => {
     const field = document.querySelector(${JSON.stringify(selector)})
     if (!field) return
     observer.disconnect()
-    field.focus()
     document.execCommand('insertText', false, ${JSON.stringify(text)})
   }).observe(document.body, { childList: true, subtree: true })`)
 }
