@@ -8,6 +8,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FileChunk, FileChunks } from '../../lib/api.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { fixPlan } from '../helpers/fixed-plan.js'
 import { ask, form } from '../helpers/http.js'
 import { until } from '../helpers/until.js'
 
@@ -33,10 +34,8 @@ test(
       await joinDrive(a, other)
       await other.mount(...(await Promise.all(from.map((d) => d.address()))).flatMap((address) => ['--peer', address]))
     }
-    await until(
-      'all three offer what they have',
-      async () => (await a.devices()).filter((d) => (d.placement?.share ?? 0) > 0).length === 3,
-    )
+    const ids = new Map(await Promise.all([a, b, c].map(async (d) => [d.name, (await d.status()).device] as const)))
+    await fixPlan([a, b, c])
 
     const data = randomBytes(6_000_000)
     const hash = createHash('sha256').update(data).digest('hex')
@@ -64,17 +63,22 @@ test(
     }
     t.is(at, data.length)
     t.alike([...new Set(namesOf(where).flat())].sort(), ['anna', 'bert', 'carl'])
-    const ids = new Map(await Promise.all([a, b, c].map(async (d) => [d.name, (await d.status()).device] as const)))
     t.ok(where.chunks.every(({ holders }) => holders.every(({ device, name }) => ids.get(name) === device)))
     const withAnna = namesOf(where).map((names) => [...new Set(['anna', ...names])])
     for (const [d, wanted] of [
       [a, withAnna],
       [c, namesOf(where)],
     ] as const) {
-      await until(
-        `it is known to ${d.name}, too`,
-        async () => JSON.stringify(namesOf(await shown(d))) === JSON.stringify(wanted),
-      )
+      await until(`it is known to ${d.name}, too`, async () => {
+        const found = namesOf(await shown(d))
+        const wrong = wanted.flatMap((names, i) =>
+          names.join() === found[i]?.join() ? [] : `${found[i]?.join()} instead of ${names.join()}`,
+        )
+        if (wrong.length === 0 && found.length === wanted.length) return true
+        const { placement, peers } = await d.status()
+        const state = `${peers.length} peers, ${JSON.stringify(placement)}`
+        throw new Error(`${wrong.length} of ${found.length} chunks differ: ${[...new Set(wrong)].join('; ')}\n${state}`)
+      })
     }
     for (const d of [b, c]) {
       const { bytesHere } = await d.json<{ bytesHere: number }>('status', '/photo.jpg')
