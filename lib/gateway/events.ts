@@ -37,12 +37,17 @@ export class Events {
   }
 
   send(event: string, value: unknown): void {
-    this.#reply.raw.write(`event: ${event}\ndata: ${JSON.stringify(value)}\n\n`)
+    if (!this.#reply.raw.writableEnded) this.#reply.raw.write(`event: ${event}\ndata: ${JSON.stringify(value)}\n\n`)
   }
 
   end(event: 'done' | 'failed', value: unknown): void {
-    this.#alarm.close()
     this.send(event, value)
+    this.close()
+  }
+
+  /** Ends the stream without a final event. Later events are dropped. */
+  close(): void {
+    this.#alarm.close()
     this.#reply.raw.end()
   }
 }
