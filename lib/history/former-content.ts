@@ -36,7 +36,7 @@ import type { Replica } from '../replica/replica.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import { filesBelow } from '../tree/walk.js'
 import { finishedJournals } from './finished-journals.js'
-import { ReplacedNames } from './replaced-names.js'
+import { renamedIn, ReplacedNames } from './replaced-names.js'
 import { createStandIn, fixedAt, hasNewContent, hasOnlyGrown, isJournaled, namesOf, type Source } from './stand-in.js'
 import { EMPTIED_MS, SOON_MS, TrackedFile } from './tracked-file.js'
 import { unsettledChanges } from './unsettled-changes.js'
@@ -168,6 +168,10 @@ export class FormerContent implements ReplacedFiles {
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
     this.#replaced(this.#names.find(changes, timers.nowMs()))
+    // Programs rename a file once it is complete, so its beginning must not pass for the whole under the new name.
+    for (const file of this.#tracked.size > 0 ? renamedIn(changes, tree) : []) {
+      if (this.#tracked.get(file.ino)?.isBeginningOf(tree, file)) this.#end(file.ino)
+    }
     for (const { main, since } of this.#tracked.size > 0 ? finishedJournals(changes, tree) : []) {
       const source = this.#tracked.get(main)?.source
       if (!source) continue

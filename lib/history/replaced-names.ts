@@ -3,6 +3,7 @@
  * directory above it was replaced. The two steps may arrive up to a minute apart.
  */
 import type { ChangeSet } from '../tree/changes.js'
+import type { Inode } from '../tree/inode.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
@@ -90,6 +91,17 @@ export class ReplacedNames {
   #remember<K>(map: RecentMap<K, Remembered>, key: K, ino: number, nowMs: number): void {
     this.#untilMs = nowMs + REMEMBER_MS
     map.set(key, { ino, untilMs: this.#untilMs })
+  }
+}
+
+/** The inodes that have lost a name through `changes`, and have another. */
+export function* renamedIn(changes: ChangeSet, tree: Tree): Generator<Inode> {
+  for (const [parent, names] of changes.dentries) {
+    for (const [key, old] of names) {
+      if (!old || tree.rows.dentry(parent, Buffer.from(key, 'latin1')) === old.ino) continue
+      const inode = tree.get(old.ino)
+      if (inode && inode.nlink > 0) yield inode
+    }
   }
 }
 

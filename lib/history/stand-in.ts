@@ -5,6 +5,7 @@ import { ELSEWHERE } from '../store/chunk-table.js'
 import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import type { Inode } from '../tree/inode.js'
 import type { Extent } from '../tree/rows.js'
+import { TEMPORARY } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 
 /** The most extents that a stand-in may have, because it is created in one step. */
@@ -49,6 +50,8 @@ export function createStandIn(replica: Replica, inode: Inode, source: Source): I
 function contentOf({ applier, tree }: Replica, source: Source): Content | undefined {
   const inode = tree.get(source.ino)
   if (!inode || (source.kind === 'inode' && isJournaled(tree, inode))) return undefined
+  // A stand-in for the beginning of an upload would make a device with a share fetch all the rest.
+  if (source.kind === 'prefix' && isTemporary(tree, inode)) return undefined
   const now = inode.pending ?? inode
   const { size, mtime } =
     source.kind === 'inode' ? { size: now.size, mtime: { sec: now.mtime, nsec: now.mtimeNs } } : source
@@ -58,6 +61,10 @@ function contentOf({ applier, tree }: Replica, source: Source): Content | undefi
       : tree.rows.extents(inode.ino, 0, size, MAX_EXTENTS + 1)
   const within = extents?.filter((e) => e.off < size).map((e) => ({ ...e, len: Math.min(e.len, size - e.off) }))
   return within && { size, mtime, extents: within }
+}
+
+function isTemporary(tree: Tree, file: Inode): boolean {
+  return namesOf(tree, file).some(({ name }) => name.toString('latin1').startsWith(TEMPORARY))
 }
 
 /**

@@ -3,7 +3,8 @@ import type { Timers } from '../clock.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Rows } from '../tree/rows.js'
-import type { Source } from './stand-in.js'
+import type { Tree } from '../tree/tree.js'
+import { hasOnlyGrown, type Source } from './stand-in.js'
 
 /** Content that arrives within this time needs no stand-in. If some arrived this recently, more may follow. */
 export const SOON_MS = 2000
@@ -57,6 +58,13 @@ export class TrackedFile {
     const quietMs = this.#timers.nowMs() - this.changedMs
     if (file.size === 0) return quietMs < EMPTIED_MS
     return !this.isEdited && this.source.size > Math.max(file.size, PIECEMEAL_BYTES) && quietMs < SOON_MS
+  }
+
+  /** Whether the former version is just the beginning of the file. After a restart, only the stand-in can tell. */
+  isBeginningOf(tree: Tree, file: Inode): boolean {
+    if (this.isSuccessor) return false
+    const standIn = this.standIn === 0 ? undefined : tree.get(this.standIn)
+    return standIn ? hasOnlyGrown(tree, file, standIn) : this.source.kind === 'prefix'
   }
 
   /** Whether all of the file is here. */

@@ -289,3 +289,59 @@ test('a former version follows hard links, and never meets a journal of another 
   await writer.hears(reader)
   await writer.has('/second name', edited)
 })
+
+test('the beginning of a new file is not shown under the name that it got when it was complete', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const [old, content] = [randomBytes(BYTES), randomBytes(2 * BYTES)]
+  await share(writer, reader, new Map(['/edited', '/replaced'].map((path) => [path, old])))
+  const upload = await writer.drive.createUnnamed('/uploaded')
+  const parts = await Promise.all(['/1.part', '/2.part', '/3.part'].map((path) => writer.drive.open(path, 'w')))
+  const writeFrom = async (at: number) => {
+    for (const file of [upload, ...parts]) await file.write(at, content.subarray(at, at + BYTES))
+    for (const file of [upload, ...parts]) await file.sync()
+    await reader.hears(writer)
+  }
+  await writeFrom(0)
+  await until('the beginnings have arrived', () => reader.drive.chunks.lackedCount === 0)
+
+  writer.serves = 'none'
+  await writeFrom(BYTES)
+  await upload.place('create')
+  for (const file of [upload, ...parts]) await file.close()
+  await writer.drive.rename('/1.part', '/renamed')
+  await writer.drive.link('/2.part', '/linked')
+  await writer.drive.rm('/2.part')
+  await writer.drive.rename('/3.part', '/replaced')
+  await written(writer, '/edited')
+  await writer.drive.rename('/edited', '/edited and moved')
+  await reader.hears(writer)
+  await reader.disconnect()
+
+  const fresh = ['/uploaded', '/renamed', '/linked']
+  const check = async () => {
+    for (const path of ['/replaced', '/edited and moved']) await reader.has(path, old)
+    for (const path of fresh) t.is((await reader.drive.stat(path)).size, content.length, path)
+  }
+  await check()
+  await reader.restart()
+  await check()
+  writer.serves = 'all'
+  await reader.connect(writer)
+  for (const path of [...fresh, '/replaced']) await reader.has(path, content)
+})
+
+test('a device that has the beginning of an upload does not fetch the rest', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'a cache')
+  const upload = (await writer.drive.temporary('/video')).toString()
+  await share(writer, reader, new Map([upload, '/log'].map((path) => [path, randomBytes(BYTES)])))
+  // Ends any prefetching that those reads have started.
+  await reader.restart()
+  await reader.connect(writer)
+  for (const path of [upload, '/log']) {
+    await writer.write(path, randomBytes(BYTES), 'r+', BYTES)
+    await reader.hears(writer)
+  }
+  await reader.has('/log')
+  await until('nothing is being fetched', () => standIns(reader) === 0)
+  t.is((await reader.drive.locality(upload)).bytesElsewhere, BYTES)
+})
