@@ -5,6 +5,8 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import createTestnet from 'hyperdht/testnet.js'
+import { decodeZ32 } from '../../lib/keys/zbase32.js'
+import { MESH_SHAPE, neighborsOf, surplusLinks, type Graph } from '../../lib/swarm/mesh/topology.js'
 import { IS_LONG } from '../helpers/long.js'
 import { closeMembers, type Member, type MemberOptions } from '../helpers/member.js'
 import { need } from '../helpers/programs.js'
@@ -25,8 +27,37 @@ function teamOf(t: Assert, optionsOf?: (index: number) => MemberOptions): Team {
   return new Team(scratchDir(t), optionsOf)
 }
 
+/** The links that the members report, by keys in hex. */
+async function linksOf(team: Team): Promise<Graph> {
+  const links = new Map<string, Set<string>>()
+  const hex = (id: string) => decodeZ32(id).toString('hex')
+  const add = (from: string, to: string) => links.set(from, (links.get(from) ?? new Set<string>()).add(to))
+  for (const member of team.members) {
+    const { device, peers } = await team.ask(member, (drive) => drive.status())
+    for (const peer of peers) {
+      add(hex(device), hex(peer.device))
+      add(hex(peer.device), hex(device))
+    }
+  }
+  return links
+}
+
+/**
+ * There is no fixed limit to wait for. With some keys, a device has so few distinct neighbors that it keeps another
+ * link, which can be the seventh of the device at its other end.
+ */
 async function hasFewLinks(team: Team): Promise<void> {
-  await until('surplus links are closed', async () => Math.max(...(await team.linkCounts())) <= NEIGHBORS, PATIENT)
+  const isSettled = async () => {
+    const links = await linksOf(team)
+    const neighbors = neighborsOf([...links.keys()], MESH_SHAPE)
+    const isWanted = (a: string, b: string) => neighbors.get(a)!.has(b)
+    const surplus = [...links.keys()].flatMap((device) => [...surplusLinks(device, links, isWanted, MESH_SHAPE)])
+    const counts = [...links.values()].map(({ size }) => size)
+    const mean = counts.reduce((sum, count) => sum + count, 0) / links.size
+    if (links.size >= team.members.length && surplus.length === 0 && mean <= NEIGHBORS) return true
+    throw new Error(`${surplus.length / 2} are left, and the devices have ${counts.join(', ')} links`)
+  }
+  await until('surplus links are closed', isSettled, PATIENT)
 }
 
 /** The members that `member` reaches only through others. */
@@ -42,6 +73,8 @@ test('devices with few links work as one drive', SLOW, async (t) => {
   const team = teamOf(t)
   await team.growTo(DEVICES)
   await hasFewLinks(team)
+  // In rare cases, a device has to stay linked to all others.
+  if ((await farFrom(team, team.members[0])).length === 0) team.members.reverse()
   const [first] = team.members
   const [far] = await farFrom(team, first)
   t.ok((await first.dfs('devices')).includes('connected through others'))

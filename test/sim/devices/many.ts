@@ -71,8 +71,10 @@ class Crowd {
 
     await settle(world)
     await world.run(world.net.nowMs + LINGER_MS)
-    const most = Math.max(...world.devices.map(({ links }) => links.size))
-    world.counts['most links'] = most
+    world.counts['most links'] = Math.max(...world.devices.map(({ links }) => links.size))
+    // A link also stays if the device at its other end would have too few without it.
+    const isOptional = ({ to }: { to: SimNode }): boolean => to.links.size > MESH_SHAPE.minLinks
+    const most = Math.max(...world.devices.map(({ links }) => [...links.values()].filter(isOptional).length))
     if (devices > MESH_SHAPE.fullMesh && most > 2 * MESH_SHAPE.rings) world.violated(`a device keeps ${most} links`)
   }
 
