@@ -317,7 +317,7 @@ export class Collector {
       this.#roundAt = this.#seenOp = journal.nextOpCounter
       this.#endedMs = this.#timers.nowMs()
       this.#restUntilMs = this.#endedMs + (this.#endedMs - startedMs) * REST_TIMES
-      this.#leftBytes = this.#garbage.bytes
+      this.#leftBytes = this.#garbage.bytes - this.#garbage.bytesIn(this.#compactor.postponed)
     })).catch((e: Error) => process.emitWarning(`garbage collection failed: ${e.message}`))
   }
 

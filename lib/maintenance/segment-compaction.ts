@@ -68,6 +68,8 @@ const BELOW_STORED: Record<Round, number> = { idle: 0.25, full: 0.5, shrink: 0.2
 export class Compactor {
   readonly #p: CompactorParts
   #isStopped = false
+  /** The segments that the last run skipped only because a write was under way. */
+  postponed: readonly number[] = []
 
   constructor(parts: CompactorParts) {
     this.#p = parts
@@ -88,6 +90,8 @@ export class Compactor {
     const sealed = await this.#sealHeads(why)
     // Before the scan: what is written from here on lies in these or later ones.
     const limit = Math.min(writing.firstSegment(), lowestHead(store))
+    const head = lowestHead(store)
+    this.postponed = [...store.usage().keys()].filter((n) => n >= limit && n < head)
     const sizes = new Map([...store.usage()].filter(([n]) => n < limit && !store.isHead(n)))
     const live = await this.#live()
     if (!live) return

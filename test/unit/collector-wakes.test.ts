@@ -9,7 +9,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const MIB = 1 << 20
 
-test('much that was removed is given back while small changes go on all the time', { timeout: 60_000 }, async (t) => {
+test('much that was removed is given back while small changes go on all the time', { timeout: 180_000 }, async (t) => {
   const drive = await Drive.create(scratchDir(t))
   t.teardown(() => drive.close())
   const write = async (path: string, content: Buffer) => {
@@ -20,12 +20,25 @@ test('much that was removed is given back while small changes go on all the time
   await write('/film', randomBytes(24 * MIB))
   await drive.sync()
   t.ok((await drive.status()).disk.segments >= 24 * MIB)
-  await drive.rm('/film')
-  for (let n = 0; n < 400 && (await drive.status()).disk.segments > 4 * MIB; n++) {
-    await write('/note', Buffer.from(`${n}`))
-    await sleep(50)
+  const isTrueWhileWriting = async (condition: () => boolean | Promise<boolean>) => {
+    for (let n = 0; n < 1000 && !(await condition()); n++) {
+      await write('/note', Buffer.from(`${n}`))
+      await sleep(50)
+    }
+    return condition()
   }
-  t.ok((await drive.status()).disk.segments <= 4 * MIB, 'without waiting for quiet')
+  // As if a flush were under way during the first round, which then has to skip the segment.
+  const [segment] = drive.store.usage().keys()
+  const endFlush = drive.flusher.guard()
+  await drive.rm('/film')
+  t.ok(await isTrueWhileWriting(() => !drive.store.isHead(segment)), 'a round has begun')
+  // This waits for the end of the round.
+  await drive.collector.spill()
+  endFlush()
+  t.ok(
+    await isTrueWhileWriting(async () => (await drive.status()).disk.segments <= 4 * MIB),
+    'without waiting for quiet',
+  )
 })
 
 test(

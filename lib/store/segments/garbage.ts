@@ -49,6 +49,10 @@ export class Garbage {
     return sum
   }
 
+  bytesIn(segments: readonly number[]): number {
+    return segments.reduce((sum, segment) => sum + (this.#bytes.get(segment) ?? 0), 0)
+  }
+
   /** The space that a requested collection would free. Segments with little garbage are not compacted. */
   get reclaimable(): number {
     const usage = this.#usage()
