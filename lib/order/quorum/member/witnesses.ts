@@ -14,6 +14,8 @@ export class Witnesses {
   readonly #id: string
   readonly #links: ReadonlyMap<string, DeviceLink>
   readonly #agreeing = new Set<string>()
+  /** The links with an unanswered request. Repeating it would use up the streams that a link allows. */
+  readonly #asked = new Set<DeviceLink>()
 
   /** `id` is this device. `links` holds the connected devices by id, and is kept up to date by the caller. */
   constructor(id: string, links: ReadonlyMap<string, DeviceLink>) {
@@ -35,7 +37,10 @@ export class Witnesses {
   }
 
   async #ask(link: DeviceLink): Promise<void> {
+    if (this.#asked.has(link)) return
+    this.#asked.add(link)
     const ids = (await ask(link, { ask: 'voters' }).catch(() => undefined))?.voters?.ids
+    this.#asked.delete(link)
     if (!Array.isArray(ids) || this.#links.get(link.id) !== link) return
     // A device that has just joined knows no voters yet.
     if (ids.length === 0 || ids.includes(this.#id)) this.#agreeing.add(link.id)
