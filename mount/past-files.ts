@@ -71,20 +71,21 @@ export class PastFiles {
       throw error
     }
     view.usedMs = timers.nowMs()
-    return this.#attr(view, tree.get(ROOT_INO)!)
+    return this.#attr(view, tree.get(ROOT_INO)!, ROOT_INO)
   }
 
   lookup(parent: number, name: Buffer): Reply<Attr> {
-    return this.#with(parent, async (view, dir) => {
+    return this.#with(parent, async (view, dir, dirIno) => {
       if (!dir.isDir) return E.ENOTDIR
-      const inode = this.#drive.tree.get(await this.#drive.pastFolders.lookup(view.atMs, dir.ino, name))
+      const ino = await this.#drive.pastFolders.lookup(view.atMs, dirIno, name)
+      const inode = this.#drive.tree.get(ino)
       if (!inode) throw notFound()
-      return this.#attr(view, inode)
+      return this.#attr(view, inode, ino)
     })
   }
 
   getattr(node: number): Reply<Attr> {
-    return this.#with(node, async (view, inode) => ({ ...(await this.#attr(view, inode)), ino: node }))
+    return this.#with(node, async (view, inode, ino) => ({ ...(await this.#attr(view, inode, ino)), ino: node }))
   }
 
   /** Runs `use` with the present inode of a node, for what has no history. */
@@ -94,10 +95,10 @@ export class PastFiles {
 
   /** `above`: the node of `.dfs/at`. */
   readdir(node: number, cookie: number, sink: DirSink, above: number): Reply<0> {
-    return this.#with<0>(node, async (view, dir): Promise<Errno> => {
+    return this.#with<0>(node, async (view, dir, dirIno): Promise<Errno> => {
       if (!dir.isDir) return E.ENOTDIR
       const { tree, pastFolders } = this.#drive
-      const entries = await pastFolders.list(view.atMs, dir.ino, Math.max(0, cookie - COOKIE_BASE))
+      const entries = await pastFolders.list(view.atMs, dirIno, Math.max(0, cookie - COOKIE_BASE))
       this.#expireListing(node)
       if (!addDots(sink, cookie, node, dir.ino === ROOT_INO ? above : this.#nodes.nodeOf(view, dir.parent))) return 0
       for (const { name, ino, cookie: next } of entries) {
@@ -153,15 +154,18 @@ export class PastFiles {
     return { offset: end }
   }
 
-  /** Fails with ESTALE once history no longer reaches the time of the node. */
-  #with<T>(node: number, use: (view: View, inode: Inode) => Reply<T>): Reply<T> {
+  /**
+   * Fails with ESTALE once history no longer reaches the time of the node. `ino` is the number at that time, which
+   * differs from `inode.ino` for a directory that has since been merged into another.
+   */
+  #with<T>(node: number, use: (view: View, inode: Inode, ino: number) => Reply<T>): Reply<T> {
     const { tree, pastFolders, timers } = this.#drive
     const found = this.#nodes.find(node)
     const inode = found && tree.get(found.ino)
     if (!inode || !pastFolders.reaches(found.view.atMs)) return E.ESTALE
     const { view } = found
     view.usedMs = timers.nowMs()
-    const reply = use(view, inode)
+    const reply = use(view, inode, found.ino)
     if (!(reply instanceof Promise)) return reply
     return reply.then((result) => {
       view.usedMs = timers.nowMs()
@@ -169,13 +173,13 @@ export class PastFiles {
     })
   }
 
-  async #attr(view: View, inode: Inode): Promise<Attr> {
+  async #attr(view: View, inode: Inode, ino: number): Promise<Attr> {
     const then = await this.#drive.pastFolders.attributes(view.atMs, inode)
     const { mode, uid, gid, rdev } = inode
     const { mtime, mtimeNs } = then
     const times = { atime: mtime, atimeNs: mtimeNs, ctime: mtime, ctimeNs: mtimeNs }
     return {
-      ino: this.#nodes.nodeOf(view, inode.ino),
+      ino: this.#nodes.nodeOf(view, ino),
       mode,
       uid,
       gid,

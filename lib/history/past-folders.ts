@@ -82,13 +82,14 @@ export class PastFolders {
 
   /** The inode that `name` in the directory `dir` referred to; 0 if there was none. */
   async lookup(atMs: number, dir: number, name: Buffer): Promise<number> {
-    const key = this.#p.replica.tree.keyOf(dir, name)?.toString('latin1')
-    return key === undefined ? 0 : ((await this.#listing(atMs, dir)).inos.get(key) ?? 0)
+    const ino = await this.#follow(dir)
+    const key = this.#p.replica.tree.pastKeyOf(ino, name).toString('latin1')
+    return (await this.#listing(atMs, ino)).inos.get(key) ?? 0
   }
 
   /** The entries of the directory `dir` after `cookie`; 0 is the start. */
   async list(atMs: number, dir: number, cookie: number): Promise<Iterable<PastEntry>> {
-    const { sorted } = await this.#listing(atMs, dir)
+    const { sorted } = await this.#listing(atMs, await this.#follow(dir))
     return this.#entries(sorted, cookie)
   }
 
@@ -113,10 +114,10 @@ export class PastFolders {
     await this.prepare(atMs)
     let dir = ROOT_INO
     for (const name of split(path)) {
-      const inode = tree.get(await this.lookup(atMs, dir, name))
+      dir = await this.lookup(atMs, dir, name)
+      const inode = tree.get(dir)
       if (!inode) throw fail('ENOENT', `${text(path)}: no such folder existed at ${timeText(atMs)}`)
       if (!inode.isDir) throw fail('ENOTDIR', `${text(path)} was not a folder at ${timeText(atMs)}`)
-      dir = inode.ino
     }
     for (const { name, ino, cookie } of await this.list(atMs, dir, after)) {
       const inode = tree.get(ino)
@@ -124,7 +125,7 @@ export class PastFolders {
       this.#checkReach(atMs)
       if (!then) continue
       const mtimeMs = toMs(then.mtime, then.mtimeNs)
-      const stats = { ...statsOf(inode), size: then.size, nlink: then.nlink, mtimeMs, ctimeMs: mtimeMs }
+      const stats = { ...statsOf(inode), ino, size: then.size, nlink: then.nlink, mtimeMs, ctimeMs: mtimeMs }
       yield { name, ino, type: stats.type, stats, place: cookie }
     }
   }
@@ -160,6 +161,15 @@ export class PastFolders {
   close(): void {
     this.#isClosed = true
     this.#idle.close()
+  }
+
+  /**
+   * A program may be in a past directory when it turns out that another device had created the same one earlier. Its
+   * history is then part of that one's. A directory that became an alias after it was deleted keeps its own.
+   */
+  async #follow(dir: number): Promise<number> {
+    const target = this.#p.replica.tree.rows.resolve(dir)
+    return target === dir || (await this.#withPast(never, (past) => past.wasDeleted(dir))) ? dir : target
   }
 
   #checkReach(atMs: number): void {
@@ -200,9 +210,8 @@ export class PastFolders {
    * As `Past.list`, but in slices. The folder may change in between: a name that has not changed since `atMs` is the
    * same whenever it is read, and the steps, which are read afterwards, tell about the others.
    */
-  async #workOut(atMs: number, ino: number): Promise<Listing> {
+  async #workOut(atMs: number, dir: number): Promise<Listing> {
     const { tree, history } = this.#p.replica
-    const dir = tree.rows.resolve(ino)
     const pause = slicer()
     const names = new Map<string, NameThen>()
     for (let from: Buffer | undefined = Buffer.alloc(0); from; await pause()) {
@@ -230,7 +239,7 @@ export class PastFolders {
 
   /** Creating an inode leaves no step in its folder, so the birth of each one has to be checked. */
   async #withoutNewer(atMs: number, names: Map<string, NameThen>): Promise<Listing> {
-    const { replica, posix } = this.#p
+    const { posix } = this.#p
     const pause = slicer()
     const keys = [...names.keys()].sort()
     const listing: Listing = { sorted: [], inos: new Map() }
@@ -238,9 +247,9 @@ export class PastFolders {
       await this.#withPast(never, (past) => {
         for (const key of keys.slice(from, from + PAGE_ROWS)) {
           const entry = names.get(key)!
-          const ino = replica.tree.rows.resolve(entry.ino)
-          if (ino === posix.systemFolder.ino || (past.birthOf(ino)?.tMs ?? -Infinity) > atMs) continue
-          listing.sorted.push({ ...entry, ino })
+          const ino = past.ifBorn(entry.ino, atMs)
+          if (ino === 0 || ino === posix.systemFolder.ino) continue
+          listing.sorted.push(entry)
           listing.inos.set(key, ino)
         }
       })

@@ -140,8 +140,7 @@ class Restore {
     for (const name of split(path)) {
       const dir = out.at(-1)!.ino
       if (!tree.get(dir)?.isDir) throw fail('ENOTDIR', `${text(path)}: part of this path was not a folder at ${when(this.#atMs)}`)
-      const key = tree.keyOf(dir, name)
-      const ino = key ? await this.#lookup(dir, Buffer.from(key)) : 0
+      const ino = await this.#lookup(dir, Buffer.from(tree.pastKeyOf(dir, name)))
       if (ino === 0 || !tree.get(ino)) throw fail('ENOENT', `${text(path)}: no such file or folder existed at ${when(this.#atMs)}; use dfs log to see the history`)
       out.push({ name, ino })
     }
@@ -153,7 +152,7 @@ class Restore {
     let then = this.#p.tree.rows.dentry(dir, key)
     // The oldest change after that time says it, and comes last.
     await this.#changesSince(dir, (s) => { if (s.key.equals(key)) then = s.was })
-    return this.#thatWas(then)
+    return this.#p.past.ifBorn(then, this.#atMs)
   }
 
   /**
@@ -178,7 +177,7 @@ class Restore {
     const out: { name: Buffer; ino: number }[] = []
     const system = dir === ROOT_INO ? new SystemFolder(tree).ino : 0
     for (const { key, name, ino } of then.values()) {
-      const was = this.#thatWas(ino)
+      const was = this.#p.past.ifBorn(ino, this.#atMs)
       if (was !== 0 && was !== system) out.push({ name: tree.openName(key, name), ino: was })
       if (out.length % LIST_BATCH === 0) await this.#breathe()
     }
@@ -200,15 +199,6 @@ class Restore {
       end = page.at(-1)![0]
       await this.#breathe()
     }
-  }
-
-  /** The inode, if it was there. */
-  #thatWas(ino: number): number {
-    if (ino === 0) return 0
-    const { tree, past } = this.#p
-    const stands = tree.rows.resolve(ino)
-    const birth = past.birthOf(stands)
-    return birth && birth.tMs > this.#atMs ? 0 : stands
   }
 
   /** That all of it is known, and nothing stands in the way. */

@@ -83,16 +83,9 @@ class Versions {
 
   async list(path: Buffer): Promise<VersionLog> {
     const { tree, history } = this.#p
-    let dir = ROOT_INO
-    let spot: Spot | undefined
-    for (const name of split(path)) {
-      const key = tree.keyOf(dir, name)
-      const at: Buffer = Buffer.concat([spot?.path ?? EMPTY, SLASH, name])
-      const ino: number = key ? await this.#lastUnder(dir, Buffer.from(key)) : 0
-      if (ino === 0) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention auto' : ''}`)
-      spot = { dir, key: Buffer.from(key!), path: at }
-      dir = ino
-    }
+    const found = await this.#find(ROOT_INO, split(path))
+    if (!found) throw fail('ENOENT', `${text(path)}: no such file or folder, and no history for this path${history.fromMs === Infinity ? '; history is off, turn it on with dfs config set retention auto' : ''}`)
+    const { ino: dir, spot } = found
     if (spot) await this.#placeEvents(spot)
     if (tree.get(dir)?.isDir) await this.#directoryEvents(dir, spot?.path ?? EMPTY)
     return this.#log()
@@ -123,7 +116,7 @@ class Versions {
 
   async #nameBelow(folders: Folders, s: NameStep, later: Map<string, number>): Promise<void> {
     const folder = folders.get(s.ino)
-    if (folder && folders.isParentOfScope(folder) && !this.#p.tree.keyOf(s.ino, folders.names.at(-1)!)?.equals(s.key)) return
+    if (folder && folders.isParentOfScope(folder) && !this.#p.tree.pastKeyOf(s.ino, folders.names.at(-1)!).equals(s.key)) return
     const id = `${s.ino} ${s.key.toString('latin1')}`
     const path = await this.#pathBelow(folders, s.ino, () => this.#nameOf(s))
     if (!path) return
@@ -205,13 +198,26 @@ class Versions {
     for await (const s of this.#back(dir, before)) if (s.what === 'name' && s.key.equals(key)) yield s
   }
 
-  /** What is under a name, or was last. */
-  async #lastUnder(dir: number, key: Buffer): Promise<number> {
-    const { rows } = this.#p.tree
-    const now = rows.dentry(dir, key)
-    if (now !== 0) return rows.resolve(now)
-    for await (const s of this.#names({ dir, key })) if (s.was !== 0) return rows.resolve(s.was)
-    return 0
+  /**
+   * Finds what has the path `names` below `ino`, or had it last. A directory may have been deleted and created again,
+   * so this tries each one that has had a name, newest first.
+   */
+  async #find(ino: number, names: Buffer[], spot?: Spot, tried = new Set<string>()): Promise<{ ino: number; spot: Spot | undefined } | undefined> {
+    const { tree } = this.#p
+    const id = `${ino} ${names.length}`
+    if (ino === 0 || tried.has(id)) return undefined
+    tried.add(id)
+    const [name, ...rest] = names
+    if (!name) return { ino, spot }
+    await this.#breathe()
+    const at = { dir: ino, key: Buffer.from(tree.pastKeyOf(ino, name)), path: Buffer.concat([spot?.path ?? EMPTY, SLASH, name]) }
+    const current = await this.#find(tree.rows.dentry(ino, at.key), rest, at, tried)
+    if (current) return current
+    for await (const s of this.#names(at)) {
+      const former = await this.#find(s.was, rest, at, tried)
+      if (former) return former
+    }
+    return undefined
   }
 
   async #sizeAt(inode: Inode, atMs: number): Promise<number | null> {
@@ -391,7 +397,8 @@ class Versions {
     let cookie = 0
     for (let isMore = true; isMore;) {
       const inode = tree.get(dir)
-      if (!inode) return
+      // An alias has no entries of its own.
+      if (inode?.ino !== dir) return
       const batch: [Buffer, number][] = []
       isMore = false
       tree.list(inode, cookie, (name, ino, next) => {

@@ -4,6 +4,9 @@
  * history, and those of what is not final yet and may change places.
  *
  * What it says is exact for as long as nothing else runs after `sync`.
+ *
+ * Inode numbers are those of the past. A deleted directory can become an alias of the one that took its name, but each
+ * keeps its own history. So pass on the number itself, and use `tree.get`, which follows aliases, only for attributes.
  */
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
@@ -35,6 +38,8 @@ export class Past {
   readonly #tail = new Map<number, Step[]>()
   /** Names that were changed with others, by op. */
   readonly #together = new Map<number, NameStep[]>()
+  /** The inodes that have lost their last name in the tail. */
+  readonly #deleted = new Set<number>()
   /** So many entries of it are in there. */
   #known = 0
   #revision = -1
@@ -53,6 +58,7 @@ export class Past {
       this.#revision = engine.revision
       this.#tail.clear()
       this.#together.clear()
+      this.#deleted.clear()
       this.#known = 0
       this.#clock = undefined
     }
@@ -84,6 +90,7 @@ export class Past {
   #lastMs(ino: number): number | undefined { return this.#tail.get(ino)?.at(-1)?.tMs ?? this.#p.history.lastMs(ino) }
 
   #add(s: Step): void {
+    if (s.what === 'name' && s.isGone) this.#deleted.add(s.was)
     const list = this.#tail.get(s.ino)
     if (list) list.push(s)
     else this.#tail.set(s.ino, [s])
@@ -106,6 +113,8 @@ export class Past {
     return this.#p.history.birthOf(ino) ?? this.#tail.get(ino)?.find((s) => s.what === 'birth')
   }
 
+  wasDeleted(ino: number): boolean { return this.#deleted.has(ino) || this.#p.history.holds(ino) }
+
   /** The other names that the op of a step has changed. */
   siblings(s: NameStep): NameStep[] {
     const all = s.n === undefined ? this.#together.get(s.op) ?? [] : this.#p.history.siblings(s)
@@ -115,15 +124,14 @@ export class Past {
   /** Number of the inode that a name in a directory stood for at the end of the millisecond `atMs`; 0: none. */
   lookup(dir: number, key: Buffer, atMs: number): number {
     const after = this.namesOf(dir).find((s) => s.tMs > atMs && s.key.equals(key))
-    return this.#then(after ? after.was : this.#p.tree.rows.dentry(dir, key), atMs)
+    return this.ifBorn(after ? after.was : this.#p.tree.rows.dentry(dir, key), atMs)
   }
 
   /** The inode, if it was there. */
-  #then(ino: number, atMs: number): number {
+  ifBorn(ino: number, atMs: number): number {
     if (ino === 0) return 0
-    const stands = this.#p.tree.rows.resolve(ino)
-    const birth = this.birthOf(stands)
-    return birth && birth.tMs > atMs ? 0 : stands
+    const birth = this.birthOf(ino)
+    return birth && birth.tMs > atMs ? 0 : ino
   }
 
   /** All names of a directory. */
@@ -146,7 +154,7 @@ export class Past {
     }
     const out: NameThen[] = []
     for (const n of then.values()) {
-      const ino = this.#then(n.ino, atMs)
+      const ino = this.ifBorn(n.ino, atMs)
       if (ino !== 0) out.push({ ...n, ino })
     }
     return out

@@ -89,6 +89,11 @@ export class Tree {
     return inode && this.#sealer.nameKey(this.globalId(inode), name)
   }
 
+  /** Like `keyOf`, but does not follow an alias: a directory's history has the keys from before it was merged. */
+  pastKeyOf(dir: number, name: Uint8Array): Buffer {
+    return this.#sealer.nameKey(this.#globalIdOf(dir), name)
+  }
+
   /**
    * Names of a directory in the order of their keys, from `cookie` on (0 = all).
    * `take` gets each name, inode number and the cookie to go on after it; returns
@@ -155,11 +160,14 @@ export class Tree {
 
   /** 24 bytes that mean the same inode on every device. */
   globalId(inode: Inode): Buffer {
-    if (inode.globalId) return inode.globalId
+    return (inode.globalId ??= this.#globalIdOf(inode.ino))
+  }
+
+  #globalIdOf(ino: number): Buffer {
     const id = Buffer.alloc(24)
-    this.#incarnationId(Math.floor(inode.ino / INO_HIGH)).copy(id)
-    id.writeUIntLE(inode.ino % INO_HIGH, 16, 6)
-    return (inode.globalId = id)
+    this.#incarnationId(Math.floor(ino / INO_HIGH)).copy(id)
+    id.writeUIntLE(ino % INO_HIGH, 16, 6)
+    return id
   }
 
   /** The path of a directory from the root; for messages. */

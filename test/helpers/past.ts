@@ -36,7 +36,7 @@ function walk(d: TestDevice, list: (dir: number) => [Buffer, number][], content:
       if (!inode) out.push(`${at} is not there`)
       else if (inode.isDir) {
         out.push(`${at} d`)
-        go(inode.ino, at)
+        go(ino, at)
       } else if (inode.isFile) {
         const c = content(ino)
         out.push(`${at} f ${c ? `${c.size} ${bytesOf(d, c.extents)}` : 'unknown'}`)

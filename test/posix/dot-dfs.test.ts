@@ -192,14 +192,42 @@ for (let seed = 1; seed <= (IS_LONG ? 20 : 1); seed++) {
   })
 }
 
+test('a folder keeps its past when it is recreated while another device writes to it', async (t) => {
+  const { devices, a, b } = await withHistory(t)
+  await a.sh('mkdir -p d/sub; echo one > d/a; echo two > d/sub/b')
+  await devices.part()
+  const time = await quietMoment()
+  const atMs = Date.parse(time)
+  await a.sh('rm -r d; mkdir d; echo new > d/new; sync d/new')
+  await quietMoment()
+  await b.sh('echo late > d/late')
+  await devices.meet()
+  t.is(await a.sh('ls d | xargs'), 'late new')
+
+  for (const { dir, drive } of [a, b]) {
+    t.is(await output(dir, `cd .dfs/at/${time} && grep -r . | sort`), 'd/a:one\nd/sub/b:two')
+    const names: string[] = []
+    for await (const { name } of drive.opendirThen('/d/sub', atMs)) names.push(name.toString())
+    t.alike(names, ['b'])
+    t.is((await drive.versions('/d/sub/b')).events[0].what, 'deleted')
+    t.alike((await drive.trash('/d')).entries.map(({ path }) => path.toString()).sort(), ['/d/a', '/d/sub'])
+  }
+  await a.drive.restore('/d/sub/b', { atMs, to: '/file' })
+  await a.drive.restore('/d', { atMs, to: '/folder' })
+  await a.drive.undelete('/d')
+  await devices.settle()
+  t.is(await b.sh('cat file folder/a folder/sub/b d/a d/sub/b | xargs'), 'two one two one two')
+})
+
 test('the past follows a device that returns, and becomes stale when history ends', async (t) => {
   const { devices, a, b } = await withHistory(t)
-  await a.sh('echo first > first')
   await devices.part()
-  await b.sh('echo late > late; sync late')
+  await b.sh('mkdir d; echo late > d/late; sync d/late')
+  await quietMoment()
+  await a.sh('mkdir d; echo first > d/first')
   const time = await quietMoment()
   const shell = await a.shell()
-  t.is(await shell.ask(`cd .dfs/at/${time}; ls; cat late 2>/dev/null; exec 3< first`), 'first')
+  t.is(await shell.ask(`cd .dfs/at/${time}/d; ls; cat late 2>/dev/null; exec 3< first`), 'first')
   await devices.meet()
   await until('the older change shows', async () => (await shell.ask('ls | xargs; cat late')) === 'first late\nlate')
   await a.drive.setConfig('retention', '0')

@@ -6,6 +6,7 @@
 import test from 'brittle'
 import { exchangeAll, compareAll } from '../helpers/merging.js'
 import { Programs, TestDevice } from '../helpers/device.js'
+import { IS_LONG } from '../helpers/long.js'
 import { shownNow, shownThen } from '../helpers/past.js'
 import fc from '../helpers/properties.js'
 
@@ -159,6 +160,36 @@ test('devices that write at once keep the same, and tell the same of it before a
       throw new Error(`seed ${seed}: ${e instanceof Error ? e.message : String(e)}`, { cause: e })
     } finally { for (const d of devices) d.close() }
   }), { numRuns: 30 })
+  t.pass()
+})
+
+test('a state that all devices had can be recovered after later conflicting changes', (t) => {
+  fc.assert(fc.property(fc.integer(), fc.boolean(), (seed, crowded) => {
+    const p = new Programs(seed, false, crowded)
+    const devices = [1, 2, 3].map((inc) => device(inc, true))
+    const states: Remembered[] = []
+    try {
+      for (const d of devices) d.history.isOn()
+      for (let round = 0; round < 6; round++) {
+        for (let i = 0; i < 40; i++) {
+          const d = p.pick(devices)
+          p.step(d)
+          if (p.below(4) === 0) d.commit()
+        }
+        // Leave room for steps whose times are moved to keep their order.
+        const laterMs = Math.max(...devices.map((d) => d.clockMs)) + 1000
+        for (const d of devices) {
+          d.commit(true)
+          d.clockMs = laterMs
+        }
+        exchangeAll(devices)
+        states.push({ atMs: laterMs, shown: shownNow(devices[0]!) })
+        for (const d of devices) d.clockMs += 1000
+        p.pick(devices).engine.settle(devices.map((d) => [d.inc]))
+      }
+      for (const d of devices) check(d, states, `device ${d.inc}`)
+    } finally { for (const d of devices) d.close() }
+  }), { numRuns: IS_LONG ? 200 : 6, endOnFailure: true })
   t.pass()
 })
 
