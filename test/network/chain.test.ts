@@ -26,6 +26,8 @@ test(
     const chain = (m: Member) => json<ChainStatus>(m, 'chain')
     for (const m of members) await m.dfs('config', 'set', 'mining', '10')
     await members[0].dfs('records', 'create', 'log')
+    // A device can mine the confirming blocks itself, before the others have heard of the file.
+    for (const m of members) await until(`${m.name} has the file`, () => m.dfs('records', 'count', 'log'))
 
     const sides = [members.slice(0, 2), members.slice(2)]
     await lan.split(NAMES.slice(0, 2), NAMES.slice(2))

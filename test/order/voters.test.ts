@@ -1,6 +1,6 @@
 /** How the voters of a drive with --order raft change over its lifetime. Run with npm run test:order. */
 import test from 'brittle'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { QuorumStatus } from '../../lib/api.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
@@ -55,27 +55,26 @@ test(
     )
     t.is((await a.json<QuorumStatus>('quorum', 'anna', 'bert')).voters.length, 2, 'and may vote again')
 
-    // This wrapper checks that the other member is reachable, and then runs etcd. The socket of the lost voter still
-    // exists, but nothing listens on it.
+    // This wrapper runs etcd only when the socket that leads to the other member accepts a connection. The other device
+    // is down, so the daemon has to open that socket without hearing from either member. Like etcd, the wrapper retries,
+    // because the network thread opens the socket while the member starts.
     const program = join(b.scratch, 'etcd')
     writeFileSync(
       program,
       `#!/bin/sh
     [ "$1" = --version ] || "${process.execPath}" -e '
       const { connect } = require("node:net"), { writeFileSync } = require("node:fs")
-      connect("peer.${(await a.status()).device}:1")
-        .on("connect", () => process.exit(writeFileSync("found", "yes"))).on("error", () => writeFileSync("found", "no"))'
+      const attempt = () => connect("peer.${(await a.status()).device}:1")
+        .on("connect", () => process.exit(writeFileSync("found", ""))).on("error", () => setTimeout(attempt, 100))
+      attempt()'
     exec etcd "$@"\n`,
       { mode: 0o755 },
     )
     b.env.DFS_ETCD = program
     await b.crash()
+    await a.crash()
     await b.ok('unmount', '--lazy', b.dir)
     await b.mount()
-    t.is(
-      await until('its member starts', () => readFileSync(join(b.store, 'quorum/found'), 'utf8')),
-      'yes',
-      'a member that starts can reach the others',
-    )
+    await until('a member that starts can reach the others', () => existsSync(join(b.store, 'quorum/found')))
   },
 )
