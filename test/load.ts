@@ -8,7 +8,7 @@ import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { parseArgs } from 'node:util'
 import { keepThreads } from '../lib/util/threads.js'
-import { MissingProgram } from './helpers/programs.js'
+import { Skipped } from './helpers/skipped.js'
 
 /**
  * Actions that the current file attempted although its tier forbids them. Recorded because the caller may catch the
@@ -33,14 +33,14 @@ function forbidProcessesAndMounts(): void {
 }
 
 /** Brittle cannot skip a test that has begun. It prints the name last, so the TAP directive can go there. */
-function skipTestsOfMissingPrograms(): void {
+function allowLateSkips(): void {
   const run = Test.prototype._run
   Test.prototype._run = function (action, options) {
     const skipping = async (t: Assert): Promise<void> => {
       try {
         await action(t)
       } catch (error) {
-        if (!(error instanceof MissingProgram)) throw error
+        if (!(error instanceof Skipped)) throw error
         console.log(`# skipped: ${error.message}`)
         this.name += ' # SKIP'
       }
@@ -54,7 +54,7 @@ const { values, positionals: files } = parseArgs({
   allowPositionals: true,
 })
 if (values.quick) forbidProcessesAndMounts()
-skipTestsOfMissingPrograms()
+allowLateSkips()
 // Reuse threads, as a daemon does. Starting them for each drive would be half the work of a test that opens many.
 if (values['keep-threads']) keepThreads()
 for (const file of files) {

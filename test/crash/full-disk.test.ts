@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import type { TestMount } from '../helpers/mount.js'
 import { errnoOf } from '../helpers/refused.js'
 import { run, sleep } from '../helpers/run.js'
+import { Skipped } from '../helpers/skipped.js'
 import { onSmallDisk } from '../helpers/small-disk.js'
 
 const LONG = { timeout: 120_000 }
@@ -61,7 +62,8 @@ test(
   'a full btrfs: a daemon lives on, and files can be deleted, while others take all that is freed',
   LONG,
   async (t) => {
-    if ((await run('which', ['mkfs.btrfs'])).code !== 0) return t.comment('not tried: mkfs.btrfs is not installed')
+    if (!readFileSync('/proc/filesystems', 'utf8').includes('btrfs'))
+      throw new Skipped('the kernel has not loaded btrfs: modprobe btrfs')
     const m = await onSmallDisk(t, 'btrfs', 256)
     for (let i = 0; i < 60; i++) await writeFile(join(m.dir, `f${i}`), `${i}`)
     const filler = join(m.disk, 'filler')

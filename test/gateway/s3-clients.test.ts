@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { readFile } from '../../lib/client/whole-file.js'
 import { namesIn } from '../helpers/http.js'
-import { hasProgram, lacks } from '../helpers/programs.js'
+import { lacks } from '../helpers/programs.js'
 import { must, run } from '../helpers/run.js'
 import { s3Node, type S3Node } from '../helpers/s3-gateway.js'
 import { scratchDir } from '../helpers/scratch.js'
@@ -121,8 +121,7 @@ boto3.resource('s3', endpoint_url=sys.argv[1]).Bucket('bucket').objects.all().de
 s3.delete_bucket(Bucket='bucket')
 `
 
-const hasBoto =
-  hasProgram('aws') && (await run('/usr/bin/python3', ['-c', 'import boto3']).catch(() => ({ code: 1 }))).code === 0
+const hasBoto = (await run('/usr/bin/python3', ['-c', 'import boto3']).catch(() => ({ code: 1 }))).code === 0
 if (!hasBoto) console.log('# skipped: boto3 is missing; apt-get install --no-install-recommends python3-boto3')
 test('boto3', { skip: !hasBoto, timeout: LONG }, async (t) => {
   const { node, dir, env, url } = await prepare(t)

@@ -1,6 +1,7 @@
 /** External programs that tests use. If one is missing, the test is skipped with a message that names the package. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { Skipped } from './skipped.js'
 
 /** The Debian package of each program. */
 const PACKAGES = {
@@ -57,8 +58,7 @@ const PACKAGES = {
 
 export type OutsideProgram = keyof typeof PACKAGES
 
-/** Under `npm test`, a test that ends with this error counts as skipped (test/load.ts). */
-export class MissingProgram extends Error {
+export class MissingProgram extends Skipped {
   constructor(programs: OutsideProgram[]) {
     const packages = new Set(programs.map((program) => PACKAGES[program]))
     super(`this machine lacks ${programs.join(', ')}: apt-get install ${[...packages].join(' ')}`)

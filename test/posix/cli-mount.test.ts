@@ -9,6 +9,7 @@ import { daemonOf, isAlive, processesOf } from '../helpers/mount.js'
 import { mountpoints } from '../helpers/mounts.js'
 import { need } from '../helpers/programs.js'
 import { run, sleep } from '../helpers/run.js'
+import { Skipped } from '../helpers/skipped.js'
 import { until } from '../helpers/until.js'
 
 const LONG = { timeout: 120_000 }
@@ -121,7 +122,7 @@ test('dfs serve keeps its daemon when a mount goes', LONG, async (t) => {
 })
 
 test('an ordinary user mounts with fusermount3, and has the folder alone', LONG, async (t) => {
-  if (process.geteuid!() !== 0) return t.pass('the other tests ran as one')
+  if (process.geteuid!() !== 0) throw new Skipped('only root can run commands as another user')
   need('fusermount3', 'unshare')
   const cli = setUp(t)
   const prefix = await asNobody(t)

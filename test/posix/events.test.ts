@@ -14,6 +14,7 @@ import { asNobody, mountpoint } from '../helpers/memmount.js'
 import { need } from '../helpers/programs.js'
 import { must, run, shell } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { Skipped } from '../helpers/skipped.js'
 import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
 
@@ -117,7 +118,7 @@ test('in a flood, a watched folder gets all its events, and the others are skipp
   const watching = await Watching.inotify(t, [join(dir, 'watched')])
   const replayer = notifier.replayer!
   const { nodes, calls: cost } = await replayer.scanWatches()
-  if (!nodes) return t.pass('other processes cannot be inspected here')
+  if (!nodes) throw new Skipped('other processes cannot be inspected here')
   const replay = replayer.replay.bind(replayer)
   let calls = 0
   replayer.replay = (...args) => (calls++, replay(...args))

@@ -14,6 +14,7 @@ import { HEADER_BYTES, RECORD_BYTES, segmentHeader } from '../../lib/store/segme
 import { Reserve } from '../../lib/store/reserve.js'
 import { SegmentStore, type Place, type SegmentOptions } from '../../lib/store/segments/segments.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
+import { Skipped } from '../helpers/skipped.js'
 
 const driveId = Buffer.alloc(32, 5)
 const CHILD = fileURLToPath(new URL('../helpers/store-child.js', import.meta.url))
@@ -288,7 +289,7 @@ test('segments of another drive, of a newer format, or no segments are refused',
 
 test('a full disk leaves nothing half-written, and the store goes on when there is room', async (t) => {
   const disk = smallDisk(t, '2m')
-  if (!disk) return t.comment('skipped: may not mount a tmpfs')
+  if (!disk) throw new Skipped('this user may not mount a tmpfs')
   const { dir } = disk
   const store = openStore(t, join(dir, 'segments'))
   const kept = record(400_000)
@@ -315,7 +316,7 @@ test('a full disk leaves nothing half-written, and the store goes on when there 
 
 test('a full disk has blocks for what was promised, which nobody else comes by', async (t) => {
   const disk = smallDisk(t, '16m')
-  if (!disk) return t.comment('skipped: may not mount a tmpfs')
+  if (!disk) throw new Skipped('this user may not mount a tmpfs')
   const { dir } = disk
   const store = openStore(t, join(dir, 'segments'))
   const blocks = new Reserve(join(dir, 'kept'), 3 << 20)
