@@ -342,7 +342,7 @@ class Pairs {
       await m.dfs('mount', fresh)
       try {
         const names = await namesIn(fresh)
-        for (const show of [(dir: string) => attributes(dir, names), shown]) {
+        for (const show of [(dir: string) => attributes(dir, names).then(withoutMergedNumbers), shown]) {
           const [cached, uncached] = [await show(m.dir), await show(fresh)]
           if (cached !== uncached) throw new Stale(m, '.', `its kernel's caches are not what the drive is:\n${differences(uncached, cached)}`)
           if (show !== shown) continue
@@ -379,6 +379,11 @@ class Pairs {
     await Promise.allSettled(this.members.map((m) => m.close()))
     this.#bootstrap?.kill('SIGKILL')
   }
+}
+
+/** A directory that two devices created at once keeps its inode number on each running mount (mount/merged-directories.ts). */
+function withoutMergedNumbers(lines: string): string {
+  return lines.replace(/^(together\/[^/|]*-dir[^/|]*)\|\d+/gm, '$1')
 }
 
 function absent(e: NodeJS.ErrnoException): undefined {
