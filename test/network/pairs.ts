@@ -219,6 +219,8 @@ class Pairs {
       if (!found || !state) return !found && !state
       const bytes = await readFile(m.at(path)).catch(absent)
       if (!bytes) return false
+      // A read that overlaps a truncation by another device may see zeros past the new end (docs/reference/posix.md).
+      if (before && before.content.length > state.content.length && bytes.indexOf(0) >= state.content.length) return false
       if (bytes.includes(0)) throw new Stale(m, path, `zeros that nobody wrote: ${bytes.length} bytes, the first at ${bytes.indexOf(0)}; before ${before?.content.length}, now ${state.content.length}`)
       return bytes.equals(state.content) && found.size === state.content.length && (found.mode & 0o777) === state.mode
     })
