@@ -131,6 +131,8 @@ export interface Notifier {
    * another name now: what the kernel has below can stay. It says later whether nothing has the name.
    */
   invalEntry(parent: number, name: Buffer, isFree?: () => boolean): void
+  /** For the driver: the kernel is moving its cached entry to another name. An invalidation that is under way must follow it. */
+  entryMoves?(parent: number, name: Buffer, newParent: number, newName: Buffer): void
   /** Resolves when the kernel has taken in all of these that came before. */
   drained(): Promise<void>
   /** Answers reads by itself where it is told what; absent: the driver hands over all of them. */

@@ -31,6 +31,8 @@ export class KernelNotifier implements Notifier {
   /** Names of directories that moved: the last time they are dropped, if the kernel still has them. */
   readonly #moved = new Repeats<string>((at, isLast) => this.#expired(at, isLast))
   readonly #isFree = new Map<string, () => boolean>()
+  /** The names whose invalidation the kernel may not have processed yet. */
+  readonly #outdated = new Set<string>()
   #timer: NodeJS.Timeout | undefined
   #closed = false
   /** One for all who wait: it goes on while there is anything, theirs included. */
@@ -58,6 +60,7 @@ export class KernelNotifier implements Notifier {
   invalEntry(parent: number, name: Buffer, isFree?: () => boolean): void {
     const at = `${parent}/${name.toString('latin1')}`
     this.#entry(at, isFree ? EXPIRE_ONLY : 0)
+    this.#noteOutdated(at)
     this.invalInode(parent, 0, 0)
     if (!isFree) {
       this.#moved.forget(at)
@@ -67,6 +70,30 @@ export class KernelNotifier implements Notifier {
       this.#isFree.set(at, isFree)
     }
   }
+
+  /**
+   * RENAME carries only names. If the old name has just changed elsewhere, dfs moves the file that has it now, while the
+   * kernel gives the new name to the file that it had cached. Expiring the new name makes the kernel look it up again.
+   */
+  entryMoves(parent: number, name: Buffer, newParent: number, newName: Buffer): void {
+    if (this.#outdated.size === 0 || !this.#outdated.has(`${parent}/${name.toString('latin1')}`)) return
+    const at = `${newParent}/${newName.toString('latin1')}`
+    this.#entry(at, EXPIRE_ONLY)
+    this.#noteOutdated(at)
+  }
+
+  #noteOutdated(at: string): void {
+    const isFirst = this.#outdated.size === 0
+    this.#outdated.add(at)
+    if (isFirst) void this.#forgetOutdated()
+  }
+
+  async #forgetOutdated(): Promise<void> {
+    while (this.#isBusy) await this.drained()
+    this.#outdated.clear()
+  }
+
+  get #isBusy(): boolean { return !this.#closed && (this.#waiting.size > 0 || this.#queue.pending() > 0) }
 
   /** Who has made something of that name since is not to lose it: an expired name that is right is good again with the next look-up. */
   #expired(at: string, isLast: boolean): void {
@@ -87,7 +114,7 @@ export class KernelNotifier implements Notifier {
   }
 
   async #drain(): Promise<void> {
-    while (!this.#closed && (this.#waiting.size > 0 || this.#queue.pending() > 0)) {
+    while (this.#isBusy) {
       await new Promise(resolve => setTimeout(resolve, 1))
     }
   }

@@ -61,6 +61,7 @@ const REPLY_AREA = 128 << 10
 const NOTHING = {}
 const MAX_NAME = 255
 const RENAME_FLAGS = 7
+const RENAME_EXCHANGE = 2
 const O_ACCMODE = 3, O_WRONLY = 1, O_TRUNC = 0o1000, O_APPEND = 0o2000, O_DSYNC = 0o10000
 
 export class Session {
@@ -79,6 +80,7 @@ export class Session {
   readonly #flushes: boolean
   readonly #operations: Operations
   readonly #makeNotifier: (() => Notifier) | undefined
+  #notifier: Notifier | undefined
   #transport: Transport | undefined
   #base = 0
   #up!: () => void
@@ -330,7 +332,17 @@ export class Session {
     if (flags & ~RENAME_FLAGS) return this.#error(lo, hi, EINVAL)
     const name = this.#name(skip, length)
     const newName = this.#name(skip + name.length + 1, length)
-    return this.#answer(lo, hi, this.#operations.rename(parent, name, newParent, newName, flags, this.#caller(), this.#answerDone), done)
+    const reply = this.#operations.rename(parent, name, newParent, newName, flags, this.#caller(), this.#answerDone)
+    const moves = (from: Buffer, to: Buffer) => {
+      this.#notifier?.entryMoves?.(parent, from, newParent, to)
+      if (flags & RENAME_EXCHANGE) this.#notifier?.entryMoves?.(newParent, to, parent, from)
+    }
+    if (reply instanceof Promise) {
+      const [from, to] = [Buffer.from(name), Buffer.from(newName)]
+      return this.#answer(lo, hi, reply.finally(() => moves(from, to)), done)
+    }
+    moves(name, newName)
+    return this.#answer(lo, hi, reply, done)
   }
 
   #read(lo: number, hi: number, node: number, body: number): number {
@@ -440,7 +452,8 @@ export class Session {
     // The kernel leaves it to FLUSH to end the locks of a process that closes a file.
     if (this.#operations.locks && this.options.noflush) this.options.noflush = 'reading'
     try {
-      this.#operations.init(this.#makeNotifier?.())
+      this.#notifier = this.#makeNotifier?.()
+      this.#operations.init(this.#notifier)
     } catch (error) {
       this.#failed(error)
       return this.#error(lo, hi, EIO)
