@@ -167,7 +167,13 @@ export class FormerContent implements ReplacedFiles {
       // Do not track a file whose former content is still arriving. Checking its last byte is enough to tell.
       else if (this.#isHere(ino, old.size - 1)) this.#track(ino, { kind: 'prefix', ...former }, file.version)
     }
-    this.#replaced(this.#names.find(changes, timers.nowMs()))
+    const successors = this.#names.find(changes, timers.nowMs())
+    this.#replaced(successors)
+    // A file that was empty before it took over the path is complete, and not the start of a save.
+    for (const ino of successors.keys()) {
+      const before = changes.inodes.get(ino)
+      if (before !== null && !before?.size && tree.get(ino)?.size === 0) this.#end(ino)
+    }
     // Programs rename a file once it is complete, so its beginning must not pass for the whole under the new name.
     for (const file of this.#tracked.size > 0 ? renamedIn(changes, tree) : []) {
       if (this.#tracked.get(file.ino)?.isBeginningOf(tree, file)) this.#end(file.ino)

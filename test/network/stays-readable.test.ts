@@ -345,3 +345,22 @@ test('a device that has the beginning of an upload does not fetch the rest', LON
   await until('nothing is being fetched', () => standIns(reader) === 0)
   t.is((await reader.drive.locality(upload)).bytesElsewhere, BYTES)
 })
+
+test('an empty file that is renamed over another is not taken for an interrupted save', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  await reader.write('/by reader.new', Buffer.alloc(0))
+  await writer.write('/by writer.new', Buffer.alloc(0))
+  const replaced = ['/by reader', '/by writer']
+  await share(writer, reader, new Map([...replaced, '/emptied'].map((path) => [path, old])))
+  await writer.hears(reader)
+
+  for (const path of replaced) await writer.drive.rename(`${path}.new`, path)
+  await reader.hears(writer)
+  await writer.write('/emptied', Buffer.alloc(0))
+  await reader.hears(writer)
+  await reader.disconnect()
+  const sizes = () => Promise.all(replaced.map(async (path) => (await reader.drive.stat(path)).size))
+  await reader.has('/emptied', old)
+  t.alike(await sizes(), [0, 0])
+})
