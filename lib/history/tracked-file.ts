@@ -69,27 +69,22 @@ export class TrackedFile {
 
   /** Whether all of the file is here. */
   isWhole(rows: Rows, inode: Inode): boolean {
-    const { chunks } = rows
     if (this.isCutShort) return false
-    for (;;) {
-      const extents = rows.extents(inode.ino, this.#hereTo, Infinity, LOOK_EXTENTS)
-      for (const e of extents) {
-        if (e.seg === ELSEWHERE || chunks.bad.has(e.chunk)) {
-          if (e.off > this.#hereTo) this.#moved(e.off)
-          return false
-        }
-      }
-      if (extents.length < LOOK_EXTENTS) break
-      this.#moved(extents.at(-1)!.off + extents.at(-1)!.len)
-    }
-    // Check again from the start, because the part before `#hereTo` may have changed.
-    const isSure = this.#hereTo === 0
-    this.#hereTo = 0
-    return isSure || this.isWhole(rows, inode)
+    // Content tends to arrive in order, so the search resumes where it ended. The part before may have changed since.
+    const missing = firstMissing(rows, inode, this.#hereTo, Infinity) ?? firstMissing(rows, inode, 0, this.#hereTo)
+    if (missing !== undefined && missing > this.#hereTo) this.movedMs = this.#timers.nowMs()
+    this.#hereTo = missing ?? 0
+    return missing === undefined
   }
+}
 
-  #moved(to: number): void {
-    this.#hereTo = to
-    this.movedMs = this.#timers.nowMs()
+/** The offset of the first extent in [from, to) whose chunk is damaged or not on this device. */
+function firstMissing(rows: Rows, inode: Inode, from: number, to: number): number | undefined {
+  for (let at = from; at < to;) {
+    const extents = rows.extents(inode.ino, at, to, LOOK_EXTENTS)
+    const missing = extents.find((e) => e.seg === ELSEWHERE || rows.chunks.bad.has(e.chunk))
+    if (missing || extents.length < LOOK_EXTENTS) return missing?.off
+    at = extents.at(-1)!.off + extents.at(-1)!.len
   }
+  return undefined
 }
