@@ -199,7 +199,7 @@ export class History {
     if (!on) this.#arrivals.clear()
     this.#fromMs = on ? Math.floor(fromMs) : Infinity
     db.setMeta('history_first', this.#first)
-    db.setMeta('history_from', on ? this.#fromMs : Number.MAX_SAFE_INTEGER)
+    db.setMeta('history_from', on ? this.#fromMs : 0)
     touched()
   }
 

@@ -29,6 +29,8 @@ const LOG_FROM = `(SELECT f.seq FROM temp.log_from f WHERE f.inc = l.inc)`
 /** Settings of the drive, not of a device. */
 const META = new Set(['base_key', 'shared', 'name', 'order', 'creator_uid', 'creator_gid', 'history_on', 'history_first', 'history_from', 'locks'])
 const META_LIST = [...META].map((key) => `'${key}'`).join(',')
+/** Older versions stored this start when history was turned off. A snapshot has no encoding for so large a number. */
+const UNENCODABLE_START = `(key = 'history_from' AND value = ${Number.MAX_SAFE_INTEGER})`
 
 /** By their number on the wire: never reorder. */
 export const TABLES: Table[] = [
@@ -57,7 +59,7 @@ export const TABLES: Table[] = [
     query: `SELECT l.inc,l.seq,l.hash,ifnull(${LOG_FROM}, l.seq + 1),(SELECT ifnull(sum(length(g.header) + length(g.ops)),0) FROM log g WHERE g.inc = l.inc AND g.seq >= ${LOG_FROM.replaceAll('l.inc', 'g.inc')}) FROM log_head l`,
   },
   { name: 'device', columns: ['key', 'certificate'], query: 'SELECT key,certificate FROM device' },
-  { name: 'meta', columns: ['key', 'value'], query: `SELECT key,value FROM meta WHERE key IN (${META_LIST})` },
+  { name: 'meta', columns: ['key', 'value'], query: `SELECT key,value FROM meta WHERE key IN (${META_LIST}) AND NOT ${UNENCODABLE_START}` },
   { name: 'aside', columns: ['by', 'seq', 'n', 'op'], query: 'SELECT by,seq,n,op FROM aside' },
   {
     name: 'history', columns: ['n', 'ino', 'what', 'how', 'op', 't', 'since', 'after', 'version', 'size', 'mtime', 'mtime_ns', 'key', 'name', 'was', 'gone'],
