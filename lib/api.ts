@@ -86,6 +86,9 @@ export interface Watch {
   close(): Promise<void>
 }
 
+/** The bytes from `start` up to `end`. */
+export interface DataRange { start: number; end: number }
+
 export interface FileHandle {
   stat(): Promise<Stats>
   /** At most `length` bytes from `offset`; fewer only at the end of the file. */
@@ -102,6 +105,11 @@ export interface FileHandle {
    * keeps changing. Absent through a daemon, and for previous versions.
    */
   identify?(): Promise<Buffer>
+  /**
+   * Skips the hole at `offset`, if there is one, and returns the range after it. The range may contain holes, and reach
+   * past the end of the file. If no data follows, it is empty and lies at the end of the file.
+   */
+  nextData?(offset: number): Promise<DataRange>
   /** Of a file that was opened with 'a': to its end, whatever `offset` is. */
   write(offset: number, data: Buffer): Promise<void>
   truncate(size: number): Promise<void>

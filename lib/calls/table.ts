@@ -416,6 +416,7 @@ export const OTHER_CALLS = {
   readdir: { access: 'read-folder', params: [handle, arg('limit', count)], result: results.directoryBatch },
   read: { access: 'read-folder', params: [handle, arg('offset', count), arg('length', count)], result: results.bytes },
   write: { access: 'write-folder', params: [handle, arg('offset', count), arg('data', payload)] },
+  nextData: { access: 'read-folder', params: [handle, arg('offset', count)] },
   fstat: { access: 'read-folder', params: [handle] },
   truncate: { access: 'write-folder', params: [handle, arg('size', count)] },
   fsync: { access: 'write-folder', params: [handle, syncOptions] },

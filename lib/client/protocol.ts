@@ -158,3 +158,8 @@ export function packError(id: number, error: unknown): Answer {
 export function unpackError(code: string, message: string): DfsError {
   return fail(code as DfsErrorCode, message)
 }
+
+/** The answer to `nextData` if the holes of a file are not known. */
+export function allDataFrom(offset: number): { start: number; end: number } {
+  return { start: offset, end: Number.MAX_SAFE_INTEGER }
+}

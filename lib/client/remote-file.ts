@@ -1,7 +1,8 @@
 /** An open file of the daemon. */
-import type { FileHandle, Stats, SyncOptions } from '../api.js'
+import type { DataRange, FileHandle, Stats, SyncOptions } from '../api.js'
 import type { CallName } from '../calls/table.js'
-import { MAX_PAYLOAD_BYTES } from './protocol.js'
+import { isDfsError } from '../errors.js'
+import { allDataFrom, MAX_PAYLOAD_BYTES } from './protocol.js'
 
 /** Pieces of one large read or write under way at once: hides the round trip, holds 2 MiB. */
 const PIECES = 8
@@ -37,6 +38,16 @@ export class RemoteFile implements FileHandle {
       }
     }
     return Buffer.concat(pieces)
+  }
+
+  async nextData(offset: number): Promise<DataRange> {
+    try {
+      return (await this.#call('nextData', { offset })).value as DataRange
+    } catch (error) {
+      // An older daemon does not know the call.
+      if (isDfsError(error, 'EOPNOTSUPP')) return allDataFrom(offset)
+      throw error
+    }
   }
 
   async write(offset: number, data: Buffer): Promise<void> {

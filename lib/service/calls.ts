@@ -10,7 +10,7 @@ import { plain, type Reply } from '../calls/results.js'
 import { CONTROL_CALLS, OTHER_CALLS, type CallName, type Rows } from '../calls/table.js'
 import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-request.js'
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
-import { MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
+import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
 import { makeSmallFiles } from '../transfer/small-files.js'
 import { SessionWatches } from './session-watches.js'
 
@@ -175,6 +175,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   },
   read: (session, handle, offset, length) => session.file(handle).read(offset, Math.min(length, MAX_PAYLOAD_BYTES)),
   write: (session, handle, offset, data) => session.file(handle).write(offset, data),
+  nextData: async (session, handle, offset) => await session.file(handle).nextData?.(offset) ?? allDataFrom(offset),
   fstat: (session, handle) => session.file(handle).stat(),
   truncate: (session, handle, size) => session.file(handle).truncate(size),
   fsync: (session, handle, options) => session.file(handle).sync(options),

@@ -23,23 +23,24 @@ export async function* blocksOf(file: Pick<FileHandle, 'read'>, sizeHint?: numbe
   }
 }
 
-async function* blocksFrom(file: Pick<FileHandle, 'read'>, start: number): AsyncGenerator<Buffer> {
+/** The bytes from `start` up to `end`, or to the end of the file if that comes first. */
+export async function* blocksFrom(file: Pick<FileHandle, 'read'>, start: number, end = Infinity): AsyncGenerator<Buffer> {
   const ahead: Promise<Buffer>[] = []
   let offset = start
   const readOn = () => {
-    const block = file.read(offset, BLOCK_BYTES)
+    const block = file.read(offset, Math.min(BLOCK_BYTES, end - offset))
     block.catch(() => {}) // if the reader stops first, nobody waits for it
     ahead.push(block)
     offset += BLOCK_BYTES
   }
   try {
     readOn()
-    for (;;) {
+    while (ahead.length > 0) {
       const block = await ahead.shift()!
       if (block.length > 0) yield block
       if (block.length < BLOCK_BYTES) return
       // A small file costs one read.
-      while (ahead.length < BLOCKS_AHEAD) readOn()
+      while (ahead.length < BLOCKS_AHEAD && offset < end) readOn()
     }
   } finally {
     // The file must not be closed under them.

@@ -11,19 +11,16 @@
  * on the way is never followed, for a drive shared with others must not be able
  * to place files anywhere on the machine.
  */
-import type { Dirent, FileHandle, OnProgress, Path, Stats } from '../api.js'
+import type { Dirent, OnProgress, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
 import { bytes as bytesOf } from '../vfs/paths.js'
-import { blocksOf } from './content.js'
 import { HostFiles, join, type Files } from './host.js'
 import { Group, Slots } from './slots.js'
 import { Gatherer, SMALL_FILE_BYTES } from './small-files.js'
+import { copyContent } from './sparse.js'
 
 const BLOCK_BYTES = 1024 * 1024
-/** Zeros of at least this, aligned, become a hole. */
-const HOLE_BYTES = 64 * 1024
 const NOTHING = Buffer.alloc(0)
-const ZEROS = Buffer.alloc(HOLE_BYTES)
 /** A file system that has no such attributes, or no room for them (ext4 says ENOSPC of a block, not of the disk). */
 const REFUSED = new Set<DfsErrorCode>(['EOPNOTSUPP', 'EPERM', 'EACCES', 'EINVAL', 'E2BIG', 'ERANGE', 'ENOSPC'])
 /** Small files are copied side by side: each waits for its calls most of the time. */
@@ -277,7 +274,10 @@ export class Copier {
     try {
       const output = await this.#to.open(to, 'wx', 0o600)
       try {
-        await this.#bytes(source, input, output, size)
+        await copyContent(input, output, size, (bytes) => {
+          this.#count(bytes, source)
+          this.#check()
+        })
       } finally {
         await output.close()
       }
@@ -285,21 +285,6 @@ export class Copier {
       await input.close()
     }
     this.report.files++
-  }
-
-  async #bytes(source: Path, input: FileHandle, output: FileHandle, size: number): Promise<void> {
-    let offset = 0
-    let writtenTo = 0
-    for await (const block of blocksOf(input, size)) {
-      for (const [start, end] of dataRanges(block)) {
-        await output.write(offset + start, block.subarray(start, end))
-        writtenTo = offset + end
-      }
-      offset += block.length
-      this.#count(block.length, source)
-      this.#check()
-    }
-    if (writtenTo < offset) await output.truncate(offset)
   }
 
   async #throughTemporary(to: Path, make: (temporary: Path) => Promise<boolean | void>): Promise<void> {
@@ -371,21 +356,6 @@ function checked(name: Dirent['name'], directory: Path): Buffer {
     throw fail('EINVAL', `${directory.toString()} contains an invalid file name`)
   }
   return name
-}
-
-/** [start, end) of what is not zeros, in order. */
-export function* dataRanges(block: Buffer): Generator<[number, number]> {
-  let start = -1
-  for (let at = 0; at < block.length; at += HOLE_BYTES) {
-    const piece = block.subarray(at, at + HOLE_BYTES)
-    const isHole = piece.length === HOLE_BYTES && piece.equals(ZEROS)
-    if (!isHole && start < 0) start = at
-    if (isHole && start >= 0) {
-      yield [start, at]
-      start = -1
-    }
-  }
-  if (start >= 0) yield [start, block.length]
 }
 
 /** A pipe gives 64 KiB at a time; fewer, larger writes are cheaper. */

@@ -4,8 +4,9 @@
  */
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync, type Stats as NodeStats } from 'node:fs'
 import * as fs from 'node:fs/promises'
-import type { Dirent, DriveApi, FileHandle, FileType, Path, Stats } from '../api.js'
+import type { DataRange, Dirent, DriveApi, FileHandle, FileType, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
+import { seekData } from '../util/seek-data.js'
 import { beside, bytes as bytesOf } from '../vfs/paths.js'
 import { clearDead, ourselves, temporaryName } from './temporary.js'
 
@@ -229,6 +230,13 @@ class HostFile implements FileHandle {
       done += bytesRead
     }
     return buffer.subarray(0, done)
+  }
+
+  async nextData(offset: number): Promise<DataRange> {
+    const range = seekData(this.#handle.fd, offset)
+    if (range) return range
+    const { size } = await this.stat()
+    return { start: size, end: size }
   }
 
   async write(offset: number, data: Buffer): Promise<void> {

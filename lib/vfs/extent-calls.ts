@@ -1,6 +1,7 @@
 /**
  * The calls that work on a file's extents instead of its bytes: copy_file_range(2), and lseek(2) for data and holes.
  */
+import type { DataRange } from '../api.js'
 import { fail } from '../errors.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { type ContentOp, type Piece } from '../log/ops.js'
@@ -16,6 +17,8 @@ import type { Tree } from '../tree/tree.js'
 
 /** The maximum number of extents that one copy_file_range copies. */
 const COPY_EXTENTS = 2048
+/** The number of extents that a search for data or holes reads at once. */
+const SEEK_EXTENTS = 512
 
 export interface ExtentsHost {
   readonly clock: Clock
@@ -105,20 +108,26 @@ export async function copyExtents(
 export async function seekExtents(host: ExtentsHost, inode: Inode, offset: number, data: boolean): Promise<number> {
   if (offset < 0 || offset >= inode.size) throw fail('ENXIO', 'the offset is outside the file')
   if (!inode.isFile) return data ? offset : inode.size
-  const file = host.files.find(inode.ino)
-  if (file?.isDirty) await host.files.flush(file)
-  let at = offset
-  for (;;) {
-    const extents = host.tree.rows.extents(inode.ino, at, inode.size, 512)
-    if (extents.length === 0) {
-      if (data) throw fail('ENXIO', 'no data after the offset')
-      return Math.min(at, inode.size)
-    }
-    for (const e of extents) {
-      if (e.off > at) return data ? e.off : at
-      if (data) return at
-      at = e.off + e.len
-    }
-    if (at >= inode.size) return inode.size
+  for (let at = offset; at < inode.size;) {
+    const { start, end } = await nextData(host, inode, at)
+    if (data && start < end) return start
+    if (data) break
+    if (start > at) return at
+    at = end
   }
+  if (data) throw fail('ENXIO', 'no data after the offset')
+  return inode.size
+}
+
+/** As FileHandle.nextData. The range has no holes, but further data may follow it directly. */
+export async function nextData({ files, tree }: ExtentsHost, inode: Inode, offset: number): Promise<DataRange> {
+  const file = files.find(inode.ino)
+  if (file?.isDirty) await files.flush(file)
+  // Writes that came during the flush have no extents yet.
+  if (file?.isDirty && offset < inode.size) return { start: offset, end: inode.size }
+  const extents = offset < inode.size ? tree.rows.extents(inode.ino, offset, inode.size, SEEK_EXTENTS) : []
+  if (extents.length === 0) return { start: inode.size, end: inode.size }
+  let end = extents[0].off
+  for (const { off, len } of extents) if (off === end) end += len
+  return { start: Math.max(offset, extents[0].off), end }
 }

@@ -1,5 +1,5 @@
 /** The API's file handles, which forward reads and writes to the parts that perform them. */
-import type { FileHandle, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile } from '../api.js'
+import type { DataRange, FileHandle, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import type { OpenFile } from '../file/file.js'
 import type { Files } from '../file/files.js'
@@ -12,7 +12,10 @@ import { statsOf } from './stats.js'
 import type { SyncWishes } from './sync-wishes.js'
 
 export interface HandleHost {
-  readonly posix: Pick<Posix, 'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'standIns' | 'watchers'>
+  readonly posix: Pick<
+    Posix,
+    'setattr' | 'setXattr' | 'fsync' | 'release' | 'copy' | 'nextData' | 'standIns' | 'watchers'
+  >
   readonly files: Pick<Files, 'append' | 'write'>
   readonly reader: Pick<ReadEngine, 'read' | 'send'>
   readonly contentHashes: Pick<ContentHashes, 'digestOf'>
@@ -66,6 +69,10 @@ export class Handle implements FileHandle {
 
   sendTo(socket: number, offset: number, length: number): Promise<number> {
     return this.#api.reader.send(this.#content(), offset, length, socket)
+  }
+
+  nextData(offset: number): Promise<DataRange> {
+    return this.#api.posix.nextData(this.#content(), offset)
   }
 
   identify(): Promise<Buffer> {

@@ -30,7 +30,7 @@ import { EarlyAnswers } from './early-answers.js'
 import { Syncs, type SyncHost } from './syncs.js'
 import { Watchers } from './watchers.js'
 import { copyOf } from '../util/short-bytes.js'
-import { copyExtents, seekExtents } from './extent-calls.js'
+import { copyExtents, nextData, seekExtents } from './extent-calls.js'
 import { freshAttributes, opsIntroducing, type Owner } from './new-inodes.js'
 import type { OpenViews, StandIns } from './posix-ports.js'
 
@@ -444,6 +444,8 @@ export class Posix {
     this.#writable(to)
     return copyExtents(this.#p, { from, offIn, to, offOut, length }, (op) => this.content(op))
   }
+
+  nextData(inode: Inode, offset: number): ReturnType<typeof nextData> { return nextData(this.#p, inode, offset) }
 
   /** As seekExtents. */
   seek(inode: Inode, offset: number, data: boolean): Promise<number> { return seekExtents(this.#p, inode, offset, data) }

@@ -6,7 +6,7 @@
  *
  * Only the device that wrote a copy looks at it, and it changes the tree by ordinary ops.
  */
-import type { Clock } from '../clock.js'
+import { slicer, type Clock } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
@@ -138,7 +138,11 @@ export class RedundantCopies {
     const { rows } = this.#host.replica.tree
     const isFileSteady = this.#watch(file)
     const isSteady = () => isCopySteady() && isFileSteady()
-    for (let from = 0; from < copy.size; from += COMPARED_BYTES) {
+    const dataFrom = (at: number) =>
+      Math.max(at, Math.min(...[copy, file].map(({ ino }) => rows.extents(ino, at, Infinity, 1)[0]?.off ?? Infinity)))
+    const pause = slicer()
+    for (let from = dataFrom(0); from < copy.size; from = dataFrom(from + COMPARED_BYTES)) {
+      await pause()
       if (!isSteady()) return false
       const to = Math.min(from + COMPARED_BYTES, copy.size)
       const [ours, theirs] = [copy, file].map(({ ino }) => slice(rows.extentsBetween(ino, from, to), from, to))

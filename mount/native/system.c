@@ -244,6 +244,12 @@ static napi_value duplicate_fd(napi_env env, napi_callback_info info) {
   return numbers(env, info, 1, a) ? outcome(env, fcntl((int)a[0], F_DUPFD_CLOEXEC, 3)) : NULL;
 }
 
+/* seek(fd, offset, whence): lseek(2). */
+static napi_value seek_fd(napi_env env, napi_callback_info info) {
+  double a[3];
+  return numbers(env, info, 3, a) ? outcome(env, lseek((int)a[0], (off_t)a[1], (int)a[2])) : NULL;
+}
+
 /* Converts the result of a call that filled `bytes` to a Buffer or the negated errno. Frees `bytes`. */
 static napi_value filled(napi_env env, char *bytes, ssize_t length) {
   napi_value result;
@@ -308,7 +314,7 @@ void system_init(napi_env env, napi_value exports) {
     { "mount", mount_call }, { "unmount", unmount_call }, { "socketPair", socket_pair },
     { "receiveFd", receive_fd }, { "close", close_fd }, { "fallocate", fallocate_fd }, { "useHugePages", use_huge_pages },
     { "detach", detach }, { "discard", discard }, { "trimHeap", trim_heap }, { "willNeed", will_need },
-    { "duplicate", duplicate_fd }, { "lock", lock_fd },
+    { "duplicate", duplicate_fd }, { "lock", lock_fd }, { "seek", seek_fd },
     { "listXattr", list_xattr }, { "getXattr", get_xattr }, { "setXattr", set_xattr },
   };
   for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
