@@ -3,12 +3,10 @@
  * folder has its current path. A deleted folder has its last name, below the path of its parent. Several deleted
  * folders can therefore have the same path.
  */
-import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
-import { BoundedMap } from '../util/bounded-map.js'
 import { RecentMap } from '../util/recent-map.js'
 import { split } from '../vfs/paths.js'
 
@@ -16,7 +14,7 @@ export interface Folder {
   ino: number
   /** Undefined for the root. */
   parent: Folder | undefined
-  /** Finding the name of an existing folder is slow, so it is undefined until `loadNames` has run. */
+  /** The name of an existing folder is seldom needed, so it is undefined until `loadNames` has run. */
   name: Buffer | undefined
   /** The folder that has this path now; 0 if there is none. */
   current: number
@@ -27,10 +25,6 @@ export interface Folder {
 const OUTSIDE = -1
 const MAX_DEPTH = 16_384
 const CACHED_FOLDERS = 32_768
-/** Each search for a name scans the parent folder. After this many, the folder is read once and indexed instead. */
-const SEARCHES_BEFORE_INDEX = 16
-const INDEXED_FOLDERS = 8
-const LIST_ROWS = 256
 const SLASH = Buffer.from('/')
 
 export class Folders {
@@ -42,8 +36,6 @@ export class Folders {
   /** The folder of the snapshots, which is outside of every scope. */
   readonly #system: number
   readonly #folders = new RecentMap<number, Folder>(CACHED_FOLDERS)
-  readonly #searches = new RecentMap<number, number>(CACHED_FOLDERS)
-  readonly #indexes = new BoundedMap<number, Map<number, string>>(INDEXED_FOLDERS)
 
   constructor(tree: Tree, scope: Buffer) {
     this.#tree = tree
@@ -118,17 +110,17 @@ export class Folders {
   }
 
   /** Sets the name of the folder and of those above it. Returns them from the root down. */
-  async loadNames(folder: Folder): Promise<(Folder & { name: Buffer })[]> {
+  loadNames(folder: Folder): (Folder & { name: Buffer })[] {
     const chain: Folder[] = []
     for (let at: Folder | undefined = folder; at; at = at.parent) {
-      at.name ??= (await this.locate(at.ino))?.name ?? Buffer.from('?')
+      at.name ??= this.locate(at.ino)?.name ?? Buffer.from('?')
       chain.push(at)
     }
     return chain.reverse() as (Folder & { name: Buffer })[]
   }
 
-  async pathOf(folder: Folder, name: Buffer): Promise<Buffer> {
-    const above = await this.loadNames(folder)
+  pathOf(folder: Folder, name: Buffer): Buffer {
+    const above = this.loadNames(folder)
     return Buffer.concat([...above.flatMap((at) => [at.name, SLASH]), name])
   }
 
@@ -138,32 +130,11 @@ export class Folders {
   }
 
   /** The current name of an inode, or its last name if it was deleted. */
-  async locate(ino: number): Promise<{ parent: number; name: Buffer } | undefined> {
+  locate(ino: number): { parent: number; name: Buffer } | undefined {
     const { rows } = this.#tree
     const inode = rows.get(ino)
     if (!inode) return undefined
-    const { parent, nlink } = inode
-    const indexed = nlink > 0 ? (await this.#indexOf(parent))?.get(ino) : undefined
-    if (indexed !== undefined) return { parent, name: Buffer.from(indexed, 'latin1') }
-    const place = rows.orphan(ino) ?? rows.findName(parent, ino)
+    const place = rows.orphan(ino) ?? rows.findName(inode.parent, ino)
     return place?.name.length ? { parent: place.parent, name: this.#tree.openName(place.key, place.name) } : undefined
-  }
-
-  async #indexOf(dir: number): Promise<Map<number, string> | undefined> {
-    const known = this.#indexes.touch(dir)
-    if (known) return known
-    const searches = ((this.#searches.get(dir) ?? 0) + 1) % SEARCHES_BEFORE_INDEX
-    this.#searches.set(dir, searches)
-    if (searches !== 0) return undefined
-    const index = new Map<number, string>()
-    const pause = slicer()
-    for (let from = Buffer.alloc(0); ; await pause()) {
-      const page = this.#tree.rows.listDentries(dir, from, LIST_ROWS)
-      for (const [key, name, ino] of page) index.set(ino, this.#tree.openName(key, name).toString('latin1'))
-      if (page.length < LIST_ROWS) break
-      from = Buffer.concat([page.at(-1)![0], Buffer.alloc(1)])
-    }
-    this.#indexes.set(dir, index)
-    return index
   }
 }

@@ -51,12 +51,12 @@ export class Removals {
   async *read(check: () => void): AsyncGenerator<Removal> {
     for await (const change of readChanges(this.#host, 'removals')) {
       check()
-      const removal = change.what === 'name' ? await this.#describe(change) : undefined
+      const removal = change.what === 'name' ? this.#describe(change) : undefined
       if (removal) yield removal
     }
   }
 
-  async #describe(step: NameStep): Promise<Removal | undefined> {
+  #describe(step: NameStep): Removal | undefined {
     const { tree } = this.#host
     const folders = this.#folders
     const folder = folders.get(step.ino)
@@ -87,14 +87,14 @@ export class Removals {
       isReplaced,
       isSuperseded,
       isInTemporaryFolder,
-      isTemporary: isInTemporaryFolder || (await this.#isTemporary(folder, name.toString('latin1'), inode)),
+      isTemporary: isInTemporaryFolder || this.#isTemporary(folder, name.toString('latin1'), inode),
     }
   }
 
-  async #isTemporary(folder: Folder, name: string, inode: Inode): Promise<boolean> {
+  #isTemporary(folder: Folder, name: string, inode: Inode): boolean {
     if (inode.isDir) return isOwnTemporary(name)
     return isTemporaryFile(name, {
-      folderNames: async () => (await this.#folders.loadNames(folder)).map((above) => above.name.toString('latin1')),
+      folderNames: () => this.#folders.loadNames(folder).map((above) => above.name.toString('latin1')),
       hasSibling: (sibling) => {
         const bytes = Buffer.from(sibling, 'latin1')
         const key = this.#host.tree.keyOf(folder.ino, bytes)?.toString('latin1') ?? ''

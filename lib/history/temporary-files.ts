@@ -27,7 +27,7 @@ const OF_SQLITE = /^(.+)-(journal|wal|shm|mj[0-9A-F]{9})$/s
 
 export interface Surroundings {
   /** The names of the folders above the file. */
-  folderNames(): Promise<string[]>
+  folderNames(): string[]
   /** Whether the file's folder has, or recently had, a file of this name. */
   hasSibling(name: string): boolean
 }
@@ -38,9 +38,9 @@ export function isOwnTemporary(name: string): boolean {
 }
 
 /** Names are in Latin-1. */
-export async function isTemporaryFile(name: string, surroundings: Surroundings): Promise<boolean> {
+export function isTemporaryFile(name: string, surroundings: Surroundings): boolean {
   if (TEMPORARY.test(name) || isOwnTemporary(name)) return true
   const database = OF_SQLITE.exec(name)?.[1]
   if (database !== undefined) return /\.(db|sqlite)3?$/.test(database) || surroundings.hasSibling(database)
-  return OF_GIT.test(name) && (await surroundings.folderNames()).some((folder) => folder.endsWith('.git'))
+  return OF_GIT.test(name) && surroundings.folderNames().some((folder) => folder.endsWith('.git'))
 }

@@ -68,7 +68,7 @@ export class Trash implements TrashApi {
     const entries: TrashEntry[] = []
     const pause = slicer()
     for (const item of items.slice(0, limit)) {
-      entries.push(await this.#entry(folders, item))
+      entries.push(this.#entry(folders, item))
       await pause()
     }
     return { fromMs: history.fromMs, entries, hasMore: items.length > limit }
@@ -178,13 +178,13 @@ export class Trash implements TrashApi {
     return { inode, list: (dir) => plan.list(dir), content: (file) => currentContent(tree, file), pause: slicer() }
   }
 
-  async #entry(folders: Folders, { removal, ...totals }: Item): Promise<TrashEntry> {
+  #entry(folders: Folders, { removal, ...totals }: Item): TrashEntry {
     const { replica, device: own } = this.#host
     const { folder, name, mode, timeMs, op, isTemporary, isReplaced } = removal
     const incarnation = Math.floor(op / INO_HIGH)
     const device = incarnation > 0 ? replica.log.deviceOf(incarnation) : undefined
     return {
-      path: await folders.pathOf(folder, name),
+      path: folders.pathOf(folder, name),
       type: typeOf(mode),
       timeMs,
       ...totals,

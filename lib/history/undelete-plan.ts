@@ -83,10 +83,10 @@ async function planWhole(folders: Folders, removals: AsyncIterable<Removal>): Pr
   for await (const removal of removals) {
     if (!found) {
       if (!removal.isTarget) continue
-      await folders.loadNames(removal.folder)
+      folders.loadNames(removal.folder)
       found = new Candidate(folders, removal, [...ancestors(removal.folder), removal.ino])
       if (!removal.isDir) break
-    } else if (!found.holds(removal.folder) || !(await found.offer(removal))) {
+    } else if (!found.holds(removal.folder) || !found.offer(removal)) {
       if (found.noteOlder(removal)) break
     }
   }
@@ -115,9 +115,9 @@ async function planInside(
     if (!isChosen && isNoteworthy(removal) && found?.isRelated(removal) === false) found = undefined
     if (!found) {
       if (!isNoteworthy(removal)) continue
-      await folders.loadNames(removal.folder)
+      folders.loadNames(removal.folder)
       found = new Candidate(folders, removal, path)
-    } else if (!found.isRelated(removal) || !(await found.offer(removal))) {
+    } else if (!found.isRelated(removal) || !found.offer(removal)) {
       if (isChosen && found.noteOlder(removal)) break
       continue
     }
@@ -152,9 +152,9 @@ class Candidate {
   }
 
   /** Returns false if the removal cannot be part of the deletion. */
-  async offer(removal: Removal): Promise<boolean> {
+  offer(removal: Removal): boolean {
     if (removal.isReplaced || removal.isSuperseded || removal.timeMs < this.deletion.horizonMs) return false
-    if (!this.holds(removal.folder)) await this.#folders.loadNames(removal.folder)
+    if (!this.holds(removal.folder)) this.#folders.loadNames(removal.folder)
     if (removal.isDir) this.#deletedFolders.add(removal.ino)
     this.deletion.add(removal)
     return true

@@ -130,7 +130,7 @@ class Versions {
     const inode = this.#p.tree.get(ino)
     const folder = inode && folders.folderOf(inode)
     if (!inode || !folder || !(folders.isInScope(folder) || (inode.isDir && folders.isParentOfScope(folder)))) return
-    const place = await folders.locate(inode.ino)
+    const place = folders.locate(inode.ino)
     const path = place && await this.#pathBelow(folders, place.parent, () => place.name)
     if (!path) return
     if (what === 'birth') await this.#birthEvent(inode, path)

@@ -112,13 +112,13 @@ export class Dentries {
     return row && { name: row[0], ino: row[1], op: row[2] }
   }
 
-  /** Some name of `ino`, in the directory `parent` if it has one there. Scans the table, at worst. */
+  /** Some name of `ino`, in the directory `parent` if it has one there. */
   find(parent: number, ino: number): Place | undefined {
     this.flush()
     return (this.#findIn.get(parent, ino) ?? this.#findAnywhere.get(ino)) as Place | undefined
   }
 
-  /** All names of an inode. Reads the whole table. */
+  /** All names of an inode. */
   findAll(ino: number): Place[] {
     this.flush()
     return this.#findAll.all(ino) as Place[]

@@ -78,6 +78,7 @@ export class Rows {
   readonly #getLink: Statement
   readonly #putLink: Statement
   readonly #delLink: Statement
+  readonly #getAuthor: Statement
   readonly #putAlias: Statement
   readonly #delAlias: Statement
   readonly #putConflict: Statement
@@ -106,6 +107,7 @@ export class Rows {
     this.#getLink = q('SELECT target FROM symlink WHERE ino=?')
     this.#putLink = p('INSERT OR REPLACE INTO symlink VALUES (?,?)')
     this.#delLink = p('DELETE FROM symlink WHERE ino=?')
+    this.#getAuthor = q('SELECT name FROM author WHERE inc=?')
     this.#putAlias = p('INSERT OR REPLACE INTO alias VALUES (?,?)')
     this.#delAlias = p('DELETE FROM alias WHERE ino=?')
     this.#putConflict = p('INSERT OR REPLACE INTO conflict VALUES (?,?,?)')
@@ -274,7 +276,7 @@ export class Rows {
   removeAuthor(inc: number): void { this.#db.sql.prepare('DELETE FROM author WHERE inc=?').run(inc) }
 
   author(inc: number): string {
-    return (this.#db.sql.prepare('SELECT name FROM author WHERE inc=?').get(inc) as { name: string } | undefined)?.name ?? ''
+    return (this.#getAuthor.get(inc) as [string] | undefined)?.[0] ?? ''
   }
 
   // --- what merging leaves ------------------------------------------------
@@ -335,10 +337,10 @@ export class Rows {
   /** A name with what it holds and who placed it. */
   named(parent: number, key: Buffer): Named | undefined { return this.#dentries.named(parent, key) }
 
-  /** As Dentries.find: for the rare cases of merging. */
+  /** As Dentries.find. */
   findName(parent: number, ino: number): Place | undefined { return this.#dentries.find(parent, ino) }
 
-  /** All names of a file. Slow if it has several. */
+  /** All names of a file. */
   namesOf(inode: Inode): Place[] {
     if (inode.nlink > 1) return this.#dentries.findAll(inode.ino)
     const place = inode.nlink === 1 ? this.findName(inode.parent, inode.ino) : undefined

@@ -176,13 +176,8 @@ export class Tree {
     for (let d: Inode | undefined = dir; d && d.ino !== ROOT_INO;) {
       const parent: Inode | undefined = this.rows.get(d.parent)
       if (!parent) break
-      let found = '?'
-      this.list(parent, 0, (name, ino) => {
-        if (ino !== d!.ino) return true
-        found = name.toString()
-        return false
-      })
-      parts.unshift(found)
+      const place = this.rows.findName(parent.ino, d.ino)
+      parts.unshift(place ? this.openName(place.key, place.name).toString() : '?')
       d = parent
     }
     return '/' + parts.join('/')

@@ -66,7 +66,6 @@ export class ContentHashes {
   readonly #watches = new Set<Watch>()
   /** Cached digests. An entry is removed when the file's extents change. */
   readonly #digests = new RecentMap<number, { size: number; digest: Buffer }>(MAX_REMEMBERED)
-  readonly #names = new RecentMap<number, { dir: number; name: Buffer }>(MAX_REMEMBERED)
 
   constructor(host: ContentHashesHost) {
     this.#p = host
@@ -136,7 +135,7 @@ export class ContentHashes {
     for (const ino of found) {
       const inode = this.#p.tree.get(ino)
       if (!inode || inode.nlink === 0 || !(await this.#has(inode, hash))) continue
-      const path = await this.#pathOf(inode)
+      const path = this.#pathOf(inode)
       if (path) yield { inode, path }
     }
   }
@@ -317,43 +316,16 @@ export class ContentHashes {
 
   // --- paths ------------------------------------------------------------------
 
-  async #pathOf(inode: Inode): Promise<Buffer | undefined> {
+  #pathOf(inode: Inode): Buffer | undefined {
+    const { tree } = this.#p
     const names: Buffer[] = []
     for (let at: Inode | undefined = inode; at && at.ino !== ROOT_INO;) {
-      const place = await this.#placeOf(at)
+      const place = tree.rows.findName(tree.rows.resolve(at.parent), at.ino)
       if (!place) return undefined
-      names.unshift(Buffer.from('/'), place.name)
-      at = this.#p.tree.get(place.dir)
+      names.unshift(Buffer.from('/'), tree.openName(place.key, place.name))
+      at = tree.get(place.parent)
     }
     return Buffer.concat(names)
-  }
-
-  /** Returns a name of the inode, and the folder that contains it. */
-  async #placeOf(inode: Inode): Promise<{ dir: number; name: Buffer } | undefined> {
-    const { tree } = this.#p
-    const known = this.#names.get(inode.ino)
-    const dir = known && tree.get(known.dir)
-    if (dir && tree.lookup(dir, known.name) === inode.ino) return known
-    const place = (await this.#nameIn(tree.rows.resolve(inode.parent), inode.ino)) ?? this.#anyName(inode)
-    if (place) this.#names.set(inode.ino, place)
-    return place
-  }
-
-  async #nameIn(dir: number, ino: number): Promise<{ dir: number; name: Buffer } | undefined> {
-    const { tree } = this.#p
-    for (let from = Buffer.alloc(0); ;) {
-      const rows = tree.rows.listDentries(dir, from, SLICE_ROWS)
-      for (const [key, name, child] of rows) if (child === ino) return { dir, name: tree.openName(key, name) }
-      if (rows.length < SLICE_ROWS) return undefined
-      from = Buffer.concat([rows.at(-1)![0], Buffer.alloc(1)])
-      await turn()
-    }
-  }
-
-  /** The fallback for a file with several names whose most recent name was removed. */
-  #anyName(inode: Inode): { dir: number; name: Buffer } | undefined {
-    const place = this.#p.tree.rows.findName(inode.parent, inode.ino)
-    return place && { dir: place.parent, name: this.#p.tree.openName(place.key, place.name) }
   }
 }
 

@@ -3,11 +3,12 @@
  * path is resolved once, and symlinks are not followed afterwards: they could lead out of a token's folder.
  */
 import type { Watch } from '../api.js'
+import { slicer } from '../clock.js'
 import { fail } from '../errors.js'
 import { WatchBuffer } from '../node-fs/watch-buffer.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
-import { MAX_PREPARED, NameFinder } from './name-finder.js'
+import { NameFinder } from './name-finder.js'
 import type { Posix } from './posix.js'
 import { entriesOf, isNameEvent, type Entry, type TreeEvent } from './tree-events.js'
 
@@ -85,16 +86,15 @@ class PathWatch {
   async #reportChanges(): Promise<void> {
     this.#isNaming = true
     await Promise.resolve()
-    while (this.#changed.size > 0 && this.buffer.isOpen) {
-      const inos: number[] = []
-      for (const ino of this.#changed) if (inos.push(ino) === MAX_PREPARED) break
-      await this.#finder.prepare(inos, () => this.buffer.isOpen)
-      for (const ino of this.buffer.isOpen ? inos : []) {
-        this.#changed.delete(ino)
-        const inode = this.#host.tree.get(ino)
-        const at = inode && this.#finder.entryOf(inode)
-        if (at) this.#report('change', at, this.#top)
-      }
+    const pause = slicer()
+    for (const ino of this.#changed) {
+      if (!this.buffer.isOpen) break
+      this.#changed.delete(ino)
+      const inode = this.#host.tree.get(ino)
+      const at = inode && this.#finder.entryOf(inode)
+      if (at) this.#report('change', at, this.#top)
+      const wait = pause()
+      if (wait) await wait
     }
     this.#isNaming = false
   }

@@ -7,7 +7,7 @@
 import type { Drive } from '../../lib/drive.js'
 import { isDfsError } from '../../lib/errors.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
-import { MAX_PREPARED, NameFinder } from '../../lib/vfs/name-finder.js'
+import { NameFinder } from '../../lib/vfs/name-finder.js'
 import { currentState, entriesOf, isNameEvent, written } from '../../lib/vfs/tree-events.js'
 import type { Entry, InodeEvent, NameEvent, TreeEvent } from '../../lib/vfs/tree-events.js'
 import type { Notifier } from '../operations.js'
@@ -43,8 +43,6 @@ export class MountEvents {
   readonly #movedAt = new WeakMap<NameEvent, string | undefined>()
   /** The files that count as closed when their timer expires. */
   readonly #closing = new Map<number, NodeJS.Timeout>()
-  /** The number of waiting events for which names have been prepared. */
-  #prepared = 0
   #state: 'idle' | 'running' | 'closed' = 'idle'
 
   constructor(drive: EventsDrive, nodes: KnownNodes, notifier: Notifier, replayer: Replayer) {
@@ -139,21 +137,9 @@ export class MountEvents {
 
   async #raise(pending: Pending | undefined): Promise<void> {
     if (!pending) return
-    if (--this.#prepared < 0 && !pending.event) await this.#prepare(pending)
     await this.#notifier.drained()
     if (!this.#isClosed) await this.#calls.raise(pending)
     if (!this.#isClosed && pending.event) this.#correct(pending.event)
-  }
-
-  /** Finds the names for many waiting changes at once. */
-  async #prepare({ ino }: Pending): Promise<void> {
-    const inos = [ino]
-    this.#prepared = 0
-    for (const pending of this.#queue) {
-      if (!pending.event) inos.push(pending.ino)
-      if (++this.#prepared === MAX_PREPARED - 1) break
-    }
-    await this.#finder.prepare(inos, () => !this.#isClosed)
   }
 
   /**

@@ -140,6 +140,9 @@ CREATE TABLE IF NOT EXISTS record(file INTEGER NOT NULL, n INTEGER NOT NULL, op 
 CREATE INDEX IF NOT EXISTS record_op ON record(op);
 `
 
+/** Finds the names of an inode. Older versions keep it up to date without knowing it, so it needs no new version. */
+const NAMES_BY_INODE = 'CREATE INDEX IF NOT EXISTS dentry_ino ON dentry(ino)'
+
 export class Database {
   readonly sql: Db
   readonly path: string
@@ -218,7 +221,8 @@ export class Database {
       const db = new Database(sql, path)
       db.#openWal()
       if (version < INDEX_VERSION || !hasTable(sql, 'retired')) db.#upgrade(version, row.value - version)
-      db.#addChain()
+      db.#add(CHAIN)
+      db.#add(NAMES_BY_INODE)
       return db
     } catch (e) {
       sql?.close()
@@ -259,10 +263,10 @@ export class Database {
     this.sql.exec('COMMIT')
   }
 
-  /** An older store gets tables that stay empty; where the disk is full, the next time that it is opened. */
-  #addChain(): void {
+  /** Adds parts of the schema that an older store can do without. If the disk is full, the next open tries again. */
+  #add(schema: string): void {
     try {
-      this.sql.exec(CHAIN)
+      this.sql.exec(schema)
     } catch (e) {
       if ((e as { code?: string }).code !== 'SQLITE_FULL') throw e
     }
@@ -402,6 +406,7 @@ function fill(sql: Db): void {
   sql.exec(APPENDED)
   sql.exec(SPARE)
   sql.exec(CHAIN)
+  sql.exec(NAMES_BY_INODE)
   sql.prepare('INSERT INTO meta VALUES (?, ?)').run('index_version', INDEX_VERSION)
   sql.exec('COMMIT')
 }
