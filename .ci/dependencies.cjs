@@ -5,6 +5,7 @@
 const FLOORS = [
   'errors',
   'limits',
+  'knobs',
   'clock',
   'util',
   'api',

@@ -14,6 +14,7 @@
 import type { Timers } from '../clock.js'
 import { isDfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
+import { knob } from '../knobs.js'
 import type { EntryHeader } from '../log/entry.js'
 import { entryHash } from '../log/entry.js'
 import type { Op } from '../log/ops.js'
@@ -28,8 +29,10 @@ import { NO_OPEN_FILES } from './open-files.js'
 
 /** Applied in one go, the mount waiting meanwhile: as many ops as take about so long, but at least one entry. */
 const SLICE_MS = 8
-const MIN_SLICE_OPS = 100
-const MAX_SLICE_OPS = 2000
+const MIN_SLICE_OPS = knob('inbox.MIN_SLICE_OPS', 100)
+const MAX_SLICE_OPS = knob('inbox.MAX_SLICE_OPS', 2000)
+/** After a slice that reapplied many ops, the next entries are gathered for this long, plus the time that it took. */
+const GATHER_MS = 1000
 /** Interval between attempts while the disk has no room for the next entry. */
 const NO_ROOM_MS = 1000
 
@@ -68,7 +71,8 @@ export class Inbox {
   readonly #batches: Batch[] = []
   #working: Promise<void> | null = null
   /** Ops of the next slice. */
-  #sliceOps = 500
+  #sliceOps = Math.min(500, MAX_SLICE_OPS.value)
+  #wanted = { bytes: 0, untilMs: 0 }
   #isAwaitingRoom = false
   readonly openFiles = new Port(NO_OPEN_FILES)
   /** Told after each slice. */
@@ -77,6 +81,12 @@ export class Inbox {
   constructor(host: InboxHost) {
     this.#p = host
   }
+
+  /**
+   * How many bytes of entries should be delivered together, if more are on their way. While entries arrive late, every
+   * delivery reapplies the ops that follow them, so the work would grow with the square of their number.
+   */
+  get wantedBytes(): number { return this.#p.timers.nowMs() < this.#wanted.untilMs ? this.#wanted.bytes : 0 }
 
   /** Entries from, from + 1, ... of a log, given `by` somebody. Resolves when they are applied, or why not. */
   async deliver(name: Name, from: number, entries: Stored[], by?: Giver): Promise<Verdict> {
@@ -345,7 +355,9 @@ export class Inbox {
   #pace(slice: Waiting[], redone: number, tookMs: number): void {
     const ops = slice.reduce((n, w) => n + w.arrived.ops.length, 0)
     const inTime = this.#sliceOps * (tookMs > SLICE_MS ? 0.7 : ops >= this.#sliceOps / 2 ? 1.2 : 1)
-    this.#sliceOps = Math.min(MAX_SLICE_OPS, Math.max(MIN_SLICE_OPS, redone, inTime))
+    this.#sliceOps = Math.max(MIN_SLICE_OPS.value, redone, Math.min(MAX_SLICE_OPS.value, inTime))
+    const bytes = slice.reduce((n, { stored }) => n + stored.signed.length + stored.sealed.length, 0)
+    this.#wanted = { bytes: redone > MAX_SLICE_OPS.value ? redone * bytes / Math.max(1, ops) : 0, untilMs: this.#p.timers.nowMs() + GATHER_MS + tookMs }
   }
 
   #apply(slice: Waiting[]): void {

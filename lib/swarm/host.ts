@@ -66,7 +66,7 @@ export interface SwarmHost extends ChunkTrafficHost {
   readonly members: Members
   readonly membership: Membership
   /** `chunksNamed`: chunks became known that entries name which cannot be read here. */
-  readonly inbox: Pick<Inbox, 'deliver'> & Partial<Pick<Inbox, 'abandon' | 'kick'>> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
+  readonly inbox: Pick<Inbox, 'deliver'> & Partial<Pick<Inbox, 'abandon' | 'kick' | 'wantedBytes'>> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
   readonly chunks: ChunkTable
   readonly arrivals: Pick<Arrivals, 'keep' | 'kept'>
   /** Absent: everything is kept. */

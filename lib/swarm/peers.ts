@@ -116,6 +116,7 @@ export class Peers {
       hashOf: (name, seq) => logs.hashOf(name, seq),
       isSupplied: () => drive.follower?.isFlowing === true,
       defers: (bytes) => this.#inflow.defers(bytes),
+      wantedBytes: () => drive.inbox.wantedBytes ?? 0,
       certificates: () => drive.members.certificates(),
       forks: () => drive.replica.forks.all().map((proof) => ({ type: 'forked', ...proof })),
       read: (name, from, to, limitBytes) => logs.read(name, from, to, limitBytes),

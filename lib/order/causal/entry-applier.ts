@@ -158,6 +158,7 @@ export class EntryApplier {
     const from = this.#timeline.after(news[0]) - 1
     const slice = this.#timeline.tail.slice(from)
     this.#takeBack(slice.filter((e) => !fresh.has(e)))
+    this.footprints.lower(this.#timeline.tail[from - 1] ?? null)
     for (const e of slice) {
       const arrived = fresh.has(e) ? of.get(e)! : undefined
       const ops = arrived?.ops ?? this.#kept.opsOf(e)
@@ -165,7 +166,6 @@ export class EntryApplier {
       if (!arrived) this.redone += e.count
       this.settleIn(e, ops, context, this.#apply(e, ops, context))
     }
-    this.footprints.lower(this.#timeline.tail[from - 1] ?? null)
   }
 
   /**

@@ -28,6 +28,7 @@
  * `within`, and each of these names in `names`, with that entry or one that comes
  * later in the order; and each directory that it changed names of in `lists`.
  */
+import { knob } from '../../knobs.js'
 import type { Op } from '../../log/ops.js'
 import { firstIndex } from '../../util/search.js'
 import type { PlacedEntry } from './unstable-entries.js'
@@ -35,7 +36,7 @@ import type { UndoRecord } from '../../tree/undo-record.js'
 import { compare } from './timeline.js'
 
 /** In all maps together; 60 to 100 bytes each. */
-const MAX_NOTED = 600_000
+const MAX_NOTED = knob('footprints.MAX_NOTED', 600_000)
 
 /** What an op has to do with. */
 export interface Visitor {
@@ -80,7 +81,7 @@ export class Footprints {
     this.#floor = last
   }
 
-  /** All entries after `floor` were noted anew. */
+  /** Call this before all entries after `floor` are noted again. If they do not fit, `note` raises the floor once more. */
   lower(floor: PlacedEntry | null): void {
     if (this.#floor && (!floor || compare(floor, this.#floor) < 0)) this.#floor = floor
   }
@@ -129,7 +130,7 @@ export class Footprints {
       if (isLast && (this.#tree.movesDirectory(ops[i]!) || !isPlain(ops[i]!, records[i]!, this.#tree))) this.#chains = e
       for (const im of records[i]!) if (im.t === 'names') this.#list(e, im.ino)
     }
-    if (this.#whole.size + this.#within.size + this.#names.size + this.#listed > MAX_NOTED) this.reset(tailEnd)
+    if (this.#whole.size + this.#within.size + this.#names.size + this.#listed > MAX_NOTED.value) this.reset(tailEnd)
   }
 
   #list(e: PlacedEntry, dir: number): void {

@@ -1,14 +1,16 @@
 /**
  * Keeps the ops, contexts and undo records of entries that may still be reordered. The tables have all of them. The
- * most recently applied entries, which are the most likely to be undone, are also cached in memory.
+ * entries that were applied or read most recently are also cached in memory, because a merge asks for their ops one
+ * by one.
  */
+import { knob } from '../../knobs.js'
 import type { Op } from '../../log/ops.js'
 import { decodeVector, encodeVector, type Vector } from '../../log/version-vector.js'
 import { decodeUndo, encodeUndo, type UndoRecord } from '../../tree/undo-record.js'
 import type { PlacedEntry, UnstableEntries } from './unstable-entries.js'
 
 /** The number of ops cached in memory, at about a kilobyte each. */
-const MAX_HELD_OPS = 16_384
+const MAX_HELD_OPS = knob('placed-records.MAX_HELD_OPS', 16_384)
 
 export interface Held {
   ops: Op[]
@@ -19,7 +21,7 @@ export interface Held {
 export class PlacedRecords {
   readonly #placed: UnstableEntries
   readonly #ops: (inc: number, seq: number) => Op[]
-  readonly #held = new Map<PlacedEntry, Held>()
+  readonly #held = new Map<PlacedEntry, Partial<Held>>()
   #heldOps = 0
   /** Changed undo records that `flush` has not yet written to the tables. */
   readonly #mended = new Map<PlacedEntry, UndoRecord[]>()
@@ -30,15 +32,15 @@ export class PlacedRecords {
   }
 
   recordsOf(e: PlacedEntry): UndoRecord[] {
-    return this.#held.get(e)?.records ?? this.#mended.get(e) ?? decodeUndo(this.#placed.undo(e))
+    return this.#mended.get(e) ?? (this.#hold(e).records ??= decodeUndo(this.#placed.undo(e)))
   }
 
   contextOf(e: PlacedEntry): Vector {
-    return this.#held.get(e)?.context ?? decodeVector(this.#placed.context(e))
+    return (this.#hold(e).context ??= decodeVector(this.#placed.context(e)))
   }
 
   opsOf(e: PlacedEntry): Op[] {
-    return this.#held.get(e)?.ops ?? this.#ops(e.inc, e.seq)
+    return (this.#hold(e).ops ??= this.#ops(e.inc, e.seq))
   }
 
   /** Stores an entry that was applied or reapplied. */
@@ -46,17 +48,26 @@ export class PlacedRecords {
     this.#placed.put(e, encodeVector(held.context), encodeUndo(held.records))
     this.#mended.delete(e)
     this.letGo(e)
-    this.#held.set(e, held)
-    this.#heldOps += e.count
-    for (const [old] of this.#held) {
-      if (this.#heldOps <= MAX_HELD_OPS) break
+    Object.assign(this.#hold(e), held)
+  }
+
+  /** Returns the cached parts of an entry. Makes room for a new one, even if it is larger than the cache. */
+  #hold(e: PlacedEntry): Partial<Held> {
+    let held = this.#held.get(e)
+    if (held) return held
+    this.#heldOps += weightOf(e)
+    for (const old of this.#held.keys()) {
+      if (this.#heldOps <= MAX_HELD_OPS.value) break
       this.letGo(old)
     }
+    this.#held.set(e, (held = {}))
+    return held
   }
 
   /** Replaces the entry's undo records. */
   mend(e: PlacedEntry, records: UndoRecord[]): void {
     this.#mended.set(e, records)
+    this.#hold(e).records = records
   }
 
   flush(): void {
@@ -65,11 +76,16 @@ export class PlacedRecords {
   }
 
   letGo(e: PlacedEntry): void {
-    if (this.#held.delete(e)) this.#heldOps -= e.count
+    if (this.#held.delete(e)) this.#heldOps -= weightOf(e)
   }
 
   clear(): void {
     this.#held.clear()
     this.#heldOps = 0
   }
+}
+
+/** An entry without ops takes room, too. */
+function weightOf(e: PlacedEntry): number {
+  return Math.max(1, e.count)
 }

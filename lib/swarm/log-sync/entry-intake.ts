@@ -208,10 +208,10 @@ export class Intake {
     }
   }
 
-  /** Hands on what can be, and asks for what is missing if it `mayAsk`. `defers` is asked when entries are ready: whether they are to wait. */
-  proceed(mayAsk: boolean, defers?: (bytes: number) => boolean): void {
+  /** Hands on what can be, and asks for what is missing if it `mayAsk`. `defers` is asked when entries are ready: whether they are to wait. `wantedBytes`: see Inbox. */
+  proceed(mayAsk: boolean, defers?: (bytes: number) => boolean, wantedBytes = 0): void {
     if (this.isQuiet) return
-    this.#deliver(defers)
+    this.#deliver(defers, wantedBytes)
     if (mayAsk) this.#fill()
   }
 
@@ -313,7 +313,7 @@ export class Intake {
     this.#emit({ type: 'send', peer, priority: 'now', message: { type: 'wantEntries', request: r.id, ...log.name, from: run.from, to: run.to, limitBytes: r.limitBytes } })
   }
 
-  #deliver(defers?: (bytes: number) => boolean): void {
+  #deliver(defers: ((bytes: number) => boolean) | undefined, wantedBytes: number): void {
     for (const log of this.#arrived) {
       if (this.#undurableBytes + this.#checkingBytes >= MAX_UNDURABLE_BYTES) return
       if (log.got.length === 0) {
@@ -322,7 +322,8 @@ export class Intake {
       }
       if (log.checking || log.retryAtMs > this.nowMs) continue
       if (log.got[0]!.from === log.delivered + 1 && defers?.(log.gotBytes)) continue
-      const batch = log.takeNext()
+      if (wantedBytes > 0 && log.isMoreToCome && log.gotBytes < Math.min(wantedBytes, MAX_AHEAD_BYTES / 2)) continue
+      const batch = log.takeNext(wantedBytes)
       if (!batch) continue
       log.checking = batch
       log.delivered = batch.to

@@ -81,6 +81,12 @@ export class LogGaps {
     return false
   }
 
+  /** Entries were asked for, or somebody holds more than has come. */
+  get isMoreToCome(): boolean {
+    const last = this.got.at(-1)?.to ?? this.delivered
+    return this.asked.length > 0 || [...this.claims.values()].some((claim) => this.taken(claim) > last)
+  }
+
   get gotBytes(): number { return this.got.reduce((n, run) => n + run.bytes, 0) }
 
   get isIdle(): boolean {
@@ -153,15 +159,15 @@ export class LogGaps {
     return kept
   }
 
-  /** What the host can have next: the run after `delivered`, with what follows from the same peer, up to a message's worth. */
-  takeNext(): Got | undefined {
+  /** What the host can have next: the run after `delivered`, with what follows from the same peer, up to a message's worth or `wantedBytes`. */
+  takeNext(wantedBytes = 0): Got | undefined {
     const head = this.got[0]
     if (!head || head.from !== this.delivered + 1) return undefined
     let used = 1
     const batch = { ...head }
     for (let next = this.got[1]; next; next = this.got[used]) {
       if (next.from !== batch.to + 1 || next.peer !== batch.peer) break
-      if (!isMessage(batch, next)) break
+      if (!isMessage(batch, next) && batch.bytes >= wantedBytes) break
       batch.entries = batch.entries.concat(next.entries)
       batch.bytes += next.bytes
       batch.to = next.to

@@ -37,6 +37,8 @@ export interface LogStore extends EntryReader {
   isSupplied?(): boolean
   /** Asked when so many bytes of a log are ready. If it returns true, they wait until the host calls `deliver`. */
   defers?: (bytes: number) => boolean
+  /** As Inbox.wantedBytes. */
+  wantedBytes?(): number
   /** All device certificates. */
   certificates(): Buffer[]
   /** All proofs of forks. */
@@ -369,7 +371,7 @@ export class LogSync {
 
   #end(drained?: Peer): SyncEffect[] {
     if (drained !== undefined && this.#peers.has(drained)) this.#server.serve(drained, (m) => this.#send(drained, m))
-    this.#intake.proceed(this.#store.isSupplied?.() !== true, this.#store.defers)
+    this.#intake.proceed(this.#store.isSupplied?.() !== true, this.#store.defers, this.#store.wantedBytes?.())
     const out = this.#out
     this.#out = []
     return out
