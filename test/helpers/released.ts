@@ -5,6 +5,18 @@ import type { Assert } from 'brittle'
 import { must, REPOSITORY } from './run.js'
 import { scratchDir } from './scratch.js'
 
+/** For each release, a time for `setClock` that is shortly after its stores were written. */
+export const FIXTURE_TIMES = {
+  c1b247c: '2026-12-27T00:00Z',
+  '2c43fe2': '2026-12-27T00:00Z',
+  '9a4394ee': '2026-12-31T00:00Z',
+}
+export type Release = keyof typeof FIXTURE_TIMES
+export const RELEASES = Object.keys(FIXTURE_TIMES) as Release[]
+
+/** Options that also open the stores of 9a4394ee whose key files have a passphrase. */
+export const WITH_PASSPHRASE = { passphrase: async (): Promise<Buffer> => Buffer.from('correct horse') }
+
 export function fixtureOf(release: string, name: string): string {
   return join(REPOSITORY, 'test/fixtures', release, name)
 }

@@ -5,20 +5,20 @@
  *   program.mjs     a program that uses the release's library; program.out is its output
  *   dfs.tar.xz      the release itself, with its addon
  *   key-files.json  c1b247c only: passphrase-protected key files (test/unit/secrets-as-kept.test.ts)
+ * released-9a4394ee.test.ts describes the other files of that release.
  */
 import test from 'brittle'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Drive, readFile } from '../../lib/client/index.js'
-import { TestDevice } from '../helpers/devices.js'
+import { sameTree, TestDevice } from '../helpers/devices.js'
 import { DFS } from '../helpers/mount.js'
-import { fixtureOf, releasedDfs, setClock, unpacked } from '../helpers/released.js'
+import { FIXTURE_TIMES, fixtureOf, releasedDfs, RELEASES, setClock, unpacked } from '../helpers/released.js'
 import { must } from '../helpers/run.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
 const ROOT = resolve(import.meta.dirname, '../../..')
-const RELEASES = ['c1b247c', '2c43fe2']
 const LOOPBACK = { NODE_HOST: '127.0.0.1' }
 const LONG = { timeout: 120_000 }
 
@@ -44,7 +44,7 @@ async function allOf(drive: Drive, path = ''): Promise<string[]> {
 }
 
 test('stores of c1b247c open whole', LONG, async (t) => {
-  setClock(t, '2026-12-27T00:00Z')
+  setClock(t, FIXTURE_TIMES.c1b247c)
   const dir = await unpacked(t, 'c1b247c', 'stores.tar.xz')
   // In parallel, because a copied store first waits for entries that other devices may have.
   await Promise.all(
@@ -128,3 +128,27 @@ for (const release of RELEASES) {
     t.is(readFileSync(before.path('second'), 'utf8'), 'of today', 'and a stop and a mount renew it')
   })
 }
+
+test('a device of 9a4394ee joins a drive of today by invitation, and follows a removal', LONG, async (t) => {
+  const today = new TestDevice(t, 'today', LOOPBACK)
+  const before = new TestDevice(t, 'before', LOOPBACK, await releasedDfs(t, '9a4394ee'))
+  await today.mount()
+  writeFileSync(today.path('first'), 'of today')
+  await before.ok('join', (await today.ok('invite')).trim(), '--peer', await today.address())
+  await before.mount()
+  writeFileSync(before.path('second'), 'of before')
+  await sameTree(today, before)
+
+  await today.ok('devices', 'remove', 'original storage key', '--yes')
+  await until('before has heard of the removal', async () => (await before.status()).membership?.removals === 1)
+  writeFileSync(today.path('third'), 'of today')
+  writeFileSync(before.path('fourth'), 'of before')
+  await sameTree(today, before)
+  for (const device of [today, before]) {
+    t.alike(
+      ['first', 'second', 'third', 'fourth'].map((name) => readFileSync(device.path(name), 'utf8')),
+      ['of today', 'of before', 'of today', 'of before'],
+      device.name,
+    )
+  }
+})

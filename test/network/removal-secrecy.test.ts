@@ -13,7 +13,7 @@ import { readMeta } from '../../lib/replica/snapshot/snapshot.js'
 import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { openRandom } from '../../lib/seal/random-nonce.js'
 import { backedUpDrive, describe, restored, restoredTree } from '../helpers/backups.js'
-import { fixtureOf, setClock, unpacked } from '../helpers/released.js'
+import { FIXTURE_TIMES, fixtureOf, RELEASES, setClock, unpacked, WITH_PASSPHRASE } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, read, write } from '../helpers/storing.js'
 import { until } from '../helpers/until.js'
@@ -145,11 +145,11 @@ test('a removed device opens nothing new, and nothing that it signs is accepted'
   }
 })
 
-for (const release of ['c1b247c', '2c43fe2']) {
+for (const release of RELEASES) {
   test(`a store of ${release} is whole after three removals`, SLOW, async (t) => {
-    setClock(t, '2026-12-27T00:00Z')
+    setClock(t, FIXTURE_TIMES[release])
     const dir = join(await unpacked(t, release, 'stores.tar.xz'), 'desktop')
-    const drive = await Drive.open(dir)
+    const drive = await Drive.open(dir, WITH_PASSPHRASE)
     t.teardown(() => drive.close(), { force: true, order: -1 })
     const numbers = await read(drive, '/numbers.txt')
     await drive.removeDevice((await drive.devices())[1].device)
@@ -159,7 +159,7 @@ for (const release of ['c1b247c', '2c43fe2']) {
       await drive.removeDevice((await drive.memberKeys())[0].id)
     }
     await drive.close()
-    const again = await Drive.open(dir)
+    const again = await Drive.open(dir, WITH_PASSPHRASE)
     t.teardown(() => again.close(), { force: true, order: -1 })
     t.is(again.keys.epochs.later.length, 3)
     for (const path of ['/numbers.txt', '/epoch 1', '/epoch 2']) t.alike(await read(again, path), numbers)
