@@ -43,7 +43,10 @@ async function* dataBlocksOf(file: FileHandle, sizeHint: number): AsyncGenerator
   }
   for (;;) {
     const { start, end }: DataRange = await file.nextData(offset)
-    if (start === end) return yield { offset: Math.max(offset, end), block: Buffer.alloc(0) }
+    if (start === end) {
+      yield { offset: Math.max(offset, end), block: Buffer.alloc(0) }
+      return
+    }
     offset = Math.floor(start / HOLE_BYTES) * HOLE_BYTES
     const to = Math.ceil(end / HOLE_BYTES) * HOLE_BYTES
     for await (const block of blocksFrom(file, offset, to)) {
