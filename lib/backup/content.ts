@@ -1,6 +1,7 @@
 /** Brings the chunks of a set into a target. It reuses the packs that are there, and writes new ones for the rest. */
 import type { OnProgress } from '../api/basics.js'
 import { slicer } from '../clock.js'
+import { knob } from '../knobs.js'
 import { sealedLength } from '../seal/chunk.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import type { Database } from '../store/index/database.js'
@@ -12,7 +13,7 @@ import { prefetch } from './prefetch.js'
 import type { Target } from './target.js'
 
 const BATCH_BYTES = 2 << 20
-const BATCH_ROWS = 256
+const BATCH_ROWS = knob('content.BATCH_ROWS', 256)
 const PARALLEL_BATCHES = 3
 export const PARALLEL_LISTS = 8
 /**
@@ -135,7 +136,7 @@ export class SetContent {
       const place = query.get(num) as ChunkPlace | undefined
       if (!place) continue
       bytes += place.len
-      if (batch.push(place) < BATCH_ROWS && bytes < BATCH_BYTES) continue
+      if (batch.push(place) < BATCH_ROWS.value && bytes < BATCH_BYTES) continue
       yield batch
       batch = []
       bytes = 0

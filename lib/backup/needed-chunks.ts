@@ -1,10 +1,11 @@
 /** The chunks that belong in a set, by their numbers in an index. */
 import { slicer } from '../clock.js'
+import { knob } from '../knobs.js'
 import { sealedLength } from '../seal/chunk.js'
 import type { Db } from '../store/index/database.js'
 import { Bits } from '../util/bits.js'
 
-const BATCH_ROWS = 4096
+const BATCH_ROWS = knob('needed-chunks.BATCH_ROWS', 4096)
 
 export interface NeededChunks {
   /** The contents of files. A set without one of them is not written. */
@@ -32,7 +33,7 @@ export async function neededChunks(sql: Db, signal: AbortSignal, except?: Bits):
     let count = 0
     for (const row of sql.prepare(query).raw(true).iterate() as Iterable<number[]>) {
       if (!except?.has(row[0])) visit(row)
-      if (++count % BATCH_ROWS > 0) continue
+      if (++count % BATCH_ROWS.value > 0) continue
       await pause()
       signal.throwIfAborted()
     }

@@ -6,6 +6,7 @@
  * The list has the id (32 bytes) and the length (u32) of each chunk. Since an id is the hash of its chunk, a pack whose
  * list is damaged can still be read from the front.
  */
+import { knob } from '../knobs.js'
 import { RANDOM_NONCE_OVERHEAD_BYTES } from '../seal/random-nonce.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import { newPackName } from './layout.js'
@@ -14,6 +15,8 @@ import type { Target } from './target.js'
 /** Large enough to make the cost of a request negligible, and small enough to keep a few in memory. */
 export const PACK_BYTES = 16 << 20
 const MAX_PACK_CHUNKS = 16_384
+/** The number of chunks after which this device begins the next pack. */
+const PACK_CHUNKS = knob('pack.PACK_CHUNKS', MAX_PACK_CHUNKS)
 const LENGTH_BYTES = 4
 const ID_BYTES = 32
 const ENTRY_BYTES = ID_BYTES + LENGTH_BYTES
@@ -49,7 +52,7 @@ export class PackWriter {
   }
 
   async add(id: Buffer, sealed: Buffer): Promise<void> {
-    if (this.#count === MAX_PACK_CHUNKS || this.#bytes + LENGTH_BYTES + sealed.length > PACK_BYTES) {
+    if (this.#count === PACK_CHUNKS.value || this.#bytes + LENGTH_BYTES + sealed.length > PACK_BYTES) {
       this.#upload()
       if (this.#uploads.length > MAX_UPLOADS) this.#spare.push(await this.#uploads.shift()!)
     }

@@ -8,6 +8,7 @@ import type { OnProgress } from '../api/basics.js'
 import { fail } from '../errors.js'
 import { prepareJoin, type JoinOptions } from '../join/join.js'
 import { DriveKeys } from '../keys/derive.js'
+import { knob } from '../knobs.js'
 import { SnapshotSink } from '../replica/snapshot/tables.js'
 import { chunkId, plainLength } from '../seal/chunk.js'
 import type { Credentials, StoredObject } from '../store/backends/backend.js'
@@ -31,7 +32,7 @@ import { readMembers } from './members.js'
 
 const PARALLEL_PACKS = 2
 const BATCH_BYTES = 3 << 20
-const COMMIT_CHUNKS = 50_000
+const COMMIT_CHUNKS = knob('restore.COMMIT_CHUNKS', 50_000)
 
 export interface RestoreBackupOptions extends JoinOptions {
   /** The target, as for `addBackup`. */
@@ -180,7 +181,7 @@ class Restore {
       if (!loader.db.sql.inTransaction) loader.db.sql.exec('BEGIN')
       if (bytes) uncommitted += await storeChunks(loader, chunksIn(bytes, listIn(target, pack, bytes)))
       target.release(bytes)
-      if (uncommitted >= COMMIT_CHUNKS) {
+      if (uncommitted >= COMMIT_CHUNKS.value) {
         commit(loader.db)
         uncommitted = 0
       }

@@ -15,6 +15,7 @@ import { type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { FlushEngine } from '../file/flush.js'
 import type { ReadEngine } from '../file/read.js'
+import { knob } from '../knobs.js'
 import type { Journal } from '../log/journal.js'
 import { SEGMENT_BYTES, FULL_MS, GRACE_MS } from '../limits.js'
 import { Alarm } from '../util/alarm.js'
@@ -42,7 +43,7 @@ const LOW_SHARE = 0.75
 /** A smaller one would not hold what one reader is read ahead. */
 export const MIN_CACHE_BYTES = 16 << 20
 /** Confirmed, and gone, at a time: before each others have to have all that was written here, which takes as long for many as for one. */
-const BATCH_CHUNKS = 512
+const BATCH_CHUNKS = knob('cache.BATCH_CHUNKS', 512)
 /** Chunks that are looked at in one round without one that may go. */
 const MAX_REFUSED = 4096
 /** Nobody confirmed enough: tried again after this. */
@@ -308,7 +309,7 @@ export class Cache {
           continue
         }
         batch.set(e.chunk, e.clen)
-        if (batch.size >= BATCH_CHUNKS) await go()
+        if (batch.size >= BATCH_CHUNKS.value) await go()
       }
     }
     await go()
@@ -377,7 +378,7 @@ export class Cache {
     let refused = 0
     let after = { used: -1, num: 0 }
     while (freed < bytes && refused < MAX_REFUSED && !this.#isClosed) {
-      const batch = this.chunkUse.coldest(after, BATCH_CHUNKS)
+      const batch = this.chunkUse.coldest(after, BATCH_CHUNKS.value)
       if (batch.length === 0) break
       let enough = 0
       let planned = 0

@@ -7,6 +7,7 @@
  */
 import { turn, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import { OpenUnlinked } from './open-unlinked.js'
 import type { Entry, PinnedNames } from './pinned-names.js'
 import type { Journal } from '../log/journal.js'
@@ -20,9 +21,9 @@ import { extentsOf, filesBelow } from '../tree/walk.js'
 const SCAN_SHARE = 20
 const SCAN_AFTER_MS = 500
 /** Rows in one go of the loop. */
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('pins.SLICE_ROWS', 1024)
 /** Missing chunks of one scan that are passed on to be sorted by size. The rest is fetched in its turn. */
-const MAX_FOUND = 32_768
+const MAX_FOUND = knob('pins.MAX_FOUND', 32_768)
 
 /** A pinned chunk that is elsewhere, and the size of a file that has it. */
 export interface MissingChunk { num: number; fileBytes: number }
@@ -176,7 +177,7 @@ export class Pins {
     for await (const e of extentsOf(this.#p.tree, file)) {
       if (this.#isClosed || this.#p.journal.stopped) return
       this.#p.chunkUse.pinned(e.chunk)
-      if (e.seg === ELSEWHERE && missing.length < MAX_FOUND) missing.push({ num: e.chunk, fileBytes: file.size })
+      if (e.seg === ELSEWHERE && missing.length < MAX_FOUND.value) missing.push({ num: e.chunk, fileBytes: file.size })
     }
   }
 
@@ -190,7 +191,7 @@ export class Pins {
     const { chunkUse, timers, moreMissing } = this.#p
     const out: { id: Buffer; len: number }[] = []
     for (let slices = 0; slices < 4 && out.length < limit; slices++) {
-      const rows = chunkUse.pinnedFrom(this.#cursor, SLICE_ROWS)
+      const rows = chunkUse.pinnedFrom(this.#cursor, SLICE_ROWS.value)
       for (const r of rows) {
         this.#cursor = r
         if (r.isElsewhere && r.refs > 0) out.push(r)
@@ -198,7 +199,7 @@ export class Pins {
         this.#isAnyMissing = true
         return out
       }
-      if (rows.length < SLICE_ROWS) {
+      if (rows.length < SLICE_ROWS.value) {
         // A whole round without any: there is nothing more to do until something changes.
         this.#nothingMissing = !this.#isAnyMissing && out.length === 0
         this.#isAnyMissing = false

@@ -13,6 +13,7 @@ import { plain, type DirectoryBatch } from '../calls/results.js'
 import { CALLS, CONTROL_CALLS, DRIVE_CALLS, type CallName, type MethodsWith } from '../calls/table.js'
 import { socketPath } from '../config.js'
 import { type DfsError, fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from './mounting.js'
 import { connect, type Connection } from './connection.js'
 import {
@@ -29,7 +30,7 @@ import type { SmallFile, TakesFiles } from '../transfer/small-files.js'
 import { compareProgram } from '../util/program.js'
 
 /** Small at first, so that `ls | head` is quick. */
-const FIRST_BATCH_ENTRIES = 64
+const FIRST_BATCH_ENTRIES = knob('client.FIRST_BATCH_ENTRIES', 64)
 
 interface Waiting {
   resolve(answer: { value: unknown; payload: Buffer }): void
@@ -108,7 +109,7 @@ export class Client implements DriveApi, TakesFiles {
     const next = (limit: number) => this.#invoke<DirectoryBatch>('readdir', handle, limit)
     let pending: ReturnType<typeof next> | undefined
     try {
-      pending = next(FIRST_BATCH_ENTRIES)
+      pending = next(FIRST_BATCH_ENTRIES.value)
       for (;;) {
         const { batch, done }: DirectoryBatch = await pending
         // One batch ahead of the reader, no more.

@@ -12,6 +12,7 @@
  */
 import { DfsError, fail, isDfsError } from '../errors.js'
 import type { Clock, Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { copyInto } from '../util/block-pool.js'
 import type { JournaledWrite } from '../log/journaled-writes.js'
@@ -28,7 +29,7 @@ import type { Rows } from '../tree/rows.js'
 /** Writers that wait go on when unflushed bytes are down to this share of what Space allows. */
 const DIRTY_LOW_SHARE = 0.75
 /** Fresh ranges of one file after which it is flushed: bounds the cost of keeping them sorted. */
-const MAX_RANGES = 4096
+const MAX_RANGES = knob('files.MAX_RANGES', 4096)
 /** A file that has this much fresh is flushed at once. */
 const FLUSH_BYTES = SLAB_BYTES
 /** Files that stream at the same time with a slab of their own. */
@@ -187,7 +188,7 @@ export class Files {
     this.#stamp(file, time)
     file.nextWrite = end
     const dirty = file.dirty
-    if (dirty.freshBytes >= FLUSH_BYTES || dirty.fresh >= MAX_RANGES || (file.stream && file.stream.used === SLAB_BYTES)) {
+    if (dirty.freshBytes >= FLUSH_BYTES || dirty.fresh >= MAX_RANGES.value || (file.stream && file.stream.used === SLAB_BYTES)) {
       this.flushSoon([file])
     }
     if (this.#dirtyBytes > this.#limit) return this.#throttle(file)

@@ -16,6 +16,7 @@
  * durable with the commit itself.
  */
 import { fail, isDfsError, NO_MAJORITY, type DfsErrorCode } from '../errors.js'
+import { knob } from '../knobs.js'
 import { writtenAt, type ContentOp, type Piece, type LocalChunk } from '../log/ops.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { ChunkSealer } from '../seal/chunk.js'
@@ -41,7 +42,7 @@ const INLINE_CHUNK_BYTES = 256 << 10
 /** A flush with more pieces scatters its file. */
 const SCATTERED_PIECES = 16
 /** Files remembered for compaction; beyond, the list is not worth its memory. */
-const MAX_SCATTERED = 10_000
+const MAX_SCATTERED = knob('flush.MAX_SCATTERED', 10_000)
 
 /** Jobs that hold sealed bytes at a time, up to a slab each: enough for the workers and the disk to be busy. */
 const SEALING_JOBS = 4
@@ -398,7 +399,7 @@ export class FlushEngine implements Flusher {
     const { inode } = flush.file
     if (out.pieces.length > 1) out.pieces.sort((a, b) => a.off - b.off)
     if (out.pieces.length > SCATTERED_PIECES || (out.chunks[0]?.data && flush.size > out.chunks[0].len)) this.scattered.add(inode.ino)
-    if (this.scattered.size > MAX_SCATTERED) this.scattered.clear()
+    if (this.scattered.size > MAX_SCATTERED.value) this.scattered.clear()
     const isAppended = flush.appendedAt !== undefined
     // It may have moved since.
     const start = isAppended ? flush.ranges[0]!.off : 0

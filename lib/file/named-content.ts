@@ -6,13 +6,14 @@
  * Invariant: such a file does not change until the tree has all of its data. So either all of that data is fresh, or a
  * single flush has taken all of it.
  */
+import { knob } from '../knobs.js'
 import type { Space } from '../store/space.js'
 import type { OpenFile } from './file.js'
 import type { NamedFiles } from './files.js'
 import type { FlushEngine } from './flush.js'
 
 /** Limits on the data that a commit may have to seal, which takes about 20 ms. */
-const MAX_FILES = 512
+const MAX_FILES = knob('named-content.MAX_FILES', 512)
 const MAX_BYTES = 4 << 20
 
 export interface NamedContentHost {
@@ -41,7 +42,7 @@ export class NamedContent implements NamedFiles {
     if (this.#files.has(file)) return true
     const bytes = file.dirty.freshBytes
     if (file.flushes.length > 0 || file.error || bytes > limitBytes) return false
-    if (this.#files.size >= MAX_FILES || this.#bytes + bytes > MAX_BYTES) return false
+    if (this.#files.size >= MAX_FILES.value || this.#bytes + bytes > MAX_BYTES) return false
     // Other devices and the history would expose the order of the ops.
     if (engine.isShared || replica.history.isOn() || space.isLow) return false
     this.#files.set(file, bytes)

@@ -10,6 +10,7 @@
  */
 import type { Timers } from '../clock.js'
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import { PAGE_BYTES } from '../util/block-pool.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import { sendExtents } from '../util/socket-send.js'
@@ -45,7 +46,9 @@ const DIRECT_BYTES = 64 << 10
 /** Small chunks of which it is known that they were read whole: when that happens again, they are kept. */
 const READ_ONCE = 4096
 /** Extents that one `send` takes at most. */
-const SEND_EXTENTS = 4096
+const SEND_EXTENTS = knob('read.SEND_EXTENTS', 4096)
+/** Extents that one step of reading ahead looks at. */
+const AHEAD_EXTENTS = knob('read.AHEAD_EXTENTS', 256)
 const REMOTE_FILES = 64
 
 export interface ReadHost extends LoadHost {
@@ -170,7 +173,7 @@ export class ReadEngine {
     const here: ReadExtent[] = []
     const paths = new Map<number, string>()
     let at = off
-    for (const e of inode.pending ? [] : tree.rows.extents(inode.ino, off, to, SEND_EXTENTS)) {
+    for (const e of inode.pending ? [] : tree.rows.extents(inode.ino, off, to, SEND_EXTENTS.value)) {
       const path = paths.get(e.seg) ?? store.localPath(e.seg)
       if (e.off > at || path === undefined || chunks.bad.has(e.chunk) || sealer.keyOf(e.h) !== sealer.keyOf((here[0] ?? e).h)) break
       paths.set(e.seg, path)
@@ -361,7 +364,7 @@ export class ReadEngine {
     file.aheadTo = to
     let run: ReadExtent[] = []
     let runBytes = 0
-    for (const e of this.#host.tree.rows.extents(inode.ino, start, to, 256)) {
+    for (const e of this.#host.tree.rows.extents(inode.ino, start, to, AHEAD_EXTENTS.value)) {
       if (this.#isRemote(e)) {
         file.isRemote = true
         continue
@@ -399,7 +402,7 @@ export class ReadEngine {
 
   #fetchRange(inode: Inode, from: number, to: number): Ahead[] {
     const started: Ahead[] = []
-    for (const e of from < to ? this.#host.tree.rows.extents(inode.ino, from, to, 256) : []) {
+    for (const e of from < to ? this.#host.tree.rows.extents(inode.ino, from, to, AHEAD_EXTENTS.value) : []) {
       if (!this.#isRemote(e) || this.#isAtHand(e)) continue
       const { chunk } = e
       this.#loads.start(e, 'ahead')

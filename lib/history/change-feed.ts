@@ -4,6 +4,7 @@
  */
 import { deserialize, serialize } from 'node:v8'
 import { slicer } from '../clock.js'
+import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
 import type { History } from '../tree/history.js'
 import type { PastHost } from '../tree/past.js'
@@ -22,7 +23,7 @@ export type Change = NameStep | { what: 'birth' | 'content'; ino: number; op: nu
 /** The numbers in the columns `what` and `how`. */
 const WHAT: Step['what'][] = ['birth', 'content', 'name']
 const HOW: How[] = ['other', 'create', 'link', 'unlink', 'rename']
-const PAGE_ROWS = 512
+const PAGE_ROWS = knob('change-feed.PAGE_ROWS', 512)
 
 /** `key` and `name` are in hex, because allocating Buffers in SQLite's driver would dominate the time. */
 type Row = [ino: number, what: number, how: number, op: number, was: number, gone: number, key: string, name: string]
@@ -47,8 +48,8 @@ export async function* readChanges(host: FeedHost, wanted: Wanted): AsyncGenerat
     )
     .raw(true)
   const first = Math.max(firstValidRow(db), oldestRow(db))
-  for (let to = end; to > first; to -= PAGE_ROWS) {
-    for (const [n, tMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS), to) as StoredRow[]) {
+  for (let to = end; to > first; to -= PAGE_ROWS.value) {
+    for (const [n, tMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS.value), to) as StoredRow[]) {
       if (tMs >= history.fromMs) yield toChange(row, tMs, n)
       await pause()
     }
@@ -119,7 +120,7 @@ class Tail {
     const from = this.#times.length
     for (const step of steps) {
       this.#times.push(tMs)
-      if (this.#rows.push(toRow(step)) < PAGE_ROWS) continue
+      if (this.#rows.push(toRow(step)) < PAGE_ROWS.value) continue
       this.#pages.push(serialize(this.#rows))
       this.#rows = []
     }

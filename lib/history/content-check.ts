@@ -1,10 +1,11 @@
 /** Checks, before a restore changes anything, that some device still has the contents of its files. */
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import type { ContentThen } from '../tree/past.js'
 import { text } from '../vfs/path-api.js'
 import type { FormerAvailability } from './former-availability.js'
 
-const BATCH_CHUNKS = 1000
+const BATCH_CHUNKS = knob('content-check.BATCH_CHUNKS', 1000)
 
 export class ContentCheck {
   readonly #availability: Pick<FormerAvailability, 'unavailable'>
@@ -18,7 +19,7 @@ export class ContentCheck {
   /** Throws EIO for this file or an earlier one, or leaves that to a later call. */
   async add(path: Buffer, { extents }: ContentThen): Promise<void> {
     for (const { chunk } of extents) {
-      if (this.#paths.set(chunk, path).size >= BATCH_CHUNKS) await this.finish()
+      if (this.#paths.set(chunk, path).size >= BATCH_CHUNKS.value) await this.finish()
     }
   }
 

@@ -2,10 +2,11 @@
  * Checks that content from the automatic history can still be had. A device keeps only the former content that it had,
  * so the history here may refer to chunks that every device has dropped. Restoring them would create a lost file.
  */
+import { knob } from '../knobs.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 
 const ANSWER_MS = 10_000
-const BATCH_CHUNKS = 1000
+const BATCH_CHUNKS = knob('former-availability.BATCH_CHUNKS', 1000)
 
 export interface FormerAvailabilityHost {
   readonly chunks: ChunkTable
@@ -32,8 +33,8 @@ export class FormerAvailability {
       return known && !known.isNeeded && isAbsent ? { num, id: known.id } : []
     })
     const missing = new Set<number>()
-    for (let from = 0; from < doubtful.length; from += BATCH_CHUNKS) {
-      const batch = doubtful.slice(from, from + BATCH_CHUNKS)
+    for (let from = 0; from < doubtful.length; from += BATCH_CHUNKS.value) {
+      const batch = doubtful.slice(from, from + BATCH_CHUNKS.value)
       const ids = batch.map(({ id }) => id)
       const { held } = await receipts.poll(receipts.peers, ids, ANSWER_MS)
       for (const { num, id } of batch) if (!held.has(id.toString('latin1'))) missing.add(num)

@@ -7,6 +7,7 @@
 import type { Dirent, Path } from '../api.js'
 import { slicer, toMs, turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import type { Replica } from '../replica/replica.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { Past, type ContentThen, type NameThen } from '../tree/past.js'
@@ -20,8 +21,8 @@ import { statsOf } from '../vfs/stats.js'
 
 const SLICE_MS = 10
 /** Rows that are read at once. */
-const PAGE_ROWS = 256
-const MAX_LISTINGS = 256
+const PAGE_ROWS = knob('past-folders.PAGE_ROWS', 256)
+const MAX_LISTINGS = knob('past-folders.MAX_LISTINGS', 256)
 /** A listing is cached for this long, or for a multiple of the time that it took to work out. */
 const LISTING_MS = 1000
 const LISTING_TIMES = 20
@@ -53,7 +54,7 @@ interface Listing {
 
 export class PastFolders {
   readonly #p: PastFoldersHost
-  readonly #listings = new BoundedMap<string, { listing: Promise<Listing>; untilMs: number }>(MAX_LISTINGS)
+  readonly #listings = new BoundedMap<string, { listing: Promise<Listing>; untilMs: number }>(MAX_LISTINGS.value)
   readonly #idle: Alarm
   #past: Past | undefined
   #isUsed = false
@@ -215,9 +216,9 @@ export class PastFolders {
     const pause = slicer()
     const names = new Map<string, NameThen>()
     for (let from: Buffer | undefined = Buffer.alloc(0); from; await pause()) {
-      const rows = tree.rows.listDentries(dir, from, PAGE_ROWS)
+      const rows = tree.rows.listDentries(dir, from, PAGE_ROWS.value)
       for (const [key, name, child] of rows) names.set(key.toString('latin1'), { key, name, ino: child })
-      from = rows.length < PAGE_ROWS ? undefined : Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
+      from = rows.length < PAGE_ROWS.value ? undefined : Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
     }
     const undo = (step: Step): void => {
       if (step.what !== 'name' || step.tMs <= atMs) return
@@ -230,9 +231,9 @@ export class PastFolders {
       return history.end
     })
     for (; end > 0; await pause()) {
-      const page = history.before(dir, end, PAGE_ROWS)
+      const page = history.before(dir, end, PAGE_ROWS.value)
       for (const [, step] of page) undo(step)
-      end = page.length < PAGE_ROWS ? 0 : page[page.length - 1][0]
+      end = page.length < PAGE_ROWS.value ? 0 : page[page.length - 1][0]
     }
     return this.#withoutNewer(atMs, names)
   }
@@ -243,9 +244,9 @@ export class PastFolders {
     const pause = slicer()
     const keys = [...names.keys()].sort()
     const listing: Listing = { sorted: [], inos: new Map() }
-    for (let from = 0; from < keys.length; from += PAGE_ROWS) {
+    for (let from = 0; from < keys.length; from += PAGE_ROWS.value) {
       await this.#withPast(never, (past) => {
-        for (const key of keys.slice(from, from + PAGE_ROWS)) {
+        for (const key of keys.slice(from, from + PAGE_ROWS.value)) {
           const entry = names.get(key)!
           const ino = past.ifBorn(entry.ino, atMs)
           if (ino === 0 || ino === posix.systemFolder.ino) continue

@@ -94,7 +94,7 @@ export class Removals {
   #isTemporary(folder: Folder, name: string, inode: Inode): boolean {
     if (inode.isDir) return isOwnTemporary(name)
     return isTemporaryFile(name, {
-      folderNames: () => this.#folders.loadNames(folder).map((above) => above.name.toString('latin1')),
+      folderNames: () => this.#folders.namesTo(folder).map((above) => above.toString('latin1')),
       hasSibling: (sibling) => {
         const bytes = Buffer.from(sibling, 'latin1')
         const key = this.#host.tree.keyOf(folder.ino, bytes)?.toString('latin1') ?? ''

@@ -11,6 +11,7 @@ import type { OnProgress, RestoreOptions, RestoreReport } from '../api.js'
 import { turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
+import { knob } from '../knobs.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -39,7 +40,7 @@ export interface RestoreParts {
 /** The loop is had for so long. */
 const SLICE_MS = 20
 /** Rows that are read at once. */
-const LIST_BATCH = 256
+const LIST_BATCH = knob('restore.LIST_BATCH', 256)
 /** Of the key of a name. */
 const KEY_BYTES = 16
 
@@ -163,10 +164,10 @@ class Restore {
     const { tree } = this.#p
     const then = new Map<string, { key: Buffer; name: Buffer; ino: number }>()
     let from: Buffer = Buffer.alloc(KEY_BYTES)
-    for (let batch = tree.rows.listDentries(dir, from, LIST_BATCH); batch.length > 0; batch = tree.rows.listDentries(dir, from, LIST_BATCH)) {
+    for (let batch = tree.rows.listDentries(dir, from, LIST_BATCH.value); batch.length > 0; batch = tree.rows.listDentries(dir, from, LIST_BATCH.value)) {
       for (const [key, name, ino] of batch) then.set(key.toString('latin1'), { key, name, ino })
       const next = after(batch.at(-1)![0])
-      if (batch.length < LIST_BATCH || !next) break
+      if (batch.length < LIST_BATCH.value || !next) break
       from = next
       await this.#breathe()
     }
@@ -179,7 +180,7 @@ class Restore {
     for (const { key, name, ino } of then.values()) {
       const was = this.#p.past.ifBorn(ino, this.#atMs)
       if (was !== 0 && was !== system) out.push({ name: tree.openName(key, name), ino: was })
-      if (out.length % LIST_BATCH === 0) await this.#breathe()
+      if (out.length % LIST_BATCH.value === 0) await this.#breathe()
     }
     return out
   }
@@ -193,9 +194,9 @@ class Restore {
     let end = history.end
     for (const s of [...past.tailOf(dir)].reverse()) see(s)
     for (;;) {
-      const page = history.before(dir, end, LIST_BATCH)
+      const page = history.before(dir, end, LIST_BATCH.value)
       for (const [, s] of page) see(s)
-      if (page.length < LIST_BATCH) return
+      if (page.length < LIST_BATCH.value) return
       end = page.at(-1)![0]
       await this.#breathe()
     }

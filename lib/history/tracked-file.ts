@@ -1,5 +1,6 @@
 /** The state of a file that another device has changed, while its new content arrives (see former-content.ts). */
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Inode } from '../tree/inode.js'
 import type { Rows } from '../tree/rows.js'
@@ -13,7 +14,7 @@ export const EMPTIED_MS = 10_000
 /** A former version larger than this is probably rewritten in several log entries. */
 const PIECEMEAL_BYTES = 1 << 20
 /** Extents that are read in one query. */
-const LOOK_EXTENTS = 4096
+const LOOK_EXTENTS = knob('tracked-file.LOOK_EXTENTS', 4096)
 
 export class TrackedFile {
   source: Source
@@ -81,9 +82,9 @@ export class TrackedFile {
 /** The offset of the first extent in [from, to) whose chunk is damaged or not on this device. */
 function firstMissing(rows: Rows, inode: Inode, from: number, to: number): number | undefined {
   for (let at = from; at < to;) {
-    const extents = rows.extents(inode.ino, at, to, LOOK_EXTENTS)
+    const extents = rows.extents(inode.ino, at, to, LOOK_EXTENTS.value)
     const missing = extents.find((e) => e.seg === ELSEWHERE || rows.chunks.bad.has(e.chunk))
-    if (missing || extents.length < LOOK_EXTENTS) return missing?.off
+    if (missing || extents.length < LOOK_EXTENTS.value) return missing?.off
     at = extents.at(-1)!.off + extents.at(-1)!.len
   }
   return undefined

@@ -32,14 +32,13 @@ export class UndeletePlan {
     for (const [name, ino] of this.#children.get(dir) ?? []) yield { name: Buffer.from(name, 'latin1'), ino }
   }
 
-  /** The names of the folders above the removal must be loaded. */
   add({ folder, name, ino, isDir, isTarget }: Removal): void {
     if (!isTarget) this.#put(this.#addFolder(folder), name, ino, isDir)
   }
 
   has(folder: Folder, name: Buffer): boolean {
-    const child = (dir: number, childName: Buffer | undefined): number =>
-      this.#children.get(dir)?.get(childName?.toString('latin1') ?? '') ?? 0
+    const child = (dir: number, childName: Buffer): number =>
+      this.#children.get(dir)?.get(childName.toString('latin1')) ?? 0
     const dir = belowScope(folder).reduce((parent, at) => child(parent, at.name), this.top)
     return child(dir, name) !== 0
   }
@@ -47,7 +46,7 @@ export class UndeletePlan {
   #addFolder(folder: Folder): number {
     const known = this.#merged.get(folder.ino)
     if (known !== undefined) return known
-    const dir = belowScope(folder).reduce((parent, { name, ino }) => this.#put(parent, name!, ino, true), this.top)
+    const dir = belowScope(folder).reduce((parent, { name, ino }) => this.#put(parent, name, ino, true), this.top)
     this.#merged.set(folder.ino, dir)
     return dir
   }
@@ -83,7 +82,6 @@ async function planWhole(folders: Folders, removals: AsyncIterable<Removal>): Pr
   for await (const removal of removals) {
     if (!found) {
       if (!removal.isTarget) continue
-      folders.loadNames(removal.folder)
       found = new Candidate(folders, removal, [...ancestors(removal.folder), removal.ino])
       if (!removal.isDir) break
     } else if (!found.holds(removal.folder) || !found.offer(removal)) {
@@ -115,7 +113,6 @@ async function planInside(
     if (!isChosen && isNoteworthy(removal) && found?.isRelated(removal) === false) found = undefined
     if (!found) {
       if (!isNoteworthy(removal)) continue
-      folders.loadNames(removal.folder)
       found = new Candidate(folders, removal, path)
     } else if (!found.isRelated(removal) || !found.offer(removal)) {
       if (isChosen && found.noteOlder(removal)) break
@@ -154,7 +151,6 @@ class Candidate {
   /** Returns false if the removal cannot be part of the deletion. */
   offer(removal: Removal): boolean {
     if (removal.isReplaced || removal.isSuperseded || removal.timeMs < this.deletion.horizonMs) return false
-    if (!this.holds(removal.folder)) this.#folders.loadNames(removal.folder)
     if (removal.isDir) this.#deletedFolders.add(removal.ino)
     this.deletion.add(removal)
     return true

@@ -6,6 +6,7 @@
  */
 import type { Place, VersionEvent, VersionLog } from '../api.js'
 import { turn, type Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import { pathOf } from '../vfs/conflicts.js'
 import { fail } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
@@ -38,8 +39,8 @@ const SLICE_MS = 10
 const MAX_RENAMES = 100
 const DEFAULT_LIMIT = 1000
 /** Steps of the history that are read at once: few at first, for often the next one is it. */
-const FIRST_PAGE_ROWS = 8
-const PAGE_ROWS = 256
+const FIRST_PAGE_ROWS = knob('versions.FIRST_PAGE_ROWS', 8)
+const PAGE_ROWS = knob('versions.PAGE_ROWS', 256)
 
 /** A place for a name: there, or there once. */
 interface Spot { dir: number; key: Buffer; path: Buffer }
@@ -180,16 +181,16 @@ class Versions {
       const tail = past.tailOf(ino)
       for (let i = before ? tail.indexOf(before) - 1 : tail.length - 1; i >= 0; i--) {
         yield tail[i]!
-        if (i % PAGE_ROWS === 0) await this.#breathe()
+        if (i % PAGE_ROWS.value === 0) await this.#breathe()
       }
     }
-    let rows = FIRST_PAGE_ROWS
+    let rows = FIRST_PAGE_ROWS.value
     for (let end = place ?? this.#end; ;) {
       const page = history.before(ino, end, rows)
       for (const [, step] of page) yield step
       if (page.length < rows) return
       end = page.at(-1)![0]
-      rows = Math.min(PAGE_ROWS, rows * 4)
+      rows = Math.min(PAGE_ROWS.value, rows * 4)
       await this.#breathe()
     }
   }
@@ -402,14 +403,14 @@ class Versions {
       const batch: [Buffer, number][] = []
       isMore = false
       tree.list(inode, cookie, (name, ino, next) => {
-        if (batch.length >= PAGE_ROWS) return !(isMore = true)
+        if (batch.length >= PAGE_ROWS.value) return !(isMore = true)
         batch.push([name, ino])
         cookie = next
         return true
       })
       for (const [name, ino] of batch) if (!changed.has(tree.keyOf(dir, name)!.toString('latin1'))) await made(ino, name)
       // A directory of any size, and `limit` events.
-      if (this.#events.length > 4 * this.#limit + PAGE_ROWS) this.#cut()
+      if (this.#events.length > 4 * this.#limit + PAGE_ROWS.value) this.#cut()
       await this.#breathe()
     }
   }

@@ -9,12 +9,13 @@ import { slicer } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import { allDone } from '../history/snapshots/batches.js'
 import { entriesOf } from '../history/snapshots/remove-tree.js'
+import { knob } from '../knobs.js'
 import type { Inode } from '../tree/inode.js'
 import { isReservedXattr } from '../tree/settings.js'
 import { announce, inodeAt, must, type Place, type Side } from './side.js'
 
 /** Entries that are handled at once, to overlap the waits for other devices. */
-const BATCH_ENTRIES = 16
+const BATCH_ENTRIES = knob('folder-copy.BATCH_ENTRIES', 16)
 const READ_BYTES = 1 << 20
 
 export interface Job {
@@ -247,9 +248,9 @@ export class FolderCopy {
     handle: (entry: Entry) => Promise<void>,
     between = (): Promise<void> | undefined => this.#goOn(),
   ): Promise<void> {
-    for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
+    for (let at = 0; at < entries.length; at += BATCH_ENTRIES.value) {
       await between()
-      await allDone(entries.slice(at, at + BATCH_ENTRIES).map(handle))
+      await allDone(entries.slice(at, at + BATCH_ENTRIES.value).map(handle))
     }
   }
 

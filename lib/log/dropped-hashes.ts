@@ -5,12 +5,13 @@
  * The newest entries all keep their hash. Older ones are thinned out, so the table grows with the logarithm of a log's
  * length, and the gap between two hashes is always small compared with their age.
  */
+import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
 
 /** Members are trusted here, so a hash only has to rule out an accidental match. */
 export const SHORT_HASH_BYTES = 6
 /** So many of the newest dropped entries all keep their hash. Each doubling of the age keeps every second one. */
-const DENSE_ENTRIES = 16_384
+const DENSE_ENTRIES = knob('dropped-hashes.DENSE_ENTRIES', 16_384)
 
 export class DroppedHashes {
   readonly #sql: Database['sql']
@@ -35,7 +36,8 @@ export class DroppedHashes {
       .run(inc, to)
     // Entry 1 always stays.
     const thin = this.#sql.prepare('DELETE FROM dropped_hash WHERE inc = ? AND seq >= ? AND seq < ? AND (seq - 1) % ?')
-    for (let age = DENSE_ENTRIES, step = 2; age < to; age *= 2, step *= 2) thin.run(inc, from - age, to - age, step)
+    for (let age = DENSE_ENTRIES.value, step = 2; age < to; age *= 2, step *= 2)
+      thin.run(inc, from - age, to - age, step)
   }
 
   get(inc: number, seq: number): Buffer | undefined {

@@ -5,6 +5,7 @@
  */
 import { fail } from '../errors.js'
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
 import { Pace } from '../util/adaptive-delay.js'
 import { Alarm } from '../util/alarm.js'
@@ -34,7 +35,7 @@ const ROUND_COMMIT_MS = 3000
  * holds the loop for long. Not less: names and hashes are random keys, and each
  * commit writes every page that it touched.
  */
-const COMMIT_OPS = 12288
+const COMMIT_OPS = knob('journal.COMMIT_OPS', 12288)
 const COMMIT_BYTES = 2 << 20
 /** A program is making a file just when the batch is to end: it is looked again so soon, if the file is not closed before. */
 const LOOK_AGAIN_MS = 2
@@ -126,7 +127,7 @@ export class Journal {
   /** Who waits until files are whole. */
   readonly #waiting = new Set<() => void>()
   /** Ops in an entry, at most. */
-  maxOps = COMMIT_OPS
+  maxOps = COMMIT_OPS.value
   readonly #livePace = new Pace(LIVE_COMMIT_MS, LIVE_COMMIT_LONGEST_MS)
   /** Ops were taken back and wait to be put in again: until then nothing is durable. */
   #held: { over: Promise<void>; end: () => void } | null = null

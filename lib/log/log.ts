@@ -5,6 +5,7 @@
  * hash, and the entries first..seq are all there, each holding the hash of the
  * one before.
  */
+import { knob } from '../knobs.js'
 import { SIGNATURE_BYTES } from '../seal/entry.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { fail } from '../errors.js'
@@ -12,6 +13,9 @@ import { decodeOp, type InodeCodec, type Op } from './ops.js'
 import { Reader } from '../util/codec.js'
 import { DroppedHashes } from './dropped-hashes.js'
 import { entryAad, entryHash, hashOf, headerIn, type EntryHeader } from './entry.js'
+
+/** The most entries that `stored` returns. */
+const READ_ENTRIES = knob('log.READ_ENTRIES', 1024)
 
 /**
  * Names a log. The device is part of the name: who claims another's incarnation
@@ -164,7 +168,7 @@ export class Log {
   stored(inc: number, from: number, limitBytes: number): { signed: Buffer; sealed: Buffer }[] {
     const out: { signed: Buffer; sealed: Buffer }[] = []
     let bytes = 0
-    for (const r of this.#db.sql.prepare('SELECT header, ops FROM log WHERE inc = ? AND seq >= ? ORDER BY seq LIMIT 1024').iterate(inc, from) as Iterable<{ header: Buffer; ops: Buffer }>) {
+    for (const r of this.#db.sql.prepare(`SELECT header, ops FROM log WHERE inc = ? AND seq >= ? ORDER BY seq LIMIT ${READ_ENTRIES.value}`).iterate(inc, from) as Iterable<{ header: Buffer; ops: Buffer }>) {
       bytes += r.header.length + r.ops.length
       if (out.length > 0 && bytes > limitBytes) break
       out.push({ signed: r.header, sealed: r.ops })

@@ -5,12 +5,13 @@
  */
 import type { NamedFiles } from '../api.js'
 import { turn } from '../clock.js'
+import { knob } from '../knobs.js'
 import type { Database } from '../store/index/database.js'
 import { ROOT_INO } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 
 /** Rows in one go of the loop. */
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('affected-paths.SLICE_ROWS', 1024)
 
 export interface NamedParts {
   readonly db: Database
@@ -23,14 +24,14 @@ export async function pathsOfChunks({ db, tree }: NamedParts, nums: ReadonlySet<
   if (nums.size === 0) return new Map()
   const extents = db.sql.prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?').raw(true)
   for (let at: [number, number] = [-1, -1]; chunksOf.size < limit;) {
-    const rows = extents.all(...at, SLICE_ROWS) as [number, number, number][]
+    const rows = extents.all(...at, SLICE_ROWS.value) as [number, number, number][]
     for (const [ino, , chunk] of rows) {
       if (!nums.has(chunk)) continue
       const known = chunksOf.get(ino)
       if (known) known.add(chunk)
       else chunksOf.set(ino, new Set([chunk]))
     }
-    if (rows.length < SLICE_ROWS) break
+    if (rows.length < SLICE_ROWS.value) break
     at = [rows[rows.length - 1]![0], rows[rows.length - 1]![1]]
     await turn()
   }
@@ -54,13 +55,13 @@ export async function filesOfChunks({ db, tree }: NamedParts, nums: { has(num: n
   const extents = db.sql.prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?').raw(true)
   for (let at: [number, number] = [-1, -1]; ;) {
     tree.rows.flush()
-    const rows = extents.all(...at, SLICE_ROWS) as [number, number, number][]
+    const rows = extents.all(...at, SLICE_ROWS.value) as [number, number, number][]
     for (const [ino, , chunk] of rows) {
       if (ino === last || !nums.has(chunk)) continue
       last = ino
       if (tree.get(ino)?.nlink && ++files <= limit) listed.add(ino)
     }
-    if (rows.length < SLICE_ROWS) break
+    if (rows.length < SLICE_ROWS.value) break
     at = [rows[rows.length - 1]![0], rows[rows.length - 1]![1]]
     await turn()
   }
@@ -75,7 +76,7 @@ export async function pathsOfInodes({ db, tree }: NamedParts, inos: { has(ino: n
   const dentries = db.sql.prepare('SELECT parent, key, name, ino FROM dentry WHERE (parent, key) > (?, ?) ORDER BY parent, key LIMIT ?').raw(true)
   for (let at: [number, Buffer] = [-1, Buffer.alloc(0)]; ;) {
     tree.rows.flush()
-    const rows = dentries.all(...at, SLICE_ROWS) as [number, Buffer, Buffer, number][]
+    const rows = dentries.all(...at, SLICE_ROWS.value) as [number, Buffer, Buffer, number][]
     for (const [parent, key, name, ino] of rows) {
       if (!inos.has(ino)) continue
       const dir = tree.get(parent)
@@ -84,7 +85,7 @@ export async function pathsOfInodes({ db, tree }: NamedParts, inos: { has(ino: n
       if (folder === undefined) folders.set(dir.ino, folder = dir.ino === ROOT_INO ? '' : tree.dirPath(dir))
       found.push([ino, `${folder}/${tree.openName(key, name).toString()}`])
     }
-    if (rows.length < SLICE_ROWS) return found
+    if (rows.length < SLICE_ROWS.value) return found
     at = [rows[rows.length - 1]![0], rows[rows.length - 1]![1]]
     await turn()
   }

@@ -5,6 +5,7 @@
  * Times stay as they are; a write that comes meanwhile wins, and the window is
  * left for another day.
  */
+import { knob } from '../knobs.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import type { Journal } from '../log/journal.js'
@@ -21,7 +22,7 @@ const SMALL_EXTENT_BYTES = 32 << 10
 /** ...and there are at least so many. */
 const MIN_EXTENTS = 8
 /** Of a window with more, only the beginning is put together, so that one step stays short. */
-const MAX_EXTENTS = 4096
+const MAX_EXTENTS = knob('defragment.MAX_EXTENTS', 4096, MIN_EXTENTS)
 
 export interface CompactParts { tree: Tree; files: Files; flusher: FlushEngine; reader: ReadEngine; journal: Journal }
 
@@ -48,7 +49,7 @@ export async function compactFile(p: CompactParts, inode: Inode, mustStop = (_is
 }
 
 async function compactWindow(p: CompactParts, inode: Inode, from: number): Promise<void> {
-  const extents = p.tree.rows.extents(inode.ino, from, from + SLAB_BYTES, MAX_EXTENTS)
+  const extents = p.tree.rows.extents(inode.ino, from, from + SLAB_BYTES, MAX_EXTENTS.value)
   if (extents.length < MIN_EXTENTS || inode.nlink === 0 || extents.some((e) => e.seg === ELSEWHERE)) return
   const end = Math.min(from + SLAB_BYTES, inode.size)
   const runs: { off: number; len: number }[] = []

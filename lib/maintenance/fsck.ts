@@ -7,6 +7,7 @@
 import { turn } from '../clock.js'
 import { statSync } from 'node:fs'
 import type { FsckProblem, FsckReport, OnProgress } from '../api.js'
+import { knob } from '../knobs.js'
 import { pathsOfChunks, pathsOfInodes } from './affected-paths.js'
 import { understood } from '../errors.js'
 import type { Journal } from '../log/journal.js'
@@ -23,7 +24,7 @@ import { checkTree } from '../tree/check.js'
 import { ROOT_INO } from '../tree/inode.js'
 
 /** Chunks verified before progress is told and the loop gets a turn. */
-const BATCH_CHUNKS = 64
+const BATCH_CHUNKS = knob('fsck.BATCH_CHUNKS', 64)
 /** The loop is had for so long. */
 const SLICE_MS = 10
 /** Paths named for one damaged chunk, and files in all. */
@@ -91,7 +92,7 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
   const list = db.sql.prepare('SELECT num, seg, off, len, id, refs - past AS refs FROM chunk WHERE num > ? ORDER BY num LIMIT ?')
   const found = new Map<number, FsckProblem>()
   for (let from = 0; ;) {
-    const rows = list.all(from, BATCH_CHUNKS) as ChunkPlace[]
+    const rows = list.all(from, BATCH_CHUNKS.value) as ChunkPlace[]
     if (rows.length === 0) break
     for (const r of rows) {
       from = r.num

@@ -21,6 +21,7 @@ import type { Timers } from '../clock.js'
 import type { FlushEngine } from '../file/flush.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
+import { knob } from '../knobs.js'
 import { Alarm } from '../util/alarm.js'
 import { delay } from '../util/wait.js'
 import { compactFile } from './defragment.js'
@@ -41,9 +42,11 @@ import type { Space } from '../store/space.js'
 import type { Replica } from '../replica/replica.js'
 
 /** Rows looked at before the loop gets a turn. */
-const BATCH_ROWS = 2000
+const BATCH_ROWS = knob('gc.BATCH_ROWS', 2000)
 /** Bytes of inline content spilled in one go. */
-const BATCH_BYTES = 4 << 20
+const BATCH_BYTES = knob('gc.BATCH_BYTES', 4 << 20, 1024)
+/** Inline chunks that are read at once to be spilled. */
+const SPILL_ROWS = knob('gc.SPILL_ROWS', 256)
 /** Looked whether there is something to do, when nothing was written since the last look. */
 const IDLE_MS = 2000
 /** Without writes for this long, a round is made. */
@@ -367,7 +370,7 @@ export class Collector {
     const dead = db.sql.prepare('SELECT num FROM chunk WHERE refs = 0 AND num > ? ORDER BY num LIMIT ?').raw(true)
     for (let from = 0; !this.#stopped;) {
       tree.rows.flush()
-      const rows = dead.all(from, BATCH_ROWS) as [number][]
+      const rows = dead.all(from, BATCH_ROWS.value) as [number][]
       for (const [num] of rows) {
         from = num
         if (flusher.pinned.has(num) || chunks.isHeld(num)) continue
@@ -377,7 +380,7 @@ export class Collector {
       }
       if (rows.length > 0) journal.touched()
       onProgress?.({ phase: 'removing unused chunks', done: report.chunksDropped, total: 0, unit: 'chunks' })
-      if (rows.length < BATCH_ROWS) return
+      if (rows.length < BATCH_ROWS.value) return
       await turn()
     }
   }
@@ -389,17 +392,17 @@ export class Collector {
       const { n } = db.sql.prepare('SELECT ifnull(sum(length(data)),0) AS n FROM chunk_inline').get() as { n: number }
       if (n < 1 << 20) return
     }
-    const list = db.sql.prepare('SELECT i.num, c.id, c.len, i.data FROM chunk_inline i JOIN chunk c ON c.num = i.num WHERE i.num > ? ORDER BY i.num LIMIT 256')
+    const list = db.sql.prepare(`SELECT i.num, c.id, c.len, i.data FROM chunk_inline i JOIN chunk c ON c.num = i.num WHERE i.num > ? ORDER BY i.num LIMIT ${SPILL_ROWS.value}`)
     let from = 0
     let done = 0
     while (!this.#stopped) {
       const rows = list.all(from) as { num: number; id: Buffer; len: number; data: Buffer }[]
       if (rows.length === 0) return
       let bytes = 0
-      const batch = rows.filter((r) => (bytes += r.data.length) <= BATCH_BYTES || r === rows[0])
+      const batch = rows.filter((r) => (bytes += r.data.length) <= BATCH_BYTES.value || r === rows[0])
       from = batch[batch.length - 1]!.num
       // For a while the content is on the disk twice, and the index needs the margin.
-      if (space.freeBytes(files.dirtyBytes) < Math.min(bytes, BATCH_BYTES)) return
+      if (space.freeBytes(files.dirtyBytes) < Math.min(bytes, BATCH_BYTES.value)) return
       for (const r of batch) if (!chunkId(r.data).equals(r.id)) chunks.bad.add(r.num)
       const places = await store.append(batch.map((r) => ({ id: r.id, plainLength: r.len, sealed: r.data })))
       await store.sync()

@@ -20,6 +20,7 @@
 import type { OnProgress, ScrubPass } from '../api.js'
 import type { Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
+import { knob } from '../knobs.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { isUnreachable } from '../store/backends/unreachable.js'
@@ -39,7 +40,7 @@ const FIRST_AFTER_MS = 86_400_000
 /** It is looked whether there is something to do; a mark is in doubt for one to two of these. */
 const TICK_MS = 2000
 /** Rows in one go of the loop, and bytes read for them. */
-const BATCH_ROWS = 1024
+const BATCH_ROWS = knob('scrub.BATCH_ROWS', 1024)
 const BATCH_BYTES = 4 << 20
 /** Programs that wait for the disk go first, but do not hold it up for longer than this a batch. */
 const YIELD_MS = 50
@@ -151,7 +152,7 @@ export class Scrubber {
   async recheck(onProgress?: OnProgress): Promise<void> {
     const { chunks, store } = this.#p
     for (let from = 0; !this.#isClosed;) {
-      const rows = this.#next.all(from, Number.MAX_SAFE_INTEGER, BATCH_ROWS) as Row[]
+      const rows = this.#next.all(from, Number.MAX_SAFE_INTEGER, BATCH_ROWS.value) as Row[]
       if (rows.length === 0) break
       for (const { num, seg, off, len } of rows) if (seg > 0 && !store.holds(seg, off, sealedLength(len))) chunks.bad.add(num)
       from = rows[rows.length - 1]!.num
@@ -242,7 +243,7 @@ export class Scrubber {
   /** The next chunks of the pass; gives the bytes that were read. */
   async #batch(pass: Pass): Promise<number> {
     const limit = this.isHurried ? BATCH_BYTES : Math.max(1, Math.min(BATCH_BYTES, this.#rate))
-    const rows = this.#next.all(pass.at, pass.upTo, BATCH_ROWS) as Row[]
+    const rows = this.#next.all(pass.at, pass.upTo, BATCH_ROWS.value) as Row[]
     const batch: Row[] = []
     let bytes = 0
     let at = pass.at

@@ -12,6 +12,7 @@
  */
 import { turn } from '../clock.js'
 import type { GcReport, OnProgress } from '../api.js'
+import { knob } from '../knobs.js'
 import type { Journal } from '../log/journal.js'
 import { chunkId, sealedLength } from '../seal/chunk.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -22,9 +23,11 @@ import { HEADER_BYTES, RECORD_BYTES } from '../store/segments/record.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 
 /** Rows looked at before the loop gets a turn. */
-const BATCH_ROWS = 8000
+const BATCH_ROWS = knob('segment-compaction.BATCH_ROWS', 8000)
 /** Bytes of a segment copied in one go. */
-const BATCH_BYTES = 4 << 20
+const BATCH_BYTES = knob('segment-compaction.BATCH_BYTES', 4 << 20, 1024)
+/** Chunks of a segment that are listed at once to be copied. */
+const COPY_ROWS = knob('segment-compaction.COPY_ROWS', 512)
 /** A segment with less of it alive is copied together with others. */
 const COMPACT_BELOW = 0.6
 /** Dead bytes in a segment that is appended to which make it worth closing off: in a round that was asked for, and in one by the way. */
@@ -102,7 +105,7 @@ export class Compactor {
       if (alive === 0) empty.push(n)
       else if (alive < (size - HEADER_BYTES) * (this.#p.isStored(n) ? BELOW_STORED : BELOW)[why] || (sealed.has(n) && size < SMALL_SEGMENT_BYTES)) thin.push(n)
     }
-    const inSegments = db.sql.prepare('SELECT num, off, len, id FROM chunk WHERE seg = ? AND num > ? ORDER BY num LIMIT 512')
+    const inSegments = db.sql.prepare(`SELECT num, off, len, id FROM chunk WHERE seg = ? AND num > ? ORDER BY num LIMIT ${COPY_ROWS.value}`)
     await this.#removeSegments(empty, report)
     // One after the other, those with the least in them first: on a full disk there is room for little at a time.
     thin.sort((a, b) => live.get(a)! - live.get(b)!)
@@ -114,7 +117,7 @@ export class Compactor {
         const rows = inSegments.all(n, from) as { num: number; off: number; len: number; id: Buffer }[]
         if (rows.length === 0) break
         let bytes = 0
-        const batch = rows.filter((r) => (bytes += r.len) <= BATCH_BYTES || r === rows[0])
+        const batch = rows.filter((r) => (bytes += r.len) <= BATCH_BYTES.value || r === rows[0])
         from = batch[batch.length - 1]!.num
         let isAway = !store.isHere(n) && this.#p.isPaused?.() === true
         const read = isAway ? [] : await Promise.all(batch.map((r) => store.read(n, r.off, sealedLength(r.len)).catch((e: unknown) => void (isAway ||= isUnreachable(e)))))
@@ -149,7 +152,7 @@ export class Compactor {
     const used = new Map<number, number>()
     const scan = this.#p.db.sql.prepare('SELECT num, seg, len, refs FROM chunk WHERE num > ? ORDER BY num LIMIT ?').raw(true)
     for (let from = 0; ;) {
-      const rows = scan.all(from, BATCH_ROWS) as [number, number, number, number][]
+      const rows = scan.all(from, BATCH_ROWS.value) as [number, number, number, number][]
       for (const [num, seg, len, refs] of rows) {
         from = num
         if (seg <= 0) continue
@@ -157,7 +160,7 @@ export class Compactor {
         live.set(seg, (live.get(seg) ?? 0) + bytes)
         if (refs > 0) used.set(seg, (used.get(seg) ?? 0) + bytes)
       }
-      if (rows.length < BATCH_ROWS) {
+      if (rows.length < BATCH_ROWS.value) {
         this.#p.measured?.(used)
         return live
       }

@@ -12,6 +12,7 @@
  * The directory that history or an open file was in is not the same on all devices, so the drive's factor counts there.
  */
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { nextTurn } from '../util/wait.js'
@@ -23,7 +24,7 @@ import { Ticker } from '../util/ticker.js'
 import { Signal } from '../util/signal.js'
 
 /** Rows in one go of the loop. */
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('directory-factors.SLICE_ROWS', 1024)
 /** It is looked so often whether a scan is due, while something has changed. */
 const PACE = { busyMs: 500, idleMs: 5000, restMs: 1000 }
 /** Between the end of one scan and the next, at least; and as many times as long as it took. */
@@ -233,14 +234,14 @@ export class TreeFactors implements Follower {
       for (let from: Buffer = Buffer.alloc(0); ;) {
         this.#check()
         tree.rows.flush()
-        const rows = list.all(tree.rows.resolve(dir), from, SLICE_ROWS) as [Buffer, number, number][]
+        const rows = list.all(tree.rows.resolve(dir), from, SLICE_ROWS.value) as [Buffer, number, number][]
         for (const [, ino, mode] of rows) {
           const kind = mode & 0o170000
           if (kind === 0o100000) add.run(ino, copies)
           else if (kind === 0o040000 && !this.#named.has(ino)) dirs.push(ino)
         }
         await this.#turn()
-        if (rows.length < SLICE_ROWS) break
+        if (rows.length < SLICE_ROWS.value) break
         from = rows[rows.length - 1]![0]
       }
     }
@@ -254,7 +255,7 @@ export class TreeFactors implements Follower {
     const nextFile = sql.prepare('SELECT max(ino) FROM (SELECT ino FROM temp.factor_file WHERE ino > ? ORDER BY ino LIMIT ?)').pluck()
     for (let from = 0; ;) {
       this.#check()
-      const to = nextFile.get(from, SLICE_ROWS / 4) as number | null
+      const to = nextFile.get(from, Math.ceil(SLICE_ROWS.value / 4)) as number | null
       if (to === null) break
       add.run(from, to)
       from = to
@@ -266,7 +267,7 @@ export class TreeFactors implements Follower {
     const nextExtent = sql.prepare('SELECT ino, off FROM (SELECT ino, off FROM extent WHERE (ino, off) > (?,?) ORDER BY ino, off LIMIT ?) ORDER BY ino DESC, off DESC LIMIT 1').raw(true)
     for (let at: [number, number] = [-1, -1]; ;) {
       this.#check()
-      const to = nextExtent.get(...at, SLICE_ROWS * 4) as [number, number] | undefined
+      const to = nextExtent.get(...at, SLICE_ROWS.value * 4) as [number, number] | undefined
       if (!to) return
       others.run(...at, ...to)
       at = to
@@ -281,25 +282,25 @@ export class TreeFactors implements Follower {
     const found = db.sql.prepare('SELECT f.num, c.id, f.copies, f.plain FROM temp.factor_found f JOIN chunk c ON c.num = f.num WHERE f.num > ? ORDER BY f.num LIMIT ?').raw(true)
     for (let from = -1; ;) {
       this.#check()
-      const rows = found.all(from, SLICE_ROWS) as [number, Buffer, number, number][]
+      const rows = found.all(from, SLICE_ROWS.value) as [number, Buffer, number, number][]
       for (const [num, id, copies, plain] of rows) {
         from = num
         if (mayChange(id)) table.set(id, { copies, isPlain: plain === 1 })
       }
       await this.#turn()
-      if (rows.length < SLICE_ROWS) break
+      if (rows.length < SLICE_ROWS.value) break
     }
     const isFound = db.sql.prepare('SELECT 1 FROM temp.factor_found WHERE num = ?').pluck()
     for (let from: Buffer = Buffer.alloc(0); ;) {
       this.#check()
-      const rows = table.from(from, SLICE_ROWS)
+      const rows = table.from(from, SLICE_ROWS.value)
       for (const { id } of rows) {
         from = id
         const num = chunks.findById(id)
         if (mayChange(id) && (num === 0 || isFound.get(num) === undefined)) table.set(id, undefined)
       }
       await this.#turn()
-      if (rows.length < SLICE_ROWS) return
+      if (rows.length < SLICE_ROWS.value) return
     }
   }
 

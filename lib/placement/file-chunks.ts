@@ -9,6 +9,7 @@ import type { ChunkHolder, FileChunk, FileChunks, FileChunksOptions, OnProgress 
 import { slicer } from '../clock.js'
 import { encodeZ32 } from '../keys/zbase32.js'
 import type { Device } from '../keys/device.js'
+import { knob } from '../knobs.js'
 import { MAX_FILE_CHUNKS } from '../limits.js'
 import { headerIn } from '../log/entry.js'
 import type { Replica } from '../replica/replica.js'
@@ -24,7 +25,7 @@ import { isStoring, isWhole, NO_PLAN, type Report } from './report.js'
 import type { Reports } from './reports.js'
 
 /** Bytes of log entries that are read at a time. */
-const SLICE_BYTES = 1 << 20
+const SLICE_BYTES = knob('file-chunks.SLICE_BYTES', 1 << 20, 256)
 
 export interface FileChunksHost {
   readonly device: Pick<Device, 'publicKey'>
@@ -197,7 +198,7 @@ async function findUncovered(
     }
     if (behind.length === 0) continue
     for (let at = Math.min(...behind.map((b) => b.seen)) + 1; at <= last;) {
-      const entries = log.stored(inc, at, SLICE_BYTES)
+      const entries = log.stored(inc, at, SLICE_BYTES.value)
       if (entries.length === 0) break
       for (const { signed } of entries) {
         for (const id of headerIn(signed).chunks) {

@@ -5,6 +5,7 @@
  */
 import type { HandOverOptions, OnlyHere, OnProgress, PeerStatus } from '../api.js'
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Sole, SoleCopies } from './sole-copies.js'
 import type { Reports } from './reports.js'
@@ -22,7 +23,7 @@ const TOLD_MS = 10_000
 /** The longest interval between progress checks and reports. */
 const LOOK_MS = 100
 /** How many chunks are queried at a time, and how long to wait for the answers. */
-const PART = 2048
+const PART = knob('hand-over.PART', 2048)
 const ANSWER_MS = 2000
 /**
  * Interval between passes over all chunks. A device reports a chunk that it receives without being asked, except when
@@ -185,7 +186,7 @@ class Asking {
     const peers = receipts.members.filter((peer) => reports.of(peer)?.isFull !== true)
     const asked = new Map<string, Buffer[]>(peers.map((peer) => [peer, []]))
     const { nums } = this.#sole
-    while (this.#open.size < PART) {
+    while (this.#open.size < PART.value) {
       const num = nums.next(this.#cursor)
       if (num < 0) {
         // A peer that has just connected will say shortly which chunks it stores.

@@ -3,6 +3,7 @@
  * complete then; a group stops counting when a later log entry names a chunk in it.
  */
 import { slicer } from '../clock.js'
+import { knob } from '../knobs.js'
 import { PLACEMENT_GROUPS } from '../limits.js'
 import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
@@ -11,7 +12,7 @@ import type { Plan } from './plan.js'
 import { isWhole, NO_PLAN, type Report } from './report.js'
 
 /** Log entries read at a time. */
-const SLICE_BYTES = 1 << 20
+const SLICE_BYTES = knob('held-groups.SLICE_BYTES', 1 << 20, 256)
 
 export function groupCountOf(plan: Plan | null): number {
   return plan?.groupCount ?? PLACEMENT_GROUPS
@@ -46,7 +47,7 @@ export class HeldGroups {
       if (log.deviceOf(inc).equals(this.report.device)) continue
       let read = this.#read.get(inc) ?? this.report.logs.get(log.incarnationId(inc).toString('latin1')) ?? 0
       while (read < last) {
-        const entries = read + 1 < log.head(inc).first ? [] : log.stored(inc, read + 1, SLICE_BYTES)
+        const entries = read + 1 < log.head(inc).first ? [] : log.stored(inc, read + 1, SLICE_BYTES.value)
         // The entries have been dropped, and may have named any chunk.
         if (entries.length === 0) return void this.groups.fill(0)
         for (const { signed } of entries) {

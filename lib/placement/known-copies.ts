@@ -7,6 +7,7 @@
 import type { NamedFiles } from '../api.js'
 import { turn } from '../clock.js'
 import type { Device } from '../keys/device.js'
+import { knob } from '../knobs.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { Bits } from '../util/bits.js'
@@ -17,7 +18,7 @@ import { isStoring, lackOfAll } from './report.js'
 import type { Reports } from './reports.js'
 
 /** Batch size for reading rows and for asking about chunks. */
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('known-copies.SLICE_ROWS', 1024)
 /** Timeout of a poll. If a device does not answer in time, it is unknown whether it has the chunks. */
 const ANSWER_MS = 5000
 
@@ -226,15 +227,15 @@ export class KnownCopies {
     const isUnreported = ({ num, id }: Chunk): boolean => num <= last && copies[groupIn(plan, id)] === 0
     const isHereEnough = devices.some((d) => this.#isSelf(d))
     for (let from = 0; ;) {
-      const rows = isHereEnough ? chunks.elsewhere(from, SLICE_ROWS) : chunks.scan(from, SLICE_ROWS)
+      const rows = isHereEnough ? chunks.elsewhere(from, SLICE_ROWS.value) : chunks.scan(from, SLICE_ROWS.value)
       const batch = rows.filter((row) => row.isNeeded && isUnreported(row))
       if (batch.length > 0) yield batch
-      if (rows.length < SLICE_ROWS) break
+      if (rows.length < SLICE_ROWS.value) break
       from = rows[rows.length - 1].num
       await turn()
     }
     const damaged = isHereEnough ? chunks.damaged().map((num) => ({ num, id: chunks.identity(num)!.id })) : []
     const rest = damaged.filter(isUnreported)
-    for (let at = 0; at < rest.length; at += SLICE_ROWS) yield rest.slice(at, at + SLICE_ROWS)
+    for (let at = 0; at < rest.length; at += SLICE_ROWS.value) yield rest.slice(at, at + SLICE_ROWS.value)
   }
 }

@@ -14,6 +14,7 @@
  * copies are known; what was written just now before all of them.
  */
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { Alarm } from '../util/alarm.js'
 import type { Lacking, LackedChunk } from './fetch-queue.js'
@@ -21,14 +22,14 @@ import type { Plan } from './plan.js'
 import { Signal } from '../util/signal.js'
 
 /** Rows of the chunk table in one turn. */
-const SLICE_ROWS = 2000
+const SLICE_ROWS = knob('own-share.SLICE_ROWS', 2000)
 /** Of the rate, what may come at once; and how often more is named. */
 const BURST_S = 0.2
 const RATE_MS = 50
 /** How much is held is looked up so often at most. */
 const MEASURE_MS = 5000
 /** Named just now and not asked for yet: more are found in their groups. */
-const MAX_FRESH = 16_384
+const MAX_FRESH = knob('own-share.MAX_FRESH', 16_384)
 
 export interface OwnShareParts {
   lacking: Lacking
@@ -109,7 +110,7 @@ export class OwnShare {
   named(num: number, id: Buffer): void {
     const group = this.#plan!.groupOf(id)
     if (!this.#plan!.isMyGroup(group) || !this.#p.lacking.add(num, group)) return
-    if (this.#fresh.length < MAX_FRESH) this.#fresh.push(num)
+    if (this.#fresh.length < MAX_FRESH.value) this.#fresh.push(num)
     // Only then: putting all groups in order takes as long as hundreds of chunks, and writers name some all the time.
     else this.#order = undefined
   }
@@ -129,7 +130,7 @@ export class OwnShare {
     lacking.drop(num)
     if (!isMine || (row.seg !== ELSEWHERE && !chunks.bad.has(num))) return
     lacking.add(num, group)
-    if (this.#fresh.length < MAX_FRESH) this.#fresh.push(num)
+    if (this.#fresh.length < MAX_FRESH.value) this.#fresh.push(num)
     else this.#order = undefined
     this.moreToFetch.emit()
   }
@@ -195,7 +196,7 @@ export class OwnShare {
   /** Looks at all chunks. Those that become known meanwhile are seen to where they do. */
   #lay(laying: number, from: number): void {
     const { lacking, chunks, timers, touched } = this.#p
-    const rows = chunks.scan(from, SLICE_ROWS)
+    const rows = chunks.scan(from, SLICE_ROWS.value)
     for (const { num, id, seg } of rows) {
       const group = this.#plan!.groupOf(id)
       const isMine = this.#plan!.isMyGroup(group)
@@ -203,7 +204,7 @@ export class OwnShare {
       if (isMine && (seg === ELSEWHERE || chunks.bad.has(num))) lacking.add(num, group)
     }
     if (rows.length > 0) touched()
-    if (rows.length === SLICE_ROWS) {
+    if (rows.length === SLICE_ROWS.value) {
       timers.soon(() => { if (laying === this.#laying) this.#lay(laying, rows[rows.length - 1]!.num) })
       return
     }
@@ -234,10 +235,10 @@ export class OwnShare {
         return
       }
       const startMs = timers.nowMs()
-      const found = chunks.scan(from, SLICE_ROWS)
+      const found = chunks.scan(from, SLICE_ROWS.value)
       for (const { id, len, seg, isNeeded } of found) if (seg !== ELSEWHERE && isNeeded && plan.isMine(id)) bytes += len
       tookMs += timers.nowMs() - startMs
-      if (found.length === SLICE_ROWS) return void timers.soon(() => slice(found[found.length - 1]!.num))
+      if (found.length === SLICE_ROWS.value) return void timers.soon(() => slice(found[found.length - 1]!.num))
       this.#held = bytes
       this.#isMeasuring = false
       this.#measureAtMs = timers.nowMs() + Math.max(MEASURE_MS, tookMs * 100)

@@ -3,6 +3,7 @@
  * each device has said it lacks, and what was written since it said so.
  */
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import type { ChunkTable } from '../store/chunk-table.js'
@@ -14,8 +15,8 @@ import { isTold, isWhole, lackOfAll, type Lack } from './report.js'
 import type { Reports } from './reports.js'
 
 /** Rows, or entries, in one turn. */
-const SLICE_ROWS = 1000
-const SLICE_BYTES = 1 << 20
+const SLICE_ROWS = knob('progress.SLICE_ROWS', 1000)
+const SLICE_BYTES = knob('progress.SLICE_BYTES', 1 << 20, 256)
 /** Speed is what was done within so long. */
 const SPEED_MS = 60_000
 const MAX_SEEN = 256
@@ -123,7 +124,7 @@ export class ReplicationProgress {
   async #sizes(plan: Plan): Promise<Map<number, Lack>> {
     const out = new Map<number, Lack>()
     for (let from = 0; ;) {
-      const slice = this.#p.chunks.scan(from, SLICE_ROWS)
+      const slice = this.#p.chunks.scan(from, SLICE_ROWS.value)
       for (const { num, id, len, isNeeded } of slice) {
         from = num
         if (!isNeeded) continue
@@ -135,7 +136,7 @@ export class ReplicationProgress {
           size.bytes += len
         }
       }
-      if (slice.length < SLICE_ROWS) return out
+      if (slice.length < SLICE_ROWS.value) return out
       await nextTurn(this.#p.timers)
     }
   }
@@ -147,11 +148,11 @@ export class ReplicationProgress {
     for (const [inc, seq] of log.heads()) {
       const known = logs.get(log.incarnationId(inc).toString('latin1')) ?? 0
       for (let from = Math.max(known + 1, log.head(inc).first); from <= seq;) {
-        const entries = log.stored(inc, from, SLICE_BYTES)
+        const entries = log.stored(inc, from, SLICE_BYTES.value)
         if (entries.length === 0) break
         for (const { signed } of entries) {
           for (const id of headerIn(signed).chunks) {
-            if (++looked % SLICE_ROWS === 0) await nextTurn(this.#p.timers)
+            if (++looked % SLICE_ROWS.value === 0) await nextTurn(this.#p.timers)
             const group = plan.groupOf(id)
             if (!plan.holders(group).includes(device)) continue
             const num = chunks.findById(id)

@@ -8,6 +8,7 @@
  */
 import type { DriveStatus, OnlyHere } from '../api.js'
 import { slicer, turn, type Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import { PLACEMENT_GROUPS } from '../limits.js'
 import { headerIn } from '../log/entry.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
@@ -24,8 +25,8 @@ import type { Device } from '../keys/device.js'
 import type { Replica } from '../replica/replica.js'
 
 /** Limits for one turn of the event loop. */
-const SLICE_ROWS = 1024
-const SLICE_BYTES = 1 << 20
+const SLICE_ROWS = knob('sole-copies.SLICE_ROWS', 1024)
+const SLICE_BYTES = knob('sole-copies.SLICE_BYTES', 1 << 20, 256)
 /** Maximum number of paths that are reported. */
 const MAX_PATHS = 5
 /** Key in the index of the last state in which nothing was only on this device. */
@@ -153,7 +154,7 @@ export class SoleCopies {
       for (const { logs } of covers) known = Math.max(known, logs.get(id) ?? 0)
       if (known >= seq) continue
       const from = Math.max(known + 1, log.head(inc).first)
-      const entries = log.stored(inc, from, SLICE_BYTES)
+      const entries = log.stored(inc, from, SLICE_BYTES.value)
       // An entry without ops only states what its device has seen, so nothing is lost with it.
       n +=
         entries.filter(({ signed }) => headerIn(signed).opCount > 0).length +
@@ -248,12 +249,12 @@ export class SoleCopies {
   async #scan(out: Sole, by: Int16Array): Promise<void> {
     const { chunks } = this.#p
     for (let from = 0; ;) {
-      const rows = chunks.scan(from, SLICE_ROWS)
+      const rows = chunks.scan(from, SLICE_ROWS.value)
       for (const { num, id, len, seg, isNeeded } of rows) {
         from = num
         if (isNeeded && seg !== ELSEWHERE && by[this.#groupOf(id)] < 0 && out.nums.add(num)) out.bytes += len
       }
-      if (rows.length < SLICE_ROWS) return
+      if (rows.length < SLICE_ROWS.value) return
       await turn()
     }
   }
@@ -287,7 +288,7 @@ export class SoleCopies {
     const { log } = this.#p.replica
     const { seq: last } = log.head(inc)
     for (let at = Math.max(known + 1, log.head(inc).first); at <= last;) {
-      const entries = log.stored(inc, at, SLICE_BYTES)
+      const entries = log.stored(inc, at, SLICE_BYTES.value)
       if (entries.length === 0) return
       for (const { signed } of entries) yield { seq: at++, signed }
       await turn()
@@ -326,7 +327,7 @@ export class SoleCopies {
     let n = 0
     for await (const ino of sole.since ? this.#written(sole, sole.since) : this.#holding(sole.nums)) {
       await look(ino)
-      if (++n % SLICE_ROWS === 0) await turn()
+      if (++n % SLICE_ROWS.value === 0) await turn()
     }
     for (let num = sole.nums.next(0); num >= 0; num = sole.nums.next(num + 1)) if (!named.has(num)) this.drop(sole, num)
     return out
@@ -377,9 +378,9 @@ export class SoleCopies {
       .prepare('SELECT ino, off, chunk FROM extent WHERE (ino, off) > (?, ?) ORDER BY ino, off LIMIT ?')
       .raw(true)
     for (let at: [number, number] = [-1, -1]; ;) {
-      const rows = extents.all(...at, SLICE_ROWS) as [number, number, number][]
+      const rows = extents.all(...at, SLICE_ROWS.value) as [number, number, number][]
       for (const [ino, , chunk] of rows) if (nums.has(chunk)) yield ino
-      if (rows.length < SLICE_ROWS) return
+      if (rows.length < SLICE_ROWS.value) return
       at = [rows[rows.length - 1][0], rows[rows.length - 1][1]]
       await turn()
     }

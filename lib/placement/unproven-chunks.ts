@@ -1,10 +1,11 @@
 /** The chunks on this device that no other device has proven to have yet. A discard works this set down to nothing. */
 import type { Holders } from '../cache/cache.js'
 import { turn } from '../clock.js'
+import { knob } from '../knobs.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import { Bits } from '../util/bits.js'
 
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('unproven-chunks.SLICE_ROWS', 1024)
 /** Concurrent challenges. Each holds one chunk in memory. */
 const LANES = 16
 
@@ -31,7 +32,7 @@ export class UnprovenChunks {
     const found = new UnprovenChunks(chunks)
     const { last } = chunks
     for (let from = 0; from < last;) {
-      const rows = chunks.scan(from, SLICE_ROWS)
+      const rows = chunks.scan(from, SLICE_ROWS.value)
       for (const { num, len, seg, isNeeded } of rows)
         if (num <= last && isNeeded && seg !== ELSEWHERE && found.nums.add(num)) found.totalBytes += len
       from = rows.at(-1)?.num ?? last

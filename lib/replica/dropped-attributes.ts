@@ -2,6 +2,7 @@
  * Records which attributes this device has changed in log entries that it drops while another device is set aside. If
  * it has to resync from that device, the tree shows which op wrote each name and each file, but not each attribute.
  */
+import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import { INO_HIGH, type Op } from '../log/ops.js'
@@ -13,7 +14,7 @@ const FIELDS = ['mode', 'uid', 'gid', 'mtime'] as const
 type Field = (typeof FIELDS)[number]
 
 /** The rows of deleted inodes are removed whenever this many rows have been written. */
-const PRUNE_ROWS = 100_000
+const PRUNE_ROWS = knob('dropped-attributes.PRUNE_ROWS', 100_000)
 
 export interface DroppedAttribute {
   ino: number
@@ -48,7 +49,7 @@ export class DroppedAttributes {
       sql.exec(`CREATE TABLE IF NOT EXISTS dropped_attribute(ino INTEGER NOT NULL, key BLOB NOT NULL, name BLOB,
         op INTEGER NOT NULL, PRIMARY KEY (ino, key)) WITHOUT ROWID;
         DELETE FROM dropped_attribute WHERE ino NOT IN (SELECT ino FROM inode)`)
-      this.#rowsUntilPrune = PRUNE_ROWS
+      this.#rowsUntilPrune = PRUNE_ROWS.value
     }
     const put = sql.prepare(
       'INSERT INTO dropped_attribute VALUES (?,?,?,?) ON CONFLICT DO UPDATE SET op = max(op, excluded.op)',

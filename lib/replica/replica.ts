@@ -12,6 +12,7 @@ import sodium from 'sodium-native'
 import type { Clock, Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import { certify } from '../keys/certificate.js'
+import { knob } from '../knobs.js'
 import type { LocalChunk, Op } from '../log/ops.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { encodeZ32 } from '../keys/zbase32.js'
@@ -55,13 +56,13 @@ import type { Membership } from '../membership/membership.js'
 import type { Member } from '../membership/record.js'
 
 /** Ops in one entry of a shared drive: what another device applies in one go. */
-const SHARED_ENTRY_OPS = 500
+const SHARED_ENTRY_OPS = knob('replica.SHARED_ENTRY_OPS', 500)
 /** How often it is looked what has become final. */
 const SETTLE_MS = 5000
 /** Made final in one turn of the loop: some milliseconds. */
-const SETTLE_OPS = 1000
+const SETTLE_OPS = knob('replica.SETTLE_OPS', 1000)
 /** A device that wrote nothing says what it has after so many entries of others, or this long after one. */
-const STATE_AFTER_ENTRIES = 200
+const STATE_AFTER_ENTRIES = knob('replica.STATE_AFTER_ENTRIES', 200)
 const STATE_AFTER_MS = 60_000
 /** ...or this long, where that gives back much room. */
 const STATE_SOON_MS = 2000
@@ -306,7 +307,7 @@ export class Replica {
   #becomeShared(): void {
     const { keys, device, chunks } = this.#p
     chunks.indexIds()
-    this.journal.maxOps = SHARED_ENTRY_OPS
+    this.journal.maxOps = SHARED_ENTRY_OPS.value
     this.journal.canTruncate = false
     if (keys.canWrite && !this.members.get(device.publicKey)) {
       this.members.add(certify(keys, { device: device.publicKey, role: keys.kind, name: this.deviceName }))
@@ -326,8 +327,8 @@ export class Replica {
       const hasSay = this.#p.keys.canWrite && engine.ownLog && !this.localLog.isHeld && !this.#p.membership.isRemoved
       if (hasSay) this.roster.review()
       if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
-      if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
-      if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS) === 0) return
+      if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
+      if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS.value) === 0) return
       // A device that comes back makes much final at once.
       this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
       for (const inc of this.log.heads().keys()) this.#dropFinalEntries(inc)

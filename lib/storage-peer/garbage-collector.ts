@@ -33,7 +33,7 @@ import { headerIn } from '../log/entry.js'
 import type { Log } from '../log/log.js'
 import type { VerifiedHead } from '../replica/snapshot/manifest.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
-import { keyOf, MAX_IDS } from '../swarm/messages.js'
+import { keyOf, SENT_IDS } from '../swarm/messages.js'
 import { RELEASE_AFTER_MS } from '../limits.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
@@ -159,7 +159,7 @@ export class GarbageCollector {
 
   #lookForStuck(nowMs: number): void {
     const { lacked, journal } = this.#p
-    const rows = lacked(MAX_IDS)
+    const rows = lacked(SENT_IDS.value)
     const at = rows.length === 0 ? '' : `${rows.length} ${rows[0]!.num}`
     if (at !== this.#stuck.at) this.#stuck = { at, sinceMs: nowMs, retries: 0 }
     if (at === '' || nowMs - this.#stuck.sinceMs < Backoff.delayMs(STUCK_MS, MAX_STUCK_MS, this.#stuck.retries)) return
@@ -191,7 +191,7 @@ export class GarbageCollector {
     const { last } = chunks
     let done = 0
     for (let from = 0; from < last;) {
-      const rows = chunks.scan(from, MAX_IDS)
+      const rows = chunks.scan(from, SENT_IDS.value)
       if (rows.length === 0) break
       from = rows[rows.length - 1]!.num
       const live = rows.filter((r) => r.isNeeded)
@@ -208,7 +208,7 @@ export class GarbageCollector {
     const { chunks, journal } = this.#p
     if (!await this.#wait(isAsked, onProgress)) return false
     for (let from = 0; ;) {
-      const rows = chunks.dead(from, MAX_IDS)
+      const rows = chunks.dead(from, SENT_IDS.value)
       if (rows.length === 0) return true
       from = rows[rows.length - 1]!.num
       const dead = new Set<string>()

@@ -6,10 +6,11 @@
  * whole when the last session ended is dropped, and so is one that a newer has
  * replaced, a few pieces at a time, when nobody is given it any more.
  */
+import { knob } from '../knobs.js'
 import type { Database, Statement } from '../store/index/database.js'
 
 /** Pieces that are dropped in one go: some megabytes. */
-const DROPPED_PIECES = 16
+const DROPPED_PIECES = knob('kept-snapshots.DROPPED_PIECES', 16)
 
 export class SealedSnapshots {
   readonly #db: Database
@@ -31,7 +32,7 @@ export class SealedSnapshots {
     this.#insert = db.sql.prepare('INSERT INTO snapshot_piece VALUES (?,?,?,?)') as unknown as Statement
     this.#get = db.sql.prepare('SELECT kind, bytes FROM snapshot_piece WHERE num = ? AND n = ?').raw(true) as unknown as Statement
     this.#nextOf = db.sql.prepare('SELECT min(n) FROM snapshot_piece WHERE num = ? AND n >= ? AND kind = ?').raw(true) as unknown as Statement
-    this.#drop = db.sql.prepare(`DELETE FROM snapshot_piece WHERE rowid IN (SELECT rowid FROM snapshot_piece WHERE num = ? LIMIT ${DROPPED_PIECES})`) as unknown as Statement
+    this.#drop = db.sql.prepare(`DELETE FROM snapshot_piece WHERE rowid IN (SELECT rowid FROM snapshot_piece WHERE num = ? LIMIT ${DROPPED_PIECES.value})`) as unknown as Statement
     this.#whole = (db.sql.prepare('SELECT num, head FROM snapshot ORDER BY num DESC LIMIT 1').get() as { num: number; head: Buffer } | undefined) ?? null
     this.#next = ((db.sql.prepare('SELECT max(num) AS n FROM (SELECT num FROM snapshot UNION SELECT num FROM snapshot_piece)').get() as { n: number | null }).n ?? 0) + 1
   }

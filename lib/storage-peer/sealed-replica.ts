@@ -16,6 +16,7 @@
 import type { Clock, Timers } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
 import { Forks } from '../replica/members/forks.js'
 import { Journal, KEEP_LOG_BYTES } from '../log/journal.js'
@@ -41,7 +42,7 @@ import type { Membership } from '../membership/membership.js'
 import { QUORUM_LOG } from '../order/quorum/identity.js'
 
 /** Chunks of a snapshot that become known in one turn. */
-const NAMED_CHUNKS = 500
+const NAMED_CHUNKS = knob('sealed-replica.NAMED_CHUNKS', 500)
 /** A newer snapshot is due when the entries since take as much as it does, and at least this: it costs no more than they did. */
 const RENEW_BYTES = 1 << 20
 
@@ -351,8 +352,8 @@ export class SealedReplica {
   *#nameChunks(head: VerifiedHead): Generator<void> {
     const piece = this.#snapshots.nextOf(PIECE_KINDS.indexOf('chunks'), this.#snapshots.named)
     const list = piece ? chunksIn(piece.bytes) : []
-    for (let at = 0; at < list.length && this.#head === head; at += NAMED_CHUNKS) {
-      this.#name(head.by.device, list.slice(at, at + NAMED_CHUNKS))
+    for (let at = 0; at < list.length && this.#head === head; at += NAMED_CHUNKS.value) {
+      this.#name(head.by.device, list.slice(at, at + NAMED_CHUNKS.value))
       yield
     }
     if (this.#head !== head) return

@@ -6,6 +6,7 @@
  */
 import type { Holders } from '../cache/cache.js'
 import type { Timers } from '../clock.js'
+import { knob } from '../knobs.js'
 import type { Journal } from '../log/journal.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { OwnShare } from '../placement/own-share.js'
@@ -15,9 +16,9 @@ import { Backoff } from '../util/backoff.js'
 import { nextTurn } from '../util/wait.js'
 
 /** Rows looked at in one go. */
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('surplus.SLICE_ROWS', 1024)
 /** Confirmed, and gone, at a time: before each others have to have all that was written here, which takes as long for many as for one. */
-const BATCH_CHUNKS = 512
+const BATCH_CHUNKS = knob('surplus.BATCH_CHUNKS', 512)
 const TICK_MS = 2000
 /** Not all went: looked again, after twice as long each time. */
 const FIRST_RETRY_MS = 5000
@@ -91,15 +92,15 @@ export class Surplus {
     }
     for (let from = 0; ;) {
       if (!this.#mayGo(plan)) return true
-      const rows = chunks.scan(from, SLICE_ROWS)
+      const rows = chunks.scan(from, SLICE_ROWS.value)
       for (const { num, id, seg, isNeeded } of rows) {
         from = num
         // What is dead goes by another way.
         if (seg <= 0 || !isNeeded || plan.isMine(id)) continue
         batch.push({ num, id })
-        if (batch.length >= BATCH_CHUNKS) await go()
+        if (batch.length >= BATCH_CHUNKS.value) await go()
       }
-      if (rows.length < SLICE_ROWS) break
+      if (rows.length < SLICE_ROWS.value) break
       await nextTurn(timers)
     }
     if (batch.length > 0) await go()

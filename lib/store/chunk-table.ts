@@ -8,6 +8,7 @@
  * commits the differences are gathered here, since a run of random writes
  * changes one chunk's count many times.
  */
+import { knob } from '../knobs.js'
 import { sealedLength } from '../seal/chunk.js'
 import { DamagedChunks } from './damaged-chunks.js'
 import { PAGE_BYTES } from './index/connect.js'
@@ -45,10 +46,10 @@ export interface NewChunk {
  * From so many chunks on the indexes of `indexIds` are made when the table is opened, before anybody waits: when another device
  * joins, that would hold the loop for a second for each million chunks. A smaller drive that is alone saves their upkeep.
  */
-const INDEX_EARLY_CHUNKS = 50_000
+const INDEX_EARLY_CHUNKS = knob('chunk-table.INDEX_EARLY_CHUNKS', 50_000)
 
 /** Hashes of which it is remembered that no chunk has them: those of all flushes under way. */
-const MAX_ABSENT = 16_384
+const MAX_ABSENT = knob('chunk-table.MAX_ABSENT', 16_384)
 /** The numbers in a JSON array. */
 const LISTED = '(SELECT value FROM json_each(?))'
 
@@ -89,7 +90,7 @@ export class ChunkTable {
     this.bad = new DamagedChunks(db)
     this.spare = new SpareChunks(db)
     this.#next = ((sql.prepare('SELECT max(num) AS n FROM chunk').get() as { n: number | null }).n ?? 0) + 1
-    if (this.#next > INDEX_EARLY_CHUNKS) {
+    if (this.#next > INDEX_EARLY_CHUNKS.value) {
       // On a full disk, or with a damaged page, the drive opens all the same.
       try { this.#makeIndexes() } catch { /* made, or told, when others join */ }
     }
@@ -127,7 +128,7 @@ export class ChunkTable {
   }
 
   #noteAbsent(h48: number): void {
-    if (this.#absent.size >= MAX_ABSENT) this.#absent.clear()
+    if (this.#absent.size >= MAX_ABSENT.value) this.#absent.clear()
     this.#absent.add(h48)
   }
 
@@ -247,7 +248,7 @@ export class ChunkTable {
       const h48 = chunk.h.readUIntBE(0, 6)
       if (chunk.num > 0 || chunk.seg <= 0 || !this.#absent.delete(h48)) continue
       values.push(this.#next + batch.length, h48, chunk.len, 1, chunk.seg, chunk.off, chunk.id, chunk.h)
-      if (batch.push(chunk) < MANY_ROWS) continue
+      if (batch.push(chunk) < MANY_ROWS.value) continue
       this.#insert.insert(values)
       values = []
       for (const added of batch.splice(0)) {

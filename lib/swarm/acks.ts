@@ -14,13 +14,14 @@
  *
  * When a link returns, the device states anew what it has of the log, since it may have been restored from a backup.
  */
+import { knob } from '../knobs.js'
 import { Backoff } from '../util/backoff.js'
 import { keyOf, type Peer } from './messages.js'
 
 /** Chunks in one wait. */
-export const MAX_WAIT_CHUNKS = 1024
+export const MAX_WAIT_CHUNKS = knob('acks.MAX_WAIT_CHUNKS', 1024)
 /** Chunks that are waited for at a time: some megabytes. */
-export const MAX_CHUNKS = 16 * MAX_WAIT_CHUNKS
+export const MAX_CHUNKS = knob('acks.MAX_CHUNKS', 16_384)
 /** Who has not said so is asked again for a chunk, later each time: an answer may have been lost with a link. */
 const ASK_AGAIN_MS = 1000
 const ASK_AGAIN_LONGEST_MS = 8000
@@ -150,7 +151,7 @@ export class Acks {
 
   /** `token`: a number that no other wait has. */
   wait(nowMs: number, token: number, goal: Goal): AckEffect[] {
-    if (this.#waits.has(token) || goal.ids.length > MAX_WAIT_CHUNKS) throw new Error(`invariant: wait ${token} for ${goal.ids.length} chunks`)
+    if (this.#waits.has(token) || goal.ids.length > MAX_WAIT_CHUNKS.value) throw new Error(`invariant: wait ${token} for ${goal.ids.length} chunks`)
     this.#waits.set(token, { token, goal, untilMs: nowMs + goal.waitMs, heads: this.#headsAt(goal.seq), missing: undefined, isOld: false })
     return this.#end(nowMs)
   }
@@ -210,7 +211,7 @@ export class Acks {
     for (const wait of this.#waits.values()) {
       if (!wait.missing) {
         // In their order, so that none waits for ever.
-        if (this.#chunks.size > 0 && this.#chunks.size + wait.goal.ids.length > MAX_CHUNKS) break
+        if (this.#chunks.size > 0 && this.#chunks.size + wait.goal.ids.length > MAX_CHUNKS.value) break
         this.#begin(nowMs, wait)
       }
     }

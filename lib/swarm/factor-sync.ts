@@ -4,6 +4,7 @@
  * given the buckets that are otherwise.
  */
 import type { Certificate } from '../keys/certificate.js'
+import { knob } from '../knobs.js'
 import { MAX_BUCKET_CHUNKS } from '../limits.js'
 import type { SwarmHost } from './host.js'
 import type { AskFactors, Factors, Peer } from './messages.js'
@@ -12,7 +13,7 @@ const EVERY_MS = 3000
 /** A device that is busy takes its time; then another is asked. */
 const ANSWER_MS = 30_000
 /** Chunks in one answer, but for its last bucket. */
-const ANSWER_CHUNKS = 16_384
+const ANSWER_CHUNKS = knob('factor-sync.ANSWER_CHUNKS', 16_384)
 
 export interface FactorLinkHost {
   drive: SwarmHost
@@ -71,7 +72,7 @@ export class FactorLink {
       const some = drive.factors!.bucket(bucket, MAX_BUCKET_CHUNKS)
       buckets.push({ bucket, chunks: some })
       chunks += some.length
-      if (chunks >= ANSWER_CHUNKS) break
+      if (chunks >= ANSWER_CHUNKS.value) break
     }
     send(peer, { type: 'factors', buckets })
   }

@@ -7,6 +7,7 @@
  * things, and what somebody waits for) overtakes 'bulk'. Order is kept within a
  * lane only, so no message may rely on one sent in the other lane before it.
  */
+import { knob } from '../knobs.js'
 import type { AnsweredLog } from '../maintenance/unreferenced-chunks.js'
 import { MAX_CHUNK_BYTES, MAX_ENTRY_OPS_BYTES } from '../limits.js'
 import type { LogName } from '../log/log.js'
@@ -77,6 +78,9 @@ export const MAX_SNAPSHOT_META_BYTES = 1024 * 1024
 export const MAX_SNAPSHOT_CREDIT_BYTES = 16 * 1024 * 1024
 /** Ids in one message: 32 KiB. */
 export const MAX_IDS = 1024
+/** What this device puts into one message. It accepts up to the limits above. */
+export const SENT_ENTRIES = knob('messages.SENT_ENTRIES', MAX_ENTRIES)
+export const SENT_IDS = knob('messages.SENT_IDS', MAX_IDS)
 /** A chunk of MAX_CHUNK_BYTES with its tags. */
 export const MAX_SEALED_CHUNK_BYTES = sealedLength(MAX_CHUNK_BYTES)
 /** One byte of plaintext and a tag. */

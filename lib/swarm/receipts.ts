@@ -78,7 +78,7 @@ export class Receipts implements AckSource {
     for (const id of ids) {
       if (this.#host.chunks.isUnused(id)) continue
       part.push(id)
-      if (part.length < MAX_WAIT_CHUNKS) continue
+      if (part.length < MAX_WAIT_CHUNKS.value) continue
       if (log !== this.#host.journal.incarnation || !(await this.#one({ seq: isFirst ? seq : 0, ids: part, count, waitMs }, signal))) return false
       part = []
       isFirst = false

@@ -1,10 +1,11 @@
 /** All that a file holds, as ops that write it to another. */
+import { knob } from '../knobs.js'
 import type { ChunkRef, ContentOp } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import type { Extent } from './rows.js'
 
 /** Pieces of one op: its entry stays far below what one may be. */
-const MAX_PIECES = 10_000
+const MAX_PIECES = knob('clone-content.MAX_PIECES', 10_000)
 
 interface Parts { ino: number; base: () => number; size: number; extents: Extent[]; chunk: (num: number) => ChunkRef; mtime: Time; ctime: Time }
 
@@ -12,18 +13,18 @@ interface Parts { ino: number; base: () => number; size: number; extents: Extent
 export function* wholeContent(p: Parts): Generator<ContentOp> {
   // The first takes away what was there.
   yield { ...opAt(p, 0), cut: 0 }
-  yield* writing(p, MAX_PIECES)
+  yield* writing(p, MAX_PIECES.value)
 }
 
 /** As `wholeContent`, for the extents from index `from` on. The rest of the file stays. */
 export function* writing(p: Parts, from = 0): Generator<ContentOp> {
-  for (let at = from; at < p.extents.length; at += MAX_PIECES) yield opAt(p, at)
+  for (let at = from; at < p.extents.length; at += MAX_PIECES.value) yield opAt(p, at)
 }
 
 function opAt(p: Parts, at: number): ContentOp {
   const { ino, size, extents, mtime, ctime } = p
   const numbers = new Map<number, number>()
-  const pieces = extents.slice(at, at + MAX_PIECES).map((e) => {
+  const pieces = extents.slice(at, at + MAX_PIECES.value).map((e) => {
     if (!numbers.has(e.chunk)) numbers.set(e.chunk, numbers.size)
     return { off: e.off, len: e.len, chunk: numbers.get(e.chunk)!, coff: e.coff }
   })

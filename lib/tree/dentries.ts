@@ -6,6 +6,7 @@
  * - the cache has every name with an unwritten change (as 0, if it was removed);
  * - the cache has every name of the directories in `#whole`.
  */
+import { knob } from '../knobs.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { ManyRows } from '../store/index/many-rows.js'
 import { KEY_BYTES, NameCache } from './name-cache.js'
@@ -19,17 +20,12 @@ export interface Place {
   op: number
 }
 
-export interface DentryLimits {
-  /** Names in the cache; it is emptied when it is full. */
-  cachedNames: number
-  /** Changes that are written together. */
-  batchRows: number
-  /** The largest directory that is read whole. */
-  wholeNames: number
-}
-
-/** In this order: about 4 MiB of memory, 1 ms per batch, and 10 ms per directory. */
-const LIMITS: DentryLimits = { cachedNames: 65_536, batchRows: 256, wholeNames: 16_384 }
+/** Names in the cache, which is emptied when it is full: about 4 MiB. */
+const CACHED_NAMES = knob('dentries.CACHED_NAMES', 65_536)
+/** Changes that are written together, in about 1 ms. */
+const BATCH_ROWS = knob('dentries.BATCH_ROWS', 256)
+/** The largest directory that is read whole, in about 10 ms. */
+const WHOLE_NAMES = knob('dentries.WHOLE_NAMES', 16_384)
 /** Reading a directory whole is first tried after this many misses, and again whenever they have doubled. */
 const FIRST_MISSES = 4
 /** Reading this many names at once takes about as long as one miss. */
@@ -45,7 +41,6 @@ interface Change {
 }
 
 export class Dentries {
-  readonly #limits: DentryLimits
   readonly #cache = new NameCache()
   readonly #whole = new Set<number>()
   /** By directory. */
@@ -66,8 +61,7 @@ export class Dentries {
   readonly #findAnywhere: Statement
   readonly #findAll: Statement
 
-  constructor({ sql }: Pick<Database, 'sql'>, limits = LIMITS) {
-    this.#limits = limits
+  constructor({ sql }: Pick<Database, 'sql'>) {
     // Queries for many rows concatenate them, since allocating a Buffer for each value would dominate the time. `LIMIT
     // ?+0`: with a bare parameter as the limit, SQLite recompiles the statement on each run.
     const rows = (text: string): Statement => sql.prepare(text).raw(true)
@@ -182,7 +176,7 @@ export class Dentries {
   }
 
   #change(parent: number, key: Buffer, name: Buffer | null, ino: number, op: number): void {
-    if (this.#unwritten.length === this.#limits.batchRows) this.flush()
+    if (this.#unwritten.length === BATCH_ROWS.value) this.flush()
     this.#makeRoom(1)
     const copy = (this.#keys[this.#unwritten.length] ??= Buffer.alloc(KEY_BYTES))
     for (let i = 0; i < KEY_BYTES; i++) copy[i] = key[i]
@@ -191,7 +185,7 @@ export class Dentries {
   }
 
   #makeRoom(names: number): void {
-    if (this.#cache.size + names <= this.#limits.cachedNames) return
+    if (this.#cache.size + names <= CACHED_NAMES.value) return
     this.flush()
     this.clear()
   }
@@ -201,7 +195,7 @@ export class Dentries {
     const misses = (this.#misses.get(parent) ?? 0) + 1
     this.#misses.set(parent, misses)
     const most = misses * NAMES_A_MISS
-    if (misses < FIRST_MISSES || (misses & (misses - 1)) !== 0 || most > this.#limits.wholeNames) return
+    if (misses < FIRST_MISSES || (misses & (misses - 1)) !== 0 || most > WHOLE_NAMES.value) return
     this.flush()
     const count = this.#count.get(parent, most + 1) as number
     if (count > most) return

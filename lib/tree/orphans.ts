@@ -2,11 +2,12 @@
  * The orphan table: inodes without a name, each with its last location. Rows are written only at `flush`, because most
  * orphans are removed before that. Part of Rows, which records the changes.
  */
+import { knob } from '../knobs.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { Grave } from './undo-record.js'
 
 /** Maximum number of cached orphans, besides those whose rows are not written yet. */
-const CACHE_ORPHANS = 65536
+const CACHE_ORPHANS = knob('orphans.CACHE_ORPHANS', 65536)
 
 export class Orphans {
   /** Unnamed inodes, and whether the orphan table has the row. */
@@ -53,7 +54,7 @@ export class Orphans {
       this.#putOrphan.run(ino, o.grave.parent, o.grave.key, o.grave.name, o.grave.op)
       o.stored = true
     }
-    if (this.#orphans.size > CACHE_ORPHANS) {
+    if (this.#orphans.size > CACHE_ORPHANS.value) {
       this.#orphans.clear()
       this.#moreOrphans = true
     }

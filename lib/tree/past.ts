@@ -8,6 +8,7 @@
  * Inode numbers are those of the past. A deleted directory can become an alias of the one that took its name, but each
  * keeps its own history. So pass on the number itself, and use `tree.get`, which follows aliases, only for attributes.
  */
+import { knob } from '../knobs.js'
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
 import { increment } from '../util/short-bytes.js'
@@ -139,10 +140,10 @@ export class Past {
     const { rows } = this.#p.tree
     const then = new Map<string, NameThen>()
     const from = Buffer.alloc(16)
-    for (let batch = rows.listDentries(dir, from, LIST_BATCH); batch.length > 0; batch = rows.listDentries(dir, from, LIST_BATCH)) {
+    for (let batch = rows.listDentries(dir, from, LIST_BATCH.value); batch.length > 0; batch = rows.listDentries(dir, from, LIST_BATCH.value)) {
       for (const [key, name, ino] of batch) then.set(key.toString('latin1'), { key, name, ino })
       batch[batch.length - 1]![0].copy(from)
-      if (batch.length < LIST_BATCH || !increment(from)) break
+      if (batch.length < LIST_BATCH.value || !increment(from)) break
     }
     const seen = new Set<string>()
     for (const s of this.namesOf(dir)) {
@@ -184,7 +185,7 @@ export class Past {
   }
 }
 
-const LIST_BATCH = 1024
+const LIST_BATCH = knob('past.LIST_BATCH', 1024)
 
 function takeBack(extents: Map<number, Extent>, s: ContentStep): void {
   for (const [off, old] of s.extents) {

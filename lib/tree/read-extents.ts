@@ -1,4 +1,5 @@
 /** Looks up the extents of files for reads, and caches recent results. */
+import { knob } from '../knobs.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { RecentMap } from '../util/recent-map.js'
 import { firstEndingAfter } from '../util/search.js'
@@ -20,12 +21,12 @@ export interface ReadExtent extends Extent {
 /** Ranges up to this size are tried as one extent first. */
 const SINGLE_BYTES = 64 << 10
 /** Number of extents that are prefetched for a sequential reader. */
-const WINDOW_EXTENTS = 256
+const WINDOW_EXTENTS = knob('read-extents.WINDOW_EXTENTS', 256)
 /** A longer result is not cached. */
-const MAX_WINDOW_EXTENTS = 4096
+const MAX_WINDOW_EXTENTS = knob('read-extents.MAX_WINDOW_EXTENTS', 4096)
 /** Number of files whose windows are cached. */
-const WINDOWS = 64
-const SINGLES = 16_384
+const WINDOWS = knob('read-extents.WINDOWS', 64)
+const SINGLES = knob('read-extents.SINGLES', 16_384)
 /**
  * Files that were created together have neighbouring inode numbers, and are usually read together. Once GROUP_MISSES
  * files of a group have been read from their start, the first extents of the whole group are fetched, which takes about
@@ -49,7 +50,7 @@ export class ReadExtents {
   /** For recently read files, the extent that covered a whole small read. */
   readonly #singles = new Map<number, ReadExtent>()
   /** By group. */
-  readonly #misses = new RecentMap<number, number>(SINGLES / GROUP_INODES)
+  readonly #misses = new RecentMap<number, number>(Math.ceil(SINGLES.value / GROUP_INODES))
   readonly #isReaped: (ino: number) => boolean
   readonly #firsts: Statement
   readonly #range: Statement
@@ -92,7 +93,7 @@ export class ReadExtents {
       const r = this.#one.get(ino, from) as ExtentRow | undefined
       if (r && r[0] + r[1] >= to) {
         const found = readExtent(r)
-        if (this.#singles.size >= SINGLES) this.#singles.clear()
+        if (this.#singles.size >= SINGLES.value) this.#singles.clear()
         if (from === 0) this.#missed(Math.floor(ino / GROUP_INODES))
         this.#singles.set(ino, found)
         return [found]
@@ -100,14 +101,14 @@ export class ReadExtents {
     }
     // A reader that continues past the end of the window gets the next window.
     if (window && from >= window.from && from <= window.to && to > window.to && limit > 1) {
-      const next = this.#query(ino, from, Infinity, WINDOW_EXTENTS)
-      const end = next.length < WINDOW_EXTENTS ? Infinity : next[next.length - 1].off + next[next.length - 1].len
+      const next = this.#query(ino, from, Infinity, WINDOW_EXTENTS.value)
+      const end = next.length < WINDOW_EXTENTS.value ? Infinity : next[next.length - 1].off + next[next.length - 1].len
       this.#windows.set(ino, { from, to: end, list: next })
       if (to <= end) return slice(next, from, to, limit)
     }
     const list = this.#query(ino, from, to, limit)
-    if (list.length < Math.min(limit, MAX_WINDOW_EXTENTS)) {
-      if (this.#windows.size >= WINDOWS) this.#windows.clear()
+    if (list.length < Math.min(limit, MAX_WINDOW_EXTENTS.value)) {
+      if (this.#windows.size >= WINDOWS.value) this.#windows.clear()
       this.#windows.set(ino, { from, to, list })
     }
     return list.slice()

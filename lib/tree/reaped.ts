@@ -2,12 +2,13 @@
  * Inodes that are permanently deleted but whose rows are still in the index. Three statements delete a whole batch of
  * them. Until then, their extents still count as references to their chunks.
  */
+import { knob } from '../knobs.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database, Statement } from '../store/index/database.js'
 import type { Inode } from './inode.js'
 
 /** A batch takes about a millisecond. */
-const BATCH_INODES = 256
+const BATCH_INODES = knob('reaped.BATCH_INODES', 256)
 const BATCH_BYTES = 8 << 20
 
 export class ReapedInodes {
@@ -35,7 +36,7 @@ export class ReapedInodes {
   add({ ino, bytes }: Inode): void {
     this.#inos.add(ino)
     this.#bytes += bytes
-    if (this.#inos.size >= BATCH_INODES || this.#bytes >= BATCH_BYTES) this.flush()
+    if (this.#inos.size >= BATCH_INODES.value || this.#bytes >= BATCH_BYTES) this.flush()
   }
 
   /** Deletes their rows in the open transaction. May be repeated after an error. */

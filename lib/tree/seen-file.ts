@@ -5,6 +5,7 @@
  * depend on that: the functions only separate the runs that an op has not seen, and those are never final.
  */
 import blake from '@napi-rs/blake-hash'
+import { knob } from '../knobs.js'
 import { DIGEST_BYTES, MAX_TAIL_EXTENTS, type SeenFile } from '../log/basis.js'
 import { Writer } from '../util/codec.js'
 import { firstEndingAfter } from '../util/search.js'
@@ -14,6 +15,8 @@ import type { Extent, Rows } from './rows.js'
 
 /** The digest begins this far before the appends that are not final. */
 const DIGEST_LEAD_BYTES = 4096
+/** The longest tail that this device puts into a basis. */
+const TAIL_EXTENTS = knob('seen-file.TAIL_EXTENTS', MAX_TAIL_EXTENTS)
 
 /** A file without the appends that an op has not seen. */
 export interface Split {
@@ -57,7 +60,7 @@ export function describe(rows: Rows, inode: Inode, keptBytes: number): SeenFile 
   const from = rows.appended.of(inode.ino)[0]?.off ?? size
   const extents = extentsOf(rows, inode, digestStart(from), size)
   const kept = slice(extents, from, Math.min(size, keptBytes))
-  const tail = (kept.length > MAX_TAIL_EXTENTS ? [] : kept).map(({ off, len, coff, chunk }) => {
+  const tail = (kept.length > TAIL_EXTENTS.value ? [] : kept).map(({ off, len, coff, chunk }) => {
     const { id, h, len: chunkLen } = rows.chunks.identity(chunk)!
     return { off, len, coff, chunk: { id, h, len: chunkLen } }
   })

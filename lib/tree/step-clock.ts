@@ -5,13 +5,14 @@
  * earlier than the ops before it. Such an op gets an estimate from this device's clock instead. Estimates are moved
  * back to make room for later ops with credible times, because an entry may arrive long after it was written.
  */
+import { knob } from '../knobs.js'
 import type { Op } from '../log/ops.js'
 import { CLOCK_TOLERANCE_MS, type Arrival } from './arrivals.js'
 
 /** The maximum age of an op when its log entry is created, regardless of the time that the op states. */
 const MAX_LAG_MS = 60_000
 /** The number of estimates that can still be corrected. Older ones stay as they are. */
-const MAX_ESTIMATES = 16_384
+const MAX_ESTIMATES = knob('step-clock.MAX_ESTIMATES', 16_384, 2)
 
 /** The available evidence for the time of an op. */
 export interface Evidence {
@@ -70,7 +71,7 @@ export class StepClock {
     if (!recorded) return
     this.#latestMs = Math.max(this.#latestMs, recorded.tMs)
     if (isBelieved) this.#believedMs = Math.max(this.#believedMs, tMs)
-    else if (this.#estimates.push(recorded) > MAX_ESTIMATES) this.#estimates.splice(0, MAX_ESTIMATES / 2)
+    else if (this.#estimates.push(recorded) > MAX_ESTIMATES.value) this.#estimates.splice(0, MAX_ESTIMATES.value >> 1)
   }
 
   #isCredible(statedMs: number, { keyMs, arrival, isRealOrder, nowMs }: Evidence): boolean {

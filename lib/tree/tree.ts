@@ -11,6 +11,7 @@
  */
 import type { DfsErrorCode } from '../errors.js'
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { WHATEVER } from '../log/ops.js'
 import type { AuthorOp, ChunkRef, ContentOp, CreateOp, LinkOp, Op, RenameOp, SetAttrOp, UnlinkOp, XattrOp } from '../log/ops.js'
@@ -38,6 +39,9 @@ export interface TreeSealer {
 
 /** Linux's own bound. */
 const MAX_LINKS = 0x7fffffff
+/** Names that a listing reads with its first query, and with each further one. */
+const FIRST_LIST_ROWS = knob('tree.FIRST_LIST_ROWS', 64)
+const LIST_ROWS = knob('tree.LIST_ROWS', 256)
 
 export interface TreeHost {
   readonly rows: Rows
@@ -107,7 +111,7 @@ export class Tree {
     const from = Buffer.alloc(16)
     from.writeUIntBE(cookie, 0, 6)
     if (cookie > 0xffffffffffff) return
-    let batch = 64
+    let batch = FIRST_LIST_ROWS.value
     for (;;) {
       const rows = this.rows.listDentries(dir.ino, from, batch)
       for (let i = 0; i < rows.length; i++) {
@@ -122,7 +126,7 @@ export class Tree {
       const last = rows[rows.length - 1]![0]
       last.copy(from)
       increment(from)
-      batch = 256
+      batch = LIST_ROWS.value
     }
   }
 

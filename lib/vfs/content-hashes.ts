@@ -18,6 +18,7 @@ import { fail, isDfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import type { Files } from '../file/files.js'
 import type { ReadEngine } from '../file/read.js'
+import { knob } from '../knobs.js'
 import type { DriveEngine } from '../order/engine.js'
 import type { Database } from '../store/index/database.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
@@ -31,11 +32,11 @@ const HASH_BYTES = 32
 const VALUE_BYTES = 2 * HASH_BYTES
 const KEY_BYTES = 6
 /** Rows read per query. */
-const SLICE_ROWS = 1024
+const SLICE_ROWS = knob('content-hashes.SLICE_ROWS', 1024)
 /** Limit on files whose attributes changed since the last search. Beyond it, the next search rebuilds the index. */
-const MAX_CHANGED = 65_536
-/** Capacity of the caches of names and digests. */
-const MAX_REMEMBERED = 16_384
+const MAX_CHANGED = knob('content-hashes.MAX_CHANGED', 65_536)
+/** Capacity of the cache of digests. */
+const MAX_REMEMBERED = knob('content-hashes.MAX_REMEMBERED', 16_384)
 /** Attempts to hash a file that is being written to. */
 const MAX_TRIES = 5
 const PIECE_BYTES = 1 << 20
@@ -65,7 +66,7 @@ export class ContentHashes {
   readonly #changed = new Set<number>()
   readonly #watches = new Set<Watch>()
   /** Cached digests. An entry is removed when the file's extents change. */
-  readonly #digests = new RecentMap<number, { size: number; digest: Buffer }>(MAX_REMEMBERED)
+  readonly #digests = new RecentMap<number, { size: number; digest: Buffer }>(MAX_REMEMBERED.value)
 
   constructor(host: ContentHashesHost) {
     this.#p = host
@@ -267,7 +268,7 @@ export class ContentHashes {
     if (!this.#index || ino === ROOT_INO) return
     this.#changed.add(ino)
     // After too many changes without a search, drop the index.
-    if (this.#changed.size <= MAX_CHANGED || this.#building) return
+    if (this.#changed.size <= MAX_CHANGED.value || this.#building) return
     this.#changed.clear()
     this.#index.close()
     this.#index = undefined
@@ -289,13 +290,13 @@ export class ContentHashes {
     const pause = slicer()
     const rows = db.sql.prepare('SELECT DISTINCT ino FROM xattr WHERE ino > ? ORDER BY ino LIMIT ?').pluck()
     for (let from = ROOT_INO, isMore = isNew; isMore;) {
-      const inos = rows.all(from, SLICE_ROWS) as number[]
+      const inos = rows.all(from, SLICE_ROWS.value) as number[]
       for (const ino of inos) {
         this.#note(ino)
         const wait = pause()
         if (wait) await wait
       }
-      isMore = inos.length === SLICE_ROWS
+      isMore = inos.length === SLICE_ROWS.value
       from = inos.at(-1) ?? from
     }
     for (const ino of this.#changed) {

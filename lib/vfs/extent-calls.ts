@@ -3,6 +3,7 @@
  */
 import type { DataRange } from '../api.js'
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import { MAX_FILE_BYTES } from '../limits.js'
 import { type ContentOp, type Piece } from '../log/ops.js'
 import type { DriveEngine } from '../order/engine.js'
@@ -16,9 +17,9 @@ import type { Files } from '../file/files.js'
 import type { Tree } from '../tree/tree.js'
 
 /** The maximum number of extents that one copy_file_range copies. */
-const COPY_EXTENTS = 2048
+const COPY_EXTENTS = knob('extent-calls.COPY_EXTENTS', 2048)
 /** The number of extents that a search for data or holes reads at once. */
-const SEEK_EXTENTS = 512
+const SEEK_EXTENTS = knob('extent-calls.SEEK_EXTENTS', 512)
 
 export interface ExtentsHost {
   readonly clock: Clock
@@ -59,8 +60,8 @@ export async function copyExtents(
     if (file?.isDirty) await files.flush(file)
   }
   // Nothing has run since the flush, so the tree has the full content of both files.
-  const extents = tree.rows.extents(from.ino, offIn, offIn + n, COPY_EXTENTS)
-  if (extents.length === COPY_EXTENTS) {
+  const extents = tree.rows.extents(from.ino, offIn, offIn + n, COPY_EXTENTS.value)
+  if (extents.length === COPY_EXTENTS.value) {
     const last = extents[extents.length - 1]
     n = Math.min(n, last.off + last.len - offIn)
   }
@@ -125,7 +126,7 @@ export async function nextData({ files, tree }: ExtentsHost, inode: Inode, offse
   if (file?.isDirty) await files.flush(file)
   // Writes that came during the flush have no extents yet.
   if (file?.isDirty && offset < inode.size) return { start: offset, end: inode.size }
-  const extents = offset < inode.size ? tree.rows.extents(inode.ino, offset, inode.size, SEEK_EXTENTS) : []
+  const extents = offset < inode.size ? tree.rows.extents(inode.ino, offset, inode.size, SEEK_EXTENTS.value) : []
   if (extents.length === 0) return { start: inode.size, end: inode.size }
   let end = extents[0].off
   for (const { off, len } of extents) if (off === end) end += len

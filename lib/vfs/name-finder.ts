@@ -1,14 +1,15 @@
 /** Finds the names of inodes. Of several names, it prefers the one that was noted last. */
+import { knob } from '../knobs.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { RecentMap } from '../util/recent-map.js'
 import type { Entry } from './tree-events.js'
 
-const CACHED_NAMES = 32_768
+const CACHED_NAMES = knob('name-finder.CACHED_NAMES', 32_768)
 
 export class NameFinder {
   readonly #tree: Tree
-  readonly #known = new RecentMap<number, Entry>(CACHED_NAMES)
+  readonly #known = new RecentMap<number, Entry>(CACHED_NAMES.value)
 
   constructor(tree: Tree) {
     this.#tree = tree

@@ -3,6 +3,7 @@
  * permissions (whoever holds the store may do everything), and calls lib/posix.
  */
 import type { Dirent, EvictReport, FileHandle, HashedFile, Locality, OnProgress, Path, PlaceCheck, Placing, Stats, SyncOptions, UnnamedFile, Watch, WholeFile } from '../api.js'
+import { knob } from '../knobs.js'
 import type { SyncWishes } from './sync-wishes.js'
 import type { Cache } from '../cache/cache.js'
 import type { ContentHashes } from './content-hashes.js'
@@ -32,7 +33,7 @@ export { statsOf, typeOf } from './stats.js'
 /** As Linux. */
 const MAX_SYMLINKS = 40
 /** Names of a directory fetched at a time. */
-const LIST_BATCH = 512
+const LIST_BATCH = knob('path-api.LIST_BATCH', 512)
 
 interface Found { parent: Inode; name: Buffer; inode: Inode | undefined }
 
@@ -87,14 +88,14 @@ export class PathApi {
     for (;;) {
       const batch: Dirent[] = []
       this.tree.list(dir, cookie, (name, ino, next) => {
-        if (batch.length >= LIST_BATCH) return false
+        if (batch.length >= LIST_BATCH.value) return false
         const inode = this.tree.get(this.posix.standIns?.shownFor(ino) ?? ino)
         if (inode && !this.posix.systemFolder.hides(dir, name, ino)) batch.push({ name, ino: inode.ino, type: typeOf(inode.mode), stats: statsOf(inode), place: next })
         cookie = next
         return true
       })
       yield* batch
-      if (batch.length < LIST_BATCH) return
+      if (batch.length < LIST_BATCH.value) return
     }
   }
 
@@ -425,7 +426,7 @@ export class PathApi {
     if (inode.isDir) {
       for (;;) {
         const batch: [Buffer, number][] = []
-        this.tree.list(inode, 0, (n, ino) => batch.length < LIST_BATCH && batch.push([n, ino]) > 0)
+        this.tree.list(inode, 0, (n, ino) => batch.length < LIST_BATCH.value && batch.push([n, ino]) > 0)
         if (batch.length === 0) break
         for (const [n, ino] of batch) {
           const child = this.tree.get(ino)

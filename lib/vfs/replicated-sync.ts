@@ -14,6 +14,7 @@
  * walked again.
  */
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import { headerIn } from '../log/entry.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
@@ -25,11 +26,11 @@ import type { Tree } from '../tree/tree.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import { Port } from '../util/port.js'
 
-const MAX_FILES = 4096
-const MAX_CHUNKS = 65_536
+const MAX_FILES = knob('replicated-sync.MAX_FILES', 4096)
+const MAX_CHUNKS = knob('replicated-sync.MAX_CHUNKS', 65_536)
 /** Read at a time. */
-const EXTENTS = 1024
-const LOG_BYTES = 256 << 10
+const EXTENTS = knob('replicated-sync.EXTENTS', 1024)
+const LOG_BYTES = knob('replicated-sync.LOG_BYTES', 256 << 10, 256)
 
 /** What somebody who syncs wants of others. */
 export interface AckOptions {
@@ -81,7 +82,7 @@ interface Known {
 export class ReplicatedSync {
   readonly blocks = new Port<Confirmations>({ confirmed: () => Promise.reject(new Error('invariant: confirmations without a chain')) })
   readonly #p: ReplicatedSyncHost
-  readonly #files = new BoundedMap<number, Known>(MAX_FILES, (known) => { this.#chunks -= known.since.size })
+  readonly #files = new BoundedMap<number, Known>(MAX_FILES.value, (known) => { this.#chunks -= known.since.size })
   #chunks = 0
   /** Our log up to here is acknowledged with all that it names. */
   #drive = { log: -1, seq: 0, acks: 0 }
@@ -140,7 +141,7 @@ export class ReplicatedSync {
       known.since.set(key, id)
       this.#chunks++
     }
-    if (this.#chunks <= MAX_CHUNKS) return
+    if (this.#chunks <= MAX_CHUNKS.value) return
     this.#files.clear()
     this.#chunks = 0
   }
@@ -186,7 +187,7 @@ export class ReplicatedSync {
     const { tree, chunks } = this.#p
     let last = -1
     for (let at = 0; ;) {
-      const extents = tree.rows.extents(inode.ino, at, Infinity, EXTENTS)
+      const extents = tree.rows.extents(inode.ino, at, Infinity, EXTENTS.value)
       for (const { chunk, off, len } of extents) {
         at = off + len
         if (chunk === last) continue
@@ -203,7 +204,7 @@ export class ReplicatedSync {
     // again.
     const { log } = this.#p
     for (let at = Math.max(from, log.head(inc).first); at <= seq;) {
-      const entries = log.stored(inc, at, LOG_BYTES)
+      const entries = log.stored(inc, at, LOG_BYTES.value)
       if (entries.length === 0) return
       for (const { signed } of entries.slice(0, seq - at + 1)) yield* headerIn(signed).chunks
       // What was cut from the log meanwhile all have.

@@ -8,6 +8,7 @@ import { decodeUndo } from '../../lib/tree/undo-record.js'
 import { Programs, TestDevice } from './device.js'
 import { compareAll, exchangeAll } from './merging.js'
 import { TestTree } from './tree.js'
+import { withDrawnKnobs } from './knobs.js'
 
 /**
  * The workload `what` is one of:
@@ -67,7 +68,9 @@ function placesOf(d: TestDevice): Map<number, Set<number>> {
 }
 
 /** Runs one seed, and throws if a check fails. */
-export function runAppends(seed: number, c: AppendCourse): void {
+export const runAppends = withDrawnKnobs(playAppends)
+
+function playAppends(seed: number, c: AppendCourse): void {
   const p = new Programs(seed, true, seed % 2 === 0)
   const devices = Array.from({ length: c.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(5000)))
   for (const d of devices) d.engine.appliesInPlace = d.inc % 2 === 1

@@ -48,7 +48,7 @@ export function crowd(c: Chance, d: Actor): void {
   }
   const make = (parent: number, name: Buffer, mode: number) => {
     const ino = d.newIno()
-    return d.submit({ type: 'create', parent, name, ino, mode, uid: 1, gid: 1, rdev: 0, time }) === '' ? ino : 0
+    return d.submit({ type: 'create', parent, name, ino, mode, uid: 1, gid: 1, rdev: 0, time }) === '' ? at(parent, name) : 0
   }
   const move = (from: { parent: number; name: Buffer }, newParent: number, newName: Buffer, exchange = false) => {
     const over = at(newParent, newName)

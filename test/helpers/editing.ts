@@ -9,6 +9,7 @@ import { ROOT_INO } from '../../lib/tree/inode.js'
 import { line, toldBy } from './appending.js'
 import { Programs, TestDevice } from './device.js'
 import { compareAll, exchangeAll, Witnesses } from './merging.js'
+import { withDrawnKnobs } from './knobs.js'
 
 export interface EditCourse {
   devices: number
@@ -143,7 +144,9 @@ function textsOf(device: TestDevice): Map<number, number> {
 }
 
 /** Runs one seed, and throws if a check fails. */
-export function runEdits(seed: number, course: EditCourse): void {
+export const runEdits = withDrawnKnobs(playEdits)
+
+function playEdits(seed: number, course: EditCourse): void {
   const p = new Programs(seed)
   const devices = Array.from({ length: course.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(2000)))
   const texts = { count: 0 }

@@ -10,6 +10,7 @@ import { undo } from '../../lib/tree/undo.js'
 import { decodeUndo } from '../../lib/tree/undo-record.js'
 import { Programs, TestDevice } from './device.js'
 import { TestTree } from './tree.js'
+import { withDrawnKnobs } from './knobs.js'
 
 export interface Course {
   devices: number
@@ -74,7 +75,9 @@ export class Witnesses {
 }
 
 /** Throws with the seed's trouble. */
-export function runCourse(seed: number, c: Course): void {
+export const runCourse = withDrawnKnobs(playCourse)
+
+function playCourse(seed: number, c: Course): void {
   const p = new Programs(seed, c.distinct, c.crowded)
   const devices = Array.from({ length: c.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(5000)))
   // Some apply in place what they can: the same comes of it.

@@ -4,6 +4,7 @@ import { deepStrictEqual, strictEqual } from 'node:assert'
 import { createHash } from 'node:crypto'
 import { Dentries } from '../../lib/tree/dentries.js'
 import type { Named } from '../../lib/tree/undo-record.js'
+import { setKnobs } from '../helpers/knobs.js'
 import { random, TestTree } from '../helpers/tree.js'
 
 const DIRS = [1, 2 ** 32 + 1, 2 ** 33 + 1]
@@ -15,7 +16,7 @@ function play(seed: number, { db }: TestTree): void {
   const keys = Array.from({ length: 2 + below(300) }, (_, i) => createHash('md5').update(String(i)).digest())
   // These two keys differ only in their last byte.
   keys[0].copy(keys[1], 0, 0, 15)
-  const dentries = new Dentries(db, { cachedNames: 128 + below(500), batchRows: 1 + below(40), wholeNames: 128 })
+  const dentries = new Dentries(db)
   const model = new Map(DIRS.map((dir) => [dir, new Map<Buffer, Named>()]))
   const scratch = Buffer.alloc(16)
   for (let step = 0; step < STEPS; step++) {
@@ -43,6 +44,12 @@ function play(seed: number, { db }: TestTree): void {
 
 test('names read as they were last changed, whether cached, unwritten or stored', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
+    const sizes = {
+      'dentries.CACHED_NAMES': 1 + seed * 30,
+      'dentries.BATCH_ROWS': seed * 2 - 1,
+      'dentries.WHOLE_NAMES': 128,
+    }
+    setKnobs(t, sizes)
     const tree = new TestTree()
     t.teardown(() => tree.close())
     await t.execution(() => play(seed, tree), `seed ${seed}`)

@@ -8,6 +8,7 @@ import type { Inode } from '../../lib/tree/inode.js'
 import { IS_LONG } from '../helpers/long.js'
 import { random } from '../helpers/tree.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { drawKnobs } from '../helpers/knobs.js'
 
 const MAX = 6 << 20
 
@@ -21,6 +22,7 @@ function makeData(rand: () => number, n: number): Buffer {
 }
 
 async function run(t: Parameters<typeof scratchDir>[0], seed: number, steps: number): Promise<void> {
+  drawKnobs(t, seed)
   const rand = random(seed)
   const dir = scratchDir(t)
   let drive = await Drive.create(dir)

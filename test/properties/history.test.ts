@@ -9,6 +9,7 @@ import { Programs, TestDevice } from '../helpers/device.js'
 import { IS_LONG } from '../helpers/long.js'
 import { shownNow, shownThen } from '../helpers/past.js'
 import fc from '../helpers/properties.js'
+import { drawKnobs } from '../helpers/knobs.js'
 
 /** Every write is a step. */
 const FINE = { burstMs: -1, coarseBurstMs: -1, coarseAfterMs: Infinity }
@@ -63,6 +64,7 @@ const steps = fc.integer({ min: 1, max: 120 })
 
 test('a state of a drive with one device can be had back', (t) => {
   fc.assert(fc.property(fc.integer(), steps, (seed, n) => {
+    drawKnobs(t, seed)
     const p = new Programs(seed)
     const d = device(1, false)
     const states: Remembered[] = []
@@ -82,6 +84,7 @@ test('a state of a drive with one device can be had back', (t) => {
 
 test('the same on a drive of several, while it is not final, in part, and when it is', (t) => {
   fc.assert(fc.property(fc.integer(), steps, (seed, n) => {
+    drawKnobs(t, seed)
     const p = new Programs(seed)
     const [a, b] = [device(1, true), device(2, true)]
     const states: Remembered[] = []
@@ -117,6 +120,7 @@ test('the same on a drive of several, while it is not final, in part, and when i
 
 test('devices that write at once keep the same, and tell the same of it before and after it is final', (t) => {
   fc.assert(fc.property(fc.integer(), steps, fc.boolean(), fc.boolean(), (seed, n, crowded, coarse) => {
+    drawKnobs(t, seed)
     const p = new Programs(seed, false, crowded)
     const devices = [1, 2, 3].map((inc) => device(inc, true, coarse ? { burstMs: 40, coarseBurstMs: -1, coarseAfterMs: Infinity } : FINE))
     for (const d of devices) {
@@ -165,6 +169,7 @@ test('devices that write at once keep the same, and tell the same of it before a
 
 test('a state that all devices had can be recovered after later conflicting changes', (t) => {
   fc.assert(fc.property(fc.integer(), fc.boolean(), (seed, crowded) => {
+    drawKnobs(t, seed)
     const p = new Programs(seed, false, crowded)
     const devices = [1, 2, 3].map((inc) => device(inc, true))
     const states: Remembered[] = []
@@ -205,6 +210,7 @@ function rowsOf(d: TestDevice): string {
 
 test('writes in a row are one step, at once or when they are old, and what was before them can be had back', (t) => {
   fc.assert(fc.property(fc.integer(), steps, fc.boolean(), (seed, n, later) => {
+    drawKnobs(t, seed)
     const p = new Programs(seed)
     const d = device(1, false, later ? { burstMs: -1, coarseBurstMs: 200, coarseAfterMs: 10_000 } : { burstMs: 200, coarseBurstMs: -1, coarseAfterMs: Infinity })
     const states: Remembered[] = []

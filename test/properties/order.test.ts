@@ -12,6 +12,7 @@ import { ShuffleEngine } from '../helpers/shuffle-engine.js'
 import { OpSource, TestTree } from '../helpers/tree.js'
 import { CausalEngine } from '../../lib/order/causal/engine.js'
 import fc from '../helpers/properties.js'
+import { drawKnobs } from '../helpers/knobs.js'
 
 /** An engine on the tree `a`; `order`: what is applied and stays, in the order in which it was; `logged`: what others are told. */
 interface Subject { engine: OrderEngine; order: readonly { id: number; op: Op }[]; logged: readonly Op[]; /** Applies `order` to another tree. */ replay(b: TestTree): Outcome[] }
@@ -68,6 +69,7 @@ const engines: Record<string, (a: TestTree, seed: number) => Subject> = {
 for (const [name, make] of Object.entries(engines)) {
   test(`${name}: the tree is what its order gives, refused ops leave no trace, and what is settled is decided`, async (t) => {
     await fc.assert(fc.asyncProperty(fc.integer(), fc.integer({ min: 1, max: 120 }), async (seed, count) => {
+      drawKnobs(t, seed)
       const a = new TestTree()
       const b = new TestTree()
       try {
@@ -107,6 +109,7 @@ for (const [name, make] of Object.entries(engines)) {
 
 test('undoing everything gives back the tree from before, at every step', (t) => {
   fc.assert(fc.property(fc.integer(), (seed) => {
+    drawKnobs(t, seed)
     const a = new TestTree()
     try {
       let counter = 0

@@ -187,12 +187,12 @@ export class ChunkNode {
     // Two can arrive for one want: only one of them has a room of its own.
     if (sum > MAX_EXCHANGE_BYTES) throw new Error(`${this.name}: ${sum} bytes`)
     const [reader, ahead, pin, background] = this.exchange.wantCounts as [number, number, number, number]
-    if (reader + ahead + pin > MAX_WANTS || background > MAX_BACKGROUND) throw new Error(`${this.name}: too many wants`)
+    if (reader + ahead + pin > MAX_WANTS || background > MAX_BACKGROUND.value) throw new Error(`${this.name}: too many wants`)
     this.mostBytes = Math.max(this.mostBytes, sum)
     this.mostWants = Math.max(this.mostWants, reader + ahead + pin + background)
     for (const peer of this.net.nodes) {
       const { queued, reading } = this.server.state(peer)
-      if (queued > MAX_QUEUED || reading > MAX_PEER_READS) throw new Error(`${this.name}: ${queued} wants of ${peer}, ${reading} read`)
+      if (queued > MAX_QUEUED || reading > MAX_PEER_READS.value) throw new Error(`${this.name}: ${queued} wants of ${peer}, ${reading} read`)
     }
   }
 }

@@ -142,7 +142,7 @@ test('the background is pulled as it is worked off, and what nobody has does not
   net.connectAll()
   net.run(60_000)
   t.ok(there.every((c) => reader.has(c.id)))
-  t.ok(reader.mostWants <= MAX_BACKGROUND, `${reader.mostWants} wants at a time`)
+  t.ok(reader.mostWants <= MAX_BACKGROUND.value, `${reader.mostWants} wants at a time`)
   // Found after all: it comes round again.
   for (const c of lost.slice(0, 10)) {
     const sealed = Buffer.alloc(20)

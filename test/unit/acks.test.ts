@@ -124,13 +124,13 @@ test('waits for the same chunk share a question; one that is given up leaves the
 
 test('what is waited for is bounded: more stands in a queue, in order, and ends in time', (t) => {
   const { acks } = machine()
-  const full = MAX_CHUNKS / MAX_WAIT_CHUNKS
-  for (let i = 0; i < full + 3; i++) acks.wait(0, i, { seq: 0, ids: ids(MAX_WAIT_CHUNKS, i * MAX_WAIT_CHUNKS), count: 1, waitMs: WAIT_MS })
-  t.is(acks.chunks, MAX_CHUNKS)
-  const next = acks.holds(10, 'a', ids(MAX_WAIT_CHUNKS))
+  const full = MAX_CHUNKS.value / MAX_WAIT_CHUNKS.value
+  for (let i = 0; i < full + 3; i++) acks.wait(0, i, { seq: 0, ids: ids(MAX_WAIT_CHUNKS.value, i * MAX_WAIT_CHUNKS.value), count: 1, waitMs: WAIT_MS })
+  t.is(acks.chunks, MAX_CHUNKS.value)
+  const next = acks.holds(10, 'a', ids(MAX_WAIT_CHUNKS.value))
   t.alike(ends(next), [{ type: 'done', wait: 0 }])
-  t.alike(asked(next), [['a', MAX_WAIT_CHUNKS], ['b', MAX_WAIT_CHUNKS], ['c', MAX_WAIT_CHUNKS]], 'the next one is let in')
-  t.is(acks.chunks, MAX_CHUNKS)
+  t.alike(asked(next), [['a', MAX_WAIT_CHUNKS.value], ['b', MAX_WAIT_CHUNKS.value], ['c', MAX_WAIT_CHUNKS.value]], 'the next one is let in')
+  t.is(acks.chunks, MAX_CHUNKS.value)
   t.is(ends(acks.tick(WAIT_MS + 20)).length, full + 2, 'also those that were not let in')
   t.is(acks.size + acks.chunks, 0)
 })

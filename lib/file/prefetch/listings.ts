@@ -1,4 +1,5 @@
 /** The entries of folders, in each of the orders in which programs go through them. */
+import { knob } from '../../knobs.js'
 import { ROOT_INO, type Inode } from '../../tree/inode.js'
 import { SystemFolder } from '../../tree/system-folder.js'
 import type { Tree } from '../../tree/tree.js'
@@ -15,7 +16,7 @@ export type Order = (typeof ORDERS)[number]
 /** Work in steps. It yields wherever the event loop may have a turn. */
 export type Sliced<Result> = Generator<undefined, Result>
 
-const SLICE_ENTRIES = 256
+const SLICE_ENTRIES = knob('listings.SLICE_ENTRIES', 256)
 /** Sorting more names would block the event loop. Inode order stands in, since files are often created by name. */
 const MAX_SORTED_NAMES = 10_000
 /** Entries that are remembered of one folder, and of all folders together. */
@@ -79,10 +80,10 @@ export class Listings {
     this.#tree.list(dir, cookie, (name, ino, next) => {
       listing.cookie = next
       if (ino !== hidden && listing.inos.push(ino) <= MAX_SORTED_NAMES) listing.names.push(name.toString('latin1'))
-      return ++taken < SLICE_ENTRIES
+      return ++taken < SLICE_ENTRIES.value
     })
     this.#entries += taken
-    if (taken < SLICE_ENTRIES || listing.inos.length >= MAX_ENTRIES) listing.cookie = undefined
+    if (taken < SLICE_ENTRIES.value || listing.inos.length >= MAX_ENTRIES) listing.cookie = undefined
   }
 }
 

@@ -2,6 +2,7 @@
  * A file that is read in many places, such as a git pack or a mapped program. Once the round trips for its parts have
  * cost about as much as all of it would, the rest is fetched.
  */
+import { knob } from '../../knobs.js'
 import type { ReadExtent } from '../../tree/rows.js'
 import type { Guesser, GuesserHost } from './guesser.js'
 
@@ -9,7 +10,7 @@ import type { Guesser, GuesserHost } from './guesser.js'
 const MIN_JUMPS = 4
 /** Each jump justifies this many times `roundTripWorthBytes`: 1 MiB on a fast link. */
 const JUMP_WORTH = 8
-const SLICE_EXTENTS = 32
+const SLICE_EXTENTS = knob('scattered-file.SLICE_EXTENTS', 32)
 
 export class ScatteredFile implements Guesser {
   lastReadMs = 0
@@ -36,7 +37,7 @@ export class ScatteredFile implements Guesser {
     const extent = this.#extents.pop()
     if (extent) return extent
     if (this.#at === undefined) return 'idle'
-    this.#extents = this.#host.tree.rows.extents(this.#ino, this.#at, Infinity, SLICE_EXTENTS).reverse()
+    this.#extents = this.#host.tree.rows.extents(this.#ino, this.#at, Infinity, SLICE_EXTENTS.value).reverse()
     const last = this.#extents.at(0)
     this.#at = last && last.off + last.len
     if (!last) this.#jumps = 0

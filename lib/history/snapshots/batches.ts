@@ -1,12 +1,13 @@
 /** Submits the ops of many entries together, because with strong order each op waits for the quorum. */
 import { fail, NO_MAJORITY } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import type { Journal } from '../../log/journal.js'
 import type { Op } from '../../log/ops.js'
 import type { OrderEngine } from '../../order/engine.js'
 import type { Space } from '../../store/space.js'
 import type { Outcome } from '../../tree/tree.js'
 
-const BATCH_ENTRIES = 128
+const BATCH_ENTRIES = knob('batches.BATCH_ENTRIES', 128)
 
 export interface SubmitHost {
   readonly space: Pick<Space, 'takeMeta'>
@@ -34,7 +35,7 @@ export async function allDone(tasks: Promise<unknown>[]): Promise<void> {
 export function* batchesOf<T>(items: Iterable<T>): Generator<T[]> {
   let batch: T[] = []
   for (const item of items) {
-    if (batch.push(item) < BATCH_ENTRIES) continue
+    if (batch.push(item) < BATCH_ENTRIES.value) continue
     yield batch
     batch = []
   }

@@ -8,6 +8,7 @@ import type Sqlite from 'better-sqlite3'
 import { fail } from '../../errors.js'
 import type { Files } from '../../file/files.js'
 import type { FlushEngine } from '../../file/flush.js'
+import { knob } from '../../knobs.js'
 import type { Journal } from '../../log/journal.js'
 import type { LocalChunk } from '../../log/ops.js'
 import { ELSEWHERE, type ChunkTable } from '../../store/chunk-table.js'
@@ -17,7 +18,7 @@ import type { Extent } from '../../tree/rows.js'
 import type { Tree, TreeSealer } from '../../tree/tree.js'
 
 /** Names that are read with one query. */
-const PAGE_ROWS = 256
+const PAGE_ROWS = knob('instant.PAGE_ROWS', 256)
 
 export interface InstantHost {
   readonly db: Pick<Database, 'reader'>
@@ -70,7 +71,7 @@ export class Instant {
         ),
         alias: sql.prepare('SELECT target FROM alias WHERE ino = ?').pluck(),
         names: sql.prepare(
-          `SELECT key, name, ino FROM dentry WHERE parent = ? AND key > ? ORDER BY key LIMIT ${PAGE_ROWS}`,
+          `SELECT key, name, ino FROM dentry WHERE parent = ? AND key > ? ORDER BY key LIMIT ${PAGE_ROWS.value}`,
         ),
         extents: sql.prepare('SELECT off, len, chunk, coff FROM extent WHERE ino = ? ORDER BY off'),
         xattrs: sql.prepare('SELECT name, value FROM xattr WHERE ino = ?'),
@@ -110,7 +111,7 @@ export class Instant {
     for (let after: Buffer = Buffer.alloc(0); ;) {
       const rows = this.#queries.names.all(dir, after) as { key: Buffer; name: Buffer; ino: number }[]
       for (const { key, name, ino } of rows) yield { name: this.#sealer.openName(key, name), ino }
-      if (rows.length < PAGE_ROWS) return
+      if (rows.length < PAGE_ROWS.value) return
       after = rows[rows.length - 1].key
     }
   }

@@ -8,6 +8,7 @@
  */
 import type { Timers } from '../../clock.js'
 import { isDfsError } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import { encodeHeader, entryAad, hashOf } from '../../log/entry.js'
 import type { Head, Log } from '../../log/log.js'
 import { encodeOp, type ChunkRef, type InodeCodec, type LocalChunk, type Op } from '../../log/ops.js'
@@ -25,7 +26,7 @@ import { nextTurn } from '../../util/wait.js'
 import { decodeKeyChange, type KeyChange } from './key-changes.js'
 
 /** Calls applied per turn of the event loop, which takes a few milliseconds. */
-const SLICE_CALLS = 32
+const SLICE_CALLS = knob('shared-log.SLICE_CALLS', 32)
 /** After this long without a call, this device no longer expects the quorum to deliver the entries that others have. */
 const FLOWING_MS = 500
 
@@ -105,7 +106,7 @@ export class SharedLog implements Follower {
       const { answered } = engine
       this.#take(decided)
       // Yield after a local call, so that its caller sees the tree at this place: the next call may remove its result.
-      if (engine.answered === answered && ++inTurn < SLICE_CALLS) continue
+      if (engine.answered === answered && ++inTurn < SLICE_CALLS.value) continue
       inTurn = 0
       await nextTurn(timers)
     }

@@ -8,6 +8,7 @@
  * once made by a device that keeps it (kept-snapshots.ts).
  */
 import { fail } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import { Reader, Writer } from '../../util/codec.js'
 import { readHead, type VerifiedHead } from './manifest.js'
 import { SNAPSHOT_ID_BYTES, PIECE_OVERHEAD_BYTES, type SnapshotSealer } from '../../seal/snapshot.js'
@@ -15,9 +16,9 @@ import type { SnapshotSink, SnapshotSource } from './tables.js'
 import { MAX_SNAPSHOT_PIECE_BYTES } from '../../limits.js'
 
 /** Rows of one piece. */
-const MAX_PLAIN_BYTES = MAX_SNAPSHOT_PIECE_BYTES - PIECE_OVERHEAD_BYTES - 2
+const MAX_PLAIN_BYTES = knob('snapshot.MAX_PLAIN_BYTES', MAX_SNAPSHOT_PIECE_BYTES - PIECE_OVERHEAD_BYTES - 2, 256)
 /** Ids in a piece: as many as are read in some milliseconds. */
-const CHUNKS_BYTES = 64 << 10
+const CHUNKS_BYTES = knob('snapshot.CHUNKS_BYTES', 64 << 10, 64)
 /** Rows that go together, in as many pieces as they need: no longer than the longest value. */
 const MAX_ROWS_BYTES = 80 << 20
 
@@ -99,18 +100,18 @@ export class FreshSnapshot implements SnapshotGift {
 function *pieces({ id, source, sealer, withChunks }: { id: Buffer; source: SnapshotSource; sealer: SnapshotSealer; withChunks: boolean }): Generator<Piece> {
   let n = 0
   for (const { table, rows } of source.rows()) {
-    for (let at = 0; at < rows.length; at += MAX_PLAIN_BYTES) {
-      const part = rows.subarray(at, at + MAX_PLAIN_BYTES)
+    for (let at = 0; at < rows.length; at += MAX_PLAIN_BYTES.value) {
+      const part = rows.subarray(at, at + MAX_PLAIN_BYTES.value)
       const goesOn = at + part.length < rows.length
       yield { kind: 'rows', bytes: sealer.seal(id, n++, Buffer.concat([Buffer.of(table, goesOn ? 1 : 0), part])) }
     }
   }
   if (!withChunks) return
-  const w = new Writer(CHUNKS_BYTES + 64)
+  const w = new Writer(CHUNKS_BYTES.value + 64)
   for (const chunk of source.chunks()) {
     w.fixed(chunk.id)
     w.uint(chunk.len)
-    if (w.length < CHUNKS_BYTES) continue
+    if (w.length < CHUNKS_BYTES.value) continue
     yield { kind: 'chunks', bytes: w.take() }
     w.reset()
   }

@@ -9,6 +9,7 @@
  */
 import type Sqlite from 'better-sqlite3'
 import { fail } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import { Reader, Writer } from '../../util/codec.js'
 import { DroppedHashes, SHORT_HASH_BYTES } from '../../log/dropped-hashes.js'
 import { S_IFDIR, S_IFMT } from '../../log/fields.js'
@@ -79,7 +80,7 @@ export const TABLES: Table[] = [
 ]
 
 /** Rows that are read in one turn of the loop: some milliseconds. */
-const ROWS_BYTES = 64 << 10
+const ROWS_BYTES = knob('tables.ROWS_BYTES', 64 << 10, 256)
 /** Of the index's pages, what its rows take without their indexes. */
 const ROWS_SHARE = 0.6
 
@@ -106,12 +107,12 @@ export class SnapshotSource {
 
   /** All rows, in parts of one table each. */
   *rows(): Generator<{ table: number; rows: Buffer }> {
-    const w = new Writer(ROWS_BYTES + 65536)
+    const w = new Writer(ROWS_BYTES.value + 65536)
     for (let table = 0; table < TABLES.length; table++) {
       if (TABLES[table]!.name === 'dropped_hash' && !this.#withHashes) continue
       for (const row of this.#sql.prepare(TABLES[table]!.query).raw(true).iterate() as Iterable<unknown[]>) {
         for (const v of row) putValue(w, v)
-        if (w.length < ROWS_BYTES) continue
+        if (w.length < ROWS_BYTES.value) continue
         yield { table, rows: w.take() }
         w.reset()
       }

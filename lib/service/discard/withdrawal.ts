@@ -9,18 +9,19 @@ import type { OnProgress, PeerStatus } from '../../api.js'
 import { Drive } from '../../drive.js'
 import { fail, isDfsError, NO_MAJORITY, type DfsError } from '../../errors.js'
 import { decodeZ32, encodeZ32 } from '../../keys/zbase32.js'
+import { knob } from '../../knobs.js'
 import { listFiles, whyIrreplaceable } from '../../placement/last-copy.js'
 import { isStoring, NO_PLAN } from '../../placement/report.js'
 import { UnprovenChunks } from '../../placement/unproven-chunks.js'
 import { formatSize, listOf } from '../../status/wording.js'
 import type { StoragePeer } from '../../storage-peer/storage-peer.js'
 import { headsHere } from '../../swarm/log-sync/heads.js'
-import { MAX_IDS } from '../../swarm/messages.js'
+import { SENT_IDS } from '../../swarm/messages.js'
 import { pauseReason } from '../../traffic/paused-devices.js'
 import { delay, within } from '../../util/wait.js'
 
 const POLL_MS = 50
-const BATCH_CHUNKS = 64
+const BATCH_CHUNKS = knob('withdrawal.BATCH_CHUNKS', 64)
 /** Pause between two passes over the chunks that are still unproven. */
 const PASS_MS = 500
 /** How long content that is in no file is waited for, in case another device needs it to merge a change. */
@@ -242,7 +243,7 @@ export class Withdrawal {
       onProgress({ phase: 'handing data over', done: unproven.doneBytes, total: unproven.totalBytes, unit: 'bytes' })
     this.#progressMs = timers.nowMs()
     for (;;) {
-      for await (const batch of unproven.batches(BATCH_CHUNKS)) {
+      for await (const batch of unproven.batches(BATCH_CHUNKS.value)) {
         const before = unproven.nums.size
         const holders = this.#device.swarmHost.cache?.holders
         const heirs = this.#heirs()
@@ -273,7 +274,7 @@ export class Withdrawal {
   async #dropUnused(unproven: UnprovenChunks): Promise<void> {
     const collector = this.#device.swarmHost.garbageCollector
     if (!collector) return
-    for await (const batch of unproven.batches(MAX_IDS)) {
+    for await (const batch of unproven.batches(SENT_IDS.value)) {
       const dead = await collector.ask?.(
         batch.map(({ id }) => id),
         true,

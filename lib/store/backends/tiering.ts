@@ -18,6 +18,7 @@ import type { BackendStatus, OnProgress, SetBackendOptions } from '../../api.js'
 import type { Timers } from '../../clock.js'
 import { slicer, turn } from '../../clock.js'
 import { fail, isDfsError } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import type { TrafficRules } from '../../traffic/traffic-rules.js'
 import { Alarm } from '../../util/alarm.js'
 import type { ChunkTable } from '../chunk-table.js'
@@ -49,7 +50,7 @@ const FREED_MS = 50
 /** Interval between checks that all objects still exist. */
 const CHECK_EVERY_MS = 24 * 3_600_000
 const PROGRESS_MS = 250
-const BATCH_ROWS = 2000
+const BATCH_ROWS = knob('tiering.BATCH_ROWS', 2000)
 
 export interface TieringHost {
   readonly dir: string
@@ -301,9 +302,9 @@ export class Tiering {
     this.#lost.add(segment)
     const rows = db.sql.prepare('SELECT num, seg FROM chunk WHERE num > ? ORDER BY num LIMIT ?').raw(true)
     for (let from = 0; ;) {
-      const list = rows.all(from, BATCH_ROWS) as [number, number][]
+      const list = rows.all(from, BATCH_ROWS.value) as [number, number][]
       for (const [num, seg] of list) if (seg === segment) chunks.bad.add(num)
-      if (list.length < BATCH_ROWS) return
+      if (list.length < BATCH_ROWS.value) return
       from = list.at(-1)![0]
       await turn()
     }

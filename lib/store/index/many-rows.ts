@@ -1,8 +1,9 @@
 /** Inserts several rows per statement, which takes half the time of one statement per row. */
+import { knob } from '../../knobs.js'
 import type { Db, Statement } from './database.js'
 
 /** Rows per statement. They are inserted atomically. */
-export const MANY_ROWS = 32
+export const MANY_ROWS = knob('many-rows.MANY_ROWS', 32)
 
 export class ManyRows {
   readonly #one: Statement
@@ -13,13 +14,13 @@ export class ManyRows {
   constructor(sql: Db, insert: string, columns: number) {
     const row = `(${new Array<string>(columns).fill('?').join()})`
     this.#one = sql.prepare(`${insert} VALUES ${row}`)
-    this.#many = sql.prepare(`${insert} VALUES ${new Array<string>(MANY_ROWS).fill(row).join()}`)
+    this.#many = sql.prepare(`${insert} VALUES ${new Array<string>(MANY_ROWS.value).fill(row).join()}`)
     this.#columns = columns
   }
 
   /** The number of values in a full statement. */
   get most(): number {
-    return MANY_ROWS * this.#columns
+    return MANY_ROWS.value * this.#columns
   }
 
   /** `values` holds the values of all rows, concatenated. After an error, the first rows may be in the table. */

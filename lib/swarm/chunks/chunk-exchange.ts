@@ -14,12 +14,13 @@
  * - wants: at most MAX_WANTS, and MAX_BACKGROUND that were pulled from the host;
  * - every want ends in exactly one `arrived` or `failed`, or by `unwant`.
  */
+import { knob } from '../../knobs.js'
 import { CHUNK_AVERAGE_BYTES } from '../../limits.js'
 import { BoundedMap } from '../../util/bounded-map.js'
 import type { ChunkTraffic } from './chunk-traffic.js'
 import { Holder } from './holder.js'
 import {
-  MAX_IDS, MAX_SEALED_CHUNK_BYTES, URGENCIES, keyOf,
+  SENT_IDS, MAX_SEALED_CHUNK_BYTES, URGENCIES, keyOf,
   type CancelChunks, type Chunk, type HurryChunks, type NoChunks, type Peer, type Urgency, type WantChunks,
 } from '../messages.js'
 import type { Priority } from '../net/link.js'
@@ -31,9 +32,8 @@ export const MAX_EXCHANGE_BYTES = 32 * 1024 * 1024
 const SHARE_BYTES = [MAX_EXCHANGE_BYTES, MAX_EXCHANGE_BYTES - 4 * 1024 * 1024, MAX_EXCHANGE_BYTES / 2, MAX_EXCHANGE_BYTES / 2]
 /** Readers, read-ahead and pins: each a few hundred bytes here. Who wants more waits, or fails. */
 export const MAX_WANTS = 8192
-/** Pulled from the host at a time, and when so few are left. */
-export const MAX_BACKGROUND = 512
-const LOW_BACKGROUND = 256
+/** Pulled from the host at a time, when no more than half as many are left. */
+export const MAX_BACKGROUND = knob('chunk-exchange.MAX_BACKGROUND', 512)
 /** The host had nothing (more) that is missing: asked again then, if it does not say so before. */
 const PULL_AGAIN_MS = 10_000
 /** A peer that did not have a chunk may have got it since. */
@@ -56,7 +56,7 @@ const MAX_LIARS = 1024
 /** A peer of which nothing is known is taken for so much slower: who has the chunk for certain comes first. */
 const UNKNOWN_TIMES = 3
 /** Wants that are passed over in one round because their holders are busy. */
-const MAX_PASSED = 64
+const MAX_PASSED = knob('chunk-exchange.MAX_PASSED', 64)
 
 export interface WantedChunk {
   /** 32 bytes. */
@@ -449,7 +449,7 @@ export class ChunkExchange {
         const peer = this.#choose(want)
         if (peer === undefined) this.#park(want)
         else if (peer !== 'busy') this.#ask(want, peer)
-        else if (++passed > MAX_PASSED) return
+        else if (++passed > MAX_PASSED.value) return
       }
     }
   }
@@ -528,10 +528,10 @@ export class ChunkExchange {
 
   /** The background is pulled as it is worked off, so that memory does not grow with what is missing. */
   #pull(): void {
-    if (this.#peers.size === 0 || this.#pulled.size > LOW_BACKGROUND || !this.#hasBackgroundPeer) return
-    this.#addPulled(this.#host.nextAvailable?.(MAX_BACKGROUND - this.#pulled.size) ?? [])
-    if (this.#pullAtMs > this.#nowMs || this.#pulled.size > LOW_BACKGROUND) return
-    const limit = MAX_BACKGROUND - this.#pulled.size
+    if (this.#peers.size === 0 || this.#pulled.size > MAX_BACKGROUND.value / 2 || !this.#hasBackgroundPeer) return
+    this.#addPulled(this.#host.nextAvailable?.(MAX_BACKGROUND.value - this.#pulled.size) ?? [])
+    if (this.#pullAtMs > this.#nowMs || this.#pulled.size > MAX_BACKGROUND.value / 2) return
+    const limit = MAX_BACKGROUND.value - this.#pulled.size
     const missing = this.#host.nextMissing(limit)
     if (missing.length === 0) this.#pullAtMs = this.#nowMs + PULL_AGAIN_MS
     this.#addPulled(missing.slice(0, limit))
@@ -547,15 +547,15 @@ export class ChunkExchange {
     this.#schedule()
     // What is cancelled and asked for again in one step is asked for: in this order.
     for (const [peer, ids] of this.#cancels) {
-      for (let at = 0; at < ids.length; at += MAX_IDS) {
-        this.#out.push({ type: 'send', peer, message: { type: 'cancelChunks', ids: ids.slice(at, at + MAX_IDS) }, priority: 'now' })
+      for (let at = 0; at < ids.length; at += SENT_IDS.value) {
+        this.#out.push({ type: 'send', peer, message: { type: 'cancelChunks', ids: ids.slice(at, at + SENT_IDS.value) }, priority: 'now' })
       }
     }
     for (const [type, byPeer] of [['wantChunks', this.#asks], ['hurryChunks', this.#hurries]] as const) {
       for (const [peer, lists] of byPeer) {
         for (const [rank, ids] of lists.entries()) {
-          for (let at = 0; at < ids.length; at += MAX_IDS) {
-            this.#out.push({ type: 'send', peer, message: { type, urgency: URGENCIES[rank]!, ids: ids.slice(at, at + MAX_IDS) }, priority: 'now' })
+          for (let at = 0; at < ids.length; at += SENT_IDS.value) {
+            this.#out.push({ type: 'send', peer, message: { type, urgency: URGENCIES[rank]!, ids: ids.slice(at, at + SENT_IDS.value) }, priority: 'now' })
           }
         }
       }

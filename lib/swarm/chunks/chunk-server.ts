@@ -10,15 +10,16 @@
  * Invariants, asserted by test/sim: at most MAX_READS chunks are being read, of
  * one peer MAX_PEER_READS; at most MAX_QUEUED wants of one peer wait.
  */
+import { knob } from '../../knobs.js'
 import { CHUNK_AVERAGE_BYTES } from '../../limits.js'
-import { MAX_IDS, keyOf, type CancelChunks, type HurryChunks, type NoChunks, type Peer, type WantChunks } from '../messages.js'
+import { SENT_IDS, keyOf, type CancelChunks, type HurryChunks, type NoChunks, type Peer, type WantChunks } from '../messages.js'
 import type { Priority } from '../net/link.js'
 import { RANK, type Rank } from './wants.js'
 
 /** Chunks in memory between disk and link: 16 MiB at most. */
-export const MAX_READS = 16
+export const MAX_READS = knob('chunk-server.MAX_READS', 16)
 /** Of one peer: the disk works on the next ones while the link takes one. */
-export const MAX_PEER_READS = 4
+export const MAX_PEER_READS = knob('chunk-server.MAX_PEER_READS', 4)
 /** Wants of one peer that wait: more than an honest one has under way. The rest is refused. */
 export const MAX_QUEUED = 4096
 /** No chunk is read for a link that holds so much: twice what makes it call for more (LOW_WATER_BYTES). */
@@ -171,14 +172,14 @@ export class ChunkServer {
   }
 
   #end(): ServeEffect[] {
-    while (this.#reads < MAX_READS) {
+    while (this.#reads < MAX_READS.value) {
       const peer = this.#next()
       if (peer === undefined) break
       this.#serve(peer)
     }
     for (const [peer, client] of this.#clients) {
-      for (let at = 0; at < client.refused.length; at += MAX_IDS) {
-        this.#out.push({ type: 'send', peer, message: { type: 'noChunks', ids: client.refused.slice(at, at + MAX_IDS) }, priority: 'now' })
+      for (let at = 0; at < client.refused.length; at += SENT_IDS.value) {
+        this.#out.push({ type: 'send', peer, message: { type: 'noChunks', ids: client.refused.slice(at, at + SENT_IDS.value) }, priority: 'now' })
       }
       client.refused = []
     }
@@ -192,7 +193,7 @@ export class ChunkServer {
     const ready: [Peer, Client][] = []
     let least = Infinity
     for (const [peer, client] of this.#clients) {
-      if (client.count === 0 || client.reading.size >= MAX_PEER_READS) continue
+      if (client.count === 0 || client.reading.size >= MAX_PEER_READS.value) continue
       if (this.#host.queuedBytes(peer) + client.reading.size * CHUNK_AVERAGE_BYTES >= FULL_LINK_BYTES) continue
       if (this.#host.traffic?.mayServe(peer, client.queues.findIndex((queue) => queue.size > 0) as Rank, client.reading.size) === false) continue
       ready.push([peer, client])

@@ -9,6 +9,7 @@
 import type { NetworkStatus, PeerStatus } from '../../api.js'
 import type { ChunkSource, Urgency as ReadUrgency } from '../../file/fetch.js'
 import { fail } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import type { Arrived } from '../../order/engine.js'
 import { chunkId, sealedLength } from '../../seal/chunk.js'
 import type { Holders } from '../../cache/cache.js'
@@ -36,11 +37,11 @@ const NO_PLAN = Buffer.alloc(32)
 const CAUGHT_UP_TIMES = 30
 const CAUGHT_UP_MS = 100
 /** Chunks that came and are told to others when they are durable here; what is more they find out when they ask. */
-const MAX_ANNOUNCED = 32_768
+const MAX_ANNOUNCED = knob('chunk-swarm.MAX_ANNOUNCED', 32_768)
 /** Then a small chunk takes its turn with all others. */
 const SMALL_WAIT_MS = 30_000
 /** Missing chunks that are searched for small ones in one turn of the loop. */
-const SCAN_ROWS = 2048
+const SCAN_ROWS = knob('chunk-swarm.SCAN_ROWS', 2048)
 
 export interface ChunkLinks extends GivingLinks, TrafficLinks {
   readonly mesh: Mesh
@@ -116,7 +117,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
       ...(drive.freshMs !== undefined && { freshMs: drive.freshMs }),
     })
     this.#stopHearing = drive.arrivals.kept.on((nums) => {
-      if (this.#peers.size === 0 || this.#kept.length >= MAX_ANNOUNCED) return
+      if (this.#peers.size === 0 || this.#kept.length >= MAX_ANNOUNCED.value) return
       this.#kept.push(...nums)
       this.#crowd.announceSoon()
     })
@@ -212,13 +213,13 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
   #scanForSmall(after: number): void {
     const { chunks, cache, ownShare, journal, timers } = this.#drive
     const mayLack = ownShare?.plan ? ownShare.size > 0 : cache?.keepsEverything ?? true
-    const rows = mayLack && !this.#isClosed && !journal.stopped ? chunks.elsewhere(after, SCAN_ROWS) : []
+    const rows = mayLack && !this.#isClosed && !journal.stopped ? chunks.elsewhere(after, SCAN_ROWS.value) : []
     for (const { id, len, isNeeded } of rows) {
       if (isNeeded && len > 0 && !this.#crowd.spreading.has(id) && (ownShare?.plan?.isMine(id) ?? true)) this.#small.named(id, len)
     }
     if (rows.length > 0) this.#hurrySmall()
-    this.#isScanning = rows.length === SCAN_ROWS
-    if (this.#isScanning) timers.soon(() => this.#scanForSmall(rows[SCAN_ROWS - 1].num))
+    this.#isScanning = rows.length === SCAN_ROWS.value
+    if (this.#isScanning) timers.soon(() => this.#scanForSmall(rows[SCAN_ROWS.value - 1].num))
   }
 
   peerDown(peer: Peer): void {

@@ -11,6 +11,7 @@
  */
 import blake from '@napi-rs/blake-hash'
 import { randomBytes } from 'node:crypto'
+import { knob } from '../../knobs.js'
 import type { Plan } from '../../placement/plan.js'
 import type { FactorTable } from '../../placement/factor-table.js'
 import { keyOf, type Peer } from '../messages.js'
@@ -22,9 +23,9 @@ const NO_PLAN = Buffer.alloc(32)
 const CLAIM_MS = 40_000
 
 /** Proofs that are remembered: 8 GiB of chunks. */
-const MAX_FRESH = 65_536
+const MAX_FRESH = knob('confirm-copies.MAX_FRESH', 65_536)
 /** Chunks in question at a time, each with our own copy in memory. */
-const MAX_ASKING = 16
+const MAX_ASKING = knob('confirm-copies.MAX_ASKING', 16)
 
 export interface ConfirmHost {
   nowMs(): number
@@ -58,7 +59,7 @@ export class Confirmer {
   /** Connected, and what they keep. */
   readonly #peers = new Map<Peer, Kept>()
   /** When it was shown, by peer and chunk. */
-  readonly #fresh = new RecentMap<string, number>(MAX_FRESH)
+  readonly #fresh = new RecentMap<string, number>(MAX_FRESH.value)
   readonly #asked = new Map<string, (answer: Answer) => void>()
   /** By peer and chunk. */
   readonly #claims = new Map<string, { copies: number; end: (isHeld: boolean) => void }>()
@@ -176,7 +177,7 @@ export class Confirmer {
     const run = async () => {
       for (let i = next++; i < chunks.length && !this.#isClosed; i = next++) out[i] = await this.#one(chunks[i]!.id, chunks[i]!.by, copies).catch(() => false)
     }
-    await Promise.all(Array.from({ length: Math.min(MAX_ASKING, chunks.length) }, run))
+    await Promise.all(Array.from({ length: Math.min(MAX_ASKING.value, chunks.length) }, run))
     return out
   }
 

@@ -1,9 +1,10 @@
 /** Who has the newest chunks: who made them, and who said so. */
+import { knob } from '../../knobs.js'
 import { keyOf, type Peer } from '../messages.js'
 
 /** Chunks of which it is remembered. */
-const MAX_KNOWN = 65_536
-const SLACK = 4096
+const MAX_KNOWN = knob('known-holders.MAX_KNOWN', 65_536)
+const SLACK = knob('known-holders.SLACK', 4096)
 /** Devices that are remembered to have one chunk: more are not needed to get it. */
 const MAX_HOLDERS = 4
 
@@ -20,9 +21,9 @@ export class KnownHolders {
     this.#known.delete(key)
     this.#known.set(key, [...holders.slice(1 - MAX_HOLDERS), peer])
     // Many at a time: a Map walks over what was deleted at its front.
-    if (this.#known.size <= MAX_KNOWN + SLACK) return
+    if (this.#known.size <= MAX_KNOWN.value + SLACK.value) return
     for (const old of this.#known.keys()) {
-      if (this.#known.size <= MAX_KNOWN) break
+      if (this.#known.size <= MAX_KNOWN.value) break
       this.#known.delete(old)
     }
   }

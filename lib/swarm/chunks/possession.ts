@@ -11,7 +11,8 @@
  *
  * `haveChunks` is sent, and questions are answered, only after the commit that says where the chunk lies was synced.
  */
-import { MAX_IDS, keyOf, type CustodyMessage, type NoChunks, type Peer } from '../messages.js'
+import { knob } from '../../knobs.js'
+import { SENT_IDS, keyOf, type CustodyMessage, type NoChunks, type Peer } from '../messages.js'
 import type { Priority } from '../net/link.js'
 
 /** Ids that a peer asks about before they were answered: looked up in the index, 4,096 take some milliseconds. More are answered with no. */
@@ -19,7 +20,7 @@ export const MAX_ASKED = 4096
 /** Chunks that a peer has read here for a proof: each up to 1 MiB of disk. More are answered with no. */
 export const MAX_CHALLENGED = 8
 /** Challenges of ours under way, to one peer; the rest waits here. */
-const MAX_CHALLENGING = 4
+const MAX_CHALLENGING = knob('possession.MAX_CHALLENGING', 4)
 const MAX_ASKING = MAX_ASKED / 2
 /** Questions that wait here, and challenges, to one peer: the host comes again with more. */
 export const MAX_WAITING = 16_384
@@ -183,7 +184,7 @@ export class Possession {
   }
 
   #askNext(nowMs: number, peer: Peer, state: PeerState): void {
-    if (state.toAsk.size === 0 || state.asking.size > MAX_ASKING - MAX_IDS) return
+    if (state.toAsk.size === 0 || state.asking.size > MAX_ASKING - SENT_IDS.value) return
     if (state.asking.size === 0) state.askingSinceMs = nowMs
     const byCopies = new Map<number, Buffer[]>()
     for (const [key, { id, copies }] of state.toAsk) {
@@ -199,7 +200,7 @@ export class Possession {
 
   #next(nowMs: number, peer: Peer, state: PeerState): void {
     for (const [key, challenge] of state.waiting) {
-      if (state.challenging.size >= MAX_CHALLENGING) return
+      if (state.challenging.size >= MAX_CHALLENGING.value) return
       state.waiting.delete(key)
       state.challenging.set(key, { ...challenge, untilMs: nowMs + ANSWER_MS })
       this.#send(peer, { type: 'challenge', id: challenge.id, nonce: challenge.nonce })
@@ -207,7 +208,7 @@ export class Possession {
   }
 
   #sendIds(peer: Peer, ids: Buffer[], message: (ids: Buffer[]) => CustodyMessage | NoChunks): void {
-    for (let at = 0; at < ids.length; at += MAX_IDS) this.#send(peer, message(ids.slice(at, at + MAX_IDS)))
+    for (let at = 0; at < ids.length; at += SENT_IDS.value) this.#send(peer, message(ids.slice(at, at + SENT_IDS.value)))
   }
 
   #send(peer: Peer, message: CustodyMessage | NoChunks): void {

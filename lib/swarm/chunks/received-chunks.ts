@@ -1,6 +1,7 @@
 /** Chunks that came from elsewhere are kept: appended to a segment, made durable, and then said to be here. */
 import type { Timers } from '../../clock.js'
 import { isDfsError } from '../../errors.js'
+import { knob } from '../../knobs.js'
 import type { Journal } from '../../log/journal.js'
 import { ELSEWHERE, type ChunkTable } from '../../store/chunk-table.js'
 import type { SegmentStore } from '../../store/segments/segments.js'
@@ -11,7 +12,7 @@ import { delay } from '../../util/wait.js'
 /** Sealed bytes that wait for the disk; what comes meanwhile is read and not kept, and fetched again another time. */
 const MAX_WAITING_BYTES = 48 << 20
 /** Appended together: what a segment takes past the page cache in one go. */
-const BATCH_BYTES = 4 << 20
+const BATCH_BYTES = knob('received-chunks.BATCH_BYTES', 4 << 20, 1024)
 /** Batches under way: while one is made durable the next is written. */
 const MAX_BATCHES = 2
 /** What comes singly waits so long for more. */
@@ -67,10 +68,10 @@ export class Arrivals {
         await Promise.race(batches)
         continue
       }
-      if (this.#waitingBytes < BATCH_BYTES && !this.#isClosed) await delay(this.#p.timers, GATHER_MS)
+      if (this.#waitingBytes < BATCH_BYTES.value && !this.#isClosed) await delay(this.#p.timers, GATHER_MS)
       let bytes = 0
       let n = 0
-      while (n < this.#waiting.length && (n === 0 || bytes + this.#waiting[n]!.sealed.length <= BATCH_BYTES)) bytes += this.#waiting[n++]!.sealed.length
+      while (n < this.#waiting.length && (n === 0 || bytes + this.#waiting[n]!.sealed.length <= BATCH_BYTES.value)) bytes += this.#waiting[n++]!.sealed.length
       this.#waitingBytes -= bytes
       const batch = this.#batch(this.#waiting.splice(0, n), bytes).finally(() => batches.delete(batch))
       batches.add(batch)

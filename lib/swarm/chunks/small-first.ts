@@ -6,6 +6,7 @@
  * git object before the ref), so an interrupted transfer leaves a consistent state. While nothing large is in the
  * way, small chunks take their normal turn.
  */
+import { knob } from '../../knobs.js'
 import { sealedLength } from '../../seal/chunk.js'
 import { keyOf } from '../messages.js'
 import type { WantedChunk } from './chunk-exchange.js'
@@ -15,10 +16,10 @@ const SMALL_CHUNK_BYTES = 32 * 1024
 /** All chunks of a file up to this size are small. */
 const SMALL_FILE_BYTES = 256 * 1024
 /** Limits on outstanding requests. */
-const MAX_UNDER_WAY = 64
+const MAX_UNDER_WAY = knob('small-first.MAX_UNDER_WAY', 64)
 const MAX_UNDER_WAY_BYTES = 256 * 1024
 /** The oldest chunks beyond this number take their normal turn. */
-const MAX_QUEUED = 32_768
+const MAX_QUEUED = knob('small-first.MAX_QUEUED', 32_768)
 /** With fewer bytes wanted than this, small chunks are not held up. */
 const BUSY_BYTES = 256 * 1024
 
@@ -44,10 +45,10 @@ export class SmallFirst {
       return
     }
     this.#queued.set(keyOf(id), bytes)
-    if (this.#queued.size <= MAX_QUEUED) return
+    if (this.#queued.size <= MAX_QUEUED.value) return
     for (const oldest of this.#queued.keys()) {
       this.#queued.delete(oldest)
-      if (this.#queued.size <= MAX_QUEUED / 2) break
+      if (this.#queued.size <= MAX_QUEUED.value / 2) break
     }
   }
 
@@ -60,7 +61,7 @@ export class SmallFirst {
     if (!this.#hasLarge && wantedBytes < BUSY_BYTES) this.#queued.clear()
     const out: WantedChunk[] = []
     for (const [key, bytes] of this.#queued) {
-      if (this.#underWay.size >= MAX_UNDER_WAY || this.#underWayBytes >= MAX_UNDER_WAY_BYTES) return out
+      if (this.#underWay.size >= MAX_UNDER_WAY.value || this.#underWayBytes >= MAX_UNDER_WAY_BYTES) return out
       this.#queued.delete(key)
       const id = Buffer.from(key, 'latin1')
       if (this.#underWay.has(key) || !this.#isLacking(id)) continue

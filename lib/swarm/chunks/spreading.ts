@@ -9,6 +9,7 @@
  * takes over chunks of the others. And when no chunk of an author has been announced for a while, its chunks are
  * released, and requested from any peer like all other missing chunks.
  */
+import { knob } from '../../knobs.js'
 import { sealedLength } from '../../seal/chunk.js'
 import { keyOf, type Peer } from '../messages.js'
 import type { WantedChunk } from './chunk-exchange.js'
@@ -17,7 +18,7 @@ import type { KnownHolders } from './known-holders.js'
 /** A chunk up to this size is not worth dividing. */
 const SMALL_BYTES = 32 * 1024
 /** Further chunks are not held back. KnownHolders remembers no more either. */
-const MAX_CHUNKS = 65_536
+const MAX_CHUNKS = knob('spreading.MAX_CHUNKS', 65_536)
 /** Requests to authors at a time. More would hold up the chunks that other peers have announced. */
 const MAX_FROM_AUTHORS = 32
 /** Chunks that are taken over at a time. */
@@ -100,7 +101,7 @@ export class Spreading {
     for (const chunk of chunks) {
       const key = keyOf(chunk.id)
       if (this.#chunks.has(key)) continue
-      if (this.#chunks.size >= MAX_CHUNKS) return false
+      if (this.#chunks.size >= MAX_CHUNKS.value) return false
       this.#chunks.set(key, author)
       const isAnnounced = host.known.of(chunk.id).some((peer) => peer !== by && host.isLinked(peer))
       if (isAnnounced && isLarge(chunk)) host.known.remove(by, chunk.id)
@@ -130,7 +131,7 @@ export class Spreading {
 
   /** Queues a missing chunk that a peer has announced, and that was not held back. */
   found(chunk: NewChunk): void {
-    if (this.#ready.size < MAX_CHUNKS) this.#queue(this.#ready, chunk)
+    if (this.#ready.size < MAX_CHUNKS.value) this.#queue(this.#ready, chunk)
   }
 
   /** A peer asks whether this device has these chunks. If it is their author, it is waiting for copies. */

@@ -1,10 +1,11 @@
 /** How much of each log is durable on this device. Only that much is announced or sent to others. */
+import { knob } from '../../knobs.js'
 import type { LogName } from '../../log/log.js'
 import type { SwarmHost } from '../host.js'
-import { MAX_ENTRIES, MAX_ENTRIES_BYTES, type HeldLog, type SignedEntry } from '../messages.js'
+import { SENT_ENTRIES, MAX_ENTRIES_BYTES, type HeldLog, type SignedEntry } from '../messages.js'
 
 /** The most entries of this device that are pushed at a time. */
-const MAX_PUSHED = 64
+const MAX_PUSHED = knob('durable-logs.MAX_PUSHED', 64)
 
 /** New entries of this device. If they do not fit into a message, there are none, and peers have to request them. */
 export interface OwnEntries {
@@ -53,7 +54,7 @@ export class DurableLogs {
     const { log } = this.#drive
     const inc = this.find(name)
     if (inc < 0 || from < log.head(inc).first) return []
-    const last = Math.min(to, this.#durable.get(inc) ?? 0, from + MAX_ENTRIES - 1)
+    const last = Math.min(to, this.#durable.get(inc) ?? 0, from + SENT_ENTRIES.value - 1)
     return log.stored(inc, from, limitBytes).slice(0, Math.max(0, last - from + 1))
   }
 
@@ -79,7 +80,7 @@ export class DurableLogs {
   #ownEntries(inc: number, firstNew: number): OwnEntries | undefined {
     const held = this.held([inc]).at(0)
     if (!held) return undefined
-    const from = Math.max(firstNew, held.seq - MAX_PUSHED + 1)
+    const from = Math.max(firstNew, held.seq - MAX_PUSHED.value + 1)
     const entries = this.#drive.log.stored(inc, from, MAX_ENTRIES_BYTES).slice(0, held.seq - from + 1)
     return from + entries.length - 1 === held.seq ? { held, from, entries } : { held, from: held.seq + 1, entries: [] }
   }

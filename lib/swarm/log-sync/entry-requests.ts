@@ -5,16 +5,17 @@
  * Invariant: `bytes` is the sum of the requests' limits; of one peer they are at
  * most MAX_PEER_BYTES, or a single request.
  */
+import { knob } from '../../knobs.js'
 import { Backoff } from '../../util/backoff.js'
 import { MAX_ENTRY_BYTES, type Peer } from '../messages.js'
 import type { LogGaps } from './log-gaps.js'
 
 /** One request: long enough to be worth its round trip, short enough to spread a gap over several peers. */
-export const REQUEST_BYTES = 256 * 1024
+export const REQUEST_BYTES = knob('entry-requests.REQUEST_BYTES', 256 * 1024, 256)
 /** Asked of one peer at a time: fills a link of 100 MB/s and 20 ms. */
 export const MAX_PEER_BYTES = 2 * 1024 * 1024
 /** Before it has shown how quick it is. */
-const FIRST_PEER_BYTES = 2 * REQUEST_BYTES
+const FIRST_PEER_BYTES = 2 * REQUEST_BYTES.real
 /** Answered within this: it may be asked for more at a time. After SLOW_MS: for less. */
 const QUICK_MS = 1000
 const SLOW_MS = 4000
@@ -92,8 +93,8 @@ export class Asking {
     this.#remove(r)
     const asked = this.#peers.get(r.peer)!
     const tookMs = nowMs - r.sentMs
-    if (tookMs <= QUICK_MS) asked.limitBytes = Math.min(MAX_PEER_BYTES, asked.limitBytes + REQUEST_BYTES)
-    else if (tookMs > SLOW_MS) asked.limitBytes = Math.max(REQUEST_BYTES, Math.floor(asked.limitBytes / 2))
+    if (tookMs <= QUICK_MS) asked.limitBytes = Math.min(MAX_PEER_BYTES, asked.limitBytes + REQUEST_BYTES.value)
+    else if (tookMs > SLOW_MS) asked.limitBytes = Math.max(REQUEST_BYTES.value, Math.floor(asked.limitBytes / 2))
     asked.avoid.reset()
   }
 
@@ -105,7 +106,7 @@ export class Asking {
       const asked = this.#peers.get(r.peer)!
       if (asked.avoidUntilMs > nowMs) continue
       asked.avoidUntilMs = nowMs + asked.avoid.next()
-      asked.limitBytes = REQUEST_BYTES
+      asked.limitBytes = REQUEST_BYTES.value
     }
   }
 

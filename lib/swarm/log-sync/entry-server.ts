@@ -3,7 +3,7 @@
  * read from the log only when the link has room. Part of LogSync.
  */
 import {
-  MAX_ENTRIES, MAX_ENTRIES_BYTES, MAX_PART_BYTES, entryBytes, type Peer, type SignedEntry, type SyncMessage, type WantEntries,
+  SENT_ENTRIES, MAX_ENTRIES_BYTES, MAX_PART_BYTES, entryBytes, type Peer, type SignedEntry, type SyncMessage, type WantEntries,
 } from '../messages.js'
 
 /** Wants of one peer that wait: several times what an honest one has under way. The rest is answered with nothing. */
@@ -14,7 +14,7 @@ const FULL_QUEUE_BYTES = 4 * 1024 * 1024
 export interface EntryReader {
   /**
    * Durable entries from..to, fewer if they would take more than `limitBytes` or are more than
-   * MAX_ENTRIES; entry `from` is there whatever its size. [] if `from` is not held.
+   * SENT_ENTRIES; entry `from` is there whatever its size. [] if `from` is not held.
    */
   read(log: { incarnation: Buffer; device: Buffer }, from: number, to: number, limitBytes: number): SignedEntry[]
   /** Bytes that wait in the link to a peer: Link.queuedBytes. */
@@ -52,7 +52,7 @@ export class EntryServer {
 
   #answer(want: WantEntries, send: (m: SyncMessage) => void): number {
     const { request, incarnation, device, from } = want
-    const to = Math.min(want.to, from + MAX_ENTRIES - 1)
+    const to = Math.min(want.to, from + SENT_ENTRIES.value - 1)
     const entries = this.#store.read(want, from, to, Math.min(want.limitBytes, MAX_ENTRIES_BYTES))
     const bytes = entries.reduce((n, e) => n + entryBytes(e), 0)
     if (entries.length === 0) send({ type: 'noEntries', request, needBytes: 0 })

@@ -7,7 +7,7 @@
  * `got` is sorted and disjoint, and lies behind `delivered`.
  */
 import { Agreement } from './agreement.js'
-import { MAX_ENTRIES, MAX_ENTRIES_BYTES, entryBytes, type Peer, type SignedEntry } from '../messages.js'
+import { SENT_ENTRIES, MAX_ENTRIES_BYTES, entryBytes, type Peer, type SignedEntry } from '../messages.js'
 import type { LogName } from '../../log/log.js'
 
 /** A run of entries that one peer sent. */
@@ -110,7 +110,7 @@ export class LogGaps {
 
   /** Entries that fit a request of so many bytes, as far as one can tell. */
   guessCount(bytes: number): number {
-    return Math.min(MAX_ENTRIES, Math.max(1, Math.floor(bytes / this.averageBytes)))
+    return Math.min(SENT_ENTRIES.value, Math.max(1, Math.floor(bytes / this.averageBytes)))
   }
 
   /** The first run between lo and hi that neither came nor was asked for. */
@@ -210,5 +210,5 @@ export class LogGaps {
 
 /** Together they are no more than one message may hold. */
 function isMessage(a: Got, b: Got): boolean {
-  return a.bytes + b.bytes <= MAX_ENTRIES_BYTES && a.entries.length + b.entries.length <= MAX_ENTRIES
+  return a.bytes + b.bytes <= MAX_ENTRIES_BYTES && a.entries.length + b.entries.length <= SENT_ENTRIES.value
 }

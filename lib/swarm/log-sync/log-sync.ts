@@ -18,7 +18,7 @@
  */
 import { Intake } from './entry-intake.js'
 import { EntryServer, type EntryReader } from './entry-server.js'
-import { MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, MAX_ENTRIES, MAX_ENTRIES_BYTES, MAX_FORKED_HEADER_BYTES, entryBytes, logKey, type Forked, type Have, type HeldLog, type Peer, type SignedEntry, type SyncMessage } from '../messages.js'
+import { MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, SENT_ENTRIES, MAX_ENTRIES_BYTES, MAX_FORKED_HEADER_BYTES, entryBytes, logKey, type Forked, type Have, type HeldLog, type Peer, type SignedEntry, type SyncMessage } from '../messages.js'
 import { MAX_HAVE_LOGS } from '../../limits.js'
 import type { LogName } from '../../log/log.js'
 import type { SyncEffect, Verdict } from './effects.js'
@@ -124,7 +124,7 @@ export class LogSync {
       this.#tell(peer)
       const has = Math.max(state.pushed, log.claims.get(peer)?.seq ?? 0)
       const fresh = has >= from ? entries.slice(has + 1 - from) : entries
-      const canPush = state.isKnown && has >= from - 1 && fresh.length <= MAX_ENTRIES
+      const canPush = state.isKnown && has >= from - 1 && fresh.length <= SENT_ENTRIES.value
         && fresh.reduce((n, e) => n + entryBytes(e), 0) <= MAX_ENTRIES_BYTES && this.#store.queuedBytes(peer) < PUSH_QUEUE_BYTES
       // The peer may have these entries, which were lost here, and must hear that they are back.
       if (!canPush || fresh.length === 0) this.#sendHave(peer, [held], false)

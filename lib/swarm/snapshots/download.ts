@@ -1,4 +1,5 @@
 /** Takes in the metadata of a drive from whoever gives it: for a device that joins, or that begins again with what the others have. */
+import { knob } from '../../knobs.js'
 import type { Database } from '../../store/index/database.js'
 import type { DriveKeys } from '../../keys/derive.js'
 import type { Link } from '../net/link.js'
@@ -16,7 +17,7 @@ import { readHead } from '../../replica/snapshot/manifest.js'
 import { readHello } from '../hello.js'
 
 /** Committed in between, so that the write-ahead log stays small. */
-const COMMIT_BYTES = 64 << 20
+const COMMIT_BYTES = knob('download.COMMIT_BYTES', 64 << 20, 256)
 /** With a device that keeps snapshots within reach, so long is waited for one that writes: its own is newer. */
 const KEEPERS_AFTER_MS = 2000
 
@@ -199,7 +200,7 @@ export class SnapshotIntake {
       this.#reader!.take(bytes)
       this.#uncommitted += bytes.length
     }
-    if (this.#uncommitted > COMMIT_BYTES) {
+    if (this.#uncommitted > COMMIT_BYTES.value) {
       this.#db.sql.exec('COMMIT')
       this.#db.sql.pragma('wal_checkpoint(PASSIVE)')
       this.#db.sql.exec('BEGIN')
