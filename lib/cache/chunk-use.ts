@@ -12,6 +12,7 @@
  * Pinned chunks are in the same table, above all counts of uses. So neither eviction nor the search for missing chunks
  * walks the pinned directories. A row takes 16 bytes.
  */
+import { knob } from '../knobs.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { Signal } from '../util/signal.js'
@@ -21,9 +22,9 @@ export const PINNED = 2 ** 50
 /** As large as none: of a chunk that this device is to hold by the plan. */
 const HELD = 2 ** 49
 /** A use is 60 bytes here and some microseconds in the index. */
-const MAX_PENDING = 4096
+const MAX_PENDING = knob('chunk-use.MAX_PENDING', 4096)
 /** Chunks that `begin`, `endSome` and `endScan` look at in one turn of the loop. */
-const BEGIN_ROWS = 4096
+const BEGIN_ROWS = knob('chunk-use.BEGIN_ROWS', 4096)
 
 export interface Resident { num: number; id: Buffer; /** Plaintext bytes. */ len: number; used: number }
 
@@ -71,7 +72,7 @@ export class ChunkUse {
   /** As `begin`, of the chunks behind number `from`, some thousands of them. Gives the last one; undefined: that was all. */
   beginSome(from: number): number | undefined {
     const { sql } = this.#db
-    const to = sql.prepare('SELECT num FROM chunk WHERE num > ? ORDER BY num LIMIT 1 OFFSET ?').pluck().get(from, BEGIN_ROWS) as number | undefined
+    const to = sql.prepare('SELECT num FROM chunk WHERE num > ? ORDER BY num LIMIT 1 OFFSET ?').pluck().get(from, BEGIN_ROWS.value) as number | undefined
     const end = to ?? Number.MAX_SAFE_INTEGER
     sql.prepare('DELETE FROM chunk_use WHERE num > ? AND num <= ? AND NOT EXISTS (SELECT 1 FROM chunk c WHERE c.num = chunk_use.num)').run(from, end)
     sql.prepare('INSERT OR IGNORE INTO chunk_use SELECT num, 0 FROM chunk WHERE num > ? AND num <= ? AND seg > 0').run(from, end)
@@ -82,9 +83,9 @@ export class ChunkUse {
   /** This device keeps everything from now on. Forgets some thousand uses, and returns whether there are more. */
   endSome(): boolean {
     this.#pending.clear()
-    const { changes } = this.#db.sql.prepare(`DELETE FROM chunk_use WHERE num IN (SELECT num FROM chunk_use WHERE used < ${PINNED} ORDER BY used LIMIT ${BEGIN_ROWS})`).run()
+    const { changes } = this.#db.sql.prepare(`DELETE FROM chunk_use WHERE num IN (SELECT num FROM chunk_use WHERE used < ${PINNED} ORDER BY used LIMIT ${BEGIN_ROWS.value})`).run()
     this.changed.emit()
-    return changes === BEGIN_ROWS
+    return changes === BEGIN_ROWS.value
   }
 
   /** To be held here by the plan, or not any more; for who is pinned that says nothing. */
@@ -103,7 +104,7 @@ export class ChunkUse {
   used(num: number): void {
     if (this.#pending.has(num)) return
     this.#pending.add(num)
-    if (this.#pending.size >= MAX_PENDING) this.flush()
+    if (this.#pending.size >= MAX_PENDING.value) this.flush()
   }
 
   flush(): void {
@@ -144,16 +145,16 @@ export class ChunkUse {
   /** What was not named is not pinned any more: a slice of it. Call it until it returns false. */
   endScan(): boolean {
     const { sql } = this.#db
-    const nums = sql.prepare(`SELECT num FROM chunk_use WHERE used >= ${PINNED} AND used < ? LIMIT ${BEGIN_ROWS}`).pluck().all(PINNED + this.#scan) as number[]
+    const nums = sql.prepare(`SELECT num FROM chunk_use WHERE used >= ${PINNED} AND used < ? LIMIT ${BEGIN_ROWS.value}`).pluck().all(PINNED + this.#scan) as number[]
     const isHere = sql.prepare('SELECT 1 FROM chunk WHERE num = ? AND seg > 0')
     const use = sql.prepare('UPDATE chunk_use SET used = ? WHERE num = ?')
     if (nums.length > 0) this.#clock++
     for (const num of nums) {
       if (isHere.get(num)) use.run(this.#clock, num)
-      else this.#drop.run(num)
+      else this.#remove.run(num)
     }
     if (nums.length > 0) this.changed.emit()
-    return nums.length === BEGIN_ROWS
+    return nums.length === BEGIN_ROWS.value
   }
 
   isPinned(num: number): boolean { return this.#isPinned.get(num) !== undefined }

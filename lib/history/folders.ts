@@ -4,6 +4,7 @@
  * folders can therefore have the same path.
  */
 import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
@@ -14,8 +15,7 @@ export interface Folder {
   ino: number
   /** Undefined for the root. */
   parent: Folder | undefined
-  /** The name of an existing folder is seldom needed, so it is undefined until `loadNames` has run. */
-  name: Buffer | undefined
+  name: Buffer
   /** The folder that has this path now; 0 if there is none. */
   current: number
   /** How many names of the scope the folder's path matches; OUTSIDE if the paths diverge. */
@@ -24,7 +24,7 @@ export interface Folder {
 
 const OUTSIDE = -1
 const MAX_DEPTH = 16_384
-const CACHED_FOLDERS = 32_768
+const CACHED_FOLDERS = knob('folders.CACHED_FOLDERS', 32_768)
 const SLASH = Buffer.from('/')
 
 export class Folders {
@@ -35,7 +35,7 @@ export class Folders {
   readonly #existing = [ROOT_INO]
   /** The folder of the snapshots, which is outside of every scope. */
   readonly #system: number
-  readonly #folders = new RecentMap<number, Folder>(CACHED_FOLDERS)
+  readonly #folders = new RecentMap<number, Folder>(CACHED_FOLDERS.value)
 
   constructor(tree: Tree, scope: Buffer) {
     this.#tree = tree
@@ -93,7 +93,7 @@ export class Folders {
     }
     const successor = lastName && this.occupant(parent, lastName)
     const current = !lastName ? ino : successor?.isDir ? successor.ino : 0
-    const folder = { ino, parent, name: lastName, current, matched }
+    const folder = { ino, parent, name: lastName ?? this.locate(ino)?.name ?? Buffer.from('?'), current, matched }
     this.#folders.set(ino, folder)
     return folder
   }
@@ -109,19 +109,15 @@ export class Folders {
     return ino === 0 ? undefined : this.#tree.get(ino)
   }
 
-  /** Sets the name of the folder and of those above it. Returns them from the root down. */
-  loadNames(folder: Folder): (Folder & { name: Buffer })[] {
-    const chain: Folder[] = []
-    for (let at: Folder | undefined = folder; at; at = at.parent) {
-      at.name ??= this.locate(at.ino)?.name ?? Buffer.from('?')
-      chain.push(at)
-    }
-    return chain.reverse() as (Folder & { name: Buffer })[]
+  /** The names from the root, whose name is empty, down to the folder. */
+  namesTo(folder: Folder): Buffer[] {
+    const names: Buffer[] = []
+    for (let at: Folder | undefined = folder; at; at = at.parent) names.push(at.name)
+    return names.reverse()
   }
 
   pathOf(folder: Folder, name: Buffer): Buffer {
-    const above = this.loadNames(folder)
-    return Buffer.concat([...above.flatMap((at) => [at.name, SLASH]), name])
+    return Buffer.concat([...this.namesTo(folder).flatMap((above) => [above, SLASH]), name])
   }
 
   /** The folder that holds an inode, or that held it last. */

@@ -2,14 +2,18 @@
  * The inode table, behind a write-back cache of two generations. Part of Rows, which states the invariants and records
  * the changes.
  */
+import { knob } from '../knobs.js'
 import type { Database, Statement } from '../store/index/database.js'
 import { ManyRows } from '../store/index/many-rows.js'
 import { compact } from '../util/compact.js'
 import { Inode } from './inode.js'
 import type { ReapedInodes } from './reaped.js'
 
-/** Inodes in memory besides those that are pinned or dirty: about 300 bytes each. */
-const CACHE_INODES = 32768
+/**
+ * Inodes in memory besides those that are pinned or dirty: about 300 bytes each. A call that waits may rely on an
+ * unpinned inode only until half as many others have been read.
+ */
+const CACHE_INODES = knob('inode-cache.CACHE_INODES', 32768, 8)
 /** A power of two. */
 const FRONT_INODES = 1024
 
@@ -20,7 +24,7 @@ export class InodeCache {
   readonly #front = new Array<Inode | undefined>(FRONT_INODES).fill(undefined)
   /** The last number that was found to have no row. A create that a quorum has decided looks it up several times. */
   #absent = 0
-  #rotateAt = CACHE_INODES / 2
+  #rotateAt = CACHE_INODES.value / 2
   readonly #dirty = new Set<Inode>()
   /** Inodes that were undone while in use. An op that creates such an inode again reuses the object. */
   readonly #limbo = new Map<number, Inode>()
@@ -98,6 +102,12 @@ export class InodeCache {
     this.#young.set(inode.ino, inode)
     this.#front[inode.ino & (FRONT_INODES - 1)] = inode
     if (this.#young.size < this.#rotateAt) return
+    // An op holds inodes without pinning them, however many others it reads. Evicting one would give it two objects.
+    this.#rotateAt = Infinity
+    queueMicrotask(() => this.#rotate())
+  }
+
+  #rotate(): void {
     this.#front.fill(undefined)
     const dropped = this.#old
     this.#old = this.#young
@@ -105,7 +115,7 @@ export class InodeCache {
     for (const [ino, kept] of dropped) {
       if ((kept.pins > 0 || kept.dirty) && !this.#old.has(ino)) this.#young.set(ino, kept)
     }
-    this.#rotateAt = this.#young.size + CACHE_INODES / 2
+    this.#rotateAt = this.#young.size + CACHE_INODES.value / 2
   }
 
   /** Creates a blank, dirty inode. */
