@@ -16,6 +16,7 @@
  * less than an hour. A drive with one device keeps no undo records; with a retention it makes one for each op, which
  * becomes history at once.
  */
+import { knob } from '../knobs.js'
 import type { Op } from '../log/ops.js'
 import { INO_HIGH } from '../log/ops.js'
 import type { Database, Statement } from '../store/index/database.js'
@@ -41,7 +42,9 @@ const UNSET_BEFORE_MS = Date.UTC(2025, 0, 1)
 /** An op has no more of them, as far as anybody asks. */
 const OP_ROWS = 16
 /** Rows that are looked at before the time is. */
-const BATCH_ROWS = 256
+const BATCH_ROWS = knob('history.BATCH_ROWS', 256)
+/** Rows whose time was moved, and whose natural time is remembered. */
+const MAX_NATURAL_TIMES = knob('history.MAX_NATURAL_TIMES', 4096)
 
 /**
  * In the column `how` of a content row: its time was moved to keep the order. Such rows may be a millisecond apart
@@ -83,7 +86,7 @@ export class History {
   readonly #arrivals: EntryArrivals
   #clock = new StepClock(-Infinity)
   /** The times that recent rows would have had if they had not been moved, by `n`. */
-  readonly #naturalMs = new RecentMap<number, number>(4096)
+  readonly #naturalMs = new RecentMap<number, number>(MAX_NATURAL_TIMES.value)
   #isOn = false
   #isEmpty = true
   #next = 1
@@ -151,7 +154,7 @@ export class History {
   }
 
   #resetClock(): void {
-    const recent = this.#from.all(Math.max(this.#first, this.#next - BATCH_ROWS) - 1, BATCH_ROWS) as Row[]
+    const recent = this.#from.all(Math.max(this.#first, this.#next - BATCH_ROWS.value) - 1, BATCH_ROWS.value) as Row[]
     this.#clock = new StepClock(Math.max(...recent.map((row) => row[5])))
   }
 
@@ -267,8 +270,7 @@ export class History {
     if (record.length === 0) return
     const { chunks } = this.#p
     const { nowMs } = evidence
-    const kept = new Map<number, ExtentBefore>()
-    let file = 0
+    const kept = new Set<ExtentBefore>()
     const steps = stepsOf(op, id, record, 0)
     this.#followClock()
     this.#clock.place(op, evidence, (proposedMs, naturalMs): Recorded | undefined => {
@@ -278,8 +280,7 @@ export class History {
       for (const s of steps) {
         s.tMs = tMs
         if (s.what === 'content') {
-          file = s.ino
-          for (const [off, old] of this.#addContent(s, naturalMs, nowMs)) kept.set(off, old)
+          for (const [, old] of this.#addContent(s, naturalMs, nowMs)) kept.add(old)
         } else this.#add(s, nowMs)
       }
       const to = this.#next
@@ -287,7 +288,7 @@ export class History {
       return steps.length > 0 ? { tMs, move: (toMs) => void this.#retime.run(toMs, from, to) } : undefined
     })
     // By identity: an op may come to an offset twice.
-    for (const im of record) if (im.t === 'extent' && im.old && !(im.ino === file && kept.get(im.off) === im.old)) chunks.ref(im.old.chunk, -1)
+    for (const im of record) if (im.t === 'extent' && im.old && !kept.has(im.old)) chunks.ref(im.old.chunk, -1)
   }
 
   #add(s: Exclude<Step, ContentStep>, nowMs: number): void {
@@ -400,7 +401,7 @@ export class History {
     const now = nowMs()
     const reached = this.#fromMs
     for (;;) {
-      const rows = this.#from.all(0, BATCH_ROWS) as Row[]
+      const rows = this.#from.all(0, BATCH_ROWS.value) as Row[]
       let dropped = 0
       for (const row of rows) {
         const [n, , , , , , since] = row
@@ -413,8 +414,8 @@ export class History {
       }
       if (dropped > 0) touched()
       if (this.#fromMs !== reached) db.setMeta('history_from', this.#fromMs)
-      this.#isEmpty = dropped === rows.length && rows.length < BATCH_ROWS
-      if (dropped < BATCH_ROWS) return false
+      this.#isEmpty = dropped === rows.length && rows.length < BATCH_ROWS.value
+      if (dropped < BATCH_ROWS.value) return false
       if (isOver()) return true
     }
   }
@@ -487,7 +488,7 @@ export class History {
   /** A batch of the content rows after row `n`, with the bytes that each has replaced. */
   versionSizes(n: number): { n: number; ino: number; bytes: number }[] {
     return this.#p.db.sql.prepare(`SELECT n, ino, (SELECT ifnull(sum(len), 0) FROM history_extent e WHERE e.n = h.n) AS bytes
-      FROM history h WHERE n > ? AND what = 1 ORDER BY n LIMIT ?`).all(n, BATCH_ROWS) as { n: number; ino: number; bytes: number }[]
+      FROM history h WHERE n > ? AND what = 1 ORDER BY n LIMIT ?`).all(n, BATCH_ROWS.value) as { n: number; ino: number; bytes: number }[]
   }
 
   /**
@@ -512,13 +513,13 @@ export class History {
   #thin(isOver: () => boolean): boolean {
     const before = this.#p.nowMs() - this.grain.coarseAfterMs
     for (;;) {
-      const rows = this.#from.all(this.#coarse, BATCH_ROWS) as Row[]
+      const rows = this.#from.all(this.#coarse, BATCH_ROWS.value) as Row[]
       for (const row of rows) {
         if (row[6] > before) return false
         this.#coarse = row[0]
         if (WHAT[row[2]] === 'content' && row[3] !== MOVED) this.#merge(row)
       }
-      if (rows.length < BATCH_ROWS) return false
+      if (rows.length < BATCH_ROWS.value) return false
       if (isOver()) return true
     }
   }

@@ -55,15 +55,16 @@ export function stepsOf(op: Op, id: number, record: UndoRecord, tMs: number): St
   const out: Step[] = []
   const how = howOf(op)
   const known = new Set<number>()
-  let content: ContentStep | undefined
+  const written = writtenBy(op, id, record)
+  const contents = new Map<number, ContentStep>()
   for (const im of record) {
     if (im.t === 'inode') {
       if (known.has(im.ino)) continue
       known.add(im.ino)
-      if (isBirth(im, record)) out.push({ what: 'birth', ino: im.ino, op: id, tMs, how, after: op.type === 'content' && op.ino === im.ino ? id : 0 })
-      else if (op.type === 'content' && op.ino === im.ino && im.row && !(im.row[FLAGS]! & NEVER_LINKED)) {
+      if (isBirth(im, record)) out.push({ what: 'birth', ino: im.ino, op: id, tMs, how, after: written.includes(im.ino) ? id : 0 })
+      else if (written.includes(im.ino) && im.row && !(im.row[FLAGS]! & NEVER_LINKED)) {
         const row = im.row
-        out.push(content = { what: 'content', ino: im.ino, op: id, tMs, version: row[VERSION]!, after: id, size: row[SIZE]!, mtime: row[MTIME]!, mtimeNs: row[MTIME_NS]!, extents: new Map() })
+        contents.set(im.ino, { what: 'content', ino: im.ino, op: id, tMs, version: row[VERSION]!, after: id, size: row[SIZE]!, mtime: row[MTIME]!, mtimeNs: row[MTIME_NS]!, extents: new Map() })
       }
     } else if (im.t === 'dentry') {
       // An op may come to a name twice: what it found first is what was there.
@@ -71,15 +72,26 @@ export function stepsOf(op: Op, id: number, record: UndoRecord, tMs: number): St
       const was = im.old?.ino ?? 0
       const isGone = was !== 0 && record.some((o) => o.t === 'orphan' && o.ino === was && o.old === null)
       out.push({ what: 'name', ino: im.parent, op: id, tMs, how, key: im.key, name: im.old?.name ?? EMPTY, was, isGone })
-    } else if (im.t === 'extent' && im.ino === content?.ino) {
-      if (!content.extents.has(im.off)) content.extents.set(im.off, im.old)
+    } else if (im.t === 'extent') {
+      const extents = contents.get(im.ino)?.extents
+      if (extents && !extents.has(im.off)) extents.set(im.off, im.old)
     }
   }
   const names = out.filter((s) => s.what === 'name')
   // What it is made under stood for nothing, which the birth says too.
   const isMade = op.type === 'create' && names.length === 1 && names[0]!.was === 0 && out.some((s) => s.what === 'birth')
   // An op of our own finds its names in another order than the same one that is merged.
-  return [...out.filter((s) => s.what === 'birth'), ...out.filter((s) => s.what === 'content'), ...(isMade ? [] : names.sort(inOrder))]
+  return [...out.filter((s) => s.what === 'birth'), ...contents.values(), ...(isMade ? [] : names.sort(inOrder))]
+}
+
+/**
+ * The files to which an op has written. A merge may send appended lines to a conflict copy instead of the file that the
+ * op names, or also to the log that has taken over that file's lines.
+ */
+function writtenBy(op: Op, id: number, record: UndoRecord): number[] {
+  if (op.type !== 'content') return []
+  const appended = op.appends ? record.flatMap((im) => (im.t === 'run' && im.op === id && !im.old ? im.ino : [])) : []
+  return appended.length > 0 ? appended : [op.ino]
 }
 
 function inOrder(a: NameStep, b: NameStep): number { return a.ino - b.ino || Buffer.compare(a.key, b.key) }
