@@ -2,11 +2,13 @@
  * The index that a device had before a resync (resync.ts), opened for reading. It translates the numbers of its inodes
  * and ops to those of the new index, and tells which ops both have.
  */
+import { isDfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { headerIn } from '../log/entry.js'
 import { lastCommon } from '../log/last-common.js'
 import { Log, type EntrySealer as LogSealer } from '../log/log.js'
-import { INO_HIGH, type LocalChunk } from '../log/ops.js'
+import { INO_HIGH, type LocalChunk, type Op } from '../log/ops.js'
+import { originOf } from '../log/origin.js'
 import { recoveredIn, type Recovered } from '../log/recovered.js'
 import { DroppedAttributes } from '../replica/dropped-attributes.js'
 import { Forks } from '../replica/members/forks.js'
@@ -51,6 +53,7 @@ export class FormerIndex {
   readonly #forks: Forks
   /** The logs of removed devices. */
   readonly #removed: Set<number>
+  #sharedOrigins: Set<number> | undefined
 
   constructor(old: Database, replica: Replica, keys: DriveKeys, sealer: TreeSealer, device: Buffer) {
     this.db = old
@@ -201,6 +204,33 @@ export class FormerIndex {
     const n = this.number(op)
     if (op % INO_HIGH >= (this.splits.get(Math.floor(op / INO_HIGH))?.firstOp ?? Infinity)) return false
     return op === 0 || (n !== undefined && n % INO_HIGH < this.#replica.engine.nextOp(Math.floor(n / INO_HIGH)))
+  }
+
+  /** The origins of the appends in the former logs that the other devices are proven to have. */
+  get sharedOrigins(): ReadonlySet<number> {
+    if (this.#sharedOrigins) return this.#sharedOrigins
+    const origins = new Set<number>()
+    for (const [inc, last] of this.log.heads()) {
+      for (let seq = this.log.head(inc).first; seq <= last; seq++) {
+        const ops = this.#readableOps(inc, seq)
+        const first = ops.length > 0 ? inc * INO_HIGH + this.#firstOpOf(inc, seq) : 0
+        for (const [i, op] of ops.entries()) {
+          const origin = originOf(op, first + i, this.log.incarnationId(inc))
+          if (origin !== undefined && this.isThere(first + i) && !this.isUnproven(first + i)) origins.add(origin)
+        }
+      }
+    }
+    return (this.#sharedOrigins = origins)
+  }
+
+  /** A resync does not depend on the entries that the other devices have, so their damage must not stop it. */
+  #readableOps(inc: number, seq: number): Op[] {
+    try {
+      return this.log.ops(inc, seq)
+    } catch (error) {
+      if (isDfsError(error)) return []
+      throw error
+    }
   }
 
   /** Whether an op of the new index was in the former one, or was written by this device since. */

@@ -27,6 +27,8 @@ export interface ReapplyParts {
   mayHaveCopies: boolean
   /** Whether the op was recovered after a crash. If this store is a copy, the original has recovered the op too. */
   isRecovered(id: number): boolean
+  /** Whether the other devices have an append with this origin, as far as the former logs tell. */
+  isShared(origin: number): boolean
   /** A chunk of the former index, in the form that an op takes. */
   chunk(num: number): LocalChunk
   /** `isDone` returns whether an earlier run reapplied the append. `note` records that this run does. */
@@ -39,7 +41,8 @@ export interface ReapplyParts {
  * Appends to `now` the data that was appended to `was`. Returns false, and changes nothing, if the former index has
  * since moved those bytes to other chunks.
  */
-export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was: Inode, now: Inode): boolean {
+export function reapplyAppends(p: ReapplyParts, unshared: readonly Append[], was: Inode, now: Inode): boolean {
+  const appends = withoutRepeats(p, unshared)
   const numbers = appends.map(({ op }) => op.chunks.map((c) => p.old.rows.chunks.findByHash(c.h)))
   if (numbers.some((nums) => nums.includes(0))) return false
   const isDoubted = (id: number) => p.mayHaveCopies || p.isRecovered(id)
@@ -53,7 +56,7 @@ export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was:
     if (count > 0 && isDoubted(id)) return void present.set(key, count - 1)
     // The note comes first: the op may be the last of its commit.
     p.note(id, now.ino)
-    const again = originOf(op, id, p.incarnationId(Math.floor(id / INO_HIGH)))
+    const again = originIn(p, { id, op })
     p.submit({
       ...op,
       ...(again && { again }),
@@ -63,6 +66,25 @@ export function reapplyAppends(p: ReapplyParts, appends: readonly Append[], was:
     })
   })
   return true
+}
+
+/**
+ * After an earlier resync, the former logs may have both an append and its repetition, of which a merge applied one.
+ * Keeps one append of each origin, and none if the other devices have it.
+ */
+function withoutRepeats(p: ReapplyParts, appends: readonly Append[]): Append[] {
+  const origins = new Set<number>()
+  return appends.filter((append) => {
+    const origin = originIn(p, append)
+    if (origin === undefined) return true
+    const isRepeat = origins.has(origin) || p.isShared(origin)
+    origins.add(origin)
+    return !isRepeat
+  })
+}
+
+function originIn(p: ReapplyParts, { id, op }: Append): number | undefined {
+  return originOf(op, id, p.incarnationId(Math.floor(id / INO_HIGH)))
 }
 
 /**

@@ -403,6 +403,7 @@ class Rebase {
     return reapplyAppends({
       old: this.#old.tree, now: tree, incarnationId: (i) => this.#old.log.incarnationId(i), chunk: (num) => this.#old.chunk(num), submit: (op) => void this.#submit(op),
       mayHaveCopies: [...this.#old.splits.values()].some(({ isExact }) => !isExact) || log.incarnations.some((id, inc) => inc !== journal.incarnation && this.#old.log.find(id) < 0),
+      isShared: (origin) => this.#old.sharedOrigins.has(origin),
       isRecovered: (id) => this.#old.recovered.some((r) => r.incarnation === Math.floor(id / INO_HIGH) && r.from <= id % INO_HIGH && id % INO_HIGH <= r.to),
       // Ops and inodes have numbers of the same range.
       isDone: (id) => this.#made.has(-id), note: (id, ino) => this.#note(-id, ino, true),

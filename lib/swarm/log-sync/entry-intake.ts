@@ -14,7 +14,7 @@ import type { SyncEffect, Verdict } from './effects.js'
 /** Under way, kept and being judged, of all peers: several entries of the largest kind. */
 export const MAX_HELD_BYTES = 20 * 1024 * 1024
 /** Of it, entries that others must precede, and what is asked of them: there is always room for what a log needs first. */
-const MAX_AHEAD_BYTES = MAX_HELD_BYTES - MAX_ENTRY_BYTES - REQUEST_BYTES
+const MAX_AHEAD_BYTES = MAX_HELD_BYTES - MAX_ENTRY_BYTES - REQUEST_BYTES.real
 /** Above this the host is slower than the network: nothing more is handed to it or asked for. */
 export const MAX_UNDURABLE_BYTES = 16 * 1024 * 1024
 /** A peer that did not have what it said is asked again when it says something new, or after this. */
@@ -52,6 +52,8 @@ export class Intake {
   }
 
   dropPeer(peer: Peer): void {
+    // It may return with another history, and would then seem to vouch for the entries that it sent before.
+    for (const log of this.#arrived) this.#gotBytes -= log.drop(peer)
     this.#asking.dropPeer(peer)
     this.claims.dropPeer(peer)
   }
@@ -282,7 +284,7 @@ export class Intake {
 
   #askNext(peer: Peer): boolean {
     const { useful, apart } = this.claims.of(peer)
-    if (apart.size > 0 || !this.#asking.mayAsk(peer, REQUEST_BYTES, this.nowMs)) return false
+    if (apart.size > 0 || !this.#asking.mayAsk(peer, REQUEST_BYTES.value, this.nowMs)) return false
     for (const key of useful) {
       const log = this.claims.byKey(key)
       const claim = log?.claims.get(peer)
@@ -295,9 +297,9 @@ export class Intake {
       const isFirst = run.from === log.delivered + 1
       // What others must precede is of no use while nobody has those.
       if (!isFirst && !log.isUnderWay(log.delivered + 1) && !this.claims.isServed(log)) continue
-      const limitBytes = claim.large?.seq === run.from ? claim.large.bytes : REQUEST_BYTES
+      const limitBytes = claim.large?.seq === run.from ? claim.large.bytes : REQUEST_BYTES.value
       // A large entry goes alone: until the others are answered nothing more is asked of this peer.
-      if (limitBytes > REQUEST_BYTES && !this.#asking.mayAsk(peer, limitBytes, this.nowMs)) return false
+      if (limitBytes > REQUEST_BYTES.value && !this.#asking.mayAsk(peer, limitBytes, this.nowMs)) return false
       if (this.#heldBytes + limitBytes > (isFirst ? MAX_HELD_BYTES : MAX_AHEAD_BYTES)) continue
       this.#ask(peer, log, { from: run.from, to: Math.min(run.to, run.from + log.guessCount(limitBytes) - 1) }, limitBytes, false)
       // The next log comes first another time: none waits for the end of a long one.

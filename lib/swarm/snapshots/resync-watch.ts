@@ -112,6 +112,7 @@ export class AnewWatch {
   tick(): void {
     this.#yieldToIncomparable()
     if (this.#taking) {
+      this.#reconsider()
       for (const peer of this.#p.peers.keys()) this.up(peer)
       return
     }
@@ -129,6 +130,16 @@ export class AnewWatch {
     this.#hasRejected = this.#mustDropRejected()
     for (const peer of this.#p.peers.keys()) this.up(peer)
     this.#p.drive.beginResync!(this.#taking, (text) => this.#p.notice(text))
+  }
+
+  /**
+   * The peer to which this device gave way may be gone, or may have resynced so that the logs can no longer be compared.
+   * If the connected peers give another reason for a resync, their metadata will do.
+   */
+  #reconsider(): void {
+    if (!this.#givesWay || this.#apartFrom() !== undefined || this.#why() === undefined) return
+    this.#isEnded = [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
+    if (this.#isEnded || this.#lacking) this.#givesWay = false
   }
 
   /** Nothing proves such a peer's history, so this device first waits for one that has the entries. */
