@@ -56,8 +56,11 @@ const ON_DISK = [
   'crash/bad-input-mount',
 ]
 
-/** Files that watch threads start or end. The processes of all others keep threads for the next drive. */
-const NEW_THREADS = within('network', 'change link')
+/**
+ * Files that watch threads start or end, and the simulator, whose devices have no threads. The processes of all others
+ * keep threads for the next drive.
+ */
+const NEW_THREADS = [...within('network', 'change link'), 'sim/']
 
 /** Files that drop the caches of the whole machine, which other tests observe. Nothing runs beside them. */
 const ALONE = ['posix/fsrand', 'posix/local-folders', 'order/mounts']
@@ -97,7 +100,7 @@ export function batches(isWanted: (file: string, isQuick: boolean) => boolean): 
       const isQuick = suite.isQuick !== OTHER_TIER.has(file)
       if (!isWanted(file, isQuick)) continue
       const isOnDisk = ON_DISK.some((prefix) => file.startsWith(prefix))
-      const keepsThreads = !NEW_THREADS.includes(file)
+      const keepsThreads = !NEW_THREADS.some((prefix) => file.startsWith(prefix))
       const isAlone = ALONE.includes(file)
       const load = isAlone ? FULL_LOAD : suite.load
       const kind = isAlone || SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`

@@ -13,6 +13,7 @@ import type { Liar } from './devices/liar.js'
 import { runAway } from './devices/scenario.js'
 import { World } from './devices/world.js'
 import { timelineOf } from '../helpers/timeline.js'
+import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 24 : 6
 
@@ -32,7 +33,7 @@ test('seeds that failed once', async (t) => {
   t.timeout(120_000)
   // A reader that had followed one of two sides met the other when nobody was left of its own, and waited for ever for what comes next.
   // A device that was started again said nothing of what it had taken before, which became final when somebody wrote.
-  for (const seed of [26, 100152]) await t.execution(runAway(seed))
+  for (const seed of [26, 100152]) await t.execution(runAway(seed, PLAIN))
 })
 
 function create(d: SimDevice, name: string): number {

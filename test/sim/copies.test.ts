@@ -3,6 +3,7 @@ import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import { runCopies } from './devices/copies.js'
 import { runLines } from './devices/lines.js'
+import { PLAIN } from './devices/variation.js'
 
 test('devices that are put back to older states, or run twice, have one tree in the end, with all that was durable', async (t) => {
   t.timeout(600_000)
@@ -11,7 +12,8 @@ test('devices that are put back to older states, or run twice, have one tree in 
   // In 19 a device that has resynced is offered a former log of its own, which has not seen what is final by now.
   // In 138 one device builds on entries in the middle of a log that the others cannot merge.
   for (const seed of IS_LONG ? [1, 2, 3, 4, 5, 6, 19, 28, 138] : [1, 19, 28, 138]) {
-    for (const [what, n] of Object.entries((await runCopies(seed)).counts)) counts[what] = (counts[what] ?? 0) + n
+    for (const [what, n] of Object.entries((await runCopies(seed, seed < 19 ? {} : PLAIN)).counts))
+      counts[what] = (counts[what] ?? 0) + n
   }
   t.ok(
     (counts['put back'] ?? 0) + (counts['cloned'] ?? 0) > 3,
@@ -27,8 +29,8 @@ test('each line that a program has fsynced is there, once, whatever was copied',
   // In 220 a restored device also appends to a log that its lost entries join with another.
   // In 1, two devices are restored at once, and one vouches for an entry that comes too late for the third.
   // In 87, a log forks at its first entry.
-  for (const seed of [1, 11, 49, 87, 114, 121, 148, 153, 220]) await runLines(seed)
+  for (const seed of [1, 11, 49, 87, 114, 121, 148, 153, 220]) await runLines(seed, PLAIN)
   // A restored device takes its lines for shared, because another restored device has accepted them.
-  await runLines(7, { hasAutoHistory: true })
+  await runLines(7, { ...PLAIN, hasAutoHistory: true })
   t.pass()
 })

@@ -8,6 +8,7 @@ import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
 import { timelineOf } from '../helpers/timeline.js'
 import { IS_LONG } from '../helpers/long.js'
+import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 40 : 4
 const TESTS = 2
@@ -43,7 +44,7 @@ for (const [what, retentionMs, seeds] of [['all of it is kept', 1e8, 5], ['it pa
 
 test('a device that is restored from a storage device does not wait for the chunks of the automatic history', async (t) => {
   t.timeout(60_000)
-  t.is((await run(6, { hasAutoHistory: true })).counts['restored from a keeper'], 1)
+  t.is((await run(6, { ...PLAIN, hasAutoHistory: true })).counts['restored from a keeper'], 1)
 })
 
 test('a seed replays exactly', async (t) => {
@@ -63,7 +64,7 @@ const FAILED: [seed: number, why: string][] = [
 for (const [seed, why] of FAILED) {
   test(`seed ${seed}: ${why}`, async (t) => {
     t.timeout(60_000)
-    await run(seed)
+    await run(seed, PLAIN)
     t.pass()
   })
 }
@@ -104,7 +105,7 @@ test('it is noticed: a storage peer that drops entries which its snapshot does n
   }
   for (let seed = 6; seed <= 180; seed += 6) {
     try {
-      await run(seed, { sabotageKeeper })
+      await run(seed, { ...PLAIN, sabotageKeeper })
     } catch (e) {
       t.ok(/joined from sue alone|missed what the others have dropped/.test((e as Error).message), (e as Error).message.slice(0, 200))
       return
@@ -118,7 +119,7 @@ for (const [what, how, notices, retentionMs] of SABOTAGE) {
     t.timeout(120_000)
     for (let seed = 1; seed < 30; seed++) {
       try {
-        await run(seed, { sabotage: how, ...(retentionMs && { retentionMs }) })
+        await run(seed, { ...PLAIN, sabotage: how, ...(retentionMs && { retentionMs }) })
       } catch (e) {
         t.ok(notices.test((e as Error).message), (e as Error).message.slice(0, 200))
         return

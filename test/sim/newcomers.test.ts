@@ -5,6 +5,7 @@
 import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import { runNewcomers } from './devices/newcomers.js'
+import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 32 : 4
 /** Few seeds lead to a resync, and any change in timing changes which ones do. More are run until there are enough. */
@@ -27,7 +28,7 @@ test('it is noticed: a device that takes the log of any newcomer, and compares n
   t.timeout(300_000)
   for (let seed = 170; seed < 250; seed++) {
     try {
-      await runNewcomers(seed, { sabotage: ({ s: { replica, inbox } }) => {
+      await runNewcomers(seed, { ...PLAIN, sabotage: ({ s: { replica, inbox } }) => {
         replica.admission.isTaken = () => true
         // Without its giver an entry is not held back until the logs are known to agree.
         const deliver = inbox.deliver.bind(inbox)

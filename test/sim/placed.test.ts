@@ -6,6 +6,7 @@ import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import { runPlaced } from './devices/placed.js'
+import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 12 : 3
 
@@ -21,13 +22,13 @@ test(`seeds 1 to ${SEEDS}: nothing is lost by placing, dropping and letting go, 
 
 test('seed 104: what is written again while others drop it is not let go of on their word of before', async (t) => {
   t.timeout(300_000)
-  const { counts } = await runPlaced(104)
+  const { counts } = await runPlaced(104, PLAIN)
   t.ok(counts['chunk let go']! > 0)
 })
 
 test('seed 20, slow: a device is not doubted for dropping a chunk before others learn that its removal is final', async (t) => {
   t.timeout(300_000)
-  const { counts } = await runPlaced(20, { isSlow: true })
+  const { counts } = await runPlaced(20, { ...PLAIN, isSlow: true })
   t.absent(counts.doubted)
 })
 
@@ -39,7 +40,7 @@ for (const [what, sabotage] of [
     t.timeout(300_000)
     for (let seed = 1; seed < 10; seed++) {
       try {
-        await runPlaced(seed, { sabotage })
+        await runPlaced(seed, { ...PLAIN, sabotage })
       } catch (e) {
         t.ok(/lets go of|lacks|after everything was healed|failed to prove/.test((e as Error).message), (e as Error).message.slice(0, 200))
         return

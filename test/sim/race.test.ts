@@ -7,6 +7,7 @@ import { IS_LONG } from '../helpers/long.js'
 import type { SimDevice } from './devices/device.js'
 import type { SimKeeper } from './devices/keeper.js'
 import { runRace } from './devices/race.js'
+import { PLAIN } from './devices/variation.js'
 
 const SEEDS = IS_LONG ? 24 : 8
 
@@ -35,7 +36,7 @@ const FAILED: [seed: number, why: string][] = [
 for (const [seed, why] of FAILED) {
   test(`seed ${seed}: ${why}`, async (t) => {
     t.timeout(60_000)
-    await runRace(seed)
+    await runRace(seed, PLAIN)
     t.pass()
   })
 }
@@ -69,7 +70,7 @@ for (const [what, how, from] of SABOTAGE) {
     t.timeout(300_000)
     for (let seed = from; seed < from + 30; seed++) {
       try {
-        await runRace(seed, how)
+        await runRace(seed, { ...PLAIN, ...how })
       } catch (e) {
         t.ok(LOST.test((e as Error).message), `seed ${seed}: ${(e as Error).message.slice(0, 200)}`)
         return

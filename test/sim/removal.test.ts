@@ -2,6 +2,7 @@
 import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import { runRemoval, VARIANTS } from './devices/removal.js'
+import { PLAIN } from './devices/variation.js'
 
 const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
 
@@ -20,5 +21,5 @@ test(`seeds 1 to ${SEEDS}: after removals, the others have one tree and all thei
 // Each of these seeds has lost a durable write or ended with different trees.
 test('seeds that have found faults', async (t) => {
   t.timeout(900_000)
-  for (const seed of [23, 27, 54, 162]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
+  for (const seed of [23, 27, 54, 162]) t.ok((await runRemoval(seed, PLAIN)).synced > 0, `seed ${seed}`)
 })

@@ -11,6 +11,7 @@ interface Options {
   steps: number
   locks?: Locks
   troubles?: Trouble[]
+  knobs: 'drawn' | 'real'
   jobs: number
   program?: string
   keep?: true
@@ -34,6 +35,7 @@ const options = new Command('npm run soak:apps --')
     ]),
   )
   .addOption(new Option('--troubles <kinds...>', 'cause only these troubles').choices(TROUBLES))
+  .addOption(new Option('--knobs <sizes>', 'batch and cache sizes').choices(['drawn', 'real']).default('drawn'))
   .option('--jobs <count>', 'seeds that run at once', positive, 3)
   .option('--program <file>', 'the dist/bin/dfs.js of another build')
   .option('--keep', 'keep the folders of seeds that fail')
@@ -68,6 +70,7 @@ async function runOne(seed: number): Promise<void> {
     locks,
     steps: options.steps,
     troubles: options.troubles ?? TROUBLES,
+    hasRealKnobs: options.knobs === 'real',
     keeps: options.keep ?? false,
     signal: interruption.signal,
     ...(options.program && { program: resolve(options.program) }),

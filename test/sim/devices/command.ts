@@ -1,5 +1,5 @@
 /**
- * npm run sim -- [--seeds N] [--seed S] [--crowded] [--away] [--newcomers] [--placed] [--race] [--copies] [--lines] [--removal] [--many N] [--sparse] [--unhashed] [--slow] [--retention SECONDS] [--auto] [--all] [--verbose]
+ * npm run sim -- [--seeds N] [--seed S] [--crowded] [--away] [--newcomers] [--placed] [--race] [--copies] [--lines] [--removal] [--many N] [--sparse] [--unhashed] [--slow] [--retention SECONDS] [--auto] [--knobs real|NAME=VALUE,...] [--layers all|lower] [--settings fixed] [--all] [--verbose]
  *
  * Runs N seeds from S on (default: 200 from 1); the first that fails ends it and is named.
  * With --away some devices are away for months, or for ever (runAway in scenario.ts).
@@ -15,6 +15,7 @@
  * With --placed --slow whatever devices do every so often comes up to ten times late.
  * With --retention what was is kept for so long, and looked at.
  * With --auto the drive of any scenario starts with `retention auto`.
+ * Each seed also draws the knobs, the layers and the settings (variation.ts), unless --knobs, --layers or --settings fixes them.
  * With --crowded programs get in each other's way as much as they can; with --all it goes on after a failure;
  * with --verbose everything that happens is printed. After SIGINT the seed that runs is the last.
  */
@@ -27,9 +28,11 @@ import { runPlaced } from './placed.js'
 import { runRace } from './race.js'
 import { runRemoval } from './removal.js'
 import { run, runAway } from './scenario.js'
+import { variationOf } from './variation.js'
 import { withoutHashes } from './without-hashes.js'
 
-const { values } = parseArgs({ options: { seeds: { type: 'string' }, seed: { type: 'string' }, verbose: { type: 'boolean' }, all: { type: 'boolean' }, crowded: { type: 'boolean' }, retention: { type: 'string' }, auto: { type: 'boolean' }, away: { type: 'boolean' }, newcomers: { type: 'boolean' }, copies: { type: 'boolean' }, lines: { type: 'boolean' }, removal: { type: 'boolean' }, placed: { type: 'boolean' }, race: { type: 'boolean' }, slow: { type: 'boolean' }, unhashed: { type: 'boolean' }, sparse: { type: 'boolean' }, many: { type: 'string' } } })
+const { values } = parseArgs({ options: { seeds: { type: 'string' }, seed: { type: 'string' }, verbose: { type: 'boolean' }, all: { type: 'boolean' }, crowded: { type: 'boolean' }, retention: { type: 'string' }, auto: { type: 'boolean' }, away: { type: 'boolean' }, newcomers: { type: 'boolean' }, copies: { type: 'boolean' }, lines: { type: 'boolean' }, removal: { type: 'boolean' }, placed: { type: 'boolean' }, race: { type: 'boolean' }, slow: { type: 'boolean' }, unhashed: { type: 'boolean' }, sparse: { type: 'boolean' }, many: { type: 'string' }, knobs: { type: 'string' }, layers: { type: 'string' }, settings: { type: 'string' } } })
+const variation = variationOf(values)
 const first = Number(values.seed ?? 1)
 const seeds = Number(values.seeds ?? (values.seed === undefined && !values.many ? 200 : 1))
 const total: Record<string, number> = {}
@@ -43,7 +46,7 @@ let last = first - 1
 for (let seed = first; seed < first + seeds && !isOver; seed++) {
   last = seed
   try {
-    const r = await (values.many ? runMany.bind(null, Number(values.many)) : values.away ? runAway : values.newcomers ? runNewcomers : values.placed ? runPlaced : values.race ? runRace : values.copies ? runCopies : values.lines ? runLines : values.removal ? runRemoval : run)(seed, { ...(values.unhashed && { sabotage: withoutHashes }), isVerbose: values.verbose ?? false, isCrowded: values.crowded ?? false, isSlow: values.slow ?? false, hasAutoHistory: values.auto ?? false, isSparse: values.sparse ?? false, retentionMs: Number(values.retention ?? 0) * 1000 })
+    const r = await (values.many ? runMany.bind(null, Number(values.many)) : values.away ? runAway : values.newcomers ? runNewcomers : values.placed ? runPlaced : values.race ? runRace : values.copies ? runCopies : values.lines ? runLines : values.removal ? runRemoval : run)(seed, { ...variation, ...(values.unhashed && { sabotage: withoutHashes }), isVerbose: values.verbose ?? false, isCrowded: values.crowded ?? false, isSlow: values.slow ?? false, hasAutoHistory: values.auto ?? false, isSparse: values.sparse ?? false, retentionMs: Number(values.retention ?? 0) * 1000 })
     simulatedMs += r.simulatedMs
     events += r.events
     for (const [what, n] of Object.entries({ ...r.counts, 'synced writes': r.synced })) total[what] = (total[what] ?? 0) + n

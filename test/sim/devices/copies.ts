@@ -8,7 +8,8 @@ import type { SimDevice } from './device.js'
 import { Programs } from './programs.js'
 import { cut, settle, type Options, type Result } from './scenario.js'
 import { withoutHashes } from './without-hashes.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan']
 
@@ -47,10 +48,7 @@ export class Copies {
 }
 
 export async function runCopies(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options, { mayPlace: true })
   world.isCrowded = options.isCrowded ?? false
   // Logs are long compared with what is done in so short a time.
   world.keepLogBytes = 1 << 20

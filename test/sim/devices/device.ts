@@ -21,10 +21,11 @@ import type { ChunkTable } from '../../../lib/store/chunk-table.js'
 import { readHello, writeHello } from '../../../lib/swarm/hello.js'
 import type { Link } from '../../../lib/swarm/net/link.js'
 import { Peers } from '../../../lib/swarm/peers.js'
+import type { SettingName } from '../../../lib/tree/settings.js'
 import type { Outcome } from '../../../lib/tree/tree.js'
 import blake from '@napi-rs/blake-hash'
 import { SimDatabase, SimDisk, SimStore } from './disk.js'
-import { SimPlacing, type Placed } from './placing.js'
+import { SimPlacing, watchPlacing, type Placed } from './placing.js'
 import { SimSegments } from './segments.js'
 import { SimDrive } from './whole.js'
 import type { World } from './world.js'
@@ -149,8 +150,7 @@ export class SimDevice {
     replica.tree.makeRoot(0, 0, this.clock.now())
     replica.tree.rows.setAuthor(1, this.name)
     if (this.world.hasChain) replica.share()
-    if (this.world.hasAutoHistory) replica.settings.set('retention', 'auto')
-    if (!this.world.graces && this.world.retentionMs > 0) replica.settings.set('retention', `${this.world.retentionMs / 1000}s`)
+    for (const [name, value] of Object.entries(this.world.firstSettings)) replica.settings.set(name as SettingName, value)
     replica.journal.touched()
     replica.journal.commit()
     replica.journal.durable(true).catch(() => {})
@@ -184,7 +184,7 @@ export class SimDevice {
     const parts = drive ?? { ...disk, ...openMetadata(disk, options) }
     const { chunks, replica, log, tree, journal, engine, inbox } = parts
     if (!drive) replica.gone.on((ino) => this.#gone(ino))
-    if (!drive && world.retentionMs > 0) timers.every(SWEEP_MS, () => { while (replica.history.sweep(() => false)) { /* it goes on */ } })
+    if (!drive && world.firstSettings.retention !== undefined) timers.every(SWEEP_MS, () => { while (replica.history.sweep(() => false)) { /* it goes on */ } })
     // What was under way when the power was cut may still come to the journal.
     journal.failed.on((e) => { if (db.sql.open) world.broken(this, e) })
     const own = engine.ownLog!
@@ -195,7 +195,7 @@ export class SimDevice {
       return world.submitted(this, op, () => submitNow(op))
     }
     journal.entryClosed.on((e) => world.entryMade(this, e))
-    const stand = world.isPlaced ? new SimPlacing(this, parts, simple) : undefined
+    const stand = world.isPlaced && !drive ? new SimPlacing(this, parts, simple) : undefined
     const placement: Placed | undefined = stand ?? drive
     const random = () => world.random()
     const restarts: Restarts = {
@@ -214,6 +214,7 @@ export class SimDevice {
       ...stand, files, random, meshShape: world.meshShape, source: { provider: null }, arrivals: new Arrivals({ ...parts, files, flusher: { guard: () => () => {} } }),
     }, restarts)
     const peers = new Peers(host)
+    drive?.connect(peers)
     world.steer(this, peers, timers)
     peers.onNotice = (text) => {
       this.notices.push(text)
@@ -227,6 +228,7 @@ export class SimDevice {
     }
     world.rebooted(this, journal.newOpId())
     world.onBoot(this)
+    if (drive && world.isPlaced) watchPlacing(this)
     if (drive) return start(drive)
     startMetadata(parts)
     stand?.start()

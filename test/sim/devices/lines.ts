@@ -14,7 +14,8 @@ import type { SimDevice } from './device.js'
 import { filesBelow } from './race.js'
 import { cut, settle, type Options, type Result } from './scenario.js'
 import type { SimDrive } from './whole.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd']
 const LOGS = ['/log', '/notes.txt', '/jobs/daily.log']
@@ -25,10 +26,7 @@ const USUAL = ['ENOENT', 'EEXIST', 'ENOTDIR', 'EISDIR', 'EBUSY'] as const
 const HEAL_MS = 300_000
 
 export async function runLines(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options, { isWhole: true })
   world.keepLogBytes = 1 << 20
   world.graces = {
     graceMs: 2000,
@@ -111,6 +109,7 @@ class Lines {
   }
 
   #step(d: SimDevice): void {
+    this.#world.stepped.emit(d)
     const drive = d.s.drive!
     this.#write(d, drive).catch((e: Error) => {
       if (d.live?.drive !== drive) return

@@ -6,7 +6,8 @@ import { MESH_SHAPE } from '../../../lib/swarm/mesh/topology.js'
 import type { SimDevice, SimNode } from './device.js'
 import { Programs } from './programs.js'
 import { settle, type Options, type Result } from './scenario.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const WRITERS = 10
 const JOINING_AT_ONCE = 20
@@ -17,8 +18,7 @@ const LINGER_MS = 60_000
 const WORK_MS = 5000
 
 export async function runMany(devices: number, seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, { ...options, keepsFewLinks: true })
   world.onBoot = options.sabotage ?? (() => {})
   world.maxEvents = 100_000 * devices
   try {

@@ -6,16 +6,14 @@
 import { SimKeeper } from './keeper.js'
 import { Programs } from './programs.js'
 import { settle, type Options, type Result } from './scenario.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd']
 const NEW = ['fay', 'gus', 'hal']
 
 export async function runNewcomers(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options)
   world.onBoot = options.sabotage ?? (() => {})
   try {
     return await newcomers(world)

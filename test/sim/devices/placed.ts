@@ -8,7 +8,8 @@
 import type { SimDevice } from './device.js'
 import { Programs } from './programs.js'
 import { settle, type Options, type Result } from './scenario.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan', 'eve']
 /** A device is lost after so long. */
@@ -17,10 +18,7 @@ const LOST_AFTER = '60s'
 const PLACED_MS = 900_000
 
 export async function runPlaced(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options)
   world.isPlaced = true
   world.isSlow = options.isSlow ?? false
   world.onBoot = options.sabotage ?? (() => {})

@@ -4,10 +4,11 @@
  * and let go of what the plan does not want here, by the rules of lib/cache/cache.ts.
  */
 import { EVICT_COPIES, type Holders } from '../../../lib/cache/cache.js'
-import { GRACE_MS } from '../../../lib/limits.js'
+import { FRESH_MS, GRACE_MS } from '../../../lib/limits.js'
 import type { Disk } from '../../../lib/assembly/disk.js'
 import type { Metadata } from '../../../lib/assembly/metadata.js'
 import { DrivePlacement } from '../../../lib/placement/drive-placement.js'
+import type { Plan } from '../../../lib/placement/plan.js'
 import { ELSEWHERE } from '../../../lib/store/chunk-table.js'
 import type { SwarmHost } from '../../../lib/swarm/host.js'
 import type { SimStore } from './disk.js'
@@ -98,7 +99,7 @@ export class SimPlacing implements Placed {
         chunks.move(c.num, ELSEWHERE, 0)
         journal.touched()
         device.world.count('chunk let go')
-        device.world.letGo(device, c.id, Math.min(plan.copiesOf(c.id), plan.placement.devices.filter((d) => !d.isDrained && d.capacityBytes > 0).length), sinceMs)
+        device.world.letGo(device, c.id, copiesWanted(plan, c.id), sinceMs)
       })
     }
     if (gone.length === 0) return
@@ -106,5 +107,29 @@ export class SimPlacing implements Placed {
     if (device.live?.replica !== replica) return
     const named = new Set((db.sql.prepare('SELECT seg, off FROM chunk WHERE seg > 0').all() as { seg: number; off: number }[]).map((r) => `${r.seg}:${r.off}`))
     for (const { seg, off } of gone) if (!named.has(`${seg}:${off}`)) store.drop(seg, off)
+  }
+}
+
+function copiesWanted(plan: Plan, id: Buffer): number {
+  return Math.min(plan.copiesOf(id), plan.placement.devices.filter((d) => !d.isDrained && d.capacityBytes > 0).length)
+}
+
+/** Applies the same checks to the real cache and collector of a device with all layers. */
+export function watchPlacing(device: SimDevice): void {
+  const { world, s: { chunks, placement } } = device
+  const [move, remove] = [chunks.move.bind(chunks), chunks.remove.bind(chunks)]
+  chunks.remove = (num) => {
+    world.dropped(device, chunks.identity(num)!.id)
+    world.count('chunk dropped')
+    remove(num)
+  }
+  chunks.move = (num, seg, off) => {
+    const { id, refs } = chunks.identity(num)!
+    const isSpare = device.s.db.sql.prepare('SELECT past >= refs FROM chunk WHERE num = ?').pluck().get(num) === 1
+    move(num, seg, off)
+    const { plan } = placement!.ownShare
+    if (seg !== ELSEWHERE || !plan || refs === 0 || isSpare) return
+    world.count('chunk let go')
+    world.letGo(device, id, copiesWanted(plan, id), world.net.nowMs - FRESH_MS)
   }
 }

@@ -1,7 +1,10 @@
 /** What programs on a device might do, drawn from the world's seed. */
-import { INO_HIGH, type ContentOp } from '../../../lib/log/ops.js'
+import { INO_HIGH, type ContentOp, type Op } from '../../../lib/log/ops.js'
 import { ROOT_INO, S_IFDIR, S_IFLNK, S_IFREG } from '../../../lib/tree/inode.js'
+import type { Outcome } from '../../../lib/tree/tree.js'
 import { crowd } from '../../helpers/crowd.js'
+import { call, write } from './calls.js'
+import { doChore } from './chores.js'
 import { CHUNK_BYTES, type SimDevice } from './device.js'
 import type { World } from './world.js'
 
@@ -22,17 +25,19 @@ export class Programs {
 
   /** One step of one program on `d`. */
   step(d: SimDevice): void {
+    this.#world.stepped.emit(d)
     const { tree } = d.s.replica
     tree.rows.flush()
     d.s.replica.journal.touched('derived')
     const all = d.s.db.sql.prepare('SELECT ino, mode & 0xf000 AS type FROM inode WHERE nlink > 0').all() as { ino: number; type: number }[]
     // Local numbers differ between devices, and so between runs in which they meet in another order.
-    const known = all.map((i) => ({ ...i, id: d.globalId(i.ino) })).sort((a, b) => (a.id < b.id ? -1 : 1))
+    const known = all.filter(({ ino }) => !d.s.drive?.posix.systemFolder.contains(tree.get(ino)!)).map((i) => ({ ...i, id: d.globalId(i.ino) })).sort((a, b) => (a.id < b.id ? -1 : 1))
     const dirs = known.filter((i) => i.type === S_IFDIR).map((i) => i.ino)
     const files = known.filter((i) => i.type === S_IFREG).map((i) => i.ino)
+    if (d.s.drive && this.#world.chance(0.04)) return doChore(d, `/${this.#pick(['', ...NAMES])}`)
     if (this.#world.isCrowded && this.#world.chance(0.7)) {
       return crowd(this.#world, {
-        tree, known, now: () => d.clock.now(), newIno: () => d.newIno(), submit: (op) => d.submit(op), write: (ino, isCommon) => this.write(d, ino, isCommon),
+        tree, known, now: () => d.clock.now(), newIno: () => d.newIno(), submit: (op) => submit(d, op), write: (ino, isCommon) => this.write(d, ino, isCommon),
       })
     }
     const parent = this.#pick(dirs)
@@ -44,33 +49,33 @@ export class Programs {
       if (there !== 0 || known.length > MAX_INODES) return
       const mode = this.#pick([S_IFREG | 0o644, S_IFREG | 0o600, S_IFREG | 0o640, S_IFDIR | 0o755, S_IFDIR | 0o755, S_IFLNK | 0o777])
       const ino = d.newIno()
-      const outcome = d.submit({
+      const outcome = submit(d, {
         type: 'create', parent, name: Buffer.from(name), ino, mode, uid: 1, gid: 1, rdev: 0, time, ...((mode & 0xf000) === S_IFLNK ? { target: Buffer.from(`to/${name}`) } : {}),
       })
-      if (outcome === '' && (mode & 0xf000) === S_IFREG && this.#world.chance(0.7)) this.write(d, ino)
+      if (outcome === '' && (mode & 0xf000) === S_IFREG && this.#world.chance(0.7)) this.write(d, d.lookup(parent, name))
     } else if (kind < 0.38) {
       const names = d.names(parent)
       if (names.length === 0) return
       const gone = this.#pick(names)
       const ino = d.lookup(parent, gone)
-      d.submit({ type: 'unlink', parent, name: Buffer.from(gone), ino, dir: tree.get(ino)?.isDir ?? false, time })
+      submit(d, { type: 'unlink', parent, name: Buffer.from(gone), ino, dir: tree.get(ino)?.isDir ?? false, time })
     } else if (kind < 0.55) {
       const names = d.names(parent)
       if (names.length === 0) return
       const from = this.#pick(names)
       const newParent = this.#pick(dirs)
       const exchange = there !== 0 && this.#world.chance(0.15)
-      d.submit({
+      submit(d, {
         type: 'rename', parent, name: Buffer.from(from), ino: d.lookup(parent, from), newParent: exchange ? parent : newParent, newName: Buffer.from(name),
         over: d.lookup(exchange ? parent : newParent, name), exchange, time,
       })
     } else if (kind < 0.6) {
-      if (files.length > 0 && there === 0) d.submit({ type: 'link', ino: this.#pick(files), parent, name: Buffer.from(name), time })
+      if (files.length > 0 && there === 0) submit(d, { type: 'link', ino: this.#pick(files), parent, name: Buffer.from(name), time })
     } else if (kind < 0.68) {
-      d.submit({ type: 'setattr', ino: this.#pick(known).ino, mode: this.#world.below(0o1000), ctime: time, ...(this.#world.chance(0.3) ? { mtime: time } : {}) })
+      submit(d, { type: 'setattr', ino: this.#pick(known).ino, mode: this.#world.below(0o1000), ctime: time, ...(this.#world.chance(0.3) ? { mtime: time } : {}) })
     } else if (kind < 0.75) {
       const value = this.#world.chance(0.3) ? null : Buffer.from(String(this.#world.below(9)))
-      d.submit({ type: 'xattr', ino: this.#pick(known).ino, name: Buffer.from(this.#pick(['user.a', 'user.b'])), value, ctime: time })
+      submit(d, { type: 'xattr', ino: this.#pick(known).ino, name: Buffer.from(this.#pick(['user.a', 'user.b'])), value, ctime: time })
     } else if (files.length > 0) {
       this.write(d, this.#pick(files))
     }
@@ -82,7 +87,8 @@ export class Programs {
     const off = isCommon ? 0 : this.#world.below(4) * 100
     const length = isCommon ? CHUNK_BYTES : 1 + this.#world.below(CHUNK_BYTES)
     const cut = this.#world.chance(0.2) ? this.#world.below(400) : Infinity
-    if (this.#world.chance(0.5)) this.#put(d, ino, d.chunk(content), off, length, cut)
+    if (d.s.drive) write(d, ino, off, Buffer.alloc(Math.max(length, content.length + 1), `${content} `), cut)
+    else if (this.#world.chance(0.5)) this.#put(d, ino, d.chunk(content), off, length, cut)
     else {
       const at = d.s
       d.storedChunk(content).then((chunk) => { if (chunk && d.live === at) this.#put(d, ino, chunk, off, length, cut) }, (e: Error) => this.#world.broken(d, e))
@@ -93,11 +99,13 @@ export class Programs {
     const inode = d.s.replica.tree.get(ino)
     if (!inode?.isFile || inode.nlink === 0) return
     const time = d.clock.now()
-    d.submit({
+    submit(d, {
       type: 'content', ino, base: inode.version, cut, size: Math.max(cut === Infinity ? inode.size : Math.min(cut, inode.size), off + len), chunks: [chunk],
       pieces: [{ off, len, chunk: 0, coff: 0 }], mtime: time, ctime: time,
     })
   }
 }
+
+function submit(d: SimDevice, op: Op): Outcome { return d.s.drive ? call(d, op) : d.submit(op) }
 
 export { INO_HIGH, ROOT_INO }

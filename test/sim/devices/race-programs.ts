@@ -48,6 +48,7 @@ export class RacePrograms {
 
   /** Something that a person, a program or the device itself does; what it comes to is told later. */
   step(d: SimDevice): void {
+    this.#world.stepped.emit(d)
     const drive = d.s.drive!
     const world = this.#world
     this.#do(d, drive).catch((e: Error) => {

@@ -9,6 +9,7 @@ import { isDfsError } from '../../../lib/errors.js'
 import { certify } from '../../../lib/keys/certificate.js'
 import { chunkId } from '../../../lib/seal/chunk.js'
 import { ROOT_INO } from '../../../lib/tree/inode.js'
+import { parseDuration } from '../../../lib/util/units.js'
 import type { SimDevice } from './device.js'
 import { findings } from './dump.js'
 import { SimKeeper } from './keeper.js'
@@ -16,7 +17,8 @@ import { keptFindings } from './kept.js'
 import { Ledger } from './ledger.js'
 import { RacePrograms } from './race-programs.js'
 import { compare, heads, type Options, type Result } from './scenario.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan']
 /** Healed, all is everywhere after so long. */
@@ -25,10 +27,7 @@ const HEAL_MS = 300_000
 const STATE_MS = 6000
 
 export async function runRace(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options, { isWhole: true })
   world.graces = { graceMs: world.between(1500, 4000), freshMs: 1000, stating: { settleMs: 500, afterMs: 2000 }, jobMs: world.pick([20, 200, 1000]) }
   try {
     return await new Race(world, options).run()
@@ -83,6 +82,10 @@ class Race {
       this.#ledger.retentionMs = world.between(1, 15) * 1000
       settings.set('retention', `${this.#ledger.retentionMs}ms`)
     }
+    // Only what every retention of the run keeps is needed. The automatic history promises nothing.
+    world.settingChanged.on((name, value) => {
+      if (name === 'retention') this.#ledger.retentionMs = Math.min(this.#ledger.retentionMs, parseDuration(value) ?? 0)
+    })
     world.net.connectAll()
     await world.run(20_000, () => world.devices.every((d) => d.live))
     for (const d of world.devices.slice(count - caches)) await this.#toCache(d)

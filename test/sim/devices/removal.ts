@@ -9,16 +9,14 @@ import type { SimDevice } from './device.js'
 import { SimKeeper } from './keeper.js'
 import { Programs } from './programs.js'
 import { cut, settle, type Options, type Result } from './scenario.js'
-import { World } from './world.js'
+import { worldOf } from './variation.js'
+import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan', 'eve']
 export const VARIANTS = ['all write', 'one is away', 'two at once', 'each other', 'restored backup'] as const
 
 export async function runRemoval(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options)
   world.isCrowded = options.isCrowded ?? false
   world.onBoot = options.sabotage ?? (() => {})
   try {

@@ -2,6 +2,7 @@
  * One run: devices that write, lose each other, lose power, come and go, and
  * perhaps one that lies; then everything heals, and what must be true is looked at.
  */
+import { checkAnswers } from './answers.js'
 import { dump, findings } from './dump.js'
 import type { SimDevice } from './device.js'
 import type { ChainEngine } from '../../../lib/order/chain/engine.js'
@@ -10,10 +11,11 @@ import { SimKeeper } from './keeper.js'
 import { Liar } from './liar.js'
 import { Programs } from './programs.js'
 import { seeded } from '../network.js'
-import { World } from './world.js'
+import { worldOf, type Variation } from './variation.js'
+import type { World } from './world.js'
 import { timelineOf } from '../../helpers/timeline.js'
 
-export interface Options {
+export interface Options extends Variation {
   isVerbose?: boolean
   isCrowded?: boolean
   /** With runPlaced: what devices do every so often comes late. */
@@ -21,10 +23,12 @@ export interface Options {
   order?: string
   /** What was is kept for so long. */
   retentionMs?: number
-  /** See World.hasAutoHistory. */
+  /** The drive has `retention auto` throughout. */
   hasAutoHistory?: boolean
   /** See World.isSparse. */
   isSparse?: boolean
+  /** The setting `links` stays at its default. */
+  keepsFewLinks?: boolean
   /** Breaks a device once it is up: to see that it is noticed. */
   sabotage?: (d: SimDevice) => void
   /** The same of a storage-only device. */
@@ -38,13 +42,8 @@ const HEAL_MS = 400_000
 const STATE_MS = 95_000
 
 export async function run(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
+  const world = worldOf(seed, options, { mayPlace: !hasKeeperIn(seed) })
   world.isCrowded = options.isCrowded ?? false
-  world.order = options.order ?? 'causal'
-  world.retentionMs = options.retentionMs ?? 0
   world.onBoot = options.sabotage ?? (() => {})
   world.onKeeperBoot = options.sabotageKeeper ?? (() => {})
   try {
@@ -59,11 +58,7 @@ export async function run(seed: number, options: Options = {}): Promise<Result> 
  * sides. Then they come back with what they have written, or never.
  */
 export async function runAway(seed: number, options: Options = {}): Promise<Result> {
-  const world = new World(seed)
-  world.hasAutoHistory = options.hasAutoHistory ?? false
-  world.isSparse = options.isSparse ?? false
-  world.isVerbose = options.isVerbose ?? false
-  world.retentionMs = options.retentionMs ?? 0
+  const world = worldOf(seed, options)
   world.onBoot = options.sabotage ?? (() => {})
   try {
     return await away(world)
@@ -154,6 +149,8 @@ async function away(world: World): Promise<Result> {
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan', 'eve']
 
+function hasKeeperIn(seed: number): boolean { return seed % 3 === 0 }
+
 async function runIn(world: World): Promise<Result> {
   const programs = new Programs(world)
   const count = 2 + world.below(3)
@@ -210,7 +207,7 @@ async function runIn(world: World): Promise<Result> {
   }
   act()
   // Of a chance of its own: runs without it are what they were.
-  const hasKeeper = world.seed % 3 === 0
+  const hasKeeper = hasKeeperIn(world.seed)
   if (hasKeeper) keep(world, phaseMs, () => isHealing)
   await world.run(phaseMs)
 
@@ -240,6 +237,12 @@ export async function settle(world: World, isOpen = false): Promise<void> {
   await world.run(world.net.nowMs + STATE_MS * (world.isSlow ? 10 : 1))
   if (!await world.run(world.net.nowMs + HEAL_MS, isEqual)) world.violated(`after the statements: ${unsettled(world)}`)
   check(world, isOpen)
+  if (world.graces) await checkAnswers(world.honest[0]!, momentsOf(world))
+}
+
+/** Some times of the run. */
+function momentsOf(world: World): number[] {
+  return [0.02, 0.1, 0.3, 0.6, 0.9, 1].map((share) => world.wallMs - Math.floor((1 - share) * world.net.nowMs))
 }
 
 /** Some devices can not reach some others, or a link drops. */
@@ -281,7 +284,7 @@ function missing(d: SimDevice): number {
 function hasSettled(world: World): boolean {
   const [first, ...others] = world.honest
   const all = heads(first!)
-  return others.every((d) => heads(d) === all) && world.honest.every((d) => missing(d) === 0)
+  return others.every((d) => heads(d) === all) && world.honest.every((d) => !d.s.drive?.files.dirtyBytes) && world.honest.every((d) => missing(d) === 0)
     && world.keepers.every((k) => heads(k, endedOn(first!)) === heads(first!, endedOn(first!)) && unkept(k, first!) === 0)
 }
 
@@ -392,9 +395,9 @@ function check(world: World, isOpen: boolean): void {
     const found = findings(d)
     if (found.length > 0) world.violated(`the tree of ${d.name} is not sound: ${found.slice(0, 3).join('; ')}`)
   }
-  if (world.retentionMs > 0) {
+  if (world.firstSettings.retention !== undefined) {
     for (const d of world.honest) {
-      const wrong = keptFindings(d, [0.1, 0.3, 0.6, 0.9, 1].map((share) => world.wallMs - Math.floor((1 - share) * world.net.nowMs)))
+      const wrong = keptFindings(d, momentsOf(world))
       if (wrong.length > 0) world.violated(`what ${d.name} keeps is not sound: ${wrong.slice(0, 3).join('; ')}`)
       world.counts['kept'] = (world.counts['kept'] ?? 0) + (d.s.db.sql.prepare('SELECT count(*) AS n FROM history').get() as { n: number }).n
     }
@@ -403,8 +406,8 @@ function check(world: World, isOpen: boolean): void {
   world.checkSynced()
   const provable = [...world.liars.values()].reduce((n, l) => n + l.provable, 0)
   if (provable > 5 && !world.counts['liar caught']) world.violated(`a device lied ${provable} times and was not caught`)
-  // A liar need not say what it has.
-  if (world.liars.size > 0 || isOpen || world.hasChain) return
+  // A liar need not say what it has, and a device that has become another no longer does so under its former key.
+  if (world.liars.size > 0 || world.counts['became another'] || isOpen || world.hasChain) return
   for (const d of world.honest) {
     const { tail } = timelineOf(d.s.replica.engine)
     if (tail.length > world.devices.length * 3) world.violated(`${d.name} keeps ${tail.length} entries that are not final`)

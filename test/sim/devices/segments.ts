@@ -87,6 +87,7 @@ export class SimSegments {
   usage(): Map<number, number> { return new Map([...this.#segments].map(([n, s]) => [n, s.size])) }
   pathOf(segment: number): string { return String(segment) }
   isHere(): boolean { return true }
+  async borrow(segment: number): Promise<{ path: string; release(): void }> { return { path: this.pathOf(segment), release: () => {} } }
 
   holds(segment: number, offset: number, length: number): boolean {
     const s = this.#segments.get(segment)

@@ -1,16 +1,18 @@
 /** A simulated device with all layers of a drive, and what the scenarios need to know about it. */
-import type { RestoreOptions, RestoreReport } from '../../../lib/api.js'
 import type { Parts } from '../../../lib/assembly/assemble.js'
+import { UpkeepApi } from '../../../lib/assembly/upkeep-api.js'
+import { encodeZ32 } from '../../../lib/keys/zbase32.js'
+import type { DriveNetwork } from '../../../lib/swarm/host.js'
+import type { Peers } from '../../../lib/swarm/peers.js'
 import type { Inode } from '../../../lib/tree/inode.js'
-import { PathApi } from '../../../lib/vfs/path-api.js'
 import type { SimDevice } from './device.js'
 
 /** What a race makes short: a chunk stays so long when it need not any more, and a proof of having one counts so long; how soon what is seen is stated and final. What the workers take, at most. */
-export interface Graces { graceMs: number; freshMs: number; stating: { settleMs: number; afterMs: number }; jobMs: number }
+export interface Graces { graceMs?: number; freshMs?: number; stating?: { settleMs: number; afterMs: number }; jobMs: number }
 
 export interface SimDrive extends Parts {}
 
-export class SimDrive extends PathApi {
+export class SimDrive extends UpkeepApi {
   readonly #of: SimDevice
   #unlinkedMs = new Map<number, number>()
 
@@ -26,6 +28,19 @@ export class SimDrive extends PathApi {
     })
   }
 
+  readonly mountpoints = []
+  get deviceName(): string { return this.replica.deviceName }
+  get network(): DriveNetwork | null { return this.connection.network }
+
+  /** As the daemon does once its network runs. */
+  connect(peers: Peers): void {
+    this.connection.network = {
+      peers: () => peers.status(), linkAll: () => peers.mesh.reachAll(), status: async () => undefined,
+      indirect: () => peers.mesh.indirect.map((key) => ({ device: encodeZ32(Buffer.from(key, 'hex')), isDialable: peers.mesh.dialable.includes(key) })),
+      dial: () => {}, announce: (certificate) => peers.announce(certificate), hostMeeting: () => { throw new Error('the simulator has no invitations') }, close: async () => {},
+    }
+  }
+
   /** When it was seen first that a file that is open has no name any more. */
   unlinkedMs(ino: number): number { return this.#unlinkedMs.get(ino) ?? Infinity }
 
@@ -33,8 +48,6 @@ export class SimDrive extends PathApi {
     this.#unlinkedMs = new Map(inodes.map(({ ino }) => [ino, this.#unlinkedMs.get(ino) ?? this.#of.world.net.nowMs]))
     return inodes
   }
-
-  restore(path: string, options: RestoreOptions): Promise<RestoreReport> { return this.retention.restore(Buffer.from(path), options) }
 
   /** Whether it is known, and no file has it. */
   isDying(content: Buffer): boolean {

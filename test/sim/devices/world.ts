@@ -9,6 +9,8 @@ import sodium from 'sodium-native'
 import type { Timers } from '../../../lib/clock.js'
 import { DriveKeys } from '../../../lib/keys/derive.js'
 import { INO_HIGH, type Op } from '../../../lib/log/ops.js'
+import type { SettingName } from '../../../lib/tree/settings.js'
+import { Signal } from '../../../lib/util/signal.js'
 import type { Outcome } from '../../../lib/tree/tree.js'
 import type { Message } from '../../../lib/swarm/messages.js'
 import type { MeshShape } from '../../../lib/swarm/mesh/topology.js'
@@ -59,10 +61,8 @@ export class World {
   /** Who decides the order: each device by itself, or blocks, which devices then make until `isMining` ends. */
   order = 'causal'
   isMining = true
-  /** What was is kept for so long. */
-  retentionMs = 0
-  /** Whether the drive is created with `retention auto`, as the command line does. */
-  hasAutoHistory = false
+  /** The settings with which the drive is created. */
+  firstSettings: Partial<Record<SettingName, string>> = {}
   /** Whether three devices already behave like many: each keeps links to only two others, and gathers its announcements. */
   isSparse = false
   /** The devices that each node does not dial, by the node's name. */
@@ -77,6 +77,10 @@ export class World {
   /** Called when a device is up and holds the drive. */
   onBoot: (d: SimDevice) => void = () => {}
   onKeeperBoot: (k: SimKeeper) => void = () => {}
+  /** A program is about to do something on a device. */
+  readonly stepped = new Signal<[device: SimDevice]>()
+  readonly settingChanged = new Signal<[name: SettingName, value: string]>()
+  readonly closed = new Signal()
   /** Called after each event. */
   onEvent: () => void = () => {}
   events = 0
@@ -285,7 +289,7 @@ export class World {
     const takesName = op.type === 'unlink' || (op.type === 'rename' && !op.exchange)
     const gone = takesName ? this.#contentOf(d, op.type === 'unlink' ? op.ino : op.over) : []
     for (const h of [...before.filter((h) => !after.has(h)), ...gone]) this.#dismissed.push({ h, device: d, op: id })
-    if (op.type === 'content') for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
+    if (op.type === 'content' && !op.unnamed) for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
     return outcome
   }
 
@@ -406,6 +410,7 @@ export class World {
       k.live?.db.close()
       void k.live?.life.abort(new Error('the run is over'))
     }
+    this.closed.emit()
   }
 
   // --- what must be true at the end ---------------------------------------

@@ -47,12 +47,13 @@ export class Household {
     return this.all.filter((other) => other !== member)
   }
 
-  async create(folder: string, locks: Locks, program: string): Promise<void> {
+  /** With the seed `knobs`, each daemon draws its own knobs (lib/knobs.ts). */
+  async create(folder: string, locks: Locks, program: string, knobs: string | undefined): Promise<void> {
     await this.links.start()
-    // Without NODE_PORT the box does not start an HTTP server.
-    const options = { program, env: { NODE_HOST: '127.0.0.1', NODE_PORT: '' } }
     for (const name of ['desktop', 'laptop', 'box']) {
-      this.all.push(new Member(name, folder, this.links.placeOf(name), options))
+      // Without NODE_PORT the box does not start an HTTP server.
+      const env = { NODE_HOST: '127.0.0.1', NODE_PORT: '', DFS_KNOBS: knobs === undefined ? '' : `${knobs} ${name}` }
+      this.all.push(new Member(name, folder, this.links.placeOf(name), { program, env }))
     }
     const { desktop, laptop, box } = this
     await this.start(desktop)

@@ -34,6 +34,8 @@ export interface SeedOptions {
   program?: string
   /** Keeps the folder of a seed that fails. */
   keeps?: boolean
+  /** Otherwise each daemon draws its knobs from the seed. */
+  hasRealKnobs?: boolean
   onLine?: (line: string) => void
   signal?: AbortSignal
 }
@@ -88,7 +90,12 @@ async function play(options: SeedOptions, { folder, journal, household, checked,
   const ticks = new Ticks()
   const documents = new Documents(ticks, folder)
   const apps: App[] = [documents, new Logs(), new Repository(ticks), new Database('delete'), new Database('wal')]
-  await household.create(folder, options.locks, options.program ?? DFS)
+  await household.create(
+    folder,
+    options.locks,
+    options.program ?? DFS,
+    options.hasRealKnobs ? undefined : String(options.seed),
+  )
   await ask(household.desktop, (drive) => drive.mkdir(TICKS))
   for (const app of apps) await app.prepare(household.desktop, dice)
   await household.settle()

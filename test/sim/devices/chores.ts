@@ -1,0 +1,35 @@
+/** The commands that a person runs now and then on a device with all layers. */
+import type { DfsErrorCode } from '../../../lib/errors.js'
+import { driveStatus } from '../../../lib/status.js'
+import { listConflicts, resolveConflict } from '../../../lib/vfs/conflicts.js'
+import { attempt } from './calls.js'
+import type { SimDevice } from './device.js'
+import type { SimDrive } from './whole.js'
+
+/** Programs and other devices change the files meanwhile, history may be off, and content may be out of reach. */
+const USUAL: DfsErrorCode[] = ['ENOENT', 'EEXIST', 'EISDIR', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EINVAL', 'EOPNOTSUPP']
+
+type Chore = (drive: SimDrive, device: SimDevice, path: string) => Promise<unknown>
+
+const CHORES: Record<string, Chore> = {
+  gc: (drive) => drive.collect(true),
+  status: (drive) => driveStatus(drive),
+  restore: (drive, { clock, world }, path) =>
+    drive.restore(path, { atMs: clock.nowMs() - world.below(10_000), force: world.chance(0.5) }),
+  undelete: (drive, _device, path) => drive.undelete(path),
+  snapshot: async (drive, _device, path) =>
+    (await drive.snapshots()).length > 0 ? drive.removeSnapshot('one') : drive.createSnapshot('one', { path }),
+  resolve: async (drive, { world }) => {
+    const conflicts = listConflicts(drive)
+    if (conflicts.length === 0) return
+    await resolveConflict(drive, drive, world.pick(conflicts).aside.path, world.pick(['mine', 'theirs', 'both']))
+  },
+}
+
+/** Starts one of the commands, for `path` if it takes one. */
+export function doChore(device: SimDevice, path: string): void {
+  const { world } = device
+  const [name, chore] = world.pick(Object.entries(CHORES))
+  world.trace(`${device.name} runs ${name} ${path}`)
+  attempt(device, (drive) => chore(drive, device, path).then(() => world.count(`ran ${name}`)), USUAL)
+}
