@@ -234,3 +234,9 @@ test(`a device of ${RELEASE} checks its backup and adds a set`, LONG, async (t) 
   t.alike([after.sets.map(({ id }) => id), after.problems], [[...sets, set].map(({ id }) => id), []])
   t.is(await restoredTree(t, KEY, { address }), await describe(drive))
 })
+
+test(`a device joins a drive whose history ${RELEASE} has turned off`, LONG, async (t) => {
+  const first = await start(t, join(await unpack(t, 'stores.tar.xz'), 'retention-0'))
+  const second = await joined(t, first)
+  t.is(await textOf(second.drive, '/log'), 'one\ntwo\nthree\n')
+})
