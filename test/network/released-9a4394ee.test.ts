@@ -18,6 +18,7 @@ import test, { type Assert } from 'brittle'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
 import { Drive } from '../../lib/drive.js'
 import type { StoragePeer } from '../../lib/storage-peer/storage-peer.js'
 import { describe, restored, restoredTree } from '../helpers/backups.js'
@@ -118,15 +119,19 @@ test(`stores of ${RELEASE} merge their last changes, and keep history, trash and
     'monday\ntuesday, desktop\n',
   ])
   const { drive: laptop } = await start(t, join(dir, 'laptop'), first)
+  const merged = {
+    '/docs/from-desktop': 'desktop\n',
+    '/docs/from-laptop': 'laptop\n',
+    '/docs/plan.txt': 'plan of the desktop\n',
+    '/docs/plan (conflict, laptop, 2026-12-30).txt': 'plan of the laptop\n',
+    '/docs/diary': 'monday\ntuesday, laptop\ntuesday, desktop\n',
+  }
   for (const drive of [desktop, laptop]) {
-    await until('the last changes of both have arrived', async () => {
-      return (await textsOf(drive, '/docs/from-desktop', '/docs/from-laptop')).join('') === 'desktop\nlaptop\n'
+    // Until the new content of a file has arrived, a device may show its former version.
+    await until('the last changes of both are merged', async () => {
+      const texts = await textsOf(drive, ...Object.keys(merged))
+      return isDeepStrictEqual(texts, Object.values(merged))
     })
-    t.alike(await textsOf(drive, '/docs/plan.txt', '/docs/plan (conflict, laptop, 2026-12-30).txt', '/docs/diary'), [
-      'plan of the desktop\n',
-      'plan of the laptop\n',
-      'monday\ntuesday, laptop\ntuesday, desktop\n',
-    ])
     await checkAttributes(t, drive, '/docs')
     await checkSnapshots(t, drive)
     await checkTrash(t, drive)

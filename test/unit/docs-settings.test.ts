@@ -13,6 +13,8 @@ const UNDOCUMENTED = new Set([
   // Tests shorten these delays.
   'DFS_ASIDE_AFTER_MS',
   'DFS_EVICT_AFTER_MS',
+  // Tests make batches and caches small.
+  'DFS_KNOBS',
   // dfs only warns that it ignores this one.
   'DFS_PASSPHRASE',
   // A setting of Node, which backends.md describes.
