@@ -136,7 +136,8 @@ function unmet(world: World): string {
   }
   const live = first.s.db.sql.prepare('SELECT DISTINCT c.id, hex(c.h) AS h FROM chunk c JOIN extent e ON e.chunk = c.num JOIN inode i ON i.ino = e.ino WHERE i.nlink > 0').all() as { id: Buffer; h: string }[]
   for (const { id, h } of live) {
-    if (world.isExcused(h.toLowerCase())) continue
+    // If all devices are drained, a chunk has nowhere to go.
+    if (world.isExcused(h.toLowerCase()) || plan?.holdersOf(id).length === 0) continue
     for (const d of world.honest) {
       const isHolder = plan ? plan.holdersOf(id).includes(d.publicKey.toString('hex')) : true
       const num = d.s.chunks.findById(id)
