@@ -173,3 +173,25 @@ test('a request that is never answered is made again, though its peer answers ot
   t.ok(seen.length >= 4 && seen.length <= 12, `${seen.length}`)
   t.is(x.bytes.asked, 1000)
 })
+
+test('a slow peer may answer each of several requests for a chunk', (t) => {
+  const x = new ChunkExchange(host)
+  x.peerUp(0, 'p', true)
+  const chunks = ids(100)
+  for (const round of [1, 2, 3]) {
+    for (const chunk of chunks) x.want(round, { id: chunk, sealedBytes: 100 }, 'reader', Infinity)
+    if (round < 3) for (const chunk of chunks) x.unwant(round, chunk)
+  }
+  const answers = [...chunks, ...chunks, ...chunks].flatMap((chunk) => x.message(4, 'p', { type: 'chunk', id: chunk, sealed: Buffer.alloc(100) }))
+  t.alike(kinds(answers), Array(100).fill('verify'))
+})
+
+test('a peer that was disconnected for sending unrequested chunks is asked again when it returns', (t) => {
+  const x = new ChunkExchange(host)
+  x.peerUp(0, 'p', true)
+  const effects = ids(100).flatMap((chunk) => x.message(1, 'p', { type: 'chunk', id: chunk, sealed: Buffer.alloc(100) }))
+  t.ok(effects.some((e) => e.type === 'lying' && e.isAvoided))
+  x.peerDown(2, 'p')
+  x.peerUp(3, 'p', true)
+  t.alike(kinds(x.want(4, { id }, 'reader', Infinity)), ['send'])
+})

@@ -95,7 +95,7 @@ export type ExchangeEffect =
   | { type: 'arrived'; peer: Peer; id: Buffer; sealed: Buffer; urgency: Urgency }
   /** 'deadline': nobody gave it in time. 'nobody': in the background, nobody who is connected has it. 'full': too many wants. */
   | { type: 'failed'; id: Buffer; urgency: Urgency; why: 'deadline' | 'nobody' | 'full' }
-  /** It sent wrong bytes, or what nobody asked for. `isAvoided`: nothing is asked of it any more: close the link. */
+  /** It sent wrong bytes, or what nobody asked for. `isAvoided`: close the link. */
   | { type: 'lying'; peer: Peer; id: Buffer; why: string; isAvoided: boolean }
 
 export class ChunkExchange {
@@ -318,9 +318,9 @@ export class ChunkExchange {
   #onChunk(peer: Peer, holder: Holder, m: Chunk): void {
     const want = this.#wants.get(m.id)
     const ask = want?.asks.get(peer)
-    const wasCancelled = holder.wasCancelled(keyOf(m.id))
-    if (!ask && !wasCancelled) {
-      if (!holder.sentUnasked(this.#nowMs)) this.#lies(peer, m.id, 'it sent chunks that were not requested', true)
+    if (!ask && !holder.wasCancelled(keyOf(m.id))) {
+      // This ends the connection, but is not held against the next one: the peer may only have been very late.
+      if (!holder.sentUnasked(this.#nowMs)) this.#out.push({ type: 'lying', peer, id: m.id, why: 'it sent chunks that were not requested', isAvoided: true })
       return
     }
     holder.arrived(m.sealed.length, this.#nowMs)
@@ -342,9 +342,8 @@ export class ChunkExchange {
   }
 
   #onRefused(peer: Peer, holder: Holder, id: Buffer): void {
-    holder.wasCancelled(keyOf(id))
     const want = this.#wants.get(id)
-    if (!want?.asks.has(peer)) return
+    if (!want?.asks.has(peer)) return void holder.wasCancelled(keyOf(id))
     holder.waitingSinceMs = this.#nowMs
     this.#host.traffic?.asked(peer, want.rank, -want.asks.get(peer)!.likelyBytes)
     want.holders.delete(peer)
@@ -352,8 +351,8 @@ export class ChunkExchange {
     this.#unask(want, peer)
   }
 
-  #lies(peer: Peer, id: Buffer, why: string, isFlood = false): void {
-    const wrong = isFlood ? MAX_WRONG : (this.#wrong.get(peer) ?? 0) + 1
+  #lies(peer: Peer, id: Buffer, why: string): void {
+    const wrong = (this.#wrong.get(peer) ?? 0) + 1
     this.#wrong.set(peer, wrong)
     const isAvoided = wrong >= MAX_WRONG
     this.#out.push({ type: 'lying', peer, id, why, isAvoided })

@@ -37,7 +37,8 @@ export class Holder {
   #sampleBytes = 0
   #unasked = 0
   #unaskedSinceMs = 0
-  readonly #cancelled = new RecentMap<string, true>(MAX_CANCELLED)
+  /** How many requests for each chunk were cancelled. A slow peer may answer all of them. */
+  readonly #cancelled = new RecentMap<string, number>(MAX_CANCELLED)
 
   asked(bytes: number, rank: Rank, nowMs: number): void {
     if (this.asks++ === 0) {
@@ -89,12 +90,15 @@ export class Holder {
   }
 
   cancelled(key: string): void {
-    this.#cancelled.set(key, true)
+    this.#cancelled.set(key, (this.#cancelled.get(key) ?? 0) + 1)
   }
 
-  /** It was asked for, once. */
+  /** Counts an answer against a cancelled request. False if there is none. */
   wasCancelled(key: string): boolean {
-    return this.#cancelled.delete(key)
+    const count = this.#cancelled.get(key) ?? 0
+    this.#cancelled.delete(key)
+    if (count > 1) this.#cancelled.set(key, count - 1)
+    return count > 0
   }
 
   /** False: too many by now. */
