@@ -107,7 +107,7 @@ export class MergeNames {
 
   /** Moves the file under `name` to a conflict name, to make room for `winner`. */
   displace(dir: Inode, name: Buffer, other: Inode, winner: number, id: number): void {
-    const aside = this.conflictName(dir, name, authorOf(other), { sec: other.mtime, nsec: 0 })
+    const aside = this.conflictName(dir, name, authorOf(other), { sec: other.stored.mtime, nsec: 0 })
     this.#rows.removeDentry(dir.ino, this.key(dir, name))
     this.put(dir, aside, other.ino, -id, null)
     this.#rows.touchNames(dir, 0)

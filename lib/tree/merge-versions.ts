@@ -46,7 +46,7 @@ export class MergeVersions {
     const copy = held?.of === inode.ino ? this.#rows.get(copyOf(op.base)) : undefined
     const goesOn = copy !== undefined && copy.nlink > 0 && copy.version === op.base ? copy : undefined
     const before = goesOn
-      ? { size: goesOn.size, extents: this.#rows.allExtents(goesOn.ino) }
+      ? { size: goesOn.stored.size, extents: this.#rows.allExtents(goesOn.ino) }
       : this.versionOf(inode, op.base)
     return { before, goesOn, runs: new Map() }
   }

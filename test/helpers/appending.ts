@@ -74,6 +74,7 @@ function playAppends(seed: number, c: AppendCourse): void {
   const p = new Programs(seed, true, seed % 2 === 0)
   const devices = Array.from({ length: c.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(5000)))
   for (const d of devices) d.engine.appliesInPlace = d.inc % 2 === 1
+  for (const d of devices) d.isWriting = d.inc === 1 + (seed % 4)
   try {
     const log = devices[0].make('log')
     exchangeAll(devices)

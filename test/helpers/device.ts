@@ -27,6 +27,8 @@ export class TestDevice {
   clockMs: number
   /** False: it writes ops as a device does before the feature `saves` has begun. */
   statesBasis = true
+  /** True: all files have unflushed writes whenever it merges, which must not affect the result. */
+  isWriting = false
   readonly #meta = new Map<string, unknown>()
   #batch: Op[] = []
   #first = 1
@@ -101,8 +103,28 @@ export class TestDevice {
         progress = true
       }
     }
+    const restore = this.isWriting && batch.length > 0 ? this.#pretendWrites() : undefined
     if (batch.length > 0) this.engine.receive(batch)
+    restore?.()
     return batch.length
+  }
+
+  /** Gives each file the size and times of writes that are not flushed. Returns a function that takes these back. */
+  #pretendWrites(): () => void {
+    const inos = this.t.db.sql.prepare('SELECT ino FROM inode WHERE mode & ? = ?').pluck().all(S_IFMT, S_IFREG) as number[]
+    const files = inos.flatMap((ino) => this.t.rows.get(ino) ?? [])
+    for (const file of files) {
+      file.pins++
+      file.begin()
+      file.size += 7
+      file.ctime = file.mtime += 1e6
+    }
+    return () => {
+      for (const file of files) {
+        Object.assign(file, file.pending).end()
+        file.pins--
+      }
+    }
   }
 
   /** As if a device `inc` of which nothing else is known had written these. */

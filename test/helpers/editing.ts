@@ -155,6 +155,7 @@ function playEdits(seed: number, course: EditCourse): void {
   const witnesses = new Witnesses(course.witnessed ? devices : [])
   for (const d of devices) {
     d.engine.appliesInPlace = d.inc % 2 === 1
+    d.isWriting = d.inc === 1 + (seed % 4)
     d.statesBasis = course.beginsAt === undefined
   }
   try {

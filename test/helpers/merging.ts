@@ -82,6 +82,7 @@ function playCourse(seed: number, c: Course): void {
   const devices = Array.from({ length: c.devices }, (_, i) => new TestDevice(i + 1, 1000 + p.below(5000)))
   // Some apply in place what they can: the same comes of it.
   for (const d of devices) d.engine.appliesInPlace = d.inc % 2 === 1
+  for (const d of devices) d.isWriting = d.inc === 1 + (seed % 4)
   const witnesses = new Witnesses(c.witnessed ? devices : [])
   try {
     for (let i = 0; i < c.steps; i++) {
