@@ -2,7 +2,7 @@
 import type { Time } from '../clock.js'
 import { authorOf, HAS_XATTRS, INO_HIGH, WAS_APPENDED_TO, S_IFMT, type Inode } from './inode.js'
 import { COPY_INO, copyOf } from './merge-steps.js'
-import type { Extent, Rows } from './rows.js'
+import type { Rows } from './rows.js'
 import { stamp, type Outcome, type Tree, type TreeSealer } from './tree.js'
 import type { MergeNames } from './merge-names.js'
 
@@ -74,13 +74,16 @@ export class MergeCopies {
     if (known) this.#rows.setConflict(copy.ino, known)
   }
 
-  /** Discards the copies that equal this file, and the file itself if it is a copy that equals its original. */
-  drop(inode: Inode, id: number, time: Time): void {
+  /**
+   * Discards the copies that equal this file, and the file itself if it is a copy that equals its original. This runs
+   * after each write, and `writtenAt` lets it find a difference without reading all extents.
+   */
+  drop(inode: Inode, id: number, time: Time, writtenAt = 0): void {
     for (const ino of [...(this.#rows.conflictsOf(inode.ino) ?? [])]) {
       const copy = this.#rows.get(ino)
-      if (copy && copy.nlink > 0 && this.#isSame(copy, inode)) this.discard(copy, id, time)
+      if (copy && copy.nlink > 0 && this.#isSame(inode, copy, writtenAt)) this.discard(copy, id, time)
     }
-    if (this.equalsOriginal(inode)) this.discard(inode, id, time)
+    if (this.equalsOriginal(inode, writtenAt)) this.discard(inode, id, time)
   }
 
   removeCopy(copy: Inode, id: number, time: Time): Outcome {
@@ -93,10 +96,10 @@ export class MergeCopies {
   }
 
   /** Whether the inode is a conflict copy with the same content as its original. */
-  equalsOriginal(inode: Inode): boolean {
+  equalsOriginal(inode: Inode, writtenAt = 0): boolean {
     const of = this.#rows.conflicts.get(inode.ino)?.of
     const original = of === undefined ? undefined : this.#rows.get(of)
-    return original !== undefined && original.nlink > 0 && this.#isSame(inode, original)
+    return original !== undefined && original.nlink > 0 && this.#isSame(inode, original, writtenAt)
   }
 
   /** The conflict copies that hold versions of this file, as opposed to other files that it displaced. */
@@ -105,21 +108,9 @@ export class MergeCopies {
     return all ? [...all].filter((ino) => ino % INO_HIGH >= COPY_INO && this.#rows.get(ino)!.nlink > 0) : []
   }
 
-  #isSame(a: Inode, b: Inode): boolean {
+  #isSame(a: Inode, b: Inode, from: number): boolean {
     if (a === b || (a.mode & S_IFMT) !== (b.mode & S_IFMT)) return false
     if (a.isLink) return this.#tree.readlink(a).equals(this.#tree.readlink(b))
-    return (
-      a.isFile &&
-      (a.pending ?? a).size === (b.pending ?? b).size &&
-      a.bytes === b.bytes &&
-      isEqual(this.#rows.allExtents(a.ino), this.#rows.allExtents(b.ino))
-    )
+    return a.isFile && a.stored.size === b.stored.size && this.#rows.hasSameExtents(a, b, from)
   }
-}
-
-function isEqual(a: Extent[], b: Extent[]): boolean {
-  return (
-    a.length === b.length &&
-    a.every((e, i) => e.off === b[i].off && e.len === b[i].len && e.chunk === b[i].chunk && e.coff === b[i].coff)
-  )
 }

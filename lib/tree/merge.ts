@@ -279,7 +279,7 @@ export class Merge {
     const outcome = this.#tree.content(op, id, chunkNumber)
     // What was appended meanwhile follows what is written.
     this.versions.appendAgain(inode, unseen, id)
-    return this.#written(inode, outcome, id, op.ctime)
+    return this.#written(inode, outcome, id, op)
   }
 
   #append(inode: Inode, write: Write): Outcome {
@@ -293,7 +293,7 @@ export class Merge {
     }
     const isLoose = !view.sees(this.#rows.appended.root(to.ino) ?? to.version)
     const outcome = this.#tree.content(to.ino === op.ino ? op : { ...op, ino: to.ino }, id, chunkNumber, isLoose)
-    return this.#written(to, outcome, id, op.ctime)
+    return this.#written(to, outcome, id, op)
   }
 
   /** As MergeWrites.prepare, for a write without a basis. */
@@ -303,8 +303,8 @@ export class Merge {
     return isConflict ? this.versions.fork(inode, op, id, view, isSuperseded) : this.versions.takeUnseen(inode, view)
   }
 
-  #written(inode: Inode, outcome: Outcome, id: number, time: Time): Outcome {
-    if (outcome === '' && inode.nlink > 0) this.copies.drop(inode, id, time)
+  #written(inode: Inode, outcome: Outcome, id: number, op: ContentOp): Outcome {
+    if (outcome === '' && inode.nlink > 0) this.copies.drop(inode, id, op.ctime, op.pieces[0]?.off)
     return outcome
   }
 

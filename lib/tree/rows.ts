@@ -69,6 +69,7 @@ export class Rows {
 
   readonly #db: Database
   readonly #overlap: Statement
+  readonly #unmatched: Statement
   readonly #putExtent: Statement
   readonly #delExtent: Statement
   readonly #getXattr: Statement
@@ -97,6 +98,8 @@ export class Rows {
     const p = (text: string) => db.sql.prepare(text) as unknown as Statement
     const q = (text: string) => db.sql.prepare(text).raw(true) as unknown as Statement
     this.#overlap = q(`SELECT e.off,e.len,e.chunk,e.coff FROM extent e WHERE ${OVERLAPPING} ORDER BY e.off`)
+    this.#unmatched = q(`SELECT 1 FROM extent a WHERE ino=? AND off>=? AND NOT EXISTS
+      (SELECT 1 FROM extent b WHERE b.ino=? AND b.off=a.off AND b.len=a.len AND b.chunk=a.chunk AND b.coff=a.coff) LIMIT 1`)
     this.#reads = new ReadExtents(db, (ino) => this.#reaped.has(ino))
     this.#putExtent = p('INSERT OR REPLACE INTO extent VALUES (?,?,?,?,?)')
     this.#delExtent = p('DELETE FROM extent WHERE ino=? AND off=?')
@@ -404,6 +407,12 @@ export class Rows {
 
   /** All extents of a file. */
   allExtents(ino: number): Extent[] { return this.extentsBetween(ino, 0, Number.MAX_SAFE_INTEGER) }
+
+  /** Whether two files have the same extents. The search for a difference begins at the offset `from`. */
+  hasSameExtents(a: Inode, b: Inode, from: number): boolean {
+    const isIn = (one: Inode, other: Inode, off = 0) => this.#unmatched.get(one.ino, off, other.ino) === undefined
+    return a.bytes === b.bytes && isIn(a, b, from) && isIn(a, b) && isIn(b, a)
+  }
 
   /** The extents that overlap [from, to), and possibly the one before them. */
   extentsBetween(ino: number, from: number, to: number): Extent[] {

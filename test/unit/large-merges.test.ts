@@ -70,6 +70,27 @@ test('after a restart, a conflict with thousands of writes reads each of their e
   t.ok(reads > 0 && reads <= 5, `the undo records of five entries were read ${reads} times`)
 })
 
+test('writes to a file with a conflict copy do not read all of its extents each', (t) => {
+  const [one, other] = [new TestDevice(1, 1000), new TestDevice(2, 9000)]
+  t.teardown(() => [one, other].forEach((device) => device.close()))
+  one.write(one.make('image'), 1, 0, 4000)
+  exchangeAll([one, other])
+  for (const device of [one, other]) {
+    for (let i = 0; i < 300; i++) device.write(device.child('image'), device.inc * 1000 + i, i * 10, 5)
+  }
+  const { rows } = one.t
+  const extentsBetween = rows.extentsBetween.bind(rows)
+  let read = 0
+  rows.extentsBetween = (...args) => {
+    const extents = extentsBetween(...args)
+    read += extents.length
+    return extents
+  }
+  exchangeAll([one, other])
+  compareAll([one, other])
+  t.ok(read < 3000, `${read} extents were read`)
+})
+
 test('late entries do not reapply the later ones for each of their slices', { timeout: 120_000 }, async (t) => {
   setKnobs(t, { 'inbox.MIN_SLICE_OPS': 10, 'inbox.MAX_SLICE_OPS': 10 })
   const count = 400
