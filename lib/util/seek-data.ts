@@ -17,7 +17,7 @@ interface Seeking {
 export function seekData(fd: number, offset: number): { start: number; end: number } | undefined {
   const start = seek(fd, offset, SEEK_DATA)
   if (start === -constants.errno.ENXIO) return undefined
-  const end = start < offset ? -1 : seek(fd, start, SEEK_HOLE)
+  const end = start < offset ? start : seek(fd, start, SEEK_HOLE)
   return end > start ? { start, end } : { start: offset, end: Infinity }
 }
 

@@ -8,6 +8,7 @@ import { tooOld } from '../../lib/client/other-version.js'
 import { Drive } from '../../lib/drive.js'
 import { HostFiles } from '../../lib/transfer/host.js'
 import { copyContent } from '../../lib/transfer/sparse.js'
+import { seekData } from '../../lib/util/seek-data.js'
 import { Group, names } from '../helpers/group.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -96,4 +97,9 @@ test('a conflict copy is compared with its sparse file, and removed if they are 
   const [ada] = group.drives
   await until('the equal copy is gone', async () => !(await names(ada)).some((name) => name.startsWith('equal (')))
   t.is((await names(ada)).length, 3, 'the different one stays')
+})
+
+test('where the system cannot find holes, everything counts as data', (t) => {
+  const closedFd = 2 ** 20
+  for (const offset of [0, 5 * MIB]) t.alike(seekData(closedFd, offset), { start: offset, end: Infinity })
 })
