@@ -77,7 +77,7 @@ export class TreeFactors implements Follower {
     sql.exec('CREATE TABLE IF NOT EXISTS factor_dir(ino INTEGER PRIMARY KEY)')
     // A snapshot does not say which they are.
     if (parts.db.getMeta('factor_dirs') === undefined) {
-      for (const ino of sql.prepare('SELECT DISTINCT ino FROM xattr').pluck().iterate() as Iterable<number>) if (parts.wantedBy(ino) !== undefined) this.#note(ino)
+      for (const ino of sql.prepare('SELECT DISTINCT ino FROM xattr').pluck().all() as number[]) if (parts.wantedBy(ino) !== undefined) this.#note(ino)
       // With the next commit; else it is looked at again.
       parts.db.setMeta('factor_dirs', 1)
     }

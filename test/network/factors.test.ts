@@ -161,6 +161,15 @@ test('what a directory wants is known after a restart before which nobody had lo
   t.is(a.drive.ownShare.plan?.factors.length ?? 1, 1)
 })
 
+test('a device that joins later knows the factors of folders', LONG, async (t) => {
+  const a = await first(t)
+  await a.drive.mkdir('/precious')
+  await a.drive.setConfig('replication', '1')
+  await a.drive.setConfig('replication', '2', '/precious')
+  const b = await joined(t, a)
+  t.alike(b.drive.placement.dirs.factors, [2])
+})
+
 test('what cannot be wanted is refused, and says why', LONG, async (t) => {
   const { drive } = await first(t)
   await drive.mkdir('/dir')
