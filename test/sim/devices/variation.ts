@@ -142,9 +142,14 @@ function simulateChance(random: () => number): () => void {
   return () => use(real)
 }
 
-/** Background work reports an unexpected error as a warning. Returns a function that restores the usual handling. */
+/**
+ * Background work reports an unexpected error as a warning. Returns a function that restores the usual handling.
+ * Warnings before the first event come from the previous world, whose indexes were closed under its running work.
+ */
 function failAtWarnings(world: World): () => void {
   const emitWarning = process.emitWarning.bind(process)
-  process.emitWarning = (warning) => world.fail(`warning: ${String(warning)}`)
+  process.emitWarning = (warning) => {
+    if (world.net.nowMs > 0) world.fail(`warning: ${String(warning)}`)
+  }
   return () => (process.emitWarning = emitWarning)
 }

@@ -93,6 +93,8 @@ export class World {
   #written: Written[] = []
   #dismissed: Dismissed[] = []
   /** Content that only a device had that was put back to a backup, or is gone. */
+  /** Writes to files that had no name on their device. Another device may have renamed such a file meanwhile. */
+  readonly #unnamed: Pick<Written, 'h' | 'device'>[] = []
   readonly #excused = new Set<string>()
   readonly #removed = new Set<SimDevice>()
   /** When devices dropped chunks that nothing there needed, by the chunks' ids. */
@@ -290,6 +292,7 @@ export class World {
     const gone = takesName ? this.#contentOf(d, op.type === 'unlink' ? op.ino : op.over) : []
     for (const h of [...before.filter((h) => !after.has(h)), ...gone]) this.#dismissed.push({ h, device: d, op: id })
     if (op.type === 'content' && !op.unnamed) for (const c of op.chunks) this.#written.push({ h: c.h.toString('hex'), device: d, op: id, isSynced: false })
+    if (op.type === 'content' && op.unnamed) for (const c of op.chunks) this.#unnamed.push({ h: c.h.toString('hex'), device: d })
     return outcome
   }
 
@@ -416,7 +419,7 @@ export class World {
   // --- what must be true at the end ---------------------------------------
 
   /** Whether nobody need have the chunk: a liar has made it, or it was lost with a device, or with what a backup lacks. */
-  isExcused(h: string): boolean { return this.#excused.has(h) || this.#written.some((w) => w.h === h && (this.liars.has(w.device) || this.#removed.has(w.device))) }
+  isExcused(h: string): boolean { return this.#excused.has(h) || [...this.#written, ...this.#unnamed].some((w) => w.h === h && (this.liars.has(w.device) || this.#removed.has(w.device))) }
 
   /** Every write that was acknowledged is there, unless somebody who saw it took it away. */
   checkSynced(): void {
