@@ -151,7 +151,7 @@ export function assembleStorage(
     timers,
     graceMs: graceMs ?? GRACE_MS,
     holders: () => cache.holders,
-    sinceMs: () => (db.getMeta('plan_since') as number | undefined) ?? 0,
+    sinceMs: () => db.getMeta('plan_since') ?? 0,
     compact: () => compact('shrink', { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }),
   })
   life.inTurn('upkeep', [

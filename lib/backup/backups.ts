@@ -62,14 +62,14 @@ export class Backups {
   constructor(host: BackupsHost) {
     this.#host = host
     this.#ticker = new Alarm(host.timers)
-    const plans = JSON.parse((host.db.getMeta('backups') as string | undefined) ?? '[]') as BackupPlan[]
+    const plans = JSON.parse(host.db.getMeta('backups') ?? '[]') as BackupPlan[]
     this.#plans = new Map(plans.map((plan) => [plan.name, plan]))
     host.trafficRules.changed.on(() => this.#stopIfPaused())
   }
 
   /** If this store is a read-only copy of a set, the time of that set. */
   get copyOfMs(): number | undefined {
-    return this.#host.db.getMeta('backup_copy_ms') as number | undefined
+    return this.#host.db.getMeta('backup_copy_ms')
   }
 
   get #scratchDir(): string {

@@ -65,7 +65,7 @@ export function hasExpiredChanges(db: Database): boolean {
 
 /** Earlier rows are left over from before history was last turned off. */
 function firstValidRow(db: Database): number {
-  return (db.getMeta('history_first') as number | undefined) ?? 1
+  return db.getMeta('history_first') ?? 1
 }
 
 function oldestRow(db: Database): number {

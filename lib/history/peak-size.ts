@@ -13,7 +13,7 @@ export class PeakSize {
   constructor(db: Database, periodMs: number) {
     this.#db = db
     this.#days = periodMs / DAY_MS
-    this.#peaks = JSON.parse((db.getMeta('history_peaks') as string | undefined) ?? '[]') as [number, number][]
+    this.#peaks = JSON.parse(db.getMeta('history_peaks') ?? '[]') as [number, number][]
   }
 
   get bytes(): number {

@@ -59,7 +59,7 @@ export class FormerIndex {
     this.db = old
     this.#replica = replica
     this.recovered = recoveredIn(old)
-    const former = (old.getMeta('formerly') as Buffer | undefined) ?? Buffer.alloc(0)
+    const former = old.getMeta('formerly') ?? Buffer.alloc(0)
     this.#own = [device]
     for (let at = 0; at < former.length; at += 32) this.#own.push(former.subarray(at, at + 32))
     this.chunks = new ChunkTable(old)

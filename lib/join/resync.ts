@@ -34,6 +34,7 @@ import { rescue, rebased } from './rebase.js'
 import { ChunkTable } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
 import type { MetaKey } from '../store/index/meta.js'
+import { scopeOf, type TableOf } from '../store/index/scopes.js'
 import { carryObjects } from '../store/object-table.js'
 import { treeSealer } from '../tree/sealer.js'
 import { loadRecords, saveRecords } from '../membership/record-table.js'
@@ -45,8 +46,6 @@ const AGAIN_MS = 5000
 /** On the word of others alone a device does not begin anew again sooner, twice as long each time, at most this long: they may lie. */
 const WAIT_MS = 60_000
 const MAX_WAIT_MS = 3_600_000
-/** Settings that are of one index, or come with a snapshot. */
-const NOT_CARRIED = new Set(['index_version', 'index_at', 'incarnation', 'redo_session', 'redo_writes', 'joining', 'from_keeper', 'shared_seq', 'predates_sharing', 'finished', 'anew', 'another', 'formerly', 'recovered', 'base_key', 'shared', 'name', 'order', 'creator_uid', 'creator_gid', 'locks', 'history_on', 'history_first', 'history_from', 'history_cut', 'history_cut_for_space'])
 
 export interface AnewParts {
   /** Empty. */
@@ -78,16 +77,25 @@ function endsLog(taken: Database, incarnation: Buffer): boolean {
   return (taken.sql.prepare('SELECT op FROM aside').all() as { op: Buffer }[]).some((r) => decodeAside(new Reader(r.op)).logs.some((l) => l.id.equals(incarnation)))
 }
 
+/** For each table that belongs to the device, the function that copies it. */
+const CARRIERS: Record<TableOf<'device'>, (old: Database, taken: Database, keys: DriveKeys) => void> = {
+  chunk_inline: carryChunks,
+  chunk_bad: carryChunks,
+  pin: carryPins,
+  pinned_name: carryPins,
+  backend: carryObjects,
+  object: carryObjects,
+  membership: (old, taken, keys) => saveRecords(taken, loadRecords(old, keys.driveId)),
+  fork: (old, taken) => new Forks(taken).addAll(new Forks(old).all()),
+}
+
 /** Makes `taken` the index of this device: with the chunks that are here, its settings, and an incarnation of its own, whose id it gives. Durable when it resolves. */
 export async function adopt(old: Database, taken: Database, keys: DriveKeys, device: Pick<Device, 'publicKey'>, nowMs: number): Promise<Buffer> {
   taken.sql.exec('BEGIN')
-  carryChunks(old, taken)
-  carryObjects(old, taken)
-  saveRecords(taken, loadRecords(old, keys.driveId))
+  for (const carry of new Set(Object.values(CARRIERS))) carry(old, taken, keys)
   for (const [key, value] of old.sql.prepare('SELECT key, value FROM meta').raw(true).all() as [string, string | number | Buffer][]) {
-    if (!NOT_CARRIED.has(key) && !key.startsWith('building:')) taken.setMeta(key as MetaKey, value)
+    if (scopeOf(key) === 'device') taken.setMeta(key as MetaKey, value)
   }
-  new Forks(taken).addAll(new Forks(old).all())
   // Whoever was copied may be gone: Metadata sees to it.
   const former = old.getMeta('formerly') as Buffer | undefined
   if (former) {
@@ -109,7 +117,8 @@ export async function adopt(old: Database, taken: Database, keys: DriveKeys, dev
 
 /**
  * Chunks that are here stay where they are, and known until gc drops them: what this device had alone may name them, or what another
- * had that was away with it. Pins stay on what they were on. */
+ * had that was away with it.
+ */
 function carryChunks(old: Database, taken: Database): void {
   const chunks = new ChunkTable(taken)
   chunks.indexIds()
@@ -135,7 +144,6 @@ function carryChunks(old: Database, taken: Database): void {
     if (bad.has(num)) chunks.bad.add(at)
   }
   chunks.flush()
-  carryPins(old, taken)
 }
 
 /** Whether it was long enough ago. */

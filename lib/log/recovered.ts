@@ -22,6 +22,6 @@ export function noteRecovered(db: Database, range: Recovered): void {
 }
 
 export function recoveredIn(db: Database): Recovered[] {
-  const known = db.getMeta(KEY) as string | undefined
+  const known = db.getMeta(KEY)
   return known ? (JSON.parse(known) as Recovered[]) : []
 }

@@ -154,9 +154,9 @@ export class RedoTail {
    */
   lost(path: string, nextOp: number): Lost | undefined {
     this.#path = path
-    const session = this.#db.getMeta('redo_session') as Buffer | undefined
+    const session = this.#db.getMeta('redo_session')
     if (!session) return undefined
-    const writes = new LostWrites(this.#db.getMeta('redo_writes') as string | undefined)
+    const writes = new LostWrites(this.#db.getMeta('redo_writes'))
     const ops: Op[] = []
     let { last } = writes
     for (const record of readRedo(path, session, this.#owner())) {

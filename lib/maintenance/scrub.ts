@@ -104,7 +104,8 @@ export class Scrubber {
     this.#rate = isCount(rate) ? rate : SCRUB_RATE
     const kept = keptIn(db.getMeta('scrub'))
     this.#sinceMs = kept.sinceMs
-    this.#pass = kept.pass
+    // A resync renumbers the chunks, so a pass that began before it starts over.
+    this.#pass = kept.pass && kept.pass.beganMs >= (db.getMeta('anew_at') ?? 0) ? kept.pass : undefined
     this.#last = kept.last
     this.#due = new Set(chunks.bad)
     chunks.bad.found.on((num) => {

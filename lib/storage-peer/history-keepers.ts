@@ -31,7 +31,7 @@ export class HistoryKeepers {
 
   constructor(host: HistoryKeepersHost) {
     this.#host = host
-    this.#state = JSON.parse((host.db.getMeta('history_keepers') as string | undefined) ?? '{"devices":{}}') as State
+    this.#state = JSON.parse(host.db.getMeta('history_keepers') ?? '{"devices":{}}') as State
   }
 
   /** A full device whose dfs can keep an automatic history is connected. */

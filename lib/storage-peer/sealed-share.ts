@@ -64,7 +64,7 @@ export class SealedShare {
       usedBytes: () => [...store.usage().values()].reduce((sum, bytes) => sum + bytes, 0),
       settle: () => journal.settle(),
     })
-    const plan = db.getMeta('plan') as Buffer | undefined
+    const plan = db.getMeta('plan')
     if (plan && plan.length > 0) ownShare.set(Plan.decode(plan, device.publicKey, this.factors))
   }
 

@@ -138,12 +138,12 @@ export class ObjectTable {
   }
 
   get target(): number {
-    return (this.#db.getMeta(TARGET) as number | undefined) ?? 0
+    return this.#db.getMeta(TARGET) ?? 0
   }
 
   /** Size limit of the local copies. */
   get cacheBytes(): number | undefined {
-    return this.#db.getMeta(CACHE) as number | undefined
+    return this.#db.getMeta(CACHE)
   }
 
   deleteBackend(id: number): void {

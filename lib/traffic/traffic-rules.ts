@@ -61,7 +61,7 @@ export class TrafficRules implements TrafficApi {
   constructor(host: TrafficHost) {
     this.#host = host
     this.#ticker = new Alarm(host.timers)
-    const text = host.db.getMeta('traffic') as string | undefined
+    const text = host.db.getMeta('traffic')
     this.#saved = { ...DEFAULTS, ...(JSON.parse(text ?? '{}') as Partial<Saved>) }
     this.#apply()
   }

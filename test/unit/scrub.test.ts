@@ -227,6 +227,16 @@ test('a pass that is stopped goes on where it was, in this session and the next,
   }
 })
 
+test('a pass starts over after a resync, which renumbers the chunks', async (t) => {
+  const drive = await openDrive(t, { '/f': 24 * MIB })
+  const scrubber = await scrubberOf(t, drive, {})
+  await scrubber.setRate(1)
+  await t.exception(scrubber.run({}, () => { throw new Error('ctrl-C') }), /ctrl-C/)
+  await scrubber.close()
+  drive.db.setMeta('anew_at', scrubber.pass!.beganMs + 1)
+  t.is((await scrubberOf(t, drive, {})).pass, undefined)
+})
+
 test('several wait for one pass; what is written meanwhile is the next one\'s', async (t) => {
   const drive = await openDrive(t, { '/f': 12 * MIB })
   const verifier = new Asked()

@@ -140,7 +140,7 @@ export class Quorum {
       timers,
       era: () => this.#era,
       checkAllowed: () => this.#checkMember(),
-      cluster: db.getMeta(CLUSTER) as string | undefined,
+      cluster: db.getMeta(CLUSTER),
       onCluster: (id) => {
         db.setMeta(CLUSTER, id)
         journal.touched()

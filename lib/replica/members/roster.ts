@@ -204,7 +204,7 @@ export class Roster {
   /** Sets aside the device that this store was copied from, unless it turns out to be running on its own. */
   #endCopied(): void {
     const { db, clock } = this.#p
-    const device = db.getMeta('copy_of') as Buffer | undefined
+    const device = db.getMeta('copy_of')
     if (!device || device.length === 0) return
     const sinceMs = db.getMeta('copy_ms') as number
     const isThere = this.#p.liveness.heardMs(device) > sinceMs + COPIED_SILENT_MS / 100

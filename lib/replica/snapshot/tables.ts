@@ -11,6 +11,7 @@ import type Sqlite from 'better-sqlite3'
 import { fail } from '../../errors.js'
 import { knob } from '../../knobs.js'
 import { Reader, Writer } from '../../util/codec.js'
+import { META_SCOPE, scopeOf } from '../../store/index/scopes.js'
 import { DroppedHashes, SHORT_HASH_BYTES } from '../../log/dropped-hashes.js'
 import { S_IFDIR, S_IFMT } from '../../log/fields.js'
 import { ELSEWHERE } from '../../store/chunk-table.js'
@@ -27,9 +28,7 @@ interface Table { name: string; columns: string[]; query: string }
 /** Of each log, the first entry that is not final: SnapshotSource. */
 const LOG_FROM = `(SELECT f.seq FROM temp.log_from f WHERE f.inc = l.inc)`
 
-/** Settings of the drive, not of a device. */
-const META = new Set(['base_key', 'shared', 'name', 'order', 'creator_uid', 'creator_gid', 'history_on', 'history_first', 'history_from', 'locks'])
-const META_LIST = [...META].map((key) => `'${key}'`).join(',')
+const META_LIST = Object.keys(META_SCOPE).filter((key) => scopeOf(key) === 'drive').map((key) => `'${key}'`).join(',')
 /** Older versions stored this start when history was turned off. A snapshot has no encoding for so large a number. */
 const UNENCODABLE_START = `(key = 'history_from' AND value = ${Number.MAX_SAFE_INTEGER})`
 
@@ -165,7 +164,7 @@ export class SnapshotSink {
     while (r.left > 0) {
       for (let i = 0; i < values.length; i++) values[i] = getValue(r)
       if (t.name === 'chunk' && (values[4] !== ELSEWHERE || values[5] !== 0)) throw fail('EIO', 'invalid snapshot: it contains local chunk locations')
-      if (t.name === 'meta' && !META.has(values[0] as string)) throw fail('EIO', 'invalid snapshot: it contains a device-local setting')
+      if (t.name === 'meta' && scopeOf(String(values[0])) !== 'drive') throw fail('EIO', 'invalid snapshot: it contains a device-local setting')
       insert.run(...values)
     }
   }

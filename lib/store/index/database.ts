@@ -19,7 +19,7 @@ import { fsyncPath } from '../../util/fsync-path.js'
 import { watchAutocommit } from './autocommit.js'
 import { overwriteInPlace } from './in-place.js'
 import { connect, countFrames, FRAME_BYTES, mapsWalIndex, PAGE_BYTES } from './connect.js'
-import type { MetaKey } from './meta.js'
+import type { MetaKey, MetaValue } from './meta.js'
 
 export { FRAME_BYTES } from './connect.js'
 
@@ -279,8 +279,8 @@ export class Database {
     trimHeap()
   }
 
-  getMeta(key: MetaKey): unknown {
-    return (this.sql.prepare('SELECT value FROM meta WHERE key = ?').get(key) as { value: unknown } | undefined)?.value
+  getMeta<Key extends MetaKey>(key: Key): MetaValue<Key> | undefined {
+    return (this.sql.prepare('SELECT value FROM meta WHERE key = ?').get(key) as { value: MetaValue<Key> } | undefined)?.value
   }
 
   setMeta(key: MetaKey, value: string | number | Buffer): void {

@@ -1,4 +1,7 @@
-/** Keys of the index's table `meta`, whose values are numbers, strings or bytes. The compiler rejects other keys. */
+/**
+ * Keys of the index's table `meta`, whose values are numbers, strings or bytes. The compiler rejects other keys, and
+ * keys without a scope in scopes.ts.
+ */
 export interface Meta {
   /** INDEX_VERSION, plus WITH_BACKEND while segments may be in a back end. */
   index_version: number
@@ -39,8 +42,8 @@ export interface Meta {
   shared_seq: number
   /** 1: the store was restored to a state from before the drive was shared. */
   predates_sharing: number
-  /** The holders of locks, on a quorum drive. */
-  locks: Buffer
+  /** The holders of locks, on a quorum drive, JSON. */
+  locks: string
   /** The cluster that decides the order. */
   quorum_cluster: string
   /** An era that this device has begun (lib/order/quorum/era.ts), JSON. */
@@ -107,6 +110,8 @@ export interface Meta {
   anew: number
   anew_at: number
   anew_times: number
+  /** The value of `anew_at` when `dropCarriedKeys` last ran. */
+  checked_anew_at: number
   /** In a copied store: its former device keys. `another` is 1 until it has met other devices. */
   formerly: Buffer
   another: number
@@ -122,3 +127,4 @@ export interface Meta {
  * this device that was passed to `dfs join`, kept until the drive's settings have it.
  */
 export type MetaKey = keyof Meta | `building:${string}` | `own_${string}`
+export type MetaValue<Key extends MetaKey> = Key extends keyof Meta ? Meta[Key] : string | number | Buffer
