@@ -11,17 +11,15 @@ import { knob } from '../knobs.js'
 import type { Replica } from '../replica/replica.js'
 import { INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { Past, type ContentThen, type NameThen } from '../tree/past.js'
-import type { Step } from '../tree/steps.js'
 import { Alarm } from '../util/alarm.js'
 import { BoundedMap } from '../util/bounded-map.js'
 import { firstIndex } from '../util/search.js'
 import { split, text } from '../vfs/paths.js'
 import type { Posix } from '../vfs/posix.js'
 import { statsOf } from '../vfs/stats.js'
+import { checkPastTime, checkReach, listThen, timeText } from './past-listing.js'
 
 const SLICE_MS = 10
-/** Rows that are read at once. */
-const PAGE_ROWS = knob('past-folders.PAGE_ROWS', 256)
 const MAX_LISTINGS = knob('past-folders.MAX_LISTINGS', 256)
 /** A listing is cached for this long, or for a multiple of the time that it took to work out. */
 const LISTING_MS = 1000
@@ -69,11 +67,7 @@ export class PastFolders {
   async prepare(atMs: number): Promise<void> {
     const { replica, posix, keys, clock } = this.#p
     if (keys.canWrite && clock.nowMs() - atMs < UNFLUSHED_MS) await posix.sync()
-    const untilMs = await this.#withPast(always, (past) => past.untilMs)
-    if (!replica.history.isOn())
-      throw fail('EINVAL', 'history is off for this drive; turn it on with dfs config set retention auto')
-    if (atMs > untilMs) throw fail('EINVAL', `${timeText(atMs)} is in the future`)
-    this.#checkReach(atMs)
+    checkPastTime(replica.history, atMs, await this.#withPast(always, (past) => past.untilMs))
   }
 
   /** Whether history still goes back to this time. */
@@ -110,7 +104,7 @@ export class PastFolders {
 
   /** As DriveApi.opendirThen. */
   async *opendir(path: Path, time: number, { after = 0 }: { after?: number } = {}): AsyncIterable<Dirent> {
-    const { tree } = this.#p.replica
+    const { tree, history } = this.#p.replica
     const atMs = Math.floor(time)
     await this.prepare(atMs)
     let dir = ROOT_INO
@@ -123,7 +117,7 @@ export class PastFolders {
     for (const { name, ino, cookie } of await this.list(atMs, dir, after)) {
       const inode = tree.get(ino)
       const then = inode && (await this.attributes(atMs, inode))
-      this.#checkReach(atMs)
+      checkReach(history, atMs)
       if (!then) continue
       const mtimeMs = toMs(then.mtime, then.mtimeNs)
       const stats = { ...statsOf(inode), ino, size: then.size, nlink: then.nlink, mtimeMs, ctimeMs: mtimeMs }
@@ -173,12 +167,6 @@ export class PastFolders {
     return target === dir || (await this.#withPast(never, (past) => past.wasDeleted(dir))) ? dir : target
   }
 
-  #checkReach(atMs: number): void {
-    if (this.reaches(atMs)) return
-    const { fromMs } = this.#p.replica.history
-    throw fail('ENOENT', `there is no history for ${timeText(atMs)}; the history starts at ${timeText(fromMs)}`)
-  }
-
   *#entries(sorted: readonly NameThen[], cookie: number): Generator<PastEntry> {
     const prefixAt = (i: number): number | undefined => sorted[i]?.key.readUIntBE(0, 6)
     for (let i = firstIndex(sorted, ({ key }) => key.readUIntBE(0, 6) >= cookie); i < sorted.length; i++) {
@@ -207,55 +195,18 @@ export class PastFolders {
     return cached.listing
   }
 
-  /**
-   * As `Past.list`, but in slices. The folder may change in between: a name that has not changed since `atMs` is the
-   * same whenever it is read, and the steps, which are read afterwards, tell about the others.
-   */
   async #workOut(atMs: number, dir: number): Promise<Listing> {
-    const { tree, history } = this.#p.replica
-    const pause = slicer()
-    const names = new Map<string, NameThen>()
-    for (let from: Buffer | undefined = Buffer.alloc(0); from; await pause()) {
-      const rows = tree.rows.listDentries(dir, from, PAGE_ROWS.value)
-      for (const [key, name, child] of rows) names.set(key.toString('latin1'), { key, name, ino: child })
-      from = rows.length < PAGE_ROWS.value ? undefined : Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
-    }
-    const undo = (step: Step): void => {
-      if (step.what !== 'name' || step.tMs <= atMs) return
-      const { key, name, was } = step
-      if (was === 0) names.delete(key.toString('latin1'))
-      else names.set(key.toString('latin1'), { key, name, ino: was })
-    }
-    let end = await this.#withPast(always, (past) => {
-      for (const step of past.tailOf(dir).toReversed()) undo(step)
-      return history.end
-    })
-    for (; end > 0; await pause()) {
-      const page = history.before(dir, end, PAGE_ROWS.value)
-      for (const [, step] of page) undo(step)
-      end = page.length < PAGE_ROWS.value ? 0 : page[page.length - 1][0]
-    }
-    return this.#withoutNewer(atMs, names)
-  }
-
-  /** Creating an inode leaves no step in its folder, so the birth of each one has to be checked. */
-  async #withoutNewer(atMs: number, names: Map<string, NameThen>): Promise<Listing> {
-    const { posix } = this.#p
-    const pause = slicer()
-    const keys = [...names.keys()].sort()
+    const { replica, posix } = this.#p
+    const { tree, history } = replica
     const listing: Listing = { sorted: [], inos: new Map() }
-    for (let from = 0; from < keys.length; from += PAGE_ROWS.value) {
-      await this.#withPast(never, (past) => {
-        for (const key of keys.slice(from, from + PAGE_ROWS.value)) {
-          const entry = names.get(key)!
-          const ino = past.ifBorn(entry.ino, atMs)
-          if (ino === 0 || ino === posix.systemFolder.ino) continue
-          listing.sorted.push(entry)
-          listing.inos.set(key, ino)
-        }
-      })
-      await pause()
+    const add = (entry: NameThen): void => {
+      if (entry.ino === posix.systemFolder.ino) return
+      listing.sorted.push(entry)
+      listing.inos.set(entry.key.toString('latin1'), entry.ino)
     }
+    const reading = await this.#withPast(never, (past) => listThen({ tree, history, past }, dir, atMs, add))
+    const pause = slicer()
+    while (!(await this.#withPast(always, () => reading.next().done))) await pause()
     return listing
   }
 
@@ -287,7 +238,3 @@ export class PastFolders {
 
 const always = (): boolean => true
 const never = (): boolean => false
-
-function timeText(ms: number): string {
-  return Math.abs(ms) < 8.64e15 ? new Date(ms).toISOString() : 'that time'
-}

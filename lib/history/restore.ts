@@ -11,18 +11,17 @@ import type { OnProgress, RestoreOptions, RestoreReport } from '../api.js'
 import { turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
-import { knob } from '../knobs.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ChunkTable } from '../store/chunk-table.js'
 import type { History } from '../tree/history.js'
 import { ROOT_INO, S_IFMT, type Inode } from '../tree/inode.js'
 import type { ContentThen, Past } from '../tree/past.js'
-import type { NameStep, Step } from '../tree/steps.js'
 import { SystemFolder } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { ContentCheck } from './content-check.js'
 import type { FormerAvailability } from './former-availability.js'
+import { checkPastTime, listThen, lookupThen, timeText as when, type Reading } from './past-listing.js'
 import { below, Restorer, type Goal } from './restorer.js'
 
 export interface RestoreParts {
@@ -39,10 +38,6 @@ export interface RestoreParts {
 
 /** The loop is had for so long. */
 const SLICE_MS = 20
-/** Rows that are read at once. */
-const LIST_BATCH = knob('restore.LIST_BATCH', 256)
-/** Of the key of a name. */
-const KEY_BYTES = 16
 
 export async function restore(api: PathApi, p: RestoreParts & { content: Pick<FormerAvailability, 'unavailable'> }, path: Buffer, options: RestoreOptions, onProgress?: OnProgress): Promise<RestoreReport> {
   if (!p.canWrite) throw fail('EROFS', 'the drive is read-only on this device, so you can view its history but cannot restore files')
@@ -119,9 +114,7 @@ class Restore {
     const { history, past, timers } = this.#p
     for (let end = timers.nowMs() + SLICE_MS; !past.sync(() => timers.nowMs() > end); end = timers.nowMs() + SLICE_MS) await turn()
     this.#sliceEnd = timers.nowMs() + SLICE_MS
-    if (!history.isOn()) throw fail('EINVAL', 'history is off for this drive; to keep previous versions from now on, run dfs config set retention auto')
-    if (this.#atMs > past.untilMs) throw fail('EINVAL', `${when(this.#atMs)} is in the future`)
-    if (this.#atMs < history.fromMs) throw fail('ENOENT', `there is no history for ${when(this.#atMs)}; the history starts at ${when(history.fromMs)}`)
+    checkPastTime(history, this.#atMs, past.untilMs)
   }
 
   /** Others get their turn now and then; what came meanwhile is taken in. */
@@ -141,64 +134,29 @@ class Restore {
     for (const name of split(path)) {
       const dir = out.at(-1)!.ino
       if (!tree.get(dir)?.isDir) throw fail('ENOTDIR', `${text(path)}: part of this path was not a folder at ${when(this.#atMs)}`)
-      const ino = await this.#lookup(dir, Buffer.from(tree.pastKeyOf(dir, name)))
+      const ino = await this.#read(lookupThen(this.#p, dir, Buffer.from(tree.pastKeyOf(dir, name)), this.#atMs))
       if (ino === 0 || !tree.get(ino)) throw fail('ENOENT', `${text(path)}: no such file or folder existed at ${when(this.#atMs)}; use dfs log to see the history`)
       out.push({ name, ino })
     }
     return out
   }
 
-  /** What a name stood for; 0: nothing. */
-  async #lookup(dir: number, key: Buffer): Promise<number> {
-    let then = this.#p.tree.rows.dentry(dir, key)
-    // The oldest change after that time says it, and comes last.
-    await this.#changesSince(dir, (s) => { if (s.key.equals(key)) then = s.was })
-    return this.#p.past.ifBorn(then, this.#atMs)
-  }
-
-  /**
-   * What was in a directory. It may change while this goes through its names: a name that was not changed since is the same
-   * whenever it is looked at, and of the others their changes tell.
-   */
+  /** What was in a directory. */
   async #list(dir: number): Promise<{ name: Buffer; ino: number }[]> {
     const { tree } = this.#p
-    const then = new Map<string, { key: Buffer; name: Buffer; ino: number }>()
-    let from: Buffer = Buffer.alloc(KEY_BYTES)
-    for (let batch = tree.rows.listDentries(dir, from, LIST_BATCH.value); batch.length > 0; batch = tree.rows.listDentries(dir, from, LIST_BATCH.value)) {
-      for (const [key, name, ino] of batch) then.set(key.toString('latin1'), { key, name, ino })
-      const next = after(batch.at(-1)![0])
-      if (batch.length < LIST_BATCH.value || !next) break
-      from = next
-      await this.#breathe()
-    }
-    await this.#changesSince(dir, (s) => {
-      if (s.was === 0) then.delete(s.key.toString('latin1'))
-      else then.set(s.key.toString('latin1'), { key: s.key, name: s.name, ino: s.was })
-    })
     const out: { name: Buffer; ino: number }[] = []
     const system = dir === ROOT_INO ? new SystemFolder(tree).ino : 0
-    for (const { key, name, ino } of then.values()) {
-      const was = this.#p.past.ifBorn(ino, this.#atMs)
-      if (was !== 0 && was !== system) out.push({ name: tree.openName(key, name), ino: was })
-      if (out.length % LIST_BATCH.value === 0) await this.#breathe()
-    }
+    await this.#read(listThen(this.#p, dir, this.#atMs, ({ key, name, ino }) => {
+      if (ino !== system) out.push({ name: tree.openName(key, name), ino })
+    }))
     return out
   }
 
-  /** What has changed names in a directory after the time that is asked for, the last first. */
-  async #changesSince(dir: number, take: (s: NameStep) => void): Promise<void> {
-    const { past, history } = this.#p
-    past.sync()
-    const see = (s: Step) => { if (s.what === 'name' && s.tMs > this.#atMs) take(s) }
-    // `breathe` takes in what is new, and moves what has become final: both parts are those of this moment.
-    let end = history.end
-    for (const s of [...past.tailOf(dir)].reverse()) see(s)
-    for (;;) {
-      const page = history.before(dir, end, LIST_BATCH.value)
-      for (const [, s] of page) see(s)
-      if (page.length < LIST_BATCH.value) return
-      end = page.at(-1)![0]
-      await this.#breathe()
+  async #read<Result>(reading: Reading<Result>): Promise<Result> {
+    for (; ; await this.#breathe()) {
+      this.#p.past.sync()
+      const step = reading.next()
+      if (step.done) return step.value
     }
   }
 
@@ -224,21 +182,6 @@ class Restore {
     if (!then) throw fail('ENOENT', `the history does not have the contents of ${text(path)} at ${when(this.#atMs)}`)
     return then
   }
-}
-
-function when(ms: number): string { return Number.isFinite(ms) && Math.abs(ms) < 8.64e15 ? new Date(ms).toISOString() : 'that time' }
-
-/** The key behind `key`; undefined: it is the last. */
-function after(key: Buffer): Buffer | undefined {
-  const next = Buffer.from(key)
-  for (let i = next.length - 1; i >= 0; i--) {
-    if (next[i] !== 255) {
-      next[i]!++
-      return next
-    }
-    next[i] = 0
-  }
-  return undefined
 }
 
 const SLASH = Buffer.from('/')

@@ -8,10 +8,8 @@
  * Inode numbers are those of the past. A deleted directory can become an alias of the one that took its name, but each
  * keeps its own history. So pass on the number itself, and use `tree.get`, which follows aliases, only for attributes.
  */
-import { knob } from '../knobs.js'
 import type { Op } from '../log/ops.js'
 import type { Time } from '../clock.js'
-import { increment } from '../util/short-bytes.js'
 import type { History } from './history.js'
 import type { Extent } from './rows.js'
 import type { StepClock } from './step-clock.js'
@@ -107,7 +105,6 @@ export class Past {
     return tail ? [...final, ...tail] : final
   }
 
-  namesOf(dir: number): NameStep[] { return this.stepsOf(dir).filter((s) => s.what === 'name') }
   contentsOf(ino: number): ContentStep[] { return this.stepsOf(ino).filter((s) => s.what === 'content') }
 
   birthOf(ino: number): (Step & { what: 'birth' }) | undefined {
@@ -122,43 +119,11 @@ export class Past {
     return all.filter((o) => o.ino !== s.ino || !o.key.equals(s.key))
   }
 
-  /** Number of the inode that a name in a directory stood for at the end of the millisecond `atMs`; 0: none. */
-  lookup(dir: number, key: Buffer, atMs: number): number {
-    const after = this.namesOf(dir).find((s) => s.tMs > atMs && s.key.equals(key))
-    return this.ifBorn(after ? after.was : this.#p.tree.rows.dentry(dir, key), atMs)
-  }
-
   /** The inode, if it was there. */
   ifBorn(ino: number, atMs: number): number {
     if (ino === 0) return 0
     const birth = this.birthOf(ino)
     return birth && birth.tMs > atMs ? 0 : ino
-  }
-
-  /** All names of a directory. */
-  list(dir: number, atMs: number): NameThen[] {
-    const { rows } = this.#p.tree
-    const then = new Map<string, NameThen>()
-    const from = Buffer.alloc(16)
-    for (let batch = rows.listDentries(dir, from, LIST_BATCH.value); batch.length > 0; batch = rows.listDentries(dir, from, LIST_BATCH.value)) {
-      for (const [key, name, ino] of batch) then.set(key.toString('latin1'), { key, name, ino })
-      batch[batch.length - 1]![0].copy(from)
-      if (batch.length < LIST_BATCH.value || !increment(from)) break
-    }
-    const seen = new Set<string>()
-    for (const s of this.namesOf(dir)) {
-      const k = s.key.toString('latin1')
-      if (s.tMs <= atMs || seen.has(k)) continue
-      seen.add(k)
-      if (s.was === 0) then.delete(k)
-      else then.set(k, { key: s.key, name: s.name, ino: s.was })
-    }
-    const out: NameThen[] = []
-    for (const n of then.values()) {
-      const ino = this.ifBorn(n.ino, atMs)
-      if (ino !== 0) out.push({ ...n, ino })
-    }
-    return out
   }
 
   /** What a file held; undefined: it was written to when that was not kept. */
@@ -184,8 +149,6 @@ export class Past {
     return isSound(then) ? then : undefined
   }
 }
-
-const LIST_BATCH = knob('past.LIST_BATCH', 1024)
 
 function takeBack(extents: Map<number, Extent>, s: ContentStep): void {
   for (const [off, old] of s.extents) {

@@ -1,6 +1,7 @@
 /** The tree by its names, as text, now and as it was: for properties of what is kept. */
+import { listThen, lookupThen, type PastSource, type Reading } from '../../lib/history/past-listing.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
-import type { Past } from '../../lib/tree/past.js'
+import type { NameThen, Past } from '../../lib/tree/past.js'
 import type { Extent } from '../../lib/tree/rows.js'
 import type { TestDevice } from './device.js'
 
@@ -20,11 +21,25 @@ export function shownNow(d: TestDevice): string {
 
 /** The same at the end of a millisecond. */
 export function shownThen(d: TestDevice, past: Past, atMs: number): string {
-  return walk(d, (dir) => past.list(dir, atMs).map((n) => {
-    const looked = past.lookup(dir, n.key, atMs)
+  const source = { tree: d.t.tree, history: d.history, past }
+  return walk(d, (dir) => namesThen(source, dir, atMs).map((n) => {
+    const looked = toEnd(lookupThen(source, dir, n.key, atMs))
     if (looked !== n.ino) throw new Error(`a name that lists as ${n.ino} is ${looked}`)
     return [d.t.tree.openName(n.key, n.name), n.ino]
   }), (ino) => past.content(ino, atMs))
+}
+
+export function namesThen(source: PastSource, dir: number, atMs: number): NameThen[] {
+  const names: NameThen[] = []
+  toEnd(listThen(source, dir, atMs, (name) => names.push(name)))
+  return names
+}
+
+function toEnd<Result>(reading: Reading<Result>): Result {
+  for (;;) {
+    const step = reading.next()
+    if (step.done) return step.value
+  }
 }
 
 function walk(d: TestDevice, list: (dir: number) => [Buffer, number][], content: (ino: number) => { size: number; mtime: { sec: number; nsec: number }; extents: Extent[] } | undefined): string {

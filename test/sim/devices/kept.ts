@@ -2,6 +2,7 @@
 import { ROOT_INO } from '../../../lib/tree/inode.js'
 import { Past } from '../../../lib/tree/past.js'
 import { decodeUndo } from '../../../lib/tree/undo-record.js'
+import { namesThen } from '../../helpers/past.js'
 import type { SimDevice } from './device.js'
 
 /** References are what the tree, the history and undo records hold, each to one; and every moment that is known can be told. */
@@ -33,13 +34,13 @@ function wrongRefs({ s: { db } }: SimDevice): string[] {
 
 /** The whole tree as it was. */
 function told(d: SimDevice, past: Past, atMs: number): string[] {
-  const { tree } = d.s.replica
+  const { tree, history } = d.s.replica
   const found: string[] = []
   const seen = new Set<number>()
   const walk = (dir: number): void => {
     if (seen.has(dir)) return
     seen.add(dir)
-    for (const n of past.list(dir, atMs)) {
+    for (const n of namesThen({ tree, history, past }, dir, atMs)) {
       const inode = tree.get(n.ino)
       if (!inode) found.push(`${tree.openName(n.key, n.name)} was inode ${n.ino} at ${atMs}, which is gone`)
       else if (inode.isDir) walk(inode.ino)

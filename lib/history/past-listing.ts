@@ -1,0 +1,100 @@
+/**
+ * Reads a folder as it was at the end of a past millisecond, for `dfs restore`, `.dfs/at` and HTTP.
+ *
+ * The readers are generators, which yield wherever their caller may pause. The folder may change during a pause: a name
+ * that has not changed since that time is the same whenever it is read, and the steps, which are read afterwards, tell
+ * about the others. The caller must call `past.sync` before each `next`.
+ */
+import { fail } from '../errors.js'
+import { knob } from '../knobs.js'
+import type { History } from '../tree/history.js'
+import type { NameThen, Past } from '../tree/past.js'
+import type { NameStep, Step } from '../tree/steps.js'
+import type { Tree } from '../tree/tree.js'
+
+/** Rows that are read between two pauses. */
+const PAGE_ROWS = knob('past-listing.PAGE_ROWS', 256)
+
+export interface PastSource {
+  readonly tree: Pick<Tree, 'rows'>
+  readonly history: Pick<History, 'end' | 'before'>
+  readonly past: Pick<Past, 'tailOf' | 'ifBorn'>
+}
+
+export type Reading<Result> = Generator<void, Result, void>
+
+/** Calls `visit` for each name that the folder had, in the order of their keys. */
+export function* listThen(
+  source: PastSource,
+  dir: number,
+  atMs: number,
+  visit: (entry: NameThen) => void,
+): Reading<void> {
+  const names = new Map<string, NameThen>()
+  for (let from: Buffer | undefined = Buffer.alloc(0); from; yield) {
+    const rows = source.tree.rows.listDentries(dir, from, PAGE_ROWS.value)
+    for (const [key, name, ino] of rows) names.set(key.toString('latin1'), { key, name, ino })
+    from = rows.length < PAGE_ROWS.value ? undefined : Buffer.concat([rows[rows.length - 1][0], Buffer.alloc(1)])
+  }
+  yield* changesSince(source, dir, atMs, ({ key, name, was }) => {
+    if (was === 0) names.delete(key.toString('latin1'))
+    else names.set(key.toString('latin1'), { key, name, ino: was })
+  })
+  for (const [i, key] of [...names.keys()].sort().entries()) {
+    if (i % PAGE_ROWS.value === 0) yield
+    const entry = names.get(key)!
+    // Creating an inode leaves no step in its folder, so the birth of each one has to be checked.
+    if (source.past.ifBorn(entry.ino, atMs) !== 0) visit(entry)
+  }
+}
+
+/** The inode that a name referred to; 0 if there was none. */
+export function* lookupThen(source: PastSource, dir: number, key: Buffer, atMs: number): Reading<number> {
+  let ino = source.tree.rows.dentry(dir, key)
+  yield* changesSince(source, dir, atMs, (step) => {
+    if (step.key.equals(key)) ino = step.was
+  })
+  return source.past.ifBorn(ino, atMs)
+}
+
+/** Calls `undo` for each change of a name in the folder after `atMs`, newest first. */
+function* changesSince(
+  { history, past }: PastSource,
+  dir: number,
+  atMs: number,
+  undo: (step: NameStep) => void,
+): Reading<void> {
+  const take = (step: Step): void => {
+    if (step.what === 'name' && step.tMs > atMs) undo(step)
+  }
+  // Steps move from the tail to the history during a pause, so both are delimited in one turn.
+  for (const step of past.tailOf(dir).toReversed()) take(step)
+  for (let { end } = history; ; yield) {
+    const page = history.before(dir, end, PAGE_ROWS.value)
+    for (const [, step] of page) take(step)
+    if (page.length < PAGE_ROWS.value) return
+    end = page[page.length - 1][0]
+  }
+}
+
+/** Throws EINVAL if history is off or the time is after `untilMs`, and ENOENT if it is too old. */
+export function checkPastTime(history: Pick<History, 'isOn' | 'fromMs'>, atMs: number, untilMs: number): void {
+  if (!history.isOn()) {
+    throw fail(
+      'EINVAL',
+      'history is off for this drive; to keep previous versions from now on, run dfs config set retention auto',
+    )
+  }
+  if (atMs > untilMs) throw fail('EINVAL', `${timeText(atMs)} is in the future`)
+  checkReach(history, atMs)
+}
+
+/** Throws ENOENT if the history does not go back to this time. */
+export function checkReach({ fromMs }: Pick<History, 'fromMs'>, atMs: number): void {
+  if (atMs >= fromMs) return
+  throw fail('ENOENT', `there is no history for ${timeText(atMs)}; the history starts at ${timeText(fromMs)}`)
+}
+
+export function timeText(ms: number): string {
+  return Math.abs(ms) < 8.64e15 ? new Date(ms).toISOString() : 'that time'
+}
