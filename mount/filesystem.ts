@@ -278,14 +278,8 @@ export class Filesystem implements Operations {
     if (inode.isDir && (flags & O_ACCMODE) !== 0) return E.EISDIR
     // By a name that the kernel still has, and merging has put away: it looks it up again.
     if ((flags & O_ACCMODE) !== 0 ? this.#names.isStale(inode) : this.#names.isDropped(inode)) return this.#stale(caller)
-    if ((flags & O_ACCMODE) !== 0) {
-      const { standIns, systemFolder } = this.#drive.posix
-      systemFolder.refuseFrozen(inode)
-      if (flags & O_APPEND && standIns?.yieldToAppend(ino)) return this.#stale(caller)
-      const ready = standIns?.ready(ino)
-      if (ready) return ready.then(() => this.open(node, flags, killSuidGid, caller))
-      standIns?.adopt(ino)
-    }
+    const again = (flags & O_ACCMODE) !== 0 && this.#drive.posix.prepareWrite(inode, (flags & O_APPEND) !== 0)
+    if (again) return again === 'stale' ? this.#stale(caller) : again.then(() => this.open(node, flags, killSuidGid, caller))
     // Invalidation is explicit: what the kernel still has is true.
     if (!(flags & O_TRUNC)) return this.#opened(inode, flags)
     const opened = () => this.#opened(inode, flags)
@@ -462,9 +456,7 @@ export class Filesystem implements Operations {
     if (!dir.isDir) return E.ENOTDIR
     if (cookie < 1 && !sink.add(DOT, ino, dir.mode, 1, dir)) return 0
     if (cookie < 2 && !sink.add(DOTDOT, this.#kernel.merged.shown(dir.parent), S_IFDIR, 2, tree.get(dir.parent))) return 0
-    tree.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, of, next) => {
-      if (this.#drive.posix.systemFolder.hides(dir, name, of)) return true
-      const child = this.#drive.posix.standIns?.shownFor(of) ?? of
+    this.#drive.posix.list(dir, Math.max(0, cookie - COOKIE_BASE), (name, child, next) => {
       const stored = tree.get(child)
       if (!stored) throw fail('EIO', `inode ${child} is missing; run dfs fsck`)
       const inode = this.#names.listed(ino, name, stored)

@@ -24,6 +24,7 @@ import type { Posix } from '../vfs/posix.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import type { ChangeSet } from '../tree/changes.js'
+import { copyAttributes } from '../tree/clone.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { authorOf, S_IFMT, S_IFREG, type Inode } from '../tree/inode.js'
 import { RecentMap } from '../util/recent-map.js'
@@ -190,6 +191,7 @@ export class FormerContent implements ReplacedFiles {
   /** `edited` is the file's state before the change, unless the file has only grown. */
   #changedAgain(file: Inode, t: TrackedFile, edited: { version: number } | undefined): void {
     t.changedMs = t.movedMs = this.#p.timers.nowMs()
+    this.#followAttributes(file, t)
     if (t.version === file.version) return
     t.version = file.version
     t.fetch = 'unknown'
@@ -359,6 +361,7 @@ export class FormerContent implements ReplacedFiles {
       const comesSoon = cache.keepsEverything && isReachable && nowMs - t.sinceMs < SOON_MS
       if (comesSoon || !this.#keep(inode, t)) return
     }
+    this.#followAttributes(inode, t)
     if (!cache.keepsEverything && t.fetch !== 'yes') this.#fetch(inode, t, toPin)
     const isFetched = cache.keepsEverything || t.fetch === 'yes'
     const mayCome = isReachable || (peers.size > 0 && (!isFetched || nowMs - t.movedMs < SOON_MS))
@@ -422,6 +425,15 @@ export class FormerContent implements ReplacedFiles {
     // A cache learns of it at its next scan, before it evicts anything.
     if (!this.#p.cache.keepsEverything) this.#p.cache.pins.changed()
     return true
+  }
+
+  /** A stand-in has the permissions that its file has now, so that a file that was made private stays private. */
+  #followAttributes(file: Inode, t: TrackedFile): void {
+    const { tree, journal } = this.#p.replica
+    const standIn = t.standIn === 0 ? undefined : tree.get(t.standIn)
+    if (!standIn || !copyAttributes(tree, file, standIn)) return
+    journal.touched()
+    this.#p.posix.watchers.tell(null, (w) => w.inodeChanged(standIn.ino, -1, 0))
   }
 
   #store(ino: number, standIn: number): void {

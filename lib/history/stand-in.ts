@@ -2,6 +2,7 @@
 import type { Time } from '../clock.js'
 import type { Replica } from '../replica/replica.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
+import { cloneUnlinked } from '../tree/clone.js'
 import { JOURNALS, splitSuffix, withSuffix } from '../tree/companions.js'
 import type { Inode } from '../tree/inode.js'
 import type { Extent } from '../tree/rows.js'
@@ -33,18 +34,11 @@ export function fixedAt(source: Source, version: number): Source {
 
 /** Creates an unnamed inode with the former content of `inode`, unless that is unknown, incomplete or too large. */
 export function createStandIn(replica: Replica, inode: Inode, source: Source): Inode | undefined {
-  const { tree, journal } = replica
-  const { rows } = tree
-  const { chunks } = rows
+  const { chunks } = replica.tree.rows
   const then = contentOf(replica, source)
   const isMissing = (e: Extent) => (chunks.get(e.chunk)?.seg ?? ELSEWHERE) === ELSEWHERE || chunks.bad.has(e.chunk)
   if (!then || then.size === 0 || then.extents.length > MAX_EXTENTS || then.extents.some(isMissing)) return undefined
-  const { mode, uid, gid } = inode
-  const standIn = tree.createUnlinked({ ino: journal.spareIno(), mode, uid, gid, rdev: 0, time: then.mtime })
-  rows.touch(standIn)
-  standIn.size = then.size
-  for (const e of then.extents) rows.addExtent(standIn, e.off, e.len, e.chunk, e.coff)
-  return standIn
+  return cloneUnlinked(replica, inode, then)
 }
 
 function contentOf({ applier, tree }: Replica, source: Source): Content | undefined {

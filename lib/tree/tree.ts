@@ -190,6 +190,12 @@ export class Tree {
   /** Whether it is a copy that merging made, and that lost its name when it came to equal what it is a copy of. */
   isPutAway(inode: Inode): boolean { return inode.nlink === 0 && this.rows.conflicts.has(inode.ino) }
 
+  /** The name that a conflict copy lost when merging put it away. */
+  lostName(inode: Inode): { dir: number; name: Buffer } | undefined {
+    const grave = this.isPutAway(inode) ? this.rows.orphan(inode.ino) : undefined
+    return grave && grave.name.length > 0 ? { dir: grave.parent, name: this.openName(grave.key, grave.name) } : undefined
+  }
+
   // --- applying -----------------------------------------------------------
 
   /** Applies a new op of this device, which has seen everything. What else there is to decide, apply.ts does first. */

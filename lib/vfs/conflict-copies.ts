@@ -81,11 +81,10 @@ export class OpenCopies {
     const { tree, engine, clock } = this.#p
     for (const ino of inos) {
       const inode = tree.get(ino)
-      const grave = inode && tree.isPutAway(inode) ? tree.rows.orphan(ino) : undefined
-      if (!grave || grave.name.length === 0) continue
-      const name = tree.openName(grave.key, grave.name)
-      void engine.submit({ type: 'link', ino, parent: grave.parent, name, time: clock.now() })
-      this.#entryChanged(grave.parent, name)
+      const lost = inode && tree.lostName(inode)
+      if (!lost) continue
+      void engine.submit({ type: 'link', ino, parent: lost.dir, name: lost.name, time: clock.now() })
+      this.#entryChanged(lost.dir, lost.name)
     }
   }
 }

@@ -87,10 +87,10 @@ export class PathApi {
     let cookie = after
     for (;;) {
       const batch: Dirent[] = []
-      this.tree.list(dir, cookie, (name, ino, next) => {
+      this.posix.list(dir, cookie, (name, ino, next) => {
         if (batch.length >= LIST_BATCH.value) return false
-        const inode = this.tree.get(this.posix.standIns?.shownFor(ino) ?? ino)
-        if (inode && !this.posix.systemFolder.hides(dir, name, ino)) batch.push({ name, ino: inode.ino, type: typeOf(inode.mode), stats: statsOf(inode), place: next })
+        const inode = this.tree.get(ino)
+        if (inode) batch.push({ name, ino: inode.ino, type: typeOf(inode.mode), stats: statsOf(inode), place: next })
         cookie = next
         return true
       })
@@ -115,11 +115,10 @@ export class PathApi {
     }
     if (inode.isDir) throw error('EISDIR', path)
     if (!inode.isFile) throw fail('EOPNOTSUPP', `${text(path)} is not a regular file`)
-    if (spec.appends && this.posix.standIns?.yieldToAppend(inode.ino)) return this.open(path, flags, mode)
-    if (spec.write) {
-      this.posix.systemFolder.refuseFrozen(inode)
-      await this.posix.standIns?.ready(inode.ino)
-      this.posix.standIns?.adopt(inode.ino)
+    const again = spec.write && this.posix.prepareWrite(inode, spec.appends === true)
+    if (again) {
+      await again
+      return this.open(path, flags, mode)
     }
     if (spec.truncate && (inode.size > 0 || this.files.cutsUnseen)) {
       await this.#want(this.posix.setattr(inode.ino, { size: 0 }), path)

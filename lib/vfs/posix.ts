@@ -134,6 +134,11 @@ export class Posix {
     return this.#p.tree.get(this.standIns?.shownFor(ino) ?? ino) ?? 'EIO'
   }
 
+  /** As Tree.list, but as programs see the directory: with stand-ins, and without the system folder. */
+  list(dir: Inode, cookie: number, take: (name: Buffer, ino: number, cookie: number) => boolean): void {
+    this.#p.tree.list(dir, cookie, (name, ino, next) => this.systemFolder.hides(dir, name, ino) || take(name, this.standIns?.shownFor(ino) ?? ino, next))
+  }
+
   /** Makes a node of any type. `umask` counts unless the directory has a default ACL. */
   make(parentIno: number, name: Buffer, mode: number, umask: number, owner: Owner, extra: MakeOptions = {}): Soon<Result<Inode>> {
     const { tree, journal } = this.#p
@@ -192,11 +197,8 @@ export class Posix {
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
     if (inode.isDir) return 'EPERM'
-    const ready = this.standIns?.ready(ino)
+    const ready = this.#beforeChange(inode, 'grows', tree.get(parentIno))
     if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy))
-    this.#writable(inode, tree.get(parentIno))
-    this.standIns?.adopt(ino)
-    this.#p.space.takeMeta()
     const op: Op = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
     const go = () => after(inode.nlink > 0 ? this.#p.engine.submit(op) : this.introduce(inode, parentIno, op.name), () => inode)
     const wait = this.#before(ino, inode.nlink > 0, mayLag)
@@ -216,10 +218,8 @@ export class Posix {
     if (typeof found === 'string') return found
     if (dir && !found.isDir) return 'ENOTDIR'
     if (!dir && found.isDir) return 'EISDIR'
-    const ready = this.standIns?.ready(found.ino)
+    const ready = this.#beforeChange(found, 'shrinks')
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir))
-    this.#writable(found)
-    this.standIns?.adopt(found.ino)
     const { engine, clock } = this.#p
     // Where a quorum decides, what has the name by then goes.
     const ino = engine.rules.namesBindInodes ? found.ino : 0
@@ -244,15 +244,11 @@ export class Posix {
     if (noReplace && over) return 'EEXIST'
     if (exchange && !over) return 'ENOENT'
     if (over === inode) return ''
-    const ready = this.standIns?.ready(inode.ino) ?? (over && this.standIns?.ready(over.ino))
+    const ready = this.#beforeChange(inode, whiteout ? 'grows' : 'changes', over ?? this.#p.tree.get(newParentIno))
     if (ready) {
       const to = copyOf(newName)
       return this.#later(ready, name, (copy) => this.rename(parentIno, copy, newParentIno, to, flags, owner))
     }
-    this.#writable(inode, over ?? this.#p.tree.get(newParentIno))
-    if (whiteout) this.#p.space.takeMeta()
-    else this.#p.space.takeChange()
-    for (const i of [inode, over]) if (i) this.standIns?.adopt(i.ino)
     const { namesBindInodes } = this.#p.engine.rules
     const from = copyOf(name)
     const op: Op = {
@@ -319,11 +315,8 @@ export class Posix {
     const { tree, files, journal } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
-    const ready = this.standIns?.ready(ino)
+    const ready = this.#beforeChange(inode, change.size === undefined ? 'changes' : 'shrinks')
     if (ready) return ready.then(() => this.setattr(ino, change))
-    this.#writable(inode)
-    if (change.size === undefined) this.#p.space.takeChange()
-    this.standIns?.adopt(ino)
     if (change.size !== undefined) {
       if (inode.isDir) return 'EISDIR'
       if (!inode.isFile) return 'EINVAL'
@@ -403,14 +396,11 @@ export class Posix {
     if (value === null && !known) return name.equals(ACL_ACCESS) || name.equals(ACL_DEFAULT) ? '' : 'ENODATA'
     if (value !== null && flags & 1 && known) return 'EEXIST'
     if (value !== null && flags & 2 && !known) return 'ENODATA'
-    const ready = this.standIns?.ready(ino)
+    const ready = this.#beforeChange(inode, value === null ? 'shrinks' : 'grows')
     if (ready) {
       const to = value && Buffer.from(value)
       return this.#later(ready, name, (copy) => this.setXattr(ino, copy, to, flags, killSgid))
     }
-    this.#writable(inode)
-    this.standIns?.adopt(ino)
-    if (value !== null) this.#p.space.takeMeta()
     const op: Op = { type: 'xattr', ino, name: copyOf(name), value: value && Buffer.from(value), ctime: clock.now() }
     if (name.equals(ACL_ACCESS) && value !== null) {
       const acl = aclMode(value)
@@ -429,6 +419,19 @@ export class Posix {
   }
 
   // --- content ------------------------------------------------------------
+
+  /**
+   * The gate before a file is opened for writing, which also works on a full disk. 'stale': its name refers to another
+   * inode now. After that, or after the promise, the caller must start again.
+   */
+  prepareWrite(inode: Inode, appends: boolean): 'stale' | Promise<void> | undefined {
+    const { standIns } = this
+    this.systemFolder.refuseFrozen(inode)
+    if (appends && standIns?.yieldToAppend(inode.ino)) return 'stale'
+    const ready = standIns?.ready(inode.ino)
+    if (!ready) standIns?.adopt(inode.ino)
+    return ready
+  }
 
   /** Everything written to `inode` so far survives power loss when it resolves; with `wish`, on other devices too. */
   fsync(inode: Inode, wish?: AckOptions): Promise<void> { return this.#syncs.file(inode, wish) }
@@ -483,6 +486,22 @@ export class Posix {
   }
 
   // --- inside -------------------------------------------------------------
+
+  /**
+   * The gate before a change to existing inodes: checks that it is allowed and fits, and turns stand-ins into real files.
+   * If it returns a promise, nothing has happened, and the caller must start again after it.
+   */
+  #beforeChange(inode: Inode, index: 'grows' | 'changes' | 'shrinks', other?: Inode): Promise<void> | undefined {
+    const { standIns } = this
+    const ready = standIns?.ready(inode.ino) ?? (other && standIns?.ready(other.ino))
+    if (ready) return ready
+    this.#writable(inode, other)
+    if (index === 'grows') this.#p.space.takeMeta()
+    else if (index === 'changes') this.#p.space.takeChange()
+    standIns?.adopt(inode.ino)
+    if (other) standIns?.adopt(other.ino)
+    return undefined
+  }
 
   /** Takes the inodes that are about to change. */
   #writable(inode: Inode, other?: Inode): void {

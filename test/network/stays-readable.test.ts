@@ -364,3 +364,35 @@ test('an empty file that is renamed over another is not taken for an interrupted
   await reader.has('/emptied', old)
   t.alike(await sizes(), [0, 0])
 })
+
+test('a former version has the permissions that its file has now, also once it is edited', LONG, async (t) => {
+  const [writer, reader] = await pair(t, 'everything')
+  const old = randomBytes(BYTES)
+  const [tag, added] = [Buffer.from('user.tag'), Buffer.from('user.added')]
+  await share(writer, reader, new Map([['/dir/file', old]]))
+  await writer.drive.setXattr('/dir/file', tag, Buffer.from('red'))
+  const shown = async () => {
+    await reader.hears(writer)
+    await reader.disconnect()
+    await reader.has('/dir/file', old)
+    return attributes()
+  }
+  const attributes = async () => [
+    (await reader.drive.stat('/dir/file')).mode & 0o777,
+    (await reader.drive.listXattrs('/dir/file')).join(),
+  ]
+
+  writer.serves = 'none'
+  await written(writer, '/dir/file')
+  t.alike(await shown(), [0o644, 'user.tag'])
+  await writer.drive.chmod('/dir/file', 0o600)
+  await writer.drive.posix.setXattr((await writer.drive.stat('/dir/file')).ino, tag, null, 0, false)
+  await writer.drive.setXattr('/dir/file', added, Buffer.from('blue'))
+  await reader.connect(writer)
+  t.alike(await shown(), [0o600, 'user.added'])
+  await reader.write('/dir/file', Buffer.from('x'), 'r+')
+  t.alike(await attributes(), [0o600, 'user.added'])
+  await reader.connect(writer)
+  await writer.hears(reader)
+  t.is((await writer.drive.getXattr('/dir/file', added)).toString(), 'blue')
+})

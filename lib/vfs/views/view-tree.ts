@@ -6,6 +6,7 @@ import { MAX_NAME_BYTES } from '../../limits.js'
 import type { Op, UnlinkOp } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Replica } from '../../replica/replica.js'
+import { cloneUnlinked } from '../../tree/clone.js'
 import { withSuffix, type Suffix } from '../../tree/companions.js'
 import { conflictName } from '../../tree/conflict-name.js'
 import { authorOf, S_IFREG, type Inode } from '../../tree/inode.js'
@@ -63,7 +64,7 @@ export class ViewTree {
     return inode?.isFile ? inode : undefined
   }
 
-  /** Returns one of the names of an inode. Takes time proportional to the size of its directory. */
+  /** Returns one of the names of an inode. */
   placeOf(inode: Inode): Place | undefined {
     const { tree } = this.#host.replica
     const found = inode.nlink > 0 ? tree.rows.findName(inode.parent, inode.ino) : undefined
@@ -135,14 +136,7 @@ export class ViewTree {
   /** Makes an inode without a name, known to this device alone, that shares the chunks of a snapshot. */
   clone(snapshot: Snapshot): Inode {
     const { inode, size, mtime } = snapshot
-    const { tree, journal } = this.#host.replica
-    const { mode, uid, gid } = inode
-    const clone = tree.createUnlinked({ ino: journal.spareIno(), mode, uid, gid, rdev: 0, time: mtime })
-    clone.size = size
-    for (const e of slice(this.#extentsOf(snapshot), 0, size)) tree.rows.addExtent(clone, e.off, e.len, e.chunk, e.coff)
-    for (const name of tree.xattrNames(inode)) tree.putXattr(clone, name, tree.getXattr(inode, name)!)
-    journal.touched()
-    return clone
+    return cloneUnlinked(this.#host.replica, inode, { size, mtime, extents: slice(this.#extentsOf(snapshot), 0, size) })
   }
 
   /** Transfers the handles, unflushed writes and node number of one inode to another. */
@@ -227,9 +221,8 @@ export class ViewTree {
       clock,
       replica: { tree },
     } = this.#host
-    const grave = tree.isPutAway(inode) ? tree.rows.orphan(inode.ino) : undefined
-    if (!grave || grave.name.length === 0) return
-    const place = { dir: grave.parent, name: tree.openName(grave.key, grave.name) }
+    const place = tree.lostName(inode)
+    if (!place) return
     this.#merge({ type: 'link', ino: inode.ino, parent: place.dir, name: place.name, time: clock.now() })
     this.#changed(place)
   }
