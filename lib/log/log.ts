@@ -219,22 +219,17 @@ export class Log {
     this.#setHead.run(inc, next.seq, next.hash, next.first, next.bytes)
   }
 
-  /** Entries of one incarnation from `from` on, opened and checked: chain, ops hash, signature. */
-  *entries(inc: number, from: number, device: Buffer): Generator<{ header: EntryHeader; ops: Op[]; hash: Buffer }> {
-    const get = this.#db.sql.prepare('SELECT seq, hash, header, ops FROM log WHERE inc = ? AND seq = ?')
+  /** Checks a stored entry without decrypting it: its signature, the hash of its ops, and its place in the chain. Throws EIO. */
+  check(inc: number, seq: number): void {
+    const row = this.#db.sql.prepare('SELECT hash, header, ops FROM log WHERE inc = ? AND seq = ?').get(inc, seq) as { hash: Buffer; header: Buffer; ops: Buffer } | undefined
+    if (!row) throw fail('EIO', `log entry ${seq} is missing`)
+    const header = headerIn(row.header)
+    this.#verify(row.header, row.ops, header, this.deviceOf(inc))
     const head = this.head(inc)
-    let previous: Buffer | undefined
-    for (let seq = Math.max(from, head.first); seq <= head.seq; seq++) {
-      const row = get.get(inc, seq) as { seq: number; hash: Buffer; header: Buffer; ops: Buffer } | undefined
-      if (!row) throw fail('EIO', `log entry ${seq} is missing`)
-      const { header, ops } = this.open(row.header, row.ops, device)
-      if (header.seq !== seq) throw fail('EIO', `log entry ${seq} has the wrong sequence number (${header.seq})`)
-      if (previous && !header.previous.equals(previous)) throw fail('EIO', `log entry ${seq} does not link to the previous entry`)
-      previous = entryHash(row.header)
-      if (!previous.equals(row.hash)) throw fail('EIO', `the hash of log entry ${seq} does not match the index`)
-      yield { header, ops, hash: previous }
-    }
-    if (previous && !previous.equals(head.hash)) throw fail('EIO', 'the end of the log does not match the index')
+    if (header.seq !== seq) throw fail('EIO', `log entry ${seq} has the wrong sequence number (${header.seq})`)
+    if (seq > head.first && !this.hashAt(inc, seq - 1)?.equals(header.previous)) throw fail('EIO', `log entry ${seq} does not link to the previous entry`)
+    if (!entryHash(row.header).equals(row.hash)) throw fail('EIO', `the hash of log entry ${seq} does not match the index`)
+    if (seq === head.seq && !row.hash.equals(head.hash)) throw fail('EIO', 'the end of the log does not match the index')
   }
 
   /**

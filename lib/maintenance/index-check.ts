@@ -14,8 +14,6 @@ export interface IndexReport {
   problems: FsckProblem[]
   /** Problems in the tree. `isMendable`: checkTree can repair the problem when it runs on the index itself. */
   findings: (Omit<Finding, 'mend'> & { isMendable: boolean })[]
-  /** The segments that the chunk table refers to. */
-  segments: number[]
   rows: { inode: number; dentry: number; extent: number; chunk: number }
 }
 
@@ -23,7 +21,6 @@ export function checkIndex(sql: Db): IndexReport {
   const out: IndexReport = {
     problems: [],
     findings: [],
-    segments: [],
     rows: { inode: 0, dentry: 0, extent: 0, chunk: 0 },
   }
   /** Reports an unreadable page as a problem, so that the other checks still run. */
@@ -44,9 +41,7 @@ export function checkIndex(sql: Db): IndexReport {
   reading('checking the file tree', () => {
     out.findings = checkTree({ sql } as Database).map(({ mend, ...f }) => ({ ...f, isMendable: mend !== undefined }))
   })
-  reading('checking chunk locations', () => {
-    out.segments = sql.prepare('SELECT DISTINCT seg FROM chunk WHERE seg > 0').pluck().all() as number[]
-  })
+  reading('checking chunk locations', () => {})
   for (const table of ['inode', 'dentry', 'extent', 'chunk'] as const) {
     reading(table, () => {
       out.rows[table] = sql.prepare(`SELECT count(*) FROM ${table}`).pluck().get() as number

@@ -6,7 +6,7 @@
  * Owns its store as a Drive does; `close` may be called twice.
  */
 import { join } from 'node:path'
-import type { DeviceStatus, DriveApi, DriveStatus, FsckProblem, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
+import type { DeviceStatus, DriveApi, DriveStatus, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
 import type { TrafficLimits, TrafficStatus } from '../api/traffic.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
@@ -14,16 +14,12 @@ import { assembleStorage, type StorageParts } from '../assembly/storage.js'
 import { listDevices, storagePeerStatus } from '../status.js'
 import { fail } from '../errors.js'
 import { checkKey } from '../membership/key-checks.js'
-import { encodeZ32 } from '../keys/zbase32.js'
-import { entryHash } from '../log/entry.js'
+import { checkChunks, checkLogs } from '../maintenance/check-store.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
-import { chunkId, sealedLength } from '../seal/chunk.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
-import { isUnreachable } from '../store/backends/unreachable.js'
 import type { DriveNetwork } from '../swarm/host.js'
 import { addPeers, forgetPeer } from '../swarm/known-peers.js'
-import { nextTurn } from '../util/wait.js'
 import { Unreadable, unreadable } from './unreadable.js'
 import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
 import { issueKey, keyIdentifier, listKeys } from '../membership/member-keys.js'
@@ -138,36 +134,19 @@ export class StoragePeer extends Unreadable implements DriveApi {
   /** Entries: chain and signatures. Chunks: that their bytes are there, with `data` that they are what the id names, and the snapshot what was signed; `repair` has fetched again what is not. */
   async fsck({ data = false, repair = false }: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> {
     const report: FsckReport = { inodes: 0, dentries: 0, extents: 0, chunks: 0, entries: 0, bytesRead: 0, problems: [] }
-    for (const inc of this.log.heads().keys()) await this.#checkLog(inc, report)
+    report.entries = await checkLogs(this.log, report.problems, { onProgress })
     if (data && !await this.kept.isSnapshotSound()) {
       report.problems.push({ kind: 'snapshot-damaged', detail: 'the metadata snapshot for joining devices is damaged', mended: repair })
       if (repair) this.kept.forgetSnapshot()
     }
-    await this.tiering.check().catch((e: Error) => report.problems.push({ kind: 'backend', detail: `cannot check the data in the back end: ${e.message}`, mended: false }))
-    const total = (this.db.sql.prepare('SELECT count(*) AS n FROM chunk WHERE seg > 0').get() as { n: number }).n
-    const next = this.db.sql.prepare('SELECT num, seg, off, len, id FROM chunk WHERE seg > 0 AND num > ? ORDER BY num LIMIT 64')
-    type Row = { num: number; seg: number; off: number; len: number; id: Buffer }
-    for (let rows = next.all(0) as Row[]; rows.length > 0; rows = next.all(rows[rows.length - 1]!.num) as Row[]) {
-      for (const row of rows) {
-        report.chunks++
-        const problem = await this.#checkChunk(row, data, report)
-        if (!problem) continue
-        if (problem.kind === 'backend') {
-          // Nothing is wrong with the chunk; and it is the same for all that lie there.
-          if (!report.problems.some(({ kind }) => kind === 'backend')) report.problems.push(problem)
-          continue
-        }
-        if (repair) {
-          this.chunks.move(row.num, ELSEWHERE, 0)
-          this.journal.touched()
-          problem.mended = true
-        } else this.chunks.bad.add(row.num)
-        report.problems.push(problem)
-      }
-      onProgress?.({ phase: 'chunks', done: report.chunks, total, unit: 'chunks' })
-      // Others have their turn.
-      await nextTurn(this.timers)
-    }
+    report.chunks = this.db.sql.prepare('SELECT count(*) FROM chunk WHERE seg > 0').pluck().get() as number
+    report.bytesRead = await checkChunks(this, report.problems, { data, onProgress }, ({ num, problem }) => {
+      if (repair) {
+        this.chunks.move(num, ELSEWHERE, 0)
+        this.journal.touched()
+      } else this.chunks.bad.add(num)
+      report.problems.push({ ...problem, mended: repair })
+    })
     if (repair) await this.sync()
     return report
   }
@@ -179,42 +158,6 @@ export class StoragePeer extends Unreadable implements DriveApi {
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
     await this.garbageCollector.run(report, onProgress, keepHistory)
     return report
-  }
-
-  async #checkLog(inc: number, report: FsckReport): Promise<void> {
-    const head = this.log.head(inc)
-    const device = this.log.deviceOf(inc)
-    for (let seq = head.first; seq <= head.seq;) {
-      const entries = this.log.stored(inc, seq, 1 << 20)
-      const isWrong = entries.some(({ signed }, i) => !this.log.isSignedBy(signed, device) || !this.log.hashAt(inc, seq + i)?.equals(entryHash(signed)))
-      if (entries.length === 0 || isWrong) {
-        report.problems.push({ kind: 'log-chain', detail: `the log of device ${encodeZ32(device)} is damaged, starting at entry ${seq}`, mended: false })
-        return
-      }
-      seq += entries.length
-      report.entries += entries.length
-      await nextTurn(this.timers)
-    }
-  }
-
-  async #checkChunk({ num, seg, off, len, id }: { num: number; seg: number; off: number; len: number; id: Buffer }, data: boolean, report: FsckReport): Promise<FsckProblem | undefined> {
-    const length = sealedLength(len)
-    // Of which file it is, it cannot know.
-    const detail = `chunk ${id.toString('hex')} in segment ${seg}`
-    if (!this.store.holds(seg, off, length)) return { kind: 'chunk-missing', detail, mended: false }
-    if (!data) return this.chunks.bad.has(num) ? { kind: 'chunk-damaged', detail: `${detail}, already known to be damaged`, mended: false } : undefined
-    report.bytesRead += length
-    const read = () => this.store.read(seg, off, length)
-    let sealed: Buffer | undefined
-    try {
-      if (seg > 0 && !this.store.isHere(seg)) (await this.store.borrow(seg)).release()
-      sealed = await read().catch(read)
-    } catch (e) {
-      if (isUnreachable(e)) return { kind: 'backend', detail: `${detail}: ${(e as Error).message}`, mended: false }
-    }
-    if (!sealed || !chunkId(sealed).equals(id)) return { kind: 'chunk-damaged', detail, mended: false }
-    this.chunks.bad.delete(num)
-    return undefined
   }
 
   /** Makes everything durable, and gives the store back. */

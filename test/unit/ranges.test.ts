@@ -232,8 +232,8 @@ test(
       return rest
     }
     t.alike(await of(again), await of(drive))
-    const log = [...again.log.entries(again.journal.incarnation, 1, again.device.publicKey)]
-    t.ok(log.length > 0, 'others can read all of it')
+    const { entries, problems } = await again.fsck()
+    t.ok(entries > 0 && !problems.some(({ kind }) => kind === 'log-chain'), 'others can read all of it')
   },
 )
 
