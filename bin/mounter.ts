@@ -7,15 +7,12 @@ import type { MountRequest } from '../lib/client/mounting.js'
 import type { Mounted, Mounter } from '../lib/service/mounts.js'
 import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { unreadable } from '../lib/storage-peer/unreadable.js'
-import { DotDfs } from '../mount/dot-dfs.js'
-import { Filesystem } from '../mount/filesystem.js'
 import { filesIn, refuseStore } from '../mount/hidden.js'
 import { usersOf } from '../mount/mount-users.js'
-import { withIdMap } from '../mount/idmap.js'
-import { Joined } from '../mount/joined.js'
 import type { Operations } from '../mount/operations.js'
 import { lackingOptions, parseMountOptions } from '../mount/options.js'
 import { copiesOf, placeOf } from '../mount/place.js'
+import { operationsOf } from '../mount/router.js'
 import { mounts } from '../mount/table.js'
 import { mountOf } from '../lib/util/mount-table.js'
 import { requireMountSupport } from './mount-checks.js'
@@ -32,10 +29,10 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       const options = parseMountOptions(request.options)
       await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
-      const filesystem = new DotDfs(new Joined(new Filesystem(drive, options), drive, options), drive, options)
+      const filesystem = operationsOf(drive, options)
       let folder: Dir | undefined
       const below = async (path: string) => { try { folder = opendirSync(path) } catch { /* nothing is told of it then */ } }
-      const mounted = await mountWith(request, below, options.idMap ? withIdMap(filesystem, drive.creator) : filesystem, options)
+      const mounted = await mountWith(request, below, filesystem, options)
         .catch(async (error: unknown) => {
           await folder?.close()
           throw error

@@ -5,11 +5,8 @@
  */
 import { Drive } from '../../lib/drive.js'
 import { isDfsError } from '../../lib/errors.js'
-import { DotDfs } from '../../mount/dot-dfs.js'
 import { mountFuseNative } from '../../mount/fuse-native.js'
-import { Filesystem } from '../../mount/filesystem.js'
-import { withIdMap } from '../../mount/idmap.js'
-import { Joined } from '../../mount/joined.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { parseMountOptions } from '../../mount/options.js'
 
@@ -26,8 +23,7 @@ try {
   const options = parseMountOptions(list)
   drive = Drive.exists(store) ? await Drive.open(store) : await Drive.create(store)
   const mount = driver === 'kernel' ? mountKernel : mountFuseNative
-  const filesystem = new DotDfs(new Joined(new Filesystem(drive, options), drive, options), drive, options)
-  const mounted = await mount({ dir, operations: options.idMap ? withIdMap(filesystem, drive.creator) : filesystem, options })
+  const mounted = await mount({ dir, operations: operationsOf(drive, options), options })
   process.stdout.write('mounted\n')
   await Promise.race([mounted.closed, new Promise(end => process.stdin.on('end', end).resume())])
   await mounted.unmount().catch(() => mounted.unmount({ lazy: true }))

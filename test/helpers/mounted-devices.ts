@@ -10,8 +10,7 @@ import type { Assert } from 'brittle'
 import { Drive, type CreateOptions } from '../../lib/drive.js'
 import { finishJoin, prepareJoin } from '../../lib/join/join.js'
 import { ServedNetwork } from '../../lib/service/network.js'
-import { DotDfs } from '../../mount/dot-dfs.js'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { mountpoint } from './memmount.js'
 import { must, run, type Ran } from './run.js'
@@ -73,7 +72,7 @@ export class MountedDevice {
 
   async start(): Promise<void> {
     this.drive = await Drive.open(this.store)
-    const mount = await mountKernel({ dir: this.dir, operations: new DotDfs(new Filesystem(this.drive), this.drive) })
+    const mount = await mountKernel({ dir: this.dir, operations: operationsOf(this.drive) })
     this.#unmount = async () => {
       await mount.unmount().catch(() => mount.unmount({ lazy: true }))
       await mount.closed

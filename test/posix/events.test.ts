@@ -6,7 +6,7 @@ import { Client } from '../../lib/client/client.js'
 import { Drive } from '../../lib/drive.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { CALL_KINDS, type ReplayCall, type Route } from '../../mount/events/replay.js'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel, type KernelMount } from '../../mount/kernel/mount.js'
 import { parseMountOptions } from '../../mount/options.js'
 import { DFS } from '../helpers/cli.js'
@@ -29,7 +29,7 @@ async function opened(t: Assert): Promise<Drive> {
 
 async function mounted(t: Assert, drive: Drive, text = ''): Promise<KernelMount> {
   const options = parseMountOptions(text)
-  const mount = await mountKernel({ dir: await mountpoint(t), operations: new Filesystem(drive, options), options })
+  const mount = await mountKernel({ dir: await mountpoint(t), operations: operationsOf(drive, options), options })
   t.teardown(() => mount.unmount({ lazy: true }).then(() => mount.closed), { force: true, order: -2 })
   return mount
 }

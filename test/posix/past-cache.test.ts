@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { ENODATA } from '../../mount/errno.js'
 import type { Created } from '../../mount/operations.js'
@@ -24,7 +24,7 @@ test(
     const drive = await Drive.create(scratchDir(t))
     t.teardown(() => drive.close(), { force: true, order: 3 })
     const dir = await mountpoint(t)
-    const mount = await mountKernel({ dir, operations: new Filesystem(drive) })
+    const mount = await mountKernel({ dir, operations: operationsOf(drive) })
     t.teardown(() => mount.unmount().catch(() => mount.unmount({ lazy: true })), { force: true, order: 2 })
     const path = join(dir, 'f')
     for (const flags of ['wx', 'w']) {
@@ -58,7 +58,7 @@ test('a write past the cache takes the capabilities of a program away', async (t
   const drive = await Drive.create(scratchDir(t))
   t.teardown(() => drive.close(), { force: true })
   drive.share()
-  const files = new Filesystem(drive)
+  const files = operationsOf(drive)
   const caller = { uid: 0, gid: 0, pid: 1 }
   const capability = Buffer.from('security.capability')
   const { attr, fh, directIo } = (await files.create(

@@ -2,7 +2,7 @@
 import test from 'brittle'
 import type { Assert } from 'brittle'
 import { readFileSync } from 'node:fs'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { driveElsewhere, takeAway } from '../helpers/elsewhere.js'
 import { fixKey } from '../helpers/fixed-key.js'
@@ -24,7 +24,7 @@ test('a device with a cache fetches ahead of programs', LONG, async (t) => {
   const home = await LinkedDrive.create(t)
   const far = await home.join(t, { cacheBytes: 256 * MIB })
   const dir = await mountpoint(t)
-  const mount = await mountKernel({ dir, operations: new Filesystem(far.drive) })
+  const mount = await mountKernel({ dir, operations: operationsOf(far.drive) })
   t.teardown(() => mount.unmount().catch(() => mount.unmount({ lazy: true })), { force: true, order: -2 })
 
   async function fill(folder: string, count: number, bytes: number): Promise<Buffer[]> {

@@ -1,7 +1,7 @@
 /** A program renames a name that has just changed elsewhere, before the kernel has been told. */
 import test from 'brittle'
 import { Drive } from '../../lib/drive.js'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { must } from '../helpers/run.js'
@@ -24,7 +24,7 @@ for (const { what, from, to, flags, result } of CASES) {
   test(`after ${what}, the mount shows the file that was really moved`, async (t) => {
     const drive = await Drive.create(scratchDir(t))
     t.teardown(() => drive.close(), { force: true, order: -1 })
-    const operations = new Filesystem(drive)
+    const operations = operationsOf(drive)
     const rename = operations.rename.bind(operations)
     // The kernel has locked the folder by now, so it cannot process the notification until the rename is over.
     operations.rename = async (parent, name, newParent, newName, flags, caller) => {

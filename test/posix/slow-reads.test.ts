@@ -8,7 +8,7 @@ import { stat } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Drive, OpenOptions } from '../../lib/drive.js'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { sleepWatch } from '../../mount/kernel/sleep.js'
 import { need } from '../helpers/programs.js'
@@ -31,7 +31,7 @@ async function setUp(t: Assert, content: Buffer, options: OpenOptions = {}): Pro
   const { drive, source } = await driveElsewhere(scratchDir(t), { '/f': content }, options)
   t.teardown(() => drive.close(), { force: true, order: 3 })
   const dir = await mountpoint(t)
-  const mount = await mountKernel({ dir, operations: new Filesystem(drive) })
+  const mount = await mountKernel({ dir, operations: operationsOf(drive) })
   t.teardown(() => mount.unmount().catch(() => mount.unmount({ lazy: true })), { force: true, order: 2 })
   source.isSlow = true
   return { drive, source, path: join(dir, 'f') }

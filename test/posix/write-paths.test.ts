@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { readFile } from '../../lib/client/index.js'
 import { Drive } from '../../lib/drive.js'
 import { BelievedEnds } from '../../mount/believed-ends.js'
-import { Filesystem } from '../../mount/filesystem.js'
+import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { parseMountOptions } from '../../mount/options.js'
 import { mountpoint } from '../helpers/memmount.js'
@@ -30,7 +30,7 @@ for (const isShared of [false, true]) {
       for (const list of OPTIONS) {
         const options = parseMountOptions(list)
         const dir = await mountpoint(t)
-        const mount = await mountKernel({ dir, operations: new Filesystem(drive, options), options })
+        const mount = await mountKernel({ dir, operations: operationsOf(drive, options), options })
         try {
           const folder = join(dir, `with ${list}`)
           await fs.mkdir(folder)

@@ -1,13 +1,17 @@
 /**
- * Shows the shared drive and this device's local folders as one file system. A node number tells which of the two it
- * belongs to, so most requests are simply passed on. border.ts handles the names where the two meet.
+ * Shows the shared drive, this device's local folders and the folder `.dfs` as one file system. A node number tells
+ * which of the three it belongs to, so most requests are simply passed on. border.ts handles the names where the shared
+ * drive and the local folders meet.
  */
+import type { Drive } from '../lib/drive.js'
 import { ROOT_INO } from '../lib/tree/inode.js'
 import type { MountLocks } from '../lib/vfs/locks/mount-locks.js'
-import { Border, FIRST_LOCAL_COOKIE, type BorderDrive } from './border.js'
+import { Border, FIRST_LOCAL_COOKIE } from './border.js'
+import { DotDfs, isVirtual } from './dot-dfs.js'
 import * as E from './errno.js'
-import type { Filesystem } from './filesystem.js'
-import { isLocal, type LocalOptions } from './local-files.js'
+import { Filesystem } from './filesystem.js'
+import { withIdMap } from './idmap.js'
+import { isLocal } from './local-files.js'
 import type {
   Attr,
   Caller,
@@ -23,44 +27,53 @@ import type {
   StatFs,
   Writing,
 } from './operations.js'
+import { parseMountOptions, type MountOptions } from './options.js'
 
-export class Joined implements Operations {
+/** The file system that a mount of `drive` shows. */
+export function operationsOf(drive: Drive, options: MountOptions = parseMountOptions([])): Operations {
+  const router = new Router(drive, options)
+  return options.idMap ? withIdMap(router, drive.creator) : router
+}
+
+class Router implements Operations {
   readonly locks: MountLocks | undefined
   readonly #shared: Filesystem
   readonly #border: Border
-  readonly #folders: BorderDrive['local']
+  readonly #dotDfs: DotDfs
+  readonly #folders: Drive['local']
 
-  constructor(shared: Filesystem, drive: BorderDrive, options: LocalOptions = {}) {
-    this.#shared = shared
-    this.#border = new Border(shared, drive, options)
+  constructor(drive: Drive, options: MountOptions) {
+    this.#shared = new Filesystem(drive, options)
+    this.#border = new Border(this.#shared, drive, options)
+    this.#dotDfs = new DotDfs(this.#shared, drive, options)
     this.#folders = drive.local
-    this.locks = shared.locks && joinedLocks(shared.locks, this.#border)
+    this.locks = this.#shared.locks && routedLocks((node) => this.#of(node).locks!)
   }
 
   init(notifier: Notifier | undefined): void {
-    this.#border.init(notifier)
-    this.#shared.init(notifier)
+    for (const part of [this.#dotDfs, this.#border, this.#shared]) part.init(notifier)
   }
 
   async destroy(): Promise<void> {
-    const results = await Promise.allSettled([this.#shared.destroy(), this.#border.destroy()])
+    const results = await Promise.allSettled([this.#dotDfs, this.#shared, this.#border].map((part) => part.destroy()))
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
   // --- names --------------------------------------------------------------
 
   lookup(parent: number, name: Buffer, caller: Caller): Reply<Attr> {
+    if (this.#dotDfs.has(parent, name)) return this.#dotDfs.lookup(parent, name, caller)
     if (this.#isBorder(parent)) return this.#border.lookup(parent, name, caller)
     return this.#of(parent).lookup(parent, name, caller)
   }
 
   readdir(node: number, cookie: number, sink: DirSink): Reply<0> {
-    if (cookie >= FIRST_LOCAL_COOKIE || this.#isBorder(node)) return this.#border.readdir(node, cookie, sink)
-    return this.#of(node).readdir(node, cookie, sink)
+    const isBorder = cookie >= FIRST_LOCAL_COOKIE ? !isVirtual(node) : this.#isBorder(node)
+    return (isBorder ? this.#border : this.#of(node)).readdir(node, cookie, sink)
   }
 
   mkdir(parent: number, name: Buffer, mode: number, umask: number, caller: Caller): Reply<Attr> {
-    const isAnchor = !isLocal(parent) && this.#folders.patterns.matches(name)
+    const isAnchor = isShared(parent) && this.#folders.patterns.matches(name)
     return (
       this.#refusal(parent, name) ||
       (isAnchor ? this.#border : this.#of(parent)).mkdir(parent, name, mode, umask, caller)
@@ -76,6 +89,7 @@ export class Joined implements Operations {
   }
 
   link(node: number, parent: number, name: Buffer, caller: Caller): Reply<Attr> {
+    if (isVirtual(node) || isVirtual(parent)) return E.EROFS
     if (isLocal(node) !== isLocal(parent)) return E.EXDEV
     return this.#refusal(parent, name) || this.#of(parent).link(node, parent, name, caller)
   }
@@ -93,12 +107,14 @@ export class Joined implements Operations {
   }
 
   unlink(parent: number, name: Buffer, caller: Caller): Reply<0> {
+    if (this.#dotDfs.has(parent, name)) return E.EROFS
     if (this.#isBorder(parent)) return this.#border.unlink(parent, name, caller)
     return this.#of(parent).unlink(parent, name, caller)
   }
 
   rmdir(parent: number, name: Buffer, caller: Caller): Reply<0> {
-    if (this.#folders.opened && !isLocal(parent)) return this.#border.rmdir(parent, name, caller)
+    if (this.#dotDfs.has(parent, name)) return E.EROFS
+    if (this.#folders.opened && isShared(parent)) return this.#border.rmdir(parent, name, caller)
     return this.#of(parent).rmdir(parent, name, caller)
   }
 
@@ -111,6 +127,7 @@ export class Joined implements Operations {
     caller: Caller,
     answer?: () => void,
   ): Reply<0> {
+    if (this.#dotDfs.has(parent, name) || this.#dotDfs.has(newParent, newName)) return E.EROFS
     const isOneSided = this.#folders.opened
       ? isLocal(parent) && isLocal(newParent)
       : !this.#folders.patterns.matches(newName)
@@ -192,7 +209,7 @@ export class Joined implements Operations {
 
   /** The names in a shared directory may be in both stores. The root stands for the whole file system. */
   fsyncdir(node: number, signal: Interrupt): Reply<0> {
-    const posix = isLocal(node) ? undefined : this.#folders.opened?.local.posix
+    const posix = isShared(node) ? this.#folders.opened?.local.posix : undefined
     const reply = this.#of(node).fsyncdir(node, signal)
     if (!posix) return reply
     return Promise.all([reply, node === ROOT_INO ? posix.sync() : posix.syncNames()]).then(([errno]) => errno)
@@ -217,7 +234,7 @@ export class Joined implements Operations {
     caller: Caller,
   ): Reply<{ bytes: number }> {
     // On EXDEV the kernel reads and writes instead.
-    if (isLocal(nodeIn) !== isLocal(nodeOut)) return E.EXDEV
+    if (this.#of(nodeIn) !== this.#of(nodeOut)) return E.EXDEV
     return this.#of(nodeIn).copyFileRange(nodeIn, fhIn, offsetIn, nodeOut, fhOut, offsetOut, length, caller)
   }
 
@@ -228,12 +245,12 @@ export class Joined implements Operations {
 
   // --- inside -------------------------------------------------------------
 
-  #of(node: number): Operations {
-    return isLocal(node) ? this.#border.local : this.#shared
+  #of(node: number): Omit<Operations, 'statfs'> {
+    return isShared(node) ? this.#shared : isVirtual(node) ? this.#dotDfs : this.#border.local
   }
 
   #isBorder(dir: number): boolean {
-    return !isLocal(dir) && !this.#border.isPlain(dir)
+    return isShared(dir) && !this.#border.isPlain(dir)
   }
 
   #isReplaced(node: number): boolean {
@@ -245,8 +262,11 @@ export class Joined implements Operations {
   }
 }
 
-function joinedLocks(shared: MountLocks, border: Border): MountLocks {
-  const of = (node: number): MountLocks => (isLocal(node) ? border.local.locks : shared)
+function isShared(node: number): boolean {
+  return !isLocal(node) && !isVirtual(node)
+}
+
+function routedLocks(of: (node: number) => MountLocks): MountLocks {
   return {
     isLocked: (node) => of(node).isLocked(node),
     test: (request, isWrite) => of(request.ino).test(request, isWrite),
