@@ -12,6 +12,8 @@ test('damaged operations in the log of another device are found', LONG, async (t
   const a = await first(t)
   const b = await joined(t, a)
   const s = await storing(t, await a.drive.key('storage'), [a.address])
+  await write(a.drive, '/first', randomBytes(100_000))
+  await a.drive.sync()
   await keepsAll(s, a)
   await write(a.drive, '/file', randomBytes(1000))
   await a.drive.sync()

@@ -1,6 +1,6 @@
 /**
  * Three real daemons, each with an address of its own in a network namespace: cut off from each other and killed, they
- * come together again with nothing lost (trio.ts; more rounds: npm run test:namespaces). And what a program on one device sees of
+ * come together again with nothing lost (trio.ts; more rounds: npm run soak -- namespaces). And what a program on one device sees of
  * work on another while it has something open.
  */
 import test, { type Assert } from 'brittle'
@@ -13,6 +13,7 @@ import { closeMembers, shaOf } from '../helpers/member.js'
 import { closeNetworks } from '../helpers/namespaces.js'
 import { need } from '../helpers/programs.js'
 import { compile } from '../helpers/run.js'
+import { IS_LONG } from '../helpers/long.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
@@ -23,7 +24,7 @@ const LONG = { timeout: 400_000 }
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void closeMembers().then(closeNetworks).then(() => process.exit(1)))
 
 test('three devices on a private DHT: cut off, written on both sides, killed: the same in the end, and all of it', LONG, async (t) => {
-  const seed = Number(process.env.DFS_TEST_SEED ?? 1 + Math.floor(Math.random() * 1e6))
+  const seed = Number(process.env.DFS_TEST_SEED ?? (IS_LONG ? 1 + Math.floor(Math.random() * 1e6) : 1))
   await playTrio(scratchDir(t), { seed, by: 'dht', ops: 30, kills: true, log: (text) => t.comment(text) })
   t.pass(`seed ${seed}`)
 })

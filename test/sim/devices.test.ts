@@ -52,17 +52,9 @@ test('a seed replays exactly', async (t) => {
   for (const seed of IS_LONG ? [3, 38, 107] : [3]) t.is((await run(seed)).digest, (await run(seed)).digest)
 })
 
-/** Seeds that have failed once, and why. What a seed draws changes when the scenario does. */
-const FAILED: [seed: number, why: string][] = [
-  [38, 'power was cut between keeping entries and applying them'],
-  [130, 'a write to a copy that a later order does not make'],
-  [149, 'part of a lost tail came, and the device went on with numbers that were taken'],
-  [162, 'a clock that was set back kept a device from stating what it has'],
-  [292, 'what was written to a copy that a later order does not make went with the file that its writer removed'],
-]
-
-for (const [seed, why] of FAILED) {
-  test(`seed ${seed}: ${why}`, async (t) => {
+// These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
+for (const seed of [38, 130, 149, 162, 292]) {
+  test(`seed ${seed} keeps all invariants`, async (t) => {
     t.timeout(60_000)
     await run(seed, PLAIN)
     t.pass()

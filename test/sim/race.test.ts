@@ -26,15 +26,9 @@ test('a seed replays exactly', async (t) => {
   for (const seed of IS_LONG ? [4, 9] : [4]) t.is((await runRace(seed)).digest, (await runRace(seed)).digest)
 })
 
-/** Seeds that have failed once, and why. What a seed draws changes when the scenario does. */
-const FAILED: [seed: number, why: string][] = [
-  [37, 'a flush named what another had sealed, after that one had ended, its file was gone and gc had dropped the chunk'],
-  [2069, 'a device was doubted that did not show what only a file that was open elsewhere and removed still had'],
-  [100388, 'a file that two had made, empty, had gone for good from one when a program of the other wrote to it'],
-]
-
-for (const [seed, why] of FAILED) {
-  test(`seed ${seed}: ${why}`, async (t) => {
+// These seeds once found faults. What a seed does changes with the scenario, so they are only further samples.
+for (const seed of [37, 2069, 100388]) {
+  test(`seed ${seed} keeps all invariants`, async (t) => {
     t.timeout(60_000)
     await runRace(seed, PLAIN)
     t.pass()

@@ -17,7 +17,7 @@ import { seeded } from '../sim/network.js'
 
 const FILE_BYTES = 200_000
 
-for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [randomInt(1e9)]) {
+for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [1]) {
   test(
     `after a power cut, files hold a state no older than their last fsync (seed ${seed})`,
     { timeout: 120_000 },

@@ -160,7 +160,7 @@ test('no more is owed than a commit can seal in a moment', async (t) => {
   t.is(inodes.filter((i) => i.bytes === 0).length, 512)
 })
 
-for (const seed of Array.from({ length: IS_LONG ? 40 : 1 }, () => randomInt(1e9))) {
+for (const seed of IS_LONG ? Array.from({ length: 40 }, () => randomInt(1e9)) : [1]) {
   test(`whichever op ends a batch, each name has a whole document (seed ${seed})`, { timeout: 120_000 }, async (t) => {
     const random = seeded(seed)
     const below = (n: number) => Math.floor(random() * n)
