@@ -1,4 +1,4 @@
-# Shared by .ci/install and .ci/run: installs missing Debian packages, with sudo unless the user is root.
+# Shared by bin/setup and bin/test: installs missing Debian packages, with sudo unless the user is root.
 
 # An ordinary user's PATH lacks these folders, which have nginx and the mount helpers.
 export PATH=$PATH:/usr/sbin:/sbin

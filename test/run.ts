@@ -2,9 +2,11 @@
  * npm test: runs the test files (tiers.ts) in processes of their own (load.ts) and adds them up. The last line is
  * `N skipped, N passed, N failed`, counting tests; the exit code is 1 if any failed, or if a file crashed, hung, or held no test.
  *
- *   npm test                    everything
- *   npm test -- posix fsck      the files whose path holds one of these words
+ *   npm test                    the core
  *   npm test -- --quick         the quick tier
+ *   npm test -- --full          everything
+ *   npm test -- posix fsck      the files of any tier whose path holds one of these words
+ *   npm test -- --record WORD   also writes their times to times.json
  *
  * Each process has a folder of its own for temporary files, which goes when it ends, with mounts and processes that it left: also when it died.
  * The folder is in memory if there is room, unless TMPDIR is set or the files need a disk.
@@ -18,11 +20,15 @@ import { chmodSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync
 import { availableParallelism, cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
 import { knownFlags } from '../lib/service/heap-flags.js'
+import { CpuMeter } from './helpers/cpu-meter.js'
 import { IS_LONG } from './helpers/long.js'
 import { mountpoints } from './helpers/mounts.js'
 import { batches, BUILT, type Batch } from './tiers.js'
+import { recordTimes, type Time } from './times.js'
 
+const FLAG = { type: 'boolean' } as const
 const MINUTE_MS = 60_000
 /** A file that does more with LONG takes so many times as long. */
 const LONG_TIMES = 4
@@ -55,6 +61,8 @@ const running = new Set<ChildProcess>()
 /** For each file that failed, its result and the lines that say why. They are repeated at the end of a long run. */
 const failures: string[] = []
 const totals = { passed: 0, failed: 0, skipped: 0 }
+/** With --record: the cost of each file that passed. */
+let times: Record<string, Time> | undefined
 let isInterrupted = false
 
 async function main(): Promise<void> {
@@ -67,10 +75,11 @@ async function main(): Promise<void> {
     })
   }
 
-  const isQuickOnly = process.argv.includes('--quick')
-  const words = process.argv.slice(2).filter((word) => word !== '--quick')
+  const { values, positionals: words } = parseArgs({ options: { quick: FLAG, full: FLAG, record: FLAG }, allowPositionals: true })
+  const tier = values.quick ? 'quick' : values.full || words.length > 0 ? 'full' : 'core'
+  if (values.record) times = {}
   const started = performance.now()
-  const queue = batches((file, isQuick) => (isQuick || !isQuickOnly) && (words.length === 0 || words.some((word) => `${file}.test.js`.includes(word))))
+  const queue = batches(tier, (file) => words.length === 0 || words.some((word) => `${file}.test.js`.includes(word)))
   const files = queue.flatMap((batch) => batch.files).length
   let load = 0
   let spare = 0
@@ -99,6 +108,7 @@ async function main(): Promise<void> {
   }
   clearInterval(look)
   await Promise.all(under)
+  if (times) recordTimes(times)
   if (files > 1 && failures.length > 0) console.log(`\n${failures.join('\n')}`)
   if (files === 0) console.log(words.length ? `no test file has ${words.join(' or ')} in its path` : 'there are no test files: run npm run build')
   console.log(`\n${files} files, ${((performance.now() - started) / 1000).toFixed(0)} s${isInterrupted ? ', interrupted' : ''}`)
@@ -127,6 +137,7 @@ function runBatch(batch: Batch): Promise<string[]> {
   const args = [...HEAP_FLAGS, join(BUILT, 'load.js'), ...(batch.isQuick ? ['--quick'] : []), ...(batch.keepsThreads ? ['--keep-threads'] : []), ...batch.files]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...environment(mark), TMPDIR: scratch }, detached: true })
   running.add(child)
+  const meter = times && new CpuMeter(() => processesOf(mark))
   const left = [...batch.files]
   let report = new Report(left.shift()!)
   let rest = ''
@@ -137,7 +148,7 @@ function runBatch(batch: Batch): Promise<string[]> {
       report.count(line)
       // The last file also answers for how the process ends.
       if (!report.hasEnded || left.length === 0) continue
-      show(report.file, report.outcome())
+      show(report.file, report.outcome(), meter)
       report = new Report(left.shift()!)
       timer.refresh()
     }
@@ -171,7 +182,8 @@ function runBatch(batch: Batch): Promise<string[]> {
         isDone = true
         clear(scratch)
         take(rest)
-        show(report.file, report.outcome(code, signal, isLate ? limitMs : undefined))
+        show(report.file, report.outcome(code, signal, isLate ? limitMs : undefined), meter)
+        meter?.close()
         resolve(left.splice(0))
       }
       child.once('close', done)
@@ -219,7 +231,9 @@ class Report {
   }
 }
 
-function show(file: string, { passed, failed, skipped, trouble, output, tookMs }: Outcome): void {
+function show(file: string, { passed, failed, skipped, trouble, output, tookMs }: Outcome, meter: CpuMeter | undefined): void {
+  const cpu = meter?.take()
+  if (times && !failed) times[file] = { wall: tookMs / 1000, cpu: cpu! }
   totals.passed += passed
   totals.failed += failed
   totals.skipped += skipped

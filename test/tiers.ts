@@ -1,14 +1,18 @@
 /**
  * Lists the test files and how each one is run. A file is named by its path below test/, without `.test.ts`.
  *
- * The quick tier starts no process and no mount; load.ts enforces that. All other files are the system tier.
+ *   quick   starts no process and no mount; load.ts enforces that
+ *   core    the quick tier, and the system tests in CORE
+ *   full    every file
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { recordedTimes, SOURCES } from './times.js'
 
 export const BUILT = dirname(fileURLToPath(import.meta.url))
-const SOURCES = join(BUILT, '../../test')
+
+export type Tier = 'quick' | 'core' | 'full'
 
 interface Suite {
   /** The tier of its files, except those in OTHER_TIER. */
@@ -36,13 +40,27 @@ const QUICK_FILES_PER_PROCESS = 24
 
 /** Files that are not in the tier of their suite. */
 const OTHER_TIER = new Set([
-  // System tier: they start processes or mounts.
+  // Not quick: they start processes or mounts.
   ...within('unit', 'aws-settings backends cli completion copy env-file etcd-client examples file-commands grown'),
   ...within('unit', 'journaled-writes launch-command other-version package path-argument private-interfaces'),
   ...within('unit', 'commands-page runner segments service without-addon'),
   // Quick tier.
   ...within('order', 'address chain linearizable lock-table proposer submission-order'),
   ...within('sim', 'agreement chain fork own-log snapshot'),
+])
+
+/** The CPU time that the core may take, by times.json. */
+export const CORE_BUDGET_SECONDS = 14 * 60
+
+/** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */
+export const CORE = new Set([
+  ...within('crash', 'anew full-disk kill killed-mount power-cut reopen'),
+  ...within('posix', 'fsrand kernel-files kernel-mount write-paths'),
+  ...within('network', 'aside backup conflicts namespaces released-9a4394ee released-stores resync-after-merge stress'),
+  ...within('gateway', 'files page-typing s3 webdav'),
+  ...within('unit', 'journaled-writes runner segments'),
+  'order/drives',
+  'sim/variation',
 ])
 
 /** Tests of durability, and those that compare a mount with the disk's file system. Other files may work in memory. */
@@ -67,18 +85,9 @@ const ALONE = ['posix/fsrand', 'posix/local-folders', 'order/mounts']
 /** A load that leaves no room for another file, however many processors there are. */
 const FULL_LOAD = 1e6
 
-/** The slowest files, slowest first. Each has its own process and starts early, so that it does not delay the end. */
-const SLOWEST = [
-  ...within('sim', 'devices race newcomers copies many'),
-  ...within('network', 'service daemons many hostile-peer storage-peer storage-hostile placement staying releases'),
-  'posix/drivers',
-  ...within('crash', 'bad-input-store bad-input-disk'),
-  ...within('network', 'storage-restore acks cluster history scrub set-aside restored steady-files factors'),
-  'unit/cli',
-  ...within('order', 'etcd moves sequencer programs'),
-  ...within('gateway', 'page page-photos page-files page-manage nodes load'),
-  ...within('unit', 'held node-fs'),
-]
+/** A file that takes this long has its own process. The longest batches start first, so that none delays the end. */
+const SLOW_SECONDS = 60
+const TIMES = recordedTimes()
 
 /** Files that one process loads, one after another. */
 export interface Batch {
@@ -91,19 +100,20 @@ export interface Batch {
   limitMinutes: number
 }
 
-/** The files that `isWanted` accepts, in batches, in the order in which they should start. */
-export function batches(isWanted: (file: string, isQuick: boolean) => boolean): Batch[] {
+/** The files of a tier that `isWanted` accepts, in batches, in the order in which they should start. */
+export function batches(tier: Tier, isWanted: (file: string) => boolean = () => true): Batch[] {
   const all: Batch[] = []
   for (const [name, { limitMinutes, ...suite }] of Object.entries(SUITES)) {
     const filling = new Map<string, Batch>()
     for (const file of filesOf(name)) {
       const isQuick = suite.isQuick !== OTHER_TIER.has(file)
-      if (!isWanted(file, isQuick)) continue
+      const isInTier = isQuick || tier === 'full' || (tier === 'core' && CORE.has(file))
+      if (!isInTier || !isWanted(file)) continue
       const isOnDisk = ON_DISK.some((prefix) => file.startsWith(prefix))
       const keepsThreads = !NEW_THREADS.some((prefix) => file.startsWith(prefix))
       const isAlone = ALONE.includes(file)
       const load = isAlone ? FULL_LOAD : suite.load
-      const kind = isAlone || SLOWEST.includes(file) ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
+      const kind = isAlone || secondsOf([file]) >= SLOW_SECONDS ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
       let batch = filling.get(kind)
       if (!batch || batch.files.length >= (isQuick ? QUICK_FILES_PER_PROCESS : suite.filesPerProcess)) {
         batch = { files: [], isQuick, isOnDisk, keepsThreads, load, limitMinutes }
@@ -113,12 +123,11 @@ export function batches(isWanted: (file: string, isQuick: boolean) => boolean): 
       batch.files.push(file)
     }
   }
-  return all.sort((a, b) => rank(a) - rank(b))
+  return all.sort((a, b) => secondsOf(b.files) - secondsOf(a.files))
 }
 
-function rank({ files }: Batch): number {
-  const place = SLOWEST.indexOf(files[0])
-  return place < 0 ? SLOWEST.length : place
+function secondsOf(files: string[]): number {
+  return files.reduce((sum, file) => sum + (TIMES[file]?.wall ?? 0), 0)
 }
 
 function filesOf(suite: string): string[] {

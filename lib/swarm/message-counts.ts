@@ -1,4 +1,4 @@
-/** Counts the messages that this device sends, for `dfs peers --json` and `npm run bench:many`. */
+/** Counts the messages that this device sends, for `dfs peers --json` and `npm run bench -- many`. */
 import type { NetworkStatus } from '../api.js'
 import type { Message } from './messages.js'
 

@@ -1,5 +1,5 @@
 /**
- * npm run bench:backup -- [--files N] [--size 2G] [--no-restic]: backs up the same files with dfs and with restic, to a
+ * npm run bench -- backup [--files N] [--size 2G] [--no-restic]: backs up the same files with dfs and with restic, to a
  * folder, and restores them. Both run as commands. As in everyday use, dfs has a daemon, whose peak memory so far is
  * shown instead of the command's. The last two steps have no daemon.
  *

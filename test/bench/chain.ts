@@ -1,5 +1,5 @@
 /**
- * npm run bench:chain -- [--rounds N] [--swap]: runs the same programs on two local mounts, one with causal order and
+ * npm run bench -- chain [--rounds N] [--swap]: runs the same programs on two local mounts, one with causal order and
  * one with a chain whose device mines continuously. The mounts take turns, so that a temporary slowdown affects both.
  * On a busy machine, the daemons' CPU time is the more reliable figure.
  */

@@ -1,4 +1,4 @@
-/** The tasks of `npm run bench:far`. Each has content of its own, so that none finds what another has fetched. */
+/** The tasks of `npm run bench -- far`. Each has content of its own, so that none finds what another has fetched. */
 import { randomBytes } from 'node:crypto'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'

@@ -1,5 +1,5 @@
 /**
- * npm run bench:far: reading content that is on a distant device, beside sshfs. Requires root.
+ * npm run bench -- far: reading content that is on a distant device, beside sshfs. Requires root.
  *
  *   --tasks A,B     of far-tasks.ts, or "all" (default: small,grep,heads,jumps,film)
  *   --targets A,B   sshfs, tcp, hyperswarm, and off, which is tcp with the setting `prefetch off`

@@ -1,5 +1,5 @@
 /**
- * npm run bench:http: compares the daemon's HTTP server with nginx on the same disk, and with rclone on the dfs mount.
+ * npm run bench -- http: compares the daemon's HTTP server with nginx on the same disk, and with rclone on the dfs mount.
  * The servers take turns in each round, in rotating order. Only ratios within a round are meaningful.
  *
  *   --size MIB     size of the large file (1024)

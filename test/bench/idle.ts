@@ -1,5 +1,5 @@
 /**
- * npm run bench:idle: measures how often two idle daemons, mounted and connected, wake the CPU. Counts the voluntary
+ * npm run bench -- idle: measures how often two idle daemons, mounted and connected, wake the CPU. Counts the voluntary
  * context switches of all threads (/proc/PID/task/TID/status).
  */
 import createTestnet from 'hyperdht/testnet.js'
@@ -14,7 +14,7 @@ import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 import { runAlone } from '../soak/fleet.js'
 
-const HELP = `npm run bench:idle -- [OPTION...]
+const HELP = `npm run bench -- idle [OPTION...]
   --seconds N  that are counted (60)
   --rest N     seconds before them (120): what was written last is confirmed after a minute
   --dht        the daemons also take part in a DHT of this machine

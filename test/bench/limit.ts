@@ -1,5 +1,5 @@
 /**
- * Whether a device with three peers keeps to its bandwidth limits: npm run bench:limit [-- SECONDS]. The bytes are the
+ * Whether a device with three peers keeps to its bandwidth limits: npm run bench -- limit [SECONDS]. The bytes are the
  * kernel's counts for all TCP connections of its daemon. Exits with 1 if a rate is more than 5 % off.
  */
 import { randomBytes } from 'node:crypto'

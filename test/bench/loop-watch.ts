@@ -1,5 +1,5 @@
 /**
- * Loaded into a daemon by `npm run bench:stalls` (node --import). Measures the longest turn of the main event loop
+ * Loaded into a daemon by `npm run bench -- stalls` (node --import). Measures the longest turn of the main event loop
  * between two SIGUSR2 signals, and writes it to BENCH_WATCH_DIR/NUMBER.json. Time spent waiting for a CPU is reported
  * separately, because the machine causes it, not the daemon. With BENCH_WATCH_STACKS, the file also has the stacks
  * sampled during that turn.

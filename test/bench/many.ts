@@ -1,5 +1,5 @@
 /**
- * npm run bench:many: measures what a drive costs each of its devices as their number grows, with real daemons on this
+ * npm run bench -- many: measures what a drive costs each of its devices as their number grows, with real daemons on this
  * machine. docs/reference/benchmarks.md describes the method.
  */
 import { randomBytes } from 'node:crypto'
@@ -14,7 +14,7 @@ import { runAlone } from '../soak/fleet.js'
 import { CpuMeter } from './cpu.js'
 import { recordWhile } from './profile.js'
 
-const HELP = `npm run bench:many -- [OPTION...]
+const HELP = `npm run bench -- many [OPTION...]
   --devices N,N,...  the sizes of the drive, which grows from one to the next (3,6,12,24,48)
   --files N          small files that each device writes (100)
   --size MIB         the file that one device writes (50)

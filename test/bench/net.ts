@@ -1,5 +1,5 @@
 /**
- * npm run bench:net: what a link costs over what it runs on, between two
+ * npm run bench -- net: what a link costs over what it runs on, between two
  * processes on this machine. Bare secret-stream over TCP and a bare hyperswarm
  * stream are measured in the same run, in turns, because the machine is shared.
  *

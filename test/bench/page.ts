@@ -1,4 +1,4 @@
-/** npm run bench:page: measures the first screen of a folder of photos in a browser. */
+/** npm run bench -- page: measures the first screen of a folder of photos in a browser. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { freePort } from '../helpers/ports.js'
 import { sleep } from '../helpers/run.js'
 import { runAlone } from '../soak/fleet.js'
 
-const HELP = `npm run bench:page -- [OPTION...]
+const HELP = `npm run bench -- page [OPTION...]
   --photos N  the number of photos in the folder (300)
   --from DIR  repeat the JPEG files of this folder, instead of generated pictures
   --rounds N  each with new photos and a new browser profile (3)`

@@ -1,5 +1,5 @@
 /**
- * npm run bench:quorum -- [OPTION...]: compares file operations on a quorum-ordered drive with bare puts to the same
+ * npm run bench -- quorum [OPTION...]: compares file operations on a quorum-ordered drive with bare puts to the same
  * etcd. All devices run on this machine, each with its own mount and etcd member. Bare puts go to the member that the
  * measured daemon uses. Only the ratios are meaningful: batches of puts alternate with equal batches of file
  * operations, so that a temporary slowdown affects both.
@@ -30,7 +30,7 @@ import { recordWhile } from './profile.js'
 import { median } from './report.js'
 import { writeSourceTar } from './source-tree.js'
 
-const HELP = `npm run bench:quorum -- [OPTION...]
+const HELP = `npm run bench -- quorum [OPTION...]
   --calls N        calls of each kind (300)
   --files N        files that each of 16 programs creates (200)
   --devices N      that have the drive, and vote (3)

@@ -1,5 +1,5 @@
 /**
- * npm run bench:remote: the content of a drive between two devices, each a process of its own, over TCP on this machine.
+ * npm run bench -- remote: the content of a drive between two devices, each a process of its own, over TCP on this machine.
  *
  *   --mib N      of the file (default 1024)
  *   --rounds N   of which the median counts (default 3)

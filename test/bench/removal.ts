@@ -1,4 +1,4 @@
-/** The `remove` case of `npm run bench:sync`: removes a device from a large drive while the other mounts are in use. */
+/** The `remove` case of `npm run bench -- sync`: removes a device from a large drive while the other mounts are in use. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 /**
- * npm run bench:repair: three devices, two copies of each chunk. One dies; the other two copy its share to each other. How fast, beside
+ * npm run bench -- repair: three devices, two copies of each chunk. One dies; the other two copy its share to each other. How fast, beside
  * what one of them sends to a device that has nothing; and what programs on a mount get done meanwhile, beside undisturbed.
  */
 import { randomFillSync } from 'node:crypto'
@@ -12,7 +12,7 @@ import { removeAll, type Member } from '../helpers/member.js'
 import { compile, must, sleep } from '../helpers/run.js'
 import { runAlone, SoakFleet } from '../soak/fleet.js'
 
-const HELP = `npm run bench:repair -- [OPTION...]
+const HELP = `npm run bench -- repair [OPTION...]
   --rounds N   (3); medians are printed
   --size MIB   of content (2048)
   --files N    created, and read from, while a repair is under way (10000)

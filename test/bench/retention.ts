@@ -1,5 +1,5 @@
 /**
- * npm run bench:retention -- [--pairs N] [--files N] [--big MIB] [--dir DIR]: what a retention of 30 days costs against none, on two mounts
+ * npm run bench -- retention [--pairs N] [--files N] [--big MIB] [--dir DIR]: what a retention of 30 days costs against none, on two mounts
  * of their own, phase by phase in turn, so that what else the machine does falls on both: rates, and processor time of the daemons.
  */
 import { mkdirSync, readFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * npm run bench:s3: compares the S3 gateway with Ceph's, and the WebDAV server with `rclone serve webdav`, all on the
+ * npm run bench -- s3: compares the S3 gateway with Ceph's, and the WebDAV server with `rclone serve webdav`, all on the
  * same disk. The servers take turns in each round, in rotating order. Only ratios within a round are meaningful.
  *
  *   --size MIB     size of the large object (1024)

@@ -1,5 +1,5 @@
 /**
- * npm run bench:snapshot -- [--files N]: what it takes to give a snapshot of a large drive and to keep it, and how long it holds the loop
+ * npm run bench -- snapshot [--files N]: what it takes to give a snapshot of a large drive and to keep it, and how long it holds the loop
  * at a time: pieces are made and kept one in each turn.
  */
 import { mkdtempSync, rmSync } from 'node:fs'

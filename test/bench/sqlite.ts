@@ -1,5 +1,5 @@
 /**
- * npm run bench:sqlite: measures the commits per second of one program on one of two connected devices, compared with
+ * npm run bench -- sqlite: measures the commits per second of one program on one of two connected devices, compared with
  * release 2c43fe2, which left locks to the kernel. The two versions take turns.
  */
 import Database from 'better-sqlite3'

@@ -1,6 +1,6 @@
 /**
  * Runs a mix of typical file operations on a mount and times each call, including calls that have not returned yet.
- * `npm run bench:stalls` starts it as a separate process and queries it with messages.
+ * `npm run bench -- stalls` starts it as a separate process and queries it with messages.
  */
 import { mkdirSync } from 'node:fs'
 import { open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'

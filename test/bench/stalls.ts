@@ -1,5 +1,5 @@
 /**
- * npm run bench:stalls: measures the slowest call on a mount and the longest turn of the daemon's event loop while each
+ * npm run bench -- stalls: measures the slowest call on a mount and the longest turn of the daemon's event loop while each
  * command and background job runs on a large drive. A separate process uses the mount meanwhile (stall-probe.ts). The
  * first row shows that load with nothing else running. The event loop is the figure that matters, because a call may
  * also wait for a CPU or the disk.
@@ -20,7 +20,7 @@ import { makeLargeDrive } from './large-drive.js'
 import type { Watched } from './loop-watch.js'
 import type { Longest } from './stall-probe.js'
 
-const HELP = `npm run bench:stalls -- [OPTION...]
+const HELP = `npm run bench -- stalls [OPTION...]
   --files N          of the drive (200000)
   --only A,B         only these rows, and what they need: see --list
   --list             the rows

@@ -1,5 +1,5 @@
 /**
- * npm run bench:sync: what travels between two devices, in one run beside
+ * npm run bench -- sync: what travels between two devices, in one run beside
  * syncthing (where installed), over loopback; both from the first byte written
  * on A to complete on B.
  */
@@ -26,7 +26,7 @@ type Case = (typeof CASES)[number]
 const FREE_MS = 5000
 /** Read from at random meanwhile. */
 const NEAR_BYTES = 256 * MIB
-const HELP = `npm run bench:sync -- [OPTION...]
+const HELP = `npm run bench -- sync [OPTION...]
   --rounds N      of each case (3); medians are printed
   --cases A,B     only these: ${CASES.join(' ')}
   --size MIB      the big file (1024)

@@ -18,7 +18,7 @@ const DISK_MIB = 128
 const PIECE_BYTES = 1 << 20
 
 const DISKS = ['tmpfs', 'ext4'] as const
-/** Full in the same ways, and on tmpfs once more by npm run test:crash. */
+/** Full in the same ways, and on tmpfs once more by npm run test:long -- crash/. */
 const isUsual = (disk: Disk) => disk === 'ext4' || IS_LONG
 const small = (t: Assert, disk: Disk) => onSmallDisk(t, disk, DISK_MIB)
 

@@ -4,7 +4,7 @@
  * Afterwards the rules of durability are checked (helpers/history.ts). Twice a
  * round: what was recovered once must outlast the next cut.
  *
- *   npm run test:crash                       20 rounds, with the other long tests of this folder
+ *   npm run test:long -- crash/                       20 rounds, with the other long tests of this folder
  *   DFS_ROUNDS=200 npm test -- power-cut     more rounds; with DFS_OPERATIONS=20000 longer ones,
  *                                            in which the log is checkpointed and segments follow each other
  *   DFS_SEED=17 npm test -- power-cut        one round again

@@ -1,4 +1,4 @@
-/** One short seed of npm run soak:apps: real programs on three daemons lose no data under injected faults. */
+/** One short seed of npm run soak -- apps: real programs on three daemons lose no data under injected faults. */
 import test from 'brittle'
 import { runSeed } from '../soak/apps/seed.js'
 

@@ -13,7 +13,7 @@ import { scratchDir } from '../helpers/scratch.js'
 
 const LONG = { timeout: 180_000 }
 /** These install system packages and run this suite, so the test leaves them out. */
-const INSTALLERS = /^\.ci\/(install|run)\b( && )?/gm
+const INSTALLERS = /^bin\/(setup|test)\b( && )?/gm
 
 /** The pages show these words where a reader types the ones that dfs invite printed. */
 const EXAMPLE_WORDS = 'orbit velvet canyon maple'
@@ -76,7 +76,7 @@ async function follow(t: Assert, page: string, first: string) {
 
 test('the commands of the README work as typed', LONG, async (t) => {
   const outputOf = await follow(t, 'README.md', 'first device')
-  t.ok(/Created a new drive/.test(outputOf('.ci/install')))
+  t.ok(/Created a new drive/.test(outputOf('bin/setup')))
   t.absent(/Created a new drive/.test(outputOf('dfs join')), 'the second device mounts the same drive')
 })
 

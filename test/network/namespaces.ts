@@ -1,4 +1,4 @@
-/** All of staying.ts, then rounds of trio.ts: `npm run test:namespaces -- --rounds N [--seed S] [--ops N]`. Stops at the first that fails and keeps its stores. */
+/** All of staying.ts, then rounds of trio.ts: `npm run soak -- namespaces --rounds N [--seed S] [--ops N]`. Stops at the first that fails and keeps its stores. */
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** dfs pause and dfs resume between devices. `npm run bench:limit` measures the limits. */
+/** dfs pause and dfs resume between devices. `npm run bench -- limit` measures the limits. */
 import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'

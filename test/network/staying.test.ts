@@ -1,4 +1,4 @@
-/** A part of what staying.ts has; all of it: npm run test:namespaces. */
+/** A part of what staying.ts has; all of it: npm run soak -- namespaces. */
 import test from 'brittle'
 import { closeMembers } from '../helpers/member.js'
 import { closeNetworks } from '../helpers/namespaces.js'

@@ -1,4 +1,4 @@
-/** What one device writes another reads, from the first second on and while connections break: a short round of `npm run test:stress`. */
+/** What one device writes another reads, from the first second on and while connections break: a short round of `npm run soak -- stress`. */
 import test from 'brittle'
 import { closeMembers } from '../helpers/member.js'
 import { freePort } from '../helpers/ports.js'

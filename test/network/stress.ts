@@ -1,5 +1,5 @@
 /**
- * npm run test:stress: rounds of pairs.ts. Stops at the first that fails and keeps its stores.
+ * npm run soak -- stress: rounds of pairs.ts. Stops at the first that fails and keeps its stores.
  *
  *   --rounds N (20)  --seed S  --steps N of each lane (25)  --lanes N (5)  --devices 2|3  --ways W  --calm: without cuts and stops
  */

@@ -3,7 +3,7 @@
  * is killed, cut off (also in one direction only), frozen, given a slow disk, and left without disk space. Each time,
  * the others must resume quickly, operations on names must be linearizable, and no synced data may be lost.
  *
- * Takes a few minutes: npm run test:order. To choose the faults, set for example FAULTS='killed,killed'.
+ * Takes a few minutes: npm run test:long -- order/. To choose the faults, set for example FAULTS='killed,killed'.
  */
 import test from 'brittle'
 import { mkdir, open, readdir, readFile, rm, rmdir } from 'node:fs/promises'

@@ -40,7 +40,7 @@ test('a released dfs that does not know this order says so', { skip: !HAS_ETCD, 
   t.ok(stderr.includes('which this dfs does not know; update dfs'), stderr)
 })
 
-/** Takes two minutes because of its waits. Run it with npm run test:order. */
+/** Takes two minutes because of its waits. Run it with npm run test:long -- order/. */
 test(
   'one with the read-only key, and one that only stores',
   { skip: !HAS_ETCD || !IS_LONG, timeout: 3 * MINUTE_MS },

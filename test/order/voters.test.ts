@@ -1,4 +1,4 @@
-/** How the voters of a drive with --order raft change over its lifetime. Run with npm run test:order. */
+/** How the voters of a drive with --order raft change over its lifetime. Run with npm run test:long -- order/. */
 import test from 'brittle'
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
  * Several devices append to files and exchange their changes in any order. Each line must appear exactly once.
- * For more seeds, run npm run test:appends.
+ * For more seeds, run npm run soak -- appends.
  */
 import test from 'brittle'
 import { runAppends, type AppendCourse } from '../helpers/appending.js'

@@ -1,7 +1,7 @@
 /**
  * Merging: whatever several devices do, in whatever order they hear of each
  * other, all that hold the same entries have the same tree, it is sound, and
- * what was written is there. More seeds: npm run test:merge -- --seeds N.
+ * what was written is there. More seeds: npm run soak -- merge --seeds N.
  */
 import test from 'brittle'
 import { courseOf, runCourse } from '../helpers/merging.js'

@@ -1,4 +1,4 @@
-/** npm run soak:apps: real programs on three daemons while things fail. docs/internals/simulation.md describes it. */
+/** npm run soak -- apps: real programs on three daemons while things fail. docs/internals/simulation.md describes it. */
 import { resolve } from 'node:path'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import type { Locks } from './apps/household.js'
@@ -23,7 +23,7 @@ function positive(text: string): number {
   return Number(text)
 }
 
-const options = new Command('npm run soak:apps --')
+const options = new Command('npm run soak -- apps --')
   .option('--seeds <count>', 'run the seeds from 1 to this number', positive, 30)
   .option('--seed <list>', 'run only these seeds, as 7 or 7,12', (text) => text.split(',').map(positive))
   .option('--steps <count>', 'least number of program runs in each seed', positive, 100)
@@ -44,7 +44,7 @@ const options = new Command('npm run soak:apps --')
   .opts<Options>()
 
 if (process.geteuid!() !== 0) {
-  console.error('soak:apps needs root, because each device has a network namespace')
+  console.error('npm run soak -- apps needs root, because each device has a network namespace')
   process.exit(2)
 }
 

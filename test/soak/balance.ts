@@ -1,5 +1,5 @@
 /**
- * npm run soak:balance: how much each of five devices of mixed capacities holds, with many chunks, against the capped ideal: its part
+ * npm run soak -- balance: how much each of five devices of mixed capacities holds, with many chunks, against the capped ideal: its part
  * of everything by capacity, but no more than one copy. Real daemons; fails where one is off by more than a tenth.
  */
 import { mkdir, writeFile } from 'node:fs/promises'
@@ -11,7 +11,7 @@ import { bytesOf, holdingsOf } from '../helpers/copies.js'
 import type { Member } from '../helpers/member.js'
 import { runAlone, SoakFleet } from './fleet.js'
 
-const HELP = `npm run soak:balance -- [OPTION...]
+const HELP = `npm run soak -- balance [OPTION...]
   --chunks N          (100000)
   --capacities A,B,.. of the devices (4G,8G,12G,16G,20G)
   --dir DIR           where stores are made (${tmpdir()})`

@@ -1,5 +1,5 @@
 /**
- * npm run soak:churn: two devices share a few permanent files. In each round one device creates and deletes files while
+ * npm run soak -- churn: two devices share a few permanent files. In each round one device creates and deletes files while
  * the other rewrites one file repeatedly, and then they swap roles. After an idle period, both stores must be only
  * slightly larger than that of a newly joined device, which holds the minimum. The daemons' memory must have levelled
  * off, and the permanent files must be unchanged.
@@ -15,7 +15,7 @@ import { sleep } from '../helpers/run.js'
 import { until } from '../helpers/until.js'
 import { runAlone } from './fleet.js'
 
-const HELP = `npm run soak:churn -- [OPTION...]
+const HELP = `npm run soak -- churn [OPTION...]
   --rounds N     (10)
   --files N      made and deleted in a round (200000)
   --rewrites N   of one file in a round (5000)

@@ -1,5 +1,5 @@
 /**
- * npm run soak:gc: real daemons on a network of their own with two copies of each chunk and a retention of a minute: programs make, change
+ * npm run soak -- gc: real daemons on a network of their own with two copies of each chunk and a retention of a minute: programs make, change
  * and remove files that share their chunks, hold removed ones open, bring back what was, on devices that are killed, stopped and cut
  * off, one of them without a mount; all collect what nobody needs all the time. What is read must be what was written. Every few
  * minutes all stand still and are compared, byte for byte. In the end half of everything goes, and the stores must shrink to what is left.
@@ -23,7 +23,7 @@ import { Program } from './programs.js'
 import { Trouble } from './trouble.js'
 import { readDirect, Reader, type ProgramParts } from './workers.js'
 
-const HELP = `npm run soak:gc -- [OPTION...]
+const HELP = `npm run soak -- gc [OPTION...]
   --minutes N    of programs at work (60)
   --round N      minutes between looks at everything (6)
   --mib N        of files that are written at the start and stay (200)
@@ -56,7 +56,7 @@ if (values.help) {
   process.exit(0)
 }
 // A daemon that is stopped holds the threads of all who wait for it; node makes them before this file is read.
-if (Number(process.env.UV_THREADPOOL_SIZE ?? 0) < 64) throw new Error('it wants UV_THREADPOOL_SIZE=96, as npm run soak:gc sets it')
+if (Number(process.env.UV_THREADPOOL_SIZE ?? 0) < 64) throw new Error('it wants UV_THREADPOOL_SIZE=96, as npm run soak -- gc sets it')
 const seed = Number(values.seed ?? 1 + Math.floor(Math.random() * 1e6))
 const startMs = performance.now()
 const log = (text: string) => console.log(`${((performance.now() - startMs) / 1000).toFixed(1).padStart(7)} s  ${text}`)

@@ -1,5 +1,5 @@
 /**
- * npm run soak:http: measures a daemon's peak memory during a large HTTP upload and during many concurrent downloads.
+ * npm run soak -- http: measures a daemon's peak memory during a large HTTP upload and during many concurrent downloads.
  *
  *   --gb N          size of the upload (10)
  *   --downloads N   concurrent downloads, of 1 MiB each from all over the file (2000)

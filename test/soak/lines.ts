@@ -1,5 +1,5 @@
 /**
- * npm run soak:lines: real daemons on a private network append lines to the same files and rename them. Depending on
+ * npm run soak -- lines: real daemons on a private network append lines to the same files and rename them. Depending on
  * the seed, devices are partitioned, killed, restored from a backup, or cloned with their whole store. In the end all
  * must show the same tree. Each fsynced line must be in a file or a conflict copy, and no file may contain a line
  * twice.
@@ -16,7 +16,7 @@ import { until } from '../helpers/until.js'
 import { runAlone } from './fleet.js'
 import { Scribe, linesOf, type Book } from './scribe.js'
 
-const HELP = `npm run soak:lines -- [OPTION...]
+const HELP = `npm run soak -- lines [OPTION...]
   --rounds N     each with a drive of its own (20)
   --seed S       of the first round
   --phases N     of a round: in each something else happens to a device (5)

@@ -1,5 +1,5 @@
 /**
- * npm run soak:placement: real daemons that lose two of their number, stores and all, while programs write and read; what remains must read
+ * npm run soak -- placement: real daemons that lose two of their number, stores and all, while programs write and read; what remains must read
  * everything, restore all copies and be sound. Then two new ones join. Every few rounds a sixth comes and one is drained:
  * what moves is measured, and copies never become fewer. Stops at the first that fails and keeps its stores.
  */
@@ -15,7 +15,7 @@ import { until } from '../helpers/until.js'
 import { SoakFiles, type SoakWriter } from './files.js'
 import { SoakFleet } from './fleet.js'
 
-const HELP = `npm run soak:placement -- [OPTION...]
+const HELP = `npm run soak -- placement [OPTION...]
   --rounds N     (20)
   --gib G        content at the start (5)
   --devices N    (5)
@@ -40,7 +40,7 @@ if (values.help) {
   process.exit(0)
 }
 // A daemon that is killed holds the threads of all who wait for it; node makes them before this file is read.
-if (Number(process.env.UV_THREADPOOL_SIZE ?? 0) < 32) throw new Error('it wants UV_THREADPOOL_SIZE=32, as npm run soak:placement sets it')
+if (Number(process.env.UV_THREADPOOL_SIZE ?? 0) < 32) throw new Error('it wants UV_THREADPOOL_SIZE=32, as npm run soak -- placement sets it')
 const seed = Number(values.seed ?? 1 + Math.floor(Math.random() * 1e6))
 const bytes = Number(values.gib) * 2 ** 30
 const capacity = values.capacity ?? `${Math.max(2, Math.ceil(Number(values.gib) * 1.5))}G`

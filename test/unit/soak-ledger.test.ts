@@ -1,4 +1,4 @@
-/** The ledger of soak:apps excuses a lost text only if a device that had seen it replaced it. */
+/** The ledger of npm run soak -- apps excuses a lost text only if a device that had seen it replaced it. */
 import test from 'brittle'
 import { Ledger, type Save, type Span } from '../soak/apps/ledger.js'
 

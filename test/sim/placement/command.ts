@@ -12,7 +12,7 @@ import { plot, powersOfTen, type Axis } from './plot.js'
 
 class UsageError extends Error {}
 
-const HELP = `npm run sim:placement -- [OPTIONS]
+const HELP = `npm run soak -- plans [OPTIONS]
 
 The real placement with more devices than there are: balance, what changes move, years of failures.
 A seed replays exactly; only the times that computing takes differ.
@@ -157,7 +157,7 @@ function parsed<T>(run: () => T): T {
     return run()
   } catch (e) {
     if (!(e instanceof UsageError || String((e as { code?: unknown }).code).startsWith('ERR_PARSE_ARGS'))) throw e
-    console.error(`${(e as Error).message.split('. ')[0]}; see npm run sim:placement -- --help`)
+    console.error(`${(e as Error).message.split('. ')[0]}; see npm run soak -- plans --help`)
     process.exit(2)
   }
 }

@@ -1,0 +1,58 @@
+/** The programs behind `npm run bench` and `npm run soak`. The comment at the top of each one lists its options. */
+
+export interface Script {
+  /** Its path below test/, without `.ts`. */
+  file: string
+  about: string
+  /** The size of Node's thread pool, for a program that waits for many mounts at once. */
+  threads?: number
+}
+
+const bench = (name: string, about: string): Script => ({ file: `bench/${name}`, about })
+
+export const CATALOG: Record<string, Record<string, Script>> = {
+  bench: {
+    local: bench('run', 'one mount, beside gocryptfs and a plain folder (the default)'),
+    backup: bench('backup', 'backup and restore, beside restic'),
+    chain: bench('chain', 'a drive with a chain, beside one with causal order'),
+    far: bench('far', 'reading from a distant device, beside sshfs'),
+    http: bench('http', 'the HTTP server, beside nginx and rclone'),
+    idle: bench('idle', 'how often idle daemons wake the CPU'),
+    limit: bench('limit', 'whether a device keeps to its bandwidth limits'),
+    many: bench('many', 'the cost of a drive as its devices grow in number'),
+    metadata: bench('metadata', 'the tree and the index, without a mount'),
+    net: bench('net', 'a link, beside the bare streams that it runs on'),
+    order: bench('order', 'applying and reordering entries'),
+    page: bench('page', 'a folder of photos in a browser'),
+    quorum: bench('quorum', 'a drive with strong order, beside bare etcd'),
+    remote: bench('remote', 'the transfer of content between two devices'),
+    repair: bench('repair', 'restoring the copies of a lost device'),
+    retention: bench('retention', 'the cost of a history'),
+    s3: bench('s3', "the S3 and WebDAV gateways, beside Ceph's and rclone's"),
+    snapshot: bench('snapshot', 'giving and keeping the snapshot of a large drive'),
+    sqlite: bench('sqlite', 'commits of a database on one of two devices'),
+    stalls: bench('stalls', 'the longest stalls of a mount on a large drive'),
+    sync: bench('sync', 'syncing two devices, beside Syncthing'),
+  },
+  soak: {
+    appends: { file: 'properties/append-seeds', about: 'many seeds of concurrent appends and writes' },
+    apps: { file: 'soak/apps', about: 'real programs on three daemons while things fail' },
+    balance: { file: 'soak/balance', about: 'the shares of five devices of different capacities', threads: 32 },
+    churn: { file: 'soak/churn', about: 'two devices that keep creating and rewriting files', threads: 32 },
+    fsrand: { file: 'posix/fsrand', about: 'random calls on a mount and on the disk, compared' },
+    gc: { file: 'soak/gc', about: 'garbage collection while programs share chunks', threads: 96 },
+    http: { file: 'soak/http', about: "the daemon's memory during large HTTP transfers" },
+    kill: { file: 'crash/kill', about: 'kill -9 of a daemon while programs write' },
+    large: { file: 'posix/large', about: 'a very large file, written and read back' },
+    lines: { file: 'soak/lines', about: 'appends to shared files while devices fail', threads: 96 },
+    merge: { file: 'properties/merge-seeds', about: 'many seeds of concurrent changes to a tree' },
+    namespaces: { file: 'network/namespaces', about: 'three devices on a private network that is cut' },
+    placement: { file: 'soak/placement', about: 'daemons that lose two of their number', threads: 32 },
+    plans: { file: 'sim/placement/command', about: 'a simulation of placement plans' },
+    self: { file: 'posix/self', about: 'building dfs on a mount' },
+    stress: { file: 'network/stress', about: 'random work on two connected devices' },
+  },
+}
+
+/** The script that runs if none is named. */
+export const DEFAULTS: Record<string, string | undefined> = { bench: 'local' }
