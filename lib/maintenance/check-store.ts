@@ -70,19 +70,18 @@ export async function checkLogs(
 /**
  * Checks that each chunk of this device lies within its segment, and with `data` that its bytes match its id. Returns
  * the bytes that were read. `onDamage` is called while the chunk is still at the place that was checked. A back end
- * that cannot be reached is no damage, and adds one problem.
+ * that cannot be reached is no damage, and adds one problem. `total` is the number of rows, for the progress.
  */
 export async function checkChunks(
   parts: StoreParts,
   problems: FsckProblem[],
-  { data, onProgress }: { data: boolean; onProgress?: OnProgress | undefined },
+  { data, total, onProgress }: { data: boolean; total: number; onProgress?: OnProgress | undefined },
   onDamage: (damage: Damage) => void,
 ): Promise<number> {
   const { db, chunks, tiering } = parts
   const check = new ChunkCheck(parts, problems)
   // This marks the chunks that a back end has lost as damaged.
   await tiering.check().catch((error: Error) => check.noteBackend(error))
-  const total = db.sql.prepare('SELECT count(*) FROM chunk').pluck().get() as number
   const list = db.sql.prepare('SELECT num, seg, off, len, id FROM chunk WHERE num > ? ORDER BY num LIMIT ?')
   const after = (num: number) => list.all(num, BATCH_CHUNKS.value) as ChunkRow[]
   let done = 0

@@ -49,7 +49,7 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
 
   const chunks = index.rows.chunk
   const found = new Map<number, FsckProblem>()
-  const bytesRead = await checkChunks(drive, problems, { data: options.data ?? false, onProgress }, ({ num, problem, isKnown }) => {
+  const bytesRead = await checkChunks(drive, problems, { data: options.data ?? false, total: chunks, onProgress }, ({ num, problem, isKnown }) => {
     if (isKnown && !drive.chunks.identity(num)?.isNeeded) return
     drive.chunks.bad.add(num)
     found.set(num, problem)

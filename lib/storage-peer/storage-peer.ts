@@ -74,7 +74,7 @@ export class StoragePeer extends Unreadable implements DriveApi {
 
   get deviceName(): string { return this.swarmHost.deviceName }
 
-  get keepsEverything(): boolean { return this.swarmHost.keepsEverything! }
+  get keepsEverything(): boolean { return this.swarmHost.keepsEverything }
 
   /** Set by whoever connects it to others; closed with it. */
   get network(): DriveNetwork | null { return this.connection.network }
@@ -139,8 +139,9 @@ export class StoragePeer extends Unreadable implements DriveApi {
       report.problems.push({ kind: 'snapshot-damaged', detail: 'the metadata snapshot for joining devices is damaged', mended: repair })
       if (repair) this.kept.forgetSnapshot()
     }
-    report.chunks = this.db.sql.prepare('SELECT count(*) FROM chunk WHERE seg > 0').pluck().get() as number
-    report.bytesRead = await checkChunks(this, report.problems, { data, onProgress }, ({ num, problem }) => {
+    const [total, here] = this.db.sql.prepare('SELECT count(*), count(*) FILTER (WHERE seg > 0) FROM chunk').raw(true).get() as [number, number]
+    report.chunks = here
+    report.bytesRead = await checkChunks(this, report.problems, { data, total, onProgress }, ({ num, problem }) => {
       if (repair) {
         this.chunks.move(num, ELSEWHERE, 0)
         this.journal.touched()
