@@ -86,6 +86,6 @@ module.exports = {
     exclude: { path: '^(dist|node_modules)/' },
     tsConfig: { fileName: 'tsconfig.json' },
     tsPreCompilationDeps: true,
-    enhancedResolveOptions: { extensions: ['.ts', '.js'], mainFields: ['main'] },
+    enhancedResolveOptions: { extensions: ['.ts', '.tsx', '.js'], mainFields: ['main'] },
   },
 }

@@ -7,7 +7,7 @@ import { Name } from './name.js'
 import { hasThumbnail, Thumbnail } from './pictures.js'
 import { folderTextOf } from './places.js'
 import { hashOf } from './route.js'
-import type { RowsProps } from './rows.js'
+import type { RowsProps } from './rows-props.js'
 
 interface CellProps {
   item: Item

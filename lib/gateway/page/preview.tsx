@@ -7,20 +7,13 @@ import { useEffect, useState } from 'preact/hooks'
 import { ask } from './api.js'
 import { lazy, Pending } from './loading.js'
 import { isPicture, NoPreview, Picture, Svg, thumbnailOf, type Shown } from './pictures.js'
+import type { PreviewProps } from './preview-props.js'
 
 const VIDEO = /\.(mp4|m4v|webm|mov)$/i
 const AUDIO = /\.(mp3|m4a|ogg|opus|flac|wav)$/i
 const MAX_PDF_BYTES = 200e6
 
 const TextView = lazy(async () => (await import('./text/text-view.js')).TextView)
-
-export interface PreviewProps {
-  file: Shown
-  /** Shows no controls. */
-  isSmall?: boolean
-  /** Lets the user edit a text file. */
-  mayEdit?: boolean
-}
 
 export function Preview(props: PreviewProps): JSX.Element {
   const { file, isSmall } = props

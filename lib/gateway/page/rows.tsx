@@ -2,8 +2,9 @@
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Line, Tile } from './cells.js'
-import type { Item, Order } from './listing.js'
-import { pointBelow, type Point } from './menu.js'
+import type { Order } from './listing.js'
+import { pointBelow } from './menu.js'
+import type { RowsProps } from './rows-props.js'
 
 const ROW_PX = 44
 /** A row with a second line of text. */
@@ -22,27 +23,6 @@ const SPARE_TILE_ROWS = 1
 
 /** Lets the list of the next folder take over the keyboard focus. */
 let hadFocus = false
-
-export interface RowsProps {
-  items: readonly Item[]
-  isGrid: boolean
-  order: Order
-  selected: ReadonlySet<string>
-  label: string
-  /** The places that have a share link. */
-  shared?: ReadonlySet<string>
-  /** The place of the item whose details are shown. */
-  detailed?: string | undefined
-  /** Each item shows the folder that it is in. */
-  showsFolders?: boolean
-  atMs?: number | undefined
-  onOrder(order: Order): void
-  onSelect(places: Set<string>): void
-  onOpen(item: Item): void
-  onMenu?(item: Item, at: Point): void
-  onKey?(event: KeyboardEvent, item: Item | undefined): void
-  onDropOn?(item: Item, event: DragEvent): void
-}
 
 export function Rows(props: RowsProps): JSX.Element {
   const { items, isGrid, order, selected, label, showsFolders, onOrder, onSelect, onOpen, onMenu, onKey } = props

@@ -1,4 +1,4 @@
-/** The parts of the server's responses that the page uses. */
+/** The parts of the server's responses that the page uses. test/gateway/page-types.ts checks them against the API. */
 
 export type FileType = 'file' | 'directory' | 'symlink' | 'fifo' | 'socket' | 'chardev' | 'blockdev'
 
