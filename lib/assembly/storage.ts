@@ -21,13 +21,13 @@ import { InUse } from '../storage-peer/write-guard.js'
 import { Tiering } from '../store/backends/tiering.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { NO_ROOM_MAKER } from '../store/room-maker.js'
-import type { SwarmHost } from '../swarm/host.js'
+import type { StorageHost } from '../swarm/host.js'
 import { ownJournal, type Disk } from './disk.js'
 import type { UpkeepOptions } from './upkeep.js'
 
 export type StorageOptions = UpkeepOptions &
   Pick<SealedParts, 'keepLogBytes' | 'renewBytes'> &
-  Pick<SwarmHost, 'random' | 'freshMs' | 'meshShape'>
+  Pick<StorageHost, 'random' | 'freshMs' | 'meshShape'>
 
 export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'reports' | 'factors'> {
   /** The sealed metadata. The next four are its parts. */
@@ -38,12 +38,12 @@ export interface StorageParts extends Disk, Pick<SealedShare, 'ownShare' | 'repo
   readonly inbox: SealedInbox
   readonly replica: Pick<SealedReplica, 'forks' | 'removedLogs'>
   /** Constant, because no program writes to a storage peer. */
-  readonly files: SwarmHost['files']
+  readonly files: StorageHost['files']
   readonly tiering: Tiering
   readonly repair: Repair
   readonly garbageCollector: GarbageCollector
   readonly voter: Voter
-  readonly swarmHost: SwarmHost
+  readonly swarmHost: StorageHost
 }
 
 /** Builds and starts the parts. If this throws, close those that exist with the disk's lifetime. */
@@ -135,7 +135,7 @@ export function assembleStorage(
     marked: () => reports.changed(),
     compact: (isAsked, report, onProgress) => compact(isAsked ? 'full' : 'idle', report, onProgress),
   })
-  const cache: NonNullable<SwarmHost['cache']> = {
+  const cache: NonNullable<StorageHost['cache']> = {
     get keepsEverything() {
       return share.keepsEverything
     },
@@ -164,8 +164,9 @@ export function assembleStorage(
   const voter = storageVoter(below)
   life.defer('handOver', () => voter.retire())
   life.inTurn('network', [() => connection.network?.close(), () => voter.close()])
-  const swarmHost: SwarmHost = {
+  const swarmHost: StorageHost = {
     ...below,
+    role: 'storage',
     arrivals,
     cache,
     ownShare,

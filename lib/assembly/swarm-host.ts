@@ -2,21 +2,34 @@
 import { mayBeginResync } from '../join/resync.js'
 import { filesOfChunks } from '../maintenance/affected-paths.js'
 import { deadChunks } from '../maintenance/unreferenced-chunks.js'
-import type { SwarmHost } from '../swarm/host.js'
+import type { ReaderHost } from '../swarm/host.js'
 import type { Parts } from './assemble.js'
 import type { Disk } from './disk.js'
 import type { Metadata } from './metadata.js'
 
 /** Restarts a device with new metadata or a new identity. */
-export type Restarts = Required<Pick<SwarmHost, 'beginResync' | 'becomeAnother'>>
+export type Restarts = Pick<ReaderHost, 'beginResync' | 'becomeAnother'>
 
 /** The parts of higher layers that the network needs, or can use. */
-type Above = Omit<SwarmHost, keyof Disk | keyof Metadata | keyof Restarts | 'deviceName' | 'share' | 'snapshot'>
+type Above = Omit<
+  ReaderHost,
+  | keyof Disk
+  | keyof Metadata
+  | keyof Restarts
+  | 'role'
+  | 'deviceName'
+  | 'settings'
+  | 'isInFile'
+  | 'mayBeginResync'
+  | 'share'
+  | 'snapshot'
+>
 
-export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: Restarts): SwarmHost {
+export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: Restarts): ReaderHost {
   const { keys, device, timers, clock, db, chunks, store, space, replica, log, journal, members, features, inbox } =
     below
   return {
+    role: 'reader',
     keys,
     device,
     timers,
@@ -52,8 +65,8 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
 export function swarmHostOf(
   parts: Parts,
   restarts: Restarts,
-  tuning: Pick<SwarmHost, 'random' | 'freshMs' | 'meshShape'> = {},
-): SwarmHost {
+  tuning: Pick<ReaderHost, 'random' | 'freshMs' | 'meshShape'> = {},
+): ReaderHost {
   const { files, source, arrivals, receipts, cache, ownShare, fleet, reports, factors, repair, order } = parts
   const { delegations, follower, voter } = order
   return metadataHostOf(

@@ -51,49 +51,41 @@ export interface DriveNetwork {
   close(): Promise<void>
 }
 
-export interface SwarmHost extends ChunkTrafficHost {
+/** A device has the members of its role, and none of the other role's. */
+export type SwarmHost = ReaderHost | StorageHost
+
+export interface ReaderHost extends CommonHost, ReaderParts, Absent<StorageParts>, Partial<Upkeep & ReaderUpkeep> {
+  readonly role: 'reader'
+  readonly inbox: CommonHost['inbox'] & Pick<Inbox, ReaderInbox>
+  readonly replica: Pick<Replica, CommonReplica | ReaderReplica>
+}
+
+export interface StorageHost extends CommonHost, StorageParts, Upkeep, Absent<ReaderParts & ReaderUpkeep> {
+  readonly role: 'storage'
+  readonly inbox: CommonHost['inbox'] & Absent<Pick<Inbox, ReaderInbox>>
+  readonly replica: Pick<Replica, CommonReplica> & Absent<Pick<Replica, ReaderReplica>>
+}
+
+type Absent<Parts> = { readonly [Name in keyof Parts]?: undefined }
+
+type ReaderInbox = 'abandon' | 'wantedBytes'
+type CommonReplica = 'forks' | 'removedLogs'
+type ReaderReplica = 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'
+
+interface CommonHost extends ChunkTrafficHost {
   readonly keys: DriveKeys
   readonly device: Pick<Device, 'publicKey' | 'secretKey'>
   readonly deviceName: string
   readonly timers: Timers
   readonly clock: Pick<Clock, 'nowMs'>
-  /** Absent on a device that cannot read the drive. */
-  readonly settings?: Pick<Settings, 'get'>
-  /** Absent: MESH_SHAPE. The simulator uses a smaller one. */
-  readonly meshShape?: MeshShape
   readonly log: Log
   readonly journal: Journal
   readonly members: Members
   readonly membership: Membership
   /** `chunksNamed`: chunks became known that entries name which cannot be read here. */
-  readonly inbox: Pick<Inbox, 'deliver'> & Partial<Pick<Inbox, 'abandon' | 'kick' | 'wantedBytes'>> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
+  readonly inbox: Pick<Inbox, 'deliver' | 'kick'> & { readonly applied: { on(listener: (arrived?: Arrived[]) => void): () => void }; readonly chunksNamed?: Signal<[device: Buffer, ids: Buffer[]]> }
   readonly chunks: ChunkTable
   readonly arrivals: Pick<Arrivals, 'keep' | 'kept'>
-  /** Absent: everything is kept. */
-  readonly cache?: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk' | 'peerUp'> }
-  /** What this device is to hold by the plan, and what is known of the others. Absent: there is no plan. */
-  readonly ownShare?: OwnShare
-  readonly reports?: Reports
-  /** What directories want of chunks, for the plan. */
-  readonly factors?: FactorTable
-  /** Whom to tell of a device that has not what it says; absent on one that says nothing in the drive. */
-  readonly fleet?: Pick<Fleet, 'doubt'>
-  /** Whether a file that has a name has this chunk. Absent on a device that cannot read the drive. */
-  isInFile?(num: number): Promise<boolean>
-  /** On a device that cannot read the drive's state: one that may write has said what the plan is; empty: there is none. */
-  takePlan?(plan: Buffer): void
-  /** Who waits for chunks to be mended; absent: nobody. */
-  readonly repair?: { readonly repairProgress: Pick<Repair['repairProgress'], 'chunkFetcher'> }
-  /** On a device that reads the drive's state: which of these chunks nobody needs; undefined: it cannot say. */
-  deadChunks?(ids: Buffer[], withoutHistory?: boolean): DeadChunks | undefined
-  /** On one that does not: asks the others. */
-  readonly garbageCollector?: {
-    ask: ((ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>) | null
-    /** Somebody counts on this chunk. */
-    counted(num: number): void
-    /** As lib/storage-peer/history-keepers.ts. */
-    readonly keepers: { seen(device: string): void; answered(device: string, cutMs: number | undefined): void; mayAnswer(device: string): boolean }
-  }
   /** Where sealed chunks lie: lib/store/segments/segments.ts. */
   readonly store: {
     pathOf(segment: number): string
@@ -105,34 +97,75 @@ export interface SwarmHost extends ChunkTrafficHost {
   readonly source: { provider: ChunkSource | null }
   readonly files: { readonly dirtyBytes: number; isLive: boolean }
   readonly space: { freeBytes(dirtyBytes: number): number }
-  /** Of a device where somebody may wait for others. */
-  readonly receipts?: Receipts
-  /** Of a device whose programs lock files that others merge. */
-  readonly delegations?: Delegations
-  /** Who is too old for what has begun in the drive. Absent: nothing begins here. */
-  readonly features?: Pick<Features, 'refuses' | 'changed'>
-  /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */
-  readonly follower?: { readonly isFlowing: boolean; parted(name: string): void }
   /** Of a device that may take part in a quorum that devices of the drive make up. */
   readonly voter?: StreamHost
   /** Others take part from now on. */
   share(): void
   /** For a device that joins, or (`withChunks`) for one that keeps it for others. KEY_KIND, ENOENT: there is none. */
   snapshot(withChunks: boolean): Promise<SnapshotGift>
-  /** For when others hold more of our own log than we do (absent: it writes none), and for forks. */
-  readonly replica: Pick<Replica, 'forks' | 'removedLogs'> & Partial<Pick<Replica, 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'>>
-  /** Whether it holds, or means to hold, every chunk of the drive; absent: it does. */
-  readonly keepsEverything?: boolean
-  /** Of a device that keeps snapshots without reading them. */
-  readonly kept?: SnapshotHolder & { /** Drops what is held of a log behind `seq`: others have another history. Gives the logs that became shorter. */ giveWay(name: { incarnation: Buffer }, seq: number): number[] }
+
+  // The simulator replaces these.
+  /** Absent: MESH_SHAPE. */
+  readonly meshShape?: MeshShape
   /** A proof of having a chunk counts so long: less than what waits for that (lib/limits.ts). Absent: FRESH_MS of confirm-copies.ts. */
   readonly freshMs?: number
   /** Chance, where it need not be secret; absent: Math.random. */
   readonly random?: () => number
-  /** This device must take all metadata anew, from one of `links`. Once in a session, which ends with it. Absent: one that takes no snapshots. */
-  beginResync?(links: Linked, onNotice: (text: string) => void): void
-  /** Its store goes on as another device, with a key of its own: the session ends with it. Absent: it can not. */
-  becomeAnother?(why: string): void
+}
+
+interface ReaderParts {
+  readonly settings: Pick<Settings, 'get'>
+  /** Who is too old for what has begun in the drive. */
+  readonly features: Pick<Features, 'refuses' | 'changed'>
+  /** Whether a file that has a name has this chunk. */
+  isInFile(num: number): Promise<boolean>
+  /** This device must take all metadata anew, from one of `links`. Once in a session, which ends with it. */
+  beginResync(links: Linked, onNotice: (text: string) => void): void
   /** It did not so lately, on the word of others. */
-  readonly mayBeginResync?: boolean
+  readonly mayBeginResync: boolean
+  /** Its store goes on as another device, with a key of its own: the session ends with it. */
+  becomeAnother(why: string): void
+  /** Of a device whose programs lock files that others merge. */
+  readonly delegations?: Delegations
+  /** Of a device that follows a quorum. `isFlowing`: new entries of the shared log come from there. */
+  readonly follower?: { readonly isFlowing: boolean; parted(name: string): void }
+}
+
+interface StorageParts {
+  /** Keeps snapshots without reading them. */
+  readonly kept: SnapshotHolder & { /** Drops what is held of a log behind `seq`: others have another history. Gives the logs that became shorter. */ giveWay(name: { incarnation: Buffer }, seq: number): number[] }
+  /** Whether it holds, or means to hold, every chunk of the drive. */
+  readonly keepsEverything: boolean
+  /** A device that may write has said what the plan is; empty: there is none. */
+  takePlan(plan: Buffer): void
+  /** Asks the readers which chunks nobody needs. */
+  readonly garbageCollector: {
+    ask: ((ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>) | null
+    /** Somebody counts on this chunk. */
+    counted(num: number): void
+    /** As lib/storage-peer/history-keepers.ts. */
+    readonly keepers: { seen(device: string): void; answered(device: string, cutMs: number | undefined): void; mayAnswer(device: string): boolean }
+  }
+}
+
+/** Every real device has these. A simulated reader without the upper layers has no plan, and keeps everything. */
+interface Upkeep {
+  readonly cache: Pick<Cache, 'keepsEverything' | 'isFull' | 'holders'> & { readonly pins?: Pick<Pins, 'missing' | 'changed' | 'hasChunk' | 'peerUp'> }
+  /** What this device is to hold by the plan, and what is known of the others. */
+  readonly ownShare: OwnShare
+  readonly reports: Reports
+  /** What directories want of chunks, for the plan. */
+  readonly factors: FactorTable
+  /** Who waits for chunks to be mended. */
+  readonly repair: { readonly repairProgress: Pick<Repair['repairProgress'], 'chunkFetcher'> }
+}
+
+/** Every real reader has these. */
+interface ReaderUpkeep {
+  /** Whom to tell of a device that has not what it says. */
+  readonly fleet: Pick<Fleet, 'doubt'>
+  /** For programs that wait until other devices have their data. */
+  readonly receipts: Receipts
+  /** Which of these chunks nobody needs; undefined: it cannot say. */
+  deadChunks(ids: Buffer[], withoutHistory?: boolean): DeadChunks | undefined
 }

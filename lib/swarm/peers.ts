@@ -374,7 +374,7 @@ export class Peers {
         }
         this.#do(this.#sync.message(this.#now(), peer, m as SyncMessage))
         if (m.type === 'have') this.#ends.offered(m.logs)
-        if (this.#sync.isAwaited()) this.#drive.inbox.kick?.()
+        if (this.#sync.isAwaited()) this.#drive.inbox.kick()
         return
       case 'wantSnapshot': case 'snapshotCredit': case 'snapshotCancel':
         // What is given up is not given.

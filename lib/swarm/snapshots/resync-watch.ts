@@ -33,6 +33,21 @@ export interface AnewWatchParts {
   notice(text: string): void
 }
 
+/**
+ * The reason for a resync, which decides whose metadata is accepted. Several may hold at once; the first in this order counts.
+ *
+ *   rejected   this device has entries of a removed device that do not count: a writer without any
+ *   clone      its store was copied, and nobody counts on what it has said: any writer, or a storage device
+ *   forked     it gives way to another history of a log: a writer with that history
+ *   ended      others have ended its log: one of those
+ *   lacking    no peer has the entry after `seq`: a writer that is past it
+ *   other      any writer
+ */
+type Reason = { kind: 'rejected' | 'clone' | 'forked' | 'ended' | 'other' } | { kind: 'lacking'; log: LogName; seq: number }
+
+/** A resync is due. `lacking` is set if a missing entry is the cause that the text names. */
+interface Need { text: string; lacking?: { log: LogName; seq: number } | undefined }
+
 export class AnewWatch {
   readonly #p: AnewWatchParts
   /** Of the logs that are stuck, the last entry that is here, and since when. */
@@ -41,18 +56,11 @@ export class AnewWatch {
   #apartSinceMs: number | undefined
   /** The incarnation that this device had when it began to ask for metadata. It may go on as a new one meanwhile, which nobody has ended. */
   #endedAs: Buffer | undefined
-  /** By the word of others: then only theirs is taken. */
-  #isEnded = false
   /** Devices to which this one gives way, and the logs of which they have another history. */
   readonly #others = new Map<Peer, LogName>()
   /** The peers whose history cannot be compared with ours, and since when. */
   #incomparable = new Map<Peer, number>()
-  /** Only theirs is taken. */
-  #givesWay = false
-  /** This device has entries of a removed device that do not count. Only a peer without any can give metadata. */
-  #hasRejected = false
-  /** No peer has the entry after this one. Only a peer that is past it can give metadata. */
-  #lacking: { log: LogName; seq: number } | undefined
+  #reason: Reason = { kind: 'other' }
   /** While a snapshot is taken. */
   #taking: SnapshotLinks | null = null
   #sinceMs = 0
@@ -116,20 +124,27 @@ export class AnewWatch {
       for (const peer of this.#p.peers.keys()) this.up(peer)
       return
     }
-    const why = this.#why()
-    if (why === undefined) return
-    this.#p.notice(`${why}; this device is downloading the drive metadata again${this.#p.drive.keys.canWrite ? ', and will then reapply its unsynced changes' : ''}`)
+    const { drive } = this.#p
+    const need = this.#need()
+    if (!need || drive.role !== 'reader') return
+    this.#p.notice(`${need.text}; this device is downloading the drive metadata again${this.#p.drive.keys.canWrite ? ', and will then reapply its unsynced changes' : ''}`)
     this.#taking = new SnapshotLinks()
     this.#sinceMs = this.#p.drive.timers.nowMs()
     this.#p.noteShared()
-    this.#p.drive.replica.giveUp?.()
+    drive.replica.giveUp()
     // Those who are on this side have to begin anew themselves.
     this.#endedAs = this.#p.drive.log.incarnationId(this.#p.drive.journal.incarnation)
-    this.#isEnded = [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
-    this.#givesWay = this.#apartFrom() !== undefined
-    this.#hasRejected = this.#mustDropRejected()
+    this.#reason = this.#reasonFor(need)
     for (const peer of this.#p.peers.keys()) this.up(peer)
-    this.#p.drive.beginResync!(this.#taking, (text) => this.#p.notice(text))
+    drive.beginResync(this.#taking, (text) => this.#p.notice(text))
+  }
+
+  #reasonFor({ lacking }: Need): Reason {
+    if (this.#mustDropRejected()) return { kind: 'rejected' }
+    if (this.#p.drive.replica.isAnother) return { kind: 'clone' }
+    if (this.#apartFrom()) return { kind: 'forked' }
+    if ([...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))) return { kind: 'ended' }
+    return lacking ? { kind: 'lacking', ...lacking } : { kind: 'other' }
   }
 
   /**
@@ -137,9 +152,9 @@ export class AnewWatch {
    * If the connected peers give another reason for a resync, their metadata will do.
    */
   #reconsider(): void {
-    if (!this.#givesWay || this.#apartFrom() !== undefined || this.#why() === undefined) return
-    this.#isEnded = [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
-    if (this.#isEnded || this.#lacking) this.#givesWay = false
+    const need = this.#reason.kind === 'forked' && !this.#apartFrom() ? this.#need() : undefined
+    const reason = need && this.#reasonFor(need)
+    if (reason && reason.kind !== 'other') this.#reason = reason
   }
 
   /** Nothing proves such a peer's history, so this device first waits for one that has the entries. */
@@ -156,14 +171,15 @@ export class AnewWatch {
 
   /** Whose metadata is taken in place of ours. What was kept from before does not say that this device begins anew. */
   #mayGive(peer: Peer): boolean {
-    const { hello } = this.#p.peers.get(peer)!
-    const isWriter = this.isWriter(peer)
-    if (this.#hasRejected) return this.#hasNoRejected(peer)
-    // Nobody counts on anything that it has said: also what a storage device keeps will do.
-    if (this.#p.drive.replica.isAnother) return isWriter || hello.kind === 'storage'
-    if (this.#givesWay) return this.#others.has(peer) && isWriter
-    if (this.#isEnded) return this.#goesOnWithoutUs(peer)
-    return isWriter && (!this.#lacking || this.#p.holds(peer, this.#lacking.log, this.#lacking.seq + 1))
+    const reason = this.#reason
+    switch (reason.kind) {
+      case 'rejected': return this.#hasNoRejected(peer)
+      case 'clone': return this.isWriter(peer) || this.#p.peers.get(peer)!.hello.kind === 'storage'
+      case 'forked': return this.isWriter(peer) && this.#others.has(peer)
+      case 'ended': return this.#goesOnWithoutUs(peer)
+      case 'lacking': return this.isWriter(peer) && this.#p.holds(peer, reason.log, reason.seq + 1)
+      case 'other': return this.isWriter(peer)
+    }
   }
 
   /**
@@ -192,10 +208,10 @@ export class AnewWatch {
     return this.#p.drive.replica.fencing?.isAway(this.#p.peers.get(peer)!.link.peer) === true && !this.#goesOnWithoutUs(peer)
   }
 
-  #why(): string | undefined {
+  #need(): Need | undefined {
     const { drive } = this.#p
+    if (drive.role !== 'reader') return undefined
     const { replica, timers } = drive
-    if (!drive.beginResync || !replica.fencing) return undefined
     const nowMs = timers.nowMs()
     const since = new Map<string, { seq: number; sinceMs: number }>()
     let due: { log: LogName; seq: number } | undefined
@@ -207,19 +223,17 @@ export class AnewWatch {
     this.#stuck = since
     const isApart = !drive.keys.canWrite && [...this.#p.peers.keys()].some((peer) => this.#goesOnWithoutUs(peer))
     this.#apartSinceMs = isApart ? this.#apartSinceMs ?? nowMs : undefined
-    if (this.#mustDropRejected()) return 'this device has received changes from a removed device after its removal'
+    if (this.#mustDropRejected()) return { text: 'this device has received changes from a removed device after its removal' }
     const must = replica.mustBeginAnew
-    if (must !== undefined) return must
+    if (must !== undefined) return { text: must }
     const apart = this.#apartFrom()
-    if (apart && replica.mayGiveWay !== false) {
+    if (apart && replica.mayGiveWay) {
       const [peer, log] = apart
       const author = log.device.equals(drive.device.publicKey) ? 'this device' : drive.members.get(log.device)?.name ?? 'a device'
-      return `${this.#p.peers.get(peer)!.certificate!.name} has a different version of the log of ${author}, whose store was copied or restored from a backup`
+      return { text: `${this.#p.peers.get(peer)!.certificate!.name} has a different version of the log of ${author}, whose store was copied or restored from a backup` }
     }
     const word = this.#wordOfOthers(due?.log)
-    if (word === undefined || !drive.mayBeginResync) return undefined
-    this.#lacking = due
-    return word
+    return word !== undefined && drive.mayBeginResync ? { text: word, lacking: due } : undefined
   }
 
   /** What nothing here proves. `stuck`: a log of which what comes next is nowhere. */
