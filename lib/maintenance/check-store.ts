@@ -32,7 +32,10 @@ interface ChunkRow {
 
 export interface Damage {
   num: number
-  problem: FsckProblem
+  id: Buffer
+  kind: 'chunk-missing' | 'chunk-damaged'
+  /** Completes a sentence that begins with the caller's name for the chunk. */
+  text: string
   /** The chunk was not read. It was only found to be marked as damaged. */
   isKnown: boolean
 }
@@ -168,6 +171,6 @@ class ChunkCheck {
   }
 }
 
-function damageOf({ num }: ChunkRow, text: string, kind = 'chunk-damaged'): Damage {
-  return { num, problem: { kind, detail: `chunk ${num} ${text}`, mended: false }, isKnown: false }
+function damageOf({ num, id }: ChunkRow, text: string, kind: Damage['kind'] = 'chunk-damaged'): Damage {
+  return { num, id, kind, text, isKnown: false }
 }

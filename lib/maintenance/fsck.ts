@@ -49,10 +49,10 @@ export async function fsck(drive: FsckParts, options: { data?: boolean; repair?:
 
   const chunks = index.rows.chunk
   const found = new Map<number, FsckProblem>()
-  const bytesRead = await checkChunks(drive, problems, { data: options.data ?? false, total: chunks, onProgress }, ({ num, problem, isKnown }) => {
+  const bytesRead = await checkChunks(drive, problems, { data: options.data ?? false, total: chunks, onProgress }, ({ num, kind, text, isKnown }) => {
     if (isKnown && !drive.chunks.identity(num)?.isNeeded) return
     drive.chunks.bad.add(num)
-    found.set(num, problem)
+    found.set(num, { kind, detail: `chunk ${num} ${text}`, mended: false })
   })
   tree.rows.flush()
   const files = new Map(await pathsOfChunks(drive, new Set(found.keys()), MAX_FILES).catch(unreadableNames(problems)))

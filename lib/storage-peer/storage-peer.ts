@@ -141,12 +141,13 @@ export class StoragePeer extends Unreadable implements DriveApi {
     }
     const [total, here] = this.db.sql.prepare('SELECT count(*), count(*) FILTER (WHERE seg > 0) FROM chunk').raw(true).get() as [number, number]
     report.chunks = here
-    report.bytesRead = await checkChunks(this, report.problems, { data, total, onProgress }, ({ num, problem }) => {
+    report.bytesRead = await checkChunks(this, report.problems, { data, total, onProgress }, ({ num, id, kind, text }) => {
       if (repair) {
         this.chunks.move(num, ELSEWHERE, 0)
         this.journal.touched()
       } else this.chunks.bad.add(num)
-      report.problems.push({ ...problem, mended: repair })
+      // It cannot know the file, but other devices know the id.
+      report.problems.push({ kind, detail: `chunk ${id.toString('hex')} ${text}`, mended: repair })
     })
     if (repair) await this.sync()
     return report
