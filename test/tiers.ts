@@ -85,8 +85,10 @@ const ALONE = ['posix/fsrand', 'posix/local-folders', 'order/mounts']
 /** A load that leaves no room for another file, however many processors there are. */
 const FULL_LOAD = 1e6
 
-/** A file that takes this long has its own process. The longest batches start first, so that none delays the end. */
+/** A file that takes this long has its own process. The slowest start first, so that none delays the end. */
 const SLOW_SECONDS = 60
+/** However low the limit of its suite is, a file may take this many times as long as recorded. */
+const HUNG_TIMES = 3
 const TIMES = recordedTimes()
 
 /** Files that one process loads, one after another. */
@@ -113,7 +115,7 @@ export function batches(tier: Tier, isWanted: (file: string) => boolean = () => 
       const keepsThreads = !NEW_THREADS.some((prefix) => file.startsWith(prefix))
       const isAlone = ALONE.includes(file)
       const load = isAlone ? FULL_LOAD : suite.load
-      const kind = isAlone || secondsOf([file]) >= SLOW_SECONDS ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
+      const kind = isAlone || slownessOf(file) > 0 ? file : `${isQuick} ${isOnDisk} ${keepsThreads}`
       let batch = filling.get(kind)
       if (!batch || batch.files.length >= (isQuick ? QUICK_FILES_PER_PROCESS : suite.filesPerProcess)) {
         batch = { files: [], isQuick, isOnDisk, keepsThreads, load, limitMinutes }
@@ -121,13 +123,16 @@ export function batches(tier: Tier, isWanted: (file: string) => boolean = () => 
         all.push(batch)
       }
       batch.files.push(file)
+      batch.limitMinutes = Math.max(batch.limitMinutes, Math.ceil((HUNG_TIMES * slownessOf(file)) / 60))
     }
   }
-  return all.sort((a, b) => secondsOf(b.files) - secondsOf(a.files))
+  return all.sort((a, b) => slownessOf(b.files[0]) - slownessOf(a.files[0]))
 }
 
-function secondsOf(files: string[]): number {
-  return files.reduce((sum, file) => sum + (TIMES[file]?.wall ?? 0), 0)
+/** The recorded seconds of a slow file, and 0 for any other. */
+function slownessOf(file: string): number {
+  const seconds = TIMES[file]?.wall ?? 0
+  return seconds >= SLOW_SECONDS ? seconds : 0
 }
 
 function filesOf(suite: string): string[] {

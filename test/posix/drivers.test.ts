@@ -347,7 +347,7 @@ function suite(driver: DriverName): void {
     await mount.stop()
   })
 
-  test(`${driver}: a mount whose process was killed is taken over`, async t => {
+  test(`${driver}: a mount whose process was killed is taken over`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const dead = await ServedMount.start(t, { store, dir, driver })
     await shell(`echo text >${dir}/x; sync ${dir}/x`)
@@ -359,7 +359,7 @@ function suite(driver: DriverName): void {
     t.absent(isMounted(dir))
   })
 
-  test(`${driver}: an unmount from outside ends it`, async t => {
+  test(`${driver}: an unmount from outside ends it`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const mount = await ServedMount.start(t, { store, dir, driver })
     writeFileSync(join(dir, 'x'), 'text')
@@ -370,7 +370,7 @@ function suite(driver: DriverName): void {
     await again.stop()
   })
 
-  test(`${driver}: a mount in use is detached, and served until its users are gone`, async t => {
+  test(`${driver}: a mount in use is detached, and served until its users are gone`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const mount = await ServedMount.start(t, { store, dir, driver })
     // Its process unmounts lazily when it finds the mount busy.
@@ -385,7 +385,7 @@ function suite(driver: DriverName): void {
     await again.stop()
   })
 
-  test(`${driver}: -o ro`, async t => {
+  test(`${driver}: -o ro`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const first = await ServedMount.start(t, { store, dir, driver })
     writeFileSync(join(dir, 'x'), 'text')
@@ -398,7 +398,7 @@ function suite(driver: DriverName): void {
     await mount.stop()
   })
 
-  test(`${driver}: a bad mountpoint is named`, async t => {
+  test(`${driver}: a bad mountpoint is named`, { timeout: LIFE_MS }, async t => {
     const { store, dir } = scratch(t)
     const start = async (on: string, options = '') => message(await ServedMount.start(t, { store, dir: on, driver, options }).catch((e: unknown) => e))
     t.ok((await start(`${dir}/none`)).startsWith('MOUNTPOINT_MISSING'), 'missing')
@@ -412,7 +412,7 @@ function suite(driver: DriverName): void {
   })
 }
 
-test('fuse-native: options that it lacks are refused', async t => {
+test('fuse-native: options that it lacks are refused', { timeout: LIFE_MS }, async t => {
   const { store, dir } = scratch(t)
   for (const options of ['writeback', 'spin=10']) {
     const said = message(await ServedMount.start(t, { store, dir, driver: 'fuse-native', options }).catch((e: unknown) => e))
