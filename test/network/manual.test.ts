@@ -51,7 +51,7 @@ async function follow(t: Assert, page: string, first: string) {
   let key = ''
   let words = ''
   for (const { machine = first, script } of blocksOf(page)) {
-    for (const [, name] of script.matchAll(INSTALLERS)) accessSync(join(REPOSITORY, '.ci', name), constants.X_OK)
+    for (const [, name] of script.matchAll(INSTALLERS)) accessSync(join(REPOSITORY, 'bin', name), constants.X_OK)
     if (!machines.has(machine)) {
       const env = { ...shared, HOME: join(dir, `home-${machines.size}`), HTTP_PORT: String(await freePort()) }
       mkdirSync(env.HOME)
