@@ -207,6 +207,19 @@ test('entries that nobody has any more: a snapshot is asked for', (t) => {
   t.is(dump(late), dump(a))
 })
 
+test('a peer that drops entries after it has offered them says so when they are requested', (t) => {
+  const { net, nodes } = create(2)
+  const [a, b] = nodes as [LogNode, LogNode]
+  writeMany(a, 20)
+  net.run(1000)
+  a.truncate(a.own, 10)
+  net.run(2000)
+  a.tamper = (_peer, m) => [m.type === 'have' && m.isFull ? { ...m, logs: m.logs.map((log) => ({ ...log, first: 1 })) } : m]
+  net.connect('a', 'b')
+  net.run(5000)
+  t.alike(b.snapshotsNeeded, ['a'])
+})
+
 const LIES: Record<string, (m: SyncMessage) => SyncMessage[]> = {
   'forged content': (m) => (m.type === 'entries' ? [{ ...m, entries: m.entries.map((e) => ({ ...e, sealed: Buffer.alloc(e.sealed.length, 9) })) }] : [m]),
   'forged signature': (m) => (m.type === 'entries' ? [{ ...m, entries: m.entries.map((e) => ({ ...e, signed: Buffer.concat([e.signed.subarray(0, -1), Buffer.from([7])]) })) }] : [m]),

@@ -2,6 +2,7 @@
  * Serving log entries: the wants of each peer in the order in which they came,
  * read from the log only when the link has room. Part of LogSync.
  */
+import { Signal } from '../../util/signal.js'
 import {
   SENT_ENTRIES, MAX_ENTRIES_BYTES, MAX_PART_BYTES, entryBytes, type Peer, type SignedEntry, type SyncMessage, type WantEntries,
 } from '../messages.js'
@@ -22,6 +23,8 @@ export interface EntryReader {
 }
 
 export class EntryServer {
+  /** A peer was told that the entries which it wanted are not here. */
+  readonly refused = new Signal<[peer: Peer, want: WantEntries]>()
   readonly #store: EntryReader
   readonly #waiting = new Map<Peer, WantEntries[]>()
 
@@ -46,11 +49,11 @@ export class EntryServer {
     const queue = this.#waiting.get(peer)
     if (!queue) return
     let room = FULL_QUEUE_BYTES - this.#store.queuedBytes(peer)
-    while (queue.length > 0 && room > 0) room -= this.#answer(queue.shift()!, send)
+    while (queue.length > 0 && room > 0) room -= this.#answer(peer, queue.shift()!, send)
     if (queue.length === 0) this.#waiting.delete(peer)
   }
 
-  #answer(want: WantEntries, send: (m: SyncMessage) => void): number {
+  #answer(peer: Peer, want: WantEntries, send: (m: SyncMessage) => void): number {
     const { request, incarnation, device, from } = want
     const to = Math.min(want.to, from + SENT_ENTRIES.value - 1)
     const entries = this.#store.read(want, from, to, Math.min(want.limitBytes, MAX_ENTRIES_BYTES))
@@ -59,6 +62,7 @@ export class EntryServer {
     else if (bytes > want.limitBytes) send({ type: 'noEntries', request, needBytes: bytes })
     else if (bytes > MAX_ENTRIES_BYTES) sendParts(request, entries[0]!, send)
     else send({ type: 'entries', request, incarnation, device, from, entries })
+    if (entries.length === 0) this.refused.emit(peer, want)
     return bytes
   }
 }

@@ -18,7 +18,7 @@
  */
 import { Intake } from './entry-intake.js'
 import { EntryServer, type EntryReader } from './entry-server.js'
-import { MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, SENT_ENTRIES, MAX_ENTRIES_BYTES, MAX_FORKED_HEADER_BYTES, entryBytes, logKey, type Forked, type Have, type HeldLog, type Peer, type SignedEntry, type SyncMessage } from '../messages.js'
+import { MAX_CERTIFICATES, MAX_CERTIFICATE_BYTES, SENT_ENTRIES, MAX_ENTRIES_BYTES, MAX_FORKED_HEADER_BYTES, entryBytes, logKey, type Forked, type Have, type HeldLog, type Peer, type SignedEntry, type SyncMessage, type WantEntries } from '../messages.js'
 import { MAX_HAVE_LOGS } from '../../limits.js'
 import type { LogName } from '../../log/log.js'
 import type { SyncEffect, Verdict } from './effects.js'
@@ -68,6 +68,7 @@ export class LogSync {
   constructor(store: LogStore, own: LogName) {
     this.#store = store
     this.#server = new EntryServer(store)
+    this.#server.refused.on((peer, want) => this.#tellDropped(peer, want))
     this.#intake = new Intake((log, seq) => store.hashOf(log, seq), (effect) => this.#out.push(effect))
     this.#own = logKey(own)
     this.#device = own.device
@@ -339,6 +340,14 @@ export class LogSync {
       if (claimed.log.taken(held) > claimed.log.durable) this.#out.push({ type: 'ownAhead', peer, log: claimed.log.name, seq: held.seq })
       else if (claimed.log.key === this.#own && held.seq > claimed.before && !this.#intake.claims.isApart(peer)) this.#out.push({ type: 'receipt', peer, log: claimed.log.name, seq: held.seq })
     }
+  }
+
+  /** Dropping old entries is not announced. A peer that requests them has to learn of it, or it would never look for a snapshot. */
+  #tellDropped(peer: Peer, want: WantEntries): void {
+    const key = logKey(want)
+    if (this.#intake.isQuiet || (this.#isSilent && key === this.#own)) return
+    const held = [...this.#store.held()].find((one) => logKey(one) === key)
+    if (held && want.from < held.first) this.#sendHave(peer, [held], false)
   }
 
   #onForked(peer: Peer, m: Forked): void {
