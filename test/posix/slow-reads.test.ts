@@ -7,7 +7,8 @@ import { once } from 'node:events'
 import { stat } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
 import { dirname, join } from 'node:path'
-import type { Drive, OpenOptions } from '../../lib/drive.js'
+import type { Drive } from '../../lib/drive.js'
+import { parseMountOptions } from '../../mount/options.js'
 import { operationsOf } from '../../mount/router.js'
 import { mountKernel } from '../../mount/kernel/mount.js'
 import { sleepWatch } from '../../mount/kernel/sleep.js'
@@ -27,11 +28,11 @@ const SIGNAL = Buffer.from([
   '617265466f72536c6565700007017300040000003a312e3200000000',
 ].join(''), 'hex')
 
-async function setUp(t: Assert, content: Buffer, options: OpenOptions = {}): Promise<{ drive: Drive; source: Elsewhere; path: string }> {
-  const { drive, source } = await driveElsewhere(scratchDir(t), { '/f': content }, options)
+async function setUp(t: Assert, content: Buffer, options = ''): Promise<{ drive: Drive; source: Elsewhere; path: string }> {
+  const { drive, source } = await driveElsewhere(scratchDir(t), { '/f': content })
   t.teardown(() => drive.close(), { force: true, order: 3 })
   const dir = await mountpoint(t)
-  const mount = await mountKernel({ dir, operations: operationsOf(drive) })
+  const mount = await mountKernel({ dir, operations: operationsOf(drive, parseMountOptions(options)) })
   t.teardown(() => mount.unmount().catch(() => mount.unmount({ lazy: true })), { force: true, order: 2 })
   source.isSlow = true
   return { drive, source, path: join(dir, 'f') }
@@ -70,7 +71,7 @@ for (const signal of ['SIGINT', 'SIGKILL'] as const) {
 
 test('a program whose chunk does not come gets EIO after the deadline, and what is there when it comes', { timeout: 60_000 }, async (t) => {
   const content = randomBytes(100_000)
-  const { source, path } = await setUp(t, content, { readDeadlineMs: 300 })
+  const { source, path } = await setUp(t, content, 'timeout=1')
   const { code, err } = await program(t, 'cat', path).done
   t.is(code, 1)
   t.ok(/Input\/output error/.test(err), err)
@@ -81,7 +82,7 @@ test('a program whose chunk does not come gets EIO after the deadline, and what 
 test('before the machine sleeps, what waits for other devices ends: nobody in such a read can be frozen', { timeout: 60_000 }, async (t) => {
   const content = randomBytes(100_000)
   // Longer than the test may take, so that no read ends by it.
-  const { source, path } = await setUp(t, content, { readDeadlineMs: 3_600_000 })
+  const { source, path } = await setUp(t, content, 'timeout=3600')
   const bus = await fakeBus(t)
   const first = program(t, 'cat', path)
   await bus.matched

@@ -75,12 +75,13 @@ test('a device that gave way to a peer resyncs from it although their logs can n
   })
   const peers = new Map([[peer, connected([])]])
   const drive = {
+    role: 'reader',
     keys: { canWrite: true },
     device: { publicKey: Buffer.alloc(32, 1) },
     timers: { nowMs: () => 0 },
     log: { incarnationId: () => own },
     journal: { incarnation: 1 },
-    replica: { removedLogs: {}, fencing: { isAway: () => false } },
+    replica: { removedLogs: {}, fencing: { isAway: () => false }, mayGiveWay: true, giveUp() {} },
     mayBeginResync: true,
     beginResync: () => {},
   }
