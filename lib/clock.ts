@@ -74,9 +74,15 @@ export class SystemClock implements Clock {
 export function turn(): Promise<void> { return new Promise((resolve) => setImmediate(resolve)) }
 
 /** For work on many rows: call it after each. It gives what to await when the loop was held for `limitMs`. */
-export function slicer(limitMs = 8): () => Promise<void> | undefined {
-  let endMs = performance.now() + limitMs
-  return () => (performance.now() < endMs ? undefined : turn().then(() => { endMs = performance.now() + limitMs }))
+export function slicer(limitMs = 8, timers: Pick<Timers, 'nowMs'> = systemTimers): () => Promise<void> | undefined {
+  let isOver = timeSlice(limitMs, timers)
+  return () => (isOver() ? turn().then(() => { isOver = timeSlice(limitMs, timers) }) : undefined)
+}
+
+/** Starts a time slice for synchronous work. The returned function tells whether it is over. */
+export function timeSlice(limitMs: number, timers: Pick<Timers, 'nowMs'>): () => boolean {
+  const endMs = timers.nowMs() + limitMs
+  return () => timers.nowMs() >= endMs
 }
 
 export function fromMs(ms: number): Time {

@@ -16,7 +16,7 @@
  *
  * A stand-in is an ordinary inode without a name, so garbage collection, scrub, fsck and snapshots need no rule for it.
  */
-import type { Timers } from '../clock.js'
+import { timeSlice, type Timers } from '../clock.js'
 import { fail, type DfsErrorCode } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { Alarm } from '../util/alarm.js'
@@ -248,7 +248,7 @@ export class FormerContent implements ReplacedFiles {
   /** Creates the stand-ins that need undo records, before their entries become final. False if time ran out. */
   mayBeFinal(): boolean {
     const { tree } = this.#p.replica
-    const isOver = this.#slice(FINAL_MS)
+    const isOver = timeSlice(FINAL_MS, this.#p.timers)
     for (const [ino, t] of this.#tracked) {
       if (t.standIn !== 0 || t.source.kind === 'prefix') continue
       if (isOver()) return false
@@ -276,7 +276,7 @@ export class FormerContent implements ReplacedFiles {
     if (this.#tracked.size === 0) return this.#warn()
     const peers = new Set(network?.peers().map((peer) => peer.device))
     for (const { device, isDialable } of network?.indirect() ?? []) if (isDialable) peers.add(device)
-    const isOver = this.#slice(SLICE_MS)
+    const isOver = timeSlice(SLICE_MS, this.#p.timers)
     const toPin: Inode[] = []
     // Files that do not fit into this time slice come first in the next one.
     for (const ino of this.#due()) {
@@ -323,12 +323,6 @@ export class FormerContent implements ReplacedFiles {
         ? `"${name}" shows a previous version`
         : `${this.#shown.size} files, including "${name}", show a previous version`
     warnings.set('former', `${what} on this device: the newer data exists only on ${author}, which is not connected`)
-  }
-
-  #slice(ms: number): () => boolean {
-    const { timers } = this.#p
-    const endMs = timers.nowMs() + ms
-    return () => timers.nowMs() > endMs
   }
 
   /** Updates the state of one tracked file. Adds to `toPin` the inodes that a cache must now keep or fetch. */

@@ -7,7 +7,7 @@
  */
 import type { HistoryStatus } from '../api.js'
 import type { Cache } from '../cache/cache.js'
-import { turn, type Clock, type Timers } from '../clock.js'
+import { slicer, type Clock, type Timers } from '../clock.js'
 import { AUTO_RETENTION_MS, HISTORY_FREE_SHARE } from '../limits.js'
 import type { Collector } from '../maintenance/gc.js'
 import type { Replica } from '../replica/replica.js'
@@ -59,11 +59,12 @@ export class HistoryBudget {
   #spareBefore: number
   #cutting: Promise<void> = Promise.resolve()
   #cuts = 0
-  #sliceEndMs = 0
+  readonly #pause: () => Promise<void> | undefined
   #isClosed = false
 
   constructor(host: HistoryBudgetHost) {
     this.#host = host
+    this.#pause = slicer(SLICE_MS, host.timers)
     this.#peak = new PeakSize(host.db, AUTO_RETENTION_MS)
     this.#ticker = new Alarm(host.timers).every(LOOK_MS, () => this.look())
     this.#grown = new Alarm(host.timers)
@@ -194,13 +195,5 @@ export class HistoryBudget {
     }
     const busy = [...files].filter(([, { older }]) => older >= leastBytes)
     return busy.sort(([, a], [, b]) => b.older - a.older).map(([ino]) => ino)
-  }
-
-  /** Lets the event loop run once in a while. */
-  async #pause(): Promise<void> {
-    const { timers } = this.#host
-    if (timers.nowMs() < this.#sliceEndMs) return
-    await turn()
-    this.#sliceEndMs = timers.nowMs() + SLICE_MS
   }
 }

@@ -5,7 +5,7 @@
  * the past can change: a device that was away brings changes with old times.
  */
 import type { Dirent, Path } from '../api.js'
-import { slicer, toMs, turn, type Clock, type Timers } from '../clock.js'
+import { slicer, timeSlice, toMs, turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import { knob } from '../knobs.js'
 import type { Replica } from '../replica/replica.js'
@@ -218,8 +218,7 @@ export class PastFolders {
     const past = (this.#past ??= new Past({ tree, engine, history, nowMs: () => clock.nowMs(), commit: () => {} }))
     for (; !this.#isClosed; await turn()) {
       if (mustCommit()) journal.commit()
-      const endMs = timers.nowMs() + SLICE_MS
-      if (past.sync(() => timers.nowMs() > endMs)) return use(past)
+      if (past.sync(timeSlice(SLICE_MS, timers))) return use(past)
     }
     throw fail('EINTR', 'the drive is being closed')
   }

@@ -8,7 +8,7 @@
  * What was created in a directory since stays. Nobody who restores in distress asks for its removal.
  */
 import type { OnProgress, RestoreOptions, RestoreReport } from '../api.js'
-import { turn, type Clock, type Timers } from '../clock.js'
+import { slicer, timeSlice, turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import { split, text, type PathApi } from '../vfs/path-api.js'
@@ -60,10 +60,11 @@ class Restore {
   readonly #force: boolean
   readonly #onProgress: OnProgress
   readonly #restorer: Restorer
-  #sliceEnd = 0
+  readonly #pause: () => Promise<void> | undefined
 
   constructor(api: PathApi, p: RestoreParts, { atMs, to, force, signal }: RestoreOptions, onProgress: OnProgress = () => {}) {
     this.#p = p
+    this.#pause = slicer(SLICE_MS, p.timers)
     this.#atMs = Math.floor(atMs)
     this.#to = to === undefined ? undefined : Buffer.from(to)
     this.#force = force ?? false
@@ -112,18 +113,13 @@ class Restore {
   /** Takes in what is not final, in slices. EINVAL if nothing is kept, or not of that time. */
   async #look(): Promise<void> {
     const { history, past, timers } = this.#p
-    for (let end = timers.nowMs() + SLICE_MS; !past.sync(() => timers.nowMs() > end); end = timers.nowMs() + SLICE_MS) await turn()
-    this.#sliceEnd = timers.nowMs() + SLICE_MS
+    while (!past.sync(timeSlice(SLICE_MS, timers))) await turn()
     checkPastTime(history, this.#atMs, past.untilMs)
   }
 
   /** Others get their turn now and then; what came meanwhile is taken in. */
   async #breathe(): Promise<void> {
-    if (this.#p.timers.nowMs() >= this.#sliceEnd) {
-      await turn()
-      this.#p.past.sync()
-      this.#sliceEnd = this.#p.timers.nowMs() + SLICE_MS
-    }
+    await this.#pause()?.then(() => this.#p.past.sync())
     this.#restorer.checkSignal()
   }
 

@@ -3,7 +3,7 @@
  * go of when it is past the retention.
  */
 import type { FileHandle, OnProgress, RestoreOptions, RestoreReport, VersionLog, Place } from '../api.js'
-import { turn, type Clock, type Timers } from '../clock.js'
+import { timeSlice, turn, type Clock, type Timers } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Files } from '../file/files.js'
 import type { Collector } from '../maintenance/gc.js'
@@ -63,7 +63,7 @@ export class Retention {
     // What programs have written so far has happened.
     if (keys.canWrite) await posix.sync()
     const past = this.#past()
-    while (!past.sync(this.#sliceOver())) await turn()
+    while (!past.sync(timeSlice(SLICE_MS, timers))) await turn()
     history.isOn()
     return (isRecursive ? listVersionsBelow : listVersions)({ tree, log, device, history, past, timers, placeOf, db, engine, journal }, path, limit)
   }
@@ -97,7 +97,7 @@ export class Retention {
 
   /** What is past the retention goes, all of it. */
   async sweep(): Promise<void> {
-    while (this.#p.replica.history.sweep(this.#sliceOver())) await turn()
+    while (this.#p.replica.history.sweep(timeSlice(SLICE_MS, this.#p.timers))) await turn()
   }
 
   /** The same, a slice at a time. */
@@ -106,7 +106,7 @@ export class Retention {
     if (journal.stopped || this.#isClosed) return
     try {
       const before = history.dropped
-      if (history.sweep(this.#sliceOver())) timers.after(SWEEP_SLICE_EVERY_MS, () => this.#slice())
+      if (history.sweep(timeSlice(SLICE_MS, timers))) timers.after(SWEEP_SLICE_EVERY_MS, () => this.#slice())
       if (history.dropped !== before) collector.rouse()
     } catch (e) {
       journal.stop(e as Error)
@@ -117,12 +117,6 @@ export class Retention {
   #past(): Past {
     const { replica: { tree, engine, journal, history }, clock } = this.#p
     return new Past({ tree, engine, history, nowMs: () => clock.nowMs(), commit: () => journal.commit() })
-  }
-
-  #sliceOver(): () => boolean {
-    const { timers } = this.#p
-    const end = timers.nowMs() + SLICE_MS
-    return () => timers.nowMs() > end
   }
 
   close(): void {

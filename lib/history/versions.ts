@@ -5,7 +5,7 @@
  * all the while: a directory may have a million steps.
  */
 import type { Place, VersionEvent, VersionLog } from '../api.js'
-import { turn, type Timers } from '../clock.js'
+import { slicer, type Timers } from '../clock.js'
 import { knob } from '../knobs.js'
 import { pathOf } from '../vfs/conflicts.js'
 import { fail } from '../errors.js'
@@ -62,7 +62,7 @@ class Versions {
   /** Rows from here on are not looked at: what they tell of was not final when this began, and is in the past's tail. */
   readonly #end: number
   #events: Event[] = []
-  #sliceEnd: number
+  readonly #breathe: () => Promise<void> | undefined
   /** Events are told once: one op may be come upon from both of its names. */
   readonly #told = new Set<string>()
   /** Sizes of a file after each time that it was written, the last first. */
@@ -79,7 +79,7 @@ class Versions {
     this.#limit = limit
     this.#system = new SystemFolder(parts.tree).ino
     this.#end = parts.history.end
-    this.#sliceEnd = parts.timers.nowMs() + SLICE_MS
+    this.#breathe = slicer(SLICE_MS, parts.timers)
   }
 
   async list(path: Buffer): Promise<VersionLog> {
@@ -165,13 +165,6 @@ class Versions {
   }
 
   // --- steps ----------------------------------------------------------------
-
-  /** Others on the loop have their turn when this one has lasted. */
-  async #breathe(): Promise<void> {
-    if (this.#p.timers.nowMs() < this.#sliceEnd) return
-    await turn()
-    this.#sliceEnd = this.#p.timers.nowMs() + SLICE_MS
-  }
 
   /** What has happened to a file or in a directory, the last first; before `before`, which is one of them. */
   async *#back(ino: number, before?: Step): AsyncGenerator<Step> {
