@@ -6,13 +6,14 @@
  */
 import { join } from 'node:path'
 import type { ChainStatus, Conflict, DeviceChange, DeviceStatus, DriveApi, DriveStatus, FileChunks, FileChunksOptions, FileCopies, FsckReport,
-  GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MendReport, MoveOrderOptions, OnlyHere, OnProgress, Path, PeerStatus, RecordAnswer, RecordRequest, ScrubReport, SetBackendOptions, SettingStatus, VersionLog } from './api.js'
+  GcOptions, GcReport, HandOverOptions, Keep, KeyCheck, NamedFiles, MoveOrderOptions, OnlyHere, OnProgress, Path, RecordAnswer, RecordRequest, SettingStatus, VersionLog } from './api.js'
 import type { Invitation, InvitationOutcome, InviteOptions } from './api/invitations.js'
 import type { Conversion, ConvertOptions, LocalFolder, LocalPatterns } from './api/local.js'
 import type { SyncOptions } from './api.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assembly/assemble.js'
 import { createDrive, type CreateOptions } from './assembly/create.js'
 import { Departure } from './assembly/departure.js'
+import { withDeviceCalls } from './assembly/device-calls.js'
 import { lifetimeOf, openDisk } from './assembly/disk.js'
 import { systemPlatform } from './assembly/platform.js'
 import { swarmHostOf } from './assembly/swarm-host.js'
@@ -34,12 +35,11 @@ import { unreadable } from './storage-peer/unreadable.js'
 import { Database } from './store/index/database.js'
 import { keepNearestTimes } from './store/index/times.js'
 import { type OpenDirectoryOptions, type StoreDirectory, isStore, openDirectory } from './store/segments/directory.js'
-import type { DriveNetwork, SwarmHost } from './swarm/host.js'
-import { addPeers, forgetPeer } from './swarm/known-peers.js'
+import type { SwarmHost } from './swarm/host.js'
 import { ROOT_INO } from './tree/inode.js'
 import { listConflicts, resolveConflict } from './vfs/conflicts.js'
 import { text } from './vfs/path-api.js'
-import { issueKey, keyIdentifier, listKeys } from './membership/member-keys.js'
+import { issueKey, keyIdentifier } from './membership/member-keys.js'
 import { planRemoval, removeDevice } from './invite/removals.js'
 import type { MemberName, RemovalPlan, RemoveOptions } from './api/members.js'
 
@@ -56,7 +56,7 @@ export interface OpenOptions extends OpenDirectoryOptions, Pick<AssemblyOptions,
 /** The parts are internal: programs use the methods. */
 export interface Drive extends Parts {}
 
-export class Drive extends UpkeepApi implements DriveApi {
+export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
   readonly fs: DriveFs = fsOf(this)
   /** What the network needs of the drive. */
   readonly swarmHost: SwarmHost
@@ -69,10 +69,6 @@ export class Drive extends UpkeepApi implements DriveApi {
   readonly #options: OpenOptions
   /** Called once when the drive has all metadata anew, or becomes another device: it goes on so when it was closed and opened again. */
   onResync: () => void = () => {}
-  /** Called once if the store has to stop (a failed sync): nothing more is accepted. */
-  onStop: (e: Error) => void = () => {}
-  /** What a person should know. */
-  onNotice: (text: string) => void = () => {}
 
   /** Whether a drive was made in `storeDir`, to its end. */
   static exists(storeDir: string): boolean { return isStore(storeDir) }
@@ -133,14 +129,7 @@ export class Drive extends UpkeepApi implements DriveApi {
   get isClosing(): boolean { return this.life.isClosing }
   get deviceName(): string { return this.replica.deviceName }
 
-  /** Flushes, and gives the store back. */
-  close(): Promise<void> { return this.life.close() }
-
   // --- other devices ------------------------------------------------------
-
-  /** Set by whoever connects the drive to others; closed with it. */
-  get network(): DriveNetwork | null { return this.connection.network }
-  set network(network: DriveNetwork | null) { this.connection.network = network }
 
   /** Whether others take part. */
   get isShared(): boolean { return this.replica.isShared }
@@ -151,12 +140,6 @@ export class Drive extends UpkeepApi implements DriveApi {
   /** As Replica.snapshot. */
   snapshot(withChunks: boolean): Promise<SnapshotGift> { return this.replica.snapshot(withChunks) }
 
-  async peers(): Promise<PeerStatus[]> { return this.network?.peers() ?? [] }
-
-  async addPeers(addresses: string[]): Promise<void> { addPeers(this, addresses) }
-
-  async forgetPeer(address: string): Promise<boolean> { return forgetPeer(this, address) }
-
   async devices(): Promise<DeviceStatus[]> {
     const peers = await this.peers()
     return comparedDevices(this, placedDevices(this, listDevices(this, peers)), peers)
@@ -166,16 +149,9 @@ export class Drive extends UpkeepApi implements DriveApi {
     await enrollGuest(this, deviceKey(device), { role, name, keyKind: this.network?.peers().find((peer) => peer.device === device)?.keyKind })
   }
 
-  async memberKeys(): Promise<MemberName[]> { return listKeys(this.membership) }
-
   planRemoval(id: string, options?: RemoveOptions): Promise<RemovalPlan> { return planRemoval(this, id, options) }
 
   removeDevice(id: string, options?: RemoveOptions): Promise<MemberName[]> { return removeDevice(this, id, options) }
-
-  async followDevice(id: string): Promise<void> {
-    this.membership.follow(id)
-    await this.journal.durable()
-  }
 
   invite(options?: InviteOptions): Promise<Invitation> { return this.#invitations.invite(options) }
 
@@ -249,15 +225,7 @@ export class Drive extends UpkeepApi implements DriveApi {
 
   async fsck(options: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> { return this.local.fsck(await fsck(this, options, onProgress), options, onProgress) }
 
-  scrub(options: { restart?: boolean } = {}, onProgress?: OnProgress): Promise<ScrubReport> { return this.repair.scrub(options, onProgress) }
-
-  setScrubRate(bytesPerS: number): Promise<void> { return this.repair.scrubber.setRate(bytesPerS) }
-
-  mend(onProgress?: OnProgress): Promise<MendReport> { return this.repair.mend(onProgress) }
-
   setCache(bytes: number | null): Promise<void> { return this.cache.setLimit(bytes) }
-
-  setBackend(options: SetBackendOptions): Promise<void> { return this.tiering.set(options) }
 
   async moveSegments(onProgress?: OnProgress): Promise<void> {
     // Data that programs have written may still be in memory. If a full disk refuses it, the move makes room.

@@ -1,4 +1,4 @@
-/** The calls of a drive that concern its history, its backups and its traffic. `Drive` adds the others. */
+/** The calls of a drive that concern its history and its backups. `Drive` adds the others. */
 import type {
   AddBackupOptions,
   BackupCheck,
@@ -18,33 +18,15 @@ import type {
   OnProgress,
   Path,
 } from '../api.js'
-import type { TrafficLimits, TrafficStatus } from '../api/traffic.js'
 import { PathApi } from '../vfs/path-api.js'
 import type { Parts } from './assemble.js'
 
 export class UpkeepApi extends PathApi {
-  declare readonly trafficRules: Parts['trafficRules']
   declare readonly trashCan: Parts['trashCan']
   declare readonly retention: Parts['retention']
   declare readonly pastFolders: Parts['pastFolders']
   declare readonly namedSnapshots: Parts['namedSnapshots']
   declare readonly backupJobs: Parts['backupJobs']
-
-  traffic(): Promise<TrafficStatus> {
-    return this.trafficRules.traffic()
-  }
-
-  pause(options?: { forMs?: number }): Promise<TrafficStatus> {
-    return this.trafficRules.pause(options)
-  }
-
-  resume(): Promise<TrafficStatus> {
-    return this.trafficRules.resume()
-  }
-
-  setLimits(limits: Partial<TrafficLimits>): Promise<TrafficStatus> {
-    return this.trafficRules.setLimits(limits)
-  }
 
   trash(path?: Path, options?: TrashOptions): Promise<TrashListing> {
     return this.trashCan.trash(path, options)

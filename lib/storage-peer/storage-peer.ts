@@ -6,8 +6,8 @@
  * Owns its store as a Drive does; `close` may be called twice.
  */
 import { join } from 'node:path'
-import type { DeviceStatus, DriveApi, DriveStatus, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, PeerStatus, MendReport, ScrubReport, SetBackendOptions, SyncOptions } from '../api.js'
-import type { TrafficLimits, TrafficStatus } from '../api/traffic.js'
+import type { DeviceStatus, DriveApi, DriveStatus, FsckReport, GcOptions, GcReport, KeyCheck, OnProgress, SyncOptions } from '../api.js'
+import { withDeviceCalls } from '../assembly/device-calls.js'
 import { lifetimeOf, openDisk } from '../assembly/disk.js'
 import { systemPlatform } from '../assembly/platform.js'
 import { assembleStorage, type StorageParts } from '../assembly/storage.js'
@@ -18,12 +18,9 @@ import { checkChunks, checkLogs } from '../maintenance/check-store.js'
 import { fsOf, type DriveFs } from '../node-fs/drive-fs.js'
 import { ELSEWHERE } from '../store/chunk-table.js'
 import { Database } from '../store/index/database.js'
-import type { DriveNetwork } from '../swarm/host.js'
-import { addPeers, forgetPeer } from '../swarm/known-peers.js'
 import { Unreadable, unreadable } from './unreadable.js'
 import { type OpenDirectoryOptions, type StoreDirectory, openDirectory } from '../store/segments/directory.js'
-import { issueKey, keyIdentifier, listKeys } from '../membership/member-keys.js'
-import type { MemberName } from '../api/members.js'
+import { issueKey, keyIdentifier } from '../membership/member-keys.js'
 
 export interface StoragePeerOptions extends OpenDirectoryOptions {
   /** As OpenOptions.graceMs of a drive. */
@@ -33,13 +30,9 @@ export interface StoragePeerOptions extends OpenDirectoryOptions {
 /** The parts are internal: programs use the methods. */
 export interface StoragePeer extends StorageParts {}
 
-export class StoragePeer extends Unreadable implements DriveApi {
+export class StoragePeer extends withDeviceCalls(Unreadable) implements DriveApi {
   readonly fs: DriveFs = fsOf(this)
   readonly #graceMs: number | undefined
-  /** What a person should know. */
-  onNotice: (text: string) => void = () => {}
-  /** Called once if the store has to stop (a failed sync): nothing more is accepted. */
-  onStop: (e: Error) => void = () => {}
 
   /** Opens the store in `storeDir`, which joined with a storage key. Throws as openDirectory; KEY_KIND if it holds another key. */
   static async open(storeDir: string, options: StoragePeerOptions = {}): Promise<StoragePeer> {
@@ -76,10 +69,6 @@ export class StoragePeer extends Unreadable implements DriveApi {
 
   get keepsEverything(): boolean { return this.swarmHost.keepsEverything }
 
-  /** Set by whoever connects it to others; closed with it. */
-  get network(): DriveNetwork | null { return this.connection.network }
-  set network(network: DriveNetwork | null) { this.connection.network = network }
-
   // --- the API ----------------------------------------------------------------
 
   /** It writes nothing that others could have for it. */
@@ -90,46 +79,17 @@ export class StoragePeer extends Unreadable implements DriveApi {
 
   status(): Promise<DriveStatus> { return storagePeerStatus(this, this.kept.head) }
 
-  async peers(): Promise<PeerStatus[]> { return this.network?.peers() ?? [] }
-
-  traffic(): Promise<TrafficStatus> { return this.trafficRules.traffic() }
-
-  pause(options?: { forMs?: number }): Promise<TrafficStatus> { return this.trafficRules.pause(options) }
-
-  resume(): Promise<TrafficStatus> { return this.trafficRules.resume() }
-
-  setLimits(limits: Partial<TrafficLimits>): Promise<TrafficStatus> { return this.trafficRules.setLimits(limits) }
-
-  async addPeers(addresses: string[]): Promise<void> { addPeers(this, addresses) }
-
-  async forgetPeer(address: string): Promise<boolean> { return forgetPeer(this, address) }
-
   async devices(): Promise<DeviceStatus[]> { return listDevices(this, await this.peers()) }
 
   async setCache(bytes: number | null): Promise<void> {
     if (bytes !== null) throw fail('USAGE', 'a storage device keeps all the data it can, so it cannot have a cache size')
   }
 
-  setBackend(options: SetBackendOptions): Promise<void> { return this.tiering.set(options) }
-
   moveSegments(onProgress?: OnProgress): Promise<void> { return this.tiering.move(onProgress) }
-
-  scrub(options: { restart?: boolean } = {}, onProgress?: OnProgress): Promise<ScrubReport> { return this.repair.scrub(options, onProgress) }
-
-  setScrubRate(bytesPerS: number): Promise<void> { return this.repair.scrubber.setRate(bytesPerS) }
-
-  mend(onProgress?: OnProgress): Promise<MendReport> { return this.repair.mend(onProgress) }
 
   checkKey(text: string): Promise<KeyCheck> { return checkKey(text, keyIdentifier(this)) }
 
   async key(kind: 'full' | 'read-only' | 'storage', { isOriginal = false } = {}): Promise<string> { return isOriginal ? this.keys.capability(kind, null) : issueKey(this, kind, this.clock.nowMs()) }
-
-  async memberKeys(): Promise<MemberName[]> { return listKeys(this.membership) }
-
-  async followDevice(id: string): Promise<void> {
-    this.membership.follow(id)
-    await this.journal.durable()
-  }
 
   /** Entries: chain and signatures. Chunks: that their bytes are there, with `data` that they are what the id names, and the snapshot what was signed; `repair` has fetched again what is not. */
   async fsck({ data = false, repair = false }: { data?: boolean; repair?: boolean } = {}, onProgress?: OnProgress): Promise<FsckReport> {
@@ -161,7 +121,4 @@ export class StoragePeer extends Unreadable implements DriveApi {
     await this.garbageCollector.run(report, onProgress, keepHistory)
     return report
   }
-
-  /** Makes everything durable, and gives the store back. */
-  close(): Promise<void> { return this.life.close() }
 }
