@@ -99,7 +99,7 @@ test('it is noticed: a storage peer that drops entries which its snapshot does n
     try {
       await run(seed, { ...PLAIN, sabotageKeeper })
     } catch (e) {
-      t.ok(/joined from sue alone|missed what the others have dropped/.test((e as Error).message), (e as Error).message.slice(0, 200))
+      t.ok(/joined from sue alone|missed what the others have dropped/.test((e as Error).message), `seed ${seed}: ${(e as Error).message.slice(0, 200)}`)
       return
     }
   }
@@ -113,7 +113,7 @@ for (const [what, how, notices, retentionMs] of SABOTAGE) {
       try {
         await run(seed, { ...PLAIN, sabotage: how, ...(retentionMs && { retentionMs }) })
       } catch (e) {
-        t.ok(notices.test((e as Error).message), (e as Error).message.slice(0, 200))
+        t.ok(notices.test((e as Error).message), `seed ${seed}: ${(e as Error).message.slice(0, 200)}`)
         return
       }
     }

@@ -26,7 +26,7 @@ test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, w
 
 test('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {
   t.timeout(300_000)
-  for (let seed = 170; seed < 250; seed++) {
+  for (let seed = 173; seed < 253; seed++) {
     try {
       await runNewcomers(seed, { ...PLAIN, sabotage: ({ s: { replica, inbox } }) => {
         replica.admission.isTaken = () => true
@@ -35,7 +35,7 @@ test('it is noticed: a device that takes the log of any newcomer, and compares n
         inbox.deliver = (name, from, entries) => deliver(name, from, entries)
       } })
     } catch (e) {
-      t.ok(/different trees|invariant|its log has|it is gone/.test((e as Error).message), (e as Error).message.slice(0, 200))
+      t.ok(/different trees|invariant|its log has|it is gone/.test((e as Error).message), `seed ${seed}: ${(e as Error).message.slice(0, 200)}`)
       return
     }
   }

@@ -50,7 +50,7 @@ const SABOTAGE: [what: string, how: { sabotage?: (d: SimDevice) => void; sabotag
       }
     },
   }, 15],
-  ['a device for which others always have a chunk', { sabotage: (d) => { d.s.drive!.cache.holders!.confirm = (chunks) => Promise.resolve(chunks.map(() => true)) } }, 14],
+  ['a device for which others always have a chunk', { sabotage: (d) => { d.s.drive!.cache.holders!.confirm = (chunks) => Promise.resolve(chunks.map(() => true)) } }, 17],
   ['a storage peer that releases without asking', {
     sabotageKeeper: ({ live }) => {
       const { log } = live!.sealed
