@@ -19,12 +19,12 @@ import type { Timers } from '../clock.js'
 import { newIncarnation } from '../keys/device.js'
 import type { Journal } from '../log/journal.js'
 import type { Log } from '../log/log.js'
-import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op } from '../log/ops.js'
+import { INO_HIGH, writtenAt, type ContentOp, type LinkOp, type Op, type RenameOp } from '../log/ops.js'
 import type { Admission } from './members/admission.js'
 import { S_IFREG } from '../log/fields.js'
 import type { Database } from '../store/index/database.js'
 import { conflictName } from '../tree/conflict-name.js'
-import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFMT, type Inode } from '../tree/inode.js'
+import { HAS_XATTRS, ROOT_INO, S_IFDIR, S_IFLNK, S_IFMT, type Inode } from '../tree/inode.js'
 import { COPY_INO } from '../tree/merge.js'
 import { isCopyNumber } from '../tree/merge-steps.js'
 import type { Outcome, Tree } from '../tree/tree.js'
@@ -259,6 +259,7 @@ export class LocalLog {
   #redo(op: Op, inos: Map<number, number>): Outcome {
     const { tree } = this.#p
     const outcome = this.#ops.submitNow(op)
+    if (outcome !== '' && op.type === 'rename' && !op.exchange) return this.#redoRename(op, inos)
     if (outcome === '' || (op.type !== 'create' && op.type !== 'link')) return outcome
     const dir = tree.get(op.parent)
     const parent = dir?.isDir && dir.nlink > 0 ? dir : tree.get(ROOT_INO)!
@@ -270,6 +271,28 @@ export class LocalLog {
     const isTaken = (name: Buffer) => tree.lookup(parent, name) !== 0
     const name = isTaken(op.name) ? conflictName(op.name, this.#p.deviceName(), op.time.sec, isTaken) : op.name
     return this.#ops.submitNow({ ...op, parent: parent.ino, name })
+  }
+
+  /** Its file has been moved or removed, or its target has changed. As in a merge, the move wins, and replaces nothing unseen. */
+  #redoRename(op: RenameOp, inos: Map<number, number>): Outcome {
+    const { tree } = this.#p
+    let inode = tree.get(op.ino)
+    if (inode?.nlink === 0) {
+      inode = tree.get(this.#bringBack(op.ino, op.time) ?? 0)
+      if (inode) inos.set(op.ino, inode.ino)
+      if (inode) this.renumbered.emit(op.ino, inode)
+    }
+    if (!inode) return 'ENOENT'
+    const dir = tree.get(op.newParent)
+    const to = dir?.isDir && dir.nlink > 0 ? dir : tree.get(ROOT_INO)!
+    const there = tree.lookup(to, op.newName)
+    if (there === inode.ino) return ''
+    const over = there === op.over && !inode.isDir ? there : 0
+    const newName = there === over ? op.newName : conflictName(op.newName, this.#p.deviceName(), op.time.sec, (name) => tree.lookup(to, name) !== 0)
+    const places = tree.rows.namesOf(inode).map(({ parent, key }) => ({ parent, name: tree.openName(key, tree.rows.named(parent, key)!.name) }))
+    const from = places.find(({ parent, name }) => parent === op.parent && name.equals(op.name)) ?? places[0]!
+    const seen = over === 0 ? {} : op
+    return this.#ops.submitNow({ ...seen, type: 'rename', ...from, ino: inode.ino, newParent: to.ino, newName, over, exchange: false, time: op.time })
   }
 
   /**
@@ -298,12 +321,13 @@ export class LocalLog {
     const name = isTaken(wanted) ? conflictName(wanted, this.#p.deviceName(), time.sec, isTaken) : wanted
     const back = journal.newIno()
     const { uid, gid } = was ?? parent
-    const made = this.#ops.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: 0, time })
+    const target = was && (was.mode & S_IFMT) === S_IFLNK && { target: tree.readlink(was) }
+    const made = this.#ops.submitNow({ type: 'create', parent: parent.ino, name, ino: back, mode: was?.mode ?? S_IFREG | 0o600, uid, gid, rdev: was?.rdev ?? 0, time, ...target })
     if (made !== '') return undefined
     if (!was) return back
     const chunk = (num: number) => ({ ...tree.rows.chunks.identity(num)!, num })
     const base = () => tree.get(back)!.version
-    for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) this.#ops.submitNow(op)
+    if (was.isFile) for (const op of wholeContent({ ino: back, base, size: (was.pending ?? was).size, extents: tree.rows.allExtents(was.ino), chunk, mtime: time, ctime: time })) this.#ops.submitNow(op)
     for (const n of was.flags & HAS_XATTRS ? tree.xattrNames(was) : []) this.#ops.submitNow({ type: 'xattr', ino: back, name: n, value: tree.getXattr(was, n)!, ctime: time })
     return back
   }

@@ -65,3 +65,39 @@ for (const isFinal of [false, true]) {
     }
   })
 }
+
+const rename = (d: SimDevice, from: string, to: string) => d.submit({
+  type: 'rename', parent: ROOT_INO, name: Buffer.from(from), ino: d.lookup(ROOT_INO, from), newParent: ROOT_INO, newName: Buffer.from(to), over: 0, exchange: false, time: d.clock.now(),
+})
+
+const MEANWHILE: [what: string, change: (d: SimDevice) => unknown, names: RegExp][] = [
+  ['removed the file', (d) => d.submit({ type: 'unlink', parent: ROOT_INO, name: Buffer.from('file'), ino: d.lookup(ROOT_INO, 'file'), dir: false, time: d.clock.now() }), /^new:100$/],
+  ['moved the file', (d) => rename(d, 'file', 'elsewhere'), /^new:100$/],
+  ['made the same move', (d) => rename(d, 'file', 'new'), /^new:100$/],
+  ['taken the new name', (d) => create(d, 'new'), /^new \(conflict.*:100,new:0$/],
+]
+for (const [what, change, names] of MEANWHILE) {
+  test(`a rename that was taken back is not lost if another device has ${what} meanwhile`, async (t) => {
+    const world = new World(5)
+    t.teardown(() => world.close())
+    const [ada, bob] = ['ada', 'bob'].map((name) => world.add(name)) as [SimDevice, SimDevice]
+    ada.create()
+    bob.boot()
+    world.net.every(500, () => world.net.connectAll())
+    const wait = (ms: number) => world.run(world.net.nowMs + ms)
+    await wait(20_000)
+    ada.submit(content(ada, create(ada, 'file'), 'text', 0))
+    await wait(2_000)
+    rename(bob, 'file', 'new')
+    bob.s.replica.localLog.hold()
+    change(ada)
+    await wait(2_000)
+    bob.s.replica.localLog.resume()
+    await wait(5_000)
+    const { tree } = ada.s.replica
+    const found: string[] = []
+    tree.list(tree.get(ROOT_INO)!, 0, (name, ino) => found.push(`${name}:${tree.get(ino)!.size}`) > 0)
+    t.ok(names.test(found.sort().join()), found.join())
+    t.alike(dump(ada), dump(bob))
+  })
+}
