@@ -9,6 +9,7 @@ const FLOORS = [
   'clock',
   'util',
   'api',
+  'faults',
   'calls',
   'node-fs',
   'keys',

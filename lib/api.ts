@@ -12,6 +12,7 @@
 
 import type { BackupsApi, BackupStatus } from './api/backups.js'
 import type { OnProgress, Path } from './api/basics.js'
+import type { FaultStatus } from './api/faults.js'
 import type { GcOptions, HistoryStatus } from './api/history.js'
 import type { InvitationsApi } from './api/invitations.js'
 import type { KeysApi } from './api/keys.js'
@@ -23,6 +24,7 @@ import type { TrashApi } from './api/trash.js'
 
 export type * from './api/backups.js'
 export type * from './api/basics.js'
+export type * from './api/faults.js'
 export type * from './api/history.js'
 export type * from './api/invitations.js'
 export type * from './api/keys.js'
@@ -143,7 +145,7 @@ export interface Finding {
   level: 'safe' | 'busy' | 'warning' | 'danger'
   /** Later versions may add codes. */
   code: 'up-to-date' | 'offline' | 'replicated' | 'syncing' | 'saving' | 'checking' | 'lone' | 'only-here' | 'few-copies' | 'incomplete' | 'stopped'
-    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'removed' | 'paused' | 'diverged'
+    | 'older-daemon' | 'not-enrolled' | 'conflicts' | 'attention' | 'no-quorum' | 'backend' | 'disk-full' | 'damaged' | 'lost' | 'backup-copy' | 'removed' | 'paused' | 'diverged' | 'suspended'
   /** A few words. */
   title: string
   text: string
@@ -157,6 +159,8 @@ export interface Verdict extends Finding { others: Finding[] }
 export interface DriveStatus {
   /** Whether the files are safe and up to date, and what to do if not. Absent from an older daemon. */
   verdict?: Verdict
+  /** Restarts, internal errors and suspended work. Absent from an older daemon. */
+  faults?: FaultStatus
   /** The number of conflict copies. Absent on a storage device, and from an older daemon. */
   conflicts?: number
   membership?: MembershipStatus | undefined

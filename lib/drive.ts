@@ -49,7 +49,7 @@ export { clearUnfinished, openSegments } from './store/segments/directory.js'
 export type { DriveNetwork } from './swarm/host.js'
 export { treeSealer } from './tree/sealer.js'
 
-export interface OpenOptions extends OpenDirectoryOptions, Pick<AssemblyOptions, 'source' | 'readDeadlineMs' | 'aside' | 'graceMs' | 'sequencer'> {
+export interface OpenOptions extends OpenDirectoryOptions, Pick<CreateOptions, 'faultLog'>, Pick<AssemblyOptions, 'source' | 'readDeadlineMs' | 'aside' | 'graceMs' | 'sequencer'> {
   clock?: Clock
 }
 
@@ -91,7 +91,7 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
       if (!opened.keys.canRead) throw unreadable()
       // Nothing is written until all of the store is known to be for this dfs.
       keepNearestTimes(opened.db)
-      const parts = assemble(openDisk(systemPlatform(opened.dir, options.clock), opened, life), options)
+      const parts = assemble(openDisk(systemPlatform(opened.dir, options.clock, options.faultLog), opened, life), options)
       const isAfterResync = opened.db.getMeta('anew') === 1
       start(parts)
       await parts.space.refill()
@@ -118,7 +118,11 @@ export class Drive extends withDeviceCalls(UpkeepApi) implements DriveApi {
     this.swarmHost = swarmHostOf(parts, this.#departure)
     const { keys, device, timers, clock, connection, notices } = parts
     this.#invitations = parts.life.own('intake', new Invitations({ keys, device, timers, clock, connection, notices, enrollInvited: (...given) => enrollInvited(this, ...given) }))
-    this.local = parts.life.own('intake', new LocalFolders<Drive>(parts, Drive))
+    const faultLog = parts.tasks.log
+    this.local = parts.life.own('intake', new LocalFolders<Drive>(parts, {
+      create: (dir, given) => Drive.create(dir, { ...given, faultLog }),
+      open: (dir, given) => Drive.open(dir, { ...given, faultLog }),
+    }))
     this.#departure.reopenNeeded.on(() => this.onResync())
     parts.journal.failed.on((e) => this.onStop(e))
     this.local.failed.on((e) => this.onStop(e))

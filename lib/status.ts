@@ -46,6 +46,8 @@ import type { Inode } from './tree/inode.js'
 import { listConflicts } from './vfs/conflicts.js'
 import type { Membership } from './membership/membership.js'
 import { membershipStatus, membershipWarnings } from './membership/membership-status.js'
+import type { Tasks } from './faults/tasks.js'
+import { faultWarnings } from './status/fault-text.js'
 
 export interface DeviceList {
   readonly db: Database
@@ -112,6 +114,7 @@ export function placedDevices(d: { fleet: Fleet; ownShare: OwnShare; reports: Re
 }
 
 interface StatusHost extends DeviceList {
+  readonly tasks: Tasks
   readonly dir: string
   readonly journal: Journal
   readonly network: DriveNetwork | null
@@ -176,6 +179,7 @@ async function commonStatus(d: StatusHost, voter: Voter | undefined) {
   const size = (name: string) => { try { return statSync(join(d.dir, name)).size } catch { return 0 } }
   return {
     pid: process.pid,
+    faults: d.tasks.log.status(),
     drive: d.keys.driveName,
     name: (d.db.getMeta('name') as string | undefined) ?? '',
     device: encodeZ32(d.device.publicKey),
@@ -275,7 +279,7 @@ export async function driveStatus(d: DriveStatusHost): Promise<DriveStatus> {
   const backupCopyMs = d.backupJobs.copyOfMs
   const status: DriveStatus = {
     ...common, ...counts, ...await d.placement.safety(counts.chunks.owed === 0),
-    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...historyWarnings(history, d.clock.nowMs())],
+    warnings: [...(copyNote ? [copyNote] : []), ...problems, ...faultWarnings(common.faults, d.clock.nowMs()), ...historyWarnings(history, d.clock.nowMs())],
     history,
     backups,
     backupCopyMs,
@@ -342,6 +346,7 @@ export async function storagePeerStatus(d: StatusHost & { readonly voter: Voter 
   const common = await commonStatus(d, d.voter)
   const status: DriveStatus = {
     ...common,
+    warnings: [...common.warnings, ...faultWarnings(common.faults, d.clock.nowMs())],
     order: '',
     mountpoints: [],
     files: 0,

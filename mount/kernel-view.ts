@@ -27,7 +27,7 @@ import { ToldBlocks } from './told-blocks.js'
 /** Longest wait of an append for an invalidation that may itself be waiting for that append. */
 const LOCKED_MS = 2
 
-type ViewedDrive = Pick<Drive, 'posix' | 'tree' | 'order' | 'local'>
+type ViewedDrive = Pick<Drive, 'tasks' | 'posix' | 'tree' | 'order' | 'local'>
 
 export class KernelView {
   /** Lookups that the kernel has not yet forgotten. */

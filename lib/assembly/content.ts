@@ -63,10 +63,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
     'upkeep',
     new Arrivals({ ...below, files, flusher: { guard: () => flusher.guard() } }),
   )
-  const reader = life.own(
-    'upkeep',
-    new ReadEngine({ tree, timers, chunks, store, pool, sealer, files, source, arrivals, readDeadlineMs }),
-  )
+  const reader = life.own('upkeep', new ReadEngine({ ...below, pool, sealer, files, source, arrivals, readDeadlineMs }))
   const flusher: FlushEngine = new FlushEngine({
     tree,
     chunks,
@@ -83,6 +80,7 @@ export function openContent(below: Disk & Metadata, options: ContentOptions): Co
   const named = new NamedContent({ space, engine, replica, flusher })
   files.connect(flusher, named)
   const posix: Posix = new Posix({
+    tasks: below.tasks,
     keys,
     clock,
     timers,

@@ -19,6 +19,7 @@ import { Warnings } from '../util/warnings.js'
 import { assemble, start, type AssemblyOptions, type Parts } from './assemble.js'
 import { openDisk } from './disk.js'
 import { systemPlatform } from './platform.js'
+import type { FaultLog } from '../faults/fault-log.js'
 
 export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'aside' | 'graceMs'> {
   name?: string
@@ -36,6 +37,8 @@ export interface CreateOptions extends Pick<AssemblyOptions, 'sequencer' | 'asid
   locks?: string
   /** The setting `retention`. By default it is not set, and no history is kept. */
   retention?: string
+  /** Internal: the store of the local folders uses the log of its drive. */
+  faultLog?: FaultLog
 }
 
 const FIRST_SETTINGS = ['replication', 'locks', 'retention'] as const
@@ -68,7 +71,7 @@ export async function createDrive(storeDir: string, options: CreateOptions): Pro
   life.defer('release', () => lock.release())
   return life.open(async () => {
     clearUnfinished(dir)
-    const platform = systemPlatform(dir)
+    const platform = systemPlatform(dir, undefined, options.faultLog)
     const [keys, device, warnings] = [DriveKeys.create(), createDevice(), new Warnings()]
     const founding = await foundOrder(
       order,

@@ -20,6 +20,7 @@ export function withDeviceCalls<T extends Class>(Base: T) {
     declare readonly connection: Parts['connection']
     declare readonly membership: Parts['membership']
     declare readonly trafficRules: Parts['trafficRules']
+    declare readonly tasks: Parts['tasks']
     declare readonly tiering: Parts['tiering']
     declare readonly repair: Parts['repair']
     /** Called once if the store has to stop, for example after a failed sync. Every later call fails. */
@@ -71,6 +72,7 @@ export function withDeviceCalls<T extends Class>(Base: T) {
     }
 
     resume(): Promise<TrafficStatus> {
+      this.tasks.log.retry()
       return this.trafficRules.resume()
     }
 

@@ -11,6 +11,7 @@ import { Lifetime } from '../util/lifetime.js'
 import { Signal } from '../util/signal.js'
 import { Warnings } from '../util/warnings.js'
 import type { Platform } from './platform.js'
+import { Tasks } from '../faults/tasks.js'
 
 export type OpenStore = Omit<StoreDirectory, 'lock'>
 
@@ -22,6 +23,7 @@ export interface Disk extends OpenStore {
   readonly space: Space
   readonly chunks: ChunkTable
   readonly membership: Membership
+  readonly tasks: Tasks
   /** See Platform.replacedIndex. */
   readonly replaced: (() => void) | undefined
   /** Conditions that `status` shows while they last. */
@@ -62,6 +64,7 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
     space,
     chunks,
     membership: new Membership({ db, keys, device, clock }),
+    tasks: new Tasks(platform.makeFaultLog()),
     replaced,
     warnings,
     notices: new Signal(),
@@ -71,12 +74,17 @@ export function openDisk(platform: Platform, opened: OpenStore, life: Lifetime, 
 }
 
 /** Closes the journal with the disk, and stops it when the disk fails or the device cannot be opened. */
-export function ownJournal({ platform, life, db, store, membership, trafficRules }: Disk, journal: Journal): void {
+export function ownJournal(
+  { platform, life, db, store, membership, trafficRules, tasks }: Disk,
+  journal: Journal,
+): void {
   life.own('disk', journal)
   life.own('disk', platform.makeCheckpointer(db, journal))
   store.failed.on((error) => journal.stop(error))
   membership.changed.on(() => journal.touched())
   trafficRules.commits.bind(journal)
+  tasks.journal.bind(journal)
+  journal.failed.on((error) => life.isClosing || tasks.noteFatal(error))
   // A stopped journal commits nothing, so half of a recovery cannot reach the index.
   life.closing.on((error) => error && journal.stop(error))
 }

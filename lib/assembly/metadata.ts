@@ -43,7 +43,7 @@ export function openMetadata(disk: Disk, { aside, stating, keepLogBytes }: Metad
   life.own('order', engine)
   life.defer('network', () => replica.stop())
   const features = life.own('network', new Features({ ...disk, replica, settings }))
-  const inbox = new Inbox({ keys, replica, timers })
+  const inbox = new Inbox({ keys, replica, timers, tasks: disk.tasks })
 
   store.segmentRemoved.on(() => tree.rows.contentChanges(0))
   let noting = Promise.resolve()

@@ -12,12 +12,14 @@ import { SealPool } from '../seal/pool.js'
 import type { Database } from '../store/index/database.js'
 import { replacedIndex } from '../store/index/restored-backup.js'
 import { Space, type SpaceParts } from '../store/space.js'
+import { FaultLog } from '../faults/fault-log.js'
 
 export interface Platform {
   readonly clock: Clock
   readonly timers: Timers
   /** Undefined if there is no redo file, so that every sync is a commit. */
   readonly redoPath: string | undefined
+  makeFaultLog(): FaultLog
   makeSpace(parts: SpaceParts): Space
   makeSealPool(keys: DriveKeys): SealPool
   makeVerifier(): ScrubParts['verifier']
@@ -31,11 +33,12 @@ export interface Platform {
 }
 
 /** The platform of a store in the folder `dir`. */
-export function systemPlatform(dir: string, clock: Clock = new SystemClock()): Platform {
+export function systemPlatform(dir: string, clock: Clock = new SystemClock(), faultLog?: FaultLog): Platform {
   return {
     clock,
     timers: systemTimers,
     redoPath: join(dir, 'redo'),
+    makeFaultLog: () => faultLog ?? new FaultLog(dir, clock),
     makeSpace: (parts) => new Space(dir, parts),
     makeSealPool: (keys) => new SealPool(keys.forWorkers()),
     makeVerifier: () => new Verifier(),

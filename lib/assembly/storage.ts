@@ -121,6 +121,7 @@ export function assembleStorage(
     return run
   }
   const garbageCollector = new GarbageCollector({
+    tasks: disk.tasks,
     chunks,
     log,
     journal,

@@ -43,6 +43,7 @@ export function metadataHostOf(below: Disk & Metadata, above: Above, restarts: R
     journal,
     members,
     membership: below.membership,
+    tasks: below.tasks,
     trafficRules: below.trafficRules,
     features,
     inbox,

@@ -18,12 +18,14 @@ import { Target } from './target.js'
 import { listBackup, type WriterRecord } from './writer.js'
 import { originalKeys } from '../membership/identities.js'
 import { encodeZ32 } from '../keys/zbase32.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** The schedule compares wall-clock times at this interval, because timers stand still while a machine sleeps. */
 const TICK_MS = 30_000
 
 export type BackupsHost = RunHost &
   LostDevicesHost & {
+    readonly tasks: Tasks
     /** The folder of the store. */
     readonly dir: string
     readonly trafficRules: TrafficRules
@@ -84,7 +86,9 @@ export class Backups {
   /** Runs the backups when they are due, from now on. Only a daemon calls it: a short command must not start them. */
   schedule(): void {
     this.#ticker.every(TICK_MS, () => {
-      this.#runningDue ??= this.#runDue().finally(() => (this.#runningDue = undefined))
+      this.#runningDue ??= this.#runDue()
+        .catch((error: unknown) => this.#host.tasks.fail('backups', error))
+        .finally(() => (this.#runningDue = undefined))
     })
   }
 
@@ -200,7 +204,9 @@ export class Backups {
       }
       job.progress = { phase: 'preparing', done: 0, total: 0, unit: 'bytes' }
       try {
-        return await this.#use(plan, job, (target) => new BackupRun(this.#host, { ...options, target }).run())
+        return await this.#use(plan, job, (target) =>
+          this.#host.tasks.track('backups', () => new BackupRun(this.#host, { ...options, target }).run()),
+        )
       } catch (error) {
         if (!job.abort.signal.aborted) await this.#noteFailure(plan, error as Error)
         throw error
@@ -252,7 +258,7 @@ export class Backups {
   async #runDue(): Promise<void> {
     const { clock, journal } = this.#host
     for (const plan of this.#plans.values()) {
-      if (this.#host.trafficRules.isPaused) return
+      if (this.#host.trafficRules.isPaused || this.#host.tasks.isSuspended('backups')) return
       if (journal.stopped || this.#jobsOf(plan.name).length > 0 || !isDue(plan, clock.nowMs(), this.#lacksKey(plan)))
         continue
       // The plan records the failure.

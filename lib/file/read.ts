@@ -31,6 +31,7 @@ import { Reading } from './reading.js'
 import { packExtents } from './addon-reads.js'
 import { Views } from '../util/views.js'
 import { Signal } from '../util/signal.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Plaintext of whole chunks kept for readers that go on. */
 const CACHE_BYTES = 24 << 20
@@ -52,6 +53,7 @@ const AHEAD_EXTENTS = knob('read.AHEAD_EXTENTS', 256)
 const REMOTE_FILES = 64
 
 export interface ReadHost extends LoadHost {
+  readonly tasks: Tasks
   readonly tree: Tree
   readonly timers: Timers
   readonly files: Files
@@ -83,7 +85,7 @@ export class ReadEngine {
     this.#files = host.files
     this.#loads = new Loads(host, (chunk, plain) => this.#keep(chunk, plain))
     this.prefetcher = new Prefetcher({
-      tree: host.tree, timers: host.timers,
+      tree: host.tree, timers: host.timers, tasks: host.tasks,
       isMissing: (e) => !this.#isAtHand(e) && host.chunks.get(e.chunk)?.seg === ELSEWHERE,
       fetch: (e) => this.#loads.start(e, 'ahead').bytes,
     })

@@ -4,6 +4,7 @@
  */
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import type { DriveStatus } from '../api.js'
+import { TASKS } from '../faults/activity.js'
 
 type Labels = Record<string, string>
 type Sample = [value: number | null | undefined, labels?: Labels]
@@ -73,6 +74,16 @@ const GAUGES: readonly [string, string, (status: DriveStatus) => Sample[]][] = [
   ['dfs_copies_owed', 'Chunk copies still needed to reach the replication factor', (s) => [[s.placement?.copiesOwed]]],
   ['dfs_copies_owed_bytes', 'Bytes still to copy to reach the replication factor', (s) => [[s.placement?.bytesOwed]]],
   ['dfs_warnings', 'Warnings that need attention; dfs status lists them', (s) => [[s.warnings?.length ?? 0]]],
+  ['dfs_restarts', 'Times that a fault has closed the drive on this device', (s) => [[s.faults?.restarts]]],
+  [
+    'dfs_task_suspended',
+    '1 if a background task is suspended because it keeps failing',
+    (s) =>
+      Object.keys(TASKS).map((name) => [
+        Number(s.faults?.suspended.some(({ task }) => task === name) ?? false),
+        { name },
+      ]),
+  ],
   ['dfs_mounts', 'Mount points of the drive on this device', (s) => [[s.mountpoints.length]]],
   ['dfs_peers', 'Connected devices', (s) => [[s.peers.length]]],
   [

@@ -34,6 +34,7 @@ import { Shares } from './shares.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
 import { TokenBook, type Grant, type Scope } from './tokens.js'
 import { addUpload } from './upload.js'
+import { Tasks } from '../faults/tasks.js'
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -139,7 +140,7 @@ async function build(options: HttpOptions): Promise<{ app: FastifyInstance; cont
       security: [{ token: [] }],
     },
   })
-  const thumbnails = new Thumbnails(access)
+  const thumbnails = new Thumbnails(access, () => host.drive.tasks ?? new Tasks())
   app.addHook('onClose', async () => thumbnails.close())
   await app.register(async (files) => {
     // The body is the file's content, whatever its Content-Type is.

@@ -41,6 +41,7 @@ import { renamedIn, ReplacedNames } from './replaced-names.js'
 import { createStandIn, fixedAt, hasNewContent, hasOnlyGrown, isJournaled, namesOf, type Source } from './stand-in.js'
 import { EMPTIED_MS, SOON_MS, TrackedFile } from './tracked-file.js'
 import { unsettledChanges } from './unsettled-changes.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Intervals between checks for arrived content and connected devices, while any file is tracked. */
 const PACE = { busyMs: 500, idleMs: 5000, restMs: 1000 }
@@ -51,6 +52,7 @@ const FINAL_MS = 50
 const MAX_ENDED = 16_384
 
 export interface FormerContentHost {
+  readonly tasks: Tasks
   readonly db: Database
   readonly chunks: ChunkTable
   readonly files: Files
@@ -87,7 +89,7 @@ export class FormerContent implements ReplacedFiles {
     this.#nextLook = new Alarm(parts.timers)
     this.#names = new ReplacedNames(parts.replica.tree)
     this.#ticker = new Ticker(parts.timers, PACE, () => {
-      this.#look()
+      this.#step(() => this.#look())
       return this.#tracked.size > 0
     })
   }
@@ -102,6 +104,8 @@ export class FormerContent implements ReplacedFiles {
       replica: { tree },
     } = this.#p
     db.sql.exec('CREATE TABLE IF NOT EXISTS former(ino INTEGER PRIMARY KEY, stand_in INTEGER NOT NULL)')
+    // A stand-in that does not follow the changes to its file would hide them.
+    if (this.#p.tasks.isSuspended('previous-versions')) db.sql.exec('DELETE FROM former')
     const rows = db.sql.prepare('SELECT ino, stand_in FROM former').raw(true).all() as [number, number][]
     for (const [ino, standIn] of rows) {
       const file = tree.get(ino)
@@ -111,7 +115,11 @@ export class FormerContent implements ReplacedFiles {
     }
     posix.holders.add((ino) => this.#fileOf.has(ino))
     cache.pins.replaced = this
-    if (chunks.lackedCount > 0) this.#recover()
+    if (chunks.lackedCount > 0) this.#step(() => this.#recover())
+  }
+
+  #step<T>(work: () => T): T | undefined {
+    return this.#p.tasks.run('previous-versions', work)
   }
 
   /** The inode to show for a name that the tree maps to `ino`: its shown stand-in, or `ino` itself. */
@@ -146,12 +154,16 @@ export class FormerContent implements ReplacedFiles {
 
   /** Called after ops of other devices have been applied. */
   received(changes: ChangeSet): void {
+    this.#p.cache.pins.changed()
+    this.#step(() => this.#follow(changes))
+  }
+
+  #follow(changes: ChangeSet): void {
     const {
       cache,
       timers,
       replica: { applier, tree },
     } = this.#p
-    cache.pins.changed()
     if (cache.roomBytes === 0) return
     for (const [ino, old] of changes.inodes) {
       // Older versions of dfs numbered stand-ins from the inode counter. A lost log tail may have used that number.
@@ -247,6 +259,10 @@ export class FormerContent implements ReplacedFiles {
 
   /** Creates the stand-ins that need undo records, before their entries become final. False if time ran out. */
   mayBeFinal(): boolean {
+    return this.#tracked.size === 0 || this.#step(() => this.#prepareForFinal()) === true
+  }
+
+  #prepareForFinal(): boolean {
     const { tree } = this.#p.replica
     const isOver = timeSlice(FINAL_MS, this.#p.timers)
     for (const [ino, t] of this.#tracked) {
@@ -292,7 +308,7 @@ export class FormerContent implements ReplacedFiles {
         if (!journal.stopped) process.emitWarning(`cannot fetch changed files: ${e.message}`)
       })
     }
-    if (this.#changed.size > 0) this.#nextLook.after(4 * SLICE_MS, () => this.#look())
+    if (this.#changed.size > 0) this.#nextLook.after(4 * SLICE_MS, () => this.#step(() => this.#look()))
     else this.#nextLook.cancel()
     this.#warn()
   }

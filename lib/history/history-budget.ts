@@ -17,6 +17,7 @@ import type { Space } from '../store/space.js'
 import type { CutReason } from '../tree/history.js'
 import { Alarm } from '../util/alarm.js'
 import { PeakSize } from './peak-size.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** The share of the disk that the history may take, however small the drive is. */
 const DISK_SHARE = 0.1
@@ -39,6 +40,7 @@ const GROWN_MS = 1000
 const SLICE_MS = 10
 
 export interface HistoryBudgetHost {
+  readonly tasks: Tasks
   readonly db: Database
   readonly chunks: ChunkTable
   readonly space: Space
@@ -92,9 +94,12 @@ export class HistoryBudget {
   /** Cuts the history if it is over its limit. */
   look(): void {
     if (!this.#isActive || this.#cuts > 0) return
-    const limit = this.#limitBytes()
-    if (this.#bytes() <= limit) return
-    this.#cut(limit * LEFT_SHARE, 'space').catch((error: Error) => this.#host.replica.journal.stop(error))
+    const { tasks } = this.#host
+    tasks.run('history', () => {
+      const limit = this.#limitBytes()
+      if (this.#bytes() <= limit) return
+      this.#cut(limit * LEFT_SHARE, 'space').catch((error: Error) => tasks.fail('history', error))
+    })
   }
 
   /** Drops all of this device's automatic history. */
@@ -105,6 +110,7 @@ export class HistoryBudget {
 
   /** As RoomMaker.makeRoom. */
   makeRoom(bytes: number): Promise<boolean> | undefined {
+    if (this.#host.tasks.isSuspended('history')) return undefined
     return this.#isActive && this.#bytes() > 0 ? this.#makeRoom(bytes) : undefined
   }
 
@@ -162,7 +168,9 @@ export class HistoryBudget {
   /** Cuts run one after the other. */
   #cut(targetBytes: number, reason: CutReason): Promise<void> {
     this.#cuts++
-    const cut = this.#cutting.then(() => this.#shrink(targetBytes, reason)).finally(() => this.#cuts--)
+    const cut = this.#cutting
+      .then(() => this.#host.tasks.track('history', () => this.#shrink(targetBytes, reason)))
+      .finally(() => this.#cuts--)
     this.#cutting = cut.catch(() => {})
     return cut
   }

@@ -21,6 +21,7 @@ import type { ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { Past } from '../tree/past.js'
 import { listVersions, listVersionsBelow } from './versions.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Of the loop, for what goes through many rows. */
 const SLICE_MS = 10
@@ -29,6 +30,7 @@ const SWEEP_MS = 30_000
 const SWEEP_SLICE_EVERY_MS = 100
 
 export interface RetentionHost {
+  readonly tasks: Tasks
   /** What is brought back is written through it. */
   paths: PathApi
   db: Database
@@ -104,13 +106,11 @@ export class Retention {
   #slice(): void {
     const { replica: { history, journal }, collector, timers } = this.#p
     if (journal.stopped || this.#isClosed) return
-    try {
+    this.#p.tasks.run('history', () => {
       const before = history.dropped
       if (history.sweep(timeSlice(SLICE_MS, timers))) timers.after(SWEEP_SLICE_EVERY_MS, () => this.#slice())
       if (history.dropped !== before) collector.rouse()
-    } catch (e) {
-      journal.stop(e as Error)
-    }
+    })
   }
 
   /** What is not final yet is looked through once for each: it may change places. */

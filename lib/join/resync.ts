@@ -38,6 +38,7 @@ import { scopeOf, type TableOf } from '../store/index/scopes.js'
 import { carryObjects } from '../store/object-table.js'
 import { treeSealer } from '../tree/sealer.js'
 import { loadRecords, saveRecords } from '../membership/record-table.js'
+import { activity } from '../faults/activity.js'
 
 const TAKEN = 'anew.db'
 const BEFORE = 'before.db'
@@ -242,12 +243,14 @@ export function finishResync(p: { former: FormerIndex | undefined; db: Database;
     const { journal } = replica
     if (journal.stopped) return
     const before = keys.canWrite && replica.engine.ownLog ? former?.open() : undefined
+    const watchAgain = activity.unwatched()
     try {
       if (before) rescue(before, replica, keys, treeSealer(keys), p.device.publicKey, replica.mayAppend())
     } catch (e) {
       process.emitWarning(`cannot reapply the changes that existed only on this device (they remain in ${former!.name}): ${(e as Error).message}`)
       return
     } finally {
+      watchAgain()
       before?.close()
     }
     rebased(db)

@@ -342,7 +342,7 @@ export class Journal {
   #noticeRollback(): void {
     if (this.#hasLeftTransaction) return
     this.#begin.run()
-    this.stop(new Error('the index has rolled back its transaction'))
+    this.stop(fail('STORE_STOPPED', 'the index has rolled back its transaction'))
   }
 
   /** Whether others wait for what changes here: then commits come soon, and are made durable at once. */

@@ -40,6 +40,7 @@ import { Garbage } from '../store/segments/garbage.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import type { Space } from '../store/space.js'
 import type { Replica } from '../replica/replica.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Rows looked at before the loop gets a turn. */
 const BATCH_ROWS = knob('gc.BATCH_ROWS', 2000)
@@ -72,6 +73,7 @@ const FINAL_STEP_MS = 250
 const IN_VAIN_MS = 60_000
 
 export interface CollectorHost {
+  readonly tasks: Tasks
   readonly db: Database
   readonly tree: Tree
   readonly chunks: ChunkTable
@@ -142,7 +144,7 @@ export class Collector {
     this.#quietSince = this.#endedMs = this.#timers.nowMs()
     // What a former session has left.
     if (this.#p.chunks.dead(0, 1).length > 0) this.rouse()
-    this.#ticker.every(IDLE_MS, () => this.#look())
+    this.#ticker.every(IDLE_MS, () => this.#p.tasks.run('gc', () => this.#look()))
   }
 
   async stop(): Promise<void> {
@@ -165,7 +167,7 @@ export class Collector {
   /** Runs `round` as the current one. No other may be running. */
   #occupy<T>(round: () => Promise<T>): Promise<T> {
     this.#garbage.newBytes = 0
-    return (this.#running = round().finally(() => {
+    return (this.#running = this.#p.tasks.track('gc', round).finally(() => {
       this.#running = null
       // Garbage counts as impossible to free only if it was there before this round, and is still there.
       const { bytes, reclaimable, newBytes } = this.#garbage
@@ -179,7 +181,7 @@ export class Collector {
   /** Gives the disk back what chunks took that are elsewhere now. Runs after what runs. */
   async shrink(): Promise<void> {
     while (this.#running) await this.#running.catch(() => {})
-    if (this.#stopped || this.#p.journal.stopped) return
+    if (this.#stopped || this.#p.journal.stopped || this.#p.tasks.isSuspended('gc')) return
     await this.#occupy(() => this.#shrink())
   }
 
@@ -189,7 +191,7 @@ export class Collector {
   /** Small content goes from the index into segments. Runs after what runs. */
   async spill(): Promise<void> {
     while (this.#running) await this.#running.catch(() => {})
-    if (this.#stopped || this.#p.journal.stopped) return
+    if (this.#stopped || this.#p.journal.stopped || this.#p.tasks.isSuspended('gc')) return
     await this.#occupy(() => this.#spill(true))
   }
 
@@ -209,6 +211,7 @@ export class Collector {
     if (this.#stopped || this.#p.journal.stopped) return undefined
     // What is being stored counts as unflushed until all of its flush is: there may be more room than it seems.
     if (files.dirtyBytes > 0) return files.flushAll().then(() => true, () => false)
+    if (this.#p.tasks.isSuspended('gc')) return undefined
     if (this.#makingRoom) return this.#makingRoom
     const isThere = !this.#garbage.isMeasured || this.#isMore
     if (!isThere && (this.#timers.nowMs() < this.#inVainUntilMs || !this.isMuchRemoved)) return undefined
@@ -248,7 +251,7 @@ export class Collector {
     const before = space.freeBytes(files.dirtyBytes)
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
     await this.#occupy(async () => {
-      await this.#give('full', report).catch((e: Error) => { if (!journal.stopped) process.emitWarning(`cannot free disk space: ${e.message}`) })
+      await this.#p.tasks.track('gc', () => this.#give('full', report)).catch((e: Error) => { if (!journal.stopped) process.emitWarning(`cannot free disk space: ${e.message}`) })
       this.#futileBytes = this.#garbage.reclaimable
     })
     if (report.segmentsDropped === 0) return false

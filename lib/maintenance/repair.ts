@@ -22,7 +22,7 @@ const NOTICE_MS = 10_000
 const MAX_NAMED_FILES = 200
 
 /** Of a device that reads the drive, or of one that cannot. */
-export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier'>, PausesHost {
+export interface RepairHost extends Pick<ScrubParts, 'db' | 'chunks' | 'store' | 'journal' | 'timers' | 'clock' | 'verifier' | 'tasks'>, PausesHost {
   readonly chunks: ChunkTable
   readonly device: Pick<Device, 'publicKey'>
   readonly members: Pick<Members, 'all'>
@@ -55,7 +55,7 @@ export class Repair {
       ...(tree && { paths: (nums) => pathsOfChunks({ db, tree }, nums) }),
     })
     this.scrubber = new Scrubber({
-      db, chunks, store, journal, timers, clock, verifier: host.verifier, isBusy: () => (host.pool?.pending ?? 0) > 0,
+      db, chunks, store, journal, timers, clock, tasks: host.tasks, verifier: host.verifier, isBusy: () => (host.pool?.pending ?? 0) > 0,
       found: (num) => {
         this.repairProgress.chunkFetcher?.damaged(num)
         this.#untold++

@@ -30,6 +30,7 @@ import type { Lent } from '../store/segments/stored-segments.js'
 import { Alarm } from '../util/alarm.js'
 import { nextTurn } from '../util/wait.js'
 import type { SealedPlace, Verdict } from './verifier.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Bytes a second in the background: 1 TB in three days, and a small part of what any disk gives. */
 export const SCRUB_RATE = 4 << 20
@@ -58,6 +59,7 @@ export interface Pass extends ScrubPass { /** Chunks up to this number are verif
 export interface EndedPass extends ScrubPass { endedMs: number }
 
 export interface ScrubParts {
+  readonly tasks: Tasks
   readonly db: Database
   readonly chunks: ChunkTable
   readonly store: Pick<SegmentStore, 'holds' | 'isHere' | 'borrow'>
@@ -114,7 +116,7 @@ export class Scrubber {
       parts.found?.(num)
     })
     chunks.bad.repaired.on(() => this.#count('mended', 1))
-    this.#ticker = new Alarm(timers).every(TICK_MS, () => this.#tick())
+    this.#ticker = new Alarm(timers).every(TICK_MS, () => parts.tasks.run('scrub', () => this.#tick()))
   }
 
   /** Bytes a second in the background; 0: none. */
@@ -179,7 +181,7 @@ export class Scrubber {
 
   #work(): void {
     if (this.#isClosed || this.#p.journal.stopped || this.#p.timers.nowMs() < this.#retryAtMs) return
-    this.#working ??= this.#run().catch((e: unknown) => {
+    this.#working ??= this.#p.tasks.track('scrub', () => this.#run()).catch((e: unknown) => {
       if (this.#isClosed || this.#p.journal.stopped) return
       this.#retryAtMs = this.#p.timers.nowMs() + RETRY_MS
       if (this.#waiting.size === 0) process.emitWarning(`scrub failed: ${(e as Error).message}`)

@@ -178,6 +178,8 @@ export interface EngineHost {
   newId(): number
   /** Puts an op of our own into the batch for the log. */
   log(op: Op): void
+  /** Applying an op of this device has thrown, so the tree may be changed halfway. */
+  failed?(error: unknown): void
   /** Ends the open batch: its entry is in the log (`closed` was called), and it is committed. */
   commit(): void
   /** The ops of an entry that is in the log. */

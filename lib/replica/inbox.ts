@@ -12,7 +12,7 @@
  * and is bounded by whoever delivers: he gets no verdict before.
  */
 import type { Timers } from '../clock.js'
-import { isDfsError } from '../errors.js'
+import { fail, isDfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
 import { knob } from '../knobs.js'
 import type { EntryHeader } from '../log/entry.js'
@@ -26,6 +26,8 @@ import type { Replica } from './replica.js'
 import { Signal } from '../util/signal.js'
 import { Port } from '../util/port.js'
 import { NO_OPEN_FILES } from './open-files.js'
+import type { Tasks } from '../faults/tasks.js'
+import { activity } from '../faults/activity.js'
 
 /** Applied in one go, the mount waiting meanwhile: as many ops as take about so long, but at least one entry. */
 const SLICE_MS = 8
@@ -37,6 +39,7 @@ const GATHER_MS = 1000
 const NO_ROOM_MS = 1000
 
 export interface InboxHost {
+  readonly tasks: Tasks
   readonly keys: Pick<DriveKeys, 'driveId' | 'epochs'>
   readonly replica: Replica
   readonly timers: Timers
@@ -181,7 +184,16 @@ export class Inbox {
   }
 
   /** Applies entries of the log that all devices share, which were made here. */
-  made(entries: Waiting[]): void { this.#apply(entries) }
+  made(entries: Waiting[]): void {
+    const { tasks } = this.#p
+    if (entries.length > 0 && tasks.isSuspended('receiving')) throw fail('EROFS', 'receiving changes is suspended after an error')
+    try {
+      activity.during('receiving', () => this.#apply(entries))
+    } catch (error) {
+      tasks.fail('receiving', error)
+      throw error
+    }
+  }
 
   /** What somebody has given and was not applied yet is not taken from there. */
   abandon(by: Giver): void {
@@ -201,7 +213,7 @@ export class Inbox {
 
   #work(): void {
     this.#working ??= this.#run()
-    this.#working.catch((e: Error) => { if (!this.#p.replica.journal.stopped) this.#p.replica.journal.stop(e) })
+    this.#working.catch((e: Error) => this.#p.tasks.fail('receiving', e))
   }
 
   async #run(): Promise<void> {
@@ -266,7 +278,7 @@ export class Inbox {
             return slice
           }
           // Who waits for one of them is to see the tree as it is then.
-          if (slice.length > 0 && !engine.ownLog && engine.waiting > 0) return slice
+          if (slice.length > 0 && !engine.ownLog && (engine.waiting > 0 || this.#p.tasks.log.isOnTrial('receiving'))) return slice
           // Entries that this device takes back may leave a journal, whose database must have a view before others move it.
           if (slice.at(-1)?.name.device.equals(own) && !w.name.device.equals(own)) return slice
           slice.push(w)
@@ -320,7 +332,7 @@ export class Inbox {
       // What a program has written while the disk worked.
       files.flushNow(inos)
     }
-    if (!journal.stopped) this.#apply(slice)
+    if (!journal.stopped) activity.during('receiving', () => this.#apply(slice))
   }
 
   /** Whether the log is held, and ops wait that fit only the present version of a file which the slice would change. */
@@ -364,6 +376,8 @@ export class Inbox {
     const { engine, log, journal } = this.#p.replica
     // Ends our own batch first: what comes next has not seen it, and the other way round. Where a quorum decides, there is none.
     if (engine.ownLog) journal.end()
+    // If this entry fails again, the earlier ones must stay: they may hold synced writes of this device.
+    else if (this.#p.tasks.log.isOnTrial('receiving')) journal.commit()
     const afterMerge = this.openFiles.to.beforeMerge(slice.map((w) => w.arrived))
     for (const { arrived, stored } of slice) log.keep(arrived.inc, arrived.seq, stored.signed, stored.sealed)
     journal.touched()

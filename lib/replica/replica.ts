@@ -54,6 +54,7 @@ import { Roster } from './members/roster.js'
 import { RemovedLogs } from './members/removed-logs.js'
 import type { Membership } from '../membership/membership.js'
 import type { Member } from '../membership/record.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Ops in one entry of a shared drive: what another device applies in one go. */
 const SHARED_ENTRY_OPS = knob('replica.SHARED_ENTRY_OPS', 500)
@@ -73,6 +74,7 @@ const GIVES_WAY_AGAIN_MS = 600_000
 const MAX_ORIGINALS = 4
 
 export interface ReplicaParts {
+  readonly tasks: Tasks
   db: Database
   keys: DriveKeys
   device: Pick<Device, 'publicKey' | 'secretKey' | 'former'>
@@ -175,6 +177,7 @@ export class Replica {
       incarnationId: (i) => this.log.incarnationId(i),
       newId: () => journal.newOpId(),
       log: (op) => journal.append(op),
+      failed: (error) => p.tasks.failRequest(error, { changesDrive: true }),
       commit: () => journal.commit(),
       ops: (inc, seq) => this.log.ops(inc, seq),
       head: (inc) => this.log.head(inc).seq,
@@ -328,7 +331,7 @@ export class Replica {
       if (hasSay) this.roster.review()
       if (this.#p.keys.canWrite && !this.localLog.isHeld && engine.answersSoon && !engine.defersUpkeep) this.#noteOriginals()
       if (hasSay && engine.owesStatement(STATE_AFTER_ENTRIES.value, this.#p.timers.nowMs() - (this.finality.to.statesSoon() ? STATE_SOON_MS : this.#p.stating?.afterMs ?? STATE_AFTER_MS)) && !this.finality.to.statesLater()) journal.state()
-      if (!this.finality.to.mayBeFinal() || engine.settle(this.roster.awaited(), SETTLE_OPS.value) === 0) return
+      if (!this.finality.to.mayBeFinal() || !this.#p.tasks.run('history', () => engine.settle(this.roster.awaited(), SETTLE_OPS.value))) return
       // A device that comes back makes much final at once.
       this.#p.timers.soon(() => { if (this.#settling.isSet) this.#settle() })
       for (const inc of this.log.heads().keys()) this.#dropFinalEntries(inc)

@@ -9,6 +9,7 @@ import type { DeviceStatus, DriveStatus, Finding, Verdict } from '../api.js'
 import { backupCopyNote } from './backup-warnings.js'
 import { pauseText } from './pause-text.js'
 import { formatSize, formatSpan, lastSeenText, listOf, plural } from './wording.js'
+import { suspensionFindings } from './fault-text.js'
 
 export interface VerdictFacts {
   status: DriveStatus
@@ -156,6 +157,7 @@ function* faults(situation: Situation): Generator<Finding> {
       'The disk of the store is full, so new data cannot be saved or received.',
       'Free some space on it. `dfs gc` releases the space of deleted files.',
     )
+  if (status.faults) yield* suspensionFindings(status.faults, situation.nowMs)
   if (hasDiverged)
     yield finding(
       'warning',
@@ -355,6 +357,7 @@ function arrival(situation: Situation): Finding | undefined {
     return receiving(situation, `${formatSize(chunks.owedBytes)} of data`)
   if (placement?.lacking) return receiving(situation, 'Some data')
   if (network?.wanted.pins || situation.lacksPinned) return receiving(situation, 'Some pinned data')
+  if (status.faults?.suspended.some(({ task }) => task === 'receiving')) return undefined
   const ahead = connected.filter((d) => peers.some((p) => p.device === d.device && p.owedFromPeer > 0))
   return ahead.length > 0
     ? finding('busy', 'syncing', 'Syncing', `Receiving changes from ${namesOf(ahead)}.`)

@@ -38,6 +38,7 @@ import { RELEASE_AFTER_MS } from '../limits.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import type { HistoryKeepers } from './history-keepers.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** A round by itself after changes: so soon if there was one that took little, else so late; and without any: history goes with time. */
 const SOON_ROUND_MS = 60_000
@@ -59,6 +60,7 @@ const MAX_BEHIND_BYTES = 8 << 20
 export type AskReleases = (ids: Buffer[], withoutHistory: boolean) => Promise<DeadChunks | undefined>
 
 export interface ReleaseParts {
+  readonly tasks: Tasks
   chunks: ChunkTable
   log: Log
   journal: Journal
@@ -104,7 +106,7 @@ export class GarbageCollector {
   constructor(parts: ReleaseParts) {
     this.#p = parts
     this.#markedMs = this.#roundMs = parts.timers.nowMs()
-    this.#ticker = new Alarm(parts.timers).every(TICK_MS, () => this.#tick())
+    this.#ticker = new Alarm(parts.timers).every(TICK_MS, () => this.#p.tasks.run('gc', () => this.#tick()))
   }
 
   get keepers(): HistoryKeepers { return this.#p.keepers }
@@ -124,7 +126,7 @@ export class GarbageCollector {
     while (this.#running) await this.#running.catch(() => {})
     this.#isHurried = false
     this.#freesHistory = !keepHistory
-    const round = this.#round(true, report, onProgress)
+    const round = this.#p.tasks.track('gc', () => this.#round(true, report, onProgress))
     this.#running = round.finally(() => { this.#running = null })
     this.#running.catch(() => {})
     if (!await round) throw fail('EBUSY', 'a storage device cannot tell by itself which data is unused; connect an up-to-date device that can read the drive, and try again')
@@ -142,7 +144,7 @@ export class GarbageCollector {
     const isDue = sinceMs >= (state === this.#seen ? IDLE_ROUND_MS : this.#pauseMs) || (this.#freesHistory && !wasFreeing)
     if (!isDue) return this.#lookForStuck(nowMs)
     const report: GcReport = { chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 }
-    this.#running = this.#round(false, report).then((isDone) => {
+    this.#running = this.#p.tasks.track('gc', () => this.#round(false, report)).then((isDone) => {
       if (!isDone) {
         this.#retryMs = timers.nowMs() + RETRY_MS
         return
@@ -164,7 +166,7 @@ export class GarbageCollector {
     if (at !== this.#stuck.at) this.#stuck = { at, sinceMs: nowMs, retries: 0 }
     if (at === '' || nowMs - this.#stuck.sinceMs < Backoff.delayMs(STUCK_MS, MAX_STUCK_MS, this.#stuck.retries)) return
     this.#stuck = { at, sinceMs: nowMs, retries: this.#stuck.retries + 1 }
-    this.#running = this.#markDead(rows, false, true).catch((e: Error) => {
+    this.#running = this.#p.tasks.track('gc', () => this.#markDead(rows, false, true)).catch((e: Error) => {
       if (!this.#isClosed && !journal.stopped) process.emitWarning(`cannot check whether missing chunks are still needed: ${e.message}`)
     }).finally(() => { this.#running = null })
   }

@@ -33,6 +33,7 @@ import type { Membership } from '../membership/membership.js'
 import type { Settings } from '../tree/settings.js'
 import type { MeshShape } from './mesh/topology.js'
 import type { ChunkTrafficHost } from './chunks/chunk-traffic.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** What a daemon gives a drive to reach others by (service/network.ts). */
 export interface DriveNetwork {
@@ -73,6 +74,7 @@ type CommonReplica = 'forks' | 'removedLogs'
 type ReaderReplica = 'localLog' | 'admission' | 'lostTail' | 'giveUp' | 'roster' | 'heard' | 'fencing' | 'mustBeginAnew' | 'mayGiveWay' | 'isAnother' | 'clock' | 'confirm'
 
 interface CommonHost extends ChunkTrafficHost {
+  readonly tasks: Tasks
   readonly keys: DriveKeys
   readonly device: Pick<Device, 'publicKey' | 'secretKey'>
   readonly deviceName: string

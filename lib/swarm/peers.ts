@@ -48,6 +48,7 @@ import { Inflow } from './mesh/inflow.js'
 import { LogNumbers } from './mesh/log-numbers.js'
 import { Mesh } from './mesh/mesh.js'
 import { MessageCounts } from './message-counts.js'
+import { activity } from '../faults/activity.js'
 
 /** The step machines are asked for what is due so often; seldom while nothing comes, goes, or is waited for. */
 const PACE = { busyMs: 200, idleMs: 2000, restMs: 3000 }
@@ -114,7 +115,7 @@ export class Peers {
     this.#sync = new LogSync({
       held: () => logs.held(),
       hashOf: (name, seq) => logs.hashOf(name, seq),
-      isSupplied: () => drive.follower?.isFlowing === true,
+      isSupplied: () => drive.follower?.isFlowing === true || drive.tasks.isSuspended('receiving'),
       defers: (bytes) => this.#inflow.defers(bytes),
       wantedBytes: () => drive.inbox.wantedBytes ?? 0,
       certificates: () => drive.members.certificates(),
@@ -424,7 +425,7 @@ export class Peers {
     for (const e of effects) {
       switch (e.type) {
         case 'send': this.#send(e.peer, e.message, e.priority); break
-        case 'deliver': void this.#deliver(e.peer, e.log, e.from, e.entries); break
+        case 'deliver': this.#deliver(e.peer, e.log, e.from, e.entries).catch((error: unknown) => this.#drive.tasks.fail('receiving', error)); break
         case 'certificates': this.#certificates(e.certificates, e.peer); break
         case 'lying': this.#lying(e.peer, e.why); break
         case 'suspect': this.#forks.suspected(e.peer, e.log, e.seq, e.headers, e.first, this.#peers.get(e.peer)?.hello.kind === 'storage'); break
@@ -444,9 +445,9 @@ export class Peers {
 
   async #deliver(peer: Peer, log: LogName, from: number, entries: SignedEntry[]): Promise<void> {
     this.#lost.coming(peer, log, from, entries)
-    const verdict = await (this.#anew.isImminent
+    const verdict = await (this.#anew.isImminent || this.#drive.tasks.isSuspended('receiving')
       ? { accepted: from - 1, then: 'later' as const }
-      : this.#drive.inbox.deliver(log, from, entries, this.#peers.get(peer)?.giver))
+      : activity.during('receiving', () => this.#drive.inbox.deliver(log, from, entries, this.#peers.get(peer)?.giver)))
     if (this.#isClosed) return
     if (verdict.accepted >= from) this.#drive.replica.heard?.(log.device)
     this.#do(this.#sync.verdict(this.#now(), log, verdict))
@@ -460,7 +461,7 @@ export class Peers {
   #settle(): void {
     if (this.#isSettling) return
     this.#isSettling = true
-    this.#drive.journal.settle().catch(() => { /* stopped; every caller learns from check() */ })
+    activity.during('receiving', () => this.#drive.tasks.track('receiving', () => this.#drive.journal.settle())).catch(() => { /* stopped; every caller learns from check() */ })
     queueMicrotask(() => { this.#isSettling = false })
   }
 

@@ -33,6 +33,7 @@ import { copyOf } from '../util/short-bytes.js'
 import { copyExtents, nextData, seekExtents } from './extent-calls.js'
 import { freshAttributes, opsIntroducing, type Owner } from './new-inodes.js'
 import type { OpenViews, StandIns } from './posix-ports.js'
+import type { Tasks } from '../faults/tasks.js'
 
 export type Result<T> = T | DfsErrorCode
 export type Soon<T> = T | Promise<T>
@@ -73,6 +74,7 @@ const RENAME_INLINE_BYTES = 128 << 10
 const DAY_S = 86_400
 
 export interface PosixHost extends OpenCopiesHost, SyncHost {
+  readonly tasks: Tasks
   readonly space: Space
   readonly chunks: ChunkTable
   readonly engine: DriveEngine

@@ -5,6 +5,7 @@ import type { Tree } from '../tree/tree.js'
 import { within } from '../util/wait.js'
 import { remoteEvents, type Rebinding } from './remote-events.js'
 import { EventReporter, type TreeEvent } from './tree-events.js'
+import type { Tasks } from '../faults/tasks.js'
 
 /** Longest wait for kernel cache invalidation after an API call. */
 const TOLD_MS = 500
@@ -34,15 +35,20 @@ export interface Watcher {
   told?(): Promise<void>
 }
 
+interface WatchersHost {
+  readonly tree: Tree
+  readonly tasks: Tasks
+}
+
 export class Watchers {
   /** Incremented whenever watchers are notified of a change. */
   count = 0
   /** Reports the changes that this device makes other than through a mount. */
   readonly events: EventReporter
   readonly #all = new Set<Watcher>()
-  readonly #host: { readonly tree: Tree }
+  readonly #host: WatchersHost
 
-  constructor(host: { readonly tree: Tree }) {
+  constructor(host: WatchersHost) {
     this.#host = host
     this.events = this.eventsOf(() => null)
   }
@@ -51,7 +57,7 @@ export class Watchers {
   eventsOf(by: () => Watcher | null): EventReporter {
     return new EventReporter(this.#host, {
       isHeard: () => this.isAny(by()),
-      report: (events) => this.#report(by(), events),
+      report: (events) => this.#report(by(), () => events),
     })
   }
 
@@ -132,10 +138,13 @@ export class Watchers {
         this.tell(null, (w) => w.inodeChanged(ino, range.from, range.to - range.from))
       else if (!isSame(old, seen(now))) this.tell(null, (w) => w.inodeChanged(ino, -1, 0))
     }
-    if (rebindings) this.#report(null, remoteEvents(tree, changes, rebindings))
+    if (rebindings) this.#report(null, () => remoteEvents(tree, changes, rebindings))
   }
 
-  #report(by: Watcher | null, events: readonly TreeEvent[]): void {
-    for (const w of this.#all) if (w !== by) w.happened?.(events)
+  #report(by: Watcher | null, describe: () => readonly TreeEvent[]): void {
+    this.#host.tasks.run('events', () => {
+      const events = describe()
+      for (const w of this.#all) if (w !== by) w.happened?.(events)
+    })
   }
 }

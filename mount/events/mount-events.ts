@@ -5,7 +5,6 @@
  * one at a time, each after the kernel's caches have been invalidated, so that a watcher finds what it is told of.
  */
 import type { Drive } from '../../lib/drive.js'
-import { isDfsError } from '../../lib/errors.js'
 import { ROOT_INO } from '../../lib/tree/inode.js'
 import { NameFinder } from '../../lib/vfs/name-finder.js'
 import { currentState, entriesOf, isNameEvent, written } from '../../lib/vfs/tree-events.js'
@@ -26,7 +25,7 @@ const MAX_PENDING = 65_536
 const LARGE_BYTES = 1 << 20
 const QUIET_MS = 1500
 
-type EventsDrive = Pick<Drive, 'posix' | 'tree' | 'order'>
+type EventsDrive = Pick<Drive, 'posix' | 'tree' | 'order' | 'tasks'>
 
 export class MountEvents {
   readonly #drive: EventsDrive
@@ -74,7 +73,7 @@ export class MountEvents {
     if (this.#state !== 'idle' || this.#queue.size === 0) return
     this.#state = 'running'
     // The caller may be in the middle of a change, and may have more to report.
-    setImmediate(() => void this.#run())
+    setImmediate(() => void this.#drive.tasks.track('events', () => this.#run()))
   }
 
   close(): void {
@@ -119,8 +118,9 @@ export class MountEvents {
         if (this.#queue.size === 0 && !this.#floods.isHolding) await this.#raiseSummaries()
         else await (this.#floods.check() ?? this.#raise(this.#queue.take()))
       } catch (error) {
-        // The store has stopped or is damaged, which programs learn from their own calls.
-        if (!isDfsError(error)) process.emitWarning(error as Error)
+        // If the store has stopped or is damaged, programs learn that from their own calls.
+        this.#drive.tasks.fail('events', error)
+        if (this.#drive.tasks.isSuspended('events')) break
       }
     }
     if (!this.#isClosed) this.#state = 'idle'

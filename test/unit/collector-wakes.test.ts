@@ -66,6 +66,7 @@ test(
     const { db, tree, chunks, store, space, journal, flusher, reader, files, pool, posix, contentHashes, replica } =
       drive
     const collector = new Collector({
+      tasks: drive.tasks,
       db,
       tree,
       chunks,

@@ -10,6 +10,7 @@ import { driveElsewhere, Elsewhere, takeAway } from '../helpers/elsewhere.js'
 import { fixKey } from '../helpers/fixed-key.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { random } from '../helpers/tree.js'
+import { Tasks } from '../../lib/faults/tasks.js'
 
 const KIB = 1 << 10
 const MIB = 1 << 20
@@ -38,6 +39,7 @@ class Far implements Timers {
   constructor(drive: Drive, { roomBytes = Infinity } = {}) {
     this.#drive = drive
     this.prefetcher = new Prefetcher({
+      tasks: new Tasks(),
       tree: drive.tree,
       timers: this,
       isMissing: ({ chunk }) => !this.#chunks.has(chunk),

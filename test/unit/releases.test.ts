@@ -18,6 +18,7 @@ import type { SwarmHost } from '../../lib/swarm/host.js'
 import type { Peer, ReleaseMessage } from '../../lib/swarm/messages.js'
 import { ReleaseLink } from '../../lib/swarm/unreferenced-query.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { Tasks } from '../../lib/faults/tasks.js'
 
 const report = () => ({ chunksDropped: 0, bytesFreed: 0, segmentsDropped: 0, segmentsRewritten: 0 })
 
@@ -34,7 +35,7 @@ async function sealed(t: Assert, timers?: Timers) {
   const name = { incarnation: device.incarnation, device: device.publicKey }
   const head: { value: VerifiedHead | undefined } = { value: undefined }
   const told = { marks: 0 }
-  const garbageCollector = new GarbageCollector({ chunks: s.chunks, log: s.log, journal: s.journal, timers: timers ?? s.timers, head: () => head.value, knowsAllChunks: () => true, compact: async () => {}, afterMs: 1,
+  const garbageCollector = new GarbageCollector({ tasks: new Tasks(), chunks: s.chunks, log: s.log, journal: s.journal, timers: timers ?? s.timers, head: () => head.value, knowsAllChunks: () => true, compact: async () => {}, afterMs: 1,
     keepers: s.garbageCollector.keepers, isShortOfRoom: () => false,
     lacked: (limit) => s.chunks.lacking(limit).map(({ id }) => ({ num: s.chunks.findById(id), id })), marked: () => { told.marks++ } })
   t.teardown(async () => {

@@ -11,6 +11,7 @@ import { Verifier, type SealedPlace, type Verdict } from '../../lib/maintenance/
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { spoil, spotsOf, type Spot } from '../helpers/spoil.js'
 import { read, write } from '../helpers/storing.js'
+import { Tasks } from '../../lib/faults/tasks.js'
 
 const MIB = 1 << 20
 const DAY_MS = 86_400_000
@@ -70,7 +71,7 @@ class Asked {
 async function scrubberOf(t: Assert, drive: Drive, parts: Partial<ScrubParts> = {}): Promise<Scrubber> {
   await drive.repair.close()
   const { db, chunks, store, journal, timers, clock } = drive
-  const scrubber = new Scrubber({ db, chunks, store, journal, timers, clock, verifier: new Asked(), ...parts })
+  const scrubber = new Scrubber({ tasks: new Tasks(), db, chunks, store, journal, timers, clock, verifier: new Asked(), ...parts })
   t.teardown(() => scrubber.close(), { force: true, order: -1 })
   return scrubber
 }

@@ -19,6 +19,7 @@ import { Listings } from './listings.js'
 import { trailOf } from './route.js'
 import { ScatteredFile } from './scattered-file.js'
 import { Walk } from './walk.js'
+import type { Tasks } from '../../faults/tasks.js'
 
 /** Three times what a link of 100 Mbit/s carries in 200 ms. It fits the memory for unread plaintext (read.ts). */
 const HORIZON_BYTES = 8 << 20
@@ -45,6 +46,7 @@ export interface PrefetchPolicy {
 }
 
 export interface PrefetcherHost {
+  readonly tasks: Tasks
   readonly tree: Tree
   readonly timers: Timers
   /** As GuesserHost.isMissing. */
@@ -91,6 +93,10 @@ export class Prefetcher {
    */
   noteRead(file: Inode, reach: number, waits: boolean): number {
     if (!waits && this.#walks.length === 0) return 0
+    return this.#step(() => this.#followRead(file, reach, waits)) ?? 0
+  }
+
+  #followRead(file: Inode, reach: number, waits: boolean): number {
     const nowMs = this.#host.timers.nowMs()
     const scattered = this.#scattered.get(file.ino)
     if (scattered) scattered.lastReadMs = nowMs
@@ -105,11 +111,13 @@ export class Prefetcher {
 
   /** Notes a read that needs another device and does not continue an earlier one. */
   noteJump(file: Inode): void {
-    const scattered = this.#scattered.touch(file.ino) ?? new ScatteredFile(this.#forGuessers, file.ino)
-    this.#scattered.set(file.ino, scattered)
-    scattered.lastReadMs = this.#host.timers.nowMs()
-    scattered.jumped(file.size, this.policy.to.roomBytes() * CACHE_SHARE)
-    this.#wake()
+    this.#step(() => {
+      const scattered = this.#scattered.touch(file.ino) ?? new ScatteredFile(this.#forGuessers, file.ino)
+      this.#scattered.set(file.ino, scattered)
+      scattered.lastReadMs = this.#host.timers.nowMs()
+      scattered.jumped(file.size, this.policy.to.roomBytes() * CACHE_SHARE)
+      this.#wake()
+    })
   }
 
   /** Whether the kernel should read ahead only a little in this file, and leave the rest to the guesses. */
@@ -122,6 +130,13 @@ export class Prefetcher {
   close(): void {
     this.#expiry.close()
     this.#forget(Infinity)
+  }
+
+  /** A failure discards all guesses. If the index is damaged, a program that needs the same rows gets the error itself. */
+  #step<T>(work: () => T): T | undefined {
+    const done = this.#host.tasks.run('prefetching', () => ({ result: work() }))
+    if (!done) this.#forget(Infinity)
+    return done?.result
   }
 
   #walkOf(file: Inode, waits: boolean, nowMs: number): Walk | undefined {
@@ -145,12 +160,7 @@ export class Prefetcher {
     this.#isScheduled = true
     this.#host.timers.soon(() => {
       this.#isScheduled = false
-      try {
-        this.#guess()
-      } catch {
-        // The index is damaged or has stopped. A program that needs the same rows gets the error itself.
-        this.#forget(Infinity)
-      }
+      this.#step(() => this.#guess())
     })
     if (!this.#expiry.isSet) this.#expireLater()
   }

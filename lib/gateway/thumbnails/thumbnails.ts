@@ -16,6 +16,7 @@ import { conditionOf, contentHeaders } from '../content.js'
 import { ThumbnailCache } from './cache.js'
 import { SIZES, type Job, type Kind, type Size } from './job.js'
 import { Renderer } from './renderer.js'
+import type { Tasks } from '../../faults/tasks.js'
 
 export const THUMBNAIL_OPTION = {
   type: 'string',
@@ -71,15 +72,21 @@ export class Thumbnails {
   readonly #renderers = Array.from({ length: Math.min(MAX_RENDERERS, availableParallelism()) }, () => new Renderer())
   readonly #pool = new Pool(this.#renderers, MAX_WAITING)
   readonly #failures = new BoundedMap<string, { problem: string; atMs: number }>(MAX_FAILURES)
+  readonly #tasks: () => Tasks
 
-  constructor(access: AccessFile) {
+  constructor(access: AccessFile, tasks: () => Tasks) {
+    this.#tasks = tasks
     this.#cache = new ThumbnailCache(join(access.store, 'thumbnails'), access.subkey('thumbnails') ?? randomBytes(32))
   }
 
   /** Throws ThumbnailError, EBUSY if the file changes meanwhile, and the errors of reading it. */
   async send(source: Source, size: Size, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     try {
-      const picture = await whileConnected(reply.raw, (signal) => this.#get(source, size, signal))
+      const tasks = this.#tasks()
+      if (tasks.isSuspended('thumbnails')) throw new ThumbnailError('they are suspended after an internal error')
+      const picture = await whileConnected(reply.raw, (signal) =>
+        tasks.track('thumbnails', () => this.#get(source, size, signal)),
+      )
       const etag = `"${createHash('sha256').update(picture).digest('base64url').slice(0, 22)}"`
       const caching = 'v' in (request.query as object) ? 'private, max-age=86400' : 'private, no-cache'
       reply.headers({ ...contentHeaders(Buffer.from('thumbnail.webp')), etag, 'cache-control': caching })

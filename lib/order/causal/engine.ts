@@ -178,7 +178,12 @@ export class CausalEngine implements DriveEngine, LocalOps {
   /** At once, unless held: then when that is over. */
   submit(op: Op): Outcome | Promise<Outcome> {
     if (this.#waiting) return new Promise((done) => this.#waiting!.push({ op, done }))
-    return this.submitNow(op)
+    try {
+      return this.submitNow(op)
+    } catch (error) {
+      this.#host.failed?.(error)
+      throw error
+    }
   }
 
   submitNow(op: Op): Outcome {

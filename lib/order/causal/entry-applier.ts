@@ -18,6 +18,7 @@ import { PlacedRecords } from './placed-records.js'
 import { TailOps } from './tail-ops.js'
 import { compare, Timeline } from './timeline.js'
 import type { Rows } from '../../tree/rows.js'
+import { activity } from '../../faults/activity.js'
 
 export interface EntryApplierParts {
   timeline: Timeline
@@ -103,6 +104,7 @@ export class EntryApplier {
   #takeBack(entries: readonly PlacedEntry[]): void {
     const { rows } = this.#host.tree
     for (let i = entries.length - 1; i >= 0; i--) {
+      activity.beat()
       const records = this.#kept.recordsOf(entries[i])
       for (let j = records.length - 1; j >= 0; j--) undo(rows, records[j])
     }
@@ -214,6 +216,7 @@ export class EntryApplier {
     this.#under = { first: e.first, inc: e.inc, records }
     this.#tailOps.begin(e, context, view)
     for (let i = 0; i < ops.length; i++) {
+      activity.beat()
       const recorder = new UndoRecorder()
       const op = unnumbered(ops[i])
       let isAccepted = accept === undefined || !this.#movesDirectory(op) || this.footprints.mayMoveDirectory(e)

@@ -33,7 +33,7 @@ export interface LogStore extends EntryReader {
   held(): Iterable<HeldLog>
   /** Hash of entry `seq` of a log, as held durably; undefined if it is not known (truncated, or not there). */
   hashOf(log: LogName, seq: number): Buffer | undefined
-  /** Whether new entries come by another way just now: then peers are not asked for them. */
+  /** Whether new entries come by another way just now, or cannot be applied: then peers are not asked for them. */
   isSupplied?(): boolean
   /** Asked when so many bytes of a log are ready. If it returns true, they wait until the host calls `deliver`. */
   defers?: (bytes: number) => boolean

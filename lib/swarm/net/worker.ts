@@ -28,6 +28,7 @@ import { Outbox, TRANSFER_BYTES, type FromWorker, type NetSetup, type ToWorker }
 import { Switchboard } from './switchboard.js'
 import { Tcp } from './tcp.js'
 import type { UdxStream } from './udx-stream.js'
+import { watchdog } from '../../faults/watchdog.js'
 
 /** What the DHT needs takes longer to load than all the rest: only where it is used. */
 type DhtModule = typeof import('./dht.js')
@@ -43,6 +44,8 @@ const RECORDS_MS = 1000
 const GOODBYE_MS = 200
 /** The main thread hears of what was sent in lumps of so much while more is to be sent: it is woken by each word. */
 const SENT_LUMP_BYTES = 256 * 1024
+
+const watchMainThread = watchdog()
 
 class Network implements ConnOwner {
   readonly member: { driveId: Buffer; proofKey: Buffer }
@@ -131,7 +134,10 @@ class Network implements ConnOwner {
     const { port, host, peers, kept, tcp, mdns, meeting } = this.#setup
     const addresses = peers.map(parseAddress)
     if (tcp) await this.#tcp.listen(port, meeting?.side === 'host' ? DOOR_HOST : host)
-    this.#timer = setInterval(() => this.#tick(), TICK_MS)
+    this.#timer = setInterval(() => {
+      watchMainThread()
+      this.#tick()
+    }, TICK_MS)
     if (this.#dhtModule) this.#startDht(this.#dhtModule)
     if (tcp && mdns) {
       this.#mdns = new Mdns({

@@ -18,6 +18,7 @@ import type { Watchers } from '../watchers.js'
 import { delay } from '../../util/wait.js'
 import { Delegations, includes, isSame, type FileKey } from './delegations.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
+import type { Tasks } from '../../faults/tasks.js'
 
 /** Locks that are held or waited for on this device. */
 const MAX_LOCKS = 262_144
@@ -32,6 +33,7 @@ export interface DeviceLocksHost {
   readonly device: { readonly publicKey: Buffer }
   readonly keys: { readonly canWrite: boolean }
   readonly timers: Timers
+  readonly tasks: Pick<Tasks, 'isSuspended'>
   readonly files: Files
   readonly reader: Pick<ReadEngine, 'read'>
   readonly replica: Replica
@@ -73,7 +75,8 @@ export class DeviceLocks {
       device: host.device.publicKey.toString('hex'),
       use: (file) => this.#use(file),
       handOver: (file) => this.#handOver(file),
-      hasApplied: (logs) => this.#hasApplied(logs),
+      // If the changes cannot arrive, programs work on this device's version, as they do while it is offline.
+      hasApplied: (logs) => host.tasks.isSuspended('receiving') || this.#hasApplied(logs),
     })
     this.#table.granted.on((_session, ask) => this.#asks.get(ask)?.(''))
   }

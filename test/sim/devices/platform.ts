@@ -8,6 +8,7 @@ import { Port } from '../../../lib/util/port.js'
 import { SimDatabase, SimDisk } from './disk.js'
 import { SimPool } from './segments.js'
 import type { World } from './world.js'
+import { FaultLog } from '../../../lib/faults/fault-log.js'
 
 /** No file of a simulated store may be opened. */
 export const NO_DIR = '/nonexistent'
@@ -48,6 +49,14 @@ export function simPlatform(
     clock,
     timers,
     redoPath: undefined,
+    makeFaultLog: () =>
+      new (class extends FaultLog {
+        // The product would contain this fault, and the run would miss it.
+        override add(fault: Parameters<FaultLog['add']>[0]) {
+          if (!fault.isFatal) world.fail(`${fault.detail} in ${fault.tasks.join()}: ${fault.stack.join('\n')}`)
+          return super.add(fault)
+        }
+      })(undefined, clock),
     makeSpace: () => endlessSpace(freeBytes),
     makeSealPool: (keys) => {
       const sealer = new ChunkSealer(keys.forWorkers())
