@@ -14,17 +14,19 @@ import { usage, type Context, type GlobalOptions } from './context.js'
 import { checkFirstMount, refuseUncreatable, requireMountSupport } from './mount-checks.js'
 import { joinByKeyFile, tellNode } from './node.js'
 import { progressLine } from './output.js'
+import { freezeLimitMs } from './supervision.js'
 
 const SCRIPT = fileURLToPath(new URL('./daemon.js', import.meta.url))
 
-type Wishes = Pick<LaunchOptions, 'create' | 'lifetime' | 'mount' | 'foreground' | 'refuseMounts' | 'http' | 'gateways'> & { wantsPassphrase: boolean; cache: number | null | undefined }
+type Wishes = Pick<LaunchOptions, 'create' | 'lifetime' | 'mount' | 'foreground' | 'refuseMounts' | 'http' | 'gateways' | 'isSupervised'> & { wantsPassphrase: boolean; cache: number | null | undefined }
 
 export async function startDaemon(context: Context, options: GlobalOptions, { wantsPassphrase, cache, ...wishes }: Wishes): Promise<Reached> {
+  const freezeMs = wishes.isSupervised || wishes.foreground ? freezeLimitMs() : undefined
   const isCreating = await prepareStart(context, wishes)
   const { store, deviceName, network, replication } = context.config
   if (deviceName) process.env.NODE_ID = deviceName
   return reachDaemon({
-    ...wishes, store, network, ...(cache !== undefined && { cache }), ...(replication !== undefined && { replication }), script: SCRIPT, signal: context.signal,
+    ...wishes, freezeMs, store, network, ...(cache !== undefined && { cache }), ...(replication !== undefined && { replication }), script: SCRIPT, signal: context.signal,
     onRunning: async (client) => {
       await tellRunning(client, options)
       if (cache !== undefined) await client.setCache(cache)
@@ -88,7 +90,7 @@ export async function serveHere(context: Context, wishes: Pick<Wishes, 'create' 
       if (client) throw runsAlready(store, client.pid)
       const { order, passphrase } = await orderOf({
         ...(wishes.mount && { mount: wishes.mount }), ...(wishes.cache !== undefined && { cache: wishes.cache }), refuseMounts: wishes.refuseMounts ?? false, ...(wishes.http && { http: wishes.http }), ...(wishes.gateways && { gateways: wishes.gateways }),
-        store, network, create: wishes.create, ...(replication !== undefined && { replication }), lifetime: 'until-stopped', foreground: true,
+        store, network, create: wishes.create, ...(replication !== undefined && { replication }), lifetime: 'until-stopped', foreground: true, freezeMs: freezeLimitMs(),
         passphrase: () => context.passphrase(), newPassphrase: () => context.newPassphrase(false),
       })
       passphrase?.fill(0)
@@ -153,5 +155,6 @@ export async function waitForForeground(context: Context, child: ChildProcess): 
   context.signal.addEventListener('abort', stop)
   const [code] = child.exitCode === null && child.signalCode === null ? ((await once(child, 'exit')) as [number | null]) : [child.exitCode]
   if (context.signal.aborted && code === 0) return context.signal.reason as number
+  if (child.signalCode) context.notice(`the daemon was ended by ${child.signalCode}; dfs doctor shows whether it was frozen`)
   return code ?? 1
 }

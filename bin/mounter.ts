@@ -13,9 +13,11 @@ import type { Operations } from '../mount/operations.js'
 import { lackingOptions, parseMountOptions } from '../mount/options.js'
 import { copiesOf, placeOf } from '../mount/place.js'
 import { operationsOf } from '../mount/router.js'
-import { mounts } from '../mount/table.js'
+import { mountAt, mounts } from '../mount/table.js'
 import { mountOf } from '../lib/util/mount-table.js'
 import { requireMountSupport } from './mount-checks.js'
+import { canRemount } from '../mount/kernel/remount.js'
+import { isBug } from '../lib/faults/causes.js'
 
 export const DRIVERS = ['kernel', 'fuse-native'] as const
 
@@ -27,17 +29,18 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
     async mount(request: MountRequest): Promise<Mounted> {
       requireMountSupport(request.driver)
       const options = parseMountOptions(request.options)
-      await refuseStore(request.dir, drive.dir)
+      if (!request.via) await refuseStore(request.dir, drive.dir)
       await refuseItself(request.dir, devices)
       const filesystem = operationsOf(drive, options)
       let folder: Dir | undefined
       const below = async (path: string) => { try { folder = opendirSync(path) } catch { /* nothing is told of it then */ } }
-      const mounted = await mountWith(request, below, filesystem, options)
+      const report = (error: unknown, changesDrive = false) => (isBug(error) ? drive.tasks.failRequest(error, { changesDrive }) : process.emitWarning(error as Error))
+      const mounted = await mountWith(request, below, filesystem, options, report)
         .catch(async (error: unknown) => {
           await folder?.close()
           throw error
         })
-      const hidden = await filesIn(folder)
+      const hidden = (!folder && request.hidden) || await filesIn(folder)
       // The drive's own status names its mounts too.
       const place = { dir: request.dir, driver: request.driver }
       drive.mountpoints.push(place)
@@ -60,8 +63,20 @@ export function mounterOf(drive: Drive | StoragePeer): Mounter {
       }
     },
     holders: usersOf,
+    renewed,
     lacking: (had, wanted, isReadOnly) => lackingOptions(had.options, wanted.options, isReadOnly),
   }
+}
+
+/** See Mounter.renewed. */
+export async function renewed(request: MountRequest): Promise<MountRequest | undefined> {
+  if (process.platform !== 'linux') return request
+  const mount = await mountAt(request.dir)
+  if (mount?.type !== 'fuse.dfs') return undefined
+  // The table lists only the restrictions.
+  const allowed = ['suid', 'dev', 'exec'].filter((option) => !mount.options.includes(`no${option}`))
+  const flags = [...allowed, ...mount.options.filter(canRemount)].filter((option) => process.geteuid!() === 0 || !['suid', 'dev'].includes(option))
+  return { ...request, options: [...request.options, ...lackingOptions(request.options, flags)] }
 }
 
 /** A drive within itself could not be unmounted in any order. */
@@ -83,16 +98,17 @@ const REFUSED: readonly (keyof Operations)[] = [
 /** What a program gets from a mount whose daemon is gone (errno(3)). */
 const ENOTCONN = 107
 
-async function mountWith({ dir, driver }: MountRequest, below: (path: string) => Promise<void>, operations: Operations, options: ReturnType<typeof parseMountOptions>): Promise<Omit<Mounted, 'abandon'> & { device: string }> {
+async function mountWith({ dir, driver, via }: MountRequest, below: (path: string) => Promise<void>, operations: Operations, options: ReturnType<typeof parseMountOptions>, report: (error: unknown, isChange?: boolean) => void): Promise<Omit<Mounted, 'abandon'> & { device: string }> {
   // Loaded when used: fuse-native does not install everywhere.
   switch (driver) {
     case 'kernel': {
       const { mountKernel } = await import('../mount/kernel/mount.js')
-      return mountKernel({ dir, below, operations, options })
+      return mountKernel({ dir, via, below, operations, options, session: { report } })
     }
     case 'fuse-native': {
+      if (via) throw fail('USAGE', 'an automount point requires --driver kernel')
       const { mountFuseNative } = await import('../mount/fuse-native.js')
-      return mountFuseNative({ dir, below, operations, options })
+      return mountFuseNative({ dir, below, operations, options, report })
     }
     default:
       throw fail('USAGE', `unknown mount driver '${driver}'; choose one of ${DRIVERS.join(', ')}`)

@@ -1,10 +1,11 @@
 /** The daemon at work: a process of its own (daemon-process.ts), or that of the command (`dfs serve --no-fork`). */
 import { rmSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { socketAddress } from '../lib/util/socket-address.js'
 import { httpSocketPath, logPath, socketPath } from '../lib/config.js'
 import { Drive, type OpenOptions } from '../lib/drive.js'
-import { fail } from '../lib/errors.js'
+import { fail, isDfsError } from '../lib/errors.js'
 import type { ServerKind } from '../lib/client/http-request.js'
 import { AccessFile } from '../lib/gateway/access-file.js'
 import type { HttpOptions } from '../lib/gateway/server.js'
@@ -15,16 +16,25 @@ import type { StoragePeer } from '../lib/storage-peer/storage-peer.js'
 import { openStore } from '../lib/open-store.js'
 import { busyWatch } from '../lib/service/busy.js'
 import { Daemon, type Mounter, type SideServer } from '../lib/service/daemon.js'
-import type { Order } from '../lib/service/launch.js'
+import { LOCKED_TIMEOUT_MS, RETRY_INTERVAL_MS, type Order } from '../lib/service/launch.js'
 import { DaemonLog } from '../lib/service/log.js'
 import { ServedNetwork } from '../lib/service/network.js'
 import { notifierOf, SILENT } from '../lib/service/systemd/notify.js'
 import { onlooker } from '../lib/service/onlooker.js'
-import { isProgramReplaced } from '../lib/util/program.js'
+import { isProgramReplaced, runningProgram } from '../lib/util/program.js'
 import { foreground } from './leave-progress.js'
 import { LinkServer } from './link-server.js'
-import { mounterOf } from './mounter.js'
+import { mounterOf, renewed } from './mounter.js'
 import { preload } from './preload.js'
+import { activity } from '../lib/faults/activity.js'
+import { isDiskError } from '../lib/faults/causes.js'
+import { armWatchdog } from '../lib/faults/watchdog.js'
+import { Succession } from '../lib/service/succession.js'
+import { faultText } from '../lib/status/fault-text.js'
+import { writeNote } from '../lib/util/note-file.js'
+import { exitOnUncaught } from './uncaught.js'
+import type { TracedFault } from '../lib/faults/fault-log.js'
+import { ownSupervision, type Supervision } from '../lib/service/supervisor.js'
 
 export interface Starter {
   /** It serves. */
@@ -48,6 +58,38 @@ const STATUS_MS = 60_000
 /** Until it ends, and the store is free: true if all went well. Throws what kept the store from being opened; the starter is told the rest. */
 export async function serve(order: Order, starter: Starter): Promise<boolean> {
   preload()
+  // A core dump would write keys and decrypted data to the disk.
+  writeNote('/proc/self/coredump_filter', '0')
+  const supervision = ownSupervision()
+  if (supervision?.lastStatus !== undefined) return restart(order, supervision)
+  return run(order, starter, new Succession(order.store, supervision, order.foreground && Boolean(process.env['NOTIFY_SOCKET'])))
+}
+
+/** The mount, the cache size and the addresses of the order have been applied, and later commands may have changed them. */
+async function restart({ mount: _, cache: __, ...order }: Order, supervision: Supervision): Promise<boolean> {
+  // While no daemon runs, commands open the store themselves.
+  for (const endMs = performance.now() + LOCKED_TIMEOUT_MS; performance.now() < endMs; await sleep(RETRY_INTERVAL_MS)) {
+    const succession = new Succession(order.store, supervision)
+    if (!(await Promise.all(succession.former?.mounts.map(renewed) ?? [])).some(Boolean)) {
+      // The user has unmounted the drive, or has started another daemon.
+      succession.end()
+      return true
+    }
+    const failed = (error: unknown) => succession.failed(error)
+    try {
+      return await run({ ...order, create: false, network: { ...order.network, peers: [] } }, { started() {}, failed }, succession)
+    } catch (error) {
+      if (isDfsError(error, 'STORE_LOCKED')) continue
+      failed(error)
+      break
+    }
+  }
+  return false
+}
+
+async function run(order: Order, starter: Starter, succession: Succession): Promise<boolean> {
+  const { former } = succession
+  const death = succession.noteDeath()
   const passphrase = order.passphrase === undefined ? undefined : Buffer.from(order.passphrase, 'base64')
   delete order.passphrase
   const created = order.create && !Drive.exists(order.store)
@@ -55,25 +97,41 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   const drive = created
     ? await Drive.create(order.store, { locks: 'connected', retention: 'auto', ...(passphrase && { passphrase }), ...(order.replication !== undefined && { replication: order.replication }), ...times })
     : await openStore(order.store, { ...(passphrase && { passphrase: () => Promise.resolve(passphrase) }), ...times })
+  drive.tasks.log.adopt(await runningProgram())
+  succession.begin(drive.tasks.log)
+  if (order.freezeMs) armWatchdog(order.store, order.freezeMs)
   if (order.cache !== undefined) await drive.setCache(order.cache)
   const shown = order.foreground ? foreground(onlooker(2), isatty(2)) : undefined
   const log = new DaemonLog(logPath(order.store), shown?.line)
   const onNotice = (text: string) => log.line(text)
+  const logFault = (fault: TracedFault) => log.line([faultText(fault), ...fault.stack].join(' | '))
+  if (death) log.line([`taking over from process ${death.pid}: ${faultText(death)}`, ...death.stack].join(' | '))
+  let isUp = false
+  let startupEnded!: () => void
+  const startup = new Promise<void>((resolve) => (startupEnded = resolve))
   // Until this process ends. One that a killed daemon left would have devices wait for nothing.
   const relayedTo = socketAddress(httpSocketPath(order.store)).path
   rmSync(relayedTo, { force: true })
   const notifier = notifierOf(process.env, (error) => log.fault('notifying the service manager', error)) ?? SILENT
   const watch = (opened: Drive | StoragePeer) => {
     opened.onStop = (error) => {
-      log.fault('syncing the store', error)
-      void daemon.recover(error)
+      const fault = opened.tasks.log.faults.at(-1)
+      const isContained = fault?.cause === 'bug' && fault.tasks.length > 0
+      // The store can fail while it is still being mounted.
+      void startup.then(() => daemon.ready()).then(() => (opened === current ? daemon.recover(error, { isContained }) : undefined))
     }
+    opened.tasks.log.added.on(logFault)
+    if (opened.journal.stopped) opened.onStop(opened.journal.stopped)
     opened.onNotice = onNotice
     if (opened instanceof Drive) opened.backupJobs.schedule()
     if (opened instanceof Drive) opened.onResync = () => void daemon.renew('received the metadata from the other devices; reopening the store')
   }
   const mounterFor = (opened: Drive | StoragePeer) => (order.refuseMounts ? REFUSING : mounterOf(opened))
   let current: Drive | StoragePeer = drive
+  const onFault = (what: string, error: unknown) => {
+    log.fault(what, error)
+    current.tasks.failRequest(error, { changesDrive: false })
+  }
   const served = new Set<ServerKind>()
   const access = new AccessFile(order.store, drive.keys.accessKey)
   const links = new LinkServer(access, (what, error) => log.fault(what, error))
@@ -83,10 +141,11 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   let stop = (signal: string): void => { signalled ??= signal }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop(signal))
   const daemon = await Daemon.start({
-    drive, mounter: mounterFor(drive), socket: socketPath(order.store), log, lifetime: order.lifetime,
+    drive, mounter: mounterFor(drive), socket: socketPath(order.store), log, onFault, lifetime: order.lifetime,
     dirtyBytes: () => current.files.dirtyBytes, ...(shown && { onProgress: shown.progress.update }),
     reopen: async () => {
-      current = await current.reopen()
+      const watchAgain = activity.unwatched()
+      current = await notifier.unwatched<Drive | StoragePeer>(() => current.reopen()).finally(watchAgain)
       watch(current)
       const { network } = order
       // Where the others know it.
@@ -96,7 +155,7 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
     startHttp: async (host, address, settings, kind) => {
       // What was not loaded yet would be of another version than the rest.
       if (!served.has(kind) && isProgramReplaced()) throw fail('EOPNOTSUPP', `dfs was upgraded while the daemon (process ${process.pid}) was running; restart it with dfs stop and dfs mount, or with dfs service restart`)
-      const options = { ...settings, host, access, address, onFault: (what: string, error: unknown) => log.fault(what, error) }
+      const options = { ...settings, host, access, address, onFault }
       const start = await STARTERS[kind]()
       served.add(kind)
       if (kind !== 'http') return start(options)
@@ -108,7 +167,13 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
     onHttpOff: (kind) => { if (kind === 'http') links.turnedOff() },
     warnings: () => links.warnings,
     onMounts: () => notifier.status(status()),
-    onStopping: () => notifier.stopping(busyWatch()),
+    // During startup, not everything of the former daemon is running yet.
+    onServed: (served) => { if (isUp) succession.update(served) },
+    onStopping: (failure) => {
+      // After a failed sync, a new daemon could read data that exists only in the page cache.
+      if (failure === undefined || (isUp ? isDiskError(failure) : !succession.isRestart)) succession.end()
+      notifier.stopping(busyWatch())
+    },
   })
   const status = () => {
     const dirs = daemon.mountpoints().map(({ dir }) => dir)
@@ -119,28 +184,28 @@ export async function serve(order: Order, starter: Starter): Promise<boolean> {
   stop = (signal) => void daemon.shutdown(signal)
   if (signalled) stop(signalled)
   void starter.ended?.then(() => daemon.shutdown('the command that started it has exited'))
-  const onFault = (error: unknown) => {
-    log.fault('running the daemon', error)
-    void daemon.shutdown('an internal error', error)
-  }
-  process.on('uncaughtException', onFault)
-  process.on('unhandledRejection', onFault)
+  exitOnUncaught(daemon, log, () => current)
 
   try {
-    const network = ServedNetwork.start(drive, order.network, { onNotice, httpSocket: relayedTo })
+    const network = ServedNetwork.start(drive, order.network, { onNotice, anyPort: succession.isRestart, httpSocket: relayedTo })
     // HTTP may share the port of the devices.
     const servers = network.then(async () => {
       for (const request of [...(order.http ? [order.http] : []), ...order.gateways ?? []]) await daemon.http(request)
-      if (!order.http) await links.resume((request) => daemon.http(request))
+      if (former) await daemon.resumeServers(former.servers)
+      if (!daemon.served.servers.some(({ kind }) => kind === 'http')) await links.resume((request) => daemon.http(request))
     })
     await Promise.all([servers, order.mount && caughtUp(drive, network).then(() => daemon.mount(order.mount!))])
+    if (former) await daemon.resumeMounts(former.mounts)
+    isUp = true
+    succession.update(daemon.served)
     starter.started({ created })
     notifier.ready(status())
     setInterval(() => notifier.status(status()), STATUS_MS).unref()
   } catch (error) {
     starter.failed(error)
-    await daemon.shutdown('startup failed', error)
+    await daemon.shutdown('startup failed', error, { staysCovered: former !== undefined })
   }
+  startupEnded()
   return daemon.closed.then(() => true, () => false).finally(() => shown?.progress.end())
 }
 

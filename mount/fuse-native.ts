@@ -23,6 +23,7 @@ import type { Operations } from './operations.js'
 import { canUnmount } from './place.js'
 import { mountAt } from './table.js'
 import { raiseReadahead } from './kernel/mount.js'
+import { abortConnection, connectionOf } from './kernel/connection.js'
 
 /** Character device 10:229 (Linux, Documentation/admin-guide/devices.txt). */
 const FUSE_DEVICE = (10 << 8) | 229
@@ -41,7 +42,7 @@ export interface FuseNativeMount {
   readonly device: string
   /** As KernelMount's. */
   unmount(options?: { lazy?: boolean; wait?: boolean }): Promise<void>
-  /** As KernelMount's, as far as the package lets us: the mount is hidden, and its connection cut where that is possible. */
+  /** As KernelMount's, but where the connection cannot be aborted, the mount is removed. */
   abort(): void
   /** Resolves when the session is over and `operations.destroy()` is done, by whatever cause. */
   readonly closed: Promise<void>
@@ -61,7 +62,7 @@ export async function mountFuseNative({ dir, below, operations, options, timeout
   options?: Partial<MountOptions>
   timeoutMs?: number
   /** Told of what an operation threw that was not a DfsError. */
-  report?: (error: unknown) => void
+  report?: (error: unknown, isChange?: boolean) => void
 }): Promise<FuseNativeMount> {
   const opts: MountOptions = { ...defaultMountOptions(), ...options }
   const list = libfuseOptions(opts)
@@ -99,7 +100,8 @@ export async function mountFuseNative({ dir, below, operations, options, timeout
     abort() {
       if (gone) return
       const isRoot = process.platform === 'linux' && process.geteuid!() === 0
-      void (isRoot ? native().unmount(path, MNT_FORCE | MNT_DETACH) : unmount(path, true).catch(() => {}))
+      const remove = () => (isRoot ? native().unmount(path, MNT_FORCE | MNT_DETACH) : unmount(path, true).catch(() => {}))
+      void (device ? abortConnection(connectionOf(device)) : Promise.resolve(false)).then(isCut => isCut || void remove())
     },
     async unmount({ lazy = false, wait = true } = {}) {
       if (gone) return

@@ -71,6 +71,7 @@ const ON_DISK = [
   'order/mounts',
   // These replace /dev, and with it /dev/shm.
   'network/service',
+  'posix/mount-environments',
   'crash/bad-input-mount',
 ]
 

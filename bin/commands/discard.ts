@@ -24,6 +24,7 @@ import { ended, leaveCurrentFolder, leaving } from '../leave.js'
 import { foldersText } from '../local-text.js'
 import { addNetworkOptions } from '../network-options.js'
 import { formatBytes, pathFields, visible, writeJson } from '../output.js'
+import { cancelRestart } from '../supervision.js'
 
 interface Options extends GlobalOptions {
   yes?: boolean
@@ -235,7 +236,7 @@ function question(store: string, { status, risk }: Survey, unit: Unit | undefine
 async function stopDaemon(context: Context, { lazy = false }: Options): Promise<boolean> {
   if (context.signal.aborted) throw fail('EINTR', 'interrupted; nothing was changed')
   const daemon = await context.daemon()
-  if (!daemon) return false
+  if (!daemon) return cancelRestart(context.config.store, context.signal)
   const end = ended(daemon)
   await leaving(context, { wait: false }, (leave) => daemon.stop({ lazy, ...leave }))
   await end

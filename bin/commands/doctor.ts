@@ -10,9 +10,12 @@ import { EXIT } from '../exit-codes.js'
 import { storeCommands } from '../here.js'
 import { visible, writeJson, writeLine } from '../output.js'
 import { aboutStore } from '../own-store.js'
+import { writeReport } from '../doctor/report.js'
+import { expandHome } from '../../lib/config.js'
 
 interface Options extends GlobalOptions {
   json?: boolean
+  report?: string | true
 }
 
 const TITLES: Record<CheckName, string> = {
@@ -24,6 +27,7 @@ const TITLES: Record<CheckName, string> = {
   dht: 'DHT',
   devices: 'Devices',
   versions: 'Versions',
+  faults: 'Faults',
 }
 const RESULTS: Record<Check['result'], string> = { ok: 'ok', warning: 'warning', failed: 'FAILED', skipped: 'skipped' }
 const COLUMN = 10
@@ -33,10 +37,14 @@ export function define(command: Command): void {
     .description(
       `Checks for common problems and says how to fix them: FUSE and its permissions, the disk of the store, the
 daemon, the clock, the listening port, whether the DHT and the other devices can be reached, and their versions of dfs.
-It changes nothing, and works without a drive or a daemon.
+It also shows recent restarts and internal errors. It changes nothing, and works without a drive or a daemon.
 
 The output contains no keys and no file names, so you can attach it to a bug report. It may contain the names and
 network addresses of your devices. The exit code is 1 if a check failed, and 0 if there are only warnings.`,
+    )
+    .option(
+      '--report [file]',
+      'also write a file for a bug report, with versions, settings and stack traces, but no keys, addresses or names',
     )
     .option('--json', 'print the results as JSON')
     .addHelpText(
@@ -44,6 +52,7 @@ network addresses of your devices. The exit code is 1 if a check failed, and 0 i
       `
 Examples:
   dfs doctor
+  dfs doctor --report
   dfs doctor --json | jq '.checks[] | select(.result == "failed")'`,
     )
     .action((options: Options) =>
@@ -60,10 +69,16 @@ Examples:
           arch: process.arch,
         }
         const isOk = checks.every(({ result }) => result !== 'failed')
-        if (options.json) await writeJson({ isOk, system, checks })
+        const file = options.report === true ? undefined : options.report
+        const report =
+          options.report === undefined
+            ? undefined
+            : await writeReport(file && expandHome(file), config.store, system, checks)
+        if (options.json) await writeJson({ isOk, system, checks, report })
         else {
           const heading = `dfs ${system.dfs}, Node ${system.node}, ${system.os}, ${system.arch}`
           await writeLine([heading, '', ...checks.flatMap(linesOf), '', summaryOf(checks)].join('\n'))
+          if (report) await writeLine(`Wrote the report to ${visible(report)}.`)
         }
         return isOk ? EXIT.ok : EXIT.failure
       }),

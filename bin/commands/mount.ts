@@ -19,8 +19,10 @@ import { addNetworkOptions } from '../network-options.js'
 import { writeJson } from '../output.js'
 import { freeFolder, freeStore } from '../recover.js'
 import { shellWord } from '../shell-word.js'
+import { isSupervisionOn } from '../supervision.js'
+import { pathPastAutofs } from '../../mount/kernel/automount.js'
 
-interface Options extends GlobalOptions { foreground?: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean }
+interface Options extends GlobalOptions { foreground?: boolean; supervise: boolean; options: string[]; driver: string; passphrase?: boolean; cache?: string; json?: boolean }
 
 export function define(command: Command): void {
   addNetworkOptions(command)
@@ -31,9 +33,13 @@ the drive's metadata, so one of the other devices must be online.
 
 Files that are already in DIR are hidden while the drive is mounted, and the command lists them.
 A mount left behind by a crashed daemon is replaced. If the drive is already mounted on DIR with
-the given options, the command succeeds and changes nothing.`)
+the given options, the command succeeds and changes nothing.
+
+If a daemon in the background crashes, is killed or freezes, it is restarted with its mounts and
+servers.`)
     .addOption(cacheOption())
     .option('-f, --foreground', 'stay in the foreground; press Ctrl-C to unmount')
+    .option('--no-supervise', 'if this command starts the daemon, do not restart it after a crash or a freeze')
     .addOption(new Option('-o, --options <options>', 'comma-separated mount options (listed below)').argParser((value, all: string[]) => [...all, ...value.split(',').filter(Boolean)]).default([], 'none'))
     .addOption(new Option('--driver <driver>', 'the FUSE driver to use').choices(['kernel', 'fuse-native']).default('kernel'))
     .option('--passphrase', 'if a new drive is created, ask for a passphrase to encrypt its key')
@@ -68,10 +74,13 @@ async function mount(command: Command, context: Context, path: string, options: 
   await refuseStore(request.dir, context.config.store)
   if (options.passphrase) await refuseLatePassphrase(context.config.store)
   await freeStore(context.config.store)
+  if (!options.supervise) process.env.DFS_SUPERVISE = 'off'
+  const isSupervised = isSupervisionOn() && !foreground
+  request.via = await pathPastAutofs(request.dir)
   const isNewFolder = await makeMountpoint(request.dir)
   let reached: Reached
   try {
-    reached = await startDaemon(context, options, { create: true, lifetime: 'while-mounted', mount: request, foreground, wantsPassphrase: options.passphrase ?? false, cache: parseCache(options.cache) })
+    reached = await startDaemon(context, options, { create: true, lifetime: 'while-mounted', mount: request, foreground, isSupervised, wantsPassphrase: options.passphrase ?? false, cache: parseCache(options.cache) })
   } catch (error) {
     if (isNewFolder) await rmdir(request.dir).catch(() => {})
     throw error

@@ -10,8 +10,10 @@ import { checkStore } from './disk.js'
 import { checkFuse, fuseFacts } from './fuse.js'
 import { checkDevices, checkDht, checkListening, probeDevices, probeDht, probePort } from './network.js'
 import { readStored, type Stored } from './stored.js'
+import { FaultLog } from '../../lib/faults/fault-log.js'
+import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
 
-export type CheckName = 'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions'
+export type CheckName = 'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults'
 export type Check = Outcome & { name: CheckName }
 
 type Daemon =
@@ -20,7 +22,7 @@ type Daemon =
   | { state: 'broken'; outcome: Outcome }
 
 /** The status of a large drive, or of one without a quorum, takes a few seconds. */
-const DAEMON_WAIT_MS = 6000
+export const DAEMON_WAIT_MS = 6000
 const RESTART = 'Run `dfs stop` and mount the drive again, or run `dfs service restart` for a service.'
 
 export async function runChecks({ store, network: config }: Config): Promise<Check[]> {
@@ -49,6 +51,7 @@ export async function runChecks({ store, network: config }: Config): Promise<Che
     versions: running
       ? checkVersions(running.status, running.devices)
       : skipped('This check requires a running daemon.'),
+    faults: disk ? checkFaults(store, nowMs) : skipped('The disk of the store does not respond.'),
   }
   return Object.entries(outcomes).map(([name, outcome]) => ({ name: name as CheckName, ...outcome }))
 }
@@ -88,6 +91,17 @@ function checkRunning({ verdict, warnings = [] }: DriveStatus): Outcome {
   if (warnings.length === 0) return ok('The daemon is running.')
   const count = warnings.length === 1 ? 'a warning' : `${warnings.length} warnings`
   return warning(`The daemon is running, and reports ${count}.`, 'Run `dfs status` for the details.')
+}
+
+function checkFaults(store: string, nowMs: number): Outcome {
+  const status = new FaultLog(store).status()
+  const suspensions = suspensionFindings(status, nowMs)
+  const texts = [
+    ...suspensions.map(({ text }) => text),
+    ...faultWarnings(status, nowMs).map((text) => `${text[0].toUpperCase()}${text.slice(1)}.`),
+  ]
+  if (texts.length === 0) return ok('There were no restarts or internal errors in the last day.')
+  return warning(texts.join(' '), suspensions.at(0)?.advice ?? 'See daemon.log in the store for the details.')
 }
 
 function checkStopped(stored: Stored | 'none' | 'unreadable'): Outcome {

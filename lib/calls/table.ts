@@ -439,7 +439,15 @@ export const OTHER_CALLS = {
   mount: {
     access: 'owner',
     survivesReopen: true,
-    params: [options({ dir: text, driver: text, options: texts(), isDriverMeant: trueOrAbsent })],
+    params: [
+      options({
+        dir: text,
+        driver: text,
+        options: texts(),
+        isDriverMeant: trueOrAbsent,
+        via: since(5, optional(text)),
+      }),
+    ],
   },
   unmount: {
     access: 'owner',

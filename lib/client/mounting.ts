@@ -10,6 +10,10 @@ export interface MountRequest {
   options: string[]
   /** The driver was asked for: one that mounts there already with another is no match. */
   isDriverMeant?: boolean
+  /** Another path to `dir`, if the daemon cannot access that before it is mounted (mount/kernel/automount.ts). */
+  via?: string | undefined
+  /** For a mount that replaces a dead one, whose folder cannot be listed: the files that it was hiding. */
+  hidden?: Hidden | undefined
 }
 
 export interface MountAnswer {

@@ -52,12 +52,16 @@ export interface DaemonOptions {
   dirtyBytes?: () => number
   /** While it ends without a command that waits for it. */
   onProgress?: OnProgress
+  /** A call has failed unexpectedly. By default, that is only logged. */
+  onFault?: (what: string, error: unknown) => void
   /** Further warnings for the status. */
   warnings?: () => string[]
   /** Something was mounted or unmounted. */
   onMounts?: () => void
-  /** It ends from now on. */
-  onStopping?: () => void
+  /** The mounts or servers that a successor would have to start have changed. */
+  onServed?: (served: { mounts: MountRequest[] } | { servers: HttpRequest[] }) => void
+  /** It ends from now on. `failure` is absent if it was asked to. */
+  onStopping?: (failure: unknown) => void
   /** Starts the HTTP server; without it there is none to be had. */
   startHttp?: (daemon: Daemon, address: string, settings: ServerSettings, kind: ServerKind) => Promise<SideServer>
   /** A command has turned a server off. */
@@ -81,6 +85,7 @@ export class Daemon implements ServiceApi {
   readonly #mounts: Mounts
   #control: ControlServer | undefined
   readonly #servers = new Map<ServerKind, SideServer>()
+  readonly #serverRequests = new Map<ServerKind, HttpRequest>()
   /** Requests about it, one after the other. */
   #httpTurn: Promise<unknown> = Promise.resolve()
   #state: 'running' | 'reopening' | 'stopping' | 'stopped' = 'running'
@@ -103,9 +108,10 @@ export class Daemon implements ServiceApi {
   /** Takes the drive over: it is closed with the daemon, also when this fails. */
   static async start(options: DaemonOptions): Promise<Daemon> {
     const daemon = new Daemon(options)
+    const { onFault = (what, error) => options.log.fault(what, error) } = options
     try {
       daemon.#control = await ControlServer.listen({
-        path: options.socket, service: daemon, onFault: (call, error) => options.log.fault(`handling the call ${call}`, error),
+        path: options.socket, service: daemon, onFault: (call, error) => onFault(`handling the call ${call}`, error),
       })
     } catch (error) {
       await options.drive.close()
@@ -154,15 +160,52 @@ export class Daemon implements ServiceApi {
       if (address !== null) {
         const server = await startHttp!(this, address, settings, kind)
         this.#servers.set(kind, server)
+        this.#serverRequests.set(kind, { ...settings, kind, address: server.address })
         if (!endsFirst) await before?.close()
         log.line(`${SERVER_TITLES[kind]} server listening on ${server.address}`)
       } else this.#options.onHttpOff?.(kind)
+      this.#mounts.warnings.clear(`server ${kind}`)
       const { address: served = null, fingerprint } = this.#servers.get(kind) ?? {}
       return { address: served, ...(fingerprint && { fingerprint }) }
     }
-    const turn = this.#httpTurn.then(change)
+    const turn = this.#httpTurn.then(change).finally(() => this.#options.onServed?.({ servers: this.served.servers }))
     this.#httpTurn = turn.catch(() => {})
     return turn
+  }
+
+  /** What a successor would have to start. */
+  get served(): { mounts: MountRequest[]; servers: HttpRequest[] } {
+    return { mounts: this.#mounts.requests, servers: [...this.#servers.keys()].map((kind) => this.#serverRequests.get(kind)!) }
+  }
+
+  /** Starts the servers of a daemon that has died. One that fails becomes a warning. */
+  async resumeServers(requests: readonly HttpRequest[]): Promise<void> {
+    for (const request of requests) {
+      const { kind = 'http' } = request
+      if (this.#servers.has(kind)) continue
+      await this.http(request).catch((error: Error) => {
+        this.#options.log.fault(`restarting the ${SERVER_TITLES[kind]} server`, error)
+        this.#mounts.warnings.set(`server ${kind}`, `the ${SERVER_TITLES[kind]} server could not be started again (${error.message}); run dfs ${kind} on`)
+      })
+    }
+  }
+
+  /** Replaces the mounts that a daemon has left when it died. Throws if that leaves this one without a purpose. */
+  async resumeMounts(requests: readonly MountRequest[]): Promise<void> {
+    const left = await this.#mounts.renewed(requests)
+    this.#check()
+    await this.#remount(left.filter(({ dir }) => !this.#mounts.places.some((place) => place.dir === dir)))
+    this.#endIfUnused()
+  }
+
+  async #remount(wanted: readonly MountRequest[]): Promise<void> {
+    const failure = await this.#mounts.remount(wanted)
+    if (failure && this.#mounts.size === 0 && this.#options.lifetime === 'while-mounted') throw failure
+  }
+
+  /** Ends all sessions at once. The dead mounts stay, so that programs get errors and cannot write into the folders. */
+  abortMounts(): void {
+    for (const { mounted } of this.#mounts.all()) mounted.abort()
   }
 
   async #endHttp(kind: ServerKind): Promise<void> {
@@ -258,17 +301,20 @@ export class Daemon implements ServiceApi {
 
   /**
    * The drive cannot go on: opens its store again and mounts it where it was. Once; when that fails, or was done a
-   * moment ago, the daemon ends with `cause`. Never throws.
+   * moment ago, the daemon ends with `cause`. `isContained`: the cause is a task, which is suspended if it keeps failing, so that
+   * there is no such limit. Never throws.
    */
-  async recover(cause: unknown): Promise<void> {
+  async recover(cause: unknown, { isContained = false } = {}): Promise<void> {
     if (this.#state !== 'running') return
     const { log, reopen, now = () => performance.now() } = this.#options
-    if (!reopen || now() - this.#reopenedAt < REOPEN_AGAIN_MS) {
-      return this.shutdown(reopen ? 'the store failed again shortly after it was reopened; check its disk' : 'the store failed', cause)
+    if (!reopen || (!isContained && now() - this.#reopenedAt < REOPEN_AGAIN_MS)) {
+      return this.shutdown(reopen ? 'the store failed again shortly after it was reopened' : 'the store failed', cause)
     }
     log.line('the store failed; reopening it')
+    // Also before: the next failure may be reported before this call continues.
+    if (!isContained) this.#reopenedAt = now()
     await this.#openAgain(cause)
-    this.#reopenedAt = now()
+    if (!isContained) this.#reopenedAt = now()
   }
 
   /** The drive has another index: it is closed, opened again, and mounted where it was. What is open ends with an error. Never throws. */
@@ -282,6 +328,7 @@ export class Daemon implements ServiceApi {
     this.#state = 'reopening'
     this.#reopening = this.#reopen(this.#options.reopen!).then(() => {
       this.#reopening = undefined
+      this.#tellMounts()
     }, (error: unknown) => {
       this.#options.log.fault('reopening the store', error)
       this.#reopening = undefined
@@ -299,9 +346,9 @@ export class Daemon implements ServiceApi {
     await this.#mounts.settled()
     // What was taken away does not come back.
     await this.#mounts.look()
-    const wanted = this.#mounts.shown
+    const wanted = await this.#mounts.renewed(this.#mounts.requests)
     const all = this.#mounts.all().reverse()
-    for (const { mounted } of all) mounted.abort()
+    this.abortMounts()
     await this.#control?.reset()
     for (const server of this.#servers.values()) server.reset?.()
     await Promise.all(all.map((m) => m.over))
@@ -309,27 +356,18 @@ export class Daemon implements ServiceApi {
     this.#drive = drive
     this.#mounts.mounter = mounter
     this.#state = 'running'
-    let failure: unknown
-    for (const { request } of wanted) {
-      try {
-        await this.#mounts.mount(request)
-      } catch (error) {
-        this.#options.log.fault(`remounting ${request.dir}`, error)
-        failure ??= error
-      }
-    }
-    if (wanted.length > 0 && this.#mounts.size === 0 && this.#options.lifetime === 'while-mounted') throw failure
+    await this.#remount(wanted)
     this.#options.log.line('store reopened')
     if (all.length > 0) this.#endIfUnused()
   }
 
-  /** Ends whatever is going on: for signals, and for a store that cannot go on. Never throws; see `closed`. */
-  async shutdown(why: string, failure?: unknown): Promise<void> {
-    if (this.#reopening) await this.#reopening
+  /** Ends whatever is going on: for signals, and for a store that cannot go on. `staysCovered`: see abortMounts. Never throws; see `closed`. */
+  async shutdown(why: string, failure?: unknown, { staysCovered = failure !== undefined } = {}): Promise<void> {
+    while (this.#reopening) await this.#reopening
     if (this.#state !== 'running') return this.closed.catch(() => {})
     this.#state = 'stopping'
     this.#options.log.line(`daemon stopping: ${why}`)
-    this.#options.onStopping?.()
+    this.#options.onStopping?.(failure)
     let error = failure
     const step = async (name: string, action: () => Promise<unknown> | undefined) => {
       try {
@@ -343,7 +381,8 @@ export class Daemon implements ServiceApi {
     this.#leaving.stop()
     await this.#writing(onProgress, async () => {
       await this.#mounts.settled()
-      await Promise.all(this.#mounts.all().map((mount) => step(`unmounting ${mount.request.dir}`, () => this.#force(mount))))
+      if (staysCovered) this.abortMounts()
+      await Promise.all(this.#mounts.all().map((mount) => step(`unmounting ${mount.request.dir}`, () => (staysCovered ? within(GRACE_MS, mount.over) : this.#force(mount)))))
       if (!this.#leaving.isDone && error === undefined) await this.#leaving.give(this.drive, { onProgress })
       await step('stopping the HTTP, S3 and WebDAV servers', () => this.#httpTurn.then(() => Promise.all([...this.#servers.keys()].map((kind) => this.#endHttp(kind)))))
       await step('finishing pending calls', () => this.#control?.quiesce())
@@ -374,8 +413,14 @@ export class Daemon implements ServiceApi {
   /** `ended`: a session is over. */
   #changed(ended: Mount | undefined): void {
     this.#options.onMounts?.()
+    this.#tellMounts()
     // A command that waits for it goes on by itself.
     if (ended && !ended.isAwaited && this.#isUnused) void this.#leaving.give(this.drive).then(() => this.#endIfUnused())
+  }
+
+  /** Sessions that end because the store has failed are still wanted. */
+  #tellMounts(): void {
+    if (this.#state === 'running' && !this.#reopening) this.#options.onServed?.({ mounts: this.#mounts.requests })
   }
 
   /** Out of the way of its users: they get errors on what they still have open after GRACE_MS. */

@@ -20,6 +20,7 @@ import { HEAP_FLAGS, knownFlags } from './heap-flags.js'
 import type { HttpRequest } from '../client/http-request.js'
 import type { MountRequest } from '../client/mounting.js'
 import type { MountAnswer } from '../client/mounting.js'
+import { supervised } from './supervisor.js'
 
 export interface Order {
   store: string
@@ -36,6 +37,8 @@ export interface Order {
   replication?: string
   /** End when standard input ends: with whoever started it. */
   foreground: boolean
+  /** A daemon that is frozen for this long ends itself. Absent: never. */
+  freezeMs?: number | undefined
   /** Nothing is mounted, whoever asks. */
   refuseMounts?: boolean
   /** Serve HTTP there. */
@@ -48,6 +51,8 @@ export type StartAnswer = { ok: true; pid: number; created: boolean } | { ok: fa
 export interface LaunchOptions extends Omit<Order, 'passphrase'> {
   /** The script of the daemon. */
   script: string
+  /** Start the daemon again if it dies. */
+  isSupervised?: boolean
   /** A daemon runs already: what it has to be told before it mounts. */
   onRunning?: (client: Client) => Promise<void>
   /** Takes in the metadata of a drive that was joined (lib/join/join.ts). */
@@ -121,11 +126,13 @@ async function launch(options: LaunchOptions): Promise<{ pid: number; created: b
   const { order, passphrase } = await orderOf(options)
   const log = foreground ? 'inherit' : openLog(store)
   const saidBefore = typeof log === 'number' ? fstatSync(log).size : undefined
-  const child = spawn(process.execPath, [...process.execArgv, ...knownFlags(HEAP_FLAGS), options.script, store], {
+  const daemon = [process.execPath, ...process.execArgv, ...knownFlags(HEAP_FLAGS), options.script, store]
+  const { command: [program, ...args], env } = options.isSupervised ? supervised(store, daemon) : { command: daemon, env: {} }
+  const child = spawn(program!, args, {
     // Its own session: ctrl-C reaches the command alone, which then ends the daemon in order.
     detached: true,
     stdio: ['pipe', foreground ? 'inherit' : log, log, 'pipe'],
-    env: { ...process.env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? POOL_THREADS },
+    env: { ...process.env, ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? POOL_THREADS },
   })
   if (typeof log === 'number') closeSync(log)
   const abort = () => child.kill('SIGTERM')
@@ -156,7 +163,7 @@ export async function orderOf(options: Omit<LaunchOptions, 'script' | 'signal' |
   if (!exists && !options.create) throw storeMissing(store)
   const passphrase = !exists ? await options.newPassphrase() : (await isKeyFileSealed(keys)) ? await options.passphrase() : undefined
   const order: Order = {
-    store, create: options.create, lifetime: options.lifetime, network: options.network, foreground: options.foreground,
+    store, create: options.create, lifetime: options.lifetime, network: options.network, foreground: options.foreground, freezeMs: options.freezeMs,
     ...(options.mount && { mount: options.mount }),
     ...(options.cache !== undefined && { cache: options.cache }),
     ...(options.replication !== undefined && { replication: options.replication }),

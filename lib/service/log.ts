@@ -50,6 +50,6 @@ export class DaemonLog {
 function describe(error: unknown): string {
   if (!(error instanceof Error)) return typeof error
   const code = isDfsError(error) ? error.code : ((error as NodeJS.ErrnoException).code ?? '')
-  const frames = (error.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line)).map((line) => line.trim())
+  const frames = (error.stack ?? '').split('\n').slice(error.message.split('\n').length).filter((line) => /^\s+at /.test(line)).map((line) => line.trim())
   return [`${error.name} ${code}`, ...frames.slice(0, 12), ...(error.cause ? [`caused by ${describe(error.cause)}`] : [])].join(' | ')
 }

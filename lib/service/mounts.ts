@@ -20,6 +20,11 @@ export interface Mounter {
   mount(request: MountRequest): Promise<Mounted>
   /** The processes with open files or a working directory below `dir`. Other users of the mount have no `pid`. */
   holders(dir: string): Promise<{ pid?: number; command: string }[]>
+  /**
+   * The request that replaces the mount which `request` has made, with the options that the kernel has for it now.
+   * Undefined if it has been unmounted.
+   */
+  renewed?(request: MountRequest): Promise<MountRequest | undefined>
   /** The options of `wanted` that a mount made with `had` lacks. `isReadOnly`: its current state, if known. */
   lacking?(had: MountRequest, wanted: MountRequest, isReadOnly: boolean | undefined): string[]
 }
@@ -113,6 +118,16 @@ export class Mounts {
     return this.shown.map(({ request: { dir, driver } }) => ({ dir, driver }))
   }
 
+  /** The requests that would make these mounts again. */
+  get requests(): MountRequest[] {
+    return this.shown.map(({ request: { dir, driver, options }, mounted: { hidden } }) => ({
+      dir,
+      driver,
+      options,
+      hidden,
+    }))
+  }
+
   get shown(): Mount[] {
     return this.#mounted().filter((mount) => !this.#covered.has(mount))
   }
@@ -134,6 +149,26 @@ export class Mounts {
     })
   }
 
+  /** Replaces mounts whose sessions have ended. One that fails becomes a warning. Returns the first error. */
+  async remount(requests: readonly MountRequest[]): Promise<unknown> {
+    let failure: unknown
+    for (const request of requests) {
+      const { dir } = request
+      await this.mount(request).catch((error: Error) => {
+        this.#options.log.fault(`remounting ${dir}`, error)
+        this.warnings.set(`remount ${dir}`, `the drive could not be mounted on ${dir} again: ${error.message}`)
+        failure ??= error
+      })
+    }
+    return failure
+  }
+
+  /** Applies Mounter.renewed to each request, and leaves out those that have been unmounted. */
+  async renewed(requests: readonly MountRequest[]): Promise<MountRequest[]> {
+    const all = await Promise.all(requests.map(async (request) => this.mounter.renewed?.(request) ?? request))
+    return all.filter((request) => request !== undefined)
+  }
+
   async #mount(request: MountRequest): Promise<Mount> {
     const { dir, driver } = request
     const { log, onChange } = this.#options
@@ -149,6 +184,7 @@ export class Mounts {
       })
     const mount: Mount = { state: 'mounted', request, mounted, over, isAwaited: false }
     this.#all.add(mount)
+    this.warnings.clear(`remount ${dir}`)
     const { count } = mounted.hidden ?? { count: 0 }
     log.line(
       `mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} in the underlying folder` : ''}`,

@@ -54,7 +54,7 @@ export class Handlers {
   readonly #caller: Caller
   readonly #paths: Paths
   readonly #unlinked: Unlinked
-  readonly #report: (error: unknown) => void
+  readonly #report: (error: unknown, isChange?: boolean) => void
   readonly #handles = new Map<number, Handle>()
   /** How many handles an inode has. */
   readonly #opens = new Map<number, number>()
@@ -63,7 +63,7 @@ export class Handlers {
   #thread: Buffer = Buffer.alloc(0)
   #opcode = 0
 
-  constructor(operations: Operations, caller: Caller, report: (error: unknown) => void) {
+  constructor(operations: Operations, caller: Caller, report: (error: unknown, isChange?: boolean) => void) {
     this.#operations = operations
     this.#caller = caller
     this.#report = report
@@ -115,13 +115,13 @@ export class Handlers {
     }
     void (before ? before.then(go) : go()).then(
       answer => signal(...answer),
-      (error: unknown) => signal(-toPlatform(this.#errno(error)), ...(onError[name]?.(args) ?? [])),
+      (error: unknown) => signal(-toPlatform(this.#errno(error, !/^(read|f?get|list|statfs)/.test(name))), ...(onError[name]?.(args) ?? [])),
     )
   }
 
-  #errno(error: unknown): number {
+  #errno(error: unknown, isChange = false): number {
     if (error instanceof Refused) return error.errno
-    if (!isDfsError(error)) this.#report(error)
+    if (!isDfsError(error)) this.#report(error, isChange)
     return errnoOf(error)
   }
 

@@ -72,13 +72,17 @@ export async function endRests(pid: number): Promise<boolean> {
   return (await isKilled(pid)) && abort(pid, [...(await heldBy(pid))])
 }
 
+/** Fails all requests of a mount, and leaves it in place. Returns false if this user cannot do that. */
+export async function abortConnection(connection: number): Promise<boolean> {
+  const fd = await openAbort(connection)
+  if (fd === undefined) return false
+  writeSync(fd, '1')
+  closeSync(fd)
+  return true
+}
+
 async function abort(pid: number, connections: readonly number[]): Promise<boolean> {
-  for (const connection of connections) {
-    const fd = await openAbort(connection)
-    if (fd === undefined) return false
-    writeSync(fd, '1')
-    closeSync(fd)
-  }
+  for (const connection of connections) if (!(await abortConnection(connection))) return false
   for (
     const end = performance.now() + END_MS;
     performance.now() < end;
@@ -133,7 +137,11 @@ async function openAbort(connection: number): Promise<number | undefined> {
   }
   const found = open(CONTROL)
   if (found !== undefined || process.geteuid!() !== 0) return found
-  const dir = await fs.mkdtemp(join(tmpdir(), 'dfs-control-'))
+  let dir: string | undefined
+  // In a container, any of these may be read-only.
+  for (const parent of [tmpdir(), '/run', '/dev/shm'])
+    dir ??= await fs.mkdtemp(join(parent, 'dfs-control-')).catch(() => undefined)
+  if (dir === undefined) return undefined
   try {
     return (await native().mount('none', dir, 'fusectl', 0, '')) === 0 ? open(dir) : undefined
   } finally {

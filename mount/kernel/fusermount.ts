@@ -1,5 +1,6 @@
 /** Mounting for those who are not root, by fusermount3 (package fuse3), which is setuid. */
 import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
 
 import { fail } from '../../lib/errors.js'
 import { native } from '../native/index.js'
@@ -52,6 +53,10 @@ async function run(args: string[], path: string, socket?: number): Promise<void>
   if (/user_allow_other/.test(reason)) throw fail('MOUNT_DENIED', 'the mount option allow_other is not enabled for users; ask the administrator to add the line user_allow_other to /etc/fuse.conf')
   if (/\/dev\/fuse.*permission denied/i.test(reason)) throw fail('MOUNT_DENIED', `${reason}; ask the administrator to give users access to /dev/fuse (mode 0666)`)
   if (/\/dev\/fuse|device not found/.test(reason)) throw fail('FUSE_MISSING', `${reason}; load the module with "modprobe fuse"`)
+  // fusermount3 has checked the folder's permissions before it calls mount(2).
+  if (/mount failed: Permission denied/.test(reason) && existsSync('/etc/apparmor.d/fusermount3')) {
+    throw fail('MOUNT_DENIED', `${reason}, probably because AppArmor restricts where fusermount3 may mount; choose a folder below your home folder, /mnt or /media, or ask the administrator to allow ${path} in /etc/apparmor.d/local/fusermount3`)
+  }
   if (/permission|not permitted|no write access|denied/i.test(reason)) throw fail('MOUNT_DENIED', `${reason}; choose a folder that you own`)
   throw fail('MOUNT_FAILED', `fusermount3: ${reason}`)
 }

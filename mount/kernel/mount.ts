@@ -15,7 +15,7 @@ import type { Operations } from '../operations.js'
 import { canUnmount } from '../place.js'
 import { mountAt } from '../table.js'
 import { connectionOf, guard } from './connection.js'
-import { mountpointOf } from './mountpoint.js'
+import { mountpointOf, type Mountpoint } from './mountpoint.js'
 import { mountAsUser, unmountAsUser } from './fusermount.js'
 import { KernelNotifier } from './notify.js'
 import { MAX_WRITE } from './protocol.js'
@@ -53,8 +53,10 @@ export interface KernelMount {
  * Serves `operations` at `dir`, an existing directory. A mount there whose daemon died is cleared away first.
  * Throws FUSE_MISSING, MOUNT_DENIED, MOUNTPOINT_MISSING, MOUNTPOINT_BUSY or MOUNT_FAILED, and what `operations.init` throws.
  */
-export async function mountKernel({ dir, below, operations, options, session: sessionOptions }: {
+export async function mountKernel({ dir, via, below, operations, options, session: sessionOptions }: {
   dir: string
+  /** See MountRequest.via. */
+  via?: string | undefined
   /** Called with the folder as it is below the mount, a moment before that is made: what is written there meanwhile is in no drive. */
   below?: (path: string) => Promise<void>
   operations: Operations
@@ -62,13 +64,16 @@ export async function mountKernel({ dir, below, operations, options, session: se
   session?: Partial<SessionOptions>
 }): Promise<KernelMount> {
   const opts: MountOptions = { ...defaultMountOptions(), ...options }
-  const { path, uncover } = await mountpointOf(dir)
+  const point: Mountpoint = via ? { path: dir, uncover: async () => {} } : await mountpointOf(dir)
+  const { path } = point
   const ready = async () => {
-    await uncover()
+    // Once autofs is uncovered, it blocks this process.
+    if (via || point.deadOn === 'autofs') return
+    await point.uncover()
     await below?.(path)
   }
   const isRoot = process.geteuid!() === 0
-  const fd = isRoot ? await mountAsRoot(path, opts, ready) : await mountAsUser(path, opts, ready)
+  const fd = isRoot ? await replaceDead(point, opts) ?? await mountAsRoot(via ?? path, opts, ready) : await mountAsUser(path, opts, ready)
 
   const device = (await mountAt(path))?.device ?? ''
 
@@ -137,8 +142,19 @@ export async function mountKernel({ dir, below, operations, options, session: se
   }
 }
 
+/** Replaces a dead mount without uncovering the folder in between. Undefined if there is none, or the kernel cannot do that. */
+async function replaceDead({ path, uncover, deadOn }: Mountpoint, options: MountOptions): Promise<number | undefined> {
+  const fd = deadOn && await mountAsRoot(path, options, async () => {}, true).catch(() => undefined)
+  if (fd === undefined) return undefined
+  try { await uncover() } catch (error) {
+    native().close(fd)
+    throw error
+  }
+  return fd
+}
+
 /** `ready` is called right before the mount is made. */
-async function mountAsRoot(path: string, options: MountOptions, ready: () => Promise<void>): Promise<number> {
+async function mountAsRoot(path: string, options: MountOptions, ready: () => Promise<void>, isBeneath = false): Promise<number> {
   let fd: number
   try {
     fd = openSync('/dev/fuse', 'r+')
@@ -153,7 +169,7 @@ async function mountAsRoot(path: string, options: MountOptions, ready: () => Pro
     native().close(fd)
     throw error
   }
-  const result = await native().mount('dfs', path, 'fuse.dfs', flags, data)
+  const result = await (isBeneath ? native().mount('dfs', path, 'fuse', flags, `${data},subtype=dfs`, true) : native().mount('dfs', path, 'fuse.dfs', flags, data))
   if (result === 0) return fd
   native().close(fd)
   if (result === -EPERM) throw fail('MOUNT_DENIED', `no permission to mount on ${path}; if this is a container, give it the capability CAP_SYS_ADMIN`)

@@ -28,6 +28,8 @@ export interface Mountpoint {
    * write into the bare folder, and what they write is in no drive.
    */
   uncover(): Promise<void>
+  /** Present if there is such a mount: whether it lies on a folder, or on an autofs mount point. */
+  deadOn?: 'folder' | 'autofs'
 }
 
 /** As mountpointOf, uncovered. */
@@ -50,7 +52,8 @@ export async function mountpointOf(dir: string): Promise<Mountpoint> {
       if (mount && mount.type !== DFS_TYPE) {
         throw fail('MOUNTPOINT_BUSY', `${path} has a stale mount left by another program (${mount.type}); remove it with "umount ${path}"`)
       }
-      if (table.filter((m) => m.path === path).length === 1) return { path, uncover: () => clear(path) }
+      const under = table.find((m) => m.id === mount?.parent && m.path === path)?.type
+      if (under !== DFS_TYPE) return { path, uncover: () => clear(path), deadOn: under === 'autofs' ? 'autofs' : 'folder' }
       await clear(path)
       continue
     }

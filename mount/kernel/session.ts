@@ -41,8 +41,8 @@ export interface SessionOptions {
   keepsNames: boolean
   /** Requests in flight that nobody waits for, such as read-ahead. 1..65535. */
   maxBackground: number
-  /** Told of what an operation threw that was not a DfsError. */
-  report: (error: unknown) => void
+  /** Told of what an operation threw that was not a DfsError. `isChange`: the request was one that changes the file system. */
+  report: (error: unknown, isChange?: boolean) => void
 }
 
 export const sessionDefaults: SessionOptions = {
@@ -59,6 +59,7 @@ export interface Transport {
 export const REQUEST_AREA = MAX_WRITE + 4 * PAGE
 const REPLY_AREA = 128 << 10
 const NOTHING = {}
+const READING = new Set<number>([Op.LOOKUP, Op.GETATTR, Op.READLINK, Op.READ, Op.STATFS, Op.GETXATTR, Op.LISTXATTR, Op.READDIR, Op.READDIRPLUS, Op.GETLK, Op.LSEEK])
 const MAX_NAME = 255
 const RENAME_FLAGS = 7
 const RENAME_EXCHANGE = 2
@@ -137,7 +138,7 @@ export class Session {
     try {
       reply = this.#dispatch(this.#in, this.#base, lo, hi, length)
     } catch (error) {
-      reply = this.#error(lo, hi, this.#errno(error))
+      reply = this.#error(lo, hi, this.#errno(error, this.#in[this.#base + In.OPCODE]!))
     }
     if (this.#early === 'no') return reply
     if (this.#early === 'lost') this.#undelivered()
@@ -423,7 +424,7 @@ export class Session {
     try {
       reply = this.#operations.readdir(node, getU64(w, body + 2), sink)
     } catch (error) {
-      reply = this.#errno(error)
+      reply = this.#errno(error, Op.READDIR)
     }
     const finish = (result: number) => {
       let undelivered = false
@@ -440,7 +441,7 @@ export class Session {
       if (this.#sinks.length < 2) this.#sinks.push(sink)
     }
     if (typeof reply === 'number') finish(reply)
-    else this.#waiting.add(lo, hi, reply, finish, error => finish(this.#errno(error)))
+    else this.#waiting.add(lo, hi, reply, finish, error => finish(this.#errno(error, Op.READDIR)))
     return 0
   }
 
@@ -473,8 +474,9 @@ export class Session {
       return missing(this)
     }
     if (reply instanceof Promise) {
+      const opcode = this.#in[this.#base + In.OPCODE]!
       this.#waiting.add(lo, hi, reply, result => this.#sendLater(lo, hi, result, encode),
-        error => this.#transport!.send(this.#error(lo, hi, this.#errno(error))), about)
+        error => this.#transport!.send(this.#error(lo, hi, this.#errno(error, opcode))), about)
       return 0
     }
     this.out[2] = lo
@@ -523,9 +525,9 @@ export class Session {
     return OUT_HEADER
   }
 
-  #errno(error: unknown): number {
+  #errno(error: unknown, opcode: number): number {
     if (error instanceof ProtocolError) return error.errno
-    if (!isDfsError(error)) this.options.report(error)
+    if (!isDfsError(error)) this.options.report(error, !READING.has(opcode))
     return errnoOf(error)
   }
 

@@ -41,8 +41,8 @@ export interface Native {
    */
   start(fd: number, request: ArrayBuffer, reply: ArrayBuffer, spinUs: number,
     onRequest: (length: number) => void, onEnd: (errno: number) => void): NativeSession
-  /** mount(2), in the thread pool. `flags` are MS_*. */
-  mount(source: string, target: string, type: string, flags: number, data: string): Promise<number>
+  /** mount(2), in the thread pool. `flags` are MS_*. `isBeneath`: beneath the topmost mount at `target` (MOVE_MOUNT_BENEATH). */
+  mount(source: string, target: string, type: string, flags: number, data: string, isBeneath?: boolean): Promise<number>
   /** umount2(2), in the thread pool. `flags`: MNT_FORCE 1, MNT_DETACH 2. */
   unmount(target: string, flags: number): Promise<number>
   /** A connected pair of Unix stream sockets, close-on-exec. */

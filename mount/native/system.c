@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -133,14 +134,46 @@ typedef struct work {
   napi_deferred deferred;
   char *source, *target, *type, *data;
   unsigned long flags;
-  bool unmount;
+  bool unmount, beneath;
   int result;
 } work;
+
+/* From linux/mount.h, which older systems lack or cannot include together with sys/mount.h. */
+enum { CLOSE_ON_EXEC = 1, SET_FLAG = 0, SET_STRING = 1, CREATE = 6, FROM_EMPTY_PATH = 4, BENEATH = 0x200, NO_ATIME = 0x10 };
+
+/* Like mount(2), but inserts the file system beneath the topmost mount at the target. Requires Linux 6.5. */
+static int mount_beneath(work *w) {
+#ifdef SYS_move_mount
+  int context = (int)syscall(SYS_fsopen, w->type, CLOSE_ON_EXEC), detached = -1;
+  if (context < 0) return -1;
+  long result = syscall(SYS_fsconfig, context, SET_STRING, "source", w->source, 0);
+  if (result == 0 && (w->flags & MS_RDONLY)) result = syscall(SYS_fsconfig, context, SET_FLAG, "ro", NULL, 0);
+  for (char *rest = w->data, *value; result == 0 && (value = strsep(&rest, ",")) != NULL;) {
+    char *key = strsep(&value, "=");
+    result = syscall(SYS_fsconfig, context, value ? SET_STRING : SET_FLAG, key, value, 0);
+  }
+  if (result == 0) result = syscall(SYS_fsconfig, context, CREATE, NULL, NULL, 0);
+  /* These four flags have the same values as their MOUNT_ATTR_ counterparts. */
+  unsigned long attributes = w->flags & (MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC);
+  if (w->flags & MS_NOATIME) attributes |= NO_ATIME;
+  if (result == 0) result = detached = (int)syscall(SYS_fsmount, context, CLOSE_ON_EXEC, attributes);
+  if (result >= 0) result = syscall(SYS_move_mount, detached, "", AT_FDCWD, w->target, FROM_EMPTY_PATH | BENEATH);
+  int error = errno;
+  if (detached >= 0) close(detached);
+  close(context);
+  errno = error;
+  return (int)result;
+#else
+  errno = ENOSYS;
+  return -1;
+#endif
+}
 
 static void execute(napi_env env, void *data) {
   work *w = data;
   (void)env;
-  int result = w->unmount ? umount2(w->target, (int)w->flags) : mount(w->source, w->target, w->type, w->flags, w->data);
+  int result = w->unmount ? umount2(w->target, (int)w->flags)
+    : w->beneath ? mount_beneath(w) : mount(w->source, w->target, w->type, w->flags, w->data);
   w->result = result < 0 ? -errno : 0;
 }
 
@@ -173,10 +206,10 @@ static napi_value queue(napi_env env, work *w) {
   return promise;
 }
 
-/* mount(source, target, type, flags, data): a promise of 0 or a negated errno. */
+/* mount(source, target, type, flags, data, isBeneath?): a promise of 0 or a negated errno. */
 static napi_value mount_call(napi_env env, napi_callback_info info) {
-  napi_value argv[5];
-  size_t argc = 5;
+  napi_value argv[6];
+  size_t argc = 6;
   double flags = 0;
   work *w = calloc(1, sizeof *w);
   napi_get_cb_info(env, info, &argc, argv, NULL, NULL);
@@ -190,6 +223,7 @@ static napi_value mount_call(napi_env env, napi_callback_info info) {
   napi_get_value_double(env, argv[3], &flags);
   w->flags = (unsigned long)flags;
   w->data = text(env, argv[4]);
+  if (argc > 5) napi_get_value_bool(env, argv[5], &w->beneath);
   return queue(env, w);
 }
 

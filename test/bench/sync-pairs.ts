@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client } from '../../lib/client/client.js'
-import { DFS } from '../helpers/mount.js'
+import { DFS, kill } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 import { must, run, sleep } from '../helpers/run.js'
 
@@ -59,7 +59,7 @@ export class DfsNode {
   async close(): Promise<void> {
     await this.unmount()
     if (this.pid > 0) for (let i = 0; i < 100 && isAlive(this.pid); i++) await sleep(50)
-    if (this.pid > 0 && isAlive(this.pid)) process.kill(this.pid, 'SIGKILL')
+    if (this.pid > 0 && isAlive(this.pid)) kill(this.pid)
     await run('umount', ['-l', this.dir])
   }
 }

@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'nod
 import { mkdir, open, readdir, rm, unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { IS_LONG } from '../helpers/long.js'
-import type { TestMount } from '../helpers/mount.js'
+import { kill, type TestMount } from '../helpers/mount.js'
 import { errnoOf } from '../helpers/refused.js'
 import { run, sleep } from '../helpers/run.js'
 import { onSmallDisk, type Disk } from '../helpers/small-disk.js'
@@ -175,7 +175,7 @@ for (const disk of DISKS) {
       t.is((await m.dfs('sync')).code, 0, 'all of it: a sync of the whole mount is not passed on by the kernel')
       await filling
       t.alike(damaged(m, files), [])
-      process.kill(await m.pid(), 'SIGKILL')
+      kill(await m.pid())
       await m.unmount()
       await m.mount()
       t.alike(damaged(m, files), [], 'after a crash')

@@ -14,6 +14,8 @@ import type { Assert } from 'brittle'
 import { Client } from '../../lib/client/client.js'
 import { mountpoints } from './mounts.js'
 import { REPOSITORY, run, sleep, type Ran, type RunOptions } from './run.js'
+import { supervisedStore } from '../../lib/service/supervisor.js'
+import { readNote } from '../../lib/util/note-file.js'
 
 export const DFS = join(REPOSITORY, 'dist/bin/dfs.js')
 /** A daemon that owes much may take long to flush; one that hangs must not hang the tests. */
@@ -230,7 +232,16 @@ export function processesOf(path: string): number[] {
   })
 }
 
+/** The supervisor of a daemon, if it has one. */
+export function supervisorOf(pid: number): number | undefined {
+  const parent = Number(/^PPid:\s*(\d+)/m.exec(readNote(`/proc/${pid}/status`))?.[1])
+  return supervisedStore(parent) === undefined ? undefined : parent
+}
+
+/** Like a power cut, SIGKILL also ends a daemon's supervisor. Use process.kill to see the daemon come back. */
 export function kill(pid: number, signal: NodeJS.Signals = 'SIGKILL'): void {
+  const supervisor = signal === 'SIGKILL' && supervisorOf(pid)
+  if (supervisor) kill(supervisor)
   try {
     process.kill(pid, signal)
   } catch (e) {

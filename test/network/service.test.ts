@@ -80,11 +80,16 @@ test('a service with a mount runs, comes back after kill -9 and after a reboot, 
   t.not((await state()).pid, first.pid, 'what is given otherwise restarts it')
 
   await ok('sync')
+  await ok('mount', `${mnt}2`)
+  await ok('webdav', 'on')
   const { pid } = await state()
   await machine.must(['kill', '-9', String(pid)])
   await until('the service was restarted', async () => (await state()).pid !== pid && (await state()).active === 'active')
   t.is((await state()).restarts, 1)
   t.is(await machine.must(['cat', join(mnt, 'f')]), 'first\n', 'mounted anew over the dead mount')
+  t.is(await machine.must(['cat', join(`${mnt}2`, 'f')]), 'first\n', 'a mount that was added later is back too')
+  const { webdav, faults } = JSON.parse(await ok('status', '--json')) as { webdav: string; faults: { restarts: number } }
+  t.alike([webdav, faults.restarts], ['127.0.0.1:4002', 1])
 
   await machine.must(['sh', '-c', 'echo second > "$1/f"', 'sh', mnt])
   await machine.reboot()

@@ -17,6 +17,7 @@ import { scratchDir } from '../helpers/scratch.js'
 import { Skipped } from '../helpers/skipped.js'
 import { until } from '../helpers/until.js'
 import { Watching } from '../helpers/watching.js'
+import { kill } from '../helpers/mount.js'
 
 const LONG = { timeout: 180_000 }
 const NOBODY = 65534
@@ -179,7 +180,7 @@ test('an ordinary user gets events, and can unmount or kill the daemon in the mi
   }
 
   const killed = await flood('killed')
-  process.kill(killed.pid, 'SIGKILL')
+  kill(killed.pid)
   const threads = (): number => (existsSync(`/proc/${killed.pid}`) ? readdirSync(`/proc/${killed.pid}/task`).length : 0)
   await until('no thread of the killed daemon is left', () => threads() <= 1)
 

@@ -7,6 +7,7 @@ import { mkdirSync, readFileSync, readdirSync, readlinkSync, renameSync, symlink
 import { join } from 'node:path'
 import { makeCli, type Cli } from '../helpers/cli.js'
 import { run, sleep } from '../helpers/run.js'
+import { kill } from '../helpers/mount.js'
 
 const LONG = { timeout: 120_000 }
 
@@ -200,7 +201,7 @@ test('what would be another file is refused', LONG, async (t) => {
 
   const pid = Number(readFileSync(join(store, 'lock.pid'), 'utf8'))
   await ok('sync')
-  process.kill(pid, 'SIGKILL')
+  kill(pid)
   await sleep(300)
   for (const path of [join(mnt, 'a'), 'my drive/a'])
     t.ok((await refused(dir, 'rm', '-f', path)).includes('mount it again'), 'a dead mount')

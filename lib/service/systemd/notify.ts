@@ -11,6 +11,8 @@ import { spawn } from 'node:child_process'
 export interface Notifier {
   /** It serves from now on; the manager is told regularly that it is alive. */
   ready(status: string): void
+  /** Runs work that may hold the event loop for longer than the manager's watchdog allows. */
+  unwatched<T>(work: () => Promise<T>): Promise<T>
   /** One line for people. */
   status(text: string): void
   /**
@@ -21,13 +23,14 @@ export interface Notifier {
 }
 
 /** Where nobody listens. */
-export const SILENT: Notifier = { ready() {}, status() {}, stopping() {} }
+export const SILENT: Notifier = { ready() {}, unwatched: (work) => work(), status() {}, stopping() {} }
 
 /** So long the manager waits at least after each such word; one slow sync of a disk fits in. Said four times as often. */
 const MORE_TIME_MS = 120_000
 
 /** Three chances before the manager takes us for dead. */
 const BEATS_PER_LIMIT = 3
+const UNWATCHED_MS = 86_400_000
 
 /** Undefined unless a manager has started this process and listens. `onFault`: its program cannot be run. */
 export function notifierOf(env: NodeJS.ProcessEnv, onFault: (error: unknown) => void, moreTimeMs = MORE_TIME_MS): Notifier | undefined {
@@ -59,6 +62,14 @@ class ProgramNotifier implements Notifier {
     this.#said = status
     this.#send('READY=1', `STATUS=${status}`)
     if (this.#beatMs !== undefined) this.#timer = setInterval(() => this.#send('WATCHDOG=1'), this.#beatMs).unref()
+  }
+
+  async unwatched<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#beatMs === undefined) return work()
+    const limitMs = this.#beatMs * BEATS_PER_LIMIT
+    this.#send(`WATCHDOG_USEC=${UNWATCHED_MS * 1000}`)
+    await this.#last
+    return work().finally(() => this.#send(`WATCHDOG_USEC=${Math.round(limitMs * 1000)}`))
   }
 
   status(text: string): void {

@@ -1,0 +1,65 @@
+/**
+ * What a daemon needs to take the place of one that has died: its mounts, its servers, and the tasks that it was
+ * running. Only daemons that will be restarted keep this file, and they remove it when they are asked to stop.
+ */
+import { rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Task } from '../api/faults.js'
+import type { HttpRequest } from '../client/http-request.js'
+import type { MountRequest } from '../client/mounting.js'
+import { readNote, writeNote } from '../util/note-file.js'
+import { STATE_FILE, supervisedStore } from './supervisor.js'
+
+const RESERVED_BYTES = 4096
+
+export interface DaemonState {
+  /** What restarts the daemon: the process id of a supervisor, or systemd. */
+  keeper: number | 'systemd'
+  pid: number
+  mounts: MountRequest[]
+  servers: HttpRequest[]
+  running: Task[]
+}
+
+export class StateFile {
+  readonly #store: string
+  readonly #path: string
+  /** A file from before a reboot, or from the store of which this one is a copy, must not start any servers. */
+  #origin: string | undefined
+
+  constructor(store: string) {
+    this.#store = store
+    this.#path = join(store, STATE_FILE)
+  }
+
+  /** Undefined if there is no valid state, or if its supervisor is gone. */
+  read(): DaemonState | undefined {
+    try {
+      const { origin, ...state } = JSON.parse(readNote(this.#path).split('\n')[1]) as DaemonState & { origin: string }
+      const kept = state.keeper === 'systemd' ? this.#store : supervisedStore(state.keeper)
+      return kept && origin === originOf(kept) && origin === originOf(this.#store) ? state : undefined
+    } catch {
+      return undefined
+    }
+  }
+
+  /** Only the first call creates the file, so that it stays removed. */
+  write(state: DaemonState): void {
+    const reservedBytes = this.#origin ? 0 : RESERVED_BYTES
+    this.#origin ??= originOf(this.#store)
+    writeNote(this.#path, `${state.keeper}\n${JSON.stringify({ ...state, origin: this.#origin })}\n`, reservedBytes)
+  }
+
+  remove(): void {
+    try {
+      rmSync(this.#path, { force: true })
+    } catch {
+      // On a disk that has become read-only, the next daemon fails to start.
+    }
+  }
+}
+
+function originOf(store: string): string {
+  const { dev, ino } = statSync(store, { bigint: true })
+  return `${readNote('/proc/sys/kernel/random/boot_id').trim()} ${dev}:${ino}`
+}

@@ -1,0 +1,64 @@
+/**
+ * The shell process that starts a daemon again after it has died. It sleeps while the daemon runs.
+ *
+ * It keeps the daemon's order, which may contain a passphrase, only in its memory. It restarts the daemon as long as the
+ * first line of the store's state file (daemon-state.ts) is its own process id. So it ends when the daemon has removed
+ * that file, or when another daemon has taken over.
+ */
+import { readNote } from '../util/note-file.js'
+
+export const STATE_FILE = 'daemon.state'
+const NAME = 'dfs-supervisor'
+const VARIABLE = 'DFS_SUPERVISED_BY'
+
+/** Descriptor 3 is for the answer of the first daemon. The status 143 is that of a daemon that got SIGTERM early. */
+const SCRIPT = `
+unset order child
+state=$1/${STATE_FILE}; shift
+IFS= read -r order
+is_wanted() { read -r owner <"$state" && [ "$owner" = $$ ]; } 2>/dev/null
+trap 'trap "" TERM INT HUP; kill $child 2>/dev/null; wait; exit 143' TERM INT HUP
+status= failures=0
+while :; do
+  IFS=. read -r began rest </proc/uptime
+  printf '%s\\n' "$order" | ${VARIABLE}="$$ $status" "$@" &
+  child=$!
+  exec 3>/dev/null
+  cd /
+  wait $child 2>/dev/null; status=$?
+  [ $status != 0 ] && [ $status != 143 ] && is_wanted || exit $status
+  IFS=. read -r now rest </proc/uptime
+  failures=$((now - began < 30 ? failures + 1 : 1))
+  sleep $((failures <= 5 ? 1 : failures <= 10 ? 10 : 45)) &
+  child=$!
+  wait $child
+  is_wanted || exit $status
+done`
+
+export interface Supervision {
+  pid: number
+  /** Absent at the first start. Otherwise the exit code of the previous daemon, or 128 plus the number of its signal. */
+  lastStatus?: number
+}
+
+/** The command line that runs `daemon` under a supervisor, and the variables that it needs. */
+export function supervised(store: string, daemon: string[]): { command: string[]; env: NodeJS.ProcessEnv } {
+  // In the environment, the script does not clutter the list of processes.
+  const command = ['/bin/sh', '-c', 'eval "$DFS_SUPERVISOR_SCRIPT"', NAME, store, ...daemon]
+  return { command, env: { DFS_SUPERVISOR_SCRIPT: SCRIPT } }
+}
+
+/** The supervisor of this process, if it has one. Call it only once. */
+export function ownSupervision(): Supervision | undefined {
+  const [pid, status] = process.env[VARIABLE]?.split(' ') ?? []
+  // Programs that the daemon starts must not inherit it.
+  delete process.env[VARIABLE]
+  if (!pid) return undefined
+  return { pid: Number(pid), ...(status && { lastStatus: Number(status) }) }
+}
+
+/** The store for which the process `pid` is the supervisor, if it is one. */
+export function supervisedStore(pid: number): string | undefined {
+  const [name, store] = readNote(`/proc/${pid}/cmdline`).split('\0').slice(3)
+  return name === NAME ? store : undefined
+}

@@ -1,0 +1,70 @@
+/**
+ * Loaded into a daemon with --import (see faulty.ts). While the folder $TEST_FAULTS has a file with the name of a place,
+ * the code there fails in the way that the file says. SIGUSR2 is the place 'signal'.
+ */
+import { spawnSync } from 'node:child_process'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import { join } from 'node:path'
+import { isMainThread } from 'node:worker_threads'
+import { systemTimers } from '../../lib/clock.js'
+import { readNote } from '../../lib/util/note-file.js'
+
+const isPoison = (name: unknown): boolean => String(name) === 'poison'
+const isPoisonOp = ([op]: unknown[]): boolean => isPoison((op as { name?: Buffer }).name)
+
+/** The module, class and method of each place, and the calls that fail. They do so after the method has run. */
+const PLACES: Record<string, [string, string, string, ((args: unknown[]) => boolean)?]> = {
+  op: ['lib/tree/apply', 'OpApplier', 'apply', isPoisonOp],
+  'stored-entry': ['lib/log/log', 'Log', 'keep'],
+  mkdir: ['mount/filesystem', 'Filesystem', 'mkdir', ([, name]) => isPoison(name)],
+  lookup: ['mount/filesystem', 'Filesystem', 'lookup', ([, name]) => isPoison(name)],
+  history: ['lib/tree/history', 'History', 'sweep'],
+  'previous-versions': ['lib/history/replaced-names', 'ReplacedNames', 'find'],
+  gc: ['lib/maintenance/segment-compaction', 'Compactor', 'run'],
+  scrub: ['lib/maintenance/verifier', 'Verifier', 'verify'],
+  backups: ['lib/backup/target', 'Target', 'list'],
+  prefetching: ['lib/file/prefetch/walk', 'Walk', 'reached'],
+  events: ['mount/events/event-queue', 'EventQueue', 'add'],
+  thumbnails: ['lib/gateway/thumbnails/cache', 'ThumbnailCache', 'get'],
+  reopen: ['lib/drive', 'Drive', 'reopen'],
+}
+
+function failAt(place: string): void {
+  const how = readNote(join(process.env.TEST_FAULTS!, place))
+  if (how === 'throw') throw new RangeError('a bug with secret-name.txt\n    at secret-name.txt')
+  if (how === 'disk') throw Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'write' })
+  if (how === 'crash') process.kill(process.pid, 'SIGSEGV')
+  if (how === 'loop') spin(Infinity)
+  if (how === 'work') spin(6000)
+  if (how === 'deadlock') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+  if (how === 'wait') spawnSync('sleep', ['6'])
+}
+
+function spin(cpuMs: number): void {
+  const start = process.cpuUsage()
+  while (process.cpuUsage(start).user < cpuMs * 1000) for (let i = 0; i < 1e6; i++);
+}
+
+if (isMainThread && process.argv[1]?.endsWith('daemon.js')) {
+  // The bundled program has its own copies of the classes.
+  const { statSync } = fs
+  const hidingBundle = (...args: Parameters<typeof statSync>) =>
+    String(args[0]).includes('/packed/') ? undefined : statSync(...args)
+  Object.assign(fs, { statSync: hidingBundle })
+  syncBuiltinESMExports()
+  const { every } = systemTimers
+  systemTimers.every = (ms, run) => every(ms === 30_000 ? 1000 : ms, run)
+  process.on('SIGUSR2', () => failAt('signal'))
+  for (const [place, [module, name, method, fails = () => true]] of Object.entries(PLACES)) {
+    type Classes = Record<string, { prototype: Record<string, (...args: unknown[]) => unknown> }>
+    const { prototype } = ((await import(`../../${module}.js`)) as Classes)[name]
+    const original = prototype[method]
+    prototype[method] = function (...args) {
+      const result = original.apply(this, args)
+      if (result instanceof Promise) return fails(args) ? result.finally(() => failAt(place)) : result
+      if (fails(args)) failAt(place)
+      return result
+    }
+  }
+}
