@@ -7,6 +7,7 @@ import childProcess, { ChildProcess } from 'node:child_process'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { parseArgs } from 'node:util'
+import { folderAccess } from '../lib/store/backends/folder-process.js'
 import { keepThreads } from '../lib/util/threads.js'
 import { Skipped } from './helpers/skipped.js'
 
@@ -54,6 +55,7 @@ const { values, positionals: files } = parseArgs({
   allowPositionals: true,
 })
 if (values.quick) forbidProcessesAndMounts()
+folderAccess.usesHelper = !values.quick
 allowLateSkips()
 // Reuse threads, as a daemon does. Starting them for each drive would be half the work of a test that opens many.
 if (values['keep-threads']) keepThreads()

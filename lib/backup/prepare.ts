@@ -2,8 +2,11 @@
 import { realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { codeOf, fail, isDfsError } from '../errors.js'
+import { BackendError } from '../store/backends/backend.js'
+import type { FolderCalls } from '../store/backends/folder-calls.js'
+import { ignoreFileError, withFolder } from '../store/backends/folder-process.js'
 import { isWithin, mountOf, readMountTable } from '../util/mount-table.js'
-import type { Target } from './target.js'
+import { unavailable, type Target } from './target.js'
 import { becomeWriter, isWriter, readWriter, takenBy, type WriterRecord } from './writer.js'
 
 const PROBE = 'probe'
@@ -12,21 +15,30 @@ const PROBE = 'probe'
  * Throws unless `folder` can be a target, and returns notices for the user. Only its last component may be missing:
  * otherwise its disk is probably not mounted.
  */
-export async function checkFolder(folder: string, storeDir: string): Promise<string[]> {
-  const parent = await realpath(dirname(folder)).catch((error: unknown) => {
+export async function checkFolder(folder: string, storeDir: string, signal?: AbortSignal): Promise<string[]> {
+  try {
+    return await withFolder(folder, signal, (fs) => inspectFolder(fs, folder, storeDir))
+  } catch (error) {
+    throw error instanceof BackendError ? unavailable(folder, error) : error
+  }
+}
+
+async function inspectFolder(fs: FolderCalls, folder: string, storeDir: string): Promise<string[]> {
+  const parent = await fs.realpath(dirname(folder)).catch((error: unknown) => {
+    if (error instanceof BackendError) throw error
     throw fail(
       'ENOENT',
       `cannot open ${dirname(folder)} (${codeOf(error)}); mount its disk, or create the folder`,
       error,
     )
   })
-  const real = await realpath(folder).catch(() => join(parent, basename(folder)))
+  const real = (await fs.realpath(folder).catch(ignoreFileError)) ?? join(parent, basename(folder))
   if (isWithin(real, await realpath(storeDir)))
     throw fail('USAGE', `${folder} is inside the store; choose a folder on another disk`)
   if (mountOf((await readMountTable()) ?? [], real)?.type === 'fuse.dfs')
     throw fail('USAGE', `${folder} is on a mounted dfs drive; choose a folder on another disk`)
-  const [own, there] = await Promise.all([stat(storeDir), stat(real).catch(() => stat(parent))])
-  if (!there.isDirectory()) throw fail('ENOTDIR', `${folder} is not a folder`)
+  const [own, there] = await Promise.all([stat(storeDir), fs.stat(real).catch(() => fs.stat(parent))])
+  if (!there.isDirectory) throw fail('ENOTDIR', `${folder} is not a folder`)
   if (own.dev !== there.dev) return []
   return [
     `${folder} is on the same file system as the store, so one disk failure would destroy both; is its disk mounted?`,

@@ -198,8 +198,17 @@ export class Target {
     if (fault === 'full') return fail('ENOSPC', `${target} is full; free some space there, or keep fewer sets`, error)
     if (fault === 'denied')
       return fail('EACCES', `${target} denied access (${error.message}); check its permissions or credentials`, error)
-    return fail('EIO', `cannot use ${target} (${error.message}); check that it is connected and available`, error)
+    return unavailable(this.shown, error)
   }
+}
+
+/** The error for a target that cannot be reached. */
+export function unavailable(shown: string, error: Error): DfsError {
+  return fail(
+    'EIO',
+    `cannot use the backup target ${shown} (${error.message}); check that it is connected and available`,
+    error,
+  )
 }
 
 function associated(name: string): Buffer {

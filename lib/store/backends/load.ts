@@ -2,6 +2,8 @@
 import { fileURLToPath } from 'node:url'
 import { fail } from '../../errors.js'
 import type { BackendModule } from './backend.js'
+// Not loaded on demand: by the first backup, dfs may have been replaced on disk.
+import { module as folderModule } from './folder.js'
 
 const PACKAGE = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/
 const KINDS = 's3://BUCKET/PREFIX, a folder, or plugin:PACKAGE'
@@ -24,7 +26,7 @@ export function shownAddress(address: string): string {
 /** Throws USAGE if a plug-in is not installed, or the package is not a plug-in. */
 export async function loadModule(address: URL): Promise<BackendModule> {
   if (address.protocol === 's3:') return (await import('./s3.js')).module
-  if (address.protocol === 'file:') return (await import('./folder.js')).module
+  if (address.protocol === 'file:') return folderModule
   const name = decodeURIComponent(address.pathname)
   if (!PACKAGE.test(name)) throw fail('USAGE', `'${name.slice(0, 200)}' is not a valid package name`)
   const found = (await import(name).catch((e: Error) => {
