@@ -140,7 +140,7 @@ export class Backups {
         failure: null,
       }
       const isFolder = plan.address.startsWith('file:')
-      const notices = isFolder ? await checkFolder(resolve(shownAddress(plan.address)), dir) : []
+      const notices = isFolder ? await checkFolder(resolve(shownAddress(plan.address)), dir, job.abort.signal) : []
       const own = this.#writerOf(name)
       const isAbandoned = ({ device, backupName }: WriterRecord): boolean =>
         device === own.device ? !this.#plans.has(backupName) : replica.fencing.isAway(Buffer.from(device, 'hex'))

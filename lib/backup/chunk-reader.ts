@@ -7,6 +7,7 @@ import { isUnreachable } from '../store/backends/unreachable.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import { pauseReason, type PausesHost } from '../traffic/paused-devices.js'
+import { untilAborted } from '../util/until-aborted.js'
 
 /** Chunks that are at most this far apart in a segment are read together. */
 const MAX_GAP_BYTES = 8192
@@ -105,8 +106,11 @@ export class ChunkReader {
     this.#signal.throwIfAborted()
     if (this.#backendFailure !== undefined && !store.isHere(segment)) return undefined
     try {
-      return await store.read(segment, offset, length)
+      const reading = store.read(segment, offset, length)
+      // A back end may hang.
+      return await (store.isHere(segment) ? reading : untilAborted(this.#signal, reading))
     } catch (error) {
+      this.#signal.throwIfAborted()
       if (isUnreachable(error)) this.#backendFailure = (error as Error).message
       return undefined
     }

@@ -6,6 +6,7 @@ import { Skipped } from './skipped.js'
 /** The Debian package of each program. */
 const PACKAGES = {
   aws: 'awscli',
+  bindfs: 'bindfs',
   caddy: 'caddy',
   cadaver: 'cadaver',
   cc: 'gcc',

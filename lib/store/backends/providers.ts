@@ -118,9 +118,14 @@ export class Providers {
     }
   }
 
-  async close(): Promise<void> {
+  /** Aborts all requests, including later ones. */
+  abort(): void {
     this.#abort.abort(new BackendError('temporary', 'the store is closed'))
     this.#background.abort(this.signal.reason)
+  }
+
+  async close(): Promise<void> {
+    this.abort()
     for (const opened of this.#opened.values())
       await opened.then(
         (b) => b.close?.(),

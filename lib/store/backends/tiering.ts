@@ -21,6 +21,7 @@ import { fail, isDfsError } from '../../errors.js'
 import { knob } from '../../knobs.js'
 import type { TrafficRules } from '../../traffic/traffic-rules.js'
 import { Alarm } from '../../util/alarm.js'
+import type { Lifetime } from '../../util/lifetime.js'
 import type { ChunkTable } from '../chunk-table.js'
 import type { Database } from '../index/database.js'
 import { hasBackend, ObjectTable, type SegmentObject } from '../object-table.js'
@@ -49,6 +50,8 @@ const MAKE_ROOM_MS = 15_000
 const FREED_MS = 50
 /** Interval between checks that all objects still exist. */
 const CHECK_EVERY_MS = 24 * 3_600_000
+/** How long a closing device may still use its back ends. Parts that close earlier wait for their reads. */
+const CLOSING_MS = 5000
 const PROGRESS_MS = 250
 const BATCH_ROWS = knob('tiering.BATCH_ROWS', 2000)
 
@@ -60,6 +63,7 @@ export interface TieringHost {
   readonly chunks: ChunkTable
   readonly journal: { touched(): void; durable(): Promise<void>; readonly stopped: Error | null }
   readonly timers: Timers
+  readonly life: Pick<Lifetime, 'closing'>
   readonly space: { readonly isLow: boolean; take(bytes: number, dirtyBytes: number): void }
   readonly warnings: { set(key: string, text: string): void; clear(key: string): void }
   readonly trafficRules: TrafficRules
@@ -91,12 +95,17 @@ export class Tiering {
   readonly #waiting = new Set<() => void>()
   /** Runs only while there is a back end, to avoid needless wakeups. */
   readonly #ticker: Alarm
+  readonly #giveUp: Alarm
   #isClosed = false
 
   constructor(host: TieringHost) {
     this.#p = host
     this.#ticker = new Alarm(host.timers)
     this.#providers = new Providers(host.keys.backendKey, host.trafficRules)
+    this.#giveUp = new Alarm(host.timers)
+    host.life.closing.on(() => {
+      if (this.#table) this.#giveUp.after(CLOSING_MS, () => this.#providers.abort())
+    })
     host.trafficRules.changed.on(() => (this.isPaused ? this.#providers.interrupt() : this.#work()))
     this.#providers.troubled.on(() => this.#warn())
     host.store.elsewhere = {
@@ -408,7 +417,7 @@ export class Tiering {
   #work(): void {
     while (
       this.#table &&
-      !this.#isClosed &&
+      !this.#providers.signal.aborted &&
       !this.#p.journal.stopped &&
       !this.isPaused &&
       // Under a limit, more lanes would only add to what an interruption wastes.
@@ -620,6 +629,7 @@ export class Tiering {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#ticker.close()
+    this.#giveUp.close()
     const ending = this.#providers.close()
     while (this.#lanes > 0) await this.#change(PROGRESS_MS)
     await ending
