@@ -76,7 +76,8 @@ export async function renewed(request: MountRequest): Promise<MountRequest | und
   // The table lists only the restrictions.
   const allowed = ['suid', 'dev', 'exec'].filter((option) => !mount.options.includes(`no${option}`))
   const flags = [...allowed, ...mount.options.filter(canRemount)].filter((option) => process.geteuid!() === 0 || !['suid', 'dev'].includes(option))
-  return { ...request, options: [...request.options, ...lackingOptions(request.options, flags)] }
+  const nested = (await mounts()).filter(({ parent }) => parent === mount.id).map(({ path }) => path)
+  return { ...request, nested, options: [...request.options, ...lackingOptions(request.options, flags)] }
 }
 
 /** A drive within itself could not be unmounted in any order. */

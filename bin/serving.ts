@@ -34,7 +34,7 @@ import { faultText } from '../lib/status/fault-text.js'
 import { writeNote } from '../lib/util/note-file.js'
 import { exitOnUncaught } from './uncaught.js'
 import type { TracedFault } from '../lib/faults/fault-log.js'
-import { ownSupervision, type Supervision } from '../lib/service/supervisor.js'
+import { ownSupervision, type Supervision } from '../lib/client/supervisor.js'
 
 export interface Starter {
   /** It serves. */
@@ -72,6 +72,7 @@ async function restart({ mount: _, cache: __, ...order }: Order, supervision: Su
     const succession = new Succession(order.store, supervision)
     if (!(await Promise.all(succession.former?.mounts.map(renewed) ?? [])).some(Boolean)) {
       // The user has unmounted the drive, or has started another daemon.
+      succession.noteDeath()
       succession.end()
       return true
     }

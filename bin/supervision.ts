@@ -1,7 +1,7 @@
 /** The settings of a daemon's supervision, and ending it while the daemon is down (docs/reference/faults.md). */
 import { existsSync } from 'node:fs'
 import { fail } from '../lib/errors.js'
-import { StateFile, type DaemonState } from '../lib/service/daemon-state.js'
+import { StateFile, type DaemonState } from '../lib/client/daemon-state.js'
 import { parseSeconds } from './amounts.js'
 import { endBySignal } from './leave.js'
 

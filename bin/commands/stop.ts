@@ -6,7 +6,7 @@ import { run, type GlobalOptions } from '../context.js'
 import { addLeaveOptions, endBySignal, ended, leaving, onlyHereFields, REAP_MS, tellOnlyHere, type LeaveFlags } from '../leave.js'
 import { writeJson } from '../output.js'
 import { cancelRestart, clearDeadMounts } from '../supervision.js'
-import { StateFile } from '../../lib/service/daemon-state.js'
+import { StateFile } from '../../lib/client/daemon-state.js'
 
 interface Options extends GlobalOptions, LeaveFlags { lazy?: boolean; json?: boolean }
 

@@ -12,6 +12,7 @@ import { checkDevices, checkDht, checkListening, probeDevices, probeDht, probePo
 import { readStored, type Stored } from './stored.js'
 import { FaultLog } from '../../lib/faults/fault-log.js'
 import { faultWarnings, suspensionFindings } from '../../lib/status/fault-text.js'
+import { StateFile } from '../../lib/client/daemon-state.js'
 
 export type CheckName = 'fuse' | 'store' | 'daemon' | 'clock' | 'port' | 'dht' | 'devices' | 'versions' | 'faults'
 export type Check = Outcome & { name: CheckName }
@@ -43,7 +44,12 @@ export async function runChecks({ store, network: config }: Config): Promise<Che
     fuse:
       running?.status.keyKind === 'storage' ? skipped('A storage device does not mount the drive.') : checkFuse(facts),
     store: disk ?? failed('The disk of the store does not respond.', 'Check the disk, and the kernel log (`dmesg`).'),
-    daemon: daemon.state === 'broken' ? daemon.outcome : running ? checkRunning(running.status) : checkStopped(found),
+    daemon:
+      daemon.state === 'broken'
+        ? daemon.outcome
+        : running
+          ? checkRunning(running.status)
+          : ((disk && checkDied(store)) ?? checkStopped(found)),
     clock: checkClock(nowMs, stored?.writtenMs, running?.devices),
     port,
     dht,
@@ -102,6 +108,11 @@ function checkFaults(store: string, nowMs: number): Outcome {
   ]
   if (texts.length === 0) return ok('There were no restarts or internal errors in the last day.')
   return warning(texts.join(' '), suspensions.at(0)?.advice ?? 'See daemon.log in the store for the details.')
+}
+
+function checkDied(store: string): Outcome | undefined {
+  if (!new StateFile(store).exists) return undefined
+  return warning('The daemon has died, and has not been restarted so far.', 'Run `dfs mount DIR` for each mount point.')
 }
 
 function checkStopped(stored: Stored | 'none' | 'unreadable'): Outcome {

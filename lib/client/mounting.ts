@@ -14,6 +14,8 @@ export interface MountRequest {
   via?: string | undefined
   /** For a mount that replaces a dead one, whose folder cannot be listed: the files that it was hiding. */
   hidden?: Hidden | undefined
+  /** For such a mount: where other file systems are mounted inside the dead one. They are unmounted with it. */
+  nested?: string[]
 }
 
 export interface MountAnswer {

@@ -76,6 +76,11 @@ export class FaultLog {
     return false
   }
 
+  /** Whether a fault has closed the drive within the given time. */
+  wasInterrupted(withinMs: number): boolean {
+    return this.faults.some(({ isFatal, atMs }) => isFatal && Math.abs(this.#clock.nowMs() - atMs) < withinMs)
+  }
+
   /** Whether the next failure of a task suspends it. */
   isOnTrial(task: Task): boolean {
     const failures = this.#content.failures[task]

@@ -72,6 +72,8 @@ export interface DaemonOptions {
 
 /** How long programs may go on with what they have open after a signal asked the daemon to end. */
 const GRACE_MS = 3000
+/** How long cancelled calls may take to end. One that waits for a hung back end ends only when the drive is closed. */
+const CALLS_MS = 10_000
 /** A store that has to stop so soon after it was reopened is not opened again: the disk is not well. */
 const REOPEN_AGAIN_MS = 60_000
 
@@ -385,7 +387,7 @@ export class Daemon implements ServiceApi {
       await Promise.all(this.#mounts.all().map((mount) => step(`unmounting ${mount.request.dir}`, () => (staysCovered ? within(GRACE_MS, mount.over) : this.#force(mount)))))
       if (!this.#leaving.isDone && error === undefined) await this.#leaving.give(this.drive, { onProgress })
       await step('stopping the HTTP, S3 and WebDAV servers', () => this.#httpTurn.then(() => Promise.all([...this.#servers.keys()].map((kind) => this.#endHttp(kind)))))
-      await step('finishing pending calls', () => this.#control?.quiesce())
+      await step('finishing pending calls', () => this.#control && within(CALLS_MS, this.#control.quiesce()))
       await step('closing the drive', () => this.drive.close())
     })
     await step('closing the socket', () => this.#control?.close())

@@ -20,7 +20,7 @@ import { HEAP_FLAGS, knownFlags } from './heap-flags.js'
 import type { HttpRequest } from '../client/http-request.js'
 import type { MountRequest } from '../client/mounting.js'
 import type { MountAnswer } from '../client/mounting.js'
-import { supervised } from './supervisor.js'
+import { supervised } from '../client/supervisor.js'
 
 export interface Order {
   store: string

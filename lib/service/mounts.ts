@@ -14,6 +14,7 @@ import { Warnings } from '../util/warnings.js'
 import type { LeaveOptions, MountRequest, Hidden, MountAnswer, Copy } from '../client/mounting.js'
 import { within } from '../util/wait.js'
 import type { DaemonLog } from './log.js'
+import { readMountTable } from '../util/mount-table.js'
 
 /** lib/ does not depend on FUSE: the code that starts the daemon provides this. */
 export interface Mounter {
@@ -95,6 +96,8 @@ export class Mounts {
   readonly #all = new Set<Mount>()
   /** The mounts that are hidden, each with the mount that hides it. */
   readonly #covered = new Map<Mount, string>()
+  /** Where other file systems were mounted inside a mount that had to be replaced. */
+  readonly #lostMounts = new Set<string>()
   /** The most recently queued operation of each folder. */
   readonly #turns = new Map<string, Promise<unknown>>()
 
@@ -185,6 +188,7 @@ export class Mounts {
     const mount: Mount = { state: 'mounted', request, mounted, over, isAwaited: false }
     this.#all.add(mount)
     this.warnings.clear(`remount ${dir}`)
+    for (const path of request.nested ?? []) this.#lostMounts.add(path)
     const { count } = mounted.hidden ?? { count: 0 }
     log.line(
       `mounted at ${dir} (${driver})${count > 0 ? `, which hides ${count} ${count === 1 ? 'entry' : 'entries'} in the underlying folder` : ''}`,
@@ -286,6 +290,14 @@ export class Mounts {
   /** Brings `places` and `warnings` up to date with the kernel's table. */
   async look(): Promise<void> {
     for (const mount of this.#mounted()) await this.#look(mount)
+    if (this.#lostMounts.size === 0) return
+    for (const { path } of (await readMountTable()) ?? [])
+      this.#lostMounts.delete(Buffer.from(path, 'latin1').toString())
+    if (this.#lostMounts.size === 0) return this.warnings.clear('nested')
+    this.warnings.set(
+      'nested',
+      `the restart of the drive has unmounted the file systems on ${[...this.#lostMounts].join(', ')}; mount them again, because files saved there now go into the drive`,
+    )
   }
 
   /** The mount that is visible at `dir`. */

@@ -4,12 +4,18 @@ import { isDfsError, type DfsErrorCode } from '../errors.js'
 import { activity } from '../faults/activity.js'
 import { traceOf } from '../faults/causes.js'
 import { FaultLog, type TracedFault } from '../faults/fault-log.js'
-import { StateFile, type DaemonState } from './daemon-state.js'
-import type { Supervision } from './supervisor.js'
+import { StateFile, type DaemonState } from '../client/daemon-state.js'
+import type { Supervision } from '../client/supervisor.js'
 import { readNote } from '../util/note-file.js'
 
 /** After these errors, another attempt would fail in the same way. */
-const LASTING: readonly DfsErrorCode[] = ['PASSPHRASE_NEEDED', 'PASSPHRASE_WRONG', 'STORE_NEWER', 'STORE_DAMAGED']
+const LASTING: readonly DfsErrorCode[] = [
+  'PASSPHRASE_NEEDED',
+  'PASSPHRASE_WRONG',
+  'STORE_NEWER',
+  'STORE_DAMAGED',
+  'MOUNTPOINT_BUSY',
+]
 const NOTE_TASKS_MS = 3_600_000
 
 export class Succession {

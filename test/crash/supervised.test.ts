@@ -1,10 +1,12 @@
 /** A daemon that dies comes back by itself, and its mount point stays covered until then. */
 import test from 'brittle'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { promises as fs, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { mountAt } from '../../mount/table.js'
-import { TestDevice } from '../helpers/devices.js'
+import { sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { FaultyDevice, mountedWith, restarted, save } from '../helpers/faulty.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { isAlive, isMounted, processesOf, supervisorOf } from '../helpers/mount.js'
@@ -188,4 +190,37 @@ test('a disk that keeps failing is blamed, and the drive stays covered', SLOW, a
   t.is(await errnoOf(save(a.path('secret'), 'secret')), 'ENOTCONN')
   const said = await a.ok('status')
   t.ok(/I\/O error/.test(said) && !/bug in dfs/.test(said), said)
+})
+
+test(
+  'a command waits for the restart, and learns of the mounts that it has cost',
+  { ...SLOW, skip: !IS_ROOT },
+  async (t) => {
+    const a = new TestDevice(t, 'anna')
+    await a.mount()
+    await fs.mkdir(a.path('nested'))
+    const nest = () => must('mount', ['-t', 'tmpfs', 'none', a.path('nested')])
+    await nest()
+    await a.ok('sync')
+    const pid = await killDaemon(a)
+    t.ok((await a.json<{ daemon: boolean }>('status')).daemon)
+    t.ok((await restarted(a, pid)).warnings!.join().includes(a.path('nested')))
+    await nest()
+    t.absent((await a.status()).warnings!.join().includes(a.path('nested')))
+  },
+)
+
+test('a program that retries through a restart does not get a lock that another device holds', SLOW, async (t) => {
+  const [a, b] = await twoDevices(t)
+  await save(a.path('lock'), 'lock')
+  await sameTree(a, b)
+  for (const device of [a, b])
+    await until('locks apply', async () => (await device.status()).features!.includes('locks'))
+  const holder = spawn('flock', [a.path('lock'), 'sh', '-c', 'echo held; read line'])
+  t.teardown(() => holder.stdin.end(), { force: true })
+  await once(holder.stdout, 'data')
+  await b.ok('sync')
+  await killDaemon(b)
+  const retrying = 'until true <"$0"; do :; done 2>/dev/null; flock --nonblock "$0" true'
+  t.is((await run('sh', ['-c', retrying, b.path('lock')])).code, 1)
 })

@@ -47,9 +47,10 @@ export function mountedWith(
 ): Promise<DriveStatus> {
   return until(what, async () => {
     const client = await Client.connect(device.store)
-    const status = await client?.status().finally(() => client.close())
+    if (!client) return false
+    const status = await client.status().finally(() => client.close())
     await fs.statfs(device.dir)
-    return status && status.mountpoints.length > 0 && (await isRight(status)) && status
+    return status.mountpoints.length > 0 && (await isRight(status)) && status
   })
 }
 

@@ -14,7 +14,7 @@ import type { Assert } from 'brittle'
 import { Client } from '../../lib/client/client.js'
 import { mountpoints } from './mounts.js'
 import { REPOSITORY, run, sleep, type Ran, type RunOptions } from './run.js'
-import { supervisedStore } from '../../lib/service/supervisor.js'
+import { supervisedStore } from '../../lib/client/supervisor.js'
 import { readNote } from '../../lib/util/note-file.js'
 
 export const DFS = join(REPOSITORY, 'dist/bin/dfs.js')

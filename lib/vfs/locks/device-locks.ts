@@ -26,6 +26,9 @@ const MAX_LOCKS = 262_144
 const TOLD_MS = 10_000
 /** How long the first lock on a file waits for this device to catch up. Local changes wait equally long. */
 const CATCH_UP_MS = 10_000
+/** How long locks wait for the other writers to reconnect, if a fault has closed the drive within RECENT_FAULT_MS. */
+const RECONNECT_MS = 5000
+const RECENT_FAULT_MS = 60_000
 /** The delay between attempts for a blocking lock. The holder's grace period sets the actual pace. */
 const RETRY_MS = 10
 
@@ -33,7 +36,7 @@ export interface DeviceLocksHost {
   readonly device: { readonly publicKey: Buffer }
   readonly keys: { readonly canWrite: boolean }
   readonly timers: Timers
-  readonly tasks: Pick<Tasks, 'isSuspended'>
+  readonly tasks: Pick<Tasks, 'isSuspended' | 'log'>
   readonly files: Files
   readonly reader: Pick<ReadEngine, 'read'>
   readonly replica: Replica
@@ -66,10 +69,14 @@ export class DeviceLocks {
   #session = 0
   /** The value of `Watchers.count` when the kernels were last known to have processed all invalidations. */
   #told = 0
+  readonly #reconnectedMs: number
 
   constructor(host: DeviceLocksHost, views: FileViews) {
     this.#host = host
     this.#views = views
+    this.#reconnectedMs = host.tasks.log.wasInterrupted(RECENT_FAULT_MS)
+      ? host.timers.nowMs() + RECONNECT_MS
+      : -Infinity
     this.delegations = new Delegations({
       timers: host.timers,
       device: host.device.publicKey.toString('hex'),
@@ -108,6 +115,15 @@ export class DeviceLocks {
   get #isDelegating(): boolean {
     const { keys, settings, features } = this.#host
     return !this.delegations.isAlone && keys.canWrite && settings.get('locks') === 'connected' && features.has('locks')
+  }
+
+  /** After a restart, programs retry at once, and would get locks that are held on devices which are about to connect. */
+  get #isReconnecting(): boolean {
+    const { timers, keys, settings, replica, device: own } = this.#host
+    if (timers.nowMs() > this.#reconnectedMs || !keys.canWrite || settings.get('locks') !== 'connected') return false
+    return replica.members
+      .writers()
+      .some(({ device }) => !device.equals(own.publicKey) && !this.delegations.isConnected(device.toString('hex')))
   }
 
   #test(call: Call): FoundLock | undefined | Promise<FoundLock | undefined> {
@@ -152,8 +168,8 @@ export class DeviceLocks {
   /** Gets the delegation that a call needs, and runs `take` in the same step. */
   async #acquire(call: Call, take: () => LockResult | Promise<LockResult> = () => ''): Promise<LockResult> {
     while (!call.isOver) {
-      if (this.#namesakeLock(call)) {
-        if (!call.waits) return 'EAGAIN'
+      if (this.#namesakeLock(call) || this.#isReconnecting) {
+        if (!call.waits && this.#namesakeLock(call)) return 'EAGAIN'
         await delay(this.#host.timers, RETRY_MS)
         continue
       }
@@ -193,6 +209,7 @@ export class DeviceLocks {
 
   /** Whether the call needs nothing from other devices. */
   #mayLock(call: Call): boolean {
+    if (this.#isReconnecting) return false
     if (!this.#isDelegating || includes(this.#table.strongest(call.request.ino), call.mode)) return true
     const view = this.#viewOf(call.request)
     const file = view && this.#keyOf(view)

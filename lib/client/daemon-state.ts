@@ -5,8 +5,8 @@
 import { rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Task } from '../api/faults.js'
-import type { HttpRequest } from '../client/http-request.js'
-import type { MountRequest } from '../client/mounting.js'
+import type { HttpRequest } from './http-request.js'
+import type { MountRequest } from './mounting.js'
 import { readNote, writeNote } from '../util/note-file.js'
 import { STATE_FILE, supervisedStore } from './supervisor.js'
 
@@ -30,6 +30,12 @@ export class StateFile {
   constructor(store: string) {
     this.#store = store
     this.#path = join(store, STATE_FILE)
+  }
+
+  /** Whether a daemon has started since the machine did, and has not been asked to stop. */
+  get exists(): boolean {
+    const text = readNote(this.#path)
+    return text !== '' && text.includes(originOf(this.#store))
   }
 
   /** Undefined if there is no valid state, or if its supervisor is gone. */
