@@ -200,8 +200,8 @@ export class Daemon implements ServiceApi {
     this.#endIfUnused()
   }
 
-  async #remount(wanted: readonly MountRequest[]): Promise<void> {
-    const failure = await this.#mounts.remount(wanted)
+  async #remount(wanted: readonly MountRequest[], isAfterFault = true): Promise<void> {
+    const failure = await this.#mounts.remount(wanted, { keepsNested: isAfterFault })
     if (failure && this.#mounts.size === 0 && this.#options.lifetime === 'while-mounted') throw failure
   }
 
@@ -328,7 +328,7 @@ export class Daemon implements ServiceApi {
 
   async #openAgain(cause: unknown): Promise<void> {
     this.#state = 'reopening'
-    this.#reopening = this.#reopen(this.#options.reopen!).then(() => {
+    this.#reopening = this.#reopen(this.#options.reopen!, cause !== undefined).then(() => {
       this.#reopening = undefined
       this.#tellMounts()
     }, (error: unknown) => {
@@ -340,7 +340,7 @@ export class Daemon implements ServiceApi {
     await this.#reopening
   }
 
-  async #reopen(reopen: NonNullable<DaemonOptions['reopen']>): Promise<void> {
+  async #reopen(reopen: NonNullable<DaemonOptions['reopen']>, isAfterFault: boolean): Promise<void> {
     // Whoever waited for what failed is told first.
     await new Promise((resolve) => setImmediate(resolve))
     this.#leaving.stay()
@@ -358,7 +358,7 @@ export class Daemon implements ServiceApi {
     this.#drive = drive
     this.#mounts.mounter = mounter
     this.#state = 'running'
-    await this.#remount(wanted)
+    await this.#remount(wanted, isAfterFault)
     this.#options.log.line('store reopened')
     if (all.length > 0) this.#endIfUnused()
   }

@@ -152,12 +152,24 @@ export class Mounts {
     })
   }
 
-  /** Replaces mounts whose sessions have ended. One that fails becomes a warning. Returns the first error. */
-  async remount(requests: readonly MountRequest[]): Promise<unknown> {
+  /**
+   * Replaces mounts whose sessions have ended. One that fails becomes a warning. Returns the first error. With
+   * `keepsNested`, a mount with others inside stays dead, so that the files meant for those do not end up in the drive.
+   */
+  async remount(requests: readonly MountRequest[], { keepsNested }: { keepsNested: boolean }): Promise<unknown> {
     let failure: unknown
     for (const request of requests) {
       const { dir } = request
-      await this.mount(request).catch((error: Error) => {
+      const mounting =
+        keepsNested && request.nested?.length
+          ? Promise.reject(
+              fail(
+                'MOUNTPOINT_BUSY',
+                'other file systems are mounted inside it; run dfs mount, then mount those again',
+              ),
+            )
+          : this.mount(request)
+      await mounting.catch((error: Error) => {
         this.#options.log.fault(`remounting ${dir}`, error)
         this.warnings.set(`remount ${dir}`, `the drive could not be mounted on ${dir} again: ${error.message}`)
         failure ??= error
@@ -296,7 +308,7 @@ export class Mounts {
     if (this.#lostMounts.size === 0) return this.warnings.clear('nested')
     this.warnings.set(
       'nested',
-      `the restart of the drive has unmounted the file systems on ${[...this.#lostMounts].join(', ')}; mount them again, because files saved there now go into the drive`,
+      `a resync has unmounted the file systems on ${[...this.#lostMounts].join(', ')}; mount them again, because files saved there now go into the drive`,
     )
   }
 

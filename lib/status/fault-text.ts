@@ -18,9 +18,14 @@ const CAUSES: Record<Fault['cause'], { text: string; advice: string }> = {
   startup: { text: 'an error', advice: 'run `dfs mount DIR`, which reports the problem if it persists' },
 }
 
+const OBSTACLES = new Map([
+  ['PASSPHRASE_NEEDED', 'it needs the passphrase'],
+  ['PASSPHRASE_WRONG', 'it needs the passphrase'],
+  ['MOUNTPOINT_BUSY', 'another file system is mounted on or inside its mount point'],
+])
+
 export function faultText({ cause, detail, tasks, isFatal }: Fault): string {
-  if (cause === 'startup')
-    return `the daemon could not be restarted (${detail.includes('PASSPHRASE') ? 'it needs the passphrase' : detail})`
+  if (cause === 'startup') return `the daemon could not be restarted (${OBSTACLES.get(detail) ?? detail})`
   const work = listOf(tasks.map((task) => TASKS[task].title))
   const { text } = causeOf(cause)
   return isFatal

@@ -15,6 +15,7 @@ import { ended, mountpoint } from '../helpers/memmount.js'
 import { isMounted } from '../helpers/mount.js'
 import { errnoOf } from '../helpers/refused.js'
 import { scratchDir } from '../helpers/scratch.js'
+import { must } from '../helpers/run.js'
 
 /** Reads a line, writes and syncs, and says how that went; for ever. */
 const PROGRAM = `
@@ -132,4 +133,20 @@ test('while the store is opened again, programs get errors and do not write into
   await daemon.shutdown('the test is over')
   t.alike(errors, Array(4).fill('ENOTCONN'))
   t.alike(await fs.readdir(at), [])
+})
+
+test('a resync reports the nested mounts that it removes', { timeout: 60_000, skip: process.geteuid!() !== 0 }, async (t) => {
+  const store = join(scratchDir(t), 'store')
+  const at = await mountpoint(t)
+  let drive = await Drive.create(store)
+  await drive.mkdir('/nested')
+  const daemon = await Daemon.start({
+    drive, mounter: mounterOf(drive), socket: socketPath(store), log: new DaemonLog(logPath(store)), lifetime: 'until-stopped',
+    reopen: async () => ({ drive: drive = await drive.reopen(), mounter: mounterOf(drive) }),
+  })
+  t.teardown(() => daemon.shutdown('the test is over'), { force: true })
+  await daemon.mount({ dir: at, driver: 'kernel', options: [] })
+  await must('mount', ['-t', 'tmpfs', 'none', join(at, 'nested')])
+  await daemon.renew('the test wants it')
+  t.ok((await daemon.status()).warnings!.join().includes(join(at, 'nested')))
 })

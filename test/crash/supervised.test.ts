@@ -193,20 +193,21 @@ test('a disk that keeps failing is blamed, and the drive stays covered', SLOW, a
 })
 
 test(
-  'a command waits for the restart, and learns of the mounts that it has cost',
+  'a command waits for the restart, which does not happen if it would remove nested mounts',
   { ...SLOW, skip: !IS_ROOT },
   async (t) => {
     const a = new TestDevice(t, 'anna')
     await a.mount()
     await fs.mkdir(a.path('nested'))
-    const nest = () => must('mount', ['-t', 'tmpfs', 'none', a.path('nested')])
-    await nest()
     await a.ok('sync')
     const pid = await killDaemon(a)
     t.ok((await a.json<{ daemon: boolean }>('status')).daemon)
-    t.ok((await restarted(a, pid)).warnings!.join().includes(a.path('nested')))
-    await nest()
-    t.absent((await a.status()).warnings!.join().includes(a.path('nested')))
+    await restarted(a, pid)
+    await must('mount', ['-t', 'tmpfs', 'none', a.path('nested')])
+    await killDaemon(a)
+    await allEnded(a)
+    t.ok(isMounted(a.path('nested')))
+    t.ok(/inside its mount point/.test(await a.ok('status')))
   },
 )
 
