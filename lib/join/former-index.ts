@@ -212,7 +212,7 @@ export class FormerIndex {
     const origins = new Set<number>()
     for (const [inc, last] of this.log.heads()) {
       for (let seq = this.log.head(inc).first; seq <= last; seq++) {
-        const ops = this.#readableOps(inc, seq)
+        const ops = this.readableOps(inc, seq)
         const first = ops.length > 0 ? inc * INO_HIGH + this.#firstOpOf(inc, seq) : 0
         for (const [i, op] of ops.entries()) {
           const origin = originOf(op, first + i, this.log.incarnationId(inc))
@@ -224,7 +224,7 @@ export class FormerIndex {
   }
 
   /** A resync does not depend on the entries that the other devices have, so their damage must not stop it. */
-  #readableOps(inc: number, seq: number): Op[] {
+  readableOps(inc: number, seq: number): Op[] {
     try {
       return this.log.ops(inc, seq)
     } catch (error) {

@@ -32,6 +32,7 @@ import { keepGuarding } from './guarded-databases.js'
 import { ReadableContent, type Content } from './readable-content.js'
 import { UnsharedChanges } from './unshared-changes.js'
 import { undoRejected } from './rejected-ops.js'
+import { keepUnsharedHistory } from './unshared-history.js'
 
 interface Name { parent: number; name: Buffer; op: number }
 interface Move { ino: number; from: Name; to: { parent: number; name: Buffer }; isParked: boolean }
@@ -122,6 +123,7 @@ class Rebase {
       isCopied: (was) => this.#made.get(was.ino)?.isWhole === true, copy: (was, parent, name) => void this.#make(was, parent, name),
     })
     this.#keepSnapshotTimes()
+    keepUnsharedHistory({ old: this.#old, replica: this.#m, submit: (op) => this.#submit(op) })
     this.#m.journal.commit()
     return this.#ops
   }

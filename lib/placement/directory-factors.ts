@@ -100,7 +100,13 @@ export class TreeFactors implements Follower {
   get dirs(): ReadonlyMap<number, number> { return this.#named }
 
   /** How far the table is what the tree says: what was applied when the last scan began; undefined: all that is. */
-  get heads(): Map<string, number> | undefined { return this.#isActive ? this.#heads ?? new Map<string, number>() : undefined }
+  get heads(): Map<string, number> | undefined {
+    // Entries that change neither names nor contents cause no scan.
+    const isCurrent = !this.#isStale && !this.#scanning && this.#touched.size === 0
+    if (!this.#isActive) return undefined
+    if (isCurrent) this.#heads = this.#p.heads()
+    return this.#heads ?? new Map<string, number>()
+  }
 
   get #isActive(): boolean { return this.#dirs.size > 0 || this.#p.table.size > 0 }
 

@@ -4,17 +4,21 @@ import { MAX_NAME_BYTES } from '../limits.js'
 /** What is longer is part of the name. */
 const MAX_EXTENSION_BYTES = 32
 const OPENING_PARENTHESIS = 0x28
-const MARK = ' (conflict, '
 /** The last second of the year 9999: what no date has is written as the nearest one that has. */
 const MAX_SEC = 253_402_300_799
 
 /** The first that is not taken. A copy's copy is called after the file. `sec`: since 1970. */
 export function conflictName(name: Buffer, device: string, sec: number, isTaken: (name: Buffer) => boolean): Buffer {
-  const { stem, ext } = parts(name)
   const author = Buffer.from((device || 'unknown').replace(/[/\0()]/g, '-')).toString('latin1')
   const date = new Date(Math.min(Math.max(sec, 0), MAX_SEC) * 1000).toISOString().slice(0, 10)
+  return markedName(name, `conflict, ${author}, ${date}`, isTaken)
+}
+
+/** The first of `name (MARK).ext`, `name (MARK 2).ext` and so on that is not taken. `mark` is in latin1. */
+export function markedName(name: Buffer, mark: string, isTaken: (name: Buffer) => boolean): Buffer {
+  const { stem, ext } = parts(name)
   for (let n = 1; ; n++) {
-    const tail = `${MARK}${author}, ${date}${n > 1 ? ` ${n}` : ''})${ext}`
+    const tail = ` (${mark}${n > 1 ? ` ${n}` : ''})${ext}`
     const whole = Buffer.concat([cutUtf8(Buffer.from(stem, 'latin1'), MAX_NAME_BYTES - tail.length), Buffer.from(tail, 'latin1')])
     if (!isTaken(whole)) return whole
   }

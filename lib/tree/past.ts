@@ -150,7 +150,7 @@ export class Past {
   }
 }
 
-function takeBack(extents: Map<number, Extent>, s: ContentStep): void {
+export function takeBack(extents: Map<number, Extent>, s: ContentStep): void {
   for (const [off, old] of s.extents) {
     if (old) extents.set(off, { off, ...old })
     else extents.delete(off)
@@ -159,7 +159,7 @@ function takeBack(extents: Map<number, Extent>, s: ContentStep): void {
 }
 
 /** Rows that came from others, or that a disk gave, are believed when they can be. */
-function isSound({ size, extents }: ContentThen): boolean {
+export function isSound({ size, extents }: ContentThen): boolean {
   let end = 0
   for (const e of extents) {
     if (e.off < end || e.len < 1) return false
