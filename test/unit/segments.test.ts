@@ -493,3 +493,14 @@ test('the lock keeps others out, in this process and another, and ends with its 
   StoreLock.acquire(dir).release()
   t.is(await codeOf(() => StoreLock.acquire(join(dir, 'nowhere'))), 'STORE_MISSING')
 })
+
+test('nothing is appended to a segment that another program has deleted', async (t) => {
+  const dir = scratchDir(t)
+  const store = openStore(t, dir)
+  const [first] = await store.append([record(100)])
+  unlinkSync(store.pathOf(first!.segment))
+  const next = record(100)
+  const [place] = await store.append([next])
+  await store.close()
+  t.alike(readBack(openStore(t, dir), place!, 100), next.sealed)
+})

@@ -22,7 +22,7 @@
  * - After a failed sync nothing is written any more: the kernel may have dropped
  *   the dirty pages, and a second fdatasync would report success (fsyncgate).
  */
-import { closeSync, constants, fdatasync, fsync, ftruncateSync, mkdirSync, openSync, unlinkSync } from 'node:fs'
+import { closeSync, constants, existsSync, fdatasync, fstatSync, fsync, ftruncateSync, mkdirSync, openSync, unlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { codeOf, DfsError, fail, isDfsError } from '../../errors.js'
@@ -393,7 +393,7 @@ export class SegmentStore extends StoredSegments {
   /** The segment of this head, a new one if `bytes` do not fit. */
   #headFor(head: Head, bytes: number): Segment {
     const segment = this.#heads[head]
-    if (segment && (segment.isDirect ? pageEnd(segment.size) : segment.size) + bytes <= this.#limitOf(segment)) return segment
+    if (segment && (segment.isDirect ? pageEnd(segment.size) : segment.size) + bytes <= this.#limitOf(segment) && !this.#isDeleted(segment)) return segment
     const made = head === 'kept' ? this.#adopt() : this.#create()
     if (segment) this.#cutKept(segment)
     if (head === 'bulk') this.#makeDirect(made)
@@ -404,6 +404,9 @@ export class SegmentStore extends StoredSegments {
     if (head === 'bulk') this.#writebackFrom = HEADER_BYTES
     return made
   }
+
+  /** Whether another program has deleted the file of a head, so that new data would be lost with its descriptor. */
+  #isDeleted({ fd, number }: Segment): boolean { return fstatSync(fd).nlink === 0 && !existsSync(this.pathOf(number)) }
 
   /** From here on it is written past the page cache, where the file system has that. */
   #makeDirect(segment: Segment): void {
