@@ -437,6 +437,12 @@ export class FormerContent implements ReplacedFiles {
     return true
   }
 
+  attributesChanged(ino: number): void {
+    const t = this.#tracked.get(ino)
+    const file = t && this.#p.replica.tree.get(ino)
+    if (file) this.#followAttributes(file, t)
+  }
+
   /** A stand-in has the permissions that its file has now, so that a file that was made private stays private. */
   #followAttributes(file: Inode, t: TrackedFile): void {
     const { tree, journal } = this.#p.replica

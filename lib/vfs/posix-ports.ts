@@ -23,6 +23,10 @@ export interface StandIns {
   adopt(ino: number): void
   /** Returns a promise to await before `adopt`, or undefined if there is no need to wait. */
   ready(ino: number): Promise<void> | undefined
+  /** The file that a stand-in is shown for, or else `inode` itself. */
+  fileOf(inode: Inode): Inode
+  /** Call this when the permissions or extended attributes of a file were changed locally. */
+  attributesChanged(ino: number): void
   /** Call this when ops of other devices were applied. */
   received(changes: ChangeSet): void
 }

@@ -317,6 +317,12 @@ export class Posix {
     const { tree, files, journal } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
+    // Permissions belong to the file, whichever version it shows.
+    if (this.standIns?.isShown(ino) && change.size === undefined && !change.mtime && !change.atime) {
+      const result = this.setattr(this.standIns.fileOf(inode).ino, change)
+      const shown = (changed: Result<Inode>) => (typeof changed === 'string' ? changed : inode)
+      return result instanceof Promise ? result.then(shown) : shown(result)
+    }
     const ready = this.#beforeChange(inode, change.size === undefined ? 'changes' : 'shrinks')
     if (ready) return ready.then(() => this.setattr(ino, change))
     if (change.size !== undefined) {
@@ -364,7 +370,12 @@ export class Posix {
     const original = this.views?.originalOf(op.ino)
     const { engine, replica, tree } = this.#p
     // Others hear of it with the name.
-    if (!original) return engine.ownLog && tree.get(op.ino)!.flags & NEVER_LINKED ? replica.applyLocal(op) : engine.submit(op)
+    if (!original && engine.ownLog && tree.get(op.ino)!.flags & NEVER_LINKED) return replica.applyLocal(op)
+    if (!original) {
+      const outcome = engine.submit(op)
+      const follow = (known: Outcome) => (this.standIns?.attributesChanged(op.ino), known)
+      return typeof outcome === 'string' ? follow(outcome) : outcome.then(follow)
+    }
     return replica.applyLocal(op) || (original.nlink > 0 ? engine.submit({ ...op, ino: original.ino }) : '')
   }
 
@@ -394,6 +405,7 @@ export class Posix {
     const { tree, clock } = this.#p
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
+    if (this.standIns?.isShown(ino)) return this.setXattr(this.standIns.fileOf(inode).ino, name, value, flags, killSgid)
     const known = tree.getXattr(inode, name) !== undefined
     if (value === null && !known) return name.equals(ACL_ACCESS) || name.equals(ACL_DEFAULT) ? '' : 'ENODATA'
     if (value !== null && flags & 1 && known) return 'EEXIST'
