@@ -17,6 +17,7 @@ import { ADVICE, EXIT, exitCodeOf } from './exit-codes.js'
 import { aboutStore } from './own-store.js'
 import { isOutputAwaited, progressLine, visible } from './output.js'
 import { pathError } from './path-errors.js'
+import { refuseLocalPath } from './local-text.js'
 
 /** For what is still in the pipe when a command has to end. */
 const LAST_WORDS_MS = 500
@@ -134,6 +135,8 @@ export class Context {
   async entry(argument: string): Promise<Path> {
     const path = await this.path(argument)
     if (path !== pathOf(argument) && /(^|\/)\.{1,2}\/*$/.test(argument)) throw fail('EINVAL', `cannot delete or rename ${argument}; use the name of the folder instead of . or ..`)
+    // The mount shows a local folder there, so a shared one of the same name is not meant.
+    if (path !== pathOf(argument)) await refuseLocalPath(this, await this.drive(), path)
     return path
   }
 

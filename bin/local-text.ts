@@ -5,7 +5,7 @@ import type { DriveApi, LocalFolder, LocalStatus, Path } from '../lib/api.js'
 import { fail } from '../lib/errors.js'
 import { LOCAL_STORE } from '../lib/local/store-names.js'
 import { plural } from '../lib/status/wording.js'
-import type { Context } from './context.js'
+import type { Config } from '../lib/config.js'
 import { formatBytes } from './output.js'
 
 /** `dfs local` lists all of them. */
@@ -34,7 +34,7 @@ export function comparable(path: Path): string {
 }
 
 /** Throws ENOENT if mounts show a local folder at or above `path`, which the shared drive knows nothing about. */
-export async function refuseLocalPath({ config }: Context, drive: DriveApi, path: Path): Promise<void> {
+export async function refuseLocalPath({ config }: { config: Config }, drive: DriveApi, path: Path): Promise<void> {
   if (config.node || !existsSync(join(config.store, LOCAL_STORE))) return
   // An older daemon, or one that cannot open the local store, shows no local folders.
   const { folders } = await drive.localFolders().catch(() => ({ folders: [] }))

@@ -79,6 +79,9 @@ test('npm ci, git clean and rm -rf on two devices leave local folders out of the
   writeFileSync(a.path('kept/private'), '')
   await until('the folder has left the other device', () => readdirSync(b.dir).join() === 'ready')
 
+  const removal = await a.dfs(['rm', '-r', a.path('kept')])
+  t.ok(removal.code !== 0 && removal.stderr.includes('is a local folder'), removal.stderr)
+
   const refused = await a.dfs(['discard', '--yes'])
   t.ok(refused.code !== 0 && /local folder \/kept \(4 files.*--delete-local/.test(refused.stderr))
   t.ok(existsSync(a.path('kept/private')))
