@@ -5,6 +5,7 @@ import type { DriveApi, DriveStatus } from '../../lib/api.js'
 import type { LocalFolder } from '../../lib/api/local.js'
 import { Client } from '../../lib/client/client.js'
 import { connect } from '../../lib/client/connect.js'
+import { StateFile } from '../../lib/client/daemon-state.js'
 import { DISCOVERIES, type NetworkConfig } from '../../lib/config.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import { openKeyFile } from '../../lib/keys/keyfile.js'
@@ -24,7 +25,7 @@ import { ended, leaveCurrentFolder, leaving } from '../leave.js'
 import { foldersText } from '../local-text.js'
 import { addNetworkOptions } from '../network-options.js'
 import { formatBytes, pathFields, visible, writeJson } from '../output.js'
-import { cancelRestart } from '../supervision.js'
+import { cancelRestart, clearDeadMounts } from '../supervision.js'
 
 interface Options extends GlobalOptions {
   yes?: boolean
@@ -237,9 +238,12 @@ async function stopDaemon(context: Context, { lazy = false }: Options): Promise<
   if (context.signal.aborted) throw fail('EINTR', 'interrupted; nothing was changed')
   const daemon = await context.daemon()
   if (!daemon) return cancelRestart(context.config.store, context.signal)
+  // A daemon that is restarting may not have replaced the mounts of the former one yet.
+  const state = new StateFile(context.config.store).read()
   const end = ended(daemon)
   await leaving(context, { wait: false }, (leave) => daemon.stop({ lazy, ...leave }))
   await end
+  await clearDeadMounts(state)
   return true
 }
 
